@@ -55,7 +55,7 @@ export class Brokers {
    */
   readonly #requiredIndexes = new Map<number, number>();
   /** The last applied index when this controller became active. It covers all changes by earlier controllers. */
-  readonly #beganAt: number;
+  readonly #activationIndex: number;
   /** Registered brokers that have not yet sent this controller a heartbeat. */
   readonly #awaitingHeartbeat: Set<number>;
   /** The machine name that each broker reports in its heartbeats, by broker id. */
@@ -66,7 +66,7 @@ export class Brokers {
    * Brokers in `#awaitingHeartbeat` whose old process must be dead, because a new process is trying to
    * register.
    */
-  readonly #returning = new Set<number>();
+  readonly #restarting = new Set<number>();
 
   constructor(options: {
     sessions: BrokerSessions;
@@ -77,7 +77,7 @@ export class Brokers {
     this.#sessions = options.sessions;
     this.#featureLevels = options.featureLevels;
     this.#clusterId = options.clusterId;
-    this.#beganAt = options.image.index;
+    this.#activationIndex = options.image.index;
     this.#awaitingHeartbeat = new Set(options.image.brokers.keys());
     for (const broker of options.image.brokers.values()) this.#sessions.touch(broker.id, broker.epoch);
   }
@@ -127,11 +127,11 @@ export class Brokers {
    * @throws KafkaError while it is still unknown whether another broker is alive
    */
   #fenceCrashedTogether(draft: Draft, brokerId: number): void {
-    this.#returning.add(brokerId);
+    this.#restarting.add(brokerId);
     const awaitingHeartbeat = draft.image
       .sortedBrokers()
       .filter(({ id, fenced }) => !fenced && this.#awaitingHeartbeat.has(id));
-    const silent = awaitingHeartbeat.find(({ id }) => !this.#returning.has(id));
+    const silent = awaitingHeartbeat.find(({ id }) => !this.#restarting.has(id));
     if (silent)
       throw new KafkaError('BROKER_NOT_AVAILABLE', `waiting for a heartbeat from broker ${silent.id}`);
     if (awaitingHeartbeat.some(({ id }) => id !== brokerId))
@@ -201,7 +201,13 @@ export class Brokers {
       this.#requiredIndexes.set(brokerId, draft.base.index + 1);
       return false;
     }
-    if (!this.#everybodyApplied(draft.image, this.#requiredIndexes.get(brokerId) ?? this.#beganAt, brokerId))
+    if (
+      !this.#allBrokersApplied(
+        draft.image,
+        this.#requiredIndexes.get(brokerId) ?? this.#activationIndex,
+        brokerId,
+      )
+    )
       return false;
     const leadersLeft = countLed(draft.image, brokerId);
     draft.note({ brokerId, brokerEpoch, leadersLeft }, 'Completed the controlled shutdown of a broker');
@@ -210,10 +216,10 @@ export class Brokers {
   }
 
   /** True when all other active brokers have applied the entry at `index` and therefore know the new leaders. */
-  #everybodyApplied(image: MetadataImage, index: number, exceptId: number): boolean {
+  #allBrokersApplied(image: MetadataImage, index: number, exceptId: number): boolean {
     return image.sortedBrokers().every((broker) => {
-      const concerned = broker.id !== exceptId && image.isActive(broker.id);
-      return !concerned || this.#sessions.metadataIndex(broker.id) >= index;
+      const mustApply = broker.id !== exceptId && image.isActive(broker.id);
+      return !mustApply || this.#sessions.metadataIndex(broker.id) >= index;
     });
   }
 
@@ -221,7 +227,7 @@ export class Brokers {
    * The index that a broker must apply before it is unfenced, so that it knows which leaderships it has lost.
    */
   #unfenceIndex(broker: BrokerImage): number {
-    return Math.max(broker.epoch, this.#requiredIndexes.get(broker.id) ?? this.#beganAt);
+    return Math.max(broker.epoch, this.#requiredIndexes.get(broker.id) ?? this.#activationIndex);
   }
 
   #unfence(draft: Draft, broker: BrokerImage): void {

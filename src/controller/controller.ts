@@ -251,8 +251,8 @@ export class Controller {
       throw new Error(
         `entry ${index} was proposed after entry ${draft.base.index}: the log index did not advance`,
       );
-    const foreseen = index === draft.image.index;
-    term.speculative = foreseen ? draft.image : draft.base.at(index - 1).apply(draft.records, index);
+    const isExpectedIndex = index === draft.image.index;
+    term.speculative = isExpectedIndex ? draft.image : draft.base.at(index - 1).apply(draft.records, index);
     this.#events.onAppended(draft);
     return index;
   }

@@ -131,8 +131,8 @@ export class ControllerCore {
     if (this.#sinceRebalanceMs < this.#config.leaderRebalanceIntervalMs) return fenced;
     const { leaderRebalanceIntervalMs, leaderRebalancePartitionsMax } = this.#config;
     const balanced = rebalanceLeaders(image, leaderRebalancePartitionsMax);
-    const isWhole = balanced.records.length < leaderRebalancePartitionsMax;
-    this.#sinceRebalanceMs = isWhole ? 0 : leaderRebalanceIntervalMs - REBALANCE_PAUSE_MS;
+    const isLastBatch = balanced.records.length < leaderRebalancePartitionsMax;
+    this.#sinceRebalanceMs = isLastBatch ? 0 : leaderRebalanceIntervalMs - REBALANCE_PAUSE_MS;
     return balanced;
   }
 

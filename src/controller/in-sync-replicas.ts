@@ -9,7 +9,7 @@ import { type Decision, Draft } from './draft.ts';
 import { changePartition, fenceChanges } from './partition-change.ts';
 import { goalOf } from './partitions.ts';
 
-type WantedPartition = AlterPartitionRequest['topics'][number]['partitions'][number];
+type PartitionRequest = AlterPartitionRequest['topics'][number]['partitions'][number];
 type PartitionResponse = AlterPartitionResponse['topics'][number]['partitions'][number];
 
 export function alterPartition(
@@ -22,7 +22,7 @@ export function alterPartition(
   const changes = new Map<PartitionImage, RecordOf<'Partition'>>();
   const topics = request.topics.map(({ topicId, partitions }) => ({
     topicId,
-    partitions: partitions.map((wanted) => alterOne(image, changes, request.brokerId, topicId, wanted)),
+    partitions: partitions.map((requested) => alterOne(image, changes, request.brokerId, topicId, requested)),
   }));
   const draft = new Draft(image);
   draft.pushAll([...changes.values()]);
@@ -34,15 +34,15 @@ function alterOne(
   changes: Map<PartitionImage, RecordOf<'Partition'>>,
   brokerId: number,
   topicId: string,
-  wanted: WantedPartition,
+  requested: PartitionRequest,
 ): PartitionResponse {
   const topic = image.topics.get(topicId);
-  const partition = topic?.partitions[wanted.partitionIndex];
-  if (!topic) return errorResponse(wanted, 'UNKNOWN_TOPIC_ID');
-  if (!partition) return errorResponse(wanted, 'UNKNOWN_TOPIC_OR_PARTITION');
-  const problem = problemOf(image, brokerId, changes.get(partition) ?? partition, wanted);
-  if (problem) return errorResponse(wanted, problem);
-  const isr = wanted.newIsrWithEpochs.map((member) => member.brokerId);
+  const partition = topic?.partitions[requested.partitionIndex];
+  if (!topic) return errorResponse(requested, 'UNKNOWN_TOPIC_ID');
+  if (!partition) return errorResponse(requested, 'UNKNOWN_TOPIC_OR_PARTITION');
+  const problem = problemOf(image, brokerId, changes.get(partition) ?? partition, requested);
+  if (problem) return errorResponse(requested, problem);
+  const isr = requested.newIsrWithEpochs.map((member) => member.brokerId);
   // An unchanged ISR still bumps the partition epoch. Leaders use this to invalidate an abandoned ISR
   // expansion that may still be in flight.
   const change =
@@ -55,19 +55,19 @@ function problemOf(
   image: MetadataImage,
   brokerId: number,
   current: PartitionImage,
-  wanted: WantedPartition,
+  requested: PartitionRequest,
 ): ErrorName | undefined {
   // The leader knows a newer epoch than this node, so another controller is active.
-  if (wanted.leaderEpoch > current.leaderEpoch) return 'NOT_CONTROLLER';
-  if (wanted.partitionEpoch > current.partitionEpoch) return 'NOT_CONTROLLER';
-  if (wanted.leaderEpoch < current.leaderEpoch) return 'FENCED_LEADER_EPOCH';
+  if (requested.leaderEpoch > current.leaderEpoch) return 'NOT_CONTROLLER';
+  if (requested.partitionEpoch > current.partitionEpoch) return 'NOT_CONTROLLER';
+  if (requested.leaderEpoch < current.leaderEpoch) return 'FENCED_LEADER_EPOCH';
   if (brokerId !== current.leader) return 'INVALID_REQUEST';
-  if (wanted.partitionEpoch < current.partitionEpoch) return 'INVALID_UPDATE_VERSION';
-  const isr = wanted.newIsrWithEpochs.map((member) => member.brokerId);
+  if (requested.partitionEpoch < current.partitionEpoch) return 'INVALID_UPDATE_VERSION';
+  const isr = requested.newIsrWithEpochs.map((member) => member.brokerId);
   if (new Set(isr).size !== isr.length) return 'INVALID_REQUEST';
   if (!isr.includes(current.leader)) return 'INVALID_REQUEST';
   if (!isr.every((id) => current.replicas.includes(id))) return 'INVALID_REQUEST';
-  const added = wanted.newIsrWithEpochs.filter((member) => !current.isr.includes(member.brokerId));
+  const added = requested.newIsrWithEpochs.filter((member) => !current.isr.includes(member.brokerId));
   if (!added.every((member) => isEligible(image, current, member))) return 'INELIGIBLE_REPLICA';
   return undefined;
 }
@@ -79,7 +79,7 @@ function problemOf(
 function isEligible(
   image: MetadataImage,
   partition: PartitionImage,
-  member: WantedPartition['newIsrWithEpochs'][number],
+  member: PartitionRequest['newIsrWithEpochs'][number],
 ): boolean {
   if (!image.isActive(member.brokerId) || image.isCorrupt(member.brokerId, partition)) return false;
   return member.brokerEpoch === -1 || image.brokers.get(member.brokerId)?.epoch === member.brokerEpoch;
@@ -90,7 +90,7 @@ function successResponse(partition: PartitionImage): PartitionResponse {
   return { partitionIndex, errorCode: 0, leaderId, leaderEpoch, isr: isr.slice(), partitionEpoch };
 }
 
-function errorResponse({ partitionIndex }: WantedPartition, error: ErrorName): PartitionResponse {
+function errorResponse({ partitionIndex }: PartitionRequest, error: ErrorName): PartitionResponse {
   const errorCode = ERROR_CODE[error];
   return { partitionIndex, errorCode, leaderId: -1, leaderEpoch: -1, isr: [], partitionEpoch: -1 };
 }

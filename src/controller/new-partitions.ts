@@ -4,28 +4,28 @@ import { isCordoned } from '../metadata/broker-configs.ts';
 import { type MetadataImage, NO_LEADER } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { KafkaError } from '../protocol/errors.ts';
-import { type Load, place } from './placement.ts';
+import { assignReplicas, type Load } from './placement.ts';
 
 export interface NewPartitions {
   readonly count: number;
   readonly replicationFactor: number;
   /** The replicas of the topic's existing partitions. */
-  readonly topicSoFar: readonly (readonly number[])[];
+  readonly existingReplicas: readonly (readonly number[])[];
   /** A random number in [0, 1) that breaks ties between equally loaded brokers. */
   readonly start: number;
   readonly clusterLoad: ReadonlyMap<number, Load>;
 }
 
 /** Chooses replicas among the brokers that are not fenced, shutting down or cordoned. */
-export function placeReplicas(image: MetadataImage, wanted: NewPartitions): number[][] {
-  const sites = image.sortedBrokers().filter(({ id }) => image.isActive(id) && !isCordoned(image, id));
-  if (wanted.replicationFactor > sites.length)
+export function placeReplicas(image: MetadataImage, requested: NewPartitions): number[][] {
+  const brokers = image.sortedBrokers().filter(({ id }) => image.isActive(id) && !isCordoned(image, id));
+  if (requested.replicationFactor > brokers.length)
     throw new KafkaError(
       'INVALID_REPLICATION_FACTOR',
-      `replication factor ${wanted.replicationFactor} is larger than the number of available brokers, ` +
-        `${sites.length} (${image.brokers.size} registered): start more, or choose a smaller factor`,
+      `replication factor ${requested.replicationFactor} is larger than the number of available brokers, ` +
+        `${brokers.length} (${image.brokers.size} registered): start more, or choose a smaller factor`,
     );
-  return place({ ...wanted, sites, partitions: wanted.count });
+  return assignReplicas({ ...requested, brokers, partitions: requested.count });
 }
 
 /**

@@ -166,8 +166,8 @@ function elect(before: PartitionImage, goal: PartitionGoal): Election {
   const trusted = trustedReplicas(before, goal);
   const fromElr = before.replicas.find((id) => trusted.includes(id) && canLead(id));
   if (fromElr !== undefined) return { leader: fromElr, isr: [fromElr] };
-  const anybody = goal.unclean ? before.replicas.find(canLead) : undefined;
-  if (anybody !== undefined) return { leader: anybody, isr: [anybody], unclean: true };
+  const uncleanLeader = goal.unclean ? before.replicas.find(canLead) : undefined;
+  if (uncleanLeader !== undefined) return { leader: uncleanLeader, isr: [uncleanLeader], unclean: true };
   return { leader: NO_LEADER, isr: leaderlessIsr(before, goal, isr, trusted) };
 }
 

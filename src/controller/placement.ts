@@ -7,7 +7,7 @@
 import { type MetadataImage, targetReplicasOf } from '../metadata/image.ts';
 
 /** A broker that can host new replicas. */
-export interface Site {
+export interface UsableBroker {
   readonly id: number;
   readonly rack: string | null;
   /** The machine's name within the rack, or null if the broker has a machine to itself. */
@@ -16,11 +16,11 @@ export interface Site {
 
 export interface PlacementRequest {
   /** The available brokers. There must be at least `replicationFactor`. */
-  readonly sites: readonly Site[];
+  readonly brokers: readonly UsableBroker[];
   readonly partitions: number;
   readonly replicationFactor: number;
   /** The replicas of the topic's existing partitions. */
-  readonly topicSoFar: readonly (readonly number[])[];
+  readonly existingReplicas: readonly (readonly number[])[];
   /** Leaders and replicas per broker in the whole cluster, this topic included. */
   readonly clusterLoad: ReadonlyMap<number, Load>;
   /** A random number in [0, 1) that breaks ties between equally loaded brokers. */
@@ -32,7 +32,7 @@ export interface Load {
   replicas: number;
 }
 
-interface Candidate extends Site {
+interface Candidate extends UsableBroker {
   /** The final tie-breaker: the broker's position in id order, rotated by a random offset. */
   readonly rank: number;
   readonly inTopic: Load;
@@ -41,24 +41,32 @@ interface Candidate extends Site {
    * Counts, per leader id, the partitions with this broker as second replica. Keeping these even spreads the
    * load after a failover.
    */
-  readonly secondTo: Map<number, number>;
+  readonly secondReplicaCounts: Map<number, number>;
 }
 
 /** Returns the replicas of each new partition, with the preferred leader first. */
-export function place(request: PlacementRequest): number[][] {
+export function assignReplicas(request: PlacementRequest): number[][] {
   const candidates = candidatesOf(request);
   return Array.from({ length: request.partitions }, () => placeOne(candidates, request.replicationFactor));
 }
 
-function candidatesOf({ sites, topicSoFar, clusterLoad, start }: PlacementRequest): Candidate[] {
-  const sorted = [...sites].sort((a, b) => a.id - b.id);
+function candidatesOf({ brokers, existingReplicas, clusterLoad, start }: PlacementRequest): Candidate[] {
+  const sorted = [...brokers].sort((a, b) => a.id - b.id);
   const offset = Math.floor(start * sorted.length);
   const candidates = sorted.map(({ id, rack, machine }, i): Candidate => {
     const inCluster = { ...(clusterLoad.get(id) ?? { leaders: 0, replicas: 0 }) };
     const rank = (i - offset + sorted.length) % sorted.length;
-    return { id, rack, machine, rank, inTopic: { leaders: 0, replicas: 0 }, inCluster, secondTo: new Map() };
+    return {
+      id,
+      rack,
+      machine,
+      rank,
+      inTopic: { leaders: 0, replicas: 0 },
+      inCluster,
+      secondReplicaCounts: new Map(),
+    };
   });
-  for (const replicas of topicSoFar) {
+  for (const replicas of existingReplicas) {
     const chosen = replicas.map((id) => candidates.find((candidate) => candidate.id === id));
     count(chosen, (candidate) => candidate.inTopic);
   }
@@ -81,11 +89,12 @@ function placeOne(candidates: readonly Candidate[], replicationFactor: number): 
       chosen.filter((other) => isSameMachine(other, c)).length,
       chosen.filter((other) => other.rack === c.rack).length,
       c.inTopic.replicas,
-      chosen.length === 1 ? (c.secondTo.get(leader.id) ?? 0) : 0,
+      chosen.length === 1 ? (c.secondReplicaCounts.get(leader.id) ?? 0) : 0,
       c.inCluster.replicas,
       c.rank,
     ]);
-    if (chosen.length === 1) follower.secondTo.set(leader.id, (follower.secondTo.get(leader.id) ?? 0) + 1);
+    if (chosen.length === 1)
+      follower.secondReplicaCounts.set(leader.id, (follower.secondReplicaCounts.get(leader.id) ?? 0) + 1);
     chosen.push(follower);
   }
   count(chosen, (candidate) => candidate.inTopic);
@@ -93,7 +102,7 @@ function placeOne(candidates: readonly Candidate[], replicationFactor: number): 
   return chosen.map((candidate) => candidate.id);
 }
 
-function isSameMachine(a: Site, b: Site): boolean {
+function isSameMachine(a: UsableBroker, b: UsableBroker): boolean {
   return a.machine !== null && a.machine === b.machine && a.rack === b.rack;
 }
 

@@ -101,7 +101,7 @@ function reassign(
   const original = partition.reassignment?.original ?? partition.replicas;
   const goal = { ...goalOf(image, topic, partition), unclean: false };
   const record = changePartition(partition, goal, assignmentFor(original, target ?? original));
-  if (record && losesCopies(topic, partition, record)) throw onlyCopies(partition);
+  if (record && leavesTooFewInSync(topic, partition, record)) throw tooFewInSyncError(partition);
   return record;
 }
 
@@ -120,13 +120,13 @@ function assignmentFor(original: readonly number[], target: readonly number[]): 
  * True if the change would leave too few in-sync replicas. Cancelling or replacing a reassignment deletes the
  * replicas that it added, which may be among the last to have the acknowledged records.
  */
-function losesCopies(topic: TopicImage, before: PartitionImage, after: PartitionImage): boolean {
-  const isGivenUp = [...before.isr, ...before.elr].some((id) => !after.replicas.includes(id));
+function leavesTooFewInSync(topic: TopicImage, before: PartitionImage, after: PartitionImage): boolean {
+  const removesEligibleReplica = [...before.isr, ...before.elr].some((id) => !after.replicas.includes(id));
   const isLeaderless = after.leader === NO_LEADER && before.leader !== NO_LEADER;
-  return isGivenUp && (isLeaderless || after.isr.length < minIsrOf(topic, after));
+  return removesEligibleReplica && (isLeaderless || after.isr.length < minIsrOf(topic, after));
 }
 
-function onlyCopies({ isr }: PartitionImage): KafkaError {
+function tooFewInSyncError({ isr }: PartitionImage): KafkaError {
   return new KafkaError(
     'INVALID_REPLICA_ASSIGNMENT',
     `too few of the other replicas are in sync; keep more of [${isr.join(', ')}], or wait until others are`,
@@ -136,10 +136,10 @@ function onlyCopies({ isr }: PartitionImage): KafkaError {
 /** Lists the reassignments in progress for the requested partitions, or for all partitions. */
 export function listReassignments(
   image: MetadataImage,
-  { topics: asked }: ListPartitionReassignmentsRequest,
+  { topics: requested }: ListPartitionReassignmentsRequest,
 ): Decision<ListPartitionReassignmentsResponse> {
   const wanted =
-    asked && partitionsByTopic(asked.map(({ name, partitionIndexes }) => [name, partitionIndexes]));
+    requested && partitionsByTopic(requested.map(({ name, partitionIndexes }) => [name, partitionIndexes]));
   const topics = image
     .sortedTopics()
     .filter(({ name }) => !wanted || wanted.has(name))

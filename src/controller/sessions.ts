@@ -23,7 +23,7 @@ interface Session {
  * The minimum session time left to the previous controller. If it is alive, this is enough for it to discover
  * the new controller and send a heartbeat.
  */
-const SUCCESSION_MS = 300;
+const FAILOVER_GRACE_MS = 300;
 /** A tick that comes later than this many intervals after the one before counts as a stall. */
 const TICKS_PER_STALL = 2;
 
@@ -78,12 +78,12 @@ export class BrokerSessions {
   }
 
   /**
-   * Shortens the previous leader's session by the time it has been silent. At least `SUCCESSION_MS` remain,
+   * Shortens the previous leader's session by the time it has been silent. At least `FAILOVER_GRACE_MS` remain,
    * because the silence may have been caused by a pause of this node.
    */
   wasSilent(brokerId: number, silentMs: number): void {
     const session = this.#sessions.get(brokerId);
-    const spentMs = Math.max(0, Math.min(silentMs, this.#sessionTimeoutMs - SUCCESSION_MS));
+    const spentMs = Math.max(0, Math.min(silentMs, this.#sessionTimeoutMs - FAILOVER_GRACE_MS));
     if (session) session.lastContactMs = this.#runningMs - spentMs;
   }
 
@@ -93,7 +93,7 @@ export class BrokerSessions {
 
   isLive(brokerId: number): boolean {
     const session = this.#sessions.get(brokerId);
-    return session !== undefined && !this.#isOver(session);
+    return session !== undefined && !this.#isExpired(session);
   }
 
   /** Returns the last metadata index that the broker reported as applied, or -1 if it has reported none. */
@@ -101,7 +101,7 @@ export class BrokerSessions {
     return this.#sessions.get(brokerId)?.metadataIndex ?? -1;
   }
 
-  #isOver(session: Session): boolean {
+  #isExpired(session: Session): boolean {
     return session.heldHeartbeats === 0 && this.#runningMs - session.lastContactMs >= this.#sessionTimeoutMs;
   }
 }

@@ -168,11 +168,11 @@ function checkFlush(image: MetadataImage, topic: TopicImage, records: readonly R
   const trusted = topic.partitions.flatMap(({ replicas, isr, elr }) =>
     replicas.length > 1 ? [...isr, ...elr] : [],
   );
-  const away = trusted.find((id) => image.brokers.get(id)?.fenced !== false);
-  if (away === undefined) return;
+  const offline = trusted.find((id) => image.brokers.get(id)?.fenced !== false);
+  if (offline === undefined) return;
   throw new KafkaError(
     'INVALID_CONFIG',
-    `broker ${away} is offline, and flush=${topic.config.flush} determines whether it lost records of ${topic.name}; start it first`,
+    `broker ${offline} is offline, and flush=${topic.config.flush} determines whether it lost records of ${topic.name}; start it first`,
   );
 }
 

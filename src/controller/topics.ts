@@ -109,7 +109,7 @@ export class Topics {
     const replicas = placeReplicas(image, {
       count,
       replicationFactor,
-      topicSoFar: [],
+      existingReplicas: [],
       start,
       clusterLoad: budget.clusterLoad,
     });
@@ -135,10 +135,11 @@ export class Topics {
 
   delete(image: MetadataImage, request: DeleteTopicsRequest): Decision<DeleteTopicsResponse> {
     const draft = new Draft(image);
-    const responses = request.topics.map((wanted) => {
-      const topic = wanted.name === null ? image.topics.get(wanted.topicId) : image.topicByName(wanted.name);
-      const outcome = attempt(() => deleteOne(draft, wanted, topic));
-      return { name: topic?.name ?? wanted.name, topicId: topic?.id ?? wanted.topicId, ...outcome };
+    const responses = request.topics.map((requested) => {
+      const topic =
+        requested.name === null ? image.topics.get(requested.topicId) : image.topicByName(requested.name);
+      const outcome = attempt(() => deleteOne(draft, requested, topic));
+      return { name: topic?.name ?? requested.name, topicId: topic?.id ?? requested.topicId, ...outcome };
     });
     return { draft, reply: () => ({ throttleTimeMs: 0, responses }) };
   }
@@ -151,12 +152,12 @@ export class Topics {
     const draft = new Draft(image);
     const budget = this.#budgetOf(image);
     const counts = countBy(request.topics.map(({ name }) => name));
-    const results = request.topics.map((wanted) => {
+    const results = request.topics.map((requested) => {
       const outcome = attempt(() => {
-        checkNamedOnce(counts, wanted.name);
-        this.#addToOne(draft, wanted, budget, start);
+        checkNamedOnce(counts, requested.name);
+        this.#addToOne(draft, requested, budget, start);
       });
-      return { name: wanted.name, ...outcome };
+      return { name: requested.name, ...outcome };
     });
     const response = { throttleTimeMs: 0, results };
     return { draft: request.validateOnly ? new Draft(image) : draft, reply: () => response };
@@ -164,23 +165,23 @@ export class Topics {
 
   #addToOne(
     draft: Draft,
-    wanted: CreatePartitionsRequest['topics'][number],
+    requested: CreatePartitionsRequest['topics'][number],
     budget: Budget,
     start: number,
   ): void {
-    const topic = draft.image.topicByName(wanted.name);
-    if (!topic) throw unknownTopic(wanted.name);
+    const topic = draft.image.topicByName(requested.name);
+    if (!topic) throw unknownTopic(requested.name);
     const before = topic.partitions.length;
-    const count = wanted.count - before;
+    const count = requested.count - before;
     if (count < 1)
       throw new KafkaError(
         'INVALID_PARTITIONS',
-        `the topic ${topic.name} has ${before} partitions; the new count must be higher, not ${wanted.count}`,
+        `the topic ${topic.name} has ${before} partitions; the new count must be higher, not ${requested.count}`,
       );
     this.#checkBudget(budget, count);
-    const topicSoFar = topic.partitions.map(targetReplicasOf);
-    const replicationFactor = topicSoFar[0]?.length ?? 1;
-    const chosen = wanted.assignments?.map((assignment) => assignment.brokerIds);
+    const existingReplicas = topic.partitions.map(targetReplicasOf);
+    const replicationFactor = existingReplicas[0]?.length ?? 1;
+    const chosen = requested.assignments?.map((assignment) => assignment.brokerIds);
     if (chosen && chosen.length !== count)
       throw new KafkaError(
         'INVALID_REPLICA_ASSIGNMENT',
@@ -192,7 +193,7 @@ export class Topics {
       placeReplicas(draft.image, {
         count,
         replicationFactor,
-        topicSoFar,
+        existingReplicas,
         start,
         clusterLoad: budget.clusterLoad,
       });
@@ -200,7 +201,7 @@ export class Topics {
     draft.pushAll(
       added.map((replicas, i) => newPartitionRecord(draft.image, topic.id, before + i, replicas)),
     );
-    draft.note({ topic: topic.name, topicId: topic.id, partitions: wanted.count }, 'Added partitions');
+    draft.note({ topic: topic.name, topicId: topic.id, partitions: requested.count }, 'Added partitions');
     budget.left -= count;
   }
 
@@ -227,16 +228,16 @@ export class Topics {
 
 function deleteOne(
   draft: Draft,
-  wanted: DeleteTopicsRequest['topics'][number],
+  requested: DeleteTopicsRequest['topics'][number],
   topic: TopicImage | undefined,
 ): void {
-  if (wanted.name !== null && wanted.topicId !== ZERO_UUID)
+  if (requested.name !== null && requested.topicId !== ZERO_UUID)
     throw new KafkaError('INVALID_REQUEST', 'name a topic by its name or by its id, not by both');
-  if (wanted.name === OFFSETS_TOPIC_NAME || wanted.topicId === OFFSETS_TOPIC_ID)
+  if (requested.name === OFFSETS_TOPIC_NAME || requested.topicId === OFFSETS_TOPIC_ID)
     throw new KafkaError('INVALID_TOPIC_EXCEPTION', `${OFFSETS_TOPIC_NAME} cannot be deleted; delete groups`);
-  if (!topic && wanted.name === null)
-    throw new KafkaError('UNKNOWN_TOPIC_ID', `no topic has the id ${wanted.topicId}`);
-  if (!topic || !draft.image.topics.has(topic.id)) throw unknownTopic(wanted.name ?? topic?.name ?? '');
+  if (!topic && requested.name === null)
+    throw new KafkaError('UNKNOWN_TOPIC_ID', `no topic has the id ${requested.topicId}`);
+  if (!topic || !draft.image.topics.has(topic.id)) throw unknownTopic(requested.name ?? topic?.name ?? '');
   draft.push({ type: 'RemoveTopic', topicId: topic.id });
   draft.note({ topic: topic.name, topicId: topic.id }, 'Deleted a topic');
 }
@@ -251,11 +252,11 @@ function created({ topicDefaults }: MetadataImage, topic: TopicImage | undefined
     topicId: topic && !validateOnly ? topic.id : ZERO_UUID,
     numPartitions: topic?.partitions.length ?? -1,
     replicationFactor: topic?.partitions[0]?.replicas.length ?? -1,
-    configs: topic ? effectiveTopicConfigs(topic.configs, topicDefaults).map(shown) : null,
+    configs: topic ? effectiveTopicConfigs(topic.configs, topicDefaults).map(describeConfig) : null,
   };
 }
 
 /** Formats a config for the CreateTopics response, which includes the topic's effective configs (KIP-525). */
-function shown({ definition: { name }, value, source }: EffectiveTopicConfig) {
+function describeConfig({ definition: { name }, value, source }: EffectiveTopicConfig) {
   return { name, value, readOnly: false, configSource: source, isSensitive: false };
 }

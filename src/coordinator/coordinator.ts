@@ -281,7 +281,7 @@ export class GroupCoordinator {
   readonly fetchOffsets: Handles<typeof OffsetFetch> = (request) =>
     this.#handle(OffsetFetch, request, async (term) => {
       const image = await term.log.read();
-      const groups = request.groups.map((asked) => fetchOffsets(image, asked, request.requireStable));
+      const groups = request.groups.map((requested) => fetchOffsets(image, requested, request.requireStable));
       return { throttleTimeMs: 0, groups };
     });
 
@@ -427,11 +427,11 @@ export class GroupCoordinator {
     const { groups, isLast } = nextGroups(image, term.expiring);
     if (isLast) term.expiring = undefined;
     const expired = expiredOffsets(image, groups, now.wallMs, this.#limits, this.#phaseOf);
-    if (expired.length > 0) this.#forget(term, expired);
+    if (expired.length > 0) this.#removeExpired(term, expired);
   }
 
   /** Removes expired offsets and groups. If leadership is lost first, the next coordinator removes them. */
-  #forget(term: Term, expired: readonly MetadataRecord[]): void {
+  #removeExpired(term: Term, expired: readonly MetadataRecord[]): void {
     this.#logger.info({ removals: expired.length }, 'Committed offsets expired');
     const groupIds = new Set(expired.flatMap((record) => ('groupId' in record ? record.groupId : [])));
     term.log

@@ -60,7 +60,7 @@ export interface Due extends Outcome {
  */
 type CommitDecision = ReturnType<typeof decideCommit> & { readonly created: readonly MetadataRecord[] };
 
-const NOTHING: readonly DelayedResponse[] = [];
+const NO_RESPONSES: readonly DelayedResponse[] = [];
 
 export class GroupCoordinatorCore {
   readonly #limits: GroupLimits;
@@ -102,19 +102,19 @@ export class GroupCoordinatorCore {
       this.#classic.drop(groupId);
       const decision = this.#consumer.heartbeat(image, request, client, now);
       const records = this.#withDowngrade(image, groupId, decision.records, now);
-      return { ...decision, records: [...created, ...records], responses: NOTHING };
+      return { ...decision, records: [...created, ...records], responses: NO_RESPONSES };
     }
     checkGroupId(groupId, this.#limits);
     if (request.memberEpoch !== JOIN_EPOCH) throw new KafkaError('UNKNOWN_MEMBER_ID');
-    const takeover = toConsumerGroup(image, groupId, classic.state, now);
-    const taken = after(image, takeover);
-    const { records, reply } = this.#consumer.heartbeat(taken, request, client, now);
-    this.#consumer.expect(taken, groupId, now);
+    const upgrade = toConsumerGroup(image, groupId, classic.state, now);
+    const upgraded = after(image, upgrade);
+    const { records, reply } = this.#consumer.heartbeat(upgraded, request, client, now);
+    this.#consumer.startSessions(upgraded, groupId, now);
     this.#classic.drop(groupId);
     return {
-      records: [...takeover, ...records],
+      records: [...upgrade, ...records],
       reply,
-      responses: classic.dissolve('REBALANCE_IN_PROGRESS'),
+      responses: classic.rejectPending('REBALANCE_IN_PROGRESS'),
     };
   }
 
@@ -213,7 +213,7 @@ export class GroupCoordinatorCore {
     });
     if (left.length > 0) {
       const records = this.#consumer.leave(image, groupId, left, now);
-      outcomes.push({ records: this.#withDowngrade(image, groupId, records, now), responses: NOTHING });
+      outcomes.push({ records: this.#withDowngrade(image, groupId, records, now), responses: NO_RESPONSES });
     }
     return {
       // Each outcome's records contain the group's full state, so only the last set is needed.
@@ -231,7 +231,7 @@ export class GroupCoordinatorCore {
   /** Drops a pending JoinGroup or SyncGroup request whose client has disconnected. */
   abandoned(image: MetadataImage, request: JoinGroupRequest | SyncGroupRequest, now: Now): Outcome {
     const { groupId } = request;
-    if (!this.#classic.get(groupId)) return { records: [], responses: NOTHING };
+    if (!this.#classic.get(groupId)) return { records: [], responses: NO_RESPONSES };
     return this.#classic.act(image, groupId, now, (group) => group.abandoned(request, now.monotonicMs));
   }
 
@@ -290,7 +290,7 @@ export class GroupCoordinatorCore {
     const stalledMs = this.#consumer.extendAfterStall(now.monotonicMs);
     for (const removal of this.#consumer.tick(image, now)) {
       const records = this.#withDowngrade(image, removal.groupId, removal.records, now);
-      due.push({ ...removal, records, responses: NOTHING });
+      due.push({ ...removal, records, responses: NO_RESPONSES });
     }
     // After a stall of this node, visit every group to extend its deadlines.
     for (const groupId of this.#classic.due(stalledMs > 0 ? Number.POSITIVE_INFINITY : now.monotonicMs)) {
@@ -309,12 +309,12 @@ export class GroupCoordinatorCore {
   /** Resets a classic group to its stored state after a failed append, and fails its pending requests. */
   reload(image: MetadataImage, groupId: string, now: Now): readonly DelayedResponse[] {
     const group = this.#classic.get(groupId);
-    if (!group) return NOTHING;
+    if (!group) return NO_RESPONSES;
     this.#classic.drop(groupId);
     const stored = image.groups.get(groupId);
     if (stored?.kind === 'classic' && stored.members.size > 0)
       this.#classic.load(groupId, stored, now, group);
-    return group.dissolve('COORDINATOR_NOT_AVAILABLE');
+    return group.rejectPending('COORDINATOR_NOT_AVAILABLE');
   }
 
   /** Returns the state of a classic group, or undefined if no such group is in memory. */
@@ -341,10 +341,10 @@ export class GroupCoordinatorCore {
     const group = left?.groups.get(groupId);
     if (!left || !shouldDowngrade(group)) return records;
     const generation = image.groups.get(groupId)?.assignmentEpoch ?? group.assignmentEpoch;
-    const handover = toClassicGroup(left, group, generation);
-    this.#classic.load(groupId, after(left, handover).groups.get(groupId), now);
+    const downgrade = toClassicGroup(left, group, generation);
+    this.#classic.load(groupId, after(left, downgrade).groups.get(groupId), now);
     this.#consumer.forget(groupId);
-    return [...records, ...handover];
+    return [...records, ...downgrade];
   }
 }
 

@@ -47,7 +47,7 @@ export class GroupLog {
   #waitingCommits = 0;
   #batchesInFlight = 0;
   /** The member maps for which `#proposeCommits` has already reserved an offset in `__consumer_offsets`. */
-  readonly #shownMembers = new WeakSet<GroupImage['members']>();
+  readonly #membersWithReservedOffset = new WeakSet<GroupImage['members']>();
   /** For each group, the newest append of its records that is not committed yet. */
   readonly #tails = new Map<string, Promise<unknown>>();
 
@@ -60,7 +60,7 @@ export class GroupLog {
     try {
       return this.#log.speculativeImage();
     } catch (error) {
-      throw asCoordinator(error);
+      throw toCoordinatorError(error);
     }
   }
 
@@ -90,25 +90,25 @@ export class GroupLog {
       const problem = `at most ${this.#commitsPendingMax} commits may wait for the metadata log`;
       return Promise.reject(new LimitError('COORDINATOR_LOAD_IN_PROGRESS', 'commitsPendingMax', problem));
     }
-    const gathered = new Promise<MetadataImage>((resolve, reject) => {
+    const committed = new Promise<MetadataImage>((resolve, reject) => {
       this.#waiting.push({ record, resolve, reject });
     });
     this.#waitingCommits += record.commits.length;
     if (this.#batchesInFlight === 0) this.appendWaiting();
-    return gathered;
+    return committed;
   }
 
   async read(): Promise<MetadataImage> {
     try {
       return await this.#log.read();
     } catch (error) {
-      throw asCoordinator(error);
+      throw toCoordinatorError(error);
     }
   }
 
   /** Appends the waiting commits now, so that `image()` includes them. */
   appendWaiting(): void {
-    for (const batch of inEntries(this.#take())) this.#appendBatch(batch);
+    for (const batch of splitIntoEntries(this.#take())) this.#appendBatch(batch);
   }
 
   /** Rejects all waiting commits. */
@@ -142,8 +142,8 @@ export class GroupLog {
     const { groups } = this.image();
     const withReservedOffsets = records.map((record) => {
       const members = groups.get(record.groupId)?.members;
-      if (!members || members.size === 0 || this.#shownMembers.has(members)) return record;
-      this.#shownMembers.add(members);
+      if (!members || members.size === 0 || this.#membersWithReservedOffset.has(members)) return record;
+      this.#membersWithReservedOffset.add(members);
       return { ...record, commits: [...record.commits.slice(0, 1), ...record.commits] };
     });
     return this.#propose(withReservedOffsets);
@@ -153,7 +153,7 @@ export class GroupLog {
     try {
       return await this.#log.propose(records);
     } catch (error) {
-      throw asCoordinator(error);
+      throw toCoordinatorError(error);
     }
   }
 
@@ -161,7 +161,7 @@ export class GroupLog {
     try {
       await this.#log.confirm();
     } catch (error) {
-      throw asCoordinator(error);
+      throw toCoordinatorError(error);
     }
   }
 
@@ -174,7 +174,7 @@ export class GroupLog {
 }
 
 /** Translates errors of the controller into those that clients expect of a coordinator. */
-function asCoordinator(error: unknown): unknown {
+function toCoordinatorError(error: unknown): unknown {
   if (!(error instanceof KafkaError)) return error;
   if (error.code === 'NOT_CONTROLLER') return new KafkaError('NOT_COORDINATOR', undefined, { cause: error });
   // Consumers treat a throttled commit as fatal, whereas every client retries COORDINATOR_LOAD_IN_PROGRESS.
@@ -183,7 +183,7 @@ function asCoordinator(error: unknown): unknown {
   return error;
 }
 
-function inEntries(waiting: readonly Waiting[]): Waiting[][] {
+function splitIntoEntries(waiting: readonly Waiting[]): Waiting[][] {
   const entries: Waiting[][] = [];
   let bytes = ENTRY_BYTES;
   for (const each of waiting) {
@@ -198,7 +198,10 @@ function inEntries(waiting: readonly Waiting[]): Waiting[][] {
   return entries;
 }
 
-/** An upper bound on the size, since a character has up to three bytes. */
+/**
+ * Returns an upper bound on a record's encoded size. Each UTF-16 code unit needs at most three bytes in
+ * UTF-8.
+ */
 function bytesOf({ groupId, commits }: Offsets): number {
   return commits.reduce(
     (bytes, { metadata }) => bytes + COMMIT_BYTES + 3 * metadata.length,

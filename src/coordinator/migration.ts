@@ -107,11 +107,11 @@ export function toClassicGroup(
     });
     const subscribedBy = metadataOf({ protocols }, protocolName ?? '');
     const assignment = writeAssignment({ assignedPartitions, userData: null }, subscribedBy);
-    const alone = { assignedPartitions: [], partitionsPendingRevocation: [] };
+    const unassigned = { assignedPartitions: [], partitionsPendingRevocation: [] };
     records.push(
       // Removing the member first also clears its target assignment.
       { type: 'RemoveGroupMember', groupId, memberId },
-      { type: 'GroupMember', groupId, ...member, ...alone, classic: { protocols, assignment } },
+      { type: 'GroupMember', groupId, ...member, ...unassigned, classic: { protocols, assignment } },
     );
   }
   return records;

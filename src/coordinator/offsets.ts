@@ -34,20 +34,20 @@ export function decideCommit(
   const commits: Commit[] = [];
   const topics = request.topics.map(({ name = '', topicId, partitions }) => {
     const topic = resolveTopic(image, topicId, name);
-    const responses = partitions.map((asked) => {
-      const problem = topic ? commitProblem(asked, topic, limits) : unknownTopic(topicId);
+    const responses = partitions.map((requested) => {
+      const problem = topic ? commitProblem(requested, topic, limits) : unknownTopic(topicId);
       const errorCode = ERROR_CODE[problem];
       if (topic && errorCode === ERROR_CODE.NONE) {
         commits.push({
           topicId: topic.id,
-          partition: asked.partitionIndex,
-          offset: asked.committedOffset,
-          leaderEpoch: asked.committedLeaderEpoch,
-          metadata: asked.committedMetadata ?? '',
+          partition: requested.partitionIndex,
+          offset: requested.committedOffset,
+          leaderEpoch: requested.committedLeaderEpoch,
+          metadata: requested.committedMetadata ?? '',
           commitTimestampMs: wallMs,
         });
       }
-      return { partitionIndex: asked.partitionIndex, errorCode };
+      return { partitionIndex: requested.partitionIndex, errorCode };
     });
     return { name, topicId, partitions: responses };
   });
@@ -106,13 +106,13 @@ function checkMember(group: GroupImage | undefined, memberId: string, epoch: num
 }
 
 function commitProblem(
-  asked: OffsetCommitRequest['topics'][number]['partitions'][number],
+  requested: OffsetCommitRequest['topics'][number]['partitions'][number],
   { partitions }: TopicImage,
   limits: GroupLimits,
 ): ErrorName {
-  if (asked.partitionIndex < 0 || asked.partitionIndex >= partitions.length)
+  if (requested.partitionIndex < 0 || requested.partitionIndex >= partitions.length)
     return 'UNKNOWN_TOPIC_OR_PARTITION';
-  if ((asked.committedMetadata?.length ?? 0) > limits.offsetMetadataBytesMax)
+  if ((requested.committedMetadata?.length ?? 0) > limits.offsetMetadataBytesMax)
     return 'OFFSET_METADATA_TOO_LARGE';
   return 'NONE';
 }
@@ -121,8 +121,12 @@ function commitProblem(
  * Returns a group's committed offsets, with -1 for partitions that have none. With `requireStable`, a
  * partition with a pending transactional commit fails with UNSTABLE_OFFSET_COMMIT (KIP-447).
  */
-export function fetchOffsets(image: MetadataImage, asked: RequestedGroup, requireStable = false): FoundGroup {
-  const { groupId, memberId, memberEpoch } = asked;
+export function fetchOffsets(
+  image: MetadataImage,
+  requested: RequestedGroup,
+  requireStable = false,
+): FoundGroup {
+  const { groupId, memberId, memberEpoch } = requested;
   const group = image.groups.get(groupId);
   // As in Apache Kafka, members of classic groups are not validated, because some clients send no generation.
   const isMember = memberEpoch !== NO_EPOCH || !!memberId;
@@ -135,7 +139,7 @@ export function fetchOffsets(image: MetadataImage, asked: RequestedGroup, requir
       throw error;
     }
   }
-  const wanted = asked.topics ?? allPartitions(group);
+  const wanted = requested.topics ?? allPartitions(group);
   const topics = wanted.map(({ name, topicId, partitionIndexes }) => {
     const topic = resolveTopic(image, topicId, name ?? '');
     // An unknown topic id is an error. An unknown name is not, because the topic may be created later.

@@ -20,7 +20,7 @@ export interface AclFilter {
 export function matchesFilter(acl: AclImage, filter: AclFilter): boolean {
   return (
     fits(filter.resourceTypeFilter, acl.resourceType, RESOURCE.any) &&
-    hasWantedPattern(acl, filter) &&
+    matchesPatternFilter(acl, filter) &&
     fits(filter.principalFilter, acl.principal, null) &&
     fits(filter.hostFilter, acl.host, null) &&
     fits(filter.operation, acl.operation, OPERATION.any) &&
@@ -30,7 +30,10 @@ export function matchesFilter(acl: AclImage, filter: AclFilter): boolean {
 
 const fits = <T>(wanted: T, value: T, any: T): boolean => wanted === any || wanted === value;
 
-function hasWantedPattern(acl: AclImage, { resourceNameFilter: name, patternTypeFilter: type }: AclFilter) {
+function matchesPatternFilter(
+  acl: AclImage,
+  { resourceNameFilter: name, patternTypeFilter: type }: AclFilter,
+) {
   if (type !== PATTERN.any && type !== PATTERN.match && type !== acl.patternType) return false;
   if (name === null || name === acl.resourceName) return true;
   return type === PATTERN.match && coversName(acl, name);

@@ -206,12 +206,12 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, TopicConfigDefinition> = new Map
  * Configs that affect durability and data loss. They have no dynamic cluster-wide default, so that changing a
  * default cannot affect existing topics.
  */
-const OF_EACH_TOPIC = new Set(['min.insync.replicas', 'unclean.leader.election.enable', 'cleanup.policy']);
+const PER_TOPIC_ONLY = new Set(['min.insync.replicas', 'unclean.leader.election.enable', 'cleanup.policy']);
 
 /** Topic configs that have a dynamic cluster-wide default, keyed by the Kafka broker config that sets it. */
 export const TOPIC_DEFAULTS: ReadonlyMap<string, TopicConfigDefinition> = new Map(
   Object.entries<TopicConfigRow>(TABLE).flatMap(([name, row]) =>
-    row.brokerConfig === undefined || OF_EACH_TOPIC.has(name) ? [] : [[row.brokerConfig, { name, ...row }]],
+    row.brokerConfig === undefined || PER_TOPIC_ONLY.has(name) ? [] : [[row.brokerConfig, { name, ...row }]],
   ),
 );
 
@@ -288,22 +288,23 @@ function valueProblem(definition: TopicConfigDefinition, value: string): string 
   const given = JSON.stringify(value);
   if ('values' in definition) {
     if (definition.values.includes(value)) return undefined;
-    const meant = definition.type === 'enum' ? `; did you mean ${nearest(value, definition.values)}?` : '';
-    return `${definition.values.join(' or ')}, not ${given}${meant}`;
+    const suggestion =
+      definition.type === 'enum' ? `; did you mean ${nearest(value, definition.values)}?` : '';
+    return `${definition.values.join(' or ')}, not ${given}${suggestion}`;
   }
   if ('item' in definition) {
     const wrong = itemsOf(value).find((item) => !definition.item.test(item));
     return wrong === undefined ? undefined : `a list of ${definition.form.replaceAll('`', '')}, not ${given}`;
   }
   const { type, min, max } = definition;
-  const isWhole = type !== 'double';
-  const number = (isWhole ? /^-?\d{1,19}$/ : /^\d{1,19}(\.\d{1,19})?$/).test(value)
-    ? (isWhole ? BigInt : Number)(value)
+  const isInteger = type !== 'double';
+  const number = (isInteger ? /^-?\d{1,19}$/ : /^\d{1,19}(\.\d{1,19})?$/).test(value)
+    ? (isInteger ? BigInt : Number)(value)
     : Number.NaN;
   if (number >= min && number <= max) return undefined;
-  const meant = Number.isNaN(number) ? '' : `; did you mean ${number < min ? min : max}?`;
+  const suggestion = Number.isNaN(number) ? '' : `; did you mean ${number < min ? min : max}?`;
   const range = max === LONG_MAX ? `from ${min}` : `from ${min} to ${max}`;
-  return `a ${isWhole ? 'whole ' : ''}number ${range}, not ${given}${meant}`;
+  return `a ${isInteger ? 'whole ' : ''}number ${range}, not ${given}${suggestion}`;
 }
 
 /** Returns the typed configs of a topic, from those that it sets and the defaults of the cluster. */

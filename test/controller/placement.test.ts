@@ -1,19 +1,19 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { type Load, place, type Site } from '../../src/controller/placement.ts';
+import { assignReplicas, type Load, type UsableBroker } from '../../src/controller/placement.ts';
 import { Harness } from './support/harness.ts';
 
 const spread = (counts: number[]) => Math.max(...counts) - Math.min(...counts);
 
-function countsOf(sites: readonly Site[], placed: readonly (readonly number[])[]) {
-  const leaders = sites.map(({ id }) => placed.filter(([leader]) => leader === id).length);
-  const replicas = sites.map(({ id }) => placed.filter((ids) => ids.includes(id)).length);
+function countsOf(brokers: readonly UsableBroker[], placed: readonly (readonly number[])[]) {
+  const leaders = brokers.map(({ id }) => placed.filter(([leader]) => leader === id).length);
+  const replicas = brokers.map(({ id }) => placed.filter((ids) => ids.includes(id)).length);
   return { leaders, replicas };
 }
 
-const loads = (sites: readonly Site[], numbers: readonly number[]) =>
+const loads = (brokers: readonly UsableBroker[], numbers: readonly number[]) =>
   new Map<number, Load>(
-    sites.map(({ id }, i) => [id, { leaders: numbers[i] ?? 0, replicas: 3 * (numbers[i] ?? 0) }]),
+    brokers.map(({ id }, i) => [id, { leaders: numbers[i] ?? 0, replicas: 3 * (numbers[i] ?? 0) }]),
   );
 
 const requests = fc
@@ -26,7 +26,7 @@ const requests = fc
     load: fc.array(fc.nat(20), { maxLength: 12 }),
   })
   .map(({ racks, perMachine, replicationFactor, load, ...rest }) => {
-    const sites = racks.flatMap((size, r) =>
+    const brokers = racks.flatMap((size, r) =>
       Array.from({ length: size }, (_, i) => ({
         id: 10 * i + r,
         rack: racks.length === 1 ? null : `r${r}`,
@@ -39,10 +39,10 @@ const requests = fc
       racks: racks.length,
       request: {
         ...rest,
-        sites,
-        replicationFactor: Math.min(replicationFactor, sites.length),
-        topicSoFar: [],
-        clusterLoad: loads(sites, load),
+        brokers,
+        replicationFactor: Math.min(replicationFactor, brokers.length),
+        existingReplicas: [],
+        clusterLoad: loads(brokers, load),
       },
     };
   });
@@ -50,12 +50,13 @@ const requests = fc
 test('replicas are on as many racks and machines as there can be; leaders and replicas are even', () => {
   fc.assert(
     fc.property(requests, ({ request, racks, equalRacks }) => {
-      const { sites, replicationFactor } = request;
-      const placed = place(request);
+      const { brokers, replicationFactor } = request;
+      const placed = assignReplicas(request);
       expect(placed.length).toBe(request.partitions);
-      expect(place(request)).toEqual(placed);
-      const machineOf = ({ id, rack, machine }: Site) => (machine === null ? id : `${rack} ${machine}`);
-      const machines = new Map(sites.map((site) => [site.id, machineOf(site)]));
+      expect(assignReplicas(request)).toEqual(placed);
+      const machineOf = ({ id, rack, machine }: UsableBroker) =>
+        machine === null ? id : `${rack} ${machine}`;
+      const machines = new Map(brokers.map((broker) => [broker.id, machineOf(broker)]));
       const machineCount = new Set(machines.values()).size;
       for (const ids of placed) {
         expect(new Set(ids).size).toBe(replicationFactor);
@@ -63,12 +64,12 @@ test('replicas are on as many racks and machines as there can be; leaders and re
         expect(used).toBe(Math.min(machineCount, replicationFactor));
         const perRack = new Map<string | null, number>();
         for (const id of ids) {
-          const rack = sites.find((site) => site.id === id)?.rack ?? null;
+          const rack = brokers.find((broker) => broker.id === id)?.rack ?? null;
           perRack.set(rack, (perRack.get(rack) ?? 0) + 1);
         }
         expect(perRack.size).toBe(Math.min(racks, replicationFactor));
       }
-      const { leaders, replicas } = countsOf(sites, placed);
+      const { leaders, replicas } = countsOf(brokers, placed);
       expect(spread(leaders)).toBeLessThanOrEqual(1);
       if (equalRacks) expect(spread(replicas)).toBeLessThanOrEqual(2);
     }),
@@ -77,12 +78,19 @@ test('replicas are on as many racks and machines as there can be; leaders and re
 });
 
 test('cluster load breaks ties, so many small topics are balanced too', () => {
-  const sites = [1, 2, 3, 4, 5].map((id) => ({ id, rack: null, machine: null }));
-  const clusterLoad = loads(sites, []);
+  const brokers = [1, 2, 3, 4, 5].map((id) => ({ id, rack: null, machine: null }));
+  const clusterLoad = loads(brokers, []);
   const placed: number[][] = [];
   for (let i = 0; i < 50; i++) {
     const start = (i * 0.37) % 1;
-    const [ids] = place({ sites, partitions: 1, replicationFactor: 3, topicSoFar: [], clusterLoad, start });
+    const [ids] = assignReplicas({
+      brokers,
+      partitions: 1,
+      replicationFactor: 3,
+      existingReplicas: [],
+      clusterLoad,
+      start,
+    });
     if (!ids) throw new Error('nothing placed');
     placed.push(ids);
     ids.forEach((id, at) => {
@@ -92,22 +100,22 @@ test('cluster load breaks ties, so many small topics are balanced too', () => {
       if (at === 0) load.leaders++;
     });
   }
-  const { leaders, replicas } = countsOf(sites, placed);
+  const { leaders, replicas } = countsOf(brokers, placed);
   expect(spread(leaders)).toBe(0);
   expect(spread(replicas)).toBeLessThanOrEqual(1);
 });
 
 test('the leaders of a lost broker go to many others', () => {
-  const sites = [1, 2, 3, 4].map((id) => ({ id, rack: null, machine: null }));
-  const placed = place({
-    sites,
+  const brokers = [1, 2, 3, 4].map((id) => ({ id, rack: null, machine: null }));
+  const placed = assignReplicas({
+    brokers,
     partitions: 12,
     replicationFactor: 3,
-    topicSoFar: [],
+    existingReplicas: [],
     clusterLoad: new Map(),
     start: 0,
   });
-  for (const { id } of sites) {
+  for (const { id } of brokers) {
     const heirs = placed.filter(([leader]) => leader === id).map(([, second]) => second);
     expect(new Set(heirs).size).toBeGreaterThanOrEqual(2);
   }

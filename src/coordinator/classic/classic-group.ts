@@ -54,7 +54,7 @@ export class ClassicGroup {
    * Set during the initial rebalance delay: its latest end, and whether a member joined since it was last
    * extended.
    */
-  #initialDelay: { readonly endMs: number; hasNewcomer: boolean } | undefined;
+  #initialDelay: { readonly endMs: number; hasNewMember: boolean } | undefined;
   #isStored = true;
   #dueMs = Number.NEGATIVE_INFINITY;
   /** The reason for the last rebalance, for logging. */
@@ -118,9 +118,9 @@ export class ClassicGroup {
       } else if (this.#pendingMemberIds.delete(memberId)) {
         this.#add(joining, memberId, nowMs);
       } else if (memberId !== '') {
-        this.#joinAgain(this.#members.named(request), joining, nowMs);
+        this.#rejoin(this.#members.named(request), joining, nowMs);
       } else if (joining.requiresKnownMemberId && groupInstanceId === null) {
-        this.#promise(newMemberId, nowMs + request.sessionTimeoutMs);
+        this.#addPendingMember(newMemberId, nowMs + request.sessionTimeoutMs);
         throw new JoinRejection('MEMBER_ID_REQUIRED', newMemberId);
       } else {
         this.#add(joining, newMemberId, nowMs);
@@ -195,21 +195,21 @@ export class ClassicGroup {
   checkOrder(memberId: string, connectionId: number): void {
     const member = this.#members.get(memberId);
     if (!member) return;
-    if (connectionId < (member.committedBy ?? connectionId))
+    if (connectionId < (member.lastCommitConnectionId ?? connectionId))
       throw new KafkaError(
         'COORDINATOR_NOT_AVAILABLE',
         'the member has since committed on a newer connection',
       );
-    member.committedBy = connectionId;
+    member.lastCommitConnectionId = connectionId;
   }
 
   /**
    * Carries over each member's last commit connection, since commits from this node's earlier term may be in
    * flight.
    */
-  keepOrder(earlier: ClassicGroup): void {
+  inheritCommitOrder(earlier: ClassicGroup): void {
     for (const member of this.#members)
-      member.committedBy = earlier.#members.get(member.memberId)?.committedBy;
+      member.lastCommitConnectionId = earlier.#members.get(member.memberId)?.lastCommitConnectionId;
   }
 
   /** Drops a pending JoinGroup or SyncGroup request whose connection has closed. */
@@ -249,7 +249,7 @@ export class ClassicGroup {
   }
 
   /** Fails all pending JoinGroup and SyncGroup requests with `code`, so that the members retry. */
-  dissolve(code: ErrorName): readonly DelayedResponse[] {
+  rejectPending(code: ErrorName): readonly DelayedResponse[] {
     for (const member of this.#members) this.#responses.reject(member, code);
     return this.#responses.take();
   }
@@ -258,7 +258,7 @@ export class ClassicGroup {
    * Registers a pending member id. At the limit the oldest is dropped, so clients that never join cannot
    * exhaust memory.
    */
-  #promise(memberId: string, untilMs: number): void {
+  #addPendingMember(memberId: string, untilMs: number): void {
     const [oldest] = this.#pendingMemberIds.keys();
     if (oldest !== undefined && this.#pendingMemberIds.size >= this.#limits.groupMembersMax)
       this.#pendingMemberIds.delete(oldest);
@@ -285,17 +285,17 @@ export class ClassicGroup {
       throw new JoinRejection('GROUP_MAX_SIZE_REACHED', '');
   }
 
-  #joinAgain(known: ClassicMember, joining: JoinContext, nowMs: number): void {
+  #rejoin(known: ClassicMember, joining: JoinContext, nowMs: number): void {
     const { request } = joining;
     const isUnchanged = sameProtocols(known.protocols, request.protocols);
     // A JoinGroup from the leader of a stable group is not a retry: it requests a rebalance, for example
     // after a topic gained partitions.
-    const isRepeated =
+    const isRetry =
       this.#phase === 'CompletingRebalance' ||
       (this.#phase === 'Stable' && known.memberId !== this.#leaderId);
     const member = joined(known, request, nowMs);
     this.#members.put(member);
-    if (isUnchanged && isRepeated) this.#respondToJoin(member, nowMs);
+    if (isUnchanged && isRetry) this.#respondToJoin(member, nowMs);
     else this.#rebalance(request.reason || 'a member joined again', nowMs);
   }
 
@@ -337,7 +337,7 @@ export class ClassicGroup {
     this.#members.put(member);
     member.isNew = true;
     member.expiresAtMs = nowMs + this.#limits.groupNewMemberTimeoutMs;
-    if (this.#initialDelay) this.#initialDelay.hasNewcomer = true;
+    if (this.#initialDelay) this.#initialDelay.hasNewMember = true;
     this.#rebalance(request.reason || 'a member joined', nowMs);
   }
 
@@ -356,7 +356,7 @@ export class ClassicGroup {
       const timeoutMs = this.#members.rebalanceTimeoutMs();
       this.#deadlineMs = nowMs + timeoutMs;
       if (this.#phase === 'Empty') {
-        this.#initialDelay = { endMs: nowMs + timeoutMs, hasNewcomer: false };
+        this.#initialDelay = { endMs: nowMs + timeoutMs, hasNewMember: false };
         this.#deadlineMs = nowMs + Math.min(timeoutMs, this.#limits.groupInitialRebalanceDelayMs);
       }
       this.#phase = 'PreparingRebalance';
@@ -373,8 +373,8 @@ export class ClassicGroup {
   #onDeadline(nowMs: number): void {
     if (this.#phase === 'PreparingRebalance') {
       const first = this.#initialDelay;
-      if (first?.hasNewcomer && nowMs < first.endMs) {
-        first.hasNewcomer = false;
+      if (first?.hasNewMember && nowMs < first.endMs) {
+        first.hasNewMember = false;
         this.#deadlineMs = Math.min(first.endMs, nowMs + this.#limits.groupInitialRebalanceDelayMs);
       } else this.#completeJoin(nowMs);
       return;

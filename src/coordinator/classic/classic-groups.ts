@@ -38,7 +38,7 @@ export class ClassicGroups {
   /** Loads a group from its stored state. `earlier` is this node's previous in-memory copy, if any. */
   load(groupId: string, group: GroupImage | undefined, now: Now, earlier?: ClassicGroup): ClassicGroup {
     const loaded = new ClassicGroup(this.#limits, stateOf(group, now.monotonicMs));
-    if (earlier) loaded.keepOrder(earlier);
+    if (earlier) loaded.inheritCommitOrder(earlier);
     this.#groups.set(groupId, loaded);
     if (group && group.members.size > 0 && group.groupEpoch !== group.assignmentEpoch)
       loaded.restart(now.monotonicMs);

@@ -43,13 +43,13 @@ export function checkProtocols(
 }
 
 /** The fields of a member that are preserved when it rejoins. */
-type Known = Pick<
+type PreservedFields = Pick<
   ClassicMember,
   'memberId' | 'instanceId' | 'clientId' | 'clientHost' | 'assignment' | 'syncing' | 'hasSynced'
 >;
 
 /** Returns the member updated from its JoinGroup request, which stays pending until the join completes. */
-export function joined(known: Known, request: JoinGroupRequest, nowMs: number): ClassicMember {
+export function joined(known: PreservedFields, request: JoinGroupRequest, nowMs: number): ClassicMember {
   const { sessionTimeoutMs, rebalanceTimeoutMs, protocols } = request;
   return {
     ...known,

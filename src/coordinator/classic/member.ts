@@ -30,7 +30,7 @@ export interface ClassicMember {
   isNew: boolean;
   expiresAtMs: number;
   /** The id of the newest connection on which the member has committed offsets to this node. */
-  committedBy?: number | undefined;
+  lastCommitConnectionId?: number | undefined;
 }
 
 /** The part of a group that is stored. */

@@ -9,7 +9,7 @@ export interface AssignorMember {
   readonly memberId: string;
   /** The `group.instance.id` of a static member. Unlike the member id, it survives restarts. */
   readonly instanceId: string | null;
-  /** Ids of the topics that exist and that the member subscribed to. */
+  /** The ids of the member's subscribed topics that exist. */
   readonly topicIds: ReadonlySet<string>;
   /** The member's partitions in the previous target assignment. */
   readonly previous: ReadonlySet<PartitionKey>;

@@ -107,13 +107,13 @@ export class ConsumerGroups {
         classic === null && this.#sessions.mayBeAlive(group.groupId, holder.memberId, now.monotonicMs),
     );
     if (predecessor) group.replace(predecessor, request.memberId);
-    else if (!known) this.#checkNewcomer(group, request);
+    else if (!known) this.#checkNewMember(group, request);
     if (known && request.memberEpoch !== JOIN_EPOCH) {
       checkMemberEpoch(known, request);
       this.#sessions.checkRevocation(request.groupId, request.memberId, now.monotonicMs);
     }
-    const heard = withHeartbeat(known, request, client, classic, this.#limits, image.featureLevel);
-    const updated = known && request.memberEpoch === JOIN_EPOCH ? rejoined(group, heard) : heard;
+    const withRequest = withHeartbeat(known, request, client, classic, this.#limits, image.featureLevel);
+    const updated = known && request.memberEpoch === JOIN_EPOCH ? rejoined(group, withRequest) : withRequest;
     const session = this.#sessions.touch(
       group.groupId,
       updated,
@@ -188,7 +188,7 @@ export class ConsumerGroups {
   }
 
   /** Starts a session for each member of a group that was just upgraded from the classic protocol. */
-  expect(image: MetadataImage, groupId: string, now: Now): void {
+  startSessions(image: MetadataImage, groupId: string, now: Now): void {
     for (const member of membersOf(image.groups.get(groupId)).values())
       this.#sessions.touch(groupId, member, -1, now.monotonicMs);
   }
@@ -287,7 +287,7 @@ export class ConsumerGroups {
     return { records: group.records(), reply };
   }
 
-  #checkNewcomer(group: Group, { memberId, memberEpoch }: HeartbeatRequest): void {
+  #checkNewMember(group: Group, { memberId, memberEpoch }: HeartbeatRequest): void {
     if (memberEpoch !== JOIN_EPOCH) throw unknownMember(memberId);
     if (group.members.size >= this.#limits.groupMembersMax) throw groupIsFull(this.#limits);
   }

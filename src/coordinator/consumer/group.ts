@@ -241,29 +241,29 @@ function memberRecord(groupId: string, member: Member): RecordOf<'GroupMember'> 
 
 // Images are immutable, so their converted parts are cached: heartbeats of a group that does not change cost
 // no conversion.
-const membersRead = new WeakMap<object, Members>();
-const targetsRead = new WeakMap<object, Targets>();
+const membersCache = new WeakMap<object, Members>();
+const targetsCache = new WeakMap<object, Targets>();
 
 export function membersOf(image: GroupImage | undefined): Members {
   if (!image) return new Map();
-  let members = membersRead.get(image.members);
+  let members = membersCache.get(image.members);
   if (!members) {
     members = new Map(
       [...image.members.values()]
         .sort((a, b) => (a.memberId < b.memberId ? -1 : 1))
         .map((member) => [member.memberId, memberOf(member)]),
     );
-    membersRead.set(image.members, members);
+    membersCache.set(image.members, members);
   }
   return members;
 }
 
 function targetsOf(image: GroupImage | undefined): Targets {
   if (!image) return new Map();
-  let targets = targetsRead.get(image.targets);
+  let targets = targetsCache.get(image.targets);
   if (!targets) {
     targets = new Map([...image.targets].map(([memberId, partitions]) => [memberId, toKeys(partitions)]));
-    targetsRead.set(image.targets, targets);
+    targetsCache.set(image.targets, targets);
   }
   return targets;
 }

@@ -83,7 +83,7 @@ export function withOnly(member: Member, owned: ReadonlySet<string>): Member {
  * `groupSessionTimeoutMs`.
  */
 function sessionTimeoutOf(
-  { sessionTimeoutMs: asked = -1 }: ConsumerGroupHeartbeatRequest,
+  { sessionTimeoutMs: requestedMs = -1 }: ConsumerGroupHeartbeatRequest,
   { usesServerTimeouts }: ClientInfo,
   limits: GroupLimits,
   featureLevel: number,
@@ -91,7 +91,7 @@ function sessionTimeoutOf(
   if (!usesServerTimeouts) return limits.groupConsumerSessionTimeoutMs;
   // The metadata log stores a member's session timeout only from this feature level on.
   if (featureLevel < FEATURE_LEVEL.classicGroups) return -1;
-  const allowedMs = Math.min(asked, limits.groupMaxSessionTimeoutMs);
+  const allowedMs = Math.min(requestedMs, limits.groupMaxSessionTimeoutMs);
   return allowedMs > limits.groupSessionTimeoutMs ? allowedMs : -1;
 }
 
@@ -101,12 +101,12 @@ function sessionTimeoutOf(
  */
 function rebalanceTimeoutMs(
   known: Member | undefined,
-  { rebalanceTimeoutMs: asked }: ConsumerGroupHeartbeatRequest,
+  { rebalanceTimeoutMs: requestedMs }: ConsumerGroupHeartbeatRequest,
   sessionTimeoutMs: number,
   { groupSessionTimeoutMs, groupRebalanceTimeoutMs, groupRebalanceTimeoutMsMax }: GroupLimits,
 ): number {
-  if (asked <= 0) return known?.rebalanceTimeoutMs ?? groupRebalanceTimeoutMs;
-  return Math.max(groupSessionTimeoutMs, sessionTimeoutMs, Math.min(asked, groupRebalanceTimeoutMsMax));
+  if (requestedMs <= 0) return known?.rebalanceTimeoutMs ?? groupRebalanceTimeoutMs;
+  return Math.max(groupSessionTimeoutMs, sessionTimeoutMs, Math.min(requestedMs, groupRebalanceTimeoutMsMax));
 }
 
 const isSame = (a: Member, b: Member): boolean =>

@@ -14,7 +14,7 @@ export interface Overdue {
 }
 
 /** The kinds of requests whose order matters. */
-type Ordered = 'heartbeat' | 'commit';
+type OrderedRequestKind = 'heartbeat' | 'commit';
 
 export interface Session {
   /** The member is removed unless it sends a heartbeat by this time. */
@@ -32,7 +32,7 @@ export interface Session {
    * The newest connection id seen for each kind of request. It is preserved across this node's terms as
    * coordinator.
    */
-  readonly connectionIds: Record<Ordered, number>;
+  readonly connectionIds: Record<OrderedRequestKind, number>;
   /** The deadline for revoking partitions, or undefined if no revocation is pending. */
   revokeByMs: number | undefined;
   /** The partitions that must be revoked by `revokeByMs`. */
@@ -142,7 +142,7 @@ export class Sessions {
    * and retried. TCP orders requests only within a connection, so the delayed request could undo newer
    * changes.
    */
-  checkOrder(groupId: string, memberId: string, kind: Ordered, connectionId: number): void {
+  checkOrder(groupId: string, memberId: string, kind: OrderedRequestKind, connectionId: number): void {
     const session = this.#groups.get(groupId)?.get(memberId);
     if (session === undefined) return;
     if (connectionId < session.connectionIds[kind])

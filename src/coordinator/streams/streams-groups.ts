@@ -67,17 +67,17 @@ export class StreamsGroups {
     const { groupId, memberId, shutdownApplication } = request;
     const group = image.groups.get(groupId);
     if (!group?.topology) throw new KafkaError('UNKNOWN_MEMBER_ID', `${groupId} has no members`);
-    const arranged = resolveTopology(group.topology, image);
+    const resolved = resolveTopology(group.topology, image);
     const { records, reply } = this.#consumer.heartbeat(
       image,
-      asConsumer(request, group, arranged),
+      asConsumer(request, group, resolved),
       client,
       now,
     );
     if (shutdownApplication) this.#stopping.add(groupId);
     const { assignment, errorCode, memberEpoch, heartbeatIntervalMs } = reply;
     const tasks = assignment && {
-      activeTasks: tasksOf(toKeys(assignment.topicPartitions), arranged.sources),
+      activeTasks: tasksOf(toKeys(assignment.topicPartitions), resolved.sources),
       standbyTasks: [],
       warmupTasks: [],
     };
@@ -92,8 +92,8 @@ export class StreamsGroups {
         memberEpoch,
         // Missing internal topics are about to be created, so have the member send its next heartbeat soon.
         heartbeatIntervalMs:
-          arranged.missing.length > 0 ? this.#limits.groupRebalanceHeartbeatIntervalMs : heartbeatIntervalMs,
-        status: this.#stopping.has(groupId) ? [...arranged.status, STOPPING] : [...arranged.status],
+          resolved.missing.length > 0 ? this.#limits.groupRebalanceHeartbeatIntervalMs : heartbeatIntervalMs,
+        status: this.#stopping.has(groupId) ? [...resolved.status, STOPPING] : [...resolved.status],
         endpointInformationEpoch: request.endpointInformationEpoch,
       },
     };

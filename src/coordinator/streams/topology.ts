@@ -84,7 +84,7 @@ export function resolveTopology(topology: StreamsTopology, topics: Topics): Reso
   const topicNames = [
     ...new Set(topology.subtopologies.flatMap((subtopology) => sourcesOf(subtopology))),
   ].sort();
-  const halted = (
+  const notReady = (
     code: keyof typeof STREAMS_STATUS,
     names: readonly string[],
     missing: InternalTopic[] = [],
@@ -93,19 +93,19 @@ export function resolveTopology(topology: StreamsTopology, topics: Topics): Reso
     return { topicNames, sources, status, missing };
   };
   const absent = partitions.absentSources();
-  if (absent.length > 0) return halted('missingSourceTopics', absent);
+  if (absent.length > 0) return notReady('missingSourceTopics', absent);
   const uneven = partitions.copartition();
-  if (uneven.length > 0) return halted('incorrectlyPartitionedTopics', uneven);
+  if (uneven.length > 0) return notReady('incorrectlyPartitionedTopics', uneven);
   const internal = partitions.internalTopics();
-  const isOther = ({ name, partitions: wanted }: InternalTopic) =>
+  const hasWrongCount = ({ name, partitions: wanted }: InternalTopic) =>
     wanted !== (topics.topicByName(name)?.partitions.length ?? wanted);
   const others = internal
-    .filter(isOther)
+    .filter(hasWrongCount)
     .map(({ name, partitions: wanted }) => `${name} needs ${wanted} partitions`);
-  if (others.length > 0) return halted('incorrectlyPartitionedTopics', others);
+  if (others.length > 0) return notReady('incorrectlyPartitionedTopics', others);
   const missing = internal.filter(({ name }) => !topics.topicByName(name));
   if (missing.length > 0)
-    return halted(
+    return notReady(
       'missingInternalTopics',
       missing.map(({ name }) => name),
       missing,
@@ -232,5 +232,5 @@ const sourcesOf = ({ sourceTopics, repartitionSourceTopics }: Subtopology): stri
   ...repartitionSourceTopics.map(({ name }) => name),
 ];
 
-const at = <T>(list: readonly T[], places: readonly number[]): T[] =>
-  places.flatMap((place) => list.slice(place, place + 1));
+const at = <T>(list: readonly T[], indexes: readonly number[]): T[] =>
+  indexes.flatMap((index) => list.slice(index, index + 1));

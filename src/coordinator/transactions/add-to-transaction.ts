@@ -18,35 +18,37 @@ type TopicResults = AddPartitionsToTxnResponse['resultsByTransaction'][number]['
 /** Adds partitions to a transaction. If any partition does not exist, none is added. */
 export function addPartitions(
   image: MetadataImage,
-  asked: RequestedTransaction,
+  requested: RequestedTransaction,
   wallMs: number,
 ): Decision<TopicResults> {
-  const transaction = openTransactionOf(image, asked);
+  const transaction = openTransactionOf(image, requested);
   const keys = toKeys(transaction.partitions);
   const keyOf = (name: string, partition: number) => {
     const topic = image.topicByName(name);
     return topic?.partitions[partition] && partitionKey(topic.id, partition);
   };
-  const isWhole = asked.topics.every(({ name, partitions }) => partitions.every((each) => keyOf(name, each)));
+  const allExist = requested.topics.every(({ name, partitions }) =>
+    partitions.every((each) => keyOf(name, each)),
+  );
   const resultOf = (name: string, partition: number): keyof typeof ERROR_CODE => {
     const key = keyOf(name, partition);
     if (!key) return 'UNKNOWN_TOPIC_OR_PARTITION';
-    if (asked.verifyOnly) return keys.has(key) ? 'NONE' : 'TRANSACTION_ABORTABLE';
-    return isWhole ? 'NONE' : 'OPERATION_NOT_ATTEMPTED';
+    if (requested.verifyOnly) return keys.has(key) ? 'NONE' : 'TRANSACTION_ABORTABLE';
+    return allExist ? 'NONE' : 'OPERATION_NOT_ATTEMPTED';
   };
-  const reply = asked.topics.map(({ name, partitions }) => ({
+  const reply = requested.topics.map(({ name, partitions }) => ({
     name,
     resultsByPartition: partitions.map((partitionIndex) => ({
       partitionIndex,
       partitionErrorCode: ERROR_CODE[resultOf(name, partitionIndex)],
     })),
   }));
-  if (asked.verifyOnly || !isWhole) return { records: [], reply };
+  if (requested.verifyOnly || !allExist) return { records: [], reply };
   const before = keys.size;
-  for (const { name, partitions } of asked.topics)
+  for (const { name, partitions } of requested.topics)
     for (const partition of partitions) keys.add(keyOf(name, partition) ?? '');
   if (keys.size === before) return { records: [], reply };
-  return { records: [continued(transaction, { partitions: toTopics(keys) }, wallMs)], reply };
+  return { records: [extendTransaction(transaction, { partitions: toTopics(keys) }, wallMs)], reply };
 }
 
 /** Adds a group to a transaction, so that the transaction can commit offsets for it. */
@@ -58,7 +60,7 @@ export function addGroup(
   const transaction = openTransactionOf(image, sender);
   const { groupIds } = transaction;
   if (groupIds.includes(sender.groupId)) return [];
-  return [continued(transaction, { groupIds: [...groupIds, sender.groupId] }, wallMs)];
+  return [extendTransaction(transaction, { groupIds: [...groupIds, sender.groupId] }, wallMs)];
 }
 
 /** Throws unless the group was already added to the transaction. Returns no records. */
@@ -78,7 +80,7 @@ function openTransactionOf(image: MetadataImage, sender: Sender): TransactionIma
 }
 
 /** Returns the record that adds partitions or groups to a transaction, starting the transaction if necessary. */
-function continued(
+function extendTransaction(
   transaction: TransactionImage,
   added: Partial<TransactionImage>,
   wallMs: number,

@@ -165,10 +165,10 @@ export class TransactionCoordinator {
   readonly addPartitions: Handles<typeof AddPartitionsToTxn> = (request) =>
     this.#handle(AddPartitionsToTxn, request, async (term) => {
       const resultsByTransaction = await Promise.all(
-        request.transactions.map(async (asked) => {
-          const { transactionalId, topics } = asked;
+        request.transactions.map(async (requested) => {
+          const { transactionalId, topics } = requested;
           const topicResults = await this.#execute(term, transactionalId, (image, wallMs) =>
-            addPartitions(image, asked, wallMs),
+            addPartitions(image, requested, wallMs),
           ).catch((error: unknown) => {
             this.#reportFailure(error, { api: AddPartitionsToTxn.name, transactionalId });
             const partitionErrorCode = codeOf(error);
@@ -197,18 +197,18 @@ export class TransactionCoordinator {
 
   /**
    * Stores offsets that take effect when the transaction commits.
-   * @param joins True to add the group implicitly, for clients that skip AddOffsetsToTxn (KIP-890)
+   * @param addsGroup True to add the group implicitly, for clients that skip AddOffsetsToTxn (KIP-890)
    * @param owner The principal whose limit is charged if the group is new
    */
   commitOffsets(
     request: RequestOf<typeof TxnOffsetCommit>,
-    joins: boolean,
+    addsGroup: boolean,
     owner: string | null = null,
   ): Promise<ResponseOf<typeof TxnOffsetCommit>> {
     const { transactionalId, groupId } = request;
     return this.#handle(TxnOffsetCommit, request, (term) =>
       this.#execute(term, transactionalId, (image, wallMs) => {
-        const joined = joins ? addGroup(image, request, wallMs) : checkGroup(image, request);
+        const joined = addsGroup ? addGroup(image, request, wallMs) : checkGroup(image, request);
         const { created, commits, response } = this.#options.groups.decideTransactionalCommit(
           image,
           request,

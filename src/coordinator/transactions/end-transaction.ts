@@ -33,20 +33,20 @@ export function endTransaction(
   wallMs: number,
 ): Decision<Producer> {
   const known = image.transactions.get(request.transactionalId);
-  if (known && isSame(request, known.previous) && isDecided(known)) return repeated(known, request);
+  if (known && isSame(request, known.previous) && isDecided(known)) return replyToRetry(known, request);
   const transaction = transactionOf(image, request);
   const { state, transactionVersion } = transaction;
   if (state === 'Ongoing') {
-    if (raisesEpoch) return decideAndRaise(image, transaction, request.committed, wallMs);
+    if (raisesEpoch) return decideAndBumpEpoch(image, transaction, request.committed, wallMs);
     const marker = producerOf(transaction);
     const records = decide(transaction, request.committed, { marker, transactionVersion: 0 }, wallMs);
     return { records, reply: marker };
   }
-  if (isDecided(transaction) && transactionVersion < RAISES_EPOCH) return repeated(transaction, request);
+  if (isDecided(transaction) && transactionVersion < RAISES_EPOCH) return replyToRetry(transaction, request);
   // The request has the epoch issued by the last EndTxn, so it is not a retry: it refers to a new, empty
   // transaction.
   if (isPrepared(transaction)) throw new KafkaError('CONCURRENT_TRANSACTIONS');
-  if (raisesEpoch && !request.committed) return decideAndRaise(image, transaction, false, wallMs);
+  if (raisesEpoch && !request.committed) return decideAndBumpEpoch(image, transaction, false, wallMs);
   throw new KafkaError('INVALID_TXN_STATE', 'no transaction is open');
 }
 
@@ -78,7 +78,7 @@ export function complete(transaction: TransactionImage, wallMs: number): Metadat
   return [changed(transaction, { state, partitions: [], marker: null }, wallMs)];
 }
 
-function decideAndRaise(
+function decideAndBumpEpoch(
   image: MetadataImage,
   transaction: TransactionImage,
   isCommitted: boolean,
@@ -121,7 +121,7 @@ function decide(
 
 const isDecided = ({ state }: TransactionImage): boolean => state !== 'Empty' && state !== 'Ongoing';
 
-function repeated(transaction: TransactionImage, { committed }: EndTxnRequest): Decision<Producer> {
+function replyToRetry(transaction: TransactionImage, { committed }: EndTxnRequest): Decision<Producer> {
   const { state } = transaction;
   const wasCommitted = state === 'PrepareCommit' || state === 'CompleteCommit';
   if (committed !== wasCommitted)

@@ -15,7 +15,7 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { LimitError } from '../limit-errors.ts';
 import type { TransactionLimits } from './limits.ts';
 
-/** A step takes a few milliseconds, and the removals of one step fit into one entry of the metadata log. */
+/** The ids scanned per step. A step takes a few milliseconds, and its removals fit in one metadata log entry. */
 const IDS_PER_STEP = 5_000;
 /** The number of eviction candidates that a pass keeps, for the cluster and for each principal. */
 const CANDIDATES_MAX = 10_000;
@@ -26,14 +26,14 @@ type Scope = string | null;
 
 interface Pass {
   readonly remaining: Iterator<TransactionImage>;
-  readonly oldest: Map<Scope, Oldest>;
+  readonly oldest: Map<Scope, EvictionCandidates>;
 }
 
 export class IdleIds {
   readonly #limits: TransactionLimits;
   #pass: Pass | undefined;
   /** The result of the last complete pass. */
-  #oldest: ReadonlyMap<Scope, Oldest> = new Map();
+  #oldest: ReadonlyMap<Scope, EvictionCandidates> = new Map();
 
   constructor(limits: TransactionLimits) {
     this.#limits = limits;
@@ -93,7 +93,7 @@ export class IdleIds {
     this.#pass ??= { remaining: image.transactions.values(), oldest: new Map() };
     const { remaining, oldest } = this.#pass;
     const offer = (scope: Scope, transaction: TransactionImage) => {
-      if (!oldest.has(scope)) oldest.set(scope, new Oldest());
+      if (!oldest.has(scope)) oldest.set(scope, new EvictionCandidates());
       oldest.get(scope)?.offer(transaction);
     };
     const idle: TransactionImage[] = [];
@@ -115,8 +115,8 @@ export class IdleIds {
 }
 
 /** A bounded collection of the least recently used transactional ids. */
-class Oldest {
-  /** Once sorted, the oldest is the last. */
+class EvictionCandidates {
+  /** When sorted, the least recently used id is last. */
   #candidates: TransactionImage[] = [];
   #isSorted = true;
   #changedMsMax = Number.POSITIVE_INFINITY;

@@ -27,7 +27,7 @@ interface MarkerBatch {
 /** A WriteTxnMarkers request for one broker. */
 export interface MarkerRequest {
   readonly leaderId: number;
-  readonly asked: readonly MarkerBatch[];
+  readonly batches: readonly MarkerBatch[];
   readonly body: WriteTxnMarkersRequest;
 }
 
@@ -46,7 +46,7 @@ export class Markers {
   #coordinatorEpoch: number;
   readonly #lastEpoch: number;
   readonly #retryIntervalMs: number;
-  /** By transactional id. */
+  /** The transactions with outstanding markers, by transactional id. */
   readonly #unfinished = new Map<string, Unfinished>();
 
   /** @param term The Raft term in which this coordinator is active */
@@ -76,22 +76,22 @@ export class Markers {
         const leaderId = image.partition(topicId, partition)?.leader ?? -1;
         if (fromMs > nowMs || leaderId < 0) continue;
         unwritten.set(key, Number.POSITIVE_INFINITY);
-        const asked = byLeader.get(leaderId) ?? [];
-        byLeader.set(leaderId, asked);
-        if (asked.at(-1)?.transaction !== transaction) asked.push({ transaction, keys: [] });
-        asked.at(-1)?.keys.push(key);
+        const batches = byLeader.get(leaderId) ?? [];
+        byLeader.set(leaderId, batches);
+        if (batches.at(-1)?.transaction !== transaction) batches.push({ transaction, keys: [] });
+        batches.at(-1)?.keys.push(key);
       }
     }
-    return Array.from(byLeader, ([leaderId, asked]) => ({
+    return Array.from(byLeader, ([leaderId, batches]) => ({
       leaderId,
-      asked,
-      body: { markers: asked.map((each) => this.#markerOf(each, image)) },
+      batches,
+      body: { markers: batches.map((each) => this.#markerOf(each, image)) },
     }));
   }
 
   /** Processes a response, or `undefined` for a failed request, and schedules a retry for unwritten markers. */
   onResponse(
-    { asked }: MarkerRequest,
+    { batches }: MarkerRequest,
     response: WriteTxnMarkersResponse | undefined,
     image: MetadataImage,
     nowMs: number,
@@ -102,7 +102,7 @@ export class Markers {
       for (const { name, partitions } of topics)
         for (const { partitionIndex, errorCode } of partitions)
           if (errorCode === ERROR_CODE.NONE) written.add(`${producerId} ${partitionIndex} ${name}`);
-    for (const { transaction, keys } of asked) {
+    for (const { transaction, keys } of batches) {
       const unfinished = this.#unfinished.get(transaction.transactionalId);
       if (unfinished?.transaction !== transaction) continue;
       for (const key of keys) {

@@ -63,11 +63,11 @@ export function initProducer(
   // A producer recovering from an error sends its current id and epoch, so that it cannot fence a newer
   // producer.
   const self = request.producerId < 0 ? null : producerOf(request);
-  const isRepeated = self !== null && isSame(self, known.previous);
-  if (self && !isRepeated && !isSame(self, known)) throw new KafkaError('PRODUCER_FENCED');
+  const isRetry = self !== null && isSame(self, known.previous);
+  if (self && !isRetry && !isSame(self, known)) throw new KafkaError('PRODUCER_FENCED');
   if (isPrepared(known)) throw new KafkaError('CONCURRENT_TRANSACTIONS');
   if (known.state === 'Ongoing') return { records: abortByForce(known, wallMs, self), reply: undefined };
-  if (isRepeated) return { records: [changed(known, fresh, wallMs)], reply: producerOf(known) };
+  if (isRetry) return { records: [changed(known, fresh, wallMs)], reply: producerOf(known) };
   const { next, allocation } = successorOf(known, image, wallMs);
   return {
     records: [...allocation, changed(known, { ...next, ...fresh, previous: self }, wallMs)],

@@ -77,9 +77,9 @@ export const brokers = section({
   apply: {
     RegisterBroker({ brokers }, { type, brokerId: id, brokerEpoch, ...registered }, { index }) {
       const epoch = brokerEpoch === -1 ? index : brokerEpoch;
-      const unproven = { fenced: true, inControlledShutdown: false, offlineReplicas: [] };
+      const initialState = { fenced: true, inControlledShutdown: false, offlineReplicas: [] };
       const machine = brokers.get(id)?.machine ?? null;
-      return { brokers: brokers.set(id, { id, epoch, ...registered, ...unproven, machine }) };
+      return { brokers: brokers.set(id, { id, epoch, ...registered, ...initialState, machine }) };
     },
     BrokerChange({ brokers }, record) {
       const { type, brokerId, brokerEpoch, ...changed } = record;

@@ -10,7 +10,7 @@ export const producerIds = section({
 });
 
 const IDS_PER_MS = 1024;
-/** The year 2109. A later time would leave too few of the integers that JavaScript represents exactly. */
+/** Caps the clock at the year 2109, so that producer ids stay within JavaScript's safe integer range. */
 const WALL_MS_MAX = 2 ** 42;
 
 /**
