@@ -10,13 +10,13 @@ const NO_ROOM: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENF
  */
 export async function writeAtomically(
   disk: Disk,
-  folder: string,
+  directory: string,
   name: string,
   bytes: Uint8Array,
 ): Promise<void> {
-  await writeReplacing(disk, `${folder}/${name}.tmp`, bytes, { sync: true });
-  await disk.rename(`${folder}/${name}.tmp`, `${folder}/${name}`);
-  await disk.syncDir(folder);
+  await writeReplacing(disk, `${directory}/${name}.tmp`, bytes, { sync: true });
+  await disk.rename(`${directory}/${name}.tmp`, `${directory}/${name}`);
+  await disk.syncDir(directory);
 }
 
 /** Overwrites a file in place. A crash may leave it torn or missing, so its contents need a checksum. */

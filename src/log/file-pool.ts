@@ -51,9 +51,9 @@ export class FilePool {
   }
 
   /** Removes all files of a directory from the pool. */
-  forgetDirectory(folder: string): void {
+  forgetDirectory(directory: string): void {
     for (const [path, pooled] of this.#files) {
-      if (path.startsWith(`${folder}/`)) this.#forget(path, pooled);
+      if (path.startsWith(`${directory}/`)) this.#forget(path, pooled);
     }
   }
 

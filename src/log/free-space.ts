@@ -9,13 +9,13 @@ import { KafkaError } from '../protocol/errors.ts';
 /** The threshold is capped at this fraction of the volume, which matters on small volumes. */
 const FLOOR_SHARE_MAX = 0.05;
 /** Appends resume when free space reaches this multiple of the threshold. The margin prevents flapping. */
-const ENOUGH = 1.25;
+const RESUME_FACTOR = 1.25;
 
 /**
  * Returns the free space below which logs reject appends. `isLow` is true if they are rejecting them already.
  */
 export function floorOf({ totalBytes }: DiskSpace, freeBytesMin: number, isLow: boolean): number {
-  return Math.min(freeBytesMin, totalBytes * FLOOR_SHARE_MAX) * (isLow ? ENOUGH : 1);
+  return Math.min(freeBytesMin, totalBytes * FLOOR_SHARE_MAX) * (isLow ? RESUME_FACTOR : 1);
 }
 
 export class FreeSpace {

@@ -1,4 +1,4 @@
-/** The leader-epoch cache of one log: which epoch wrote which offsets (KIP-101, KIP-279). */
+/** The leader epoch cache of one log, which maps each epoch to its start offset (KIP-101, KIP-279). */
 
 export interface EpochStart {
   readonly epoch: number;

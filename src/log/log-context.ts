@@ -30,5 +30,5 @@ export interface LogContext {
    */
   recordFailedSync(): Promise<void>;
   /** Durably moves a partition directory to `.trash` for later deletion. */
-  moveToTrash(folder: string): Promise<void>;
+  moveToTrash(directory: string): Promise<void>;
 }

@@ -172,11 +172,13 @@ export class LogDirectory {
       slabs: this.slabs,
       budget: new TailBudget(limits.tailCacheBytesMax),
       indexCache: new IndexCache(limits.indexCacheBytesMax),
-      freeSpace: new FreeSpace(disk, dir, limits.diskFreeBytesMin, (isLow) => this.#trash.hurry(isLow)),
+      freeSpace: new FreeSpace(disk, dir, limits.diskFreeBytesMin, (isLow) =>
+        this.#trash.setLowOnSpace(isLow),
+      ),
       mayPad: () => this.mayPad(),
       persistOffsets: () => this.#offsetsCheckpoint.run(),
       recordFailedSync: () => this.#marks.failed(),
-      moveToTrash: (folder) => this.#moveToTrash(folder),
+      moveToTrash: (path) => this.#moveToTrash(path),
     };
     this.#cleaner = new Cleaner({
       disk,
@@ -286,18 +288,18 @@ export class LogDirectory {
     }
   }
 
-  async #moveToTrash(folder: string): Promise<void> {
-    await this.#trash.take(folder);
+  async #moveToTrash(path: string): Promise<void> {
+    await this.#trash.take(path);
     // Drop the pooled files only after the move. Before it, an in-flight read could reopen a file, and a new
     // log with the same name would then write to that stale descriptor.
-    this.#context.pool.forgetDirectory(folder);
+    this.#context.pool.forgetDirectory(path);
   }
 
   /** Call this once the controller has durably recorded the value of `cleanShutdown`. */
   async markLossReported(): Promise<void> {
     if (this.#isClosing) return;
     try {
-      await this.#marks.told();
+      await this.#marks.lossReported();
     } catch (error) {
       // A full disk can be ignored. If the marker remains, the next startup reports an unclean shutdown
       // again, which loses no records.
@@ -350,7 +352,7 @@ export class LogDirectory {
     await this.#groupCommit.idle();
     const logs = [...this.#logs.values()];
     const isWritten = !this.#groupCommit.isBroken && logs.every((log) => !log.flusher.isDirty);
-    const isWhole = isWritten && (await this.#leaveForCleanStart(logs));
+    const isWhole = isWritten && (await this.#prepareCleanStart(logs));
     for (const log of logs) log.markClosed();
     this.#groupCommit.stop();
     await this.#context.pool.close();
@@ -363,7 +365,7 @@ export class LogDirectory {
   }
 
   /** Writes the files that let the next startup skip the recovery scan. Returns false if the disk is full. */
-  async #leaveForCleanStart(logs: readonly PartitionLog[]): Promise<boolean> {
+  async #prepareCleanStart(logs: readonly PartitionLog[]): Promise<boolean> {
     try {
       await forEachConcurrently(logs, this.#limits.recoveriesMax, (log) => log.writer.close());
       await this.#offsetsCheckpoint.run();

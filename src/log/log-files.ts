@@ -30,20 +30,20 @@ export interface DirectoryListing {
 }
 
 export class LogFiles {
-  readonly folder: string;
+  readonly directory: string;
   readonly #disk: Disk;
   readonly #pool: FilePool;
   /** Caches the path of the last segment used, because most writes go to the same segment. */
   #lastSegment = { baseOffset: -1, path: '' };
 
-  constructor(disk: Disk, pool: FilePool, folder: string) {
+  constructor(disk: Disk, pool: FilePool, directory: string) {
     this.#disk = disk;
     this.#pool = pool;
-    this.folder = folder;
+    this.directory = directory;
   }
 
   async list(): Promise<DirectoryListing> {
-    const names = await this.#disk.readDir(this.folder);
+    const names = await this.#disk.readDir(this.directory);
     return {
       segments: offsetsIn(names, '.log'),
       snapshots: offsetsIn(names, '.snapshot'),
@@ -54,17 +54,17 @@ export class LogFiles {
 
   /** Deletes the temporary files left by a crash. Never call it on an open log, which may be writing one. */
   async removeTemporaryFiles(): Promise<void> {
-    const names = await this.#disk.readDir(this.folder);
-    for (const name of names) if (name.endsWith('.tmp')) await this.#disk.remove(`${this.folder}/${name}`);
+    const names = await this.#disk.readDir(this.directory);
+    for (const name of names) if (name.endsWith('.tmp')) await this.#disk.remove(`${this.directory}/${name}`);
   }
 
   syncDirectory(): Promise<void> {
-    return this.#disk.syncDir(this.folder);
+    return this.#disk.syncDir(this.directory);
   }
 
   /** Fsyncs the parent directory, which makes the partition directory's entry durable. */
   syncParent(): Promise<void> {
-    return this.#disk.syncDir(this.folder.slice(0, this.folder.lastIndexOf('/')));
+    return this.#disk.syncDir(this.directory.slice(0, this.directory.lastIndexOf('/')));
   }
 
   sizeOf(baseOffset: number): Promise<number> {
@@ -142,8 +142,8 @@ export class LogFiles {
    * of their producers.
    */
   writeSnapshot(offset: number, bytes: Uint8Array): Promise<void> {
-    const name = this.#path(offset, '.snapshot').slice(this.folder.length + 1);
-    return writeAtomically(this.#disk, this.folder, name, bytes);
+    const name = this.#path(offset, '.snapshot').slice(this.directory.length + 1);
+    return writeAtomically(this.#disk, this.directory, name, bytes);
   }
 
   async readSnapshot(offset: number): Promise<ProducerSnapshot | undefined> {
@@ -156,7 +156,7 @@ export class LogFiles {
   }
 
   writeEpochs(entries: readonly EpochStart[]): Promise<void> {
-    return writeAtomically(this.#disk, this.folder, EPOCHS_FILE, encodeEpochs(entries));
+    return writeAtomically(this.#disk, this.directory, EPOCHS_FILE, encodeEpochs(entries));
   }
 
   /**
@@ -164,7 +164,7 @@ export class LogFiles {
    * corrupt.
    */
   async readEpochs(): Promise<EpochStart[] | undefined> {
-    const bytes = await readChecked(this.#disk, `${this.folder}/${EPOCHS_FILE}`);
+    const bytes = await readChecked(this.#disk, `${this.directory}/${EPOCHS_FILE}`);
     return bytes === undefined ? [] : decodeEpochs(bytes);
   }
 
@@ -175,12 +175,12 @@ export class LogFiles {
   }
 
   #path(offset: number, suffix: string): string {
-    return pathOf(this.folder, offset, suffix);
+    return pathOf(this.directory, offset, suffix);
   }
 }
 
-export function pathOf(folder: string, offset: number, suffix: string): string {
-  return `${folder}/${String(offset).padStart(OFFSET_DIGITS, '0')}${suffix}`;
+export function pathOf(directory: string, offset: number, suffix: string): string {
+  return `${directory}/${String(offset).padStart(OFFSET_DIGITS, '0')}${suffix}`;
 }
 
 /** The offsets in the names that end with `suffix`, ascending. */

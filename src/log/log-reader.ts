@@ -240,7 +240,8 @@ export class LogReader {
 
   #segmentOf(offset: number): Segment {
     const segment = this.#state.segmentAt(offset);
-    if (segment === undefined) throw new Error(`no segment holds offset ${offset} of ${this.#files.folder}`);
+    if (segment === undefined)
+      throw new Error(`no segment holds offset ${offset} of ${this.#files.directory}`);
     return segment;
   }
 
@@ -299,7 +300,7 @@ export class LogReader {
   async #rebuildIndex(segment: Segment): Promise<SegmentIndex> {
     const { baseOffset, endOffset, sizeBytes } = segment;
     this.#context.logger.info(
-      { folder: this.#files.folder, baseOffset },
+      { folder: this.#files.directory, baseOffset },
       'Rebuilding the index of a segment',
     );
     const index = new SegmentIndex(baseOffset, this.#state.config.indexIntervalBytes);

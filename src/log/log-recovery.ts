@@ -98,7 +98,7 @@ class Recovery {
     let listing = await this.#files.list();
     if (listing.isUnfinished) {
       const { disk, pool } = this.#options.context;
-      await SegmentSwap.finishAll(disk, pool, this.#files.folder);
+      await SegmentSwap.finishAll(disk, pool, this.#files.directory);
       await this.#files.removeTemporaryFiles();
       listing = await this.#files.list();
     }
@@ -146,8 +146,8 @@ class Recovery {
   async #dropBelowStart(): Promise<void> {
     const { logStartOffset } = this.#state;
     const kept = this.#bases.findLastIndex((base) => base <= logStartOffset);
-    const told = [this.#bases[kept], logStartOffset];
-    if (!this.#snapshots.some((offset) => told.includes(offset))) return;
+    const snapshotOffsets = [this.#bases[kept], logStartOffset];
+    if (!this.#snapshots.some((offset) => snapshotOffsets.includes(offset))) return;
     for (const base of this.#bases.splice(0, kept)) await this.#files.removeSegment(base);
   }
 

@@ -10,7 +10,7 @@ import { LogReader } from './log-reader.ts';
 import type { LogState } from './log-state.ts';
 import type { Segment } from './segment.ts';
 import { scanSegment } from './segment-scan.ts';
-import { Interrupted, type Pace, Walk } from './segment-walk.ts';
+import { Interrupted, type Throttle, Walk } from './segment-walk.ts';
 
 /** Returns the closed, fully written segments that have not been verified since `beforeWallMs`. */
 function dueSegments(
@@ -59,11 +59,11 @@ export class LogScrub {
    * Verifies the segments that are due and returns their total size.
    * @throws KafkaError on corruption, which the reader has already reported
    */
-  async run(pace: Pace, nowWallMs: number, beforeWallMs: number): Promise<number> {
+  async run(throttle: Throttle, nowWallMs: number, beforeWallMs: number): Promise<number> {
     const { generation } = this.#state;
     const isCancelled = () =>
       this.#isClosed() || this.#state.failed !== undefined || generation !== this.#state.generation;
-    const walk = new Walk(this.#reader, pace, isCancelled);
+    const walk = new Walk(this.#reader, throttle, isCancelled);
     let bytes = 0;
     if (isCancelled()) return bytes;
     for (const segment of dueSegments(this.#state, beforeWallMs)) {

@@ -175,7 +175,7 @@ export class LogState {
    * Rolls the active segment of an idle compacted log after `segment.ms`, because only closed segments are
    * compacted.
    */
-  rollsIdle(nowWallMs: number): boolean {
+  rollIfIdle(nowWallMs: number): boolean {
     const { config, active } = this;
     const isDue = active.sizeBytes > 0 && nowWallMs - active.createdWallMs > config.segmentMs;
     if (!config.isCompacted || !isDue) return false;
@@ -299,7 +299,7 @@ export class LogState {
   }
 
   /** Queues the segments below the log start for deletion, except for the active segment. */
-  dropHidden(): void {
+  dropBelowStart(): void {
     const offset = Math.min(this.logStartOffset, this.#settledOffset);
     const keep = this.segments.findIndex((segment) => segment.endOffset > offset);
     const dropped = this.segments.splice(0, keep < 0 ? this.segments.length - 1 : keep);

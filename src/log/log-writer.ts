@@ -341,7 +341,10 @@ export class LogWriter {
     } catch (error) {
       // A scan can rebuild the index, so a full disk must not stop more important work.
       if (!isDiskFull(error)) throw error;
-      this.#context.logger.debug({ folder: this.#files.folder, baseOffset }, 'Disk full, index not written');
+      this.#context.logger.debug(
+        { folder: this.#files.directory, baseOffset },
+        'Disk full, index not written',
+      );
     }
     // On a full disk this throws and is retried later. Unlike an index, a snapshot cannot be rebuilt once its
     // segment is deleted.
@@ -389,8 +392,8 @@ export class LogWriter {
 
   async #replaceDirectory(): Promise<void> {
     const { disk } = this.#context;
-    await this.#context.moveToTrash(this.#files.folder);
-    await disk.mkdir(this.#files.folder);
+    await this.#context.moveToTrash(this.#files.directory);
+    await disk.mkdir(this.#files.directory);
     await this.#files.syncParent();
     await this.#files.writeSnapshot(this.#state.logEndOffset, this.#state.encodedProducers());
     this.#state.epochsOnDisk = [];

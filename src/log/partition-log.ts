@@ -364,7 +364,7 @@ export class PartitionLog {
     }
     if (offset <= this.#state.logStartOffset) return;
     this.#state.advanceStart(offset);
-    this.#state.dropHidden();
+    this.#state.dropBelowStart();
     await this.writer.deleteDropped();
   }
 
@@ -375,7 +375,7 @@ export class PartitionLog {
     if (state.failed !== undefined || this.isTruncating || this.#isClosed) return;
     if (state.config.retentionMs >= 0) await this.#reader.loadTimestamps(nowWallMs);
     if (this.isTruncating || this.#isClosed) return;
-    if (state.rollsIdle(nowWallMs)) this.flusher.request();
+    if (state.rollIfIdle(nowWallMs)) this.flusher.request();
     const segments = state.expire(nowWallMs);
     if (segments > 0) {
       const { logStartOffset: offset } = state;
@@ -383,7 +383,7 @@ export class PartitionLog {
       this.#context.events.deletedSegments.add(segments);
       this.flusher.request();
     }
-    state.dropHidden();
+    state.dropBelowStart();
     if (state.dropped.length > 0) await this.writer.deleteDropped();
   }
 

@@ -13,7 +13,7 @@ const NO_TIMESTAMP = -1;
 const NAMED_RECORDS_MAX = 100;
 
 /** The records of a batch that break one rule. */
-class Offenders {
+class RuleViolations {
   readonly #indexes: number[] = [];
   count = 0;
 
@@ -57,8 +57,8 @@ function checkEach(cursor: RecordCursor, config: LogConfig, nowWallMs: number): 
     isCreateTime ? nowWallMs + config.timestampAfterMaxMs : Infinity,
     Number.MAX_SAFE_INTEGER,
   );
-  const untimely = new Offenders();
-  const keyless = new Offenders();
+  const untimely = new RuleViolations();
+  const keyless = new RuleViolations();
   let largestMs = NO_TIMESTAMP;
   for (let index = 0; cursor.next(); index++) {
     cursor.readHeaders();

@@ -8,7 +8,7 @@ import { KafkaError } from '../protocol/errors.ts';
 import type { LogEvents } from './log-events.ts';
 import { LOG_METRICS } from './metrics.ts';
 import type { PartitionLog } from './partition-log.ts';
-import type { Pace } from './segment-walk.ts';
+import type { Throttle } from './segment-walk.ts';
 
 export interface ScrubberOptions {
   readonly clock: Clock;
@@ -21,7 +21,7 @@ export interface ScrubberOptions {
   readonly logs: () => Iterable<PartitionLog>;
 }
 
-export class Scrubber implements Pace {
+export class Scrubber implements Throttle {
   readonly #options: ScrubberOptions;
   readonly #bytesRead: Counter;
   #wait: { readonly timer: Timer; readonly end: () => void } | undefined;

@@ -40,7 +40,7 @@ export class SegmentIndex {
   sizeBytes = 0;
   /** The largest timestamp; -1 without a batch. After a truncation it may be too large, never too small. */
   maxTimestamp = -1;
-  /** The index was made by a scan or by appends, not read from files. */
+  /** True if the index was built by a scan or by appends, false if it was read from its files. */
   isTrusted = true;
   readonly #intervalBytes: number;
   #count = 0;

@@ -101,13 +101,13 @@ export async function inspectCorruption(
   Pick<Corruption, 'validAfter' | 'unwrittenSector' | 'isCutShort' | 'isPadding'> & { validAt: number }
 > {
   let unwrittenSector = false;
-  let cutShort = at.position >= at.endPosition;
+  let incomplete = at.position >= at.endPosition;
   let padding = false;
   for (let position = at.position; position < at.endPosition; position += SEARCH_BYTES) {
     const length = Math.min(SEARCH_BYTES + BATCH_BYTES_MAX, at.endPosition - position);
     const bytes = await files.read(baseOffset, position, length);
     if (position === at.position && position + length === at.endPosition) {
-      cutShort = isCutShort(bytes, at.offset);
+      incomplete = isCutShort(bytes, at.offset);
       padding = isPadding(bytes, position);
     }
     // A sector that an interrupted direct write did not reach still holds the old padding. Treat it as
@@ -120,9 +120,9 @@ export async function inspectCorruption(
         validAfter: true,
         validAt: position + next,
         unwrittenSector,
-        isCutShort: cutShort,
+        isCutShort: incomplete,
         isPadding: false,
       };
   }
-  return { validAfter: false, validAt: -1, unwrittenSector, isCutShort: cutShort, isPadding: padding };
+  return { validAfter: false, validAt: -1, unwrittenSector, isCutShort: incomplete, isPadding: padding };
 }

@@ -7,7 +7,7 @@ import type { ScanStart, SegmentScan } from './segment-scan.ts';
 /** Bytes processed per step. A step lasts a few milliseconds, and the node serves requests between steps. */
 export const STEP_BYTES = 256 * 2 ** 10;
 
-export interface Pace {
+export interface Throttle {
   /** Sleeps long enough to stay within the rate limit after `bytes` were read or written. */
   after(bytes: number): Promise<void>;
 }
@@ -17,12 +17,12 @@ export class Interrupted extends Error {}
 
 export class Walk {
   readonly #reader: LogReader;
-  readonly #pace: Pace;
+  readonly #throttle: Throttle;
   readonly isCancelled: () => boolean;
 
-  constructor(reader: LogReader, pace: Pace, isCancelled: () => boolean) {
+  constructor(reader: LogReader, throttle: Throttle, isCancelled: () => boolean) {
     this.#reader = reader;
-    this.#pace = pace;
+    this.#throttle = throttle;
     this.isCancelled = isCancelled;
   }
 
@@ -47,7 +47,7 @@ export class Walk {
       this.check([segment]);
       if (scan === undefined) throw new Interrupted();
       yield;
-      await this.#pace.after(scan.position - at.position);
+      await this.#throttle.after(scan.position - at.position);
       this.check([segment]);
       at = { position: scan.position, offset: scan.nextOffset };
     }

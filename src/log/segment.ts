@@ -87,7 +87,7 @@ export class Segment {
     return position;
   }
 
-  /** Removes the batch at `offset` and `position`, and all later batches. The index must be loaded. */
+  /** Removes the batch at `offset` and `position`, and all later batches. */
   truncate(offset: number, position: number): void {
     this.generation += 1;
     this.index?.truncate(offset, position);

@@ -84,7 +84,7 @@ export class ShutdownMarkers {
   }
 
   /** Call this once the controller has durably recorded whether anything may have been lost. */
-  async told(): Promise<void> {
+  async lossReported(): Promise<void> {
     if (this.nothingLost) return;
     await this.#disk.remove(`${this.#dir}/${LOSS_FILE}`);
     await this.#disk.syncDir(this.#dir);

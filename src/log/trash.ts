@@ -10,19 +10,19 @@ export class Trash {
   readonly #disk: Disk;
   readonly #timers: Timers;
   readonly #dir: string;
-  readonly #folder: string;
+  readonly #trashDir: string;
   readonly #delayMs: number;
   readonly #onError: (error: unknown) => void;
   /** The paths that are waiting for deletion, by timer. */
   readonly #pending = new Map<Timer, string>();
-  #isHurried = false;
+  #isLowOnSpace = false;
   #count = 0;
 
   constructor(disk: Disk, timers: Timers, dir: string, delayMs: number, onError: (error: unknown) => void) {
     this.#disk = disk;
     this.#timers = timers;
     this.#dir = dir;
-    this.#folder = `${dir}/.trash`;
+    this.#trashDir = `${dir}/.trash`;
     this.#delayMs = delayMs;
     this.#onError = onError;
   }
@@ -32,25 +32,25 @@ export class Trash {
    * live long enough for a delayed deletion.
    */
   async resume(): Promise<void> {
-    for (const name of await this.#disk.readDir(this.#folder))
-      this.#deleteLater(`${this.#folder}/${name}`, 0);
+    for (const name of await this.#disk.readDir(this.#trashDir))
+      this.#deleteLater(`${this.#trashDir}/${name}`, 0);
   }
 
   /** Durably moves a partition directory to the trash. Does nothing if the directory is missing. */
-  async take(folder: string): Promise<void> {
-    if (!(await this.#disk.exists(folder))) return;
-    const path = await this.#freeName(folder.slice(folder.lastIndexOf('/') + 1));
-    await this.#disk.rename(folder, path);
-    await this.#disk.syncDir(this.#folder);
+  async take(directory: string): Promise<void> {
+    if (!(await this.#disk.exists(directory))) return;
+    const path = await this.#freeName(directory.slice(directory.lastIndexOf('/') + 1));
+    await this.#disk.rename(directory, path);
+    await this.#disk.syncDir(this.#trashDir);
     await this.#disk.syncDir(this.#dir);
-    this.#deleteLater(path, this.#isHurried ? 0 : this.#delayMs);
+    this.#deleteLater(path, this.#isLowOnSpace ? 0 : this.#delayMs);
   }
 
   /** While set, the trash is emptied without delay because disk space is low. */
-  hurry(isHurried: boolean): void {
-    this.#isHurried = isHurried;
+  setLowOnSpace(isLowOnSpace: boolean): void {
+    this.#isLowOnSpace = isLowOnSpace;
     const paths = [...this.#pending.values()];
-    if (!isHurried) return;
+    if (!isLowOnSpace) return;
     this.close();
     for (const path of paths) this.#deleteLater(path, 0);
   }
@@ -63,7 +63,7 @@ export class Trash {
   async #freeName(name: string): Promise<string> {
     for (;;) {
       this.#count += 1;
-      const path = `${this.#folder}/${name}.${this.#count}`;
+      const path = `${this.#trashDir}/${name}.${this.#count}`;
       if (!(await this.#disk.exists(path))) return path;
     }
   }

@@ -51,7 +51,7 @@ export function decideBootstrap(
   voterIds: readonly number[],
   responses: ReadonlyMap<number, PeerResponse>,
 ): BootstrapDecision {
-  const clusters = [...responses.values()].flatMap((answer) => answer.cluster ?? []);
+  const clusters = [...responses.values()].flatMap((response) => response.cluster ?? []);
   const [membership] = clusters;
   if (membership) {
     const other = clusters.find((cluster) => cluster.clusterId !== membership.clusterId);
@@ -159,20 +159,20 @@ export class Bootstrap {
   }
 
   /** Probes the voters again immediately, for example because a cluster member has contacted this node. */
-  nudge(): void {
+  probeNow(): void {
     this.#wake?.();
   }
 
   /**
    * Called when a peer probes this node. If that peer has not responded yet, it is now up, so probe it again.
    */
-  greetedBy(id: number): void {
-    if (!this.#responses.has(id)) this.nudge();
+  onProbeFrom(id: number): void {
+    if (!this.#responses.has(id)) this.probeNow();
   }
 
   stop(): void {
     this.#stopped = true;
-    this.nudge();
+    this.probeNow();
   }
 
   /**

@@ -26,7 +26,7 @@ import {
 import { onAppendRequest } from './follower.ts';
 import {
   leaderDeadlineMs,
-  maybeHandOver,
+  maybeTransferLeadership,
   onAppendResponse,
   onRequestFailed,
   registerObserver,
@@ -103,7 +103,7 @@ export class RaftCore {
         this.#propose(input.payload);
         break;
       case 'changeVoters':
-        changeVoters(s, input.change, input.askedMs);
+        changeVoters(s, input.change, input.checkedMs);
         break;
       case 'featureLevel':
         s.featureLevel = input.level;
@@ -253,7 +253,7 @@ export class RaftCore {
     }
     settleReads(s, nowMs);
     if (s.resignDeadlineMs !== Number.POSITIVE_INFINITY && request.type !== 'endEpoch')
-      maybeHandOver(s, nowMs);
+      maybeTransferLeadership(s, nowMs);
   }
 
   /**

@@ -79,7 +79,7 @@ export class RaftDriver {
   readonly #elections: Counter;
   readonly #electionsWon: Counter;
   readonly #snapshots: Counter;
-  #stoodInEpoch = 0;
+  #candidateEpoch = 0;
   #wonEpoch = 0;
   #isStopped = false;
 
@@ -110,7 +110,7 @@ export class RaftDriver {
   }
 
   /** Passes a replica's request to the core. Resolves to undefined if this node stops before responding. */
-  ask(from: ReplicaKey, request: Request): Promise<Response | undefined> {
+  handleRequest(from: ReplicaKey, request: Request): Promise<Response | undefined> {
     if (this.#isStopped) return Promise.resolve(undefined);
     const token = this.#nextToken++;
     return new Promise((resolve) => {
@@ -170,7 +170,7 @@ export class RaftDriver {
         this.#applyLater(effect);
         return;
       }
-      this.#carryOut(effect);
+      this.#execute(effect);
     }
     this.#isDraining = false;
   }
@@ -184,12 +184,12 @@ export class RaftDriver {
     const persistAt = this.#effects.findIndex(({ kind }) => kind === 'persist');
     const ready = this.#effects.splice(0, persistAt < 0 ? this.#effects.length : persistAt);
     const isMessage = ({ kind }: Effect) => kind === 'send' || kind === 'reply';
-    for (const message of ready.filter(isMessage)) this.#carryOut(message);
+    for (const message of ready.filter(isMessage)) this.#execute(message);
     this.#effects.unshift(...ready.filter((effect) => !isMessage(effect)));
     this.#options.platform.timers.soon(() => {
       if (this.#isStopped) return;
       try {
-        this.#carryOut(apply);
+        this.#execute(apply);
         this.#isDraining = false;
         this.#drain();
       } catch (error) {
@@ -199,7 +199,7 @@ export class RaftDriver {
     });
   }
 
-  #carryOut(effect: Effect): void {
+  #execute(effect: Effect): void {
     const { stateMachine, storage, platform } = this.#options;
     switch (effect.kind) {
       case 'persist': {
@@ -313,8 +313,8 @@ export class RaftDriver {
    * epoch.
    */
   #countElections(role: Role, epoch: number): void {
-    if ((role === 'candidate' || role === 'leader') && epoch !== this.#stoodInEpoch) {
-      this.#stoodInEpoch = epoch;
+    if ((role === 'candidate' || role === 'leader') && epoch !== this.#candidateEpoch) {
+      this.#candidateEpoch = epoch;
       this.#elections.add();
     }
     if (role === 'leader' && epoch !== this.#wonEpoch) {

@@ -106,8 +106,8 @@ export function onVoteRequest(
   // lack the newest set, and this vote may be needed (thesis 4.2.2, KIP-853). This is safe because the
   // candidate counts only votes from its own set and addresses voters by directory id. While a leader is
   // alive, however, a non-voter must not raise the epoch, because it may have been removed (thesis 4.2.3).
-  const isStranger = !s.isVoter || !s.isVoterKey(from);
-  const eligible = !isStranger || request.transfer || !hasLiveLeader(s, from, nowMs);
+  const involvesNonVoter = !s.isVoter || !s.isVoterKey(from);
+  const eligible = !involvesNonVoter || request.transfer || !hasLiveLeader(s, from, nowMs);
   if (eligible) adoptEpoch(s, request.epoch, nowMs);
   const granted = eligible && mayVoteFor(s, from, request);
   if (granted && s.votedFor === undefined) {
@@ -145,9 +145,9 @@ function onPreVoteRequest(
 }
 
 /** True if this node knows a live leader that is not resigning and is not the sender of the request. */
-function hasLiveLeader(s: RaftState, asking: ReplicaKey, nowMs: number): boolean {
+function hasLiveLeader(s: RaftState, sender: ReplicaKey, nowMs: number): boolean {
   if (s.role === 'leader') return s.resignDeadlineMs === Number.POSITIVE_INFINITY;
-  if (s.leaderId === undefined || s.leaderId === asking.id) return false;
+  if (s.leaderId === undefined || s.leaderId === sender.id) return false;
   return nowMs - s.leaderContactMs < s.limits.electionTimeoutMs;
 }
 

@@ -19,15 +19,15 @@ export function onAppendRequest(
 
   // Only uncommitted entries need comparing. Committed ones match the leader's by leader completeness, even
   // if a snapshot has replaced them here.
-  const news = request.entries.filter((entry) => entry.index > s.commitIndex);
+  const uncommitted = request.entries.filter((entry) => entry.index > s.commitIndex);
   if (request.prevIndex > s.commitIndex && s.log.epochAt(request.prevIndex) !== request.prevEpoch) {
     const hint = s.log.lastAtOrBefore(request.prevIndex, request.prevEpoch);
     reject(s, token, hint.index, hint.epoch);
     return;
   }
   checkCommitted(s, request.entries);
-  appendMissing(s, news);
-  if (news.length > 0) s.incoming = undefined;
+  appendMissing(s, uncommitted);
+  if (uncommitted.length > 0) s.incoming = undefined;
 
   const agreed = Math.min(request.prevIndex + request.entries.length, s.log.lastIndex);
   if (Math.min(request.commitIndex, agreed) > s.commitIndex) {

@@ -91,7 +91,7 @@ export function tickLeader(s: RaftState, nowMs: number): void {
     // the tick would then stay due forever.
     if (nowMs >= progress.lastSentMs + s.limits.heartbeatMs) sendHeartbeat(s, progress, nowMs);
   }
-  maybeHandOver(s, nowMs);
+  maybeTransferLeadership(s, nowMs);
 }
 
 /** The time at which the next tick of a leader is due. */
@@ -168,20 +168,20 @@ export function startResigning(s: RaftState, nowMs: number): void {
       : 'Transferring leadership: this node is no longer a voter',
   );
   s.resignDeadlineMs = nowMs + s.limits.handoverTimeoutMs;
-  s.handoverAskedMs = Number.NEGATIVE_INFINITY;
-  maybeHandOver(s, nowMs);
+  s.transferRequestedMs = Number.NEGATIVE_INFINITY;
+  maybeTransferLeadership(s, nowMs);
 }
 
 /** Requests an election from one fully caught-up voter. Two simultaneous candidates would split the vote. */
-export function maybeHandOver(s: RaftState, nowMs: number): void {
+export function maybeTransferLeadership(s: RaftState, nowMs: number): void {
   if (s.role !== 'leader' || s.resignDeadlineMs === Number.POSITIVE_INFINITY) return;
-  if (nowMs < s.handoverAskedMs + s.limits.heartbeatMs) return;
+  if (nowMs < s.transferRequestedMs + s.limits.heartbeatMs) return;
   let successor: Progress | undefined;
   for (const progress of s.replicas.values()) {
     if (!progress.isVoter || progress.matchIndex < s.log.lastIndex) continue;
     if (!successor || progress.lastContactMs > successor.lastContactMs) successor = progress;
   }
   if (!successor) return;
-  s.handoverAskedMs = nowMs;
+  s.transferRequestedMs = nowMs;
   s.send(successor.key, { type: 'endEpoch', epoch: s.epoch }, { afterSync: false });
 }

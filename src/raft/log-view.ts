@@ -39,7 +39,7 @@ export class LogView {
     this.#handedOut = this.lastIndex;
   }
 
-  /** The last index that is only in a snapshot. */
+  /** The index of the last entry that was removed from the log because a snapshot covers it. */
   get baseIndex(): number {
     return this.#baseIndex;
   }

@@ -58,15 +58,15 @@ export function newProgress(key: ReplicaKey, isVoter: boolean, nextIndex: number
 }
 
 /** Returns the size of the next request. On a slow link, a full-size request might always time out. */
-export function bytesAtOnce({ share }: Progress, bytesMax: number): number {
+export function requestBytesMax({ share }: Progress, bytesMax: number): number {
   return Math.min(bytesMax, Math.max(BYTES_MIN, Math.floor(bytesMax * share)));
 }
 
 /** Grows the request size after a response and halves it after a failure. Heartbeats are ignored. */
-export function adapt(progress: Progress, request: Request, isAnswered: boolean): void {
+export function adapt(progress: Progress, request: Request, hasResponse: boolean): void {
   const isEmpty = request.type === 'append' && request.entries.length === 0;
   if (isEmpty) return;
-  progress.share = isAnswered ? Math.min(1, progress.share * 1.25) : Math.max(SHARE_MIN, progress.share / 2);
+  progress.share = hasResponse ? Math.min(1, progress.share * 1.25) : Math.max(SHARE_MIN, progress.share / 2);
 }
 
 /** Switches to probe mode after a lost request or a log conflict. */

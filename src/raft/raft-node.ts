@@ -15,7 +15,7 @@ import type { StateMachine } from './driver.ts';
 import { RaftDriver } from './driver.ts';
 import { RaftError, tooOld } from './errors.ts';
 import { sampleQuorum } from './metrics.ts';
-import { RefusedPeers } from './refused-peers.ts';
+import { RejectedPeers } from './rejected-peers.ts';
 import type { RaftStorageLimits, Recovered } from './storage.ts';
 import { DEFAULT_STORAGE_LIMITS, RaftStorage } from './storage.ts';
 import type {
@@ -119,7 +119,7 @@ export class RaftNode {
   #core: RaftCore | undefined;
   #driver: RaftDriver | undefined;
   #voterAdmin: VoterAdmin | undefined;
-  readonly #refused: RefusedPeers;
+  readonly #rejectedPeers: RejectedPeers;
   /** Holds incoming requests until the bootstrap is complete. */
   readonly #joining: Pause;
   #isStopping = false;
@@ -132,7 +132,7 @@ export class RaftNode {
   constructor(options: RaftNodeOptions) {
     this.#options = options;
     this.#limits = { ...DEFAULT_RAFT_NODE_LIMITS, ...options.limits };
-    this.#refused = new RefusedPeers(options.platform.logger);
+    this.#rejectedPeers = new RejectedPeers(options.platform.logger);
     this.#joining = new Pause(options.platform);
     this.#self = { id: options.nodeId, directoryId: options.directoryId };
     options.platform.meter?.onScrape((sample) => sampleQuorum(this, this.#self.id, sample));
@@ -383,21 +383,21 @@ export class RaftNode {
     // The sender belongs to a cluster, so a bootstrapping node probes its peers now and responds once it has
     // joined. Rejecting the request would delay the sender until its next retry.
     if (this.#bootstrap) {
-      this.#bootstrap.nudge();
+      this.#bootstrap.probeNow();
       if (!this.#joining.over) this.#joining.extend(JOIN_MS_MAX);
       await this.#joining.over;
     }
-    const refusal = this.#reject(body as TargetedBody);
-    if (refusal) throw new KafkaError(refusal);
-    const response = await this.#ask(api, body);
+    const rejection = this.#reject(body as TargetedBody);
+    if (rejection) throw new KafkaError(rejection);
+    const response = await this.#dispatch(api, body);
     if (!response) throw new KafkaError('BROKER_NOT_AVAILABLE');
     return responseToWire(response);
   }
 
-  async #ask(api: AnyApi, body: unknown): Promise<Response | undefined> {
+  async #dispatch(api: AnyApi, body: unknown): Promise<Response | undefined> {
     if (!this.#core) return undefined;
     const { from, request } = requestFromWire(api, body, this.#core.state.log.voterSet);
-    return await this.#driver?.ask(from, request);
+    return await this.#driver?.handleRequest(from, request);
   }
 
   /**
@@ -407,28 +407,29 @@ export class RaftNode {
   #reject(target: TargetedBody): ErrorName | undefined {
     if (!this.#driver || this.#isStopping) return 'BROKER_NOT_AVAILABLE';
     if (target.clusterId !== this.clusterId) {
-      this.#refused.foreign(this.clusterId, target.clusterId);
+      this.#rejectedPeers.foreign(this.clusterId, target.clusterId);
       return 'INCONSISTENT_CLUSTER_ID';
     }
-    const isMeant = target.voterId === this.#self.id && target.voterDirectoryId === this.#self.directoryId;
-    return isMeant ? undefined : 'INVALID_VOTER_KEY';
+    const isAddressedToSelf =
+      target.voterId === this.#self.id && target.voterDirectoryId === this.#self.directoryId;
+    return isAddressedToSelf ? undefined : 'INVALID_VOTER_KEY';
   }
 
   async #onHello(body: Complete<RequestOf<typeof QuorumHello>>): Promise<ResponseOf<typeof QuorumHello>> {
     const { nodeId, directoryId, clusterId, observe, lastIndex, host, port, catalogueVersion } = body;
-    this.#bootstrap?.greetedBy(nodeId);
+    this.#bootstrap?.onProbeFrom(nodeId);
     let error: ErrorName = 'NONE';
     const isReady = this.#driver !== undefined || (this.#storage !== undefined && !this.#hasCluster);
     if (!isReady || this.#isStopping) error = 'BROKER_NOT_AVAILABLE';
     else if (clusterId !== null && this.clusterId !== undefined && clusterId !== this.clusterId) {
-      this.#refused.foreign(this.clusterId, clusterId);
+      this.#rejectedPeers.foreign(this.clusterId, clusterId);
       error = 'INCONSISTENT_CLUSTER_ID';
     } else if (this.#featureLevel > catalogueVersion) {
-      this.#refused.tooOld(nodeId, catalogueVersion, this.#featureLevel);
+      this.#rejectedPeers.tooOld(nodeId, catalogueVersion, this.#featureLevel);
       error = 'UNSUPPORTED_VERSION';
     } else if (observe && clusterId !== null) {
       if (port > 0) this.#options.onAnnounced?.(nodeId, { host, port });
-      await this.#driver?.ask({ id: nodeId, directoryId }, { type: 'hello', lastIndex });
+      await this.#driver?.handleRequest({ id: nodeId, directoryId }, { type: 'hello', lastIndex });
     }
     return {
       errorCode: ERROR_CODE[error],
@@ -453,7 +454,7 @@ export class RaftNode {
     if (errorCode === ERROR_CODE.UNSUPPORTED_VERSION)
       this.#options.platform.crash(tooOld(this.#protocolVersion));
     if (errorCode === ERROR_CODE.INCONSISTENT_CLUSTER_ID)
-      this.#refused.foreign(this.clusterId, `that of node ${to.id}`);
+      this.#rejectedPeers.foreign(this.clusterId, `that of node ${to.id}`);
     if (errorCode !== ERROR_CODE.NONE) return undefined;
     if (request.type === 'hello') this.#options.onVotersReported?.(reportedVoters(wire));
     return responseFromWire(request, wire);

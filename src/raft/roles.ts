@@ -106,7 +106,7 @@ export function becomeLeader(s: RaftState, nowMs: number): void {
   s.epochStartIndex = s.log.lastIndex + 1;
   // The no-op repeats the voter set. This corrects the initial snapshot of a new node, whose voters were only
   // reported by a peer.
-  const voterSet = s.mayNameVoters ? s.log.voterSet : undefined;
+  const voterSet = s.supportsVoterSets ? s.log.voterSet : undefined;
   s.log.append([{ index: s.epochStartIndex, epoch: s.epoch, payload: NO_OP, voterSet }]);
   s.note('Elected leader of the metadata quorum', { epochStartIndex: s.epochStartIndex });
   broadcast(s, nowMs);

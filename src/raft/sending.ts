@@ -3,7 +3,7 @@
  * 5.3).
  */
 
-import { bytesAtOnce, type Progress } from './progress.ts';
+import { type Progress, requestBytesMax } from './progress.ts';
 import type { RaftState } from './state.ts';
 import type { AppendRequest, Request, SnapshotRequest } from './types.ts';
 
@@ -19,11 +19,11 @@ export function sendAppends(s: RaftState, progress: Progress, nowMs: number): vo
     return;
   }
   const window = progress.mode === 'probe' ? 1 : s.limits.appendsInFlightMax;
-  while (progress.inFlight.size < window && hasNews(s, progress)) sendAppend(s, progress, nowMs);
+  while (progress.inFlight.size < window && hasUpdates(s, progress)) sendAppend(s, progress, nowMs);
 }
 
 /** True if the replica lacks entries or has not been sent the latest commit index for the entries it has. */
-function hasNews(s: RaftState, progress: Progress): boolean {
+function hasUpdates(s: RaftState, progress: Progress): boolean {
   if (progress.nextIndex <= s.log.lastIndex) return true;
   const known = Math.min(s.commitIndex, progress.nextIndex - 1);
   return progress.mode === 'replicate' && progress.sentCommitIndex < known;
@@ -31,7 +31,7 @@ function hasNews(s: RaftState, progress: Progress): boolean {
 
 function sendAppend(s: RaftState, progress: Progress, nowMs: number): void {
   const prevIndex = progress.nextIndex - 1;
-  const entries = s.log.batch(progress.nextIndex, bytesAtOnce(progress, s.limits.appendBytesMax));
+  const entries = s.log.batch(progress.nextIndex, requestBytesMax(progress, s.limits.appendBytesMax));
   const request: AppendRequest = {
     type: 'append',
     epoch: s.epoch,
@@ -80,7 +80,10 @@ export function sendChunk(s: RaftState, progress: Progress, nowMs: number): void
     epoch: s.epoch,
     snapshot,
     position,
-    lengthBytes: Math.min(bytesAtOnce(progress, s.limits.snapshotChunkBytes), snapshot.sizeBytes - position),
+    lengthBytes: Math.min(
+      requestBytesMax(progress, s.limits.snapshotChunkBytes),
+      snapshot.sizeBytes - position,
+    ),
   };
   sendTracked(s, progress, request, nowMs);
 }

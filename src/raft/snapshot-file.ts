@@ -100,14 +100,14 @@ async function readHeader(
   path: string,
 ): Promise<{ readonly header: SnapshotHeader; readonly dataStart: number }> {
   const fixed = await file.read(0, FIXED_BYTES);
-  const damaged = () =>
+  const corrupt = () =>
     new RaftError('RAFT_LOG_CORRUPT', `snapshot ${path} is corrupt: its header cannot be read`);
-  if (fixed.length < FIXED_BYTES) throw damaged();
+  if (fixed.length < FIXED_BYTES) throw corrupt();
   const view = new DataView(fixed.buffer, fixed.byteOffset, fixed.byteLength);
   const length = view.getUint32(4);
-  if (length > HEADER_BYTES_MAX) throw damaged();
+  if (length > HEADER_BYTES_MAX) throw corrupt();
   const text = await file.read(FIXED_BYTES, length);
-  if (text.length !== length || crc32c(text) !== view.getUint32(0)) throw damaged();
+  if (text.length !== length || crc32c(text) !== view.getUint32(0)) throw corrupt();
   const { voters = [], ...header }: SnapshotHeader & { voters?: Voter[] } = JSON.parse(decoder.decode(text));
   const voterSet = header.voterSet ?? { voters, vacant: [] };
   return { header: { ...header, voterSet }, dataStart: FIXED_BYTES + length };

@@ -65,7 +65,7 @@ export function onSnapshotRequest(
   nowMs: number,
 ): void {
   if (request.epoch < s.epoch) {
-    answer(s, token, 0, false);
+    respond(s, token, 0, false);
     return;
   }
   adoptEpoch(s, request.epoch, nowMs);
@@ -73,30 +73,30 @@ export function onSnapshotRequest(
   const { snapshot } = request;
   if (snapshot.sizeBytes > s.limits.snapshotBytesMax) {
     s.note('Rejected a snapshot: it is larger than snapshotBytesMax', { sizeBytes: snapshot.sizeBytes });
-    answer(s, token, 0, false);
+    respond(s, token, 0, false);
     return;
   }
   if (snapshot.index <= s.commitIndex || s.log.epochAt(snapshot.index) === snapshot.epoch) {
     // The log already has all entries in the snapshot, and the snapshot implies that they are committed.
     if (snapshot.index > s.commitIndex) s.setCommitIndex(snapshot.index);
     s.incoming = undefined;
-    answer(s, token, snapshot.sizeBytes, true);
+    respond(s, token, snapshot.sizeBytes, true);
     return;
   }
   const incoming = receive(s, request);
   if (incoming.receivedBytes < snapshot.sizeBytes) {
-    answer(s, token, incoming.receivedBytes, false);
+    respond(s, token, incoming.receivedBytes, false);
     return;
   }
   s.incoming = undefined;
   const bytes = concat(incoming);
   if (crc32c(bytes) !== snapshot.crc) {
     s.note('Rejected a snapshot: its checksum does not match', { index: snapshot.index });
-    answer(s, token, 0, false);
+    respond(s, token, 0, false);
     return;
   }
   install(s, snapshot, bytes);
-  answer(s, token, snapshot.sizeBytes, true);
+  respond(s, token, snapshot.sizeBytes, true);
 }
 
 function receive(s: RaftState, request: SnapshotRequest): IncomingSnapshot {
@@ -123,7 +123,7 @@ function install(s: RaftState, meta: SnapshotMeta, bytes: Uint8Array): void {
   s.received = { meta, bytes };
 }
 
-function answer(s: RaftState, token: number, nextPosition: number, installed: boolean): void {
+function respond(s: RaftState, token: number, nextPosition: number, installed: boolean): void {
   // The leader advances the match index when it sees `installed`, so the snapshot must be on disk first.
   const afterSync = installed || !s.isEpochSynced;
   s.reply(token, { type: 'snapshot', epoch: s.epoch, nextPosition, installed }, { afterSync });

@@ -75,7 +75,7 @@ export class RaftState {
   /** The votes received in the current pre-vote or election, by replica key. */
   votes = new Map<string, boolean>();
 
-  /** The other replicas, by key. From here to `wipedSoughtMs`, all fields are for a leader only. */
+  /** The other replicas, by key. From here to `wipedCheckedMs`, all fields are for a leader only. */
   replicas = new Map<string, Progress>();
   epochStartIndex = 0;
   /** True once an entry of this epoch is committed. Only then is the leader's commit index up to date. */
@@ -87,8 +87,8 @@ export class RaftState {
   pendingReads: { readonly token: number; readonly round: number }[] = [];
   /** The deadline of the leadership transfer in progress, or Infinity. */
   resignDeadlineMs = Number.POSITIVE_INFINITY;
-  handoverAskedMs = Number.NEGATIVE_INFINITY;
-  wipedSoughtMs = Number.NEGATIVE_INFINITY;
+  transferRequestedMs = Number.NEGATIVE_INFINITY;
+  wipedCheckedMs = Number.NEGATIVE_INFINITY;
 
   incoming: IncomingSnapshot | undefined;
   received: { readonly meta: SnapshotMeta; readonly bytes: Uint8Array } | undefined;
@@ -167,7 +167,7 @@ export class RaftState {
   }
 
   /** True if the feature level allows voter sets in log entries. Older releases would drop them. */
-  get mayNameVoters(): boolean {
+  get supportsVoterSets(): boolean {
     return this.featureLevel >= FEATURE_LEVEL.voterSets;
   }
 
@@ -235,8 +235,8 @@ export class RaftState {
   takeEffects(): Effect[] {
     const effects: Effect[] = [];
     const leading = this.noOpCommitted ? this.epoch : undefined;
-    const isNews = leading !== this.#reportedLeading;
-    if (isNews && this.#reportedLeading !== undefined) effects.push({ kind: 'notLeading' });
+    const leadershipChanged = leading !== this.#reportedLeading;
+    if (leadershipChanged && this.#reportedLeading !== undefined) effects.push({ kind: 'notLeading' });
     this.#reportedLeading = leading;
     const entries = this.log.takeUnpersisted();
     if (this.#hardStateChanged || entries.length > 0 || this.received) {
@@ -259,7 +259,7 @@ export class RaftState {
       effects.push({ kind: 'apply', entries: this.log.slice(this.appliedIndex + 1, this.commitIndex) });
       this.appliedIndex = this.commitIndex;
     }
-    if (isNews && leading !== undefined)
+    if (leadershipChanged && leading !== undefined)
       effects.push({ kind: 'leading', epoch: leading, index: this.epochStartIndex });
     const outbox = this.#outbox;
     this.#outbox = [];

@@ -21,12 +21,12 @@ export interface RaftStorageLimits {
   /** The size at which a WAL file is rolled. */
   readonly walFileBytes: number;
   /** The size limit of one group commit. A single larger write is still allowed. */
-  readonly roundBytesMax: number;
+  readonly flushBytesMax: number;
 }
 
 export const DEFAULT_STORAGE_LIMITS: RaftStorageLimits = {
   walFileBytes: 16 * 1024 * 1024,
-  roundBytesMax: 8 * 1024 * 1024,
+  flushBytesMax: 8 * 1024 * 1024,
 };
 
 export interface RaftStorageOptions {
@@ -188,9 +188,9 @@ export class RaftStorage {
       // Wait for one microtask, so that all writes queued synchronously share the flush.
       await Promise.resolve();
       while (this.#queue.length > 0) {
-        const round = this.#takeBatch();
-        await this.#writeBatch(round.flatMap((item) => item.effect ?? []));
-        for (const item of round) item.done();
+        const batch = this.#takeBatch();
+        await this.#writeBatch(batch.flatMap((item) => item.effect ?? []));
+        for (const item of batch) item.done();
         await this.#deleteOldFiles();
       }
     } catch (error) {
@@ -205,7 +205,7 @@ export class RaftStorage {
     let bytes = 0;
     for (const { effect } of this.#queue) {
       for (const entry of effect?.entries ?? []) bytes += recordBytes({ kind: 'entry', entry });
-      if (count > 0 && bytes > this.#options.limits.roundBytesMax) break;
+      if (count > 0 && bytes > this.#options.limits.flushBytesMax) break;
       count++;
     }
     return this.#queue.splice(0, count);

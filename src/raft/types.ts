@@ -199,8 +199,8 @@ export type Input =
     }
   /** The state machine proposes an entry; allowed while `canPropose`. */
   | { readonly kind: 'propose'; readonly payload: Uint8Array }
-  /** An operator changes the voters. `checkVoterChange` must have allowed the change as of `askedMs`. */
-  | { readonly kind: 'changeVoters'; readonly change: VoterChange; readonly askedMs: number }
+  /** An operator changes the voters. `checkVoterChange` must have allowed the change as of `checkedMs`. */
+  | { readonly kind: 'changeVoters'; readonly change: VoterChange; readonly checkedMs: number }
   /** The applied entries have changed the cluster's feature level. */
   | { readonly kind: 'featureLevel'; readonly level: number }
   /** Requests a leadership confirmation. The result is a `confirmed` effect with the same token. */

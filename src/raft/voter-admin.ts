@@ -22,7 +22,7 @@ const TRANSIENT = new Set<VoterRejection>([
   'majoritySilent',
 ]);
 /** Rejections that a new leader may report wrongly. They are retried for at most `REPLICAS_KNOWN_MS`. */
-const SOON = new Set<VoterRejection>(['notObserving', 'majoritySilent']);
+const NEW_LEADER_REJECTIONS = new Set<VoterRejection>(['notObserving', 'majoritySilent']);
 
 /** Changes the voters for operators: waits until the change is possible, and then until it is committed. */
 export class VoterAdmin {
@@ -42,19 +42,24 @@ export class VoterAdmin {
     const startMs = clock.monotonicMs();
     // The core validates the change again using this timestamp, so that a voter cannot time out between the
     // two checks.
-    let askedMs = startMs;
+    let checkedMs = startMs;
     for (;;) {
-      const refusal = core.checkVoterChange(change, askedMs);
-      if (refusal === undefined) break;
-      const waitMs = SOON.has(refusal) ? Math.min(timeoutMs, REPLICAS_KNOWN_MS) : timeoutMs;
-      if (!TRANSIENT.has(refusal) || askedMs - startMs >= waitMs) {
-        logger.info({ change: change.kind, voter: change.voter, refusal }, 'Rejected a voter change');
-        throw refused(refusal, change);
+      const rejection = core.checkVoterChange(change, checkedMs);
+      if (rejection === undefined) break;
+      const waitMs = NEW_LEADER_REJECTIONS.has(rejection)
+        ? Math.min(timeoutMs, REPLICAS_KNOWN_MS)
+        : timeoutMs;
+      if (!TRANSIENT.has(rejection) || checkedMs - startMs >= waitMs) {
+        logger.info(
+          { change: change.kind, voter: change.voter, refusal: rejection },
+          'Rejected a voter change',
+        );
+        throw rejectionError(rejection, change);
       }
       await this.#sleep();
-      askedMs = clock.monotonicMs();
+      checkedMs = clock.monotonicMs();
     }
-    input({ kind: 'changeVoters', change, askedMs });
+    input({ kind: 'changeVoters', change, checkedMs });
     const { epoch, log } = core.state;
     await this.#committed(log.voterSetIndex, epoch, startMs + timeoutMs);
   }
@@ -82,7 +87,7 @@ export class VoterAdmin {
   }
 }
 
-function refused(refusal: VoterRejection, { voter }: VoterChange): KafkaError {
+function rejectionError(rejection: VoterRejection, { voter }: VoterChange): KafkaError {
   const { id, directoryId } = voter;
   const responses: Record<VoterRejection, readonly [ErrorName, string]> = {
     notLeader: ['NOT_CONTROLLER', 'this node is not the leader of the metadata quorum'],
@@ -126,6 +131,6 @@ function refused(refusal: VoterRejection, { voter }: VoterChange): KafkaError {
     ],
     tooManyVoters: ['INVALID_REQUEST', 'the maximum number of voters is reached; remove one first'],
   };
-  const [code, message] = responses[refusal];
+  const [code, message] = responses[rejection];
   return new KafkaError(code, message);
 }

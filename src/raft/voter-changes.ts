@@ -16,7 +16,7 @@ import { isSame, keyOf } from './types.ts';
 export function nextVoterSet(s: RaftState, change: VoterChange, nowMs: number): VoterSet | VoterRejection {
   if (s.role !== 'leader') return 'notLeader';
   if (!s.noOpCommitted) return 'epochOpen';
-  if (!s.mayNameVoters) return 'levelTooLow';
+  if (!s.supportsVoterSets) return 'levelTooLow';
   if (s.resignDeadlineMs !== Number.POSITIVE_INFINITY) return 'handingOver';
   if (s.log.voterSetIndex > s.commitIndex) return 'changePending';
   const next = apply(s, change, nowMs);
@@ -30,31 +30,31 @@ export function nextVoterSet(s: RaftState, change: VoterChange, nowMs: number): 
 function apply(s: RaftState, change: VoterChange, nowMs: number): VoterSet | VoterRejection {
   const { voters, vacant } = s.log.voterSet;
   const { id } = change.voter;
-  const sitting = voters.find((voter) => voter.id === id);
+  const existing = voters.find((voter) => voter.id === id);
   const stillVacant = vacant.filter((slot) => slot.id !== id);
   if (change.kind === 'add') {
     // A node id may appear only once in the voter set, because requests are routed by node id.
-    if (sitting) return 'duplicateVoter';
+    if (existing) return 'duplicateVoter';
     if (voters.length >= s.limits.votersMax) return 'tooManyVoters';
     const progress = s.replicas.get(keyOf(change.voter));
     if (!progress) return 'notObserving';
     if (!isCaughtUp(s, progress, nowMs)) return 'notCaughtUp';
     return { voters: [...voters, change.voter], vacant: stillVacant };
   }
-  if (!sitting) {
+  if (!existing) {
     const isSlot = vacant.some((slot) => isSame(slot, change.voter));
     return change.kind === 'remove' && isSlot ? { voters, vacant: stillVacant } : 'unknownVoter';
   }
-  if (!isSame(sitting, change.voter)) return 'otherDirectory';
+  if (!isSame(existing, change.voter)) return 'otherDirectory';
   if (change.kind === 'update') {
     const { voter: moved } = change;
-    return { voters: voters.map((voter) => (voter === sitting ? moved : voter)), vacant };
+    return { voters: voters.map((voter) => (voter === existing ? moved : voter)), vacant };
   }
   if (voters.length === 1) return 'lastVoter';
-  const remaining = voters.filter((voter) => voter !== sitting);
+  const remaining = voters.filter((voter) => voter !== existing);
   return {
     voters: remaining,
-    vacant: isManualReplacement(s, sitting) ? [...stillVacant, sitting] : stillVacant,
+    vacant: isManualReplacement(s, existing) ? [...stillVacant, existing] : stillVacant,
   };
 }
 
@@ -110,10 +110,10 @@ export function isRemovalCommitted(s: RaftState): boolean {
 export function maybeReplaceWiped(s: RaftState, nowMs: number): void {
   if (s.role !== 'leader' || s.limits.wipedVoterTimeoutMs === Number.POSITIVE_INFINITY) return;
   // Check once per heartbeat interval, on any input, because a busy leader receives no ticks.
-  if (nowMs < s.wipedSoughtMs + s.limits.heartbeatMs) return;
-  s.wipedSoughtMs = nowMs;
+  if (nowMs < s.wipedCheckedMs + s.limits.heartbeatMs) return;
+  s.wipedCheckedMs = nowMs;
   for (const progress of s.replicas.values()) {
-    const change = progress.isVoter ? undefined : stepOfReplacing(s, progress.key, nowMs);
+    const change = progress.isVoter ? undefined : nextReplacementStep(s, progress.key, nowMs);
     if (!change || !isCaughtUp(s, progress, nowMs)) continue;
     const next = nextVoterSet(s, change, nowMs);
     if (typeof next === 'string') continue;
@@ -130,7 +130,7 @@ export function maybeReplaceWiped(s: RaftState, nowMs: number): void {
   }
 }
 
-function stepOfReplacing(s: RaftState, wiped: ReplicaKey, nowMs: number): VoterChange | undefined {
+function nextReplacementStep(s: RaftState, wiped: ReplicaKey, nowMs: number): VoterChange | undefined {
   const { voters, vacant } = s.log.voterSet;
   const slot = vacant.find(({ id }) => id === wiped.id);
   if (slot) return { kind: 'add', voter: { ...wiped, endpoint: slot.endpoint } };

@@ -4,7 +4,7 @@ import { isSame } from './types.ts';
 export const isIn = (set: VoterSet, replica: ReplicaKey): boolean =>
   set.voters.some((voter) => isSame(voter, replica));
 
-interface Dated {
+interface IndexedVoterSet {
   /** The index of the entry or snapshot that contains the set. */
   readonly index: number;
   readonly set: VoterSet;
@@ -16,7 +16,7 @@ interface Dated {
  * always overlap. Truncating the log reverts uncommitted sets.
  */
 export class VoterSets {
-  #sets: Dated[];
+  #sets: IndexedVoterSet[];
 
   constructor(base: { readonly index: number; readonly voterSet: VoterSet }) {
     this.#sets = [{ index: base.index, set: base.voterSet }];
@@ -33,9 +33,9 @@ export class VoterSets {
 
   /** Returns the set in effect at `index`, which must not be below the snapshot. */
   at(index: number): VoterSet {
-    const dated = this.#sets.findLast((each) => each.index <= index) ?? this.#sets[0];
-    if (!dated) throw new Error('unreachable: there is always a set');
-    return dated.set;
+    const found = this.#sets.findLast((each) => each.index <= index) ?? this.#sets[0];
+    if (!found) throw new Error('unreachable: there is always a set');
+    return found.set;
   }
 
   /** Returns the set in effect at `index` and all later ones. */
@@ -57,7 +57,7 @@ export class VoterSets {
     while ((this.#sets[1]?.index ?? Number.POSITIVE_INFINITY) <= index) this.#sets.shift();
   }
 
-  get #last(): Dated {
+  get #last(): IndexedVoterSet {
     const last = this.#sets.at(-1);
     if (!last) throw new Error('unreachable: there is always a set');
     return last;

@@ -44,7 +44,7 @@ export class CopyThrottle {
   }
 
   /** Returns whether the copy of a partition has begun, or may begin. */
-  hasTurn(partition: object): boolean {
+  hasSlot(partition: object): boolean {
     return this.#begun.has(partition) || this.#begun.size < COPIES_MAX;
   }
 

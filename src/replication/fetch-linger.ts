@@ -19,24 +19,24 @@ const AWAITED_SHARE = 0.9;
  * If this many batches are queued after a single-batch response, wait for one more: the producer may be at
  * its in-flight limit and send a large batch next.
  */
-const CROWD_BATCHES = 3;
+const BACKLOG_BATCHES = 3;
 /** Delays are multiples of the last fetch cycle's duration, which is capped at this value. */
-const ROUND_MS_MAX = 20;
+const CYCLE_MS_MAX = 20;
 /**
  * The time, in fetch cycles, to wait for the slowest replica. Producers are not acknowledged before it has
  * the batches.
  */
-const COMMIT_ROUNDS = 1;
+const COMMIT_CYCLES = 1;
 /**
  * The time, in fetch cycles, to wait for new batches. It is short because it adds latency for producers that
  * do not pipeline.
  */
-const PAUSE_ROUNDS = 0.5;
+const PAUSE_CYCLES = 0.5;
 /**
  * A large response followed by few appends suggests that producers are blocked on acknowledgements, so wait
  * longer for their next burst.
  */
-const BURST = { bytesMin: 96 * 1024, lateShareMax: 0.25, rounds: 2 };
+const BURST = { bytesMin: 96 * 1024, lateShareMax: 0.25, cycles: 2 };
 
 export class FetchLinger {
   readonly #clock: Clock;
@@ -48,7 +48,7 @@ export class FetchLinger {
   /** The wait ends when `#batches` reaches this number. */
   #enoughBatches = 0;
   #isCommitted = false;
-  #roundMs = 0;
+  #cycleMs = 0;
   #expectsBurst = false;
   #endMs = 0;
   #timer: Timer | undefined;
@@ -77,11 +77,11 @@ export class FetchLinger {
    */
   begin(): boolean {
     const { batches, bytes, atMs } = this.#sent;
-    this.#roundMs = Math.min(this.#clock.monotonicMs() - atMs, ROUND_MS_MAX);
+    this.#cycleMs = Math.min(this.#clock.monotonicMs() - atMs, CYCLE_MS_MAX);
     this.#expectsBurst = bytes >= BURST.bytesMin && this.#batches <= BURST.lateShareMax * batches;
-    const awaited = Math.max(Math.floor(AWAITED_SHARE * batches), this.#batches >= CROWD_BATCHES ? 1 : 0);
+    const awaited = Math.max(Math.floor(AWAITED_SHARE * batches), this.#batches >= BACKLOG_BATCHES ? 1 : 0);
     this.#enoughBatches = this.#batches + awaited;
-    if (batches === 0 || awaited === 0 || PAUSE_ROUNDS * this.#roundMs < 1) return false;
+    if (batches === 0 || awaited === 0 || PAUSE_CYCLES * this.#cycleMs < 1) return false;
     this.#waitFromNow();
     return true;
   }
@@ -106,9 +106,9 @@ export class FetchLinger {
   }
 
   #waitFromNow(): void {
-    const rounds =
-      (this.#isCommitted ? 0 : COMMIT_ROUNDS) + (this.#expectsBurst ? BURST.rounds : PAUSE_ROUNDS);
-    this.#endMs = this.#clock.monotonicMs() + rounds * this.#roundMs;
+    const cycles =
+      (this.#isCommitted ? 0 : COMMIT_CYCLES) + (this.#expectsBurst ? BURST.cycles : PAUSE_CYCLES);
+    this.#endMs = this.#clock.monotonicMs() + cycles * this.#cycleMs;
     this.#setTimer();
   }
 
@@ -117,9 +117,9 @@ export class FetchLinger {
    * may be smaller than the last.
    */
   #setTimer(): void {
-    const mayGo = this.#isCommitted && this.#batches > 0;
+    const canRespond = this.#isCommitted && this.#batches > 0;
     const leftMs = this.#endMs - this.#clock.monotonicMs();
-    const delayMs = mayGo ? Math.min(PAUSE_ROUNDS * this.#roundMs, leftMs) : leftMs;
+    const delayMs = canRespond ? Math.min(PAUSE_CYCLES * this.#cycleMs, leftMs) : leftMs;
     this.cancel();
     this.#timer = this.#timers.set(Math.max(0, Math.round(delayMs)), () => this.#end());
   }

@@ -36,7 +36,7 @@ export type ReserveResponse = (bytesMax: number) => number;
  * One partition of a fetch. `result` is set if the result is already known, such as an error or a diverging
  * epoch.
  */
-interface Wanted {
+interface RequestedPartition {
   readonly topicId: string;
   readonly entry: FetchEntry;
   readonly partition: Partition | undefined;
@@ -45,7 +45,7 @@ interface Wanted {
 
 /** The result of one pass over the partitions of a fetch. */
 interface Pass {
-  readonly wanted: readonly Wanted[];
+  readonly wanted: readonly RequestedPartition[];
   readonly responses: FetchedPartition[];
   /** The response size granted by `ReserveResponse`. */
   readonly bytesMax: number;
@@ -61,7 +61,7 @@ class Fetch implements ParkedFetch {
   readonly minBytes: number;
   readonly bytesMax: number;
   /** The partitions listed in the request, except those tracked by the session. */
-  readonly named: Wanted[] = [];
+  readonly named: RequestedPartition[] = [];
   /** The fetch session of a follower. Undefined for consumers. */
   readonly session: FollowerSession | undefined;
   /** False if the follower runs a release without follower fetch sessions. */
@@ -176,10 +176,10 @@ export class FetchPurgatory {
    */
   #sessionOf({ replicaState, sessionId = 0 }: FetchRequest): FollowerSession | undefined {
     const known = this.#sessions.get(replicaState.replicaId);
-    const goesOn = sessionId < NEW_SESSION;
-    if (goesOn && known?.id !== sessionId) return undefined;
+    const continuesSession = sessionId < NEW_SESSION;
+    if (continuesSession && known?.id !== sessionId) return undefined;
     if (known) this.#supersede(known);
-    if (goesOn) return known;
+    if (continuesSession) return known;
     known?.close();
     this.#lastSessionId = sessionIdAfter(this.#lastSessionId);
     const session = new FollowerSession(this.#lastSessionId, this.#options.clock, this.#options.timers);
@@ -256,7 +256,7 @@ export class FetchPurgatory {
 
   #readOne(
     { reader, fetcher, bytesMax: bytesWanted }: Fetch,
-    { entry, partition, result }: Wanted,
+    { entry, partition, result }: RequestedPartition,
     pass: Pass,
   ): FetchedPartition | Promise<FetchedPartition> {
     if (result) pass.isFinal = true;
@@ -271,8 +271,8 @@ export class FetchPurgatory {
     // a later fetch.
     if (result && pass.bytes >= pass.bytesMax) return served.reader.reject('THROTTLING_QUOTA_EXCEEDED');
     // The first batch is sent even beyond the limits, or a fetcher with low limits would never make progress.
-    const isRefused = pass.bytesMax <= 0 && bytesWanted > 0;
-    const bytesMin = pass.bytes === 0 && !isRefused ? 1 : 0;
+    const isBackpressured = pass.bytesMax <= 0 && bytesWanted > 0;
+    const bytesMin = pass.bytes === 0 && !isBackpressured ? 1 : 0;
     const bytesLeft = Math.min(entry.partitionMaxBytes, pass.bytesMax - pass.bytes);
     const read = result?.() ?? served.reader.read(entry, reader, Math.max(bytesMin, bytesLeft));
     if (!(read instanceof Promise)) return read;
@@ -296,7 +296,11 @@ export class FetchPurgatory {
     if (waited) fetch.wake();
   }
 
-  #respond(fetch: Fetch, wanted: readonly Wanted[], responses: readonly FetchedPartition[]): void {
+  #respond(
+    fetch: Fetch,
+    wanted: readonly RequestedPartition[],
+    responses: readonly FetchedPartition[],
+  ): void {
     const { session } = fetch;
     if (fetch.state === 'parked') {
       this.#parked.delete(fetch);
@@ -317,11 +321,11 @@ export class FetchPurgatory {
   #settle(
     { fetcher, knowsSessions }: Fetch,
     session: FollowerSession,
-    wanted: readonly Wanted[],
+    wanted: readonly RequestedPartition[],
     responses: readonly FetchedPartition[],
   ): number {
     session.fetch = undefined;
-    session.answered(wanted, responses);
+    session.onResponseSent(wanted, responses);
     if (knowsSessions && !session.isEmpty) return session.id;
     session.close();
     this.#sessions.delete(fetcher.replicaId);
@@ -329,7 +333,7 @@ export class FetchPurgatory {
   }
 }
 
-function addResponse(pass: Pass, { entry }: Wanted, result: FetchedPartition): void {
+function addResponse(pass: Pass, { entry }: RequestedPartition, result: FetchedPartition): void {
   pass.responses.push(result);
   if (result.errorCode !== 0 || result.highWatermark > knownHighWatermark(entry)) pass.isFinal = true;
   pass.bytes += result.producerSnapshot?.byteLength ?? 0;
@@ -338,7 +342,7 @@ function addResponse(pass: Pass, { entry }: Wanted, result: FetchedPartition): v
 
 /** Groups partition responses by topic, preserving the order of a consumer's request. */
 function groupByTopic(
-  wanted: readonly Wanted[],
+  wanted: readonly RequestedPartition[],
   responses: readonly FetchedPartition[],
 ): FetchResponse['responses'] {
   const topics: FetchResponse['responses'] = [];

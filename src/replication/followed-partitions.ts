@@ -8,7 +8,7 @@ import type { PartitionFollower } from './partition-follower.ts';
 import type { FetchPosition } from './partition-follower-core.ts';
 
 /** A partition's fetch position as last sent to the leader. */
-export interface Asked {
+export interface SentPosition {
   readonly followed: PartitionFollower;
   readonly position: FetchPosition;
   readonly atMs: number;
@@ -38,7 +38,7 @@ export class FollowedPartitions {
   /** The partitions to include in the next request, in order. */
   readonly #due = new Set<PartitionFollower>();
   /** The positions that the leader watches, the oldest first. */
-  readonly #asked = new Map<PartitionFollower, Asked>();
+  readonly #sent = new Map<PartitionFollower, SentPosition>();
   /** Partitions omitted from requests while their log is being truncated, which can be slow. */
   readonly busy = new Set<PartitionFollower>();
   #size = 0;
@@ -51,8 +51,8 @@ export class FollowedPartitions {
     return this.#size;
   }
 
-  get isAnyAsked(): boolean {
-    return this.#asked.size > 0;
+  get hasSentPositions(): boolean {
+    return this.#sent.size > 0;
   }
 
   add(followed: PartitionFollower): void {
@@ -69,25 +69,25 @@ export class FollowedPartitions {
     if (ofTopic.size === 0) this.#byId.delete(followed.topicId);
     this.#size -= 1;
     this.#due.delete(followed);
-    this.#asked.delete(followed);
+    this.#sent.delete(followed);
   }
 
   /** Returns the position last sent for a partition, or undefined if no response is expected for it. */
-  asked(topicId: string, partition: number): Asked | undefined {
+  sentPosition(topicId: string, partition: number): SentPosition | undefined {
     const followed = this.#byId.get(topicId)?.get(partition);
-    return followed && this.#asked.get(followed);
+    return followed && this.#sent.get(followed);
   }
 
   /**
    * Includes a partition in the next request. Until then, a response for its last position is still accepted.
    */
   fetchAgain(followed: PartitionFollower): void {
-    if (this.#asked.has(followed)) this.#due.add(followed);
+    if (this.#sent.has(followed)) this.#due.add(followed);
   }
 
   /** Includes a partition in the next request and ignores further responses for its last position. */
   settle(followed: PartitionFollower): void {
-    if (this.#asked.delete(followed)) this.#due.add(followed);
+    if (this.#sent.delete(followed)) this.#due.add(followed);
   }
 
   /**
@@ -97,30 +97,30 @@ export class FollowedPartitions {
   settleAll(): void {
     const settled = [...this.#due];
     this.#due.clear();
-    for (const followed of this.#asked.keys()) this.#due.add(followed);
-    this.#asked.clear();
+    for (const followed of this.#sent.keys()) this.#due.add(followed);
+    this.#sent.clear();
     for (const followed of settled) this.#due.add(followed);
   }
 
   /**
    * Returns the partitions for the next request: those that changed and those last sent `renewalMs` ago. It
-   * stops when the session has `askedMax` partitions.
+   * stops when the session has `partitionsMax` partitions.
    */
-  ask(nowMs: number, renewalMs: number, askedMax: number): Topic[] {
+  nextTopics(nowMs: number, renewalMs: number, partitionsMax: number): Topic[] {
     let renewed = 0;
-    for (const { followed, atMs } of this.#asked.values()) {
+    for (const { followed, atMs } of this.#sent.values()) {
       const dueMs = renewed++ < RENEWED_MAX ? renewalMs : renewalMs * (1 + RENEWAL_DELAY_MAX);
       if (nowMs - atMs < dueMs) break;
       this.#due.add(followed);
     }
     const topics = new Map<string, Topic>();
     for (const followed of this.#due) {
-      if (this.#asked.size >= askedMax) break;
-      this.#asked.delete(followed);
+      if (this.#sent.size >= partitionsMax) break;
+      this.#sent.delete(followed);
       if (followed.retryAtMs > nowMs || this.busy.has(followed)) continue;
       this.#due.delete(followed);
       const position = followed.position();
-      this.#asked.set(followed, { followed, position, atMs: nowMs });
+      this.#sent.set(followed, { followed, position, atMs: nowMs });
       const { topicId } = followed;
       const topic = topics.get(topicId) ?? { topicId, partitions: [] };
       if (topic.partitions.push(this.#entry(followed, position, nowMs)) === 1) topics.set(topicId, topic);
@@ -133,8 +133,8 @@ export class FollowedPartitions {
    * The wait extends halfway into the allowed delay, so that more refreshes share a fetch.
    */
   untilRenewalMs(nowMs: number, renewalMs: number): number {
-    const [oldest] = this.#asked.values();
-    if (!oldest || this.#asked.size <= RENEWED_MAX) return Number.POSITIVE_INFINITY;
+    const [oldest] = this.#sent.values();
+    if (!oldest || this.#sent.size <= RENEWED_MAX) return Number.POSITIVE_INFINITY;
     const ageMs = nowMs - oldest.atMs;
     return ageMs >= renewalMs ? 0 : renewalMs * (1 + RENEWAL_DELAY_MAX / 2) - ageMs;
   }

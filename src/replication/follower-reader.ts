@@ -44,14 +44,14 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
     const nowMs = this.#host.clock.monotonicMs();
     if (!this.#isInUse(nowMs)) this.#isCurrent = false;
     this.#readAtMs = nowMs;
-    if (!this.#isCurrent) this.#host.askLeader(this.#owner);
+    if (!this.#isCurrent) this.#host.fetchFromLeader(this.#owner);
     const { logStartOffset, logEndOffset } = this.#log;
-    const isCutOff = nowMs - this.#heardAtMs > this.#host.limits.replicaLagTimeMaxMs;
+    const hasLostLeader = nowMs - this.#heardAtMs > this.#host.limits.replicaLagTimeMaxMs;
     const isHeld =
       fetchOffset >= logStartOffset &&
       fetchOffset <= logEndOffset &&
       !findDivergence(this.#log, fetchOffset, lastFetchedEpoch);
-    return isHeld && !isCutOff ? undefined : this.reject('OFFSET_NOT_AVAILABLE');
+    return isHeld && !hasLostLeader ? undefined : this.reject('OFFSET_NOT_AVAILABLE');
   }
 
   override read(

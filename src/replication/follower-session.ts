@@ -64,7 +64,7 @@ export class Watch implements FollowerFetch {
   }
 
   /** True if a read would return records, an error or a high watermark that the follower is waiting for. */
-  get hasNews(): boolean {
+  get hasUpdates(): boolean {
     const { log } = this.partition;
     if (this.isEpochOver || log === undefined) return true;
     return log.logEndOffset > this.entry.fetchOffset || log.highWatermark > knownHighWatermark(this.entry);
@@ -139,7 +139,7 @@ export class FollowerSession {
   }
 
   /** Updates the watches after a response was sent to the follower. */
-  answered(read: readonly object[], responses: readonly FetchedPartition[]): void {
+  onResponseSent(read: readonly object[], responses: readonly FetchedPartition[]): void {
     let batches = 0;
     let bytes = 0;
     for (const { records } of responses) {
@@ -150,7 +150,7 @@ export class FollowerSession {
     responses.forEach((response, index) => {
       const watch = read[index];
       if (!(watch instanceof Watch)) return;
-      if (!endsWatch(response)) watch.state = watch.hasNews ? 'due' : 'quiet';
+      if (!endsWatch(response)) watch.state = watch.hasUpdates ? 'due' : 'quiet';
       else if (watch.isEpochOver) this.forget(watch.partition);
       else watch.state = 'spent';
     });

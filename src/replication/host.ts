@@ -28,7 +28,7 @@ export interface PartitionHost extends FollowerHost {
    * Fetches a partition from its leader immediately, because a consumer on this follower needs the high
    * watermark.
    */
-  askLeader(partition: PartitionId): void;
+  fetchFromLeader(partition: PartitionId): void;
   /** Reports that this broker cannot lead the partition, so that the controller elects another replica. */
   cannotLead(partition: PartitionId, leaderEpoch: number): void;
   /** Reports to the controller that the local replica is corrupt, or no longer is. */

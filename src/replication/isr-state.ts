@@ -26,7 +26,10 @@ export type AlterOutcome =
       readonly partitionEpoch: number;
     };
 
-/** The effect of an outcome on the state; `stale` when newer metadata has overtaken the change. */
+/**
+ * The effect of an AlterPartition outcome on the pending change. It is `stale` if newer metadata has
+ * superseded the change.
+ */
 export type Settled = 'committed' | 'rolledBack' | 'retry' | 'stale';
 
 interface Pending {

@@ -35,7 +35,7 @@ interface Sent {
   readonly proposal: LeaderProposal;
 }
 
-type AnsweredTopic = AlterPartitionResponse['topics'][number];
+type TopicResponse = AlterPartitionResponse['topics'][number];
 
 export class IsrUpdater {
   readonly #options: IsrUpdaterOptions;
@@ -132,6 +132,6 @@ function outcomeFor(
   { topicId, partition }: ChangingPartition,
 ): AlterOutcome {
   if (!response || response.errorCode !== ERROR_CODE.NONE) return 'unknown';
-  const topic: AnsweredTopic | undefined = response.topics.find((answered) => answered.topicId === topicId);
+  const topic: TopicResponse | undefined = response.topics.find((each) => each.topicId === topicId);
   return topic?.partitions.find(({ partitionIndex }) => partitionIndex === partition) ?? 'unknown';
 }

@@ -66,8 +66,8 @@ export class PartitionFollowerCore {
     };
   }
 
-  onResponse(asked: FetchPosition, response: FetchedPartition): FollowerAction {
-    if (!this.#stillAsks(asked)) return { kind: 'drop' };
+  onResponse(sentPosition: FetchPosition, response: FetchedPartition): FollowerAction {
+    if (!this.#isCurrentPosition(sentPosition)) return { kind: 'drop' };
     if (response.errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE) return this.#onOutOfRange(response);
     if (response.errorCode !== ERROR_CODE.NONE) return { kind: 'backOff', errorCode: response.errorCode };
     if (response.divergingEpoch.epoch >= 0) {
@@ -89,11 +89,11 @@ export class PartitionFollowerCore {
     return { highWatermark, logStartOffset };
   }
 
-  #stillAsks(asked: FetchPosition): boolean {
+  #isCurrentPosition(sentPosition: FetchPosition): boolean {
     return (
-      asked.currentLeaderEpoch === this.leaderEpoch &&
-      asked.fetchOffset === this.#log.logEndOffset &&
-      asked.lastFetchedEpoch === this.#log.latestEpoch
+      sentPosition.currentLeaderEpoch === this.leaderEpoch &&
+      sentPosition.fetchOffset === this.#log.logEndOffset &&
+      sentPosition.lastFetchedEpoch === this.#log.latestEpoch
     );
   }
 
@@ -104,8 +104,8 @@ export class PartitionFollowerCore {
    */
   #onOutOfRange(response: FetchedPartition): FollowerAction {
     const { logStartOffset, logEndOffset } = this.#log;
-    const hasNothingOfIt = logEndOffset <= response.logStartOffset || logEndOffset === logStartOffset;
-    if (response.logStartOffset >= 0 && hasNothingOfIt) return startOver(response);
+    const hasNoOverlap = logEndOffset <= response.logStartOffset || logEndOffset === logStartOffset;
+    if (response.logStartOffset >= 0 && hasNoOverlap) return startOver(response);
     return { kind: 'backOff', errorCode: response.errorCode };
   }
 }

@@ -31,7 +31,7 @@ export interface Applied {
  * The initial backoff. It is short because a new leader often rejects fetches for only a few milliseconds,
  * until its metadata arrives.
  */
-const REFUSED_MS_MIN = 5;
+const BACKOFF_MS_MIN = 5;
 const NOTHING: Applied = { progressed: false };
 
 /** The interface between replication and the consumers that fetch from this follower. */
@@ -102,7 +102,7 @@ export class PartitionFollower {
     if (!this.#isCopying && this.#log.hasRoom) return this.#retryAtMs;
     const { clock, copies, limits } = this.#host;
     const nowMs = clock.monotonicMs();
-    const mayCopy = this.#log.hasRoom && (this.#hasCaughtUp || copies.hasTurn(this));
+    const mayCopy = this.#log.hasRoom && (this.#hasCaughtUp || copies.hasSlot(this));
     const waitMs = mayCopy ? copies.waitMs(nowMs) : Number.POSITIVE_INFINITY;
     // Cap the wait, because free space, the rate limit and the number of running copies can change at any
     // time.
@@ -119,12 +119,12 @@ export class PartitionFollower {
     return this.core.position();
   }
 
-  /** Applies the response to a fetch that was sent with the position `asked`. */
-  apply(asked: FetchPosition, response: FetchedPartition): Applied {
+  /** Applies the response to a fetch that was sent with the position `sentPosition`. */
+  apply(sentPosition: FetchPosition, response: FetchedPartition): Applied {
     // Never truncate a corrupt log here. It would then look valid although it lacks records that this replica
     // acknowledged.
     if (this.#isOver || this.#log.failed) return NOTHING;
-    const action = this.core.onResponse(asked, response);
+    const action = this.core.onResponse(sentPosition, response);
     switch (action.kind) {
       case 'drop':
         return NOTHING;
@@ -187,8 +187,8 @@ export class PartitionFollower {
     const { highWatermark, logStartOffset } = this.core.progressAfterAppend(response);
     const isCommitted = highWatermark > this.#log.highWatermark;
     if (isCommitted) this.#log.setHighWatermark(highWatermark);
-    const hasNews = this.readers.onResponse(isCommitted);
-    const progressed = records.length > 0 || hasNews;
+    const hasUpdates = this.readers.onResponse(isCommitted);
+    const progressed = records.length > 0 || hasUpdates;
     if (logStartOffset <= this.#log.logStartOffset) return { progressed };
     return { progressed, done: this.#advanceLogStart(logStartOffset) };
   }
@@ -212,8 +212,8 @@ export class PartitionFollower {
     const { leaderId, leaderEpoch } = this.core;
     const { logStartOffset, logEndOffset, highWatermark, latestEpoch } = this.#log;
     // A truncation that only removes an empty leader epoch loses no records, so it is logged at debug level.
-    const isCut = action.kind === 'reset' || action.offset < logEndOffset;
-    this.#host.logger[isCut ? 'warn' : 'debug'](
+    const removesRecords = action.kind === 'reset' || action.offset < logEndOffset;
+    this.#host.logger[removesRecords ? 'warn' : 'debug'](
       {
         topicId,
         partition,
@@ -240,7 +240,7 @@ export class PartitionFollower {
 
   #backOff(errorCode: number): void {
     const { fetchBackoffMsMax } = this.#host.limits;
-    const delayMs = Math.min(fetchBackoffMsMax, REFUSED_MS_MIN * 2 ** Math.min(this.#failures++, 10));
+    const delayMs = Math.min(fetchBackoffMsMax, BACKOFF_MS_MIN * 2 ** Math.min(this.#failures++, 10));
     this.#host.events.fetchFailures.add();
     this.#host.copies.end(this);
     this.#retryAtMs = this.#host.clock.monotonicMs() + delayMs;

@@ -185,7 +185,7 @@ export class PartitionLeaderCore {
       assignment.replicas,
       (id) => this.#follower(id) ?? newFollower(id, NEVER),
     );
-    this.#forgetThoseWhoLeft(before);
+    this.#resetRemovedFollowers(before);
     this.#advanceHighWatermark(nowMs);
     return true;
   }
@@ -238,11 +238,11 @@ export class PartitionLeaderCore {
     const settled = this.#isr.settle(id, outcome, this.leaderEpoch, nowMs);
     if (settled === 'rolledBack') {
       for (const follower of this.#followers) {
-        const refused = before.has(follower.brokerId) && !this.#isr.maximal.has(follower.brokerId);
-        if (refused) follower.ineligibleUntilMs = nowMs + this.#limits.alterBackoffMsMax;
+        const rejected = before.has(follower.brokerId) && !this.#isr.maximal.has(follower.brokerId);
+        if (rejected) follower.ineligibleUntilMs = nowMs + this.#limits.alterBackoffMsMax;
       }
     }
-    if (settled === 'committed') this.#forgetThoseWhoLeft(before);
+    if (settled === 'committed') this.#resetRemovedFollowers(before);
     if (settled !== 'stale') this.#advanceHighWatermark(nowMs);
     return settled;
   }
@@ -338,7 +338,7 @@ export class PartitionLeaderCore {
   }
 
   /** Resets the progress of replicas that left the ISR. They may be down, so they must fetch again first. */
-  #forgetThoseWhoLeft(before: ReadonlySet<number>): void {
+  #resetRemovedFollowers(before: ReadonlySet<number>): void {
     for (const follower of this.#followers) {
       if (!before.has(follower.brokerId) || this.#isr.maximal.has(follower.brokerId)) continue;
       follower.fetchOffset = -1;

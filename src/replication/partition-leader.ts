@@ -228,7 +228,7 @@ export class PartitionLeader implements ChangingPartition {
     if (isFollower && mustStartOver(this.#log, entry.fetchOffset, entry.lastFetchedEpoch))
       return () => reader.startOver(entry);
     if (entry.fetchOffset < logStartOffset) return reader.reject('OFFSET_OUT_OF_RANGE');
-    if (!isFollower) return this.#nearer(entry.fetchOffset, fetcher.rackId);
+    if (!isFollower) return this.#redirectToRack(entry.fetchOffset, fetcher.rackId);
     const follower = {
       brokerId: fetcher.replicaId,
       brokerEpoch: fetcher.replicaEpoch,
@@ -243,7 +243,7 @@ export class PartitionLeader implements ChangingPartition {
   }
 
   /** Redirects a consumer to a follower in its rack, unless the leader is in that rack too (KIP-392). */
-  #nearer(fetchOffset: number, rackId: string): FetchedPartition | undefined {
+  #redirectToRack(fetchOffset: number, rackId: string): FetchedPartition | undefined {
     const { nodeId, rackOf } = this.#host;
     if (rackId === '' || rackOf(nodeId) === rackId) return undefined;
     const nearer = this.core.holdersOf(fetchOffset).find((brokerId) => rackOf(brokerId) === rackId);

@@ -22,7 +22,7 @@ export type FetchEntry = FetchRequest['topics'][number]['partitions'][number];
 export type ListedOffset = ListOffsetsResponse['topics'][number]['partitions'][number];
 export type EpochEndOffset = OffsetForLeaderEpochResponse['topics'][number]['partitions'][number];
 
-/** The kinds of readers, which may read up to different offsets: a replica, or a consumer by its isolation level. */
+/** The kind of reader, which determines the offset up to which it may read. */
 export type Reader = 'follower' | 'read_uncommitted' | 'read_committed';
 
 /** Kafka's isolation level 1. */
@@ -106,9 +106,9 @@ export class PartitionReader {
   ): FetchedPartition | Promise<FetchedPartition> {
     try {
       const read = this.#log.read(offset, bytesMax, endOffset);
-      const answered = read instanceof Promise ? read.then(response) : response(read);
-      if (!(answered instanceof Promise)) return answered;
-      return answered.catch((error: unknown) => this.#readFailed(error));
+      const result = read instanceof Promise ? read.then(response) : response(read);
+      if (!(result instanceof Promise)) return result;
+      return result.catch((error: unknown) => this.#readFailed(error));
     } catch (error) {
       return this.#readFailed(error);
     }
@@ -216,7 +216,7 @@ export class PartitionReader {
    * broker is still the leader. Otherwise the client's records may come from a newer leader, and `rejection`
    * is returned.
    */
-  async unlessReplaced<Answer>(lacking: Answer, rejection: Answer): Promise<Answer> {
+  async unlessReplaced<Response>(lacking: Response, rejection: Response): Promise<Response> {
     return (await this.#host.isLeader(this.#ids, this.#core.leaderEpoch)) ? lacking : rejection;
   }
 

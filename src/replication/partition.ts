@@ -170,8 +170,8 @@ export class Partition implements PartitionOwner {
   }
 
   onFenced(): void {
-    // Requests that wait for the high watermark (`acks=all`) are safe by construction. Those that wait for
-    // this disk alone (`acks=1`) are abandoned, because their records may be lost.
+    // Abandon `acks=1` requests, because a new leader may lack their records. Requests with `acks=all` can
+    // keep waiting, because they complete only when all in-sync replicas have the records.
     this.waiters.writes.abandon();
     this.waiters.wakeConsumers();
   }

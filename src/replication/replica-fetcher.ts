@@ -67,7 +67,7 @@ export class ReplicaFetcher {
   /** True if the leader may have more records than fit in one response. The next fetch then has no wait time. */
   #isBehind = true;
   #timer: Timer | undefined;
-  #kicked = false;
+  #isFetchScheduled = false;
 
   constructor(options: ReplicaFetcherOptions) {
     this.#options = options;
@@ -106,23 +106,23 @@ export class ReplicaFetcher {
 
   /** Sends a fetch at the end of this event loop iteration, replacing one that is waiting at the leader. */
   #fetchSoon(): void {
-    if (this.#kicked) return;
-    this.#kicked = true;
+    if (this.#isFetchScheduled) return;
+    this.#isFetchScheduled = true;
     this.#options.timers.soon(() => {
-      this.#kicked = false;
-      if (this.#state === 'idle' || (this.#state === 'fetching' && !this.#isBehind)) this.#ask();
+      this.#isFetchScheduled = false;
+      if (this.#state === 'idle' || (this.#state === 'fetching' && !this.#isBehind)) this.#sendFetch();
     });
   }
 
-  #ask(): void {
+  #sendFetch(): void {
     this.#clearTimer();
     const { clock, crash } = this.#options;
     const cycle = ++this.#cycle;
     const nowMs = clock.monotonicMs();
     if (this.#sessionId === NEW_SESSION) this.#followed.settleAll();
-    const askedMax = this.#failures > 0 ? PARTITIONS_AFTER_FAILURE_MAX : Number.POSITIVE_INFINITY;
-    const topics = this.#followed.ask(nowMs, this.#renewalMs, askedMax);
-    if (!this.#followed.isAnyAsked) {
+    const partitionsMax = this.#failures > 0 ? PARTITIONS_AFTER_FAILURE_MAX : Number.POSITIVE_INFINITY;
+    const topics = this.#followed.nextTopics(nowMs, this.#renewalMs, partitionsMax);
+    if (!this.#followed.hasSentPositions) {
       this.#state = 'idle';
       // Include partitions whose backoff has already ended, because nothing else would trigger their fetch.
       this.#fetchLater(this.#followed.earliestRetryMs(nowMs, Number.NEGATIVE_INFINITY) - nowMs);
@@ -163,7 +163,7 @@ export class ReplicaFetcher {
     // If the leader returned an empty response without waiting, delay the next fetch to avoid a busy loop.
     const isTooEarly = !progressed && clock.monotonicMs() - startMs < request.maxWaitMs / 2;
     if (isTooEarly) this.#fetchLater(limits.fetchBackoffMsMin);
-    else this.#ask();
+    else this.#sendFetch();
   }
 
   async #apply({ responses }: FetchResponse, startMs: number): Promise<boolean> {
@@ -175,9 +175,9 @@ export class ReplicaFetcher {
         const isLast = endsWatch(result);
         // Records or an error justify an early response, even if they are discarded below.
         progressed ||= isLast;
-        const asked = this.#followed.asked(topicId, result.partitionIndex);
-        if (!asked) continue;
-        const { followed, position, atMs } = asked;
+        const sentPosition = this.#followed.sentPosition(topicId, result.partitionIndex);
+        if (!sentPosition) continue;
+        const { followed, position, atMs } = sentPosition;
         // The disk may have filled up, or the throttle been exceeded, since an earlier request sent this
         // position.
         const isHeldBack = atMs < startMs && followed.retryAtMs > nowMs;
@@ -259,7 +259,7 @@ export class ReplicaFetcher {
     if (!Number.isFinite(delayMs)) return;
     this.#timer = this.#options.timers.set(Math.max(0, delayMs), () => {
       this.#timer = undefined;
-      this.#ask();
+      this.#sendFetch();
     });
   }
 

@@ -120,7 +120,7 @@ export class ReplicaManager {
       isrChangeDue: (partition) => this.#isrUpdater.enqueue(partition),
       startFollowing: (followed) => this.#fetcher(followed.core.leaderId).add(followed),
       stopFollowing: (followed) => this.#stopFollowing(followed),
-      askLeader: (partition) => this.#askLeader(partition),
+      fetchFromLeader: (partition) => this.#fetchFromLeader(partition),
       cannotLead: (partition, leaderEpoch) => options.onCannotLead?.(partition, leaderEpoch),
       canReportCorruption: () => options.canReportCorruption?.() ?? true,
       isCorruptionKnown: (partition) => options.isCorruptionKnown?.(partition) ?? true,
@@ -396,7 +396,7 @@ export class ReplicaManager {
     return fetcher;
   }
 
-  #askLeader({ topicId, partition }: PartitionId): void {
+  #fetchFromLeader({ topicId, partition }: PartitionId): void {
     const followed = this.partition(topicId, partition)?.followed;
     if (followed) this.#fetchers.get(followed.core.leaderId)?.fetchAgain(followed);
   }

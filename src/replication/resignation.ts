@@ -24,7 +24,7 @@ export class Resignation {
   readonly #host: PartitionHost;
   readonly #replica: ServingReplica;
   /** The leader epoch in which this broker last requested to resign. */
-  #askedEpoch = -1;
+  #resignedEpoch = -1;
   /** The number of ticks in a row in which nothing was synced although records were waiting for it. */
   #stuckTicks = 0;
   #lastSyncedOffset = -1;
@@ -34,13 +34,16 @@ export class Resignation {
     this.#replica = replica;
   }
 
-  /** Called when this many ticks of the broker have passed. */
+  /**
+   * Checks the disk and resigns if necessary. `ticks` is the number of replica manager ticks since the last
+   * call.
+   */
   tick(ticks: number): void {
     this.#watchDisk(ticks);
     const { nodeId, logger } = this.#host;
     const { assignment, state, log, topicId, partition } = this.#replica;
     const { leader, leaderEpoch, isr } = assignment;
-    const isFirst = leaderEpoch !== this.#askedEpoch;
+    const isFirst = leaderEpoch !== this.#resignedEpoch;
     const isCorrupt = state === 'corrupt';
     // During a rolling upgrade, the controller may not support reports of corrupt replicas. Resigning makes
     // it fence the whole broker and elect another leader.
@@ -54,7 +57,7 @@ export class Resignation {
         { topicId, partition, leaderEpoch, isr },
         'The disk is not accepting writes; handing the partition over to other replicas',
       );
-    this.#askedEpoch = leaderEpoch;
+    this.#resignedEpoch = leaderEpoch;
     this.#host.cannotLead(this.#replica, leaderEpoch);
   }
 

@@ -70,7 +70,7 @@ export class PartitionWaiters {
   }
 }
 
-/** The end of a wait: the offset was reached, the time was up, or the queue was abandoned. */
+/** The result of a wait: the offset was reached, the wait timed out, or the queue was abandoned. */
 export type WaitOutcome = 'reached' | 'timedOut' | 'abandoned';
 
 interface Waiter {

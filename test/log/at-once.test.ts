@@ -1,7 +1,7 @@
 /** Concurrent file operations within one log and across logs. */
 import { expect, test } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
-import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 function append(log: PartitionLog, count: number, epoch: number): void {
   for (let i = 0; i < count; i++) log.appendAsLeader(batch([`value ${log.logEndOffset}`]), epoch, 0);
@@ -49,7 +49,7 @@ test('a shutdown during a checkpoint is clean', async () => {
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
     append(log, 1, 1);
-    const isWriting = () => node.node.disk.files().has(`${FOLDER}/leader-epoch-checkpoint.tmp`);
+    const isWriting = () => node.node.disk.files().has(`${PARTITION_DIR}/leader-epoch-checkpoint.tmp`);
     await node.world.runUntil(isWriting, 10_000);
     log.beginEpoch(2);
     await node.settle(directory.close());
@@ -60,13 +60,13 @@ test('a shutdown during a checkpoint is clean', async () => {
 test('shutdown completes after an idle log requested a flush', async () => {
   const node = new TestNode(1, { segmentBytes: 100 });
   const directory = await node.open();
-  const cut = await node.settle(directory.create(TOPIC, 0, node.config));
+  const truncation = await node.settle(directory.create(TOPIC, 0, node.config));
   const other = await node.settle(directory.create(TOPIC, 1, node.config));
-  for (const log of [cut, other]) append(log, 3, 1);
-  for (const log of [cut, other]) await node.sync(log);
+  for (const log of [truncation, other]) append(log, 3, 1);
+  for (const log of [truncation, other]) await node.sync(log);
   other.setHighWatermark(3);
   other.setConfig({ ...node.config, retentionBytes: 100 });
-  const stopped = cut.truncateTo(1).then(() => {
+  const stopped = truncation.truncateTo(1).then(() => {
     other.applyRetention(0).catch(() => {});
     return directory.close();
   });

@@ -30,8 +30,8 @@ async function compactionMs(recordsMeanwhile: number): Promise<number> {
 }
 
 test('compaction takes its time, but not while logs grow faster than it cleans them', async () => {
-  const calmMs = await compactionMs(0);
-  expect(calmMs).toBeGreaterThan(3 * (await compactionMs(RECORDS)));
+  const throttledMs = await compactionMs(0);
+  expect(throttledMs).toBeGreaterThan(3 * (await compactionMs(RECORDS)));
   // A few new records are no reason to hurry.
-  expect(await compactionMs(1)).toBeGreaterThan(calmMs / 2);
+  expect(await compactionMs(1)).toBeGreaterThan(throttledMs / 2);
 });

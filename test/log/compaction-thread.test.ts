@@ -54,12 +54,12 @@ test('a thread compacts the logs of a real disk', async () => {
     error: (_, message) => warnings.push(message),
     child: () => logger,
   };
-  const asked: unknown[] = [];
+  const requests: unknown[] = [];
   const startCompactionThread = (): BackgroundThread => {
     const thread = startBackgroundThread(program);
-    const ask = (question: unknown) => {
-      asked.push(question);
-      return thread.ask(question);
+    const ask = (request: unknown) => {
+      requests.push(request);
+      return thread.ask(request);
     };
     return { ...thread, ask };
   };
@@ -93,7 +93,7 @@ test('a thread compacts the logs of a real disk', async () => {
     offset = nextOffset;
   }
   expectCompacted(values);
-  expect(asked.length).toBeGreaterThan(10);
+  expect(requests.length).toBeGreaterThan(10);
   await directory.close();
   const left = await readdir(`${dir}/log/${TOPIC}-0`);
   expect(left.filter((name) => /tmp|swap/.test(name))).toEqual([]);
@@ -103,12 +103,12 @@ test('a thread compacts the logs of a real disk', async () => {
 
 /** A fake worker that runs the steps on the same disk and fails at one of them. */
 function threadThatFails(on: Disk, atStep: number): BackgroundThread {
-  const answer = createWorkHandler(on);
+  const handle = createWorkHandler(on);
   let steps = 0;
   return {
-    ask: async (question) => {
+    ask: async (request) => {
       if (steps++ >= atStep) throw new Error('the thread is gone');
-      return structuredClone(await answer(structuredClone(question)));
+      return structuredClone(await handle(structuredClone(request)));
     },
     end: () => {},
   };

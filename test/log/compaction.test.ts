@@ -8,7 +8,7 @@ import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { ATTRIBUTE, verifyBatch } from '../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';
-import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -325,6 +325,6 @@ test('a reader from the start always ends up with the newest values, whatever ha
 async function removeSnapshots(node: TestNode): Promise<void> {
   await node.world.run(node.world.nowMs + 50);
   const { disk } = node.node.platform;
-  for (const name of await node.settle(disk.readDir(FOLDER)))
-    if (name.endsWith('.snapshot')) await node.settle(disk.remove(`${FOLDER}/${name}`));
+  for (const name of await node.settle(disk.readDir(PARTITION_DIR)))
+    if (name.endsWith('.snapshot')) await node.settle(disk.remove(`${PARTITION_DIR}/${name}`));
 }

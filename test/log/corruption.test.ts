@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { SegmentIndex } from '../../src/log/segment-index.ts';
-import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
-const SEGMENT = `${FOLDER}/00000000000000000000.log`;
+const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 
 /** A log whose batches are no longer in memory, all but the last. */
 async function coldLog(count: number, epochOf = (_: number) => 1) {
@@ -51,8 +51,8 @@ describe('corruption on the disk', () => {
     await node.sync(log);
     node.node.disk.rot(SEGMENT, batch(['value 0']).length + 12, 0x40);
     const again = await node.reopenLog('process');
-    const refused = expect.objectContaining({ code: 'KAFKA_STORAGE_ERROR' });
-    expect(() => again.appendAsLeader(batch(['next']), 2, 0)).toThrow(refused);
+    const rejected = expect.objectContaining({ code: 'KAFKA_STORAGE_ERROR' });
+    expect(() => again.appendAsLeader(batch(['next']), 2, 0)).toThrow(rejected);
     expect([again.failed, again.validOffset]).toEqual(['corrupt', 1]);
   });
 
@@ -77,9 +77,9 @@ describe('corruption on the disk', () => {
   test('nor does a truncation during which a read finds the corruption', async () => {
     const { node, log } = await coldLog(9);
     node.node.disk.rot(SEGMENT, 180);
-    const refused = { code: 'KAFKA_STORAGE_ERROR' };
-    const read = expect(Promise.resolve(log.read(2, 1, 3))).rejects.toMatchObject(refused);
-    const cut = expect(node.settle(log.truncateTo(7))).rejects.toMatchObject(refused);
+    const rejected = { code: 'KAFKA_STORAGE_ERROR' };
+    const read = expect(Promise.resolve(log.read(2, 1, 3))).rejects.toMatchObject(rejected);
+    const cut = expect(node.settle(log.truncateTo(7))).rejects.toMatchObject(rejected);
     await Promise.all([read, cut]);
     expect([log.failed, log.validOffset, log.logEndOffset]).toEqual(['corrupt', 2, 7]);
   });

@@ -2,10 +2,10 @@ import { describe, expect, test } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { BLOCK_BYTES, pad } from '../../src/platform/disk/blocks.ts';
 import { stampBatch } from '../../src/protocol/record-batch.ts';
-import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const LIMITS = { directBytesPerSecondMin: 1000 };
-const FIRST = `${FOLDER}/${'0'.repeat(20)}.log`;
+const FIRST = `${PARTITION_DIR}/${'0'.repeat(20)}.log`;
 
 /** Appends, as a follower, a batch with one value of the given size. */
 function follow(log: PartitionLog, valueBytes: number): void {
@@ -18,7 +18,7 @@ const sizes = ({ node }: TestNode) =>
   [...node.disk.files()].flatMap(([path, size]) => (path.endsWith('.log') ? [size] : []));
 const paddingBytes = (node: TestNode, log: PartitionLog) =>
   sizes(node).reduce((sum, size) => sum + size, 0) - log.sizeBytes;
-const hasSaid = ({ world }: TestNode, text: string) =>
+const hasLogged = ({ world }: TestNode, text: string) =>
   world.log.some(({ message }) => message.includes(text));
 
 async function padded(seed = 1, config = {}) {
@@ -86,7 +86,7 @@ describe('padding is removed', () => {
     const { node } = await padded();
     const log = await node.reopenLog('process');
     expect([log.failed, log.logEndOffset, paddingBytes(node, log)]).toEqual([undefined, 1, 0]);
-    expect(hasSaid(node, 'torn tail')).toBe(false);
+    expect(hasLogged(node, 'torn tail')).toBe(false);
   });
 });
 

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
-const SEGMENT = `${FOLDER}/00000000000000000000.log`;
+const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 
 describe('a failing disk', () => {
   test.each(['write', 'sync'] as const)(

@@ -2,18 +2,18 @@ import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { FilePool } from '../../src/log/file-pool.ts';
 import { LogFiles } from '../../src/log/log-files.ts';
-import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
-const SEGMENT = `${FOLDER}/00000000000000000000.log`;
+const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 
 describe('writes never use a stale descriptor opened by an earlier read', () => {
   test('after a segment was removed, or where there was none yet', async () => {
     for (let seed = 0; seed < 30; seed++) {
       const world = new SimWorld({ seed });
       const { disk, platform } = world.node('broker');
-      await world.settle(platform.disk.mkdir(FOLDER));
+      await world.settle(platform.disk.mkdir(PARTITION_DIR));
       const pool = new FilePool(platform.disk, 10, (error) => expect.fail(String(error)));
-      const files = new LogFiles(platform.disk, pool, FOLDER);
+      const files = new LogFiles(platform.disk, pool, PARTITION_DIR);
       await world.settle(files.write(0, 0, [Uint8Array.of(1)], 'synced'));
       const read = () => files.read(0, 0, 1).catch(() => {});
       const removed = files.removeSegment(0);

@@ -23,8 +23,8 @@ test('with little room left, records are rejected and can be read; a removed log
   const { disk } = node.node;
   disk.capacityBytes = disk.usedBytes + 1_000;
   expect(await node.world.runUntil(() => !log.hasRoom, 2_000)).toBe(true);
-  const refused = expect.objectContaining({ code: 'KAFKA_STORAGE_ERROR' });
-  expect(() => log.appendAsLeader(batch(['no']), 1, 0)).toThrow(refused);
+  const rejected = expect.objectContaining({ code: 'KAFKA_STORAGE_ERROR' });
+  expect(() => log.appendAsLeader(batch(['no']), 1, 0)).toThrow(rejected);
   expect(await node.readAll(log)).toEqual([[0, 'first']]);
 
   await node.settle(directory.remove(OTHER, 0));
@@ -54,10 +54,10 @@ test('compaction waits while the disk has no room for its copy, and then continu
   await node.world.run(node.world.nowMs + 5_000);
   expect([log.hasRoom, log.sizeBytes]).toEqual([true, before]);
   disk.capacityBytes = disk.usedBytes + 100_000;
-  const told = () => node.world.log.map(({ message }) => message).filter((each) => /^Compact/.test(each));
-  expect(await node.world.runUntil(() => told().length >= 3, 10_000)).toBe(true);
+  const logged = () => node.world.log.map(({ message }) => message).filter((each) => /^Compact/.test(each));
+  expect(await node.world.runUntil(() => logged().length >= 3, 10_000)).toBe(true);
   expect(log.sizeBytes).toBeLessThan(before / 2);
-  expect(told()).toEqual([
+  expect(logged()).toEqual([
     'Compaction paused: not enough disk space to rewrite a segment',
     'Compaction resumed',
     'Compacted a log',

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const segmentsOf = ({ node }: TestNode) =>
   [...node.disk.files().keys()].filter((path) => path.endsWith('.log')).length;
@@ -119,7 +119,9 @@ describe('a full disk', () => {
     node.node.disk.clearFaults();
     await node.world.run(node.world.nowMs + 5000);
     expect(isRemoved).toBe(true);
-    expect([...node.node.disk.files().keys()].some((path) => path.startsWith(`${FOLDER}/`))).toBe(false);
+    expect([...node.node.disk.files().keys()].some((path) => path.startsWith(`${PARTITION_DIR}/`))).toBe(
+      false,
+    );
     node.node.disk.inject({ operation: 'remove', code: 'ENOSPC', path: '.trash' });
     await node.world.run(node.world.nowMs + 125_000);
     expect([...node.node.disk.files().keys()].some((path) => path.includes('.trash/'))).toBe(false);
@@ -191,7 +193,7 @@ describe('a full disk', () => {
     const log = await node.openLog();
     log.appendAsLeader(batch(['first']), 1, 0);
     const reset = log.resetTo(9, 4);
-    const isReplaced = () => node.node.disk.files().has(`${FOLDER}/00000000000000000009.snapshot`);
+    const isReplaced = () => node.node.disk.files().has(`${PARTITION_DIR}/00000000000000000009.snapshot`);
     expect(await node.world.runUntil(isReplaced, 1000)).toBe(true);
     node.node.disk.inject({ operation: 'write', code: 'ENOSPC', path: 'offsets-checkpoint' });
     await node.settle(reset);

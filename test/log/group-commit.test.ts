@@ -126,17 +126,17 @@ describe('group commit', () => {
     const [log, other] = await manyLogs(node, 2);
     if (log === undefined || other === undefined) return expect.fail('two logs');
     node.node.disk.latency.writeMs = 100;
-    let refusal: unknown;
-    for (let i = 0; i < 100 && refusal === undefined; i++) {
+    let rejection: unknown;
+    for (let i = 0; i < 100 && rejection === undefined; i++) {
       try {
         // As with acks=0, nobody waits.
         log.appendAsLeader(batch(['x'.repeat(1000)]), 1, 0);
       } catch (error) {
-        refusal = error;
+        rejection = error;
       }
     }
     // All clients retry this error.
-    expect(refusal).toMatchObject({ code: 'REQUEST_TIMED_OUT' });
+    expect(rejection).toMatchObject({ code: 'REQUEST_TIMED_OUT' });
     expect(log.isBehind).toBe(true);
     expect(log.logEndOffset).toBeGreaterThan(20);
     expect(() => other.appendAsLeader(batch(['a']), 1, 0)).toThrow(/keep up/);

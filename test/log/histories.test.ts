@@ -54,7 +54,7 @@ class Run {
 
   async run(): Promise<void> {
     await this.#open();
-    for (let life = 0; life < 3; life++) {
+    for (let restarts = 0; restarts < 3; restarts++) {
       for (let steps = this.#random.between(1, 12); steps > 0; steps--) await this.#act();
       if (this.#random.chance(0.5)) this.#directory.close().catch(() => {});
       await this.#wait(40);

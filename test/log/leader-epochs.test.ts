@@ -60,7 +60,7 @@ describe('the leader-epoch cache', () => {
       maxLength: 8,
     });
     fc.assert(
-      fc.property(runs, fc.integer({ min: 0, max: 30 }), (steps, asked) => {
+      fc.property(runs, fc.integer({ min: 0, max: 30 }), (steps, requests) => {
         const epochs = new LeaderEpochs();
         const epochOf: number[] = [];
         let epoch = 0;
@@ -71,14 +71,14 @@ describe('the leader-epoch cache', () => {
             epochOf.push(epoch);
           }
         }
-        const end = epochs.endOffsetFor(asked, epochOf.length);
-        if (asked > epoch) {
+        const end = epochs.endOffsetFor(requests, epochOf.length);
+        if (requests > epoch) {
           expect(end.endOffset).toBe(-1);
           return;
         }
-        const first = epochOf.findIndex((value) => value > asked);
+        const first = epochOf.findIndex((value) => value > requests);
         expect(end.endOffset).toBe(first < 0 ? epochOf.length : first);
-        expect(end.epoch).toBe(epochOf.findLast((value) => value <= asked) ?? asked);
+        expect(end.epoch).toBe(epochOf.findLast((value) => value <= requests) ?? requests);
         epochOf.forEach((value, offset) => {
           expect(epochs.epochAt(offset)).toBe(value);
         });

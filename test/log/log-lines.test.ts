@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
-import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
-const SEGMENT = `${FOLDER}/00000000000000000000.log`;
+const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 const IDS = { topicId: TOPIC, partition: 0 };
 
 const TORN = 'Truncating the torn tail of a log';

@@ -129,7 +129,7 @@ class Run {
     );
   }
 
-  cut(offset: number): void {
+  truncate(offset: number): void {
     while ((this.batches.at(-1)?.baseOffset ?? -1) >= 0) {
       const last = this.batches.at(-1) as ModelBatch;
       if (last.baseOffset + last.values.length <= offset) break;
@@ -177,7 +177,7 @@ class Run {
       case 'truncate': {
         const offset = this.start + Math.floor(step.at * (this.end - this.start + 1));
         const done = log.truncateTo(offset);
-        this.cut(offset);
+        this.truncate(offset);
         this.epoch += 1;
         await node.settle(done);
         expect(log.logEndOffset).toBe(this.end);
@@ -248,7 +248,7 @@ class Run {
     expect(log.logStartOffset).toBeLessThanOrEqual(this.start);
     // A log start change that was not durable may be undone. The records below it still exist in that case.
     if (log.logEndOffset < this.start) this.batches = [];
-    this.cut(log.logEndOffset);
+    this.truncate(log.logEndOffset);
     this.end = log.logEndOffset;
     this.start = log.logStartOffset;
     this.acknowledged = this.end;

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { batch, FOLDER, TestNode, TOPIC, valuesIn } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC, valuesIn } from './support.ts';
 
 describe('a partition log', () => {
   test('assigns offsets and serves reads from memory at once', async () => {
@@ -52,7 +52,7 @@ describe('a partition log', () => {
       expect((await node.readAll(log)).at(-1)).toEqual([20, 'after']);
       const scans = node.world.log.filter((line) => line.message.startsWith('Recovered a log'));
       expect(scans.length).toBe(stop === 'clean' ? 0 : 1);
-      expect(node.node.disk.files().has(`${FOLDER}/00000000000000000000.log`)).toBe(true);
+      expect(node.node.disk.files().has(`${PARTITION_DIR}/00000000000000000000.log`)).toBe(true);
     }
   });
 });

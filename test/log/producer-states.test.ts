@@ -80,9 +80,9 @@ describe('the producer state', () => {
     const bytes = encodeProducers(snapshot);
     expect(decodeProducers(bytes)).toEqual(snapshot);
     for (let at = 0; at < bytes.length; at++) {
-      const damaged = bytes.slice();
-      damaged[at] = (damaged[at] ?? 0) ^ 1;
-      expect(decodeProducers(damaged)).toBeUndefined();
+      const corrupt = bytes.slice();
+      corrupt[at] = (corrupt[at] ?? 0) ^ 1;
+      expect(decodeProducers(corrupt)).toBeUndefined();
       expect(decodeProducers(bytes.slice(0, at))).toBeUndefined();
     }
   });
@@ -273,7 +273,7 @@ describe('the producers of deleted segments', () => {
   });
 
   /** Retention removes all that was written; then the machine loses its power. Returns the log as it comes back. */
-  async function emptiedAndBack(node: TestNode, directory: LogDirectory, log: PartitionLog) {
+  async function expireAllAndLosePower(node: TestNode, directory: LogDirectory, log: PartitionLog) {
     log.setHighWatermark(log.logEndOffset);
     log.setConfig({ ...node.config, retentionMs: 0 });
     await node.settle(directory.applyRetention(1_000_000));
@@ -288,7 +288,7 @@ describe('the producers of deleted segments', () => {
       const log = await node.settle(directory.create(TOPIC, 0, node.config));
       for (const producerId of [3, 4]) log.appendAsLeader(sent(producerId), 4, 0);
       await node.sync(log);
-      expectKnown(await emptiedAndBack(node, directory, log));
+      expectKnown(await expireAllAndLosePower(node, directory, log));
     }
   });
 
@@ -321,6 +321,6 @@ describe('the producers of deleted segments', () => {
     const log = directory.get(TOPIC, 0) ?? expect.fail('gone');
     // Retention closes the last segment where there is anything in it.
     await node.settle(log.truncateTo(2));
-    expectKnown(await emptiedAndBack(node, directory, log));
+    expectKnown(await expireAllAndLosePower(node, directory, log));
   });
 });

@@ -3,9 +3,9 @@ import { LogDirectory } from '../../src/log/log-directory.ts';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { type Disk, DiskError } from '../../src/platform/ports.ts';
 import { splitBatches } from '../../src/protocol/record-batch.ts';
-import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
-const SEGMENT = `${FOLDER}/00000000000000000000.log`;
+const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 
 async function writeFile(disk: Disk, path: string, bytes: Uint8Array): Promise<void> {
   const file = await disk.open(path, { create: true });
@@ -58,13 +58,13 @@ describe('recovery after an unclean stop', () => {
         return at >= 12 && at < 16;
       });
       if (inLeaderEpoch) continue; // the one field that neither checksum nor sequence covers
-      const damaged = bytes.slice();
-      damaged[position] = (damaged[position] ?? 0) ^ 0x5a;
-      await node.settle(writeFile(node.node.platform.disk, SEGMENT, damaged));
+      const corrupt = bytes.slice();
+      corrupt[position] = (corrupt[position] ?? 0) ^ 0x5a;
+      await node.settle(writeFile(node.node.platform.disk, SEGMENT, corrupt));
       await node.settle(node.node.platform.disk.remove('/data/log/offsets-checkpoint'));
       const { log } = await reopen(node);
       expect([position, log.failed]).toEqual([position, 'corrupt']);
-      expect(node.node.disk.peek(SEGMENT)).toEqual(damaged);
+      expect(node.node.disk.peek(SEGMENT)).toEqual(corrupt);
       node.crash('process');
     }
   });
@@ -135,7 +135,7 @@ describe('recovery after an unclean stop', () => {
   });
 
   test('a log that lost its files is corrupt, not empty', async () => {
-    for (const lost of [SEGMENT, FOLDER]) {
+    for (const lost of [SEGMENT, PARTITION_DIR]) {
       const { node } = await killedNode(4);
       await reopen(node);
       node.crash('process');

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const code = (name: string) => expect.objectContaining({ code: name });
 
@@ -28,7 +28,7 @@ describe('the log start', () => {
       log.appendAsLeader(batch(['next'], { timestamp: 2_000_000 }), 4, 0);
       await node.sync(log);
       const names = [...node.node.disk.files().keys()].filter(
-        (path) => path.startsWith(FOLDER) && path.endsWith('.log'),
+        (path) => path.startsWith(PARTITION_DIR) && path.endsWith('.log'),
       );
       expect(names.length).toBe(log.segmentCount);
       const expected = await node.readAll(log);

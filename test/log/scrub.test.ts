@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
-import { batch, FOLDER, TestNode } from './support.ts';
+import { batch, PARTITION_DIR, TestNode } from './support.ts';
 
-const ROTTEN = `${FOLDER}/00000000000000000001.log`;
+const ROTTEN = `${PARTITION_DIR}/00000000000000000001.log`;
 const HOUR_MS = 3_600_000;
 
 async function append(node: TestNode, log: PartitionLog, count: number): Promise<void> {

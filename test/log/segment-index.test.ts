@@ -39,7 +39,7 @@ function indexOf(placed: readonly Placed[], intervalBytes: number): SegmentIndex
 
 test('a lookup agrees with a linear scan, before and after a truncation and a round trip through files', () => {
   fc.assert(
-    fc.property(sizes, fc.integer({ min: 1, max: 1000 }), fc.nat(), (list, intervalBytes, cutAt) => {
+    fc.property(sizes, fc.integer({ min: 1, max: 1000 }), fc.nat(), (list, intervalBytes, truncateAt) => {
       let placed = place(list);
       let index = indexOf(placed, intervalBytes);
       const check = () => {
@@ -64,7 +64,7 @@ test('a lookup agrees with a linear scan, before and after a truncation and a ro
         }
       };
       check();
-      const cut = placed[cutAt % (placed.length + 1)];
+      const cut = placed[truncateAt % (placed.length + 1)];
       if (cut !== undefined) {
         index.truncate(cut.baseOffset, cut.position);
         placed = placed.filter((item) => item.position < cut.position);

@@ -11,7 +11,7 @@ import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';
 
 export const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA';
-export const FOLDER = `/data/log/${TOPIC}-0`;
+export const PARTITION_DIR = `/data/log/${TOPIC}-0`;
 
 export interface BatchOptions {
   readonly producerId?: number;

@@ -143,9 +143,9 @@ describe('a time far behind', () => {
   test('is rejected where the topic says so, and each record at fault is named', async () => {
     const { log } = await logWith([old(HOUR_MS, 0, -1)], { timestampBeforeMaxMs: HOUR_MS });
     expect(log.logEndOffset).toBe(3);
-    const refused = { code: 'INVALID_TIMESTAMP', indexes: [0, 2] };
+    const rejected = { code: 'INVALID_TIMESTAMP', indexes: [0, 2] };
     expect(() => log.appendAsLeader(old(HOUR_MS + 1, 0, NOW_MS), 1, NOW_MS)).toThrow(
-      expect.objectContaining(refused),
+      expect.objectContaining(rejected),
     );
     expect(log.logEndOffset).toBe(3);
   });

@@ -6,7 +6,7 @@ import type { PartitionLog } from '../../src/log/partition-log.ts';
 import type { SentMarker } from '../../src/log/producer-states.ts';
 import { readBatchHeader } from '../../src/protocol/record-batch.ts';
 import { encodeMarker, readMarker } from '../../src/protocol/transaction-marker.ts';
-import { type BatchOptions, batch, FOLDER, TestNode, TOPIC } from './support.ts';
+import { type BatchOptions, batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const EPOCH = 1;
 
@@ -28,7 +28,7 @@ function end(
   return log.appendMarker({ ...marker, ...more }, EPOCH, 0);
 }
 
-const refused = (code: string) => expect.objectContaining({ code });
+const rejected = (code: string) => expect.objectContaining({ code });
 
 test('a marker is read as it was written', () => {
   for (const isCommit of [true, false]) {
@@ -81,13 +81,13 @@ describe('a transactional batch is rejected', () => {
         EPOCH,
         0,
       );
-    expect(() => send(0)).toThrow(refused('INVALID_TXN_STATE'));
+    expect(() => send(0)).toThrow(rejected('INVALID_TXN_STATE'));
     write(log, 1);
     expect(send(1).baseOffset).toBe(1);
-    expect(() => send(2, 0, false)).toThrow(refused('INVALID_TXN_STATE'));
-    expect(() => send(0, 1)).toThrow(refused('CONCURRENT_TRANSACTIONS'));
+    expect(() => send(2, 0, false)).toThrow(rejected('INVALID_TXN_STATE'));
+    expect(() => send(0, 1)).toThrow(rejected('CONCURRENT_TRANSACTIONS'));
     end(log, 1, true);
-    expect(() => send(2)).toThrow(refused('INVALID_TXN_STATE'));
+    expect(() => send(2)).toThrow(rejected('INVALID_TXN_STATE'));
     expect(send(1)).toMatchObject({ baseOffset: 1, duplicate: true });
   });
 
@@ -99,7 +99,7 @@ describe('a transactional batch is rejected', () => {
       // The second marker repeats the first, and is not written.
       end(log, 1, false);
       expect(() => log.appendAsLeader(late, EPOCH, 0, { verification })).toThrow(
-        refused('NOT_ENOUGH_REPLICAS'),
+        rejected('NOT_ENOUGH_REPLICAS'),
       );
     }
     expect(log.logEndOffset).toBe(1);
@@ -116,14 +116,14 @@ describe('a transactional batch is rejected', () => {
     end(log, 1, true, { producerEpoch: 1, transactionVersion: 2 });
     expect(next(1)).toBe(2);
     end(log, 1, false, { producerEpoch: 2, transactionVersion: 2 });
-    expect(() => next(1)).toThrow(refused('INVALID_PRODUCER_EPOCH'));
+    expect(() => next(1)).toThrow(rejected('INVALID_PRODUCER_EPOCH'));
   });
 
   test('if it comes from a zombie', async () => {
     const log = await new TestNode(1).openLog();
     write(log, 1);
     end(log, 1, false, { producerEpoch: 1 });
-    expect(() => write(log, 1, 1)).toThrow(refused('INVALID_PRODUCER_EPOCH'));
+    expect(() => write(log, 1, 1)).toThrow(rejected('INVALID_PRODUCER_EPOCH'));
   });
 });
 
@@ -150,7 +150,7 @@ describe('a marker', () => {
     const replica = await other.openLog();
     await other.settle(replica.resetTo(2, EPOCH, log.producerSnapshot()));
     expect(end(replica, 1, true, marker)).toBe(2);
-    expect(() => write(replica, 1, 1)).toThrow(refused('INVALID_PRODUCER_EPOCH'));
+    expect(() => write(replica, 1, 1)).toThrow(rejected('INVALID_PRODUCER_EPOCH'));
   });
 
   test('of a replaced coordinator or producer is rejected', async () => {
@@ -158,10 +158,10 @@ describe('a marker', () => {
     write(log, 1, 0, 4);
     end(log, 1, true, { producerEpoch: 5, coordinatorEpoch: 2, transactionVersion: 2 });
     write(log, 1, 0, 5);
-    expect(() => end(log, 1, true, { producerEpoch: 4 })).toThrow(refused('INVALID_PRODUCER_EPOCH'));
-    expect(() => end(log, 1, true, { producerEpoch: 5 })).toThrow(refused('TRANSACTION_COORDINATOR_FENCED'));
+    expect(() => end(log, 1, true, { producerEpoch: 4 })).toThrow(rejected('INVALID_PRODUCER_EPOCH'));
+    expect(() => end(log, 1, true, { producerEpoch: 5 })).toThrow(rejected('TRANSACTION_COORDINATOR_FENCED'));
     const late = { producerEpoch: 5, coordinatorEpoch: 2, transactionVersion: 2 };
-    expect(() => end(log, 1, true, late)).toThrow(refused('INVALID_PRODUCER_EPOCH'));
+    expect(() => end(log, 1, true, late)).toThrow(rejected('INVALID_PRODUCER_EPOCH'));
     expect(end(log, 1, true, { ...late, producerEpoch: 6 })).toBe(4);
   });
 });
@@ -173,7 +173,7 @@ interface Written {
 }
 
 /** Computes the last stable offset and the aborted transactions from the full history of writes. */
-function reckon(written: readonly Written[]) {
+function expectedState(written: readonly Written[]) {
   const open = new Map<number, number>();
   const aborted: { producerId: number; firstOffset: number; lastOffset: number }[] = [];
   for (const { offset, producerId, kind } of written) {
@@ -273,7 +273,7 @@ test('what a log knows of transactions is what its records say: after restarts, 
             log = directory.get(TOPIC, 0) ?? expect.fail('the log is gone');
         }
         log.setHighWatermark(log.logEndOffset);
-        const expected = reckon(written);
+        const expected = expectedState(written);
         const stable = Math.min(log.logEndOffset, expected.unstable);
         expect(log.lastStableOffset).toBe(Math.max(log.logStartOffset, stable));
         for (const from of [log.logStartOffset, Math.floor((log.logStartOffset + log.logEndOffset) / 2)]) {
@@ -291,6 +291,6 @@ test('what a log knows of transactions is what its records say: after restarts, 
 async function removeSnapshots(node: TestNode): Promise<void> {
   await node.world.run(node.world.nowMs + 50);
   const { disk } = node.node.platform;
-  for (const name of await node.settle(disk.readDir(FOLDER)))
-    if (name.endsWith('.snapshot')) await node.settle(disk.remove(`${FOLDER}/${name}`));
+  for (const name of await node.settle(disk.readDir(PARTITION_DIR)))
+    if (name.endsWith('.snapshot')) await node.settle(disk.remove(`${PARTITION_DIR}/${name}`));
 }

@@ -38,7 +38,7 @@ describe('what a blank node does', () => {
   });
 
   it('rejects peers of different clusters', () => {
-    const answers = new Map([member(2, 'A'), member(3, 'B')]);
-    expect(() => decideBootstrap(self, [1, 2, 3], answers)).toThrow(/different clusters, A and B/);
+    const responses = new Map([member(2, 'A'), member(3, 'B')]);
+    expect(() => decideBootstrap(self, [1, 2, 3], responses)).toThrow(/different clusters, A and B/);
   });
 });

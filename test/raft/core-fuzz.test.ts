@@ -38,12 +38,12 @@ const schedule = fc.record({
   faults: fc.array(fault, { minLength: 5, maxLength: 60 }),
 });
 
-function strike(sim: QuorumSim, { kind, node, other }: Fault): void {
+function injectFault(sim: QuorumSim, { kind, node, other }: Fault): void {
   const ids = [...sim.replicas.keys()];
   const id = ids[node % ids.length] ?? 1;
   const otherId = ids[other % ids.length] ?? 1;
   const leader = sim.leaders()[0]?.key.id;
-  const strikes: Record<Fault['kind'], () => void> = {
+  const injectors: Record<Fault['kind'], () => void> = {
     crash: () => sim.crash(id),
     restart: () => sim.start(id),
     crashLeader: () => leader !== undefined && sim.crash(leader),
@@ -64,7 +64,7 @@ function strike(sim: QuorumSim, { kind, node, other }: Fault): void {
     },
     propose: () => sim.propose(leader ?? id),
   };
-  strikes[kind]();
+  injectors[kind]();
 }
 
 /** Continuously sends proposals and leadership confirmations to every replica that considers itself leader. */
@@ -87,7 +87,7 @@ describe('the core under generated faults', () => {
         keepProposing(sim, 37);
         for (const next of faults) {
           sim.run(next.afterMs);
-          strike(sim, next);
+          injectFault(sim, next);
         }
         sim.heal();
         const goal = sim.checks.committed.length + 5;

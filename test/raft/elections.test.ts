@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { DEFAULT_RAFT_LIMITS } from '../../src/raft/types.ts';
-import { followersOf, leaderOf, settled, stood } from './support/steps.ts';
+import { electionsStarted, followersOf, leaderOf, settled } from './support/steps.ts';
 
 describe('pre-vote and check-quorum (thesis 6.2, 9.6)', () => {
   it.each(['in', 'out'])(
@@ -9,7 +9,7 @@ describe('pre-vote and check-quorum (thesis 6.2, 9.6)', () => {
       for (let seed = 0; seed < 20; seed++) {
         const sim = settled(3, { seed });
         const old = leaderOf(sim);
-        const before = stood(sim);
+        const before = electionsStarted(sim);
         for (const other of followersOf(sim))
           sim.cut(direction === 'in' ? other : old, direction === 'in' ? old : other);
         const resigned = sim.run(
@@ -19,7 +19,7 @@ describe('pre-vote and check-quorum (thesis 6.2, 9.6)', () => {
         expect(resigned).toBe(true);
         expect(sim.run(5000, () => sim.leaders().some((leader) => leader.key.id !== old))).toBe(true);
         sim.run(20_000);
-        expect(stood(sim) - before, sim.notes.join('\n')).toBeLessThanOrEqual(2);
+        expect(electionsStarted(sim) - before, sim.notes.join('\n')).toBeLessThanOrEqual(2);
       }
     },
   );
@@ -30,11 +30,11 @@ describe('leaving (thesis 3.10)', () => {
     const sim = settled();
     const old = leaderOf(sim);
     const others = followersOf(sim);
-    const before = stood(sim);
+    const before = electionsStarted(sim);
     for (const id of others) sim.input(sim.replica(id), { kind: 'unreachable', id: old });
     sim.run(5000);
     expect(sim.leaders()).toHaveLength(1);
-    expect(stood(sim) - before).toBeLessThanOrEqual(2);
+    expect(electionsStarted(sim) - before).toBeLessThanOrEqual(2);
     const dead = leaderOf(sim);
     sim.crash(dead);
     for (const { id } of sim.voters)

@@ -243,19 +243,19 @@ describe('the driver', () => {
       leader.describe()?.voters.find((voter) => voter.id === of)?.directoryId ?? '';
     cluster.machine(id ?? 0).disk.latency.syncMs = 100_000;
     const target = { clusterId: leader.clusterId ?? '', voterId: id ?? 0, voterDirectoryId: key(id) };
-    const answers: unknown[] = [];
+    const responses: unknown[] = [];
     const vote = {
       candidateId: candidate ?? 0,
       candidateDirectoryId: key(candidate),
       candidateEpoch: leader.epoch + 7,
     };
     const log = { lastEpoch: 99, lastIndex: 99, preVote: false, transfer: false };
-    void raft.handle(Vote, { ...target, ...vote, ...log }).then((answer) => answers.push(answer));
+    void raft.handle(Vote, { ...target, ...vote, ...log }).then((answer) => responses.push(answer));
     await cluster.world.run(cluster.world.nowMs + 500);
     expect(raft.epoch).toBe(leader.epoch + 7);
-    expect(answers).toEqual([]);
-    expect(await cluster.world.runUntil(() => answers.length > 0, 10_000_000)).toBe(true);
-    expect(answers).toMatchObject([{ errorCode: 0, voteGranted: true }]);
+    expect(responses).toEqual([]);
+    expect(await cluster.world.runUntil(() => responses.length > 0, 10_000_000)).toBe(true);
+    expect(responses).toMatchObject([{ errorCode: 0, voteGranted: true }]);
   });
 
   it('rejects requests meant for another cluster, or for the disk that it had before', async () => {

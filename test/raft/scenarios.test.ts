@@ -2,11 +2,11 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
 import { retrace, runScenario } from './support/scenario/language.ts';
 
-const folder = new URL('scenarios/', import.meta.url);
+const directory = new URL('scenarios/', import.meta.url);
 
 /** Run with `UPDATE=1` to regenerate the traces, then review the diff. */
-for (const file of readdirSync(folder)) {
-  const path = new URL(file, folder);
+for (const file of readdirSync(directory)) {
+  const path = new URL(file, directory);
   const text = readFileSync(path, 'utf8');
   const title = /^# (.*(?:\n# .*)*)/.exec(text)?.[1]?.replaceAll('\n# ', ' ');
   it(`${file}: ${title}`, () => {

@@ -45,11 +45,11 @@ function persist(storage: RaftStorage, entries: readonly Entry[], hardState?: Ha
 }
 
 /** Builds a log of a few frames. `states` holds the expected recovered state after each complete frame. */
-async function someRounds() {
+async function writeFrames() {
   const disk = new MemoryDisk();
   const { storage } = await open(disk);
   await storage.initialize('cluster', VOTERS);
-  const rounds: [Entry[], HardState | undefined][] = [
+  const flushes: [Entry[], HardState | undefined][] = [
     [[entry(1, 1), entry(2, 1)], { epoch: 1, votedFor: { id: 1, directoryId: 'd1' } }],
     [[entry(3, 1), entry(4, 1), entry(5, 1)], undefined],
     [[], { epoch: 2, votedFor: undefined }],
@@ -60,7 +60,7 @@ async function someRounds() {
   const states = [
     { sizeBytes: 0, hardState: { epoch: 0, votedFor: undefined } as HardState, entries: [] as Entry[] },
   ];
-  for (const [entries, hardState] of rounds) {
+  for (const [entries, hardState] of flushes) {
     await persist(storage, entries, hardState);
     const before = states.at(-1);
     const kept = (before?.entries ?? []).filter(
@@ -78,7 +78,7 @@ async function someRounds() {
 
 describe('the write-ahead log', () => {
   it('recovers the longest prefix of complete frames after a cut at every byte', async () => {
-    const { disk, states } = await someRounds();
+    const { disk, states } = await writeFrames();
     const bytes = disk.files.get(WAL) ?? new Uint8Array(0);
     for (let length = 0; length <= bytes.length; length++) {
       const torn = disk.copy();
@@ -96,7 +96,7 @@ describe('the write-ahead log', () => {
   });
 
   it('distinguishes corruption from a torn tail: a complete but invalid frame fails startup', async () => {
-    const { disk } = await someRounds();
+    const { disk } = await writeFrames();
     const bytes = disk.files.get(WAL) ?? new Uint8Array(0);
     for (let position = 0; position < bytes.length; position++) {
       const rotten = disk.copy();
@@ -117,7 +117,7 @@ describe('the write-ahead log', () => {
   });
 
   it('rejects a log without its snapshot, and a corrupt snapshot', async () => {
-    const { disk } = await someRounds();
+    const { disk } = await writeFrames();
     const snapshot = [...disk.files.keys()].find((path) => path.endsWith('.snapshot')) ?? '';
     const bytes = disk.files.get(snapshot) ?? new Uint8Array(0);
     for (let position = 0; position < bytes.length; position++) {

@@ -5,7 +5,7 @@ import { isSame, keyOf } from '../../src/raft/types.ts';
 import { QuorumSim, type SimReplica } from './support/quorum-sim.ts';
 
 /** One event, with its delay after the previous event. */
-const happening = fc.record({
+const faultEvent = fc.record({
   afterMs: fc.integer({ min: 0, max: 900 }),
   kind: fc.constantFrom(
     'add',
@@ -37,7 +37,7 @@ const happening = fc.record({
   /** Which nodes are on the other side of a split, as bits. */
   side: fc.nat(127),
 });
-type Happening = typeof happening extends fc.Arbitrary<infer H> ? H : never;
+type FaultEvent = typeof faultEvent extends fc.Arbitrary<infer H> ? H : never;
 
 const schedule = fc.record({
   seed: fc.integer(),
@@ -51,7 +51,7 @@ const schedule = fc.record({
     wipedVoterTimeoutMs: fc.constantFrom(1500, 1500, Number.POSITIVE_INFINITY),
     voterLagEntriesMax: fc.constantFrom(5, 100),
   }),
-  happenings: fc.array(happening, { minLength: 5, maxLength: 60 }),
+  events: fc.array(faultEvent, { minLength: 5, maxLength: 60 }),
 });
 
 /** A quorum survives while a majority of its voters keep their disks. Without one, nothing could bring it back. */
@@ -79,12 +79,12 @@ function isMisled(
       isLost(key) && heard.every((other) => other.key.id !== key.id || other.lastContactMs <= lastContactMs),
   );
   const isMissed = (disk: ReplicaKey) => missed.some(({ key }) => isSame(key, disk));
-  const seated = missed.filter(({ key }) => log.voterSet.vacant.some(({ id }) => id === key.id));
-  const all = [...voters, ...seated.map(({ key }) => key)];
+  const replacements = missed.filter(({ key }) => log.voterSet.vacant.some(({ id }) => id === key.id));
+  const all = [...voters, ...replacements.map(({ key }) => key)];
   return survives(all, (disk) => isLost(disk) && !isMissed(disk)) && !survives(all, isLost);
 }
 
-function strike(sim: QuorumSim, { kind, node, side }: Happening): void {
+function injectFault(sim: QuorumSim, { kind, node, side }: FaultEvent): void {
   const ids = [...sim.replicas.keys()];
   const id = ids[node % ids.length] ?? 1;
   const leaders = sim.leaders();
@@ -95,7 +95,7 @@ function strike(sim: QuorumSim, { kind, node, side }: Happening): void {
     const left = sim.state(from).voters.filter((each) => !isSame(each, voter));
     if (!isMisled(sim, sim.replica(from), left, isLost)) sim.changeVoters(from, { kind: 'remove', voter });
   };
-  const strikes: Record<Happening['kind'], () => void> = {
+  const injectors: Record<FaultEvent['kind'], () => void> = {
     // Send the change to every node that considers itself leader, because concurrent leaders are the hard
     // case.
     add: () => {
@@ -120,7 +120,7 @@ function strike(sim: QuorumSim, { kind, node, side }: Happening): void {
       if (leader === undefined) return;
       for (const each of ids) if (each !== leader && (side >> each) & 1) sim.cut(leader, each);
       for (const each of ids) sim.cut(each, leader);
-      strikes[side & 1 ? 'add' : 'remove']();
+      injectors[side & 1 ? 'add' : 'remove']();
     },
     crash: () => sim.crash(id),
     crashLeader: () => leader !== undefined && sim.crash(leader),
@@ -151,7 +151,7 @@ function strike(sim: QuorumSim, { kind, node, side }: Happening): void {
       if (isSurvived) sim.wipe(key.id);
     },
   };
-  strikes[kind]();
+  injectors[kind]();
 }
 
 function keepProposing(sim: QuorumSim, everyMs: number): void {
@@ -174,26 +174,27 @@ function report<T>(run: fc.RunDetails<T>): void {
 
 describe('the core under generated faults, while its voters change', () => {
   it('stays safe after every event, and gets going again once healed', () => {
-    const seen = { added: 0, removed: 0, leaderRemoved: 0, replaced: 0, takenBack: 0 };
+    const seen = { added: 0, removed: 0, leaderRemoved: 0, replaced: 0, reverted: 0 };
     const runs = Number(VOTER_RUNS ?? 300);
     fc.assert(
-      fc.property(schedule, ({ happenings, ...options }) => {
+      fc.property(schedule, ({ events, ...options }) => {
         const sim = new QuorumSim(options);
         keepProposing(sim, 37);
         sim.run(1500);
-        for (const next of happenings) {
+        for (const next of events) {
           sim.run(next.afterMs);
-          strike(sim, next);
+          injectFault(sim, next);
         }
         sim.heal();
         const goal = sim.checks.committed.length + 5;
         const replaces = options.limits.wipedVoterTimeoutMs !== Number.POSITIVE_INFINITY;
-        const hasItsSeats = ({ voters, vacant }: VoterSet) =>
+        const hasNoLostVoters = ({ voters, vacant }: VoterSet) =>
           vacant.length === 0 && voters.every((voter) => !sim.lostDisks.has(keyOf(voter)));
         const settled = () =>
           sim.leaders().length === 1 &&
           sim.leaders().every(({ core }) => core?.state.isVoter) &&
-          (!replaces || sim.leaders().every(({ core }) => core && hasItsSeats(core.state.log.voterSet))) &&
+          (!replaces ||
+            sim.leaders().every(({ core }) => core && hasNoLostVoters(core.state.log.voterSet))) &&
           [...sim.replicas.values()].every(
             ({ core, applied }) =>
               applied.index >= goal &&
@@ -206,7 +207,7 @@ describe('the core under generated faults, while its voters change', () => {
         seen.removed += noted('"change":"remove"');
         seen.leaderRemoved += noted('is no longer a voter');
         seen.replaced += noted('in place of one whose disk was wiped');
-        seen.takenBack += sim.checks.voterSetsTakenBack;
+        seen.reverted += sim.checks.voterSetsReverted;
       }),
       {
         numRuns: runs,

@@ -6,7 +6,7 @@ import { NodeCluster } from './support/node-cluster.ts';
 const NODES = 5;
 const VOTERS_MIN = 3;
 
-const happening = fc.record({
+const faultEvent = fc.record({
   afterMs: fc.integer({ min: 5, max: 800 }),
   kind: fc.constantFrom(
     'add',
@@ -54,8 +54,8 @@ describe('real nodes on simulated machines, while their voters change', () => {
     await fc.assert(
       fc.asyncProperty(
         fc.integer(),
-        fc.array(happening, { minLength: 5, maxLength: 30 }),
-        async (seed, happenings) => {
+        fc.array(faultEvent, { minLength: 5, maxLength: 30 }),
+        async (seed, events) => {
           const limits = { snapshotEntries: 20, trailingEntries: 5, walFileBytes: 2000 };
           const cluster = new NodeCluster({
             seed,
@@ -71,7 +71,7 @@ describe('real nodes on simulated machines, while their voters change', () => {
           await cluster.world.run(cluster.world.nowMs + 500);
           // One lost disk is a minority of any three voters or more.
           let wiped: number | undefined;
-          for (const { afterMs, kind, node, other } of happenings) {
+          for (const { afterMs, kind, node, other } of events) {
             await cluster.world.run(cluster.world.nowMs + afterMs);
             const leaderId = cluster.leader()?.raft.leaderId ?? node;
             if (kind === 'add' || kind === 'remove') change(cluster, kind, node, outcomes);

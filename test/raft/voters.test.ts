@@ -24,7 +24,7 @@ const idsOf = (sim: QuorumSim, id: number) => sim.state(id).voters.map((voter) =
 const followersOf = (sim: QuorumSim) => idsOf(sim, leaderOf(sim)).filter((id) => id !== leaderOf(sim));
 const add = (sim: QuorumSim, id: number): VoterChange => ({ kind: 'add', voter: sim.replica(id).key });
 const remove = (sim: QuorumSim, id: number): VoterChange => ({ kind: 'remove', voter: sim.replica(id).key });
-const refusal = (sim: QuorumSim, change: VoterChange, id = leaderOf(sim)) =>
+const rejection = (sim: QuorumSim, change: VoterChange, id = leaderOf(sim)) =>
   sim.replica(id).core?.checkVoterChange(change, sim.nowMs);
 
 describe('adding a voter (thesis 4.1, KIP-853)', () => {
@@ -33,7 +33,7 @@ describe('adding a voter (thesis 4.1, KIP-853)', () => {
     const leader = leaderOf(sim);
     const before = sim.state(leader).log.lastIndex;
     sim.replica(leader).core?.step({ kind: 'featureLevel', level: 2 }, sim.nowMs);
-    expect(refusal(sim, add(sim, 4))).toBe('levelTooLow');
+    expect(rejection(sim, add(sim, 4))).toBe('levelTooLow');
     for (const id of [1, 2, 3]) sim.replica(id).core?.step({ kind: 'featureLevel', level: 2 }, sim.nowMs);
     sim.crash(leader);
     expect(sim.run(10_000, () => sim.leaders().some(({ core }) => core?.canPropose))).toBe(true);
@@ -91,11 +91,11 @@ describe('a wiped voter', () => {
     sim.run(1500);
     sim.wipe(wiped);
     sim.start(wiped);
-    const seat = () => sim.state(leaderOf(sim)).voters.find(({ id }) => id === wiped);
-    expect(sim.run(5000, () => seat() !== undefined && seat()?.directoryId !== oldKey.directoryId)).toBe(
+    const slot = () => sim.state(leaderOf(sim)).voters.find(({ id }) => id === wiped);
+    expect(sim.run(5000, () => slot() !== undefined && slot()?.directoryId !== oldKey.directoryId)).toBe(
       true,
     );
-    expect(seat()).toMatchObject(sim.replica(wiped).key);
+    expect(slot()).toMatchObject(sim.replica(wiped).key);
   });
 
   it('takes its voter slot again with its old disk if that returns, and disturbs nobody on the way', () => {
@@ -103,16 +103,16 @@ describe('a wiped voter', () => {
     const wiped = followersOf(sim)[0] ?? 0;
     const oldKey = sim.replica(wiped).key;
     const { epoch } = sim.state(leaderOf(sim));
-    const isSeated = () => sim.state(leaderOf(sim)).isVoterKey(sim.replica(wiped).key);
+    const holdsSlot = () => sim.state(leaderOf(sim)).isVoterKey(sim.replica(wiped).key);
     sim.wipe(wiped);
     sim.start(wiped);
-    expect(sim.run(5000, isSeated)).toBe(true);
+    expect(sim.run(5000, holdsSlot)).toBe(true);
     // Its log ends before the entry that removed it, and names it as a voter.
     sim.returnDisk(oldKey);
     sim.start(wiped);
     expect(sim.state(wiped).isVoter).toBe(true);
-    expect(isSeated()).toBe(false);
-    expect(sim.run(10_000, isSeated)).toBe(true);
+    expect(holdsSlot()).toBe(false);
+    expect(sim.run(10_000, holdsSlot)).toBe(true);
     expect(sim.state(leaderOf(sim)).epoch).toBe(epoch);
   });
 
@@ -123,7 +123,7 @@ describe('a wiped voter', () => {
     sim.start(wiped);
     const isBack = () => sim.state(leaderOf(sim)).replicas.has(keyOf(sim.replica(wiped).key));
     expect(sim.run(DEFAULT_RAFT_LIMITS.checkQuorumMs / 2, isBack)).toBe(true);
-    expect(refusal(sim, remove(sim, other))).toBe('majoritySilent');
+    expect(rejection(sim, remove(sim, other))).toBe('majoritySilent');
   });
 });
 

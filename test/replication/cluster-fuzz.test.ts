@@ -10,7 +10,7 @@ interface Sent {
 /** Faults at random while producers run: power losses, cut links, an unreachable controller, leader moves. */
 class FaultyRun {
   readonly acknowledged: Sent[] = [];
-  readonly refused = new Map<number, number>();
+  readonly rejected = new Map<number, number>();
   readonly #cluster: SimCluster;
   readonly #random: Prng;
   readonly #partitions: number;
@@ -52,7 +52,7 @@ class FaultyRun {
       .produce(leader, { partition, timeoutMs: 5_000, bytes: batch(value) })
       .then(({ errorCode }) => {
         if (errorCode === 0) this.acknowledged.push(sent);
-        else this.refused.set(errorCode, (this.refused.get(errorCode) ?? 0) + 1);
+        else this.rejected.set(errorCode, (this.rejected.get(errorCode) ?? 0) + 1);
       });
   }
 

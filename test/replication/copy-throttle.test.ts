@@ -37,9 +37,9 @@ test('another rate counts at once', () => {
 test('a few partitions are copied at a time, and another as soon as one has arrived', () => {
   const throttle = new CopyThrottle(() => Number.POSITIVE_INFINITY);
   const partitions = Array.from({ length: COPIES_MAX + 1 }, (_, partition) => ({ partition }));
-  for (const each of partitions) if (throttle.hasTurn(each)) throttle.begin(each);
-  const begun = () => partitions.filter((each) => throttle.hasTurn(each)).length;
+  for (const each of partitions) if (throttle.hasSlot(each)) throttle.begin(each);
+  const begun = () => partitions.filter((each) => throttle.hasSlot(each)).length;
   expect([throttle.count, begun()]).toEqual([COPIES_MAX, COPIES_MAX]);
   throttle.end(partitions[3] ?? expect.fail());
-  expect(throttle.hasTurn(partitions[COPIES_MAX] ?? expect.fail())).toBe(true);
+  expect(throttle.hasSlot(partitions[COPIES_MAX] ?? expect.fail())).toBe(true);
 });

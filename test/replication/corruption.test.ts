@@ -3,7 +3,7 @@ import { ERROR_CODE, errorDefinition } from '../../src/protocol/errors.ts';
 import { SimCluster, TOPIC } from './support/sim-cluster.ts';
 
 /** Flips a bit in the first record of a broker's log. */
-function damage(cluster: SimCluster, id: number): void {
+function corrupt(cluster: SimCluster, id: number): void {
   const { disk } = cluster.world.node(`n${id}`);
   const path = [...disk.files().keys()].find((file) => file.includes(TOPIC) && file.endsWith('.log'));
   if (path === undefined) throw new Error('no segment to damage');
@@ -21,7 +21,7 @@ describe('a replica whose log is corrupt', () => {
   test('is rebuilt from its leader once it is out of the ISR, and joins again', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.powerLoss(2);
-    damage(cluster, 2);
+    corrupt(cluster, 2);
     await cluster.restart(2);
     expect(cluster.controllers[0]?.state.isr).toEqual([1, 3]);
     await cluster.run(5_000);
@@ -35,7 +35,7 @@ describe('a replica whose log is corrupt', () => {
   test('is known as soon as its broker takes roles: the heartbeat that has it unfenced must tell', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.powerLoss(2);
-    damage(cluster, 2);
+    corrupt(cluster, 2);
     const { manager } = await cluster.open(2);
     cluster.publish();
     expect(manager.corruptReplicas()).toEqual([]);
@@ -47,7 +47,7 @@ describe('a replica whose log is corrupt', () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.isCorruptionKnown = false;
     cluster.powerLoss(2);
-    damage(cluster, 2);
+    corrupt(cluster, 2);
     await cluster.restart(2);
     await cluster.run(5_000);
     expect(cluster.controllers[0]?.state.isr).toEqual([1, 3]);
@@ -60,7 +60,7 @@ describe('a replica whose log is corrupt', () => {
   test('keeps what it has while it may still be elected for it', async () => {
     const cluster = await withRecords({ brokers: 2, minInSyncReplicas: 2 });
     cluster.powerLoss(2);
-    damage(cluster, 2);
+    corrupt(cluster, 2);
     await cluster.restart(2);
     await cluster.run(5_000);
     expect(cluster.controllers[0]?.state).toMatchObject({ isr: [1], elr: [2] });
@@ -80,7 +80,7 @@ describe('a replica whose log is corrupt', () => {
     void cluster.produce(2, { acks: 1 });
     await cluster.run(500);
     cluster.cut.clear();
-    damage(cluster, 2);
+    corrupt(cluster, 2);
     // A consumer's read finds the corruption when the broker follows already, a moment before it is told to truncate.
     const read = Promise.resolve(cluster.partition(2).log?.read(0, 1, 1));
     cluster.elect(1);
@@ -95,7 +95,7 @@ describe('a replica whose log is corrupt', () => {
   test('is not followed for ever when its topic is removed while it is being replaced', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.powerLoss(2);
-    damage(cluster, 2);
+    corrupt(cluster, 2);
     await cluster.restart(2);
     const partition = cluster.partition(2);
     while (!cluster.world.log.some(({ message }) => message === 'Rebuilding the replica'))
@@ -114,7 +114,7 @@ describe('a replica whose log is corrupt', () => {
     await cluster.run(1_000);
     cluster.elect(1);
     await cluster.run(500);
-    damage(cluster, 1);
+    corrupt(cluster, 1);
     const listed = await cluster.world.settle(cluster.broker(1).manager.listOffset(TOPIC, 0, 500));
     expect(errorDefinition(listed.errorCode).name).toBe('KAFKA_STORAGE_ERROR');
     await cluster.run(500);
@@ -124,7 +124,7 @@ describe('a replica whose log is corrupt', () => {
   test('does not lead, and says so', async () => {
     const cluster = await withRecords({ brokers: 1 });
     cluster.powerLoss(1);
-    damage(cluster, 1);
+    corrupt(cluster, 1);
     await cluster.restart(1);
     await cluster.run(1_000);
     expect(cluster.leaderId()).toBe(1);

@@ -122,7 +122,7 @@ describe('truncation by leader epoch', () => {
 });
 
 describe('follower', () => {
-  const answer = (fields: Partial<FetchedPartition>): FetchedPartition => ({
+  const response = (fields: Partial<FetchedPartition>): FetchedPartition => ({
     partitionIndex: 0,
     errorCode: ERROR_CODE.NONE,
     highWatermark: 0,
@@ -137,33 +137,33 @@ describe('follower', () => {
   const setUp = () => {
     const log = new ModelLog().write(1, 1, 2, 3);
     const follower = new PartitionFollowerCore(9, 2, log);
-    return { log, follower, asked: follower.position() };
+    return { log, follower, requested: follower.position() };
   };
 
   test('a reply that reveals divergence brings neither records nor a high watermark (KAFKA-14704)', () => {
-    const { log, follower, asked } = setUp();
-    const reply = answer({
+    const { log, follower, requested } = setUp();
+    const reply = response({
       divergingEpoch: { epoch: 1, endOffset: 2 },
       highWatermark: 3,
       records: [new Uint8Array(1)],
     });
-    expect(follower.onResponse(asked, reply)).toEqual({ kind: 'truncate', offset: 2 });
+    expect(follower.onResponse(requested, reply)).toEqual({ kind: 'truncate', offset: 2 });
     expect(log.highWatermark).toBe(0);
   });
 
   test('drops the response to a question of another epoch, end or tail', () => {
-    const { log, follower, asked } = setUp();
-    expect(follower.onResponse({ ...asked, currentLeaderEpoch: 1 }, answer({})).kind).toBe('drop');
-    expect(follower.onResponse({ ...asked, fetchOffset: 2 }, answer({})).kind).toBe('drop');
+    const { log, follower, requested } = setUp();
+    expect(follower.onResponse({ ...requested, currentLeaderEpoch: 1 }, response({})).kind).toBe('drop');
+    expect(follower.onResponse({ ...requested, fetchOffset: 2 }, response({})).kind).toBe('drop');
     log.truncateTo(2);
     log.write(2, 9);
-    expect(follower.onResponse(asked, answer({})).kind).toBe('drop');
+    expect(follower.onResponse(requested, response({})).kind).toBe('drop');
   });
 
   test('starts over only when the leader has nothing that continues its log', () => {
-    const { follower, asked } = setUp();
+    const { follower, requested } = setUp();
     const outOfRange = (logStartOffset: number) =>
-      follower.onResponse(asked, answer({ errorCode: ERROR_CODE.OFFSET_OUT_OF_RANGE, logStartOffset }));
+      follower.onResponse(requested, response({ errorCode: ERROR_CODE.OFFSET_OUT_OF_RANGE, logStartOffset }));
     expect(outOfRange(7)).toEqual({ kind: 'reset', offset: 7, epochBefore: -1 });
     // The leader knows of nothing that its log would have in common with this one.
     expect(outOfRange(3)).toMatchObject({ kind: 'reset', offset: 3 });
@@ -173,10 +173,10 @@ describe('follower', () => {
 
   test('the high watermark stays within the own log and never goes back; the log start stays within it', () => {
     const { log, follower } = setUp();
-    const ahead = answer({ highWatermark: 50, logStartOffset: 40 });
+    const ahead = response({ highWatermark: 50, logStartOffset: 40 });
     expect(follower.progressAfterAppend(ahead)).toEqual({ highWatermark: 3, logStartOffset: 3 });
     log.highWatermark = 2;
-    const behind = answer({ highWatermark: 1, logStartOffset: 0 });
+    const behind = response({ highWatermark: 1, logStartOffset: 0 });
     expect(follower.progressAfterAppend(behind)).toEqual({ highWatermark: 2, logStartOffset: 0 });
   });
 });

@@ -32,15 +32,15 @@ async function pipeline(cluster: SimCluster, inFlight: number, batches: number) 
   await world.settle(Promise.all(lanes));
 }
 
-const roundsOf = ({ fetches }: SimCluster, follower: number) =>
+const cyclesOf = ({ fetches }: SimCluster, follower: number) =>
   fetches.filter(
     ({ from, response }) => from === follower && response.responses[0]?.partitions[0]?.records.length,
   ).length;
 
-interface Round {
+interface Cycle {
   readonly batches?: number;
   readonly bytes?: number;
-  readonly roundMs?: number;
+  readonly cycleMs?: number;
   /** Batches that arrive while the follower is processing the response. */
   readonly lateBatches?: number;
   /** The commit time, relative to the follower's next fetch. By default, that fetch commits the batches. */
@@ -49,17 +49,17 @@ interface Round {
 }
 
 /** Returns how long the next fetch lingers, in milliseconds. */
-async function waitAfter(round: Round) {
-  const { batches = 10, bytes = 1_000, roundMs = 10, lateBatches = 0, commitMs, arrivalsMs = [] } = round;
+async function waitAfter(cycle: Cycle) {
+  const { batches = 10, bytes = 1_000, cycleMs = 10, lateBatches = 0, commitMs, arrivalsMs = [] } = cycle;
   const world = new SimWorld({ seed: 1 });
   const { clock, timers } = world.node('n1').platform;
   const waitsMs: number[] = [];
-  const linger = new FetchLinger(clock, timers, () => waitsMs.push(world.nowMs - roundMs));
+  const linger = new FetchLinger(clock, timers, () => waitsMs.push(world.nowMs - cycleMs));
   linger.sent(batches, bytes);
   linger.appended(lateBatches);
-  world.schedule(roundMs + (commitMs ?? 0), 'commit', () => linger.committed());
-  world.schedule(roundMs, 'fetch', () => linger.begin() || waitsMs.push(0));
-  for (const atMs of arrivalsMs) world.schedule(roundMs + atMs, 'batch', () => linger.appended(1));
+  world.schedule(cycleMs + (commitMs ?? 0), 'commit', () => linger.committed());
+  world.schedule(cycleMs, 'fetch', () => linger.begin() || waitsMs.push(0));
+  for (const atMs of arrivalsMs) world.schedule(cycleMs + atMs, 'batch', () => linger.appended(1));
   await world.settle(new Promise<void>((resolve) => world.schedule(2_000, 'end', resolve)));
   expect(waitsMs).toHaveLength(1);
   return waitsMs[0];
@@ -69,7 +69,7 @@ describe('linger', () => {
   test('replicates the in-flight requests of a producer in one fetch cycle instead of two', async () => {
     const cluster = await withSlowSyncs();
     await pipeline(cluster, 5, 200);
-    expect(roundsOf(cluster, 2)).toBeLessThan(55);
+    expect(cyclesOf(cluster, 2)).toBeLessThan(55);
   });
 
   test('learns what each follower is sent, and that it was committed', async () => {
@@ -93,14 +93,14 @@ describe('linger', () => {
   });
 
   const LARGE = 2 ** 20;
-  test.each<[string, Round, number]>([
+  test.each<[string, Cycle, number]>([
     ['not for a producer that waits for each answer', { batches: 1, bytes: LARGE }, 0],
     ['not for a single batch that few have followed', { batches: 1, lateBatches: 2 }, 0],
     ['not after an empty answer', { batches: 0, lateBatches: 3 }, 0],
     ['for one more behind a crowd', { batches: 1, lateBatches: 3, arrivalsMs: [2, 3] }, 2],
-    ['not where rounds are very short', { roundMs: 1.9 }, 0],
+    ['not where rounds are very short', { cycleMs: 1.9 }, 0],
     ['half a round', {}, 5],
-    ['10 ms over a slow link', { roundMs: 300 }, 10],
+    ['10 ms over a slow link', { cycleMs: 300 }, 10],
     ['half a round from the commit on', { commitMs: 7 }, 12],
     ['a round longer if a replica stands still', { commitMs: 1_000 }, 15],
     ['until nine of ten batches are replaced', { arrivalsMs: [1, 1, 1, 1, 2, 2, 2, 2, 3, 4] }, 3],
@@ -115,8 +115,8 @@ describe('linger', () => {
       { bytes: LARGE, lateBatches: 3, arrivalsMs: [4] },
       5,
     ],
-  ])('waits %s', async (_, round, expectedMs) => {
-    expect(await waitAfter(round)).toBe(expectedMs);
+  ])('waits %s', async (_, cycle, expectedMs) => {
+    expect(await waitAfter(cycle)).toBe(expectedMs);
   });
 });
 

@@ -21,10 +21,10 @@ describe('fetch', () => {
     expect(
       partitionIn(await cluster.world.settle(cluster.fetch(1, { offset: 0, maxWaitMs: 700 }))).records,
     ).toEqual([]);
-    const answeredMs = cluster.world.nowMs;
-    expect(answeredMs - start).toBeCloseTo(700);
+    const respondedMs = cluster.world.nowMs;
+    expect(respondedMs - start).toBeCloseTo(700);
     await cluster.world.settle(cluster.fetch(1, { offset: 0, maxWaitMs: 0 }));
-    expect(cluster.world.nowMs).toBe(answeredMs);
+    expect(cluster.world.nowMs).toBe(respondedMs);
   });
 
   test('waits for minBytes', async () => {
@@ -65,11 +65,11 @@ describe('fetch', () => {
     const reserved: number[] = [];
     const fetch = async (allowed: number) => {
       reserved.length = 0;
-      const answer = cluster.fetch(1, { offset: 0, minBytes: 1, maxWaitMs: 30_000 }, (bytesMax) => {
+      const response = cluster.fetch(1, { offset: 0, minBytes: 1, maxWaitMs: 30_000 }, (bytesMax) => {
         reserved.push(bytesMax);
         return Math.min(bytesMax, allowed);
       });
-      return partitionIn(await cluster.world.settle(answer, 10)).records.reduce(
+      return partitionIn(await cluster.world.settle(response, 10)).records.reduce(
         (sum, part) => sum + part.length,
         0,
       );
@@ -113,16 +113,16 @@ describe('fetch', () => {
     cluster.controllers[1]?.moveLeader(2);
     cluster.publish([1, 3]);
     await cluster.run(400);
-    const asked = () =>
+    const requested = () =>
       cluster.fetches
         .slice(since)
         .filter(({ from, to }) => from === 3 && to === 2)
         .map(({ request: { topics, maxWaitMs } }) => [topics[0]?.partitions.length ?? 0, maxWaitMs]);
     // The other one is still watched, and waited for until that one is due again.
-    expect(asked()).toContainEqual([0, 5]);
+    expect(requested()).toContainEqual([0, 5]);
     cluster.publish();
     await cluster.run(2000);
-    expect(asked().at(-1)).toEqual([2, 1000]);
+    expect(requested().at(-1)).toEqual([2, 1000]);
   });
 
   test('an offset outside the log is an error, one between high watermark and log end is not', async () => {
@@ -178,8 +178,8 @@ describe('fetch', () => {
     await cluster.world.settle(cluster.produce(2, { acks: 1 }));
     cluster.elect(1);
     const end = cluster.broker(1).manager.offsetForLeaderEpoch(TOPIC, 0, 2);
-    const answer = await cluster.world.settle(Promise.resolve(end));
-    expect(answer).toMatchObject({ errorCode: 0, leaderEpoch: 1, endOffset: 1 });
+    const response = await cluster.world.settle(Promise.resolve(end));
+    expect(response).toMatchObject({ errorCode: 0, leaderEpoch: 1, endOffset: 1 });
   });
 
   test('beyond parkedFetchesMax a fetch completes immediately', async () => {
@@ -198,8 +198,8 @@ describe('fetch', () => {
     await cluster.world.settle(cluster.produce(2));
     const request = fetchRequest({ offset: 2, maxWaitMs: 0 });
     Object.assign(request.topics[0]?.partitions[0] ?? {}, { lastFetchedEpoch: 1 });
-    const answer = partitionIn(await cluster.world.settle(cluster.broker(2).manager.fetch(request)));
-    expect(answer).toMatchObject({ errorCode: 0, divergingEpoch: { epoch: 1, endOffset: 1 } });
+    const response = partitionIn(await cluster.world.settle(cluster.broker(2).manager.fetch(request)));
+    expect(response).toMatchObject({ errorCode: 0, divergingEpoch: { epoch: 1, endOffset: 1 } });
     expect(cluster.broker(2).manager.offsetForLeaderEpoch(TOPIC, 0, 1)).toMatchObject({
       leaderEpoch: 1,
       endOffset: 1,

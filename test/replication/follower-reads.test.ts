@@ -9,15 +9,15 @@ const LIMITS = { replicaLagTimeMaxMs: 500, fetchWaitMsMax: 200 };
 const start = (options: SimClusterOptions = {}) =>
   SimCluster.start({ limits: LIMITS, rackOf: (id) => `r${id}`, ...options });
 
-type Asked = Partial<FetchRequest> & { offset: number; epoch?: number };
+type FetchOptions = Partial<FetchRequest> & { offset: number; epoch?: number };
 
 /** The response of a broker to a consumer in rack 2. */
-async function fetched(cluster: SimCluster, id: number, asked: Asked) {
-  const request = { rackId: 'r2', maxWaitMs: 100, ...asked };
+async function fetched(cluster: SimCluster, id: number, requested: FetchOptions) {
+  const request = { rackId: 'r2', maxWaitMs: 100, ...requested };
   const { responses } = await cluster.world.settle(cluster.fetch(id, request));
-  const answer = responses[0]?.partitions[0];
-  if (!answer) throw new Error('no answer');
-  const { errorCode, records, preferredReadReplica, highWatermark } = answer;
+  const response = responses[0]?.partitions[0];
+  if (!response) throw new Error('no answer');
+  const { errorCode, records, preferredReadReplica, highWatermark } = response;
   return {
     error: errorDefinition(errorCode).name,
     records: records.length,
@@ -80,7 +80,7 @@ describe('a consumer with a rack (KIP-392)', () => {
     const cluster = await start();
     await cluster.world.settle(cluster.produce(1));
     await cluster.run(2_000);
-    const error = async (asked: Asked) => (await fetched(cluster, 2, asked)).error;
+    const error = async (requested: FetchOptions) => (await fetched(cluster, 2, requested)).error;
     const epoch = cluster.controllers[0]?.state.leaderEpoch ?? 0;
     expect(await error({ offset: 0, epoch })).toBe('NONE');
     expect(await error({ offset: 0, epoch: epoch + 1 })).toBe('UNKNOWN_LEADER_EPOCH');

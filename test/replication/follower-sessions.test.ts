@@ -5,9 +5,9 @@ import type { FetchRequest, FetchResponse } from '../../src/protocol/messages/fe
 import { NEW_SESSION } from '../../src/replication/follower-session.ts';
 import { batch, errorOf, fetchRequest, partitionIn, SimCluster } from './support/sim-cluster.ts';
 
-const namedIn = ({ topics }: FetchRequest) =>
+const requestedIn = ({ topics }: FetchRequest) =>
   topics.flatMap(({ partitions }) => partitions.map(({ partition }) => partition));
-const answeredIn = ({ responses }: FetchResponse) =>
+const returnedIn = ({ responses }: FetchResponse) =>
   responses.flatMap(({ partitions }) => partitions.map(({ partitionIndex }) => partitionIndex));
 
 async function writtenInMs(cluster: SimCluster, partition: number) {
@@ -24,8 +24,8 @@ describe('a follower of many partitions', () => {
     cluster.fetches.length = 0;
     for (const partition of [7, 1499, 7, 300]) expect(await writtenInMs(cluster, partition)).toBeLessThan(50);
     const mentioned = cluster.fetches.flatMap((each) => [
-      ...namedIn(each.request),
-      ...answeredIn(each.response),
+      ...requestedIn(each.request),
+      ...returnedIn(each.response),
     ]);
     expect(mentioned).toEqual(expect.arrayContaining([7, 300, 1499]));
     // A few idle partitions may be due for a refresh.
@@ -37,7 +37,9 @@ describe('a follower of many partitions', () => {
     await writtenInMs(cluster, 0);
     cluster.fetches.length = 0;
     await cluster.run(24_000);
-    const named = cluster.fetches.flatMap(({ request }) => namedIn(request)).filter((index) => index === 9);
+    const named = cluster.fetches
+      .flatMap(({ request }) => requestedIn(request))
+      .filter((index) => index === 9);
     // Two followers, every two or three seconds.
     expect(named.length).toBeGreaterThanOrEqual(14);
     expect(named.length).toBeLessThanOrEqual(24);
@@ -53,7 +55,7 @@ describe('a follower of many partitions', () => {
     await cluster.run(2_000);
     cluster.fetches.length = 0;
     await cluster.run(6_000);
-    expect(Math.max(...cluster.fetches.map(({ request }) => namedIn(request).length))).toBe(250);
+    expect(Math.max(...cluster.fetches.map(({ request }) => requestedIn(request).length))).toBe(250);
   });
 
   test('gets again what came with a response that was lost', async () => {
@@ -104,14 +106,14 @@ describe('the session at the leader', () => {
     const fetch = (fields: Partial<FetchRequest>) =>
       cluster.world.settle(cluster.broker(1).manager.fetch({ ...named, ...fields }));
     const { sessionId = 0 } = await fetch({ sessionId: NEW_SESSION });
-    return { cluster, fetch, goOn: () => fetch({ sessionId, topics: [] }) };
+    return { cluster, fetch, continueSession: () => fetch({ sessionId, topics: [] }) };
   }
 
   test('ends when the follower begins another', async () => {
-    const { fetch, goOn } = await setUp();
-    expect(await goOn()).toMatchObject({ errorCode: 0, responses: [] });
+    const { fetch, continueSession } = await setUp();
+    expect(await continueSession()).toMatchObject({ errorCode: 0, responses: [] });
     await fetch({ sessionId: NEW_SESSION });
-    expect(errorOf(await goOn())).toBe('FETCH_SESSION_ID_NOT_FOUND');
+    expect(errorOf(await continueSession())).toBe('FETCH_SESSION_ID_NOT_FOUND');
   });
 
   test('is not kept for a follower of a release that asks for none', async () => {
@@ -121,17 +123,17 @@ describe('the session at the leader', () => {
   });
 
   test('tells of a new leader epoch, though the partition was not named', async () => {
-    const { cluster, goOn } = await setUp();
+    const { cluster, continueSession } = await setUp();
     cluster.elect(2);
-    expect(errorOf(partitionIn(await goOn()))).toBe('FENCED_LEADER_EPOCH');
+    expect(errorOf(partitionIn(await continueSession()))).toBe('FENCED_LEADER_EPOCH');
   });
 
   test('sends the producers along when the watched position was deleted meanwhile', async () => {
-    const { cluster, goOn } = await setUp();
+    const { cluster, continueSession } = await setUp();
     await cluster.world.settle(cluster.produce(1, { bytes: batch(1, { id: 1, epoch: 0, sequence: 0 }) }));
     await cluster.world.settle(cluster.partition(1).log?.advanceLogStartOffset(1) ?? Promise.reject());
-    const answer = partitionIn(await goOn());
-    expect(errorOf(answer)).toBe('OFFSET_OUT_OF_RANGE');
-    expect(answer.producerSnapshot?.byteLength).toBeGreaterThan(0);
+    const result = partitionIn(await continueSession());
+    expect(errorOf(result)).toBe('OFFSET_OUT_OF_RANGE');
+    expect(result.producerSnapshot?.byteLength).toBeGreaterThan(0);
   });
 });

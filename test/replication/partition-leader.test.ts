@@ -10,7 +10,7 @@ const ok = (leaderEpoch: number, isr: number[], partitionEpoch: number) => ({
   isr,
   partitionEpoch,
 });
-const refused = (errorCode: number) => ({ errorCode, leaderEpoch: 0, isr: [], partitionEpoch: 0 });
+const rejected = (errorCode: number) => ({ errorCode, leaderEpoch: 0, isr: [], partitionEpoch: 0 });
 
 /** Broker 1 leads epoch 5 with a log of 10 synced records of epoch 4. */
 function lead(isr: number[], { minInSyncReplicas = 1, replicas = [1, 2, 3], highWatermark = 0 } = {}) {
@@ -75,14 +75,14 @@ describe('high watermark', () => {
   test('waits a moment for a follower that is about to join, but not for one that stalled', () => {
     const { log, leader, fetch } = lead([1]);
     fetch(2, 10, 0);
-    leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, refused(ERROR_CODE.INELIGIBLE_REPLICA), 0);
+    leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, rejected(ERROR_CODE.INELIGIBLE_REPLICA), 0);
     log.write(5, 10);
     leader.onSynced(1);
     expect(leader.highWatermark).toBe(11);
     fetch(2, 11, 2_000);
     log.write(5, 11);
     const id = leader.takeProposal(2_000)?.id ?? 0;
-    leader.onAlterOutcome(id, refused(ERROR_CODE.INELIGIBLE_REPLICA), 2_000);
+    leader.onAlterOutcome(id, rejected(ERROR_CODE.INELIGIBLE_REPLICA), 2_000);
     expect(leader.highWatermark).toBe(12);
   });
 });
@@ -132,7 +132,7 @@ describe('maximal ISR (KIP-497)', () => {
     const { leader, assignment, fetch } = lead([1, 3]);
     fetch(2, 10);
     const id = leader.takeProposal(0)?.id ?? 0;
-    expect(leader.onAlterOutcome(id, refused(ERROR_CODE.INVALID_UPDATE_VERSION), 0)).toBe('retry');
+    expect(leader.onAlterOutcome(id, rejected(ERROR_CODE.INVALID_UPDATE_VERSION), 0)).toBe('retry');
     expect(leader.maximalIsr).toEqual(new Set([1, 2, 3]));
     expect(leader.hasDueProposal(100)).toBe(true);
     leader.update({ ...assignment, isr: [1], partitionEpoch: 8 }, 0);
@@ -144,7 +144,7 @@ describe('maximal ISR (KIP-497)', () => {
     const { leader, fetch } = lead([1]);
     fetch(2, 10, 0);
     const id = leader.takeProposal(0)?.id ?? 0;
-    expect(leader.onAlterOutcome(id, refused(ERROR_CODE.INELIGIBLE_REPLICA), 0)).toBe('rolledBack');
+    expect(leader.onAlterOutcome(id, rejected(ERROR_CODE.INELIGIBLE_REPLICA), 0)).toBe('rolledBack');
     expect(leader.maximalIsr).toEqual(new Set([1]));
     fetch(2, 10, 10);
     expect(leader.hasDueProposal(10)).toBe(false);
@@ -155,7 +155,7 @@ describe('maximal ISR (KIP-497)', () => {
   test('a restarted process of an ineligible replica is proposed at once', () => {
     const { leader, fetch } = lead([1]);
     fetch(2, 10, 0);
-    leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, refused(ERROR_CODE.INELIGIBLE_REPLICA), 0);
+    leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, rejected(ERROR_CODE.INELIGIBLE_REPLICA), 0);
     fetch(2, 10, 10, 101);
     expect(leader.takeProposal(10)?.isr).toContainEqual({ brokerId: 2, brokerEpoch: 101 });
   });
@@ -166,7 +166,7 @@ describe('maximal ISR (KIP-497)', () => {
     const id = leader.takeProposal(0)?.id ?? 0;
     leader.onAlterOutcome(id, 'unknown', 0);
     leader.takeProposal(100);
-    expect(leader.onAlterOutcome(id, refused(ERROR_CODE.INELIGIBLE_REPLICA), 100)).toBe('retry');
+    expect(leader.onAlterOutcome(id, rejected(ERROR_CODE.INELIGIBLE_REPLICA), 100)).toBe('retry');
     log.write(5, 10);
     leader.onSynced(100);
     expect(leader.highWatermark).toBe(10);

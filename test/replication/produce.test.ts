@@ -67,9 +67,9 @@ describe('produce', () => {
 
   test('names the records without a key that a compacted topic refuses (KIP-467)', async () => {
     const cluster = await SimCluster.start({ logConfig: { isCompacted: true } });
-    const refused = await cluster.world.settle(cluster.produce(1));
-    expect(errorOf(refused)).toBe('INVALID_RECORD');
-    expect(refused.recordErrors).toMatchObject([{ batchIndex: 0 }]);
+    const rejected = await cluster.world.settle(cluster.produce(1));
+    expect(errorOf(rejected)).toBe('INVALID_RECORD');
+    expect(rejected.recordErrors).toMatchObject([{ batchIndex: 0 }]);
   });
 
   test('says which disk is full', async () => {
@@ -77,8 +77,8 @@ describe('produce', () => {
     cluster.world.node('n1').disk.capacityBytes = 0;
     await cluster.world.settle(cluster.produce(1, { acks: 0 }));
     await cluster.run(100);
-    const refused = await cluster.world.settle(cluster.produce(1));
-    expect([errorOf(refused), refused.errorMessage]).toEqual([
+    const rejected = await cluster.world.settle(cluster.produce(1));
+    expect([errorOf(rejected), rejected.errorMessage]).toEqual([
       'KAFKA_STORAGE_ERROR',
       'broker 1: the disk is full (ENOSPC)',
     ]);
@@ -99,8 +99,8 @@ describe('produce', () => {
       expect.stringMatching(tooFew),
     ]);
     expect(cluster.controllers[0]?.state.isr).toEqual([1]);
-    const refused = await cluster.world.settle(cluster.produce(1));
-    expect([errorOf(refused), refused.errorMessage]).toEqual([
+    const rejected = await cluster.world.settle(cluster.produce(1));
+    expect([errorOf(rejected), rejected.errorMessage]).toEqual([
       'NOT_ENOUGH_REPLICAS',
       expect.stringMatching(tooFew),
     ]);
@@ -121,12 +121,12 @@ describe('produce', () => {
     for (const id of [2, 3]) cluster.cut.add(`${id}>1`);
     const waiting = cluster.produce(1);
     cluster.elect(2);
-    for (const answer of [
+    for (const response of [
       await cluster.world.settle(waiting),
       await cluster.world.settle(cluster.produce(1)),
     ]) {
-      expect(errorOf(answer)).toBe('NOT_LEADER_OR_FOLLOWER');
-      expect(answer.currentLeader).toEqual({ leaderId: 2, leaderEpoch: 2 });
+      expect(errorOf(response)).toBe('NOT_LEADER_OR_FOLLOWER');
+      expect(response.currentLeader).toEqual({ leaderId: 2, leaderEpoch: 2 });
     }
   });
 
@@ -154,8 +154,8 @@ describe('produce', () => {
     const parked = cluster.fetch(1, { offset: 0, maxWaitMs: 30_000 });
     await cluster.run(10);
     cluster.broker(1).manager.setFenced(true);
-    const answer = await cluster.world.settle(parked, 100);
-    expect(errorOf(partitionIn(answer))).toBe('NOT_LEADER_OR_FOLLOWER');
+    const response = await cluster.world.settle(parked, 100);
+    expect(errorOf(partitionIn(response))).toBe('NOT_LEADER_OR_FOLLOWER');
     expect(errorOf(await cluster.world.settle(cluster.produce(1, { acks: 1 })))).toBe(
       'NOT_LEADER_OR_FOLLOWER',
     );

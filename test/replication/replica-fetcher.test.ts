@@ -8,16 +8,16 @@ import { ReplicaFetcher } from '../../src/replication/replica-fetcher.ts';
 import { DEFAULT_REPLICATION_LIMITS } from '../../src/replication/types.ts';
 
 /** A fetcher, and the partitions that each of its requests names. The first response has a record of partition 0. */
-function setUp({ failures = 0, answerMs = 0, sessionId = 0 } = {}) {
+function setUp({ failures = 0, responseMs = 0, sessionId = 0 } = {}) {
   const world = new SimWorld({ seed: 1 });
   const { clock, timers, logger } = world.node('follower').platform;
-  const asked: number[][] = [];
+  const requested: number[][] = [];
   const fetchFrom = async (_: number, { topics, maxWaitMs }: FetchRequest): Promise<FetchResponse> => {
     const partitions = topics.flatMap((topic) => topic.partitions.map(({ partition }) => partition));
-    asked.push(partitions);
-    if (asked.length <= failures) throw new Error('no connection');
-    const isFirst = asked.length === 1;
-    if (!isFirst) await new Promise<void>((resolve) => timers.set(maxWaitMs + answerMs, resolve));
+    requested.push(partitions);
+    if (requested.length <= failures) throw new Error('no connection');
+    const isFirst = requested.length === 1;
+    if (!isFirst) await new Promise<void>((resolve) => timers.set(maxWaitMs + responseMs, resolve));
     const records = partitions.map((partitionIndex) => ({
       partitionIndex,
       errorCode: 0,
@@ -54,28 +54,28 @@ function setUp({ failures = 0, answerMs = 0, sessionId = 0 } = {}) {
         return retryAtMs();
       },
       position: () => ({ currentLeaderEpoch: 1, fetchOffset: 0, lastFetchedEpoch: -1 }),
-      apply: (_: unknown, answer: { readonly records: unknown[] }) => ({
-        progressed: answer.records.length > 0,
+      apply: (_: unknown, response: { readonly records: unknown[] }) => ({
+        progressed: response.records.length > 0,
       }),
       synced: () => undefined,
     }) as unknown as PartitionFollower;
-  return { world, clock, fetcher, asked, follower };
+  return { world, clock, fetcher, requested, follower };
 }
 
 test('a partition that becomes due while the fetcher looks for the next one is asked for', async () => {
-  const { world, clock, fetcher, asked, follower } = setUp();
+  const { world, clock, fetcher, requested, follower } = setUp();
   let looks = 0;
   fetcher.add(follower(0, () => (looks++ === 0 ? clock.monotonicMs() + 1 : 0)));
   await world.run(world.nowMs + 100);
-  expect(asked[0]).toEqual([0]);
+  expect(requested[0]).toEqual([0]);
   fetcher.stop();
 });
 
 test('a leader of a release without sessions is asked for all partitions each time, last for those that had records', async () => {
-  const { world, fetcher, asked, follower } = setUp();
+  const { world, fetcher, requested, follower } = setUp();
   for (const partition of [0, 1, 2]) fetcher.add(follower(partition));
   await world.run(world.nowMs + 100);
-  expect(asked).toEqual([
+  expect(requested).toEqual([
     [0, 1, 2],
     [1, 2, 0],
   ]);
@@ -83,17 +83,17 @@ test('a leader of a release without sessions is asked for all partitions each ti
 });
 
 test('a leader that did not respond is asked for few partitions, and for the rest once it has', async () => {
-  const { world, fetcher, asked, follower } = setUp({ failures: 2, sessionId: -2 });
+  const { world, fetcher, requested, follower } = setUp({ failures: 2, sessionId: -2 });
   for (let partition = 0; partition < 3000; partition++) fetcher.add(follower(partition));
   await world.run(world.nowMs + 500);
-  expect(asked.map(({ length }) => length)).toEqual([3000, 100, 100, 2900]);
+  expect(requested.map(({ length }) => length)).toEqual([3000, 100, 100, 2900]);
   fetcher.stop();
 });
 
 test('quiet partitions are named again in time, however long each fetch takes', async () => {
-  const { world, fetcher, asked, follower } = setUp({ answerMs: 1_000, sessionId: -2 });
+  const { world, fetcher, requested, follower } = setUp({ responseMs: 1_000, sessionId: -2 });
   for (let partition = 0; partition < 3000; partition++) fetcher.add(follower(partition));
   await world.run(world.nowMs + DEFAULT_REPLICATION_LIMITS.replicaLagTimeMaxMs * 0.6);
-  expect(new Set(asked.slice(1).flat()).size).toBe(3000);
+  expect(new Set(requested.slice(1).flat()).size).toBe(3000);
   fetcher.stop();
 });

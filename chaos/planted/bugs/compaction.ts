@@ -1,6 +1,6 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-/** Of compacted topics. */
+/** Bugs in log compaction. */
 export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'newest record compacted away',
@@ -13,7 +13,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'deletion compacted away before every replica has it',
-    row: 'deletions outlive what they delete (KIP-534)',
+    row: 'tombstones outlive the records they delete (KIP-534)',
     file: 'src/log/compaction/compactor.ts',
     replace: 'return isOnAllReplicas && hasHorizon(header)',
     by: 'return hasHorizon(header)',

@@ -1,6 +1,6 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-/** The checks for linearizability are for these bugs: answers by a controller that does not know, or not yet. */
+/** Bugs for the linearizability checks to catch: the controller responds from stale or uncommitted state. */
 export const CONTENDED_BUGS: readonly PlantedBug[] = [
   {
     name: 'offsets fetched without asking the quorum',
@@ -33,8 +33,9 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     name: "successor's entries applied before the controller is deposed",
     row: 'acknowledged metadata is committed; found by the simulator, seed 700850',
     file: 'src/raft/state.ts',
-    replace: "if (isNews && this.#reportedLeading !== undefined) effects.push({ kind: 'notLeading' });",
-    by: "if (isNews && this.#reportedLeading !== undefined) this.emit({ kind: 'notLeading' });",
+    replace:
+      "if (leadershipChanged && this.#reportedLeading !== undefined) effects.push({ kind: 'notLeading' });",
+    by: "if (leadershipChanged && this.#reportedLeading !== undefined) this.emit({ kind: 'notLeading' });",
     scenario: 'frozen',
     seedsMax: 300,
   },

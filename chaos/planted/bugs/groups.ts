@@ -1,10 +1,10 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-/** Of consumer groups, and of clients. */
+/** Bugs in consumer groups and their clients. */
 export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'partition granted before it was released',
-    row: 'ownership',
+    row: 'partition ownership',
     file: 'src/coordinator/consumer/reconcile.ts',
     replace: 'if (!assigned.has(key) && !input.heldByOthers.has(key)) assigned.add(key);',
     by: 'if (!assigned.has(key)) assigned.add(key);',
@@ -22,7 +22,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'commit of a stale member accepted',
-    row: 'offsets',
+    row: 'offset commits',
     file: 'src/coordinator/offsets.ts',
     replace: 'if (epoch === member.memberEpoch) return;',
     by: 'if (epoch >= 0 || member) return;',
@@ -31,7 +31,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'late commit undoes a newer one',
-    row: 'offsets',
+    row: 'offset commits',
     file: 'src/coordinator/consumer/sessions.ts',
     replace: 'if (connectionId < session.connectionIds[kind])',
     by: 'if (connectionId < -1)',
@@ -40,7 +40,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stale member obeyed',
-    row: 'ownership, a fenced epoch is never obeyed',
+    row: 'partition ownership, member epoch fencing',
     file: 'src/coordinator/consumer/consumer-groups.ts',
     replace: 'if (missedTheRaise) return;',
     by: 'if (missedTheRaise || member) return;',
@@ -49,7 +49,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'partition taken back without a word',
-    row: 'ownership',
+    row: 'partition ownership',
     file: 'src/coordinator/consumer/reconcile.ts',
     replace: 'if (input.owned === null || overlaps(input.owned, member.pendingRevocation)) return member;',
     by: '',
@@ -58,7 +58,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'new coordinator has no patience',
-    row: 'ownership across a fail-over',
+    row: 'partition ownership across a failover',
     file: 'src/coordinator/consumer/sessions.ts',
     replace: 'session.silentAtMs = nowMs + (isShort ? groupTakeoverGraceMs : this.#silenceMs(member));',
     by: 'session.silentAtMs = nowMs;',
@@ -67,7 +67,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'commit answered before it is committed',
-    row: 'offsets',
+    row: 'offset commits',
     file: 'src/coordinator/coordinator.ts',
     replace: ': term.log.commit(offsets));',
     by: ': void term.log.commit(offsets).catch(() => undefined));',
@@ -86,7 +86,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'partitions of classic members granted before they are released',
-    row: 'ownership in a group that migrates (KIP-848)',
+    row: 'partition ownership during protocol migration (KIP-848)',
     file: 'src/coordinator/migration.ts',
     replace: '{ ...record, assignedPartitions: partitions, classic },',
     by: '{ ...record, classic },',
@@ -113,7 +113,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'commit of an old generation accepted',
-    row: 'offsets, a fenced generation is never obeyed',
+    row: 'offset commits, generation fencing',
     file: 'src/coordinator/classic/classic-group.ts',
     replace: "if (generation !== this.#generation) throw new KafkaError('ILLEGAL_GENERATION');",
     by: '',
@@ -122,7 +122,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   },
   {
     name: "old generation's assignment applied to the next",
-    row: 'a fenced generation is never obeyed',
+    row: 'generation fencing',
     file: 'src/coordinator/classic/classic-group.ts',
     replace: "if (generationId !== this.#generation) throw new KafkaError('ILLEGAL_GENERATION');",
     by: '',

@@ -2,7 +2,7 @@ import type { PlantedBug } from '../planted-bug.ts';
 
 const COMMON = { row: 'security', scenario: 'logins', seedsMax: 20, trips: 'somebody was served' } as const;
 
-/** Of clusters whose clients log in. */
+/** Bugs in authentication. */
 export const LOGIN_BUGS: readonly PlantedBug[] = [
   {
     name: 'any password fits',

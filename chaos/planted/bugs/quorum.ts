@@ -1,6 +1,6 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-/** Of the metadata quorum and the controller. */
+/** Bugs in the metadata quorum and the controller. */
 export const QUORUM_BUGS: readonly PlantedBug[] = [
   {
     name: 'vote not synced',
@@ -22,7 +22,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'quorum leader counts what it has not synced',
-    row: 'sync order',
+    row: 'fsync before acknowledgement',
     file: 'src/raft/commit.ts',
     replace: 'return s.log.syncedIndex;',
     by: 'return s.log.lastIndex;',
@@ -31,7 +31,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'quorum follower answers before it synced',
-    row: 'sync order',
+    row: 'fsync before acknowledgement',
     file: 'src/raft/follower.ts',
     replace: 's.reply(token, response, { afterSync });',
     by: 's.reply(token, response, { afterSync: false });',
@@ -168,7 +168,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'handover refused while the leader is heard',
-    row: 'pre-vote blocks handover (KAFKA-20895)',
+    row: 'pre-vote blocks leadership transfer (KAFKA-20895)',
     file: 'src/raft/election.ts',
     replace: "s.role === 'follower' && s.leaderId === from.id) {",
     by: "s.role === 'follower' && !hasLiveLeader(s, s.self, nowMs)) {",

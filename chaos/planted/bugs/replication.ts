@@ -1,10 +1,10 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-/** Of replication. */
+/** Bugs in partition replication. */
 export const REPLICATION_BUGS: readonly PlantedBug[] = [
   {
     name: 'acknowledged before the ISR has it',
-    row: 'the first invariant of replication',
+    row: 'acknowledged records are on all in-sync replicas',
     file: 'src/replication/partition-leader-core.ts',
     replace: 'get acknowledgedOffset(): number {\n    return this.#highWatermark;',
     by: 'get acknowledgedOffset(): number {\n    return this.#log.syncedOffset;',
@@ -31,7 +31,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'leader counts what it has not synced',
-    row: 'sync order',
+    row: 'fsync before acknowledgement',
     file: 'src/replication/partition-leader-core.ts',
     replace: 'let offset = this.#log.syncedOffset;',
     by: 'let offset = this.#log.logEndOffset;',
@@ -40,7 +40,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'follower fetches before it synced',
-    row: 'sync order',
+    row: 'fsync before acknowledgement',
     file: 'src/replication/replica-fetcher.ts',
     replace: 'for (const followed of touched) await followed.synced();',
     by: '',
@@ -67,7 +67,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'repeated batch appended again',
-    row: 'idempotence lost on fail-over',
+    row: 'idempotence lost on failover',
     file: 'src/log/producer-states.ts',
     replace: 'if (repeated !== undefined) return repeated;',
     by: 'if (repeated !== undefined) return undefined;',
@@ -159,7 +159,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'members of the ISR trusted before they fetch',
-    row: 'remove then re-add in one delta',
+    row: 'replica removed and added back in one metadata update',
     file: 'src/replication/partition-leader-core.ts',
     replace: 'fetchOffset: -1,\n    lastFetchMs: NEVER,',
     by: 'fetchOffset: lastCaughtUpMs === NEVER ? -1 : Number.MAX_SAFE_INTEGER,\n    lastFetchMs: NEVER,',
@@ -168,7 +168,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'producers forgotten in a restart',
-    row: 'idempotence lost on fail-over (KIP-360)',
+    row: 'idempotence lost on failover (KIP-360)',
     file: 'src/log/log-recovery.ts',
     replace: 'state.noteProducer(segment, header, bytes, this.#nowWallMs);',
     by: '',
@@ -177,7 +177,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'sequence gap accepted',
-    row: 'idempotence lost on fail-over',
+    row: 'idempotence lost on failover',
     file: 'src/log/producer-states.ts',
     replace: 'if (baseSequence !== expected) {',
     by: 'if (baseSequence < expected) {',
@@ -240,7 +240,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'drained node still leads',
-    row: 'a replica that was moved away goes on',
+    row: 'a reassigned replica keeps serving',
     file: 'src/server/assignments.ts',
     replace: 'if (!before) return [];',
     by: 'return [];',
@@ -258,7 +258,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'roles taken by the registration of the process before',
-    row: 'same-epoch leadership (KAFKA-10527), of partitions',
+    row: 'same-epoch partition leadership (KAFKA-10527)',
     file: 'src/server/odradek-node.ts',
     replace: 'if (registered?.incarnationId !== this.#incarnationId) return;',
     by: 'if (!registered) return;',

@@ -1,6 +1,6 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-/** Of storage. */
+/** Bugs in storage and crash recovery. */
 export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'log not synced',
@@ -78,7 +78,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'mark of a clean stop stays',
-    row: 'the clean marker lies',
+    row: 'stale clean shutdown marker',
     file: 'src/log/stop-marks.ts',
     replace: 'if (marks.isClean) {',
     by: 'if (marks.isClean && disk === undefined) {',
@@ -142,7 +142,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'damaged replica is never rebuilt',
-    row: 'damage spread over replicas',
+    row: 'corruption on several replicas',
     file: 'src/replication/partition.ts',
     replace: '  #goOffline(): void {\n',
     by: '  #goOffline(): void {\n    if (this.#log) return;\n',

@@ -5,7 +5,7 @@ const DECIDED = "records.some((record) => record.type === 'Transaction' && recor
 const PENDING = "records.some((record) => record.type === 'PendingOffsets')";
 const APPENDED = 'await term.log.append([transactionalId], records);';
 
-/** Answers a decision of the coordinator before it is committed, if it has such records. */
+/** Returns code that makes the coordinator respond before the commit if the condition `which` holds. */
 const unawaited = (which: string) =>
   `const appended = term.log.append([transactionalId], records); if (${which}) appended.catch(() => {}); else await appended;`;
 
@@ -21,7 +21,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'decision lost on a fail-over',
-    row: 'a decision is committed before it is told (KIP-98)',
+    row: 'an outcome is committed before the response (KIP-98)',
     file: 'src/coordinator/transactions/coordinator.ts',
     replace: APPENDED,
     by: unawaited(DECIDED),
@@ -30,7 +30,7 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'decided transactions forgotten by the next coordinator',
-    row: 'markers follow each decision (KIP-98)',
+    row: 'every commit or abort gets its markers (KIP-98)',
     file: 'src/coordinator/transactions/coordinator.ts',
     replace: 'if (isPrepared(transaction)) term.markers.add(transaction);',
     by: '',

@@ -1,6 +1,6 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-/** Of clusters whose nodes are of two releases. */
+/** Bugs in rolling upgrades. */
 export const UPGRADE_BUGS: readonly PlantedBug[] = [
   {
     name: 'level raised without the silent',

@@ -2,7 +2,7 @@ import type { PlantedBug } from '../planted-bug.ts';
 
 const planted = { scenario: 'voters', seedsMax: 50 } as const;
 
-/** Of voters that change; `test/raft/voters-fuzz.test.ts` catches more of them, which whole clusters reach seldom. */
+/** Bugs in voter changes. `test/raft/voters-fuzz.test.ts` covers cases that a whole cluster rarely reaches. */
 export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'voters changed over an open change',
@@ -41,9 +41,8 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     name: 'wiped disk votes as its old self',
     row: 'wiped disk, same id',
     file: 'src/raft/raft-node.ts',
-    replace:
-      'const isMeant = target.voterId === this.#self.id && target.voterDirectoryId === this.#self.directoryId;',
-    by: 'const isMeant = target.voterId === this.#self.id;',
+    replace: 'target.voterId === this.#self.id && target.voterDirectoryId === this.#self.directoryId;',
+    by: 'target.voterId === this.#self.id;',
     ...planted,
   },
   {
@@ -76,7 +75,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     row: 'single-server membership (Ongaro 2015)',
     file: 'src/raft/voter-changes.ts',
     replace: "if (!s.noOpCommitted) return 'epochOpen';",
-    // The epoch's first entry restates the voters, so that it would pass for an open change by itself.
+    // Skip the `changePending` check too. The epoch's first entry repeats the voter set and would trigger it.
     by: 'if (!s.noOpCommitted && s.log.lastIndex === s.epochStartIndex) return apply(s, change, nowMs);',
     scenario: 'openEpochs',
     seedsMax: 50,

@@ -11,9 +11,9 @@ import { isDiskFull } from '../file-helpers.ts';
 import type { LogEvents } from '../log-events.ts';
 import { LOG_METRICS as M } from '../metrics.ts';
 import type { PartitionLog } from '../partition-log.ts';
-import { CleaningPace, type PaceOptions } from './cleaning-pace.ts';
+import { CleanerThrottle, type CleanerThrottleOptions } from './cleaner-throttle.ts';
 import { bytesOf, type DirtyPart } from './dirty-part.ts';
-import type { CleanerPace } from './log-cleaner.ts';
+import type { CleanerHost } from './log-cleaner.ts';
 import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
 import { beginOn, ThreadFailed } from './work-thread.ts';
 
@@ -21,7 +21,7 @@ import { beginOn, ThreadFailed } from './work-thread.ts';
 const RETRY_MS = 600_000;
 const SECRET_BYTES = 8;
 
-export interface CleanerOptions extends PaceOptions {
+export interface CleanerOptions extends CleanerThrottleOptions {
   readonly disk: Disk;
   /** Starts the worker thread for compaction. If omitted, compaction runs on the main thread. */
   readonly startCompactionThread?: (() => BackgroundThread) | undefined;
@@ -46,9 +46,9 @@ function copyBytesOf({ log, part }: DirtyLog): number {
   return Math.min(bytesOf(part.segments), log.config.segmentBytes);
 }
 
-export class Cleaner implements CleanerPace {
+export class Cleaner implements CleanerHost {
   readonly #options: CleanerOptions;
-  readonly #pace: CleaningPace;
+  readonly #throttle: CleanerThrottle;
   readonly #bytesRead: Counter;
   readonly #bytesKept: Counter;
   /** The logs that failed to compact, each with the time of its next attempt. */
@@ -61,7 +61,7 @@ export class Cleaner implements CleanerPace {
 
   constructor(options: CleanerOptions) {
     this.#options = options;
-    this.#pace = new CleaningPace(options);
+    this.#throttle = new CleanerThrottle(options);
     const { meter } = options.events;
     this.#bytesRead = meter.counter(M.compactionReadBytes);
     this.#bytesKept = meter.counter(M.compactionKeptBytes);
@@ -95,7 +95,7 @@ export class Cleaner implements CleanerPace {
   }
 
   after(bytes: number): Promise<void> {
-    return this.#pace.after(bytes);
+    return this.#throttle.after(bytes);
   }
 
   isStopping(): boolean {
@@ -157,7 +157,7 @@ export class Cleaner implements CleanerPace {
   async #clean(log: PartitionLog, part: DirtyPart, nowWallMs: number): Promise<boolean> {
     const { logger } = this.#options;
     const { name } = log;
-    this.#pace.begin(part);
+    this.#throttle.begin(part);
     try {
       const report = await log.cleaner.clean(part, nowWallMs, this);
       this.#failed.delete(log);

@@ -40,7 +40,7 @@ export interface CompactionRules {
  * Adds the keys of a batch to the offset map. Returns false if the map fills up. A partly added batch is
  * harmless, because its records exist and are retained.
  */
-export function noteKeys(
+export function mapKeys(
   map: OffsetMap,
   header: RecordBatchHeader,
   batch: Uint8Array,
@@ -59,7 +59,7 @@ export class Compactor {
   readonly #rules: CompactionRules;
   readonly #aborted: AbortedBatches;
   /** The offsets of the transaction markers that were removed. */
-  readonly forgottenMarkers = new Set<number>();
+  readonly removedMarkers = new Set<number>();
   recordsRead = 0;
   recordsKept = 0;
   keylessRecords = 0;
@@ -99,7 +99,7 @@ export class Compactor {
       return;
     }
     const plain = attributes & (ATTRIBUTE.compressionMask | ATTRIBUTE.logAppendTime);
-    packer.rebuild(cursor, plain, hasDeletion(header, batch) ? horizonMs : -1, keeps);
+    packer.rebuild(cursor, plain, hasTombstone(header, batch) ? horizonMs : -1, keeps);
   }
 
   #keeps(cursor: RecordCursor): boolean {
@@ -110,7 +110,7 @@ export class Compactor {
     const { bytes, keyStart, keyEnd, offset, header } = cursor;
     if (this.#rules.newest.get(bytes, keyStart, keyEnd) > offset) return false;
     if (!cursor.hasValue) {
-      if (this.#isForgotten(header)) return false;
+      if (this.#isPastDeleteHorizon(header)) return false;
       if (!hasHorizon(header)) this.changes++;
     }
     this.recordsKept++;
@@ -120,13 +120,13 @@ export class Compactor {
   #addMarker(header: RecordBatchHeader, batch: Uint8Array, packer: BatchPacker): void {
     const { producerId, producerEpoch, baseOffset, attributes } = header;
     const producer = this.#rules.producer(producerId);
-    const isLastWord = producer?.epoch === producerEpoch && producer.batches.length === 0;
-    if (!isLastWord && this.#isForgotten(header)) {
-      this.forgottenMarkers.add(baseOffset);
+    const holdsProducerEpoch = producer?.epoch === producerEpoch && producer.batches.length === 0;
+    if (!holdsProducerEpoch && this.#isPastDeleteHorizon(header)) {
+      this.removedMarkers.add(baseOffset);
       return;
     }
     this.recordsKept += header.recordCount;
-    if (isLastWord || hasHorizon(header)) {
+    if (holdsProducerEpoch || hasHorizon(header)) {
       packer.copy(batch, indexedBatch(header, batch, this.#rules.nowWallMs));
       return;
     }
@@ -142,7 +142,7 @@ export class Compactor {
     return hasHorizon(header) ? header.baseTimestamp : this.#rules.nowWallMs + this.#rules.deleteRetentionMs;
   }
 
-  #isForgotten(header: RecordBatchHeader): boolean {
+  #isPastDeleteHorizon(header: RecordBatchHeader): boolean {
     const { isOnAllReplicas, nowWallMs } = this.#rules;
     return isOnAllReplicas && hasHorizon(header) && nowWallMs >= header.baseTimestamp;
   }
@@ -177,7 +177,7 @@ function hasHorizon({ attributes }: RecordBatchHeader): boolean {
   return (attributes & ATTRIBUTE.deleteHorizon) !== 0;
 }
 
-function hasDeletion(header: RecordBatchHeader, batch: Uint8Array): boolean {
+function hasTombstone(header: RecordBatchHeader, batch: Uint8Array): boolean {
   const cursor = new RecordCursor(batch, header);
   while (cursor.next()) if (!cursor.hasValue) return true;
   return false;

@@ -14,7 +14,7 @@ import type { LogReader } from '../log-reader.ts';
 import type { LogState } from '../log-state.ts';
 import type { LogWriter } from '../log-writer.ts';
 import { Segment } from '../segment.ts';
-import { Interrupted, type Pace, STEP_BYTES, Walk } from '../segment-walk.ts';
+import { Interrupted, STEP_BYTES, type Throttle, Walk } from '../segment-walk.ts';
 import { bytesOf, type DirtyPart, dirtyPartOf, groupsOf } from './dirty-part.ts';
 import type { WrittenSegment } from './segment-rewrite.ts';
 import { SegmentSwap } from './segment-swap.ts';
@@ -27,7 +27,7 @@ const MAP_BYTES_PER_BYTE = 16;
 const PACKED_BYTES_MAX = 64 * 2 ** 10;
 
 /** The services that the node's cleaner provides while one log is compacted. */
-export interface CleanerPace extends Pace {
+export interface CleanerHost extends Throttle {
   isStopping(): boolean;
   hasRoom(): boolean;
   secret(): Uint8Array;
@@ -94,8 +94,8 @@ export class LogCleaner {
   }
 
   /** Compacts `part` until the offset map is full. Returns `undefined` if compaction was interrupted. */
-  clean(part: DirtyPart, nowWallMs: number, pace: CleanerPace): Promise<CleaningReport | undefined> {
-    const run = this.#clean(part, nowWallMs, pace).catch((error) => {
+  clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport | undefined> {
+    const run = this.#clean(part, nowWallMs, host).catch((error) => {
       if (error instanceof Interrupted) return undefined;
       throw error;
     });
@@ -129,14 +129,14 @@ export class LogCleaner {
     return batch !== undefined && nowWallMs - readBatchHeader(batch).maxTimestamp > config.maxCompactionLagMs;
   }
 
-  async #clean(part: DirtyPart, nowWallMs: number, pace: CleanerPace): Promise<CleaningReport> {
-    const { folder } = this.#files;
+  async #clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport> {
+    const { directory } = this.#files;
     const startOffset = part.segments[0]?.baseOffset ?? 0;
     const aborted = await this.#reader.abortedBetween(startOffset, part.endOffset);
     const mapBytesMax = Math.min(part.dirtyBytes * MAP_BYTES_PER_BYTE, MAP_BYTES_MAX);
-    const work = await pace.begin({ folder, aborted, mapBytesMax, secret: pace.secret() });
+    const work = await host.begin({ directory, aborted, mapBytesMax, secret: host.secret() });
     try {
-      return await this.#cleanBy(work, part, nowWallMs, pace);
+      return await this.#cleanBy(work, part, nowWallMs, host);
     } finally {
       // This only releases resources, so a failure can be ignored.
       await work.end().catch(() => {});
@@ -147,13 +147,13 @@ export class LogCleaner {
     work: CompactionWork,
     part: DirtyPart,
     nowWallMs: number,
-    pace: CleanerPace,
+    host: CleanerHost,
   ): Promise<CleaningReport> {
     const state = this.#state;
     const { generation, config, cleanedOffset: fromOffset } = state;
-    const isCancelled = () => pace.isStopping() || !pace.hasRoom() || this.#isCancelled(generation);
-    const walk = new Walk(this.#reader, pace, isCancelled);
-    const endOffset = await this.#noteKeys(part, work, walk);
+    const isCancelled = () => host.isStopping() || !host.hasRoom() || this.#isCancelled(generation);
+    const walk = new Walk(this.#reader, host, isCancelled);
+    const endOffset = await this.#mapKeys(part, work, walk);
     if (endOffset <= fromOffset)
       throw new KafkaError('RECORD_LIST_TOO_LARGE', `the batch at ${fromOffset} has too many keys`);
     await work.decide({
@@ -169,7 +169,7 @@ export class LogCleaner {
     const sum = { bytesRead: 0, bytesKept: 0, recordsRead: 0, recordsKept: 0, keylessRecords: 0 };
     const cleaned = part.segments.filter(({ baseOffset }) => baseOffset < endOffset);
     for (const group of groupsOf(cleaned, config.segmentBytes)) {
-      const written = await this.#cleanGroup(group, work, walk, pace);
+      const written = await this.#cleanGroup(group, work, walk, host);
       sum.bytesRead += bytesOf(group);
       sum.bytesKept += written.sizeBytes;
       sum.recordsRead += written.recordsRead;
@@ -184,13 +184,13 @@ export class LogCleaner {
    * Fills the offset map from the end of the last compaction until the map is full. Returns the offset
    * reached.
    */
-  async #noteKeys({ segments, endOffset }: DirtyPart, work: CompactionWork, walk: Walk): Promise<number> {
+  async #mapKeys({ segments, endOffset }: DirtyPart, work: CompactionWork, walk: Walk): Promise<number> {
     // Start one batch early, because the previous compaction copied its last batch unchanged.
     const fromOffset = Math.max(this.#state.cleanedOffset - 1, segments[0]?.baseOffset ?? 0);
     for (const segment of segments) {
       if (segment.endOffset <= fromOffset) continue;
       for await (const _ of walk.steps(segment, (from) => work.read(segment.baseOffset, from))) {
-        const fullAt = await work.noteKeys(fromOffset);
+        const fullAt = await work.mapKeys(fromOffset);
         if (fullAt !== undefined) return fullAt;
       }
     }
@@ -202,12 +202,12 @@ export class LogCleaner {
     group: readonly Segment[],
     work: CompactionWork,
     walk: Walk,
-    pace: CleanerPace,
+    host: CleanerHost,
   ): Promise<WrittenSegment> {
     const [from, to] = [(group[0] as Segment).baseOffset, (group.at(-1) as Segment).endOffset];
     const { disk, pool } = this.#context;
     const { indexIntervalBytes, maxMessageBytes } = this.#state.config;
-    const swap = new SegmentSwap(disk, pool, this.#files.folder, from, to);
+    const swap = new SegmentSwap(disk, pool, this.#files.directory, from, to);
     let written: WrittenSegment;
     try {
       const batchBytesMax = Math.min(PACKED_BYTES_MAX, maxMessageBytes);
@@ -217,28 +217,28 @@ export class LogCleaner {
           await work.rewrite();
       written = await work.close();
       const isChanged = group.length > 1 || written.changes > 0;
-      if (isChanged) await this.#writer.exclusively(() => this.#replace(group, written, swap, walk, pace));
+      if (isChanged) await this.#writer.exclusively(() => this.#replace(group, written, swap, walk, host));
       else await swap.abandon();
     } catch (error) {
       await swap.abandon();
       throw error;
     }
-    await pace.after(written.sizeBytes);
+    await host.after(written.sizeBytes);
     return written;
   }
 
   async #replace(
     group: readonly Segment[],
-    { sizeBytes, maxTimestamp, index, forgottenMarkers }: WrittenSegment,
+    { sizeBytes, maxTimestamp, index, removedMarkers }: WrittenSegment,
     swap: SegmentSwap,
     walk: Walk,
-    pace: CleanerPace,
+    host: CleanerHost,
   ): Promise<void> {
     const state = this.#state;
     const [first, last] = [group[0] as Segment, group.at(-1) as Segment];
     walk.check(group);
-    if (group.length > 1 || forgottenMarkers.size > 0)
-      await this.#keepTransactions(first, last, forgottenMarkers);
+    if (group.length > 1 || removedMarkers.size > 0)
+      await this.#keepTransactions(first, last, removedMarkers);
     walk.check(group);
     const cleaned = Segment.ofFile(first.baseOffset, last.endOffset, sizeBytes, last.appendedWallMs);
     cleaned.maxTimestamp = maxTimestamp;
@@ -247,7 +247,7 @@ export class LogCleaner {
     state.replace(group, cleaned, new Promise((resolve) => (done = resolve)));
     for (const segment of group) this.#context.indexCache.forget(segment);
     try {
-      await this.#putInPlace(swap, pace);
+      await this.#putInPlace(swap, host);
       await this.#files.writeIndex(first.baseOffset, index).catch((error) => {
         // A full disk can be ignored here, because a scan can rebuild the index.
         if (!isDiskFull(error)) throw error;
@@ -259,15 +259,15 @@ export class LogCleaner {
   }
 
   /** Completes the swap, retrying while the disk is full. If the process exits first, recovery completes it. */
-  async #putInPlace(swap: SegmentSwap, pace: CleanerPace): Promise<void> {
+  async #putInPlace(swap: SegmentSwap, host: CleanerHost): Promise<void> {
     for (;;) {
       try {
         await swap.commit();
         await swap.finish();
         return;
       } catch (error) {
-        if (!isDiskFull(error) || pace.isStopping() || this.#isClosed()) throw error;
-        await pace.after(STEP_BYTES);
+        if (!isDiskFull(error) || host.isStopping() || this.#isClosed()) throw error;
+        await host.after(STEP_BYTES);
       }
     }
   }
@@ -277,14 +277,10 @@ export class LogCleaner {
    * segments. Transactions whose marker was removed are omitted: without the marker, a consumer would treat
    * the producer's later records as aborted.
    */
-  async #keepTransactions(
-    first: Segment,
-    last: Segment,
-    forgottenMarkers: ReadonlySet<number>,
-  ): Promise<void> {
+  async #keepTransactions(first: Segment, last: Segment, removedMarkers: ReadonlySet<number>): Promise<void> {
     const [from, to] = [first.baseOffset, last.endOffset];
     const aborted = (await this.#reader.abortedBetween(from, to)).filter(
-      ({ lastOffset }) => lastOffset >= from && lastOffset < to && !forgottenMarkers.has(lastOffset),
+      ({ lastOffset }) => lastOffset >= from && lastOffset < to && !removedMarkers.has(lastOffset),
     );
     const snapshot = await this.#files.readSnapshot(to);
     const producers = snapshot?.producers ?? (await this.#reader.statesAfter(last)).producers.entries();

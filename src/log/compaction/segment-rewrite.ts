@@ -21,7 +21,7 @@ export interface WrittenSegment {
   readonly index: EncodedIndex;
   /** The number of changes to batch contents, from `Compactor.changes`. */
   readonly changes: number;
-  readonly forgottenMarkers: ReadonlySet<number>;
+  readonly removedMarkers: ReadonlySet<number>;
   readonly recordsRead: number;
   readonly recordsKept: number;
   readonly keylessRecords: number;
@@ -68,8 +68,8 @@ export class SegmentRewrite {
     this.#packer.coverTo(this.#endOffset);
     await this.#write();
     const { sizeBytes, maxTimestamp } = this.#index;
-    const { changes, forgottenMarkers, recordsRead, recordsKept, keylessRecords } = this.#compactor;
-    const counts = { changes, forgottenMarkers, recordsRead, recordsKept, keylessRecords };
+    const { changes, removedMarkers, recordsRead, recordsKept, keylessRecords } = this.#compactor;
+    const counts = { changes, removedMarkers, recordsRead, recordsKept, keylessRecords };
     return { sizeBytes, maxTimestamp, index: this.#index.encode(), ...counts };
   }
 

@@ -14,30 +14,30 @@ const SUFFIX = '.swap';
 export class SegmentSwap {
   readonly #disk: Disk;
   readonly #pool: FilePool;
-  readonly #folder: string;
+  readonly #directory: string;
   readonly #from: number;
   /** The end of the last segment that is replaced. */
   readonly #to: number;
 
-  constructor(disk: Disk, pool: FilePool, folder: string, from: number, to: number) {
+  constructor(disk: Disk, pool: FilePool, directory: string, from: number, to: number) {
     this.#disk = disk;
     this.#pool = pool;
-    this.#folder = folder;
+    this.#directory = directory;
     this.#from = from;
     this.#to = to;
   }
 
   /** Completes the swaps that a crash interrupted. */
-  static async finishAll(disk: Disk, pool: FilePool, folder: string): Promise<void> {
-    for (const name of await disk.readDir(folder)) {
+  static async finishAll(disk: Disk, pool: FilePool, directory: string): Promise<void> {
+    for (const name of await disk.readDir(directory)) {
       const [, from, to] = /^(\d+)-(\d+)\.swap$/.exec(name) ?? [];
       if (from !== undefined && to !== undefined)
-        await new SegmentSwap(disk, pool, folder, Number(from), Number(to)).finish();
+        await new SegmentSwap(disk, pool, directory, Number(from), Number(to)).finish();
     }
   }
 
   get #path(): string {
-    return `${this.#folder}/${this.#from}-${this.#to}${SUFFIX}`;
+    return `${this.#directory}/${this.#from}-${this.#to}${SUFFIX}`;
   }
 
   /** The temporary path to which the new segment is written. */
@@ -53,7 +53,7 @@ export class SegmentSwap {
   /** Durably commits the swap. Safe to retry after a failure. */
   async commit(): Promise<void> {
     if (await this.#disk.exists(this.written)) await this.#disk.rename(this.written, this.#path);
-    await this.#disk.syncDir(this.#folder);
+    await this.#disk.syncDir(this.#directory);
   }
 
   /**
@@ -61,14 +61,14 @@ export class SegmentSwap {
    * may start while this runs.
    */
   async finish(): Promise<void> {
-    const names = await this.#disk.readDir(this.#folder);
+    const names = await this.#disk.readDir(this.#directory);
     const isWithin = (offset: number) => offset > this.#from && offset < this.#to;
-    const path = (offset: number, suffix: string) => pathOf(this.#folder, offset, suffix);
+    const path = (offset: number, suffix: string) => pathOf(this.#directory, offset, suffix);
     for (const offset of offsetsIn(names, '.snapshot').filter(isWithin))
       await this.#disk.remove(path(offset, '.snapshot'));
-    const isNamed = !(await this.#disk.exists(this.#path));
+    const isRenamed = !(await this.#disk.exists(this.#path));
     const moved = offsetsIn(names, '.log').filter(
-      (offset) => isWithin(offset) || (offset === this.#from && !isNamed),
+      (offset) => isWithin(offset) || (offset === this.#from && !isRenamed),
     );
     const replaced = [this.#from, ...moved];
     // Delete the indexes first, so that an old index is never used with the new segment.
@@ -76,9 +76,9 @@ export class SegmentSwap {
       for (const suffix of ['.index', '.timeindex']) await this.#disk.remove(path(offset, suffix));
     for (const offset of moved) await this.#disk.remove(path(offset, '.log'));
     // The deletions must be durable before the rename, or a crash could leave overlapping segments.
-    await this.#disk.syncDir(this.#folder);
-    if (!isNamed) await this.#disk.rename(this.#path, path(this.#from, '.log'));
-    await this.#disk.syncDir(this.#folder);
+    await this.#disk.syncDir(this.#directory);
+    if (!isRenamed) await this.#disk.rename(this.#path, path(this.#from, '.log'));
+    await this.#disk.syncDir(this.#directory);
     for (const offset of replaced) this.#pool.forget(path(offset, '.log'));
   }
 }

@@ -21,7 +21,7 @@ export class ThreadFailed extends KafkaError {
 }
 
 export async function beginOn(thread: BackgroundThread, run: CompactionRun): Promise<CompactionWork> {
-  const ask = async (request: WorkRequest) => {
+  const call = async (request: WorkRequest) => {
     try {
       return await thread.ask(request);
     } catch (error) {
@@ -29,11 +29,11 @@ export async function beginOn(thread: BackgroundThread, run: CompactionRun): Pro
     }
   };
   const step = <Step extends keyof CompactionWork>(name: Step) =>
-    ((...args: unknown[]) => ask({ step: name, args })) as CompactionWork[Step];
-  await ask({ run });
+    ((...args: unknown[]) => call({ step: name, args })) as CompactionWork[Step];
+  await call({ run });
   return {
     read: step('read'),
-    noteKeys: step('noteKeys'),
+    mapKeys: step('mapKeys'),
     decide: step('decide'),
     open: step('open'),
     rewrite: step('rewrite'),
@@ -45,8 +45,8 @@ export async function beginOn(thread: BackgroundThread, run: CompactionRun): Pro
 /** Creates the request handler that runs on the worker thread. */
 export function createWorkHandler(disk: Disk): (request: unknown) => Promise<unknown> {
   let work: CompactionWork | undefined;
-  return async (asked) => {
-    const request = asked as WorkRequest;
+  return async (message) => {
+    const request = message as WorkRequest;
     if ('run' in request) {
       work = new LocalWork(disk, request.run);
       return undefined;

@@ -11,13 +11,13 @@ import { LogFiles } from '../log-files.ts';
 import type { ProducerEntry } from '../producer-states.ts';
 import { type ReadBatch, type ScanStart, type SegmentScan, scanSegment } from '../segment-scan.ts';
 import type { AbortedTransaction } from '../transactions.ts';
-import { AbortedBatches, type CompactionRules, noteKeys } from './compactor.ts';
+import { AbortedBatches, type CompactionRules, mapKeys } from './compactor.ts';
 import { OffsetMap } from './offset-map.ts';
 import { type NewSegment, SegmentRewrite, type WrittenSegment } from './segment-rewrite.ts';
 
 /** The parameters for one compaction of one log. */
 export interface CompactionRun {
-  readonly folder: string;
+  readonly directory: string;
   readonly aborted: readonly AbortedTransaction[];
   /** The memory limit of the `OffsetMap`. */
   readonly mapBytesMax: number;
@@ -30,13 +30,13 @@ export interface RunRules extends Omit<CompactionRules, 'newest' | 'aborted' | '
 
 /** The steps of a compaction. Each lasts a few milliseconds. */
 export interface CompactionWork {
-  /** Reads the next batches of a segment, for `noteKeys` or `rewrite`. */
+  /** Reads the next batches of a segment, for `mapKeys` or `rewrite`. */
   read(baseOffset: number, from: ScanStart): Promise<SegmentScan>;
   /**
    * Adds the keys from `fromOffset` on to the offset map. Returns the offset of the first batch that did not
    * fit, if any.
    */
-  noteKeys(fromOffset: number): Promise<number | undefined>;
+  mapKeys(fromOffset: number): Promise<number | undefined>;
   /** Sets the rules for retaining records. Call it once the offset map is complete. */
   decide(rules: RunRules): Promise<void>;
   /** Begins a new segment. */
@@ -65,7 +65,7 @@ export class LocalWork implements CompactionWork {
     this.#run = run;
     // The pool's files are only read, so errors on close are ignored.
     this.#pool = new FilePool(disk, 1, () => {});
-    this.#files = new LogFiles(disk, this.#pool, run.folder);
+    this.#files = new LogFiles(disk, this.#pool, run.directory);
     this.#newest = new OffsetMap(run.mapBytesMax, run.secret);
     this.#aborted = new AbortedBatches(run.aborted);
   }
@@ -82,10 +82,10 @@ export class LocalWork implements CompactionWork {
     return scan;
   }
 
-  async noteKeys(fromOffset: number): Promise<number | undefined> {
+  async mapKeys(fromOffset: number): Promise<number | undefined> {
     for (const { header, batch } of this.#batches) {
       if (lastOffsetOf(header) < fromOffset) continue;
-      if (!noteKeys(this.#newest, header, batch, this.#aborted)) return header.baseOffset;
+      if (!mapKeys(this.#newest, header, batch, this.#aborted)) return header.baseOffset;
     }
     return undefined;
   }

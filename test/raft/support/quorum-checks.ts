@@ -17,10 +17,10 @@ export class QuorumChecks {
     { epoch: number; commitIndex: number; wasLeader: boolean; voterSetIndex: number }
   >();
   /** For each leadership confirmation, by token, the newest epoch that had a leader when it was requested. */
-  readonly #newestWhenAsked = new Map<number, number>();
+  readonly #newestEpochAtRequest = new Map<number, number>();
   confirmations = 0;
   /** The number of times a truncation reverted a voter set. */
-  voterSetsTakenBack = 0;
+  voterSetsReverted = 0;
 
   constructor(sim: QuorumSim) {
     this.#sim = sim;
@@ -41,7 +41,7 @@ export class QuorumChecks {
     if (before && s.commitIndex < before.commitIndex) this.#fail(`${who}: the commit index went back`);
     this.#checkCommitted(replica);
     this.#checkVoterSet(replica);
-    if (before && s.log.voterSetIndex < before.voterSetIndex) this.voterSetsTakenBack++;
+    if (before && s.log.voterSetIndex < before.voterSetIndex) this.voterSetsReverted++;
     if (s.role === 'leader') {
       const leader = this.leaderOfEpoch.get(s.epoch);
       if (leader !== undefined && leader !== who)
@@ -150,15 +150,15 @@ export class QuorumChecks {
       );
   }
 
-  onQuestion(token: number): void {
-    this.#newestWhenAsked.set(token, Math.max(0, ...this.leaderOfEpoch.keys()));
+  onConfirmRequested(token: number): void {
+    this.#newestEpochAtRequest.set(token, Math.max(0, ...this.leaderOfEpoch.keys()));
   }
 
   /** A confirmed leader must have all entries that were committed when the confirmation was requested. */
   onConfirmed(replica: SimReplica, { token, isLeader }: { token: number; isLeader: boolean }): void {
-    const newest = this.#newestWhenAsked.get(token);
+    const newest = this.#newestEpochAtRequest.get(token);
     if (newest === undefined) this.#fail(`${keyOf(replica.key)} answered question ${token} twice`);
-    this.#newestWhenAsked.delete(token);
+    this.#newestEpochAtRequest.delete(token);
     if (!isLeader) return;
     this.confirmations++;
     const epoch = replica.core?.state.epoch ?? 0;

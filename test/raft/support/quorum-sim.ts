@@ -221,7 +221,7 @@ export class QuorumSim {
   /** Requests a leadership confirmation from a replica. The invariant checks verify the result. */
   confirm(id: number): void {
     const token = this.#nextId++;
-    this.checks.onQuestion(token);
+    this.checks.onConfirmRequested(token);
     this.input(this.replica(id), { kind: 'confirm', token });
   }
 
@@ -229,7 +229,7 @@ export class QuorumSim {
   changeVoters(id: number, change: VoterChange): boolean {
     const replica = this.replica(id);
     if (!replica.core || replica.core.checkVoterChange(change, this.nowMs) !== undefined) return false;
-    this.input(replica, { kind: 'changeVoters', change, askedMs: this.nowMs });
+    this.input(replica, { kind: 'changeVoters', change, checkedMs: this.nowMs });
     return true;
   }
 
@@ -245,7 +245,7 @@ export class QuorumSim {
   input(replica: SimReplica, input: Input): void {
     if (!replica.core) return;
     const effects = replica.core.step(input, this.nowMs);
-    for (const effect of effects) this.#carryOut(replica, effect);
+    for (const effect of effects) this.#execute(replica, effect);
     this.#maybeSnapshot(replica);
     this.#armTick(replica);
     this.checks.afterStep(replica);
@@ -275,7 +275,7 @@ export class QuorumSim {
 
   // --- What a driver does ---------------------------------------------------------------------------------------
 
-  #carryOut(replica: SimReplica, effect: Effect): void {
+  #execute(replica: SimReplica, effect: Effect): void {
     switch (effect.kind) {
       case 'persist':
         replica.diskQueue.push(effect);
@@ -367,8 +367,8 @@ export class QuorumSim {
     this.#transmit(from.id, to.id, fail, () => {
       const target = this.replicas.get(to.id);
       // A hello is addressed by node id only.
-      const isMeant = target && (request.type === 'hello' || keyOf(target.key) === keyOf(to));
-      if (!target?.core || !isMeant) {
+      const isAddressedToSelf = target && (request.type === 'hello' || keyOf(target.key) === keyOf(to));
+      if (!target?.core || !isAddressedToSelf) {
         this.schedule(1, fail);
         return;
       }

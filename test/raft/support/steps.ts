@@ -24,7 +24,7 @@ export function leaderOf(sim: QuorumSim): number {
 
 export const followersOf = (sim: QuorumSim) =>
   sim.voters.map((voter) => voter.id).filter((id) => id !== leaderOf(sim));
-export const stood = (sim: QuorumSim) =>
+export const electionsStarted = (sim: QuorumSim) =>
   sim.notes.filter((note) => note.includes('Starting an election')).length;
 
 const key = (id: number): ReplicaKey => ({ id, directoryId: `disk-${id}` });

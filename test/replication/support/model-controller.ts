@@ -11,7 +11,7 @@ export interface PartitionState {
   readonly minInSyncReplicas: number;
 }
 
-export interface AlterAnswer {
+export interface AlterResponse {
   readonly errorCode: number;
   readonly leaderEpoch: number;
   readonly isr: readonly number[];
@@ -76,22 +76,22 @@ export class ModelController {
     if (to !== leader && isr.includes(to) && !this.#fenced.has(to)) this.#commit({ leader: to }, true);
   }
 
-  alter(from: number, proposal: LeaderProposal): AlterAnswer {
+  alter(from: number, proposal: LeaderProposal): AlterResponse {
     const state = this.state;
-    const refuse = (errorCode: number): AlterAnswer => ({
+    const reject = (errorCode: number): AlterResponse => ({
       errorCode,
       leaderEpoch: 0,
       isr: [],
       partitionEpoch: 0,
     });
     if (from !== state.leader || proposal.leaderEpoch !== state.leaderEpoch) {
-      return refuse(ERROR_CODE.FENCED_LEADER_EPOCH);
+      return reject(ERROR_CODE.FENCED_LEADER_EPOCH);
     }
-    if (proposal.partitionEpoch !== state.partitionEpoch) return refuse(ERROR_CODE.INVALID_UPDATE_VERSION);
+    if (proposal.partitionEpoch !== state.partitionEpoch) return reject(ERROR_CODE.INVALID_UPDATE_VERSION);
     for (const { brokerId, brokerEpoch } of proposal.isr) {
-      if (this.#fenced.has(brokerId)) return refuse(ERROR_CODE.INELIGIBLE_REPLICA);
+      if (this.#fenced.has(brokerId)) return reject(ERROR_CODE.INELIGIBLE_REPLICA);
       const isCurrent = brokerEpoch < 0 || brokerEpoch === this.brokerEpoch(brokerId);
-      if (!isCurrent) return refuse(ERROR_CODE.INELIGIBLE_REPLICA);
+      if (!isCurrent) return reject(ERROR_CODE.INELIGIBLE_REPLICA);
     }
     const isr = proposal.isr.map(({ brokerId }) => brokerId);
     const removed = state.isr.filter((id) => !isr.includes(id));

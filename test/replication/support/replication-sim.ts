@@ -9,7 +9,7 @@ import { type Replica, ReplicationInvariants } from './replication-invariants.ts
 import {
   type AlterMessage,
   type AlterReply,
-  emptyAnswer,
+  emptyResponse,
   type FetchMessage,
   type FetchReply,
   type Message,
@@ -269,13 +269,13 @@ export class ReplicationSim {
     if (message?.kind === 'fetch') this.#giveUp(message.from, message.brokerEpoch);
     if (message?.kind === 'fetchReply') this.#giveUp(message.to, message.brokerEpoch);
     if (message?.kind === 'alter' && !message.isLate) {
-      this.#answerAlter(message.from, message, 'unknown');
+      this.#respondToAlter(message.from, message, 'unknown');
       if (comesLate) this.messages.push({ ...message, isLate: true });
     }
     if (message?.kind === 'alterReply') this.#takeOutcome({ ...message, outcome: 'unknown' });
   }
 
-  #answerAlter(to: number, { brokerEpoch, leader, proposal }: AlterMessage, outcome: AlterOutcome): void {
+  #respondToAlter(to: number, { brokerEpoch, leader, proposal }: AlterMessage, outcome: AlterOutcome): void {
     const proposalId = proposal.id;
     this.messages.push({ kind: 'alterReply', to, brokerEpoch, leader, proposalId, outcome });
   }
@@ -299,8 +299,8 @@ export class ReplicationSim {
         this.#takeReply(message);
         return;
       case 'alter': {
-        const answer = this.controller.alter(message.from, message.proposal);
-        if (once && !message.isLate) this.#answerAlter(message.from, message, answer);
+        const response = this.controller.alter(message.from, message.proposal);
+        if (once && !message.isLate) this.#respondToAlter(message.from, message, response);
         return;
       }
       case 'alterReply':
@@ -319,37 +319,38 @@ export class ReplicationSim {
     const { position, from, brokerEpoch } = message;
     const node = this.node(message.to);
     const { leader, log } = node;
-    const answer = emptyAnswer(log.logStartOffset);
+    const response = emptyResponse(log.logStartOffset);
     let records: ModelRecord[] = [];
-    if (!node.alive || !leader) answer.errorCode = ERROR_CODE.NOT_LEADER_OR_FOLLOWER;
+    if (!node.alive || !leader) response.errorCode = ERROR_CODE.NOT_LEADER_OR_FOLLOWER;
     else if (position.currentLeaderEpoch !== leader.leaderEpoch)
-      answer.errorCode = ERROR_CODE.FENCED_LEADER_EPOCH;
+      response.errorCode = ERROR_CODE.FENCED_LEADER_EPOCH;
     else {
       const diverging = findDivergence(log, position.fetchOffset, position.lastFetchedEpoch);
       const { logStartOffset, logEndOffset } = log;
-      if (diverging) answer.divergingEpoch = diverging;
+      if (diverging) response.divergingEpoch = diverging;
       else if (mustStartOver(log, position.fetchOffset, position.lastFetchedEpoch)) {
-        answer.errorCode = ERROR_CODE.OFFSET_OUT_OF_RANGE;
-        answer.snapshotId = { endOffset: logStartOffset, epoch: log.epochAt(logStartOffset - 1) };
-      } else if (position.fetchOffset > logEndOffset) answer.errorCode = ERROR_CODE.OFFSET_OUT_OF_RANGE;
+        response.errorCode = ERROR_CODE.OFFSET_OUT_OF_RANGE;
+        response.snapshotId = { endOffset: logStartOffset, epoch: log.epochAt(logStartOffset - 1) };
+      } else if (position.fetchOffset > logEndOffset) response.errorCode = ERROR_CODE.OFFSET_OUT_OF_RANGE;
       else {
         const { fetchOffset } = position;
         const follower = { brokerId: from, brokerEpoch, fetchOffset, logStartOffset: 0 };
         if (leader.onFollowerFetch(follower, this.nowMs) !== 'recorded')
-          answer.errorCode = ERROR_CODE.STALE_BROKER_EPOCH;
+          response.errorCode = ERROR_CODE.STALE_BROKER_EPOCH;
         records = log.from(position.fetchOffset).slice(0, 4);
       }
       // A divergence comes with a high watermark all the same: it must not be applied (KAFKA-14704).
-      answer.highWatermark = leader.highWatermark;
+      response.highWatermark = leader.highWatermark;
     }
-    if (replies) this.messages.push({ kind: 'fetchReply', to: from, brokerEpoch, position, answer, records });
+    if (replies)
+      this.messages.push({ kind: 'fetchReply', to: from, brokerEpoch, position, response, records });
   }
 
-  #takeReply({ to, brokerEpoch, position, answer, records }: FetchReply): void {
+  #takeReply({ to, brokerEpoch, position, response, records }: FetchReply): void {
     const node = this.node(to);
     this.#giveUp(to, brokerEpoch);
     if (!node.alive || node.brokerEpoch !== brokerEpoch || !node.follower) return;
-    const action = node.follower.onResponse(position, answer);
+    const action = node.follower.onResponse(position, response);
     if (action.kind === 'truncate') {
       this.truncations++;
       node.log.truncateTo(action.offset);
@@ -357,7 +358,7 @@ export class ReplicationSim {
     if (action.kind === 'reset') node.log.resetTo(action.offset, action.epochBefore);
     if (action.kind !== 'append') return;
     node.log.append(...records);
-    const { highWatermark } = node.follower.progressAfterAppend(answer);
+    const { highWatermark } = node.follower.progressAfterAppend(response);
     node.log.highWatermark = Math.max(node.log.highWatermark, highWatermark);
   }
 

@@ -227,8 +227,8 @@ export class SimCluster {
       topicId,
       partitions: partitions.map(({ partitionIndex, leaderEpoch, partitionEpoch, newIsrWithEpochs: isr }) => {
         const controller = this.controllers[partitionIndex] as ModelController;
-        const answer = controller.alter(from, { id: 0, leaderEpoch, partitionEpoch, isr });
-        return { partitionIndex, ...answer, isr: [...answer.isr], leaderId: controller.state.leader };
+        const result = controller.alter(from, { id: 0, leaderEpoch, partitionEpoch, isr });
+        return { partitionIndex, ...result, isr: [...result.isr], leaderId: controller.state.leader };
       }),
     }));
     this.world.schedule(5, 'publish', () => this.publish());
@@ -239,10 +239,10 @@ export class SimCluster {
   #call<T>(from: number, to: number, serve: () => Promise<T>): Promise<T> {
     const caller = this.brokers.get(from);
     return new Promise((resolve, reject) => {
-      const refuse = () => reject(new Error('timed out'));
+      const timeOut = () => reject(new Error('timed out'));
       const isLost = () =>
         this.cut.has(`${from}>${to}`) || (to === 0 ? !this.isControllerReachable : !this.brokers.has(to));
-      this.world.schedule(REQUEST_TIMEOUT_MS, 'timeout', refuse);
+      this.world.schedule(REQUEST_TIMEOUT_MS, 'timeout', timeOut);
       this.world.schedule(DELAY_MS, 'call', () => {
         if (isLost() || this.brokers.get(from) !== caller) return;
         serve().then(
@@ -325,6 +325,6 @@ export function partitionIn({
   responses,
 }: FetchResponse): FetchResponse['responses'][number]['partitions'][number] {
   const partition = responses[0]?.partitions[0];
-  if (!partition) throw new Error('no partition in the answer');
+  if (!partition) throw new Error('no partition in the response');
   return partition;
 }

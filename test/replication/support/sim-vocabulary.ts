@@ -43,7 +43,7 @@ export interface FetchReply {
   readonly to: number;
   readonly brokerEpoch: number;
   readonly position: FetchPosition;
-  readonly answer: FetchedPartition;
+  readonly response: FetchedPartition;
   readonly records: readonly ModelRecord[];
 }
 
@@ -68,7 +68,7 @@ export interface AlterReply {
 
 export type Message = FetchMessage | FetchReply | AlterMessage | AlterReply;
 
-export function emptyAnswer(logStartOffset: number): FetchedPartition {
+export function emptyResponse(logStartOffset: number): FetchedPartition {
   return {
     partitionIndex: 0,
     errorCode: ERROR_CODE.NONE,

@@ -124,7 +124,7 @@ export function* runScenario(text: string): Generator<TracedStep> {
     const end = lines.findIndex((line, other) => other > at && !isTrace(line));
     const expected = lines.slice(at + 1, end < 0 ? lines.length : end).join('\n');
     try {
-      carryOut(run, step);
+      execute(run, step);
     } catch (error) {
       const { message } = error as Error;
       throw new Error(`line ${at + 1}, '${step}': ${message}\n${run.takeTrace()}`, { cause: error });
@@ -133,7 +133,7 @@ export function* runScenario(text: string): Generator<TracedStep> {
   }
 }
 
-function carryOut(run: Run, step: string): void {
+function execute(run: Run, step: string): void {
   for (const { pattern, run: apply } of PATTERNS) {
     const [found, ...words] = pattern.exec(step) ?? [];
     if (found !== undefined) {

@@ -25,18 +25,18 @@ export const entriesOf = (s: Readonly<RaftState>) => s.log.slice(s.log.baseIndex
 
 /** A node's state before a step, used to detect changes. */
 export interface Before {
-  readonly standing: string;
+  readonly status: string;
   readonly entries: readonly { readonly index: number; readonly epoch: number; readonly text: string }[];
   readonly commitIndex: number;
 }
 
 export const look = (s: Readonly<RaftState>): Before => ({
-  standing: standingOf(s),
+  status: statusOf(s),
   entries: entriesOf(s).map((entry) => ({ ...entry, text: entryText(entry, s) })),
   commitIndex: s.commitIndex,
 });
 
-export function standingOf({ role, epoch, leaderId }: Readonly<RaftState>): string {
+export function statusOf({ role, epoch, leaderId }: Readonly<RaftState>): string {
   const leader =
     (role === 'follower' || role === 'observer') && leaderId !== undefined ? ` of ${leaderId}` : '';
   return `${role}${leader} in epoch ${epoch}`;
@@ -45,7 +45,7 @@ export function standingOf({ role, epoch, leaderId }: Readonly<RaftState>): stri
 /** Describes the changes that a step made to a node, in the order used by the Raft paper. */
 export function changesOf(before: Before, s: Readonly<RaftState>, effects: readonly Effect[]): string[] {
   const changes: string[] = [];
-  if (standingOf(s) !== before.standing) changes.push(standingOf(s));
+  if (statusOf(s) !== before.status) changes.push(statusOf(s));
   const persist = effects.find((effect) => effect.kind === 'persist');
   if (persist?.hardState?.votedFor) changes.push(`votes for ${persist.hardState.votedFor.directoryId}`);
   if (persist?.snapshot) {

@@ -12,7 +12,7 @@ import type {
 import { DEFAULT_RAFT_LIMITS, keyOf } from '../../../../src/raft/types.ts';
 import { blank, keepSnapshot, type SimDurable, write } from '../durable.ts';
 import { type Message, Network } from './network.ts';
-import { changesOf, entriesOf, look, requestText, responseText, standingOf, votersOf } from './words.ts';
+import { changesOf, entriesOf, look, requestText, responseText, statusOf, votersOf } from './words.ts';
 
 /** Far more ticks than any node needs to change its role. */
 const TICKS_MAX = 1000;
@@ -47,8 +47,8 @@ export class ScenarioWorld {
   readonly #limits: RaftLimits;
   readonly #inputs: { readonly node: Node; readonly input: Input }[] = [];
   #trace: Line[] = [];
-  #tellsMessages = true;
-  #answers = new Map<number, (effect: Effect & { kind: 'reply' }) => void>();
+  #tracesMessages = true;
+  #responses = new Map<number, (effect: Effect & { kind: 'reply' }) => void>();
   #nextToken = 1;
 
   constructor(voters: number, limits: Partial<RaftLimits>) {
@@ -82,7 +82,7 @@ export class ScenarioWorld {
       id,
       [...this.#nodes.values()].flatMap(({ core, key }) => (core?.state.isVoter ? [key] : [])),
     );
-    this.#tell(id, standingOf(this.#up(id).core.state));
+    this.#addTrace(id, statusOf(this.#up(id).core.state));
   }
 
   #start(node: Node): void {
@@ -105,7 +105,10 @@ export class ScenarioWorld {
     node.core = undefined;
     node.disk = [];
     node.isDiskHeld = false;
-    this.#tell(id, lost > 0 ? `is down, and loses ${lost} unsynced write${lost > 1 ? 's' : ''}` : 'is down');
+    this.#addTrace(
+      id,
+      lost > 0 ? `is down, and loses ${lost} unsynced write${lost > 1 ? 's' : ''}` : 'is down',
+    );
   }
 
   restart(id: number): void {
@@ -122,7 +125,7 @@ export class ScenarioWorld {
     if (!peer?.core) throw new Error('no other node is up');
     node.durable = blank(peer.core.state.voters);
     node.key = { id, directoryId: `${node.key.directoryId}'` };
-    this.#tell(id, `has a blank disk: it is ${node.key.directoryId} now`);
+    this.#addTrace(id, `has a blank disk: it is ${node.key.directoryId} now`);
   }
 
   holdDisk(id: number): void {
@@ -135,7 +138,7 @@ export class ScenarioWorld {
     if (node.disk.length === 0) throw new Error(`node ${id} has no write to sync`);
     const { log } = node.core.state;
     this.#syncOne(node);
-    this.#tell(id, `has its log on disk up to ${log.syncedIndex}`);
+    this.#addTrace(id, `has its log on disk up to ${log.syncedIndex}`);
   }
 
   #syncOne(node: Node): void {
@@ -183,7 +186,7 @@ export class ScenarioWorld {
       this.tick(id);
       if (this.#up(id).core.state.role === role) return;
     }
-    throw new Error(`node ${id} never becomes ${role}: it is ${standingOf(this.#up(id).core.state)}`);
+    throw new Error(`node ${id} never becomes ${role}: it is ${statusOf(this.#up(id).core.state)}`);
   }
 
   /** No node that follows has heard a leader for an election timeout, and this one is the first to act. */
@@ -232,13 +235,13 @@ export class ScenarioWorld {
     if (isThere()) throw new Error(`node ${id} is a ${role} already`);
     this.#quietly(() => this.network.deliverAll(isThere));
     if (!isThere())
-      throw new Error(`node ${id} never becomes ${role}: it is ${standingOf(this.#up(id).core.state)}`);
+      throw new Error(`node ${id} never becomes ${role}: it is ${statusOf(this.#up(id).core.state)}`);
   }
 
   #quietly(run: () => void): void {
-    this.#tellsMessages = false;
+    this.#tracesMessages = false;
     run();
-    this.#tellsMessages = true;
+    this.#tracesMessages = true;
   }
 
   // --- What people ask of a node ---------------------------------------------------------------------------
@@ -246,7 +249,7 @@ export class ScenarioWorld {
   propose(id: number, payload: string): void {
     const node = this.#up(id);
     if (!node.core.canPropose) {
-      this.#tell(id, 'takes no proposals');
+      this.#addTrace(id, 'takes no proposals');
       return;
     }
     this.#input(node, { kind: 'propose', payload: new TextEncoder().encode(payload) });
@@ -255,9 +258,9 @@ export class ScenarioWorld {
 
   changeVoters(id: number, change: VoterChange): void {
     const node = this.#up(id);
-    const refusal = node.core.checkVoterChange(change, node.nowMs);
-    if (refusal) this.#tell(id, `refuses: ${refusal}`);
-    else this.#input(node, { kind: 'changeVoters', change, askedMs: node.nowMs });
+    const rejection = node.core.checkVoterChange(change, node.nowMs);
+    if (rejection) this.#addTrace(id, `refuses: ${rejection}`);
+    else this.#input(node, { kind: 'changeVoters', change, checkedMs: node.nowMs });
   }
 
   ask(id: number, input: Input): void {
@@ -268,7 +271,7 @@ export class ScenarioWorld {
     for (const id of ids.length > 0 ? ids : this.#nodes.keys()) {
       const { core, applied } = this.#node(id);
       if (!core) {
-        this.#tell(id, 'is down');
+        this.#addTrace(id, 'is down');
         continue;
       }
       const { log, commitIndex } = core.state;
@@ -277,7 +280,7 @@ export class ScenarioWorld {
       const text = [...base, ...entries].join(' ') || 'empty';
       const state = applied.length > 0 ? `, applied ${applied.join(' ')}` : '';
       const voters = votersOf(log.voterSet);
-      this.#tell(id, `${standingOf(core.state)}, ${voters}, log ${text}, commit ${commitIndex}${state}`);
+      this.#addTrace(id, `${statusOf(core.state)}, ${voters}, log ${text}, commit ${commitIndex}${state}`);
     }
   }
 
@@ -302,16 +305,16 @@ export class ScenarioWorld {
       effects = core.step(input, node.nowMs);
     } catch (error) {
       node.core = undefined;
-      this.#tell(node.key.id, `stops: ${(error as Error).message}`);
+      this.#addTrace(node.key.id, `stops: ${(error as Error).message}`);
       return;
     }
     const changes = changesOf(before, core.state, effects);
-    if (changes.length > 0) this.#tell(node.key.id, changes.join('; '));
-    for (const effect of effects) this.#carryOut(node, effect);
+    if (changes.length > 0) this.#addTrace(node.key.id, changes.join('; '));
+    for (const effect of effects) this.#execute(node, effect);
     while (!node.isDiskHeld && node.disk.length > 0) this.#syncOne(node);
   }
 
-  #carryOut(node: Node, effect: Effect): void {
+  #execute(node: Node, effect: Effect): void {
     const ordered = (afterSync: boolean, run: () => void) => {
       if (afterSync && node.disk.length > 0) node.disk.push(run);
       else run();
@@ -320,7 +323,7 @@ export class ScenarioWorld {
     else if (effect.kind === 'send')
       ordered(effect.afterSync, () => this.#send(node, effect.to, effect.request));
     else if (effect.kind === 'reply')
-      ordered(effect.afterSync, () => this.#answers.get(effect.token)?.(effect));
+      ordered(effect.afterSync, () => this.#responses.get(effect.token)?.(effect));
     else if (effect.kind === 'restore') node.applied = decode(effect.bytes);
     else if (effect.kind === 'apply')
       for (const { payload } of effect.entries)
@@ -337,13 +340,13 @@ export class ScenarioWorld {
     const arrive = () => {
       const target = this.#nodes.get(to.id);
       // A hello is addressed by node id only.
-      const isMeant = target && (request.type === 'hello' || keyOf(target.key) === keyOf(to));
-      if (!target?.core || !isMeant) {
+      const isAddressedToSelf = target && (request.type === 'hello' || keyOf(target.key) === keyOf(to));
+      if (!target?.core || !isAddressedToSelf) {
         fail();
         return;
       }
       const token = this.#nextToken++;
-      this.#answers.set(token, ({ response }) => {
+      this.#responses.set(token, ({ response }) => {
         const answer = () => input({ kind: 'response', from: target.key, request, response });
         this.#post({ from: to.id, to: from.id, arrive: answer, fail }, responseText(request, response));
       });
@@ -353,11 +356,11 @@ export class ScenarioWorld {
   }
 
   #post(message: Message, text: string): void {
-    if (this.network.post(message) && this.#tellsMessages) this.#tell(message.to, text, message.from);
+    if (this.network.post(message) && this.#tracesMessages) this.#addTrace(message.to, text, message.from);
   }
 
   /** Adds to the trace what happened at a node, or what a sender sent it. */
-  #tell(id: number, text: string, sender?: number): void {
+  #addTrace(id: number, text: string, sender?: number): void {
     const last = this.#trace.at(-1);
     if (last?.text === text && last.sender === sender && !last.ids.includes(id)) last.ids.push(id);
     else this.#trace.push({ ...(sender === undefined ? {} : { sender }), ids: [id], text });

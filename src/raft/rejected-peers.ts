@@ -4,7 +4,7 @@ import type { Logger } from '../platform/ports.ts';
 const LOGGED_MAX = 100;
 
 /** Logs each rejected peer only once, because a misconfigured peer retries many times per second. */
-export class RefusedPeers {
+export class RejectedPeers {
   readonly #logger: Logger;
   readonly #logged = new Set<string>();
 
@@ -13,16 +13,16 @@ export class RefusedPeers {
   }
 
   foreign(clusterId: string | undefined, foreignClusterId: string): void {
-    this.#tell(foreignClusterId, { clusterId, foreignClusterId }, 'Rejected a node from another cluster');
+    this.#logOnce(foreignClusterId, { clusterId, foreignClusterId }, 'Rejected a node from another cluster');
   }
 
   tooOld(peerId: number, catalogueVersion: number, catalogueLevel: number): void {
     const fields = { peerId, catalogueVersion, catalogueLevel };
     const message = 'Rejected a node whose protocol version is below the feature level';
-    this.#tell(`${peerId} ${catalogueVersion}`, fields, message);
+    this.#logOnce(`${peerId} ${catalogueVersion}`, fields, message);
   }
 
-  #tell(key: string, fields: object, message: string): void {
+  #logOnce(key: string, fields: object, message: string): void {
     if (this.#logged.has(key) || this.#logged.size >= LOGGED_MAX) return;
     this.#logged.add(key);
     this.#logger.warn(fields, message);

@@ -8,16 +8,16 @@ import type { PartitionLog } from '../partition-log.ts';
 import { bytesOf, type DirtyPart } from './dirty-part.ts';
 
 /** While the cleaner keeps up with new writes, its rate limit is divided by this factor. */
-const CALM_FACTOR = 8;
+const SLOWDOWN_FACTOR = 8;
 
-export interface PaceOptions {
+export interface CleanerThrottleOptions {
   readonly timers: Timers;
   readonly bytesPerSecondMax: () => number;
   readonly logs: () => Iterable<PartitionLog>;
 }
 
-export class CleaningPace {
-  readonly #options: PaceOptions;
+export class CleanerThrottle {
+  readonly #options: CleanerThrottleOptions;
   /** The number of dirty records in the log being compacted, and an upper bound on the I/O to clean them. */
   #dirtyRecords = 0;
   #workBytes = 0;
@@ -25,7 +25,7 @@ export class CleaningPace {
   /** The sum of the end offsets of all compacted logs when compaction of this log started. */
   #recordsBefore = 0;
 
-  constructor(options: PaceOptions) {
+  constructor(options: CleanerThrottleOptions) {
     this.#options = options;
   }
 
@@ -40,7 +40,7 @@ export class CleaningPace {
   after(bytes: number): Promise<void> {
     const { timers, bytesPerSecondMax } = this.#options;
     this.#doneBytes += bytes;
-    const delayMs = (bytes / bytesPerSecondMax()) * 1000 * (this.#isBehind() ? 1 : CALM_FACTOR);
+    const delayMs = (bytes / bytesPerSecondMax()) * 1000 * (this.#isBehind() ? 1 : SLOWDOWN_FACTOR);
     return new Promise((resolve) => timers.set(delayMs, resolve));
   }
 
