@@ -21,7 +21,7 @@ describe('appends', () => {
     expect(log.logEndOffset).toBe(0);
   });
 
-  test('of a follower must follow its end', async () => {
+  test('by a follower must start at its log end offset', async () => {
     const node = new TestNode(2);
     const log = await node.openLog();
     const at = (offset: number, epoch: number) => {
@@ -48,7 +48,7 @@ describe('appends', () => {
     expect(log.latestEpoch).toBe(2);
   });
 
-  test('can take the time of the append', async () => {
+  test('use the broker timestamp with LogAppendTime', async () => {
     const node = new TestNode(3, { timestampType: 'LogAppendTime' });
     const log = await node.openLog();
     log.appendAsLeader(batch(['a'], { timestamp: 5 }), 1, 777);

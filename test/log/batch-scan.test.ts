@@ -40,7 +40,7 @@ describe('a scan', () => {
     expect(scan(a, 9)).toMatchObject({ stop: 'broken', consumedBytes: 0 });
   });
 
-  test('and the search for a later batch never throw, whatever the bytes', () => {
+  test('never throws on arbitrary bytes, nor does the search for a later batch', () => {
     const [a] = batches(1) as [Uint8Array];
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.nat(100), fc.boolean(), (noise, at, hasBatch) => {
@@ -55,16 +55,16 @@ describe('a scan', () => {
   });
 });
 
-describe('a write that was cut short', () => {
+describe('an incomplete write', () => {
   const [a, b] = batches(2) as [Uint8Array, Uint8Array];
 
-  test('is a beginning of the batch that is due, of any length', () => {
+  test('is detected for every prefix of the expected batch', () => {
     for (let length = 0; length < a.length; length++)
       expect(isCutShort(a.subarray(0, length), 10)).toBe(true);
     expect(isCutShort(a, 10)).toBe(false);
   });
 
-  test('is not a whole one with a wrong length', () => {
+  test('is not confused with a complete batch that has a corrupt length', () => {
     const wrong = a.slice();
     wrong[8] = 1;
     expect(isCutShort(wrong, 10)).toBe(false);
@@ -90,25 +90,25 @@ describe('corruption', () => {
   };
   test.each<[string, Partial<Corruption>, string]>([
     ['at the very end', {}, 'torn'],
-    ['at the very end, cut short', { pageCacheLost: false, isCutShort: true }, 'torn'],
-    ['at the very end, whole, and the power never failed', { pageCacheLost: false }, 'corrupt'],
+    ['incomplete at the log end', { pageCacheLost: false, isCutShort: true }, 'torn'],
+    ['complete at the log end, without a power loss', { pageCacheLost: false }, 'corrupt'],
     ['padding', { pageCacheLost: false, isPadding: true }, 'padding'],
-    ['padding where a synced batch is due', { isPadding: true, recoveryPoint: 51 }, 'corrupt'],
+    ['padding where a synced batch is expected', { isPadding: true, recoveryPoint: 51 }, 'corrupt'],
     ['below the synced checkpoint', { recoveryPoint: 51 }, 'corrupt'],
-    ['below it, whatever else', { recoveryPoint: 51, unwrittenSector: true, flush: 'os' }, 'corrupt'],
+    [
+      'below the checkpoint, even if it looks torn',
+      { recoveryPoint: 51, unwrittenSector: true, flush: 'os' },
+      'corrupt',
+    ],
     ['before a valid batch', { validAfter: true }, 'corrupt'],
     ['before a valid batch, a sector missing', { validAfter: true, unwrittenSector: true }, 'torn'],
     [
-      'the same, but the power never failed',
+      'the same without a power loss',
       { validAfter: true, unwrittenSector: true, pageCacheLost: false },
       'corrupt',
     ],
-    ['before a valid batch, unsynced by config', { validAfter: true, flush: 'os' }, 'torn'],
-    [
-      'the same, but the power never failed',
-      { validAfter: true, flush: 'os', pageCacheLost: false },
-      'corrupt',
-    ],
+    ['before a valid batch, with flush=os', { validAfter: true, flush: 'os' }, 'torn'],
+    ['the same without a power loss', { validAfter: true, flush: 'os', pageCacheLost: false }, 'corrupt'],
   ])('%s', (_, changes, verdict) => {
     expect(classifyCorruption({ ...none, ...changes }).verdict).toBe(verdict);
   });

@@ -27,14 +27,14 @@ function fill(log: PartitionLog): void {
     log.appendAsLeader(batch([`value ${i}`], { key: `key ${i % KEYS}` }), 1, 1000);
 }
 
-/** The newest record of each key is there, and few others are. */
+/** Asserts that the newest record of each key is retained and that most others were removed. */
 function expectCompacted(values: readonly [number, string][]): void {
   const newest = Array.from({ length: KEYS }, (_, i) => RECORDS - KEYS + i);
   expect(values).toEqual(expect.arrayContaining(newest.map((offset) => [offset, `value ${offset}`])));
   expect(values.length).toBeLessThan(RECORDS / 2);
 }
 
-test('a thread compacts the logs of a real disk', async () => {
+test('a worker thread compacts logs on a real disk', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'odradek-compaction-'));
   const program = `${dir}/thread.mjs`;
   await build({
@@ -79,7 +79,7 @@ test('a thread compacts the logs of a real disk', async () => {
   await expect.poll(() => log.syncedOffset).toBe(RECORDS);
   log.setHighWatermark(RECORDS);
   const { sizeBytes } = log;
-  // A segment is cleaned only once everything about it is on disk.
+  // Retry, because a segment is compacted only after its data, index and producer snapshot are on disk.
   await expect
     .poll(async () => {
       await directory.compact(1000);
@@ -114,7 +114,7 @@ function threadThatFails(on: Disk, atStep: number): BackgroundThread {
   };
 }
 
-test('whenever the thread fails, the work is done without it, and a log line says so', async () => {
+test('if the worker thread fails at any step, compaction logs it and runs on the main thread', async () => {
   let failures = 0;
   for (let atStep = 0; failures === atStep; atStep++) {
     const node = new TestNode(1, CONFIG, LIMITS);

@@ -60,7 +60,7 @@ async function compact(node: TestNode, directory: LogDirectory, log: PartitionLo
   await node.settle(directory.compact(nowMs));
 }
 
-test('of each key the newest record stays, under its offset', async () => {
+test('the newest record of each key is retained at its original offset', async () => {
   const { node, directory, log } = await start();
   for (let i = 0; i < 100; i++) put(log, { [`key ${i % 7}`]: `value ${i}` });
   const before = log.sizeBytes;
@@ -73,7 +73,7 @@ test('of each key the newest record stays, under its offset', async () => {
   expect(records.length).toBeLessThan(20);
 });
 
-test('records without a key, from before the topic was compacted, go, and the log line counts them', async () => {
+test('keyless records from before compaction was enabled are removed and counted in the log message', async () => {
   const { node, directory, log } = await start({ isCompacted: false });
   for (let i = 0; i < 10; i++) log.appendAsLeader(batch([`keyless ${i}`]), 1, 0);
   log.setConfig({ ...node.config, isCompacted: true });
@@ -212,7 +212,7 @@ function newestOf(records: Map<number, [string, string | null]>): Map<string, st
   return newest;
 }
 
-test('a reader from the start always ends up with the newest values, whatever happens to the log', async () => {
+test('reading from the log start yields the newest values after any sequence of operations', async () => {
   await fc.assert(
     fc.asyncProperty(fc.integer(), steps, async (seed, list) => {
       const node = new TestNode(seed, COMPACTED, { ...NO_CACHE, indexCacheBytesMax: 100 });
@@ -231,7 +231,7 @@ test('a reader from the start always ends up with the newest values, whatever ha
         };
         const builder = new RecordBatchBuilder({ sizeBytesMax: 2 ** 20, transactional: step === 'write' });
         builder.tryAppend(record);
-        // Some batches have several records of one key, or of others.
+        // Some batches contain extra records, with the same key and with another key.
         const others = (step === 'put' || step === 'delete') && n > 2 ? [`key ${n - 2}`, key] : [];
         for (const other of others)
           builder.tryAppend({

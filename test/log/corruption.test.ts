@@ -4,7 +4,7 @@ import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 
-/** A log whose batches are no longer in memory, all but the last. */
+/** Creates a log in which all batches but the last must be read from disk. */
 async function coldLog(count: number, epochOf = (_: number) => 1) {
   const node = new TestNode(4, {}, { tailCacheBytesMax: 0 });
   const log = await node.openLog();
@@ -16,7 +16,7 @@ async function coldLog(count: number, epochOf = (_: number) => 1) {
 }
 
 describe('corruption on the disk', () => {
-  test('a cold read that meets corruption makes the log go offline', async () => {
+  test('takes the log offline when a read finds it', async () => {
     for (const fault of ['bit', 'EIO'] as const) {
       const { node, log } = await coldLog(5);
       let failures = 0;
@@ -35,7 +35,7 @@ describe('corruption on the disk', () => {
     }
   });
 
-  test('a leader epoch that rotted, which no checksum covers, is found by what the log knows of its epochs', async () => {
+  test('in a leader epoch field, which no checksum covers, is detected with the leader epoch cache', async () => {
     const { node, log } = await coldLog(6, (i) => 1 + (i >> 1));
     expect((await node.readAll(log)).length).toBe(7);
     const third = 2 * batch(['value 0']).length;
@@ -44,7 +44,7 @@ describe('corruption on the disk', () => {
     expect([log.failed, log.validOffset]).toEqual(['corrupt', 2]);
   });
 
-  test('nor does a leader continue behind an epoch that no leader can have had', async () => {
+  test('is detected when the log contains an epoch newer than that of the leader', async () => {
     const node = new TestNode(4);
     const log = await node.openLog();
     for (let i = 0; i < 3; i++) log.appendAsLeader(batch([`value ${i}`]), 1, 0);
@@ -56,7 +56,7 @@ describe('corruption on the disk', () => {
     expect([again.failed, again.validOffset]).toEqual(['corrupt', 1]);
   });
 
-  test('a truncation that meets corruption before its end does not pass for a shorter log', async () => {
+  test('below the truncation offset is reported instead of shortening the log', async () => {
     const { node, log } = await coldLog(9);
     node.node.disk.rot(SEGMENT, 180);
     await expect(node.settle(log.truncateTo(7))).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
@@ -67,14 +67,14 @@ describe('corruption on the disk', () => {
     expect([again.failed, again.logEndOffset]).toEqual([undefined, 2]);
   });
 
-  test('one that meets a sector that cannot be read ends the log, not the process', async () => {
+  test('takes only the log offline when a truncation hits an unreadable sector', async () => {
     const { node, log } = await coldLog(9);
     node.node.disk.inject({ operation: 'read', code: 'EIO', path: '.log', times: 100 });
     await expect(node.settle(log.truncateTo(7))).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
     expect([log.failed, node.node.crashes]).toEqual(['corrupt', []]);
   });
 
-  test('nor does a truncation during which a read finds the corruption', async () => {
+  test('is still reported when a read finds it during a truncation', async () => {
     const { node, log } = await coldLog(9);
     node.node.disk.rot(SEGMENT, 180);
     const rejected = { code: 'KAFKA_STORAGE_ERROR' };
@@ -84,7 +84,7 @@ describe('corruption on the disk', () => {
     expect([log.failed, log.validOffset, log.logEndOffset]).toEqual(['corrupt', 2, 7]);
   });
 
-  test('nor does one whose end is in memory, while producers below it can no longer be read', async () => {
+  test('is reported when a truncation to a cached offset cannot rebuild the producer states', async () => {
     const node = new TestNode(4);
     const log = await node.openLog();
     const sent = batch(['value 4'], { producerId: 3, producerEpoch: 1, baseSequence: 0 });
@@ -96,7 +96,7 @@ describe('corruption on the disk', () => {
     expect(() => log.appendAsLeader(sent, 2, 0)).toThrow(/is corrupt/);
   });
 
-  test('an index that lies costs time, never a wrong answer', async () => {
+  test('a wrong index slows reads down but does not change their results', async () => {
     const node = new TestNode(6, { segmentBytes: 900, indexIntervalBytes: 1 });
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -111,7 +111,8 @@ describe('corruption on the disk', () => {
       const at = bytes.length - 28;
       const baseOffset = Number(path.slice(-26, -6));
       const [endOffset, sizeBytes] = [Number(view.getBigInt64(at)), Number(view.getBigInt64(at + 8))];
-      // As many entries, each a little off, under a true checksum and trailer.
+      // Build an index with the same number of entries, each slightly wrong, and a valid trailer and
+      // checksum.
       const wrong = new SegmentIndex(baseOffset, 1);
       const count = at / 8;
       for (let i = 0; i <= count; i++) {

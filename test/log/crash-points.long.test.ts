@@ -33,7 +33,7 @@ const CRASHES = [
   ['power', true],
 ] as const;
 
-/** The record of an offset, from a producer that wrote nothing else. */
+/** Builds the batch for an offset, with a producer id that no other batch uses. */
 function record(offset: number, epoch: number): Uint8Array {
   const producer = { producerId: epoch * 1000 + offset, producerEpoch: 0, baseSequence: 0 };
   return batch([`epoch ${epoch} value ${offset} ${'x'.repeat(150)}`], {
@@ -196,7 +196,7 @@ describe('a crash at every step', () => {
     );
   });
 
-  test('of retention that removes all, while appends continue', async () => {
+  test('of retention that deletes all segments while appends continue', async () => {
     await atEveryStep(
       async ({ node, directory, log }) => {
         log.setConfig({ ...node.config, retentionMs: 0 });
@@ -218,7 +218,7 @@ describe('a crash at every step', () => {
         log.setConfig({ ...node.config, segmentBytes: 2500, isCompacted: true, minCleanableDirtyRatio: 0 });
         append(log, 6, 7);
         const { sizeBytes } = log;
-        // A segment is cleaned only once everything about it is on disk.
+        // Retry, because a segment is compacted only after its data, index and producer snapshot are on disk.
         while (log.sizeBytes > sizeBytes * 0.75) {
           await synced(node, log);
           await directory.compact(1_000_000);
@@ -264,7 +264,7 @@ describe('a crash at every step', () => {
     );
   });
 
-  test('of a removal: the log is there whole, or gone', async () => {
+  test('of a removal leaves the log either complete or deleted', async () => {
     await atEveryStep(
       ({ directory }) => directory.remove(TOPIC, 0),
       ({ before }, { values, finished }) => {

@@ -30,8 +30,8 @@ async function padded(seed = 1, config = {}) {
   return { node, directory, log };
 }
 
-describe('a follower writes directly', () => {
-  test('once it has got enough within a second, and then stays with it', async () => {
+describe('a follower uses direct I/O', () => {
+  test('once its write rate reaches the threshold, and keeps using it', async () => {
     const node = new TestNode(1, {}, LIMITS);
     const log = await node.openLog();
     const isPaddedAfter = async (pauseMs: number) => {
@@ -61,14 +61,14 @@ describe('a follower writes directly', () => {
 });
 
 describe('padding is removed', () => {
-  test('when the replica leads', async () => {
+  test('when the replica becomes leader', async () => {
     const { node, log } = await padded();
     log.appendAsLeader(batch(['x'.repeat(1500)]), 2, 0);
     await node.sync(log);
     expect(paddingBytes(node, log)).toBe(0);
   });
 
-  test('when a segment is closed by its age, with nothing behind it', async () => {
+  test('when a segment is rolled by age and no append follows', async () => {
     const { node, directory, log } = await padded(1, { segmentMs: 1000, isCompacted: true });
     await node.world.run(node.world.nowMs + 2000);
     await node.settle(directory.applyRetention(node.node.platform.clock.wallMs()));
@@ -90,7 +90,7 @@ describe('padding is removed', () => {
   });
 });
 
-test('a last batch that reads as zeros is lost, not padding', async () => {
+test('a zeroed last batch is treated as lost data, not as padding', async () => {
   const { node, log } = await padded();
   const position = log.sizeBytes;
   follow(log, 100);
@@ -110,8 +110,8 @@ test('a write whose first sector was lost in a power failure is torn, even if la
   expect([again.failed, again.logEndOffset]).toEqual([undefined, 1]);
 });
 
-describe.each(['process', 'power'] as const)('after the %s has ended at any step', (kind) => {
-  /** Small and large writes, two new segments, a truncation, and a change of the role. */
+describe.each(['process', 'power'] as const)('after a %s failure at any step', (kind) => {
+  /** The workload: small and large writes, two segment rolls, a truncation and a role change. */
   const acts: ((log: PartitionLog) => unknown)[] = [
     (log) => follow(log, 200),
     (log) => [100, 100, 2500, 100, 100].map((valueBytes) => follow(log, valueBytes)),
@@ -122,7 +122,7 @@ describe.each(['process', 'power'] as const)('after the %s has ended at any step
     (log) => log.appendAsLeader(batch(['x'.repeat(300)]), 2, 0),
   ];
 
-  test('the log is valid, and has all that was synced', async () => {
+  test('the log is valid and contains all synced records', async () => {
     for (let seed = 0, stepsMax = 0; seed < 6; ) {
       const { node, log } = await padded(1000 * seed + stepsMax, { segmentBytes: 6000 });
       const synced = () => new Promise((resolve) => (log.onSynced = resolve));

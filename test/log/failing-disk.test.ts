@@ -5,7 +5,7 @@ const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 
 describe('a failing disk', () => {
   test.each(['write', 'sync'] as const)(
-    'an error of a %s ends the process, and nothing is acknowledged',
+    'a %s error exits the process without acknowledging the batch',
     async (operation) => {
       const node = new TestNode(9);
       const log = await node.openLog();
@@ -30,7 +30,7 @@ describe('a failing disk', () => {
     expect(node.node.crashes).toHaveLength(1);
   });
 
-  test('what a failed sync left in the page cache is written again before it counts as synced', async () => {
+  test('data left in the page cache by a failed fsync is rewritten before it counts as synced', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const node = new TestNode(seed);
       node.node.disk.survival = { kept: 0, torn: 0.5 };
@@ -59,29 +59,32 @@ describe('a failing disk', () => {
       { segmentBytes: 200 },
       'process',
     ],
-  ] as const)('on a full disk, too, with flush=os: when %s', async (_, changes, crash) => {
-    for (const code of ['ENOSPC', 'EDQUOT']) {
-      const node = new TestNode(7, { flush: 'os', ...changes });
-      node.node.disk.survival = { kept: 0, torn: 0 };
-      const directory = await node.open();
-      const log = await node.settle(directory.create(TOPIC, 0, node.config));
-      await node.settle(directory.markLossReported());
-      for (let i = 0; i < 4; i++) {
-        if (i === (crash ? 3 : 0)) node.node.disk.inject({ operation: 'sync', code, path: '.log' });
-        log.appendAsLeader(batch([`value ${i} ${'x'.repeat(100)}`]), 1, 0);
-        await node.sync(log);
-        await node.world.run(node.world.nowMs + 2000);
+  ] as const)(
+    'with flush=os, data is rewritten if an fsync hits a full disk when %s',
+    async (_, changes, crash) => {
+      for (const code of ['ENOSPC', 'EDQUOT']) {
+        const node = new TestNode(7, { flush: 'os', ...changes });
+        node.node.disk.survival = { kept: 0, torn: 0 };
+        const directory = await node.open();
+        const log = await node.settle(directory.create(TOPIC, 0, node.config));
+        await node.settle(directory.markLossReported());
+        for (let i = 0; i < 4; i++) {
+          if (i === (crash ? 3 : 0)) node.node.disk.inject({ operation: 'sync', code, path: '.log' });
+          log.appendAsLeader(batch([`value ${i} ${'x'.repeat(100)}`]), 1, 0);
+          await node.sync(log);
+          await node.world.run(node.world.nowMs + 2000);
+        }
+        const expected = await node.readAll(log);
+        await node.world.run(node.world.nowMs + 50);
+        if (crash === undefined) await node.settle(directory.close());
+        node.crash('process');
+        const again = await node.open();
+        expect(await node.readAll(again.get(TOPIC, 0) ?? expect.fail('gone'))).toEqual(expected);
+        const last = await node.reopenLog('power');
+        expect([last.failed, await node.readAll(last)]).toEqual([undefined, expected]);
       }
-      const expected = await node.readAll(log);
-      await node.world.run(node.world.nowMs + 50);
-      if (crash === undefined) await node.settle(directory.close());
-      node.crash('process');
-      const again = await node.open();
-      expect(await node.readAll(again.get(TOPIC, 0) ?? expect.fail('gone'))).toEqual(expected);
-      const last = await node.reopenLog('power');
-      expect([last.failed, await node.readAll(last)]).toEqual([undefined, expected]);
-    }
-  });
+    },
+  );
 
   test('an fsync that exceeds a quota counts as a full disk, and the data is rewritten before it is acknowledged', async () => {
     const node = new TestNode(7);
@@ -127,7 +130,7 @@ describe('a failing disk', () => {
     }
   });
 
-  test('an error while it is closed exits the process, and the next start does not believe the page cache', async () => {
+  test('an error during shutdown exits the process, and the next startup does not trust the page cache', async () => {
     const node = new TestNode(3);
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));

@@ -7,7 +7,7 @@ import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 
 describe('writes never use a stale descriptor opened by an earlier read', () => {
-  test('after a segment was removed, or where there was none yet', async () => {
+  test('if the segment was removed or did not exist yet', async () => {
     for (let seed = 0; seed < 30; seed++) {
       const world = new SimWorld({ seed });
       const { disk, platform } = world.node('broker');
@@ -25,7 +25,7 @@ describe('writes never use a stale descriptor opened by an earlier read', () => 
     }
   });
 
-  test('after the removal of a log that a search goes through', async () => {
+  test('if the log was removed during a timestamp search', async () => {
     for (let seed = 0; seed < 5; seed++) {
       const node = new TestNode(
         seed,
@@ -51,7 +51,7 @@ describe('writes never use a stale descriptor opened by an earlier read', () => 
   });
 });
 
-test('a stop is a clean one, though a read in flight can no longer open its file', async () => {
+test('shutdown is clean even if an in-flight read cannot open its file', async () => {
   const node = new TestNode(3, {}, { tailCacheBytesMax: 0, openFilesMax: 0 });
   const directory = await node.open();
   const log = await node.settle(directory.create(TOPIC, 0, node.config));

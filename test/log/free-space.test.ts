@@ -5,13 +5,13 @@ import { batch, TestNode, TOPIC } from './support.ts';
 const GIB = 2 ** 30;
 const OTHER = 'BBBBBBBBBBBBBBBBBBBBBB';
 
-test('the floor is what the config says, on a small volume a part of it, and higher while records are rejected', () => {
+test('the free space threshold follows the config, is capped on small volumes, and rises while appends are rejected', () => {
   const floor = (totalGib: number, isLow = false) =>
     floorOf({ totalBytes: totalGib * GIB, usableBytes: 0 }, GIB, isLow) / GIB;
   expect([floor(100), floor(10), floor(100, true)]).toEqual([1, 0.5, 1.25]);
 });
 
-test('with little room left, records are rejected and can be read; a removed log makes room at once', async () => {
+test('low free space rejects appends but not reads, and removing a log frees space immediately', async () => {
   const node = new TestNode(1, {}, { diskFreeBytesMin: 10_000, trashDelayMs: 3_600_000 });
   const directory = await node.open();
   const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -38,7 +38,7 @@ test('with little room left, records are rejected and can be read; a removed log
   ]);
 });
 
-test('compaction waits while the disk has no room for its copy, and then continues', async () => {
+test('compaction pauses until there is enough free space to rewrite a segment', async () => {
   const compacted = { isCompacted: true, segmentBytes: 5_000, minCleanableDirtyRatio: 0 };
   const node = new TestNode(1, compacted, { diskFreeBytesMin: 10_000, compactionIntervalMs: 1_000 });
   const log = await node.settle((await node.open()).create(TOPIC, 0, node.config));

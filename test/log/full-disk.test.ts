@@ -5,7 +5,7 @@ const segmentsOf = ({ node }: TestNode) =>
   [...node.disk.files().keys()].filter((path) => path.endsWith('.log')).length;
 
 describe('a full disk', () => {
-  test('mid-batch: appends are rejected, nothing acknowledged is lost, and it continues once there is free space', async () => {
+  test('in the middle of a batch rejects appends until space is freed and loses no acknowledged records', async () => {
     for (let room = 0; room < 700; room += 90) {
       const node = new TestNode(room);
       const log = await node.openLog();
@@ -68,7 +68,7 @@ describe('a full disk', () => {
     expect(await node.readAll(again)).toEqual(before.slice(0, again.logEndOffset));
   });
 
-  test('a graceful shutdown goes through; without the mark of a clean shutdown, the next start scans', async () => {
+  test('a graceful shutdown completes without the clean marker, so the next startup scans the log', async () => {
     const node = new TestNode(6, { segmentBytes: 200 });
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -100,7 +100,7 @@ describe('a full disk', () => {
     expect(node.node.disk.files().has('/data/log/.clean')).toBe(true);
   });
 
-  test('a log is removed once there is free space to forget it', async () => {
+  test('a log removal completes once there is space to update the checkpoint', async () => {
     const node = new TestNode(8);
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -128,7 +128,7 @@ describe('a full disk', () => {
     expect(node.node.crashes).toEqual([]);
   });
 
-  test('the next start deletes at once what was removed: a process may not live for long on a full disk', async () => {
+  test('startup empties the trash immediately', async () => {
     const node = new TestNode(8);
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -158,7 +158,7 @@ describe('a full disk', () => {
     expect([...node.node.disk.files().keys()].some((path) => path.endsWith('.log'))).toBe(false);
   });
 
-  test('retention makes room, whatever is missing for it', async () => {
+  test('retention still frees space', async () => {
     const node = new TestNode(7, { segmentBytes: 10_000, retentionBytes: 30_000 });
     const log = await node.openLog();
     for (let i = 0; i < 100; i++) log.appendAsLeader(batch(['x'.repeat(1000)]), 1, 0);
@@ -188,7 +188,7 @@ describe('a full disk', () => {
     expect(segmentsOf(node)).toBe(2 + 2);
   });
 
-  test('a reset is durable when it is done', async () => {
+  test('a reset is durable when its promise resolves', async () => {
     const node = new TestNode(5);
     const log = await node.openLog();
     log.appendAsLeader(batch(['first']), 1, 0);
@@ -201,7 +201,7 @@ describe('a full disk', () => {
     expect([again.logStartOffset, again.latestEpoch]).toEqual([9, 4]);
   });
 
-  test('a checkpoint that was replaced, though not durably, is not taken for the one before', async () => {
+  test('a checkpoint whose write failed is not assumed to have its old contents', async () => {
     const node = new TestNode(5);
     const log = await node.openLog();
     log.appendAsLeader(batch(['first']), 1, 0);
@@ -216,7 +216,7 @@ describe('a full disk', () => {
     expect([again.failed, again.logEndOffset]).toEqual([undefined, 1]);
   });
 
-  test('a checkpoint that does not fit is put off', async () => {
+  test('a checkpoint that does not fit is postponed', async () => {
     const node = new TestNode(5);
     const log = await node.openLog();
     log.appendAsLeader(batch(['first']), 1, 0);

@@ -40,7 +40,7 @@ describe('group commit', () => {
     expect(flush).toHaveBeenCalledOnce();
   });
 
-  test('a stop writes what was deferred, and is clean', async () => {
+  test('a clean shutdown flushes deferred appends', async () => {
     const node = new TestNode(1);
     const directory = await node.open();
     await node.settle(directory.markLossReported());
@@ -72,7 +72,7 @@ describe('group commit', () => {
     );
   });
 
-  test('of very many logs, some wait for their turn, and a removed one gives it up', async () => {
+  test('logs above the concurrency limit are queued, and a removed log leaves the queue', async () => {
     const node = new TestNode(1);
     const directory = await node.open();
     const logs = await node.settle(
@@ -96,7 +96,7 @@ describe('group commit', () => {
     expect(published.filter(([partition]) => partition === RUNNING_MAX)).toEqual([]);
   });
 
-  test('a truncation holds up no other log, however long it reads', async () => {
+  test('a slow truncation does not block other logs', async () => {
     for (const isWriting of [false, true]) {
       const node = new TestNode(3);
       const [cut, other] = await manyLogs(node, 2);
@@ -121,7 +121,7 @@ describe('group commit', () => {
     }
   });
 
-  test('a disk that does not keep up bounds what waits for it in memory, until it has caught up', async () => {
+  test('appends are rejected while too many bytes are waiting for a slow disk', async () => {
     const node = new TestNode(3, {}, { tailCacheBytesMax: 10_000, unwrittenBytesMax: 50_000 });
     const [log, other] = await manyLogs(node, 2);
     if (log === undefined || other === undefined) return expect.fail('two logs');
@@ -129,7 +129,7 @@ describe('group commit', () => {
     let rejection: unknown;
     for (let i = 0; i < 100 && rejection === undefined; i++) {
       try {
-        // As with acks=0, nobody waits.
+        // Append without waiting for the flush, like a producer with `acks=0`.
         log.appendAsLeader(batch(['x'.repeat(1000)]), 1, 0);
       } catch (error) {
         rejection = error;
@@ -146,7 +146,7 @@ describe('group commit', () => {
     await node.sync(other);
   });
 
-  test('a stop with thousands of logs ends before it is given up: they are closed several at a time', async () => {
+  test('thousands of logs are closed concurrently, within the shutdown timeout', async () => {
     const node = new TestNode(3);
     const directory = await node.open();
     const create = (_: unknown, i: number) => directory.create(TOPIC, i, node.config);
@@ -159,7 +159,7 @@ describe('group commit', () => {
     expect(node.node.disk.files().has('/data/log/.clean')).toBe(true);
   });
 
-  test('with flush=os nothing waits for a sync', async () => {
+  test('with flush=os, appends do not wait for an fsync', async () => {
     const node = new TestNode(2, { flush: 'os' });
     node.node.disk.latency.syncMs = 1e6;
     node.node.disk.latency.writeMs = 0.01;
@@ -175,11 +175,11 @@ describe('group commit', () => {
     expect(node.world.nowMs - nowMs).toBeLessThan(10);
   });
 
-  test('what follows a change from flush=os to sync counts only once all before it is durable', async () => {
+  test('after a change from flush=os to sync, an append is acknowledged only once earlier writes are durable', async () => {
     const node = new TestNode(2, { flush: 'os', segmentBytes: 100 });
     node.node.disk.survival = { kept: 0, torn: 0 };
     const log = await node.openLog();
-    // Closed segments wait to be finished, and to be synced with that.
+    // Fail the snapshot writes, which keeps the writer from finishing and fsyncing the closed segments.
     node.node.disk.inject({ operation: 'write', code: 'ENOSPC', path: '.snapshot', times: 100 });
     for (let i = 0; i < 4; i++) {
       log.appendAsLeader(batch([`${i}`]), 1, 0);
@@ -223,7 +223,7 @@ describe('group commit', () => {
     }
   });
 
-  test('hundreds of logs share a few open files', async () => {
+  test('hundreds of logs share a few file descriptors', async () => {
     const node = new TestNode(3, {}, { openFilesMax: 10 });
     const logs = await manyLogs(node, 60);
     for (let i = 0; i < 3; i++) {

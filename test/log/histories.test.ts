@@ -9,14 +9,14 @@ import type { LogDirectory } from '../../src/log/log-directory.ts';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
-/** A record, and what the log held before it. */
+/** A record in the model, linked to the record before it. */
 interface Entry {
   readonly offset: number;
   readonly epoch: number;
   readonly before: Entry | undefined;
 }
 
-/** The record of an entry, from a producer that wrote nothing else. */
+/** Builds the batch for an entry, with a producer id that no other batch uses. */
 function record({ offset, epoch }: Entry): Uint8Array {
   const producer = { producerId: epoch * 1000 + offset, producerEpoch: 0, baseSequence: 0 };
   return batch([`${epoch} ${'x'.repeat((offset * 37) % 90)}`], producer);
@@ -37,7 +37,7 @@ class Run {
   #last: Entry | undefined;
   /** Every entry that has been the log's last entry since it was opened. */
   #ends = new Set<Entry | undefined>();
-  /** Nothing before this may be lost. */
+  /** The last synced entry. The entries up to it must survive a crash. */
   #synced: Entry | undefined;
   #isTruncating = false;
 
@@ -170,7 +170,7 @@ class Run {
   }
 }
 
-test('a crash amid everything leaves one whole history', async () => {
+test('a crash during concurrent operations recovers each log to one of its earlier states', async () => {
   const first = Number(process.env.SEED ?? 1);
   for (let seed = first; seed < first + Number(process.env.LOG_RUNS ?? 300); seed++) {
     await new Run(seed).run().catch((error: unknown) => {

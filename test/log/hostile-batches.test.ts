@@ -1,4 +1,6 @@
-/** Batches that an earlier release may have stored, and that must do no harm. */
+/**
+ * Malformed batches and decompression bombs, which an earlier release may have stored, must not crash a node.
+ */
 import { gzipSync } from 'node:zlib';
 import { beforeAll, expect, test } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
@@ -24,7 +26,7 @@ test('a record with 30 million headers is validated without objects on the heap'
   expect(process.memoryUsage().heapUsed - before).toBeLessThan(30e6);
 });
 
-test('a follower, recovery and the search by time accept malformed batches and bombs', async () => {
+test('followers, recovery and timestamp lookups tolerate malformed batches and decompression bombs', async () => {
   const node = new TestNode(1);
   const log = await node.openLog();
   const malformed = rawBatch(Buffer.concat([recordWithHeaders(0), Buffer.alloc(20, 0xff)]), 1);

@@ -10,7 +10,7 @@ beforeAll(async () => {
 });
 
 test.each([COMPRESSION.none, COMPRESSION.gzip])(
-  'a compacted log takes only records with a key (compression %i)',
+  'a compacted log rejects records without a key (compression %i)',
   async (compression) => {
     const log = await new TestNode(1, { isCompacted: true }).openLog();
     log.appendAsLeader(batch(['a', 'b'], { key: 'k', compression }), 1, 0);

@@ -14,15 +14,15 @@ describe('the leader-epoch cache', () => {
   test.each([
     ['the newest epoch ends at the log end', 5, { epoch: 5, endOffset: 20 }],
     ['an epoch ends where the next begins', 2, { epoch: 2, endOffset: 10 }],
-    ['an epoch without records answers with the one before it (KIP-279)', 3, { epoch: 2, endOffset: 10 }],
-    ['one before the first ends where the first begins', 1, { epoch: 1, endOffset: 5 }],
-    ['one that is newer than any is unknown', 6, { epoch: -1, endOffset: -1 }],
-    ['an undefined one is unknown', -1, { epoch: -1, endOffset: -1 }],
+    ['an epoch without records resolves to the previous one (KIP-279)', 3, { epoch: 2, endOffset: 10 }],
+    ['an epoch before the first ends where the first begins', 1, { epoch: 1, endOffset: 5 }],
+    ['an epoch above the latest is unknown', 6, { epoch: -1, endOffset: -1 }],
+    ['epoch -1 is unknown', -1, { epoch: -1, endOffset: -1 }],
   ])('%s', (_, epoch, expected) => {
     expect(cache().endOffsetFor(epoch, 20)).toEqual(expected);
   });
 
-  test('an empty cache knows nothing', () => {
+  test('an empty cache reports every epoch as unknown', () => {
     expect(new LeaderEpochs().endOffsetFor(0, 0)).toEqual({ epoch: -1, endOffset: -1 });
     expect(new LeaderEpochs().latest).toBe(-1);
   });
@@ -36,7 +36,7 @@ describe('the leader-epoch cache', () => {
     expect(epochs.entries).toHaveLength(4);
   });
 
-  test('truncation forgets from either side', () => {
+  test('truncation removes epochs from either end', () => {
     const epochs = cache();
     expect(epochs.truncateFromEnd(12)).toBe(true);
     expect(epochs.latest).toBe(4);
@@ -44,7 +44,7 @@ describe('the leader-epoch cache', () => {
     expect(epochs.entries).toEqual([{ epoch: 4, startOffset: 10 }]);
   });
 
-  test('the epoch of the last record that was deleted stays, to compare with logs that end there', () => {
+  test('the epoch of the last deleted record is kept to detect divergence at the log start', () => {
     const epochs = cache();
     expect(epochs.truncateFromStart(10)).toBe(false);
     expect(epochs.epochAt(9)).toBe(2);
@@ -54,7 +54,7 @@ describe('the leader-epoch cache', () => {
     expect(epochs.endOffsetFor(3, 20).endOffset).toBeLessThan(12);
   });
 
-  test('agrees with a list of the epoch of every offset', () => {
+  test('matches a model that stores the epoch of every offset', () => {
     const runs = fc.array(fc.tuple(fc.integer({ min: 1, max: 3 }), fc.integer({ min: 1, max: 4 })), {
       minLength: 1,
       maxLength: 8,

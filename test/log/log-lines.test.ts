@@ -18,7 +18,7 @@ function lines(node: TestNode, ...messages: string[]): [string, string, object][
     .map(({ level, message, fields }) => [level, message, fields]);
 }
 
-/** A machine whose log has four batches, written one by one and synced. */
+/** Creates a node whose log has four batches, each written and synced separately. */
 async function withRecords(seed: number): Promise<{ readonly node: TestNode; readonly log: PartitionLog }> {
   const node = new TestNode(seed, {}, { tailCacheBytesMax: 0 });
   const log = await node.openLog();
@@ -29,8 +29,8 @@ async function withRecords(seed: number): Promise<{ readonly node: TestNode; rea
   return { node, log };
 }
 
-describe('one line, with its ids, for', () => {
-  test('a torn tail that is cut off, and for the scan that found it', async () => {
+describe('exactly one message, with its identifiers, is logged for', () => {
+  test('a truncated torn tail, and for the scan that found it', async () => {
     const { node } = await withRecords(1);
     node.crash('process');
     const { disk } = node.node.platform;
@@ -43,7 +43,7 @@ describe('one line, with its ids, for', () => {
     ]);
   });
 
-  test('a scan of a whole log, and none for a clean start', async () => {
+  test('a scan of an intact log, and none for a clean startup', async () => {
     const { node } = await withRecords(2);
     node.crash('process');
     const directory = await node.open();
@@ -55,7 +55,7 @@ describe('one line, with its ids, for', () => {
     ]);
   });
 
-  test('corruption that the start finds', async () => {
+  test('corruption found at startup', async () => {
     const { node } = await withRecords(3);
     node.crash('process');
     node.node.disk.rot(SEGMENT, 65);
@@ -66,7 +66,7 @@ describe('one line, with its ids, for', () => {
     ]);
   });
 
-  test('corruption that reads find, however many', async () => {
+  test('corruption found by any number of reads', async () => {
     const { node, log } = await withRecords(4);
     node.node.disk.rot(SEGMENT, 65);
     for (let n = 0; n < 3; n++) {
@@ -77,7 +77,7 @@ describe('one line, with its ids, for', () => {
     ]);
   });
 
-  test('a disk that is full, however often and by however many logs it is tried, and for room', async () => {
+  test('a full disk, regardless of the number of logs and retries, and for its recovery', async () => {
     const node = new TestNode(5);
     const directory = await node.open();
     const logs = [0, 1].map((partition) => node.settle(directory.create(TOPIC, partition, node.config)));

@@ -1,6 +1,7 @@
 /**
- * The log against a deliberately dumb model: an array of batches. Random appends, truncations, rolls, retention, crashes and
- * restarts; after each restart the log must be a prefix of the model that holds everything acknowledged.
+ * Compares the log with a simple model, an array of batches, under random appends, truncations, rolls,
+ * retention and crashes. After each restart, the log must be a prefix of the model and contain every
+ * acknowledged record.
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
@@ -272,7 +273,7 @@ class Run {
 }
 
 for (const flush of ['sync', 'os'] as const) {
-  test(`agrees with an array of batches (flush=${flush})`, async () => {
+  test(`matches a model array of batches (flush=${flush})`, async () => {
     await fc.assert(
       fc.asyncProperty(fc.integer(), fc.array(step, { minLength: 5, maxLength: 40 }), async (seed, steps) => {
         const run = new Run(seed, flush);

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { batch, PARTITION_DIR, TestNode, TOPIC, valuesIn } from './support.ts';
 
 describe('a partition log', () => {
-  test('assigns offsets and serves reads from memory at once', async () => {
+  test('assigns offsets and serves cached reads synchronously', async () => {
     const node = new TestNode(1);
     const log = await node.openLog();
     expect(log.appendAsLeader(batch(['a', 'b']), 3, 0)).toEqual({
@@ -29,7 +29,7 @@ describe('a partition log', () => {
     expect(log.syncedOffset).toBe(3);
   });
 
-  test('keeps what was synced across a clean shutdown and across crashes', async () => {
+  test('keeps synced records across a clean shutdown and crashes', async () => {
     for (const stop of ['clean', 'process', 'power'] as const) {
       const node = new TestNode(2);
       let directory = await node.open();

@@ -8,7 +8,7 @@ import { readBatchHeader, stampBatch } from '../../src/protocol/record-batch.ts'
 import { batch, TestNode, TOPIC } from './support.ts';
 
 const SEQUENCE_MAX = 0x7fffffff;
-/** Only the bytes of control batches are read. */
+/** A placeholder for the batch bytes, which `update` reads only for control batches. */
 const NO_MARKER = new Uint8Array(0);
 
 function header(baseSequence: number, count = 1, producerEpoch = 0, producerId = 7, baseOffset = 0) {
@@ -18,7 +18,7 @@ function header(baseSequence: number, count = 1, producerEpoch = 0, producerId =
 }
 
 describe('the producer state', () => {
-  test('a producer it does not know begins at sequence 0, and then takes the next', () => {
+  test('an unknown producer must start at sequence 0 and continue without gaps', () => {
     const states = new ProducerStates(10);
     expect(() => states.check(header(41))).toThrow(expect.objectContaining({ code: 'UNKNOWN_PRODUCER_ID' }));
     expect(states.check(header(0, 42))).toBeUndefined();
@@ -32,7 +32,7 @@ describe('the producer state', () => {
     );
   });
 
-  test('fences older epochs, and a newer one begins at sequence 0', () => {
+  test('fences older epochs and requires a new epoch to start at sequence 0', () => {
     const states = new ProducerStates(10);
     states.update(header(0, 3, 2), NO_MARKER, 0);
     expect(() => states.check(header(3, 1, 1))).toThrow(
@@ -52,7 +52,7 @@ describe('the producer state', () => {
     expect(states.check(header(SEQUENCE_MAX - 1, 4))).toMatchObject({ baseOffset: 0, lastOffset: 3 });
   });
 
-  test('the longest silent producer is forgotten first, and silent ones expire', () => {
+  test('the least recently active producer is evicted first, and idle producers expire', () => {
     const states = new ProducerStates(2);
     for (const [producerId, at] of [1, 2, 1, 3].entries())
       states.update(header(0, 1, 0, at), NO_MARKER, producerId);
@@ -73,7 +73,7 @@ describe('the producer state', () => {
     }
   });
 
-  test('snapshots keep everything, and a corrupt one is rejected', () => {
+  test('a snapshot preserves all state, and a corrupt snapshot is rejected', () => {
     const states = new ProducerStates(10);
     for (let i = 0; i < 8; i++) states.update(header(i * 2, 2, 1, 5 + (i % 2), i * 2), NO_MARKER, i);
     const snapshot = { producers: states.entries(), aborted: [] };
@@ -96,7 +96,7 @@ describe('retries of an idempotent producer', () => {
     maxLength: 40,
   });
 
-  test('of any of the last five batches never duplicate: after restarts, truncations and retention, and on a follower', async () => {
+  test('are deduplicated for the last five batches after restarts, truncations and retention, and on a follower', async () => {
     await fc.assert(
       fc.asyncProperty(fc.integer(), steps, async (seed, list) => {
         const node = new TestNode(seed, { segmentBytes: 500 }, { tailCacheBytesMax: 300 });
@@ -184,7 +184,7 @@ describe('retries of an idempotent producer', () => {
   });
 });
 
-describe('the producers of deleted segments', () => {
+describe('the producer states of deleted segments', () => {
   const sent = (producerId: number) => batch(['a'], { producerId, producerEpoch: 1, baseSequence: 0 });
 
   function expectKnown(log: PartitionLog): void {
@@ -196,7 +196,7 @@ describe('the producers of deleted segments', () => {
   async function withDeleted(seed: number, isFull: boolean) {
     const node = new TestNode(seed, { segmentBytes: 100 });
     const log = await node.openLog();
-    // The segments are not finished when they are closed.
+    // A full disk prevents the producer snapshot from being written when a segment is rolled.
     if (isFull) node.node.disk.inject({ operation: 'write', code: 'ENOSPC', path: '.snapshot' });
     for (const producerId of [3, 4, 5, 6]) log.appendAsLeader(sent(producerId), 4, 0);
     await node.sync(log);
@@ -206,7 +206,7 @@ describe('the producers of deleted segments', () => {
     return { node, log, deleted };
   }
 
-  test('stay known when the log is truncated meanwhile', async () => {
+  test('survive a concurrent truncation', async () => {
     for (let steps = 0; steps < 20; steps++) {
       const { node, log, deleted } = await withDeleted(steps, steps % 2 > 0);
       for (let i = 0; i < steps; i++) await node.world.step();
@@ -215,7 +215,7 @@ describe('the producers of deleted segments', () => {
     }
   });
 
-  test('and when the process is killed during that', async () => {
+  test('survive a process kill during a concurrent truncation', async () => {
     for (let seed = 0; seed < 60; seed++) {
       const { node, log } = await withDeleted(seed, true);
       for (let i = 0; i < 6 + (seed % 5); i++) await node.world.step();
@@ -226,7 +226,7 @@ describe('the producers of deleted segments', () => {
     }
   });
 
-  test('and when a reset comes meanwhile, and a crash before it is done', async () => {
+  test('survive a crash during a concurrent reset', async () => {
     for (let seed = 0; seed < 60; seed++) {
       const { node, log } = await withDeleted(seed, true);
       for (let i = 0; i < seed % 10; i++) await node.world.step();
@@ -238,7 +238,7 @@ describe('the producers of deleted segments', () => {
     }
   });
 
-  test('and when they are in the segment before the first one that is kept, and a crash comes as that begins', async () => {
+  test('survive a crash just after the first retained segment is created', async () => {
     const node = new TestNode(1, { segmentBytes: 100 });
     const log = await node.openLog();
     for (const producerId of [3, 4]) log.appendAsLeader(sent(producerId), 4, 0);
@@ -253,7 +253,7 @@ describe('the producers of deleted segments', () => {
     expectKnown((await node.open()).get(TOPIC, 0) ?? expect.fail('gone'));
   });
 
-  test('and when only a clean shutdown had written them down, and the power fails later', async () => {
+  test('survive a power loss if their only snapshot was written by a clean shutdown', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const node = new TestNode(seed);
       const directory = await node.open();
@@ -272,7 +272,7 @@ describe('the producers of deleted segments', () => {
     }
   });
 
-  /** Retention removes all that was written; then the machine loses its power. Returns the log as it comes back. */
+  /** Deletes all records by retention, simulates a power loss, and returns the recovered log. */
   async function expireAllAndLosePower(node: TestNode, directory: LogDirectory, log: PartitionLog) {
     log.setHighWatermark(log.logEndOffset);
     log.setConfig({ ...node.config, retentionMs: 0 });
@@ -281,7 +281,7 @@ describe('the producers of deleted segments', () => {
     return (await node.open()).get(TOPIC, 0) ?? expect.fail('gone');
   }
 
-  test('stay known when a power loss brings back the last of them', async () => {
+  test('survive a power loss that restores the last deleted segment', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const node = new TestNode(seed, { segmentBytes: 100 });
       const directory = await node.open();
@@ -292,7 +292,7 @@ describe('the producers of deleted segments', () => {
     }
   });
 
-  test('and when the log is stopped in good order, and the power or the room on the disk ends then', async () => {
+  test('survive a graceful shutdown that hits a full disk or is followed by a power loss', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const node = new TestNode(seed, { segmentBytes: 100 });
       const directory = await node.open();
@@ -309,7 +309,7 @@ describe('the producers of deleted segments', () => {
     }
   });
 
-  test('and when a crash came before they were written down', async () => {
+  test('survive a crash before their snapshot was written', async () => {
     const node = new TestNode(1, { segmentBytes: 100 });
     node.node.disk.inject({ operation: 'write', code: 'ENOSPC', path: '.snapshot' });
     const before = await node.openLog();
@@ -319,7 +319,7 @@ describe('the producers of deleted segments', () => {
     node.node.disk.clearFaults();
     const directory = await node.open();
     const log = directory.get(TOPIC, 0) ?? expect.fail('gone');
-    // Retention closes the last segment where there is anything in it.
+    // Empty the active segment, because retention would otherwise roll it.
     await node.settle(log.truncateTo(2));
     expectKnown(await expireAllAndLosePower(node, directory, log));
   });

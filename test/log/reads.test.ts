@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { batch, TestNode, TOPIC, valuesIn } from './support.ts';
 
 describe('reads', () => {
-  test('return views, whole batches, at least one, and stop before the end offset', async () => {
+  test('return at least one complete batch, without copying, and stop before the end offset', async () => {
     const node = new TestNode(1);
     const log = await node.openLog();
     const bytes = batch(['a', 'b', 'c']);
@@ -22,7 +22,7 @@ describe('reads', () => {
     ]);
   });
 
-  test('the same from disk as from memory, with any budget and from any offset', async () => {
+  test('return the same records from disk as from memory, for any size limit and offset', async () => {
     const node = new TestNode(2, { segmentBytes: 2000, indexIntervalBytes: 200 });
     const cold = new TestNode(
       2,
@@ -81,10 +81,10 @@ describe('reads', () => {
     }
   });
 
-  test('find the first record of the largest timestamp below any offset, also after a truncation', async () => {
+  test('find the first record with the largest timestamp below any offset, even after a truncation', async () => {
     const node = new TestNode(5, { segmentBytes: 900, indexIntervalBytes: 150 }, { tailCacheBytesMax: 500 });
     const log = await node.openLog();
-    // Rising and falling, with ties; the very largest early in the log.
+    // The timestamps rise, fall and repeat, and the largest is early in the log.
     const timestamps = Array.from({ length: 60 }, (_, i) => 1000 + (i % 11) * 10 + (i === 17 ? 500 : 0));
     for (const timestamp of timestamps) log.appendAsLeader(batch(['v'.repeat(30)], { timestamp }), 1, 0);
     await node.sync(log);

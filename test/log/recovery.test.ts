@@ -14,7 +14,7 @@ async function writeFile(disk: Disk, path: string, bytes: Uint8Array): Promise<v
   await file.sync();
 }
 
-/** A node that was killed after it had synced `count` batches, none of which the checkpoint knows. */
+/** Returns a node that was killed after syncing `count` batches, before any checkpoint covered them. */
 async function killedNode(count: number, changes = {}): Promise<{ node: TestNode; bytes: Uint8Array }> {
   const node = new TestNode(count, changes);
   const log = await node.openLog();
@@ -30,8 +30,8 @@ async function reopen(node: TestNode): Promise<{ directory: LogDirectory; log: P
   return { directory, log: directory.get(TOPIC, 0) ?? expect.fail('the log is gone') };
 }
 
-describe('recovery after an unclean stop', () => {
-  test('a log truncated at any byte comes back as its longest valid prefix', async () => {
+describe('recovery after an unclean shutdown', () => {
+  test('a log truncated at any byte is recovered to its longest valid prefix', async () => {
     const { node, bytes } = await killedNode(6);
     const ends = splitBatches(bytes).map((part) => part.byteOffset + part.length - bytes.byteOffset);
     for (let length = 0; length <= bytes.length; length++) {
@@ -57,7 +57,7 @@ describe('recovery after an unclean stop', () => {
         const at = position - (part.byteOffset - bytes.byteOffset);
         return at >= 12 && at < 16;
       });
-      if (inLeaderEpoch) continue; // the one field that neither checksum nor sequence covers
+      if (inLeaderEpoch) continue; // Neither the checksum nor the offset check covers the leader epoch.
       const corrupt = bytes.slice();
       corrupt[position] = (corrupt[position] ?? 0) ^ 0x5a;
       await node.settle(writeFile(node.node.platform.disk, SEGMENT, corrupt));
@@ -69,9 +69,9 @@ describe('recovery after an unclean stop', () => {
     }
   });
 
-  test('corruption below the synced checkpoint is corruption, even in the last batch, and stays so', async () => {
+  test('an invalid batch below the recovery point is never treated as a torn tail, even if it is the last', async () => {
     const { node, bytes } = await killedNode(4);
-    await reopen(node); // recovers, and checkpoints the end
+    await reopen(node); // Recovery checkpoints the log end offset.
     node.crash('process');
     node.node.disk.rot(SEGMENT, bytes.length - 1);
     for (let i = 0; i < 2; i++) {
@@ -85,7 +85,7 @@ describe('recovery after an unclean stop', () => {
   });
 
   test.each(['since the log was made', 'since a moment ago', 'until a moment ago'])(
-    'what a power loss leaves of writes that need no sync (%s) is no corruption',
+    'unsynced writes torn by a power loss are not corruption (flush=os %s)',
     async (since) => {
       for (let seed = 0; seed < 30; seed++) {
         const node = new TestNode(seed, { segmentBytes: 3000 });
@@ -103,7 +103,7 @@ describe('recovery after an unclean stop', () => {
           await node.sync(log);
         }
         if (since === 'until a moment ago') {
-          // On a full disk, the next checkpoint is there before anything is synced.
+          // Fail the segment writes, so that the next checkpoint is written before the log is synced.
           node.node.disk.inject({ operation: 'write', code: 'ENOSPC', path: '.log', times: 100 });
           log.appendAsLeader(batch(['one more']), 1, 0);
           log.setConfig(node.config);
@@ -116,7 +116,7 @@ describe('recovery after an unclean stop', () => {
     },
   );
 
-  test('retention deletes nothing of a log before it knows the config of its topic', async () => {
+  test('retention deletes nothing until the topic config is known', async () => {
     const node = new TestNode(2, { retentionMs: -1 });
     const first = await node.openLog();
     first.appendAsLeader(batch(['a'], { timestamp: 1000 }), 1, 0);
@@ -145,7 +145,7 @@ describe('recovery after an unclean stop', () => {
     }
   });
 
-  test('a file that cannot be read is corruption of its log, and keeps no other from opening', async () => {
+  test('an unreadable file marks its log as corrupt, and other logs still open', async () => {
     for (const unreadable of ['.log', '.snapshot', 'leader-epoch-checkpoint', 'offsets-checkpoint']) {
       const { node } = await killedNode(4, { segmentBytes: 200 });
       const { directory } = await reopen(node);
@@ -173,7 +173,7 @@ describe('recovery after an unclean stop', () => {
     }
   });
 
-  test('a corrupt log is of use again after a reset or a truncation', async () => {
+  test('a corrupt log is usable again after a reset or a truncation', async () => {
     for (const repair of ['reset', 'truncate'] as const) {
       const node = new TestNode(7, { segmentBytes: 300 });
       const first = await node.openLog();
@@ -200,7 +200,7 @@ describe('recovery after an unclean stop', () => {
     }
   });
 
-  test('a clean marker left from before a crash is not believed', async () => {
+  test('a clean shutdown marker from before a crash is not trusted', async () => {
     const node = new TestNode(3);
     const log = await node.openLog();
     log.appendAsLeader(batch(['a']), 1, 0);
@@ -240,7 +240,7 @@ describe('recovery after an unclean stop', () => {
     }
   });
 
-  test('corrupt hints change nothing but the work', async () => {
+  test('corrupt auxiliary files slow recovery down but do not change its result', async () => {
     const names = ['.index', '.timeindex', '.snapshot', 'leader-epoch-checkpoint', 'offsets-checkpoint'];
     for (const name of names) {
       const node = new TestNode(11, { segmentBytes: 600, indexIntervalBytes: 100 });

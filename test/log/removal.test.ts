@@ -23,7 +23,7 @@ describe('a removed log', () => {
     }
   });
 
-  test('logs that are removed before all is written hold up no memory, neither theirs nor that of others', async () => {
+  test('logs removed with unwritten batches free their memory and do not block cache eviction', async () => {
     const node = new TestNode(4, {}, { tailCacheBytesMax: 10_000 });
     const directory = await node.open();
     for (let i = 0; i < 70; i++) {

@@ -39,7 +39,7 @@ describe('the log start', () => {
     }
   });
 
-  test('a log that retention emptied still knows its epoch and its producers', async () => {
+  test('a log emptied by retention keeps its leader epoch and producer states', async () => {
     const node = new TestNode(5, { retentionMs: 1000 });
     const directory = await node.open();
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
@@ -55,7 +55,7 @@ describe('the log start', () => {
     expect(again.appendAsLeader(batch(['a', 'b'], producer), 5, 0)).toMatchObject({ duplicate: true });
   });
 
-  test('nor does it begin at 0 again when the checkpoint is corrupt', async () => {
+  test('an emptied log does not restart at offset 0 if the checkpoint is corrupt', async () => {
     for (const stop of ['clean', 'killed']) {
       const node = new TestNode(5, { retentionMs: 1000 });
       const directory = await node.open();
@@ -73,7 +73,7 @@ describe('the log start', () => {
     }
   });
 
-  test('also where a power loss brings back some of its segments, or parts of them', async () => {
+  test('an emptied log keeps its state if a power loss restores parts of its segments', async () => {
     for (let seed = 0; seed < 20; seed++) {
       const flush = seed % 2 > 0 ? 'os' : 'sync';
       const node = new TestNode(seed, { segmentBytes: 70, retentionMs: 1000, flush });
@@ -91,7 +91,7 @@ describe('the log start', () => {
     }
   });
 
-  test('a truncation forgets no producer whose batches lie below the log start', async () => {
+  test('a truncation keeps the state of producers whose batches are below the log start', async () => {
     const node = new TestNode(8);
     const log = await node.openLog();
     const producer = { producerId: 3, producerEpoch: 1, baseSequence: 0 };
@@ -106,7 +106,7 @@ describe('the log start', () => {
   });
 
   test.each(['the disk is full when its segment is closed', 'the checkpoint is lost'])(
-    'an unclean stop forgets no producer whose records are deleted, though %s',
+    'an unclean shutdown keeps the state of producers whose records were deleted, even if %s',
     async (trouble) => {
       const node = new TestNode(5, { segmentBytes: 100 });
       const log = await node.openLog();
@@ -127,7 +127,7 @@ describe('the log start', () => {
     },
   );
 
-  test('a log that started over knows the epoch before its start, as it was told', async () => {
+  test('a log that was reset keeps the epoch given for the record before its start', async () => {
     const node = new TestNode(6);
     const log = await node.openLog();
     log.appendAsLeader(batch(['a']), 1, 0);
@@ -137,10 +137,10 @@ describe('the log start', () => {
     expect([again.logStartOffset, again.latestEpoch, again.epochAt(8)]).toEqual([9, 4, 4]);
   });
 
-  test('a log that lost its tail up to its start knows the epoch before that with its producers, or neither', async () => {
+  test('a log that lost all records above its start keeps both the preceding epoch and producer states, or neither', async () => {
     const producer = { producerId: 3, producerEpoch: 1, baseSequence: 0 };
     const epochs = new Set<number>();
-    // What a power loss leaves of the two records depends on the seed.
+    // The seed determines how much of the two records survives the power loss.
     for (let seed = 1; seed <= 10; seed++) {
       const node = new TestNode(seed, { flush: 'os' });
       const log = await node.openLog();

@@ -22,14 +22,14 @@ test('a ring behaves like an array, while it grows, wraps and shrinks', () => {
   fc.assert(property, { seed: 1 });
 });
 
-test('a ring keeps nothing alive that was taken from it', async () => {
+test('items removed from a ring can be garbage collected', async () => {
   setFlagsFromString('--expose-gc');
   const ring = new Ring<object>();
   for (let count = 0; count < 3; count++) ring.push({});
   const items = [0, 1, 2].map((index) => new WeakRef(ring.at(index) as object));
   ring.shift();
   ring.pop();
-  // A weak reference holds its target until the end of the turn that made it.
+  // A `WeakRef` keeps its target alive until the end of the job that created it.
   await new Promise(setImmediate);
   runInNewContext('gc')();
   expect(items.map((item) => item.deref())).toEqual([undefined, ring.at(0), undefined]);

@@ -11,7 +11,7 @@ async function append(node: TestNode, log: PartitionLog, count: number): Promise
   await node.sync(log);
 }
 
-/** A log of five segments with a batch each. The second one loses a bit, and nobody reads it. */
+/** Creates a log with five single-batch segments and flips a bit in the second, which no consumer reads. */
 async function withRot(isOnAnotherReplica: boolean): Promise<{ node: TestNode; log: PartitionLog }> {
   const limits = { scrubIntervalMs: HOUR_MS, tailCacheBytesMax: 0 };
   const node = new TestNode(1, { segmentBytes: 100 }, limits);
@@ -25,8 +25,8 @@ async function withRot(isOnAnotherReplica: boolean): Promise<{ node: TestNode; l
 const errors = ({ world }: TestNode) =>
   world.log.filter(({ level }) => level === 'error').map(({ message }) => message);
 
-describe('the scrub finds rot in a closed segment', () => {
-  test('once it is due, and the log goes offline to be rebuilt', async () => {
+describe('the scrubber finds bit rot in a closed segment', () => {
+  test('when the segment is due, and takes the log offline', async () => {
     const { node, log } = await withRot(true);
     await node.world.run(node.world.nowMs + HOUR_MS / 2);
     expect(log.failed).toBeUndefined();
@@ -35,7 +35,7 @@ describe('the scrub finds rot in a closed segment', () => {
     expect(errors(node)).toEqual(['The log is corrupt; taking it offline']);
   });
 
-  test('of the last copy, which says so and continues with the rest', async () => {
+  test('of the last in-sync replica, which logs an error and stays online', async () => {
     const { node, log } = await withRot(false);
     await node.world.run(node.world.nowMs + 1.5 * HOUR_MS);
     expect(errors(node)).toEqual(['Part of the log is corrupt, and no other replica is in sync']);
@@ -43,7 +43,7 @@ describe('the scrub finds rot in a closed segment', () => {
     expect((await node.read(log, 5)).nextOffset).toBe(6);
   });
 
-  test('of an earlier run soon after the start', async () => {
+  test('from before a restart, soon after startup', async () => {
     const { node } = await withRot(true);
     node.crash('process');
     const log = (await node.open()).get('AAAAAAAAAAAAAAAAAAAAAA', 0) ?? expect.fail('the log is gone');
@@ -53,7 +53,7 @@ describe('the scrub finds rot in a closed segment', () => {
   });
 });
 
-test('records below the log start may be of epochs that the log has forgotten', async () => {
+test('records below the log start pass the scrub even if their epochs are no longer cached', async () => {
   const node = new TestNode(3, { segmentBytes: 600 }, { scrubIntervalMs: HOUR_MS });
   const log = await node.openLog();
   log.setOnAllReplicas(true, true);
@@ -66,7 +66,7 @@ test('records below the log start may be of epochs that the log has forgotten', 
   expect(log.failed).toBeUndefined();
 });
 
-test('a valid log is read whole, no faster than allowed, and a stop does not wait for it', async () => {
+test('the scrubber reads all of a valid log within its rate limit and does not delay shutdown', async () => {
   const limits = { scrubIntervalMs: HOUR_MS, scrubBytesPerSecondMax: 10 };
   const node = new TestNode(2, { segmentBytes: 100 }, limits);
   const directory = await node.open();

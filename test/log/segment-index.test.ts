@@ -50,7 +50,8 @@ test('a lookup agrees with a linear scan, before and after a truncation and a ro
           for (const offset of [baseOffset, lastOffset]) {
             const floor = index.floor(offset);
             expect(floor.offset).toBeLessThanOrEqual(offset);
-            // A real batch, at most an interval and a batch before the one asked for.
+            // The result must be the start of a batch, at most one index interval plus one batch before the
+            // target.
             const at = placed.find((item) => item.position === floor.position);
             expect(at?.baseOffset).toBe(floor.offset);
             const target = placed.find((item) => item.lastOffset >= offset);
@@ -75,7 +76,7 @@ test('a lookup agrees with a linear scan, before and after a truncation and a ro
       expect(SegmentIndex.decode(...files, { ...of, endOffset: of.endOffset + 1 })).toBeUndefined();
       expect(SegmentIndex.decode(...files, { ...of, sizeBytes: of.sizeBytes + 1 })).toBeUndefined();
       expect(SegmentIndex.decode(files[0].slice(1), files[1], of)).toBeUndefined();
-      index = SegmentIndex.decode(...files, of) ?? expect.fail('refused its own files');
+      index = SegmentIndex.decode(...files, of) ?? expect.fail('rejected its own files');
       check();
     }),
   );

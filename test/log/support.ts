@@ -18,13 +18,13 @@ export interface BatchOptions {
   readonly producerEpoch?: number;
   readonly baseSequence?: number;
   readonly timestamp?: number;
-  /** The timestamp of every record. */
+  /** The key of every record. */
   readonly key?: string;
   readonly compression?: CompressionId;
   readonly transactional?: boolean;
 }
 
-/** A batch of one record per value, as a client sends it. */
+/** Builds a batch with one record per value, as a producer would send it. */
 export function batch(values: readonly string[], options: BatchOptions = {}): Uint8Array {
   const { producerId = -1, producerEpoch = -1, baseSequence = -1, timestamp = 1000 } = options;
   const { compression = COMPRESSION.none, transactional = false } = options;
@@ -34,7 +34,7 @@ export function batch(values: readonly string[], options: BatchOptions = {}): Ui
   return builder.build({ producerId, producerEpoch, baseSequence });
 }
 
-/** The values in batches, by offset. */
+/** Decodes batches into pairs of offset and value. */
 export function valuesIn(records: readonly Uint8Array[]): [offset: number, value: string][] {
   return records.flatMap((bytes) =>
     decodeRecords(bytes).map(({ offset, value }): [number, string] => [
@@ -48,7 +48,7 @@ function config(changes: Partial<LogConfig> = {}): LogConfig {
   return { ...DEFAULT_LOG_CONFIG, retentionMs: -1, ...changes };
 }
 
-/** One simulated machine with a log directory, across its crashes. */
+/** A simulated machine whose log directory persists across crashes. */
 export class TestNode {
   readonly world: SimWorld;
   readonly node: SimNode;
@@ -81,7 +81,7 @@ export class TestNode {
     return this.world.settle(promise);
   }
 
-  /** Lets everything that was appended reach the disk. */
+  /** Runs the simulation until all appended records are synced. */
   async sync(log: PartitionLog): Promise<void> {
     const isSynced = () => log.syncedOffset === log.logEndOffset && log.failed === undefined;
     if (!(await this.world.runUntil(isSynced, 60_000))) throw new Error('the log was not synced');
@@ -93,7 +93,7 @@ export class TestNode {
     this.node.restart();
   }
 
-  /** Returns the log that the next process finds. */
+  /** Crashes the node, restarts it and returns the recovered log. */
   async reopenLog(after: 'process' | 'power'): Promise<PartitionLog> {
     this.crash(after);
     const log = (await this.open()).get(TOPIC, 0);
@@ -110,7 +110,7 @@ export class TestNode {
     return this.settle(Promise.resolve(log.read(offset, bytesMax, endOffset)));
   }
 
-  /** Everything in the log, by offset. */
+  /** Returns the offset and value of every record in the log. */
   async readAll(log: PartitionLog, bytesMax = 2 ** 20): Promise<[number, string][]> {
     const values: [number, string][] = [];
     for (let offset = log.logStartOffset; offset < log.logEndOffset; ) {

@@ -18,7 +18,7 @@ async function openLog() {
       await node.sync(log);
     }
   };
-  /** Reads the last batches, and returns where they came from. */
+  /** Reads the last batches and returns whether they came from memory or from disk. */
   const readLast = async (batches: number) => {
     const read = log.read(log.logEndOffset - batches, MIB, log.logEndOffset);
     expect((await node.settle(Promise.resolve(read))).nextOffset).toBe(log.logEndOffset);
@@ -37,24 +37,24 @@ async function openLog() {
 }
 
 describe('the tail cache', () => {
-  test('keeps little while readers keep up', async () => {
+  test('stays small while readers keep up', async () => {
     const { directory, follow } = await openLog();
     expect(await follow(40, 1)).not.toContain('disk');
     expect(directory.tailCacheBytes).toBe(256 * KIB);
   });
 
-  test('serves a reader that lags, from its second read on', async () => {
+  test('serves a lagging reader from its second read on', async () => {
     const { follow } = await openLog();
     expect(await follow(12, 12)).toEqual(['disk', ...Array(11).fill('memory')]);
   });
 
-  test('still serves such a reader when it is a third late', async () => {
+  test('still serves a lagging reader whose lag grows by a third', async () => {
     const { follow } = await openLog();
     await follow(12, 12);
     expect(await follow(1, 16)).toEqual(['memory']);
   });
 
-  test('shrinks again once that reader has gone', async () => {
+  test('shrinks after a lagging reader stops reading', async () => {
     const { directory, follow, append } = await openLog();
     await follow(3, 20);
     expect(directory.tailCacheBytes).toBeGreaterThan(MIB);

@@ -89,7 +89,7 @@ describe('a batch without a max timestamp', () => {
     expect(log.logStartOffset).toBe(6);
   });
 
-  test('is looked for also where a release that believed the header wrote the index', () => {
+  test('is found even if an older release built the index from the batch headers', () => {
     const index = new SegmentIndex(0, 4096);
     index.add({ baseOffset: 0, lastOffset: 1, sizeBytes: 100, maxTimestamp: -1 });
     const of = { baseOffset: 0, endOffset: 2, sizeBytes: 100, intervalBytes: 4096 };
@@ -97,8 +97,8 @@ describe('a batch without a max timestamp', () => {
   });
 });
 
-describe('a time far ahead', () => {
-  test('is rejected with the time, the limit and the likely cause', async () => {
+describe('a timestamp far in the future', () => {
+  test('is rejected with a message that gives its value, the limit and the likely cause', async () => {
     const { log } = await logWith([]);
     const append = (timestamp: number) => () => log.appendAsLeader(batch(['a'], { timestamp }), 1, NOW_MS);
     append(NOW_MS + HOUR_MS)();
@@ -117,14 +117,14 @@ describe('a time far ahead', () => {
     expect(log.logEndOffset).toBe(1);
   });
 
-  test('is taken where the topic allows it, and where the broker writes its own', async () => {
+  test('is accepted if the topic config allows it or uses LogAppendTime', async () => {
     const far = () => batch(['a'], { timestamp: NOW_MS * 1000 });
     const { log } = await logWith([far()], { timestampAfterMaxMs: 2 ** 63 });
     expect(log.logEndOffset).toBe(1);
     expect((await logWith([far()], { timestampType: 'LogAppendTime' })).log.logEndOffset).toBe(1);
   });
 
-  test('that was stored before holds no retention up', async () => {
+  test('does not block retention if it is already stored', async () => {
     const values = ['x'.repeat(200)];
     const stored = [NOW_MS * 1000, NOW_MS, NOW_MS + HOUR_MS].map((timestamp) => batch(values, { timestamp }));
     const { node, log } = await logWith(stored, { timestampAfterMaxMs: 2 ** 63, retentionMs: HOUR_MS });
@@ -136,11 +136,11 @@ describe('a time far ahead', () => {
   });
 });
 
-describe('a time far behind', () => {
+describe('a timestamp far in the past', () => {
   const old = (...agoMs: number[]) =>
     withMaxTimestamp(withoutMaxTimestamp(agoMs.map((ms) => (ms < 0 ? ms : NOW_MS - ms))), NOW_MS);
 
-  test('is rejected where the topic says so, and each record at fault is named', async () => {
+  test('is rejected if the topic sets a limit, and the error lists each invalid record', async () => {
     const { log } = await logWith([old(HOUR_MS, 0, -1)], { timestampBeforeMaxMs: HOUR_MS });
     expect(log.logEndOffset).toBe(3);
     const rejected = { code: 'INVALID_TIMESTAMP', indexes: [0, 2] };
@@ -150,7 +150,7 @@ describe('a time far behind', () => {
     expect(log.logEndOffset).toBe(3);
   });
 
-  test('is taken by default, and where the broker writes its own', async () => {
+  test('is accepted by default and with LogAppendTime', async () => {
     expect((await logWith([old(NOW_MS)])).log.logEndOffset).toBe(1);
     const changes = { timestampBeforeMaxMs: 0, timestampType: 'LogAppendTime' } as const;
     expect((await logWith([old(HOUR_MS)], changes)).log.logEndOffset).toBe(1);

@@ -1,4 +1,6 @@
-/** Transactions in one log: what read_committed may read, and which transactions it skips. */
+/**
+ * Tests the last stable offset and the aborted transactions that a log reports to `read_committed` consumers.
+ */
 
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
@@ -10,7 +12,7 @@ import { type BatchOptions, batch, PARTITION_DIR, TestNode, TOPIC } from './supp
 
 const EPOCH = 1;
 
-/** Appends to a transaction that the coordinator knows of. */
+/** Appends a transactional batch as if the coordinator had verified it. */
 function write(log: PartitionLog, producerId: number, baseSequence = 0, producerEpoch = 0, size = 1): number {
   const values = Array.from({ length: size }, (_, i) => `${producerId} ${baseSequence + i}`);
   const options: BatchOptions = { producerId, producerEpoch, baseSequence, transactional: true };
@@ -30,7 +32,7 @@ function end(
 
 const rejected = (code: string) => expect.objectContaining({ code });
 
-test('a marker is read as it was written', () => {
+test('a transaction marker survives encoding and decoding', () => {
   for (const isCommit of [true, false]) {
     const marker = { producerId: 5, producerEpoch: 3, isCommit, coordinatorEpoch: 9 };
     const bytes = encodeMarker(marker, 77);
@@ -45,7 +47,7 @@ test('a marker is read as it was written', () => {
 });
 
 describe('the last stable offset', () => {
-  test('waits at the oldest open transaction, until its marker is replicated', async () => {
+  test('stays at the oldest open transaction until its marker is replicated', async () => {
     const log = await new TestNode(1).openLog();
     write(log, 1);
     write(log, 2);
@@ -73,7 +75,7 @@ describe('the last stable offset', () => {
 });
 
 describe('a transactional batch is rejected', () => {
-  test('unless its transaction is open here, or the coordinator knows of it', async () => {
+  test('unless its transaction is open on the partition or verified by the coordinator', async () => {
     const log = await new TestNode(1).openLog();
     const send = (baseSequence: number, producerEpoch = 0, transactional = true) =>
       log.appendAsLeader(
@@ -91,7 +93,7 @@ describe('a transactional batch is rejected', () => {
     expect(send(1)).toMatchObject({ baseOffset: 1, duplicate: true });
   });
 
-  test('if a marker was written while the coordinator was asked (KIP-890)', async () => {
+  test('if a marker was written during verification (KIP-890)', async () => {
     const log = await new TestNode(1).openLog();
     const late = batch(['late'], { producerId: 1, producerEpoch: 0, baseSequence: 0, transactional: true });
     for (let i = 0; i < 2; i++) {
@@ -105,7 +107,7 @@ describe('a transactional batch is rejected', () => {
     expect(log.logEndOffset).toBe(1);
   });
 
-  test('but not for the marker of the transaction before, if each has an epoch of its own', async () => {
+  test('but not because of the previous marker, if each transaction has its own epoch', async () => {
     const log = await new TestNode(1).openLog();
     write(log, 1);
     const next = (producerEpoch: number) => {
@@ -119,7 +121,7 @@ describe('a transactional batch is rejected', () => {
     expect(() => next(1)).toThrow(rejected('INVALID_PRODUCER_EPOCH'));
   });
 
-  test('if it comes from a zombie', async () => {
+  test('if its producer has been fenced', async () => {
     const log = await new TestNode(1).openLog();
     write(log, 1);
     end(log, 1, false, { producerEpoch: 1 });
@@ -132,12 +134,13 @@ describe('a marker', () => {
     const log = await new TestNode(1).openLog();
     write(log, 1);
     for (let i = 0; i < 3; i++) expect(end(log, 1, true)).toBe(2);
-    // A coordinator that takes over repeats it. With an epoch per transaction, it is known to be the same.
+    // A new coordinator resends the marker. It is detected as a duplicate only if each transaction has its
+    // own epoch.
     expect(end(log, 1, true, { coordinatorEpoch: 2 })).toBe(3);
     expect(end(log, 1, true, { coordinatorEpoch: 3, transactionVersion: 2 })).toBe(3);
   });
 
-  test('is known to a replica that starts over behind it', async () => {
+  test('is reflected in the producer states of a replica that restarts its log after it', async () => {
     const node = new TestNode(1, { segmentBytes: 100 });
     const log = await node.openLog();
     const marker = { producerEpoch: 1, transactionVersion: 2 };
@@ -153,7 +156,7 @@ describe('a marker', () => {
     expect(() => write(replica, 1, 1)).toThrow(rejected('INVALID_PRODUCER_EPOCH'));
   });
 
-  test('of a replaced coordinator or producer is rejected', async () => {
+  test('from a fenced coordinator or producer is rejected', async () => {
     const log = await new TestNode(1).openLog();
     write(log, 1, 0, 4);
     end(log, 1, true, { producerEpoch: 5, coordinatorEpoch: 2, transactionVersion: 2 });
@@ -200,7 +203,7 @@ const steps = fc.array(fc.tuple(fc.constantFrom(...STEPS), fc.integer({ min: 0, 
   maxLength: 40,
 });
 
-/** The small cache of this test does not have the transactions of all segments at once. */
+/** A case in which the transactions of all segments do not fit into the test's small cache together. */
 const threeSegments: [number, [Step, number][]] = [
   0,
   [
@@ -223,7 +226,7 @@ const threeSegments: [number, [Step, number][]] = [
   ].map(([step, n]) => [step, n]),
 ];
 
-test('what a log knows of transactions is what its records say: after restarts, truncations and retention', async () => {
+test('the transaction state of a log matches its records after restarts, truncations and retention', async () => {
   await fc.assert(
     fc.asyncProperty(fc.integer(), steps, async (seed, list) => {
       const node = new TestNode(

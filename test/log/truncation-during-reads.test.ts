@@ -6,7 +6,7 @@ import { batch, TestNode, TOPIC, valuesIn } from './support.ts';
 const AT = 25;
 const END = 60;
 
-/** Operations that load the index of a segment that no longer has one in memory, nor on disk. */
+/** Operations that rebuild a segment's index if it is neither in memory nor on disk. */
 const readers: Record<string, (log: PartitionLog, directory: LogDirectory) => unknown> = {
   'a read': (log) => log.read(AT - 5, 1, AT),
   'a search': (log) => log.offsetForTimestamp(AT + 5),
@@ -14,7 +14,7 @@ const readers: Record<string, (log: PartitionLog, directory: LogDirectory) => un
 };
 
 test.each(Object.keys(readers))(
-  'what %s learns of a segment that is cut meanwhile misleads nobody',
+  'an index loaded by %s is not reused if its segment was truncated concurrently',
   async (kind) => {
     for (let seed = 0; seed < 40; seed++) {
       const node = new TestNode(
@@ -53,7 +53,7 @@ test.each(Object.keys(readers))(
   },
 );
 
-test('a search continues behind segments that retention removes meanwhile', async () => {
+test('a timestamp search skips segments that retention deletes concurrently', async () => {
   for (let seed = 0; seed < 60; seed++) {
     const changes = { segmentBytes: 300, retentionBytes: 1000 };
     const node = new TestNode(seed, changes, { tailCacheBytesMax: 0, openFilesMax: 0 });

@@ -8,8 +8,8 @@ const member = (id: number, clusterId: string): [number, PeerResponse] => [
   { directoryId: `d${id}`, cluster: { clusterId, voters: [self] } },
 ];
 
-describe('what a blank node does', () => {
-  it('creates the cluster as the lowest voter, once everybody is known to be blank', () => {
+describe('a node with an empty data directory', () => {
+  it('creates the cluster if it has the lowest id and no voter belongs to a cluster', () => {
     expect(decideBootstrap(self, [1, 2, 3], new Map([blank(2), blank(3)]))).toEqual({
       kind: 'create',
       voters: [1, 2, 3].map((id) => ({ id, directoryId: `d${id}` })),
@@ -17,7 +17,7 @@ describe('what a blank node does', () => {
     expect(decideBootstrap(self, [1], new Map())).toMatchObject({ kind: 'create', voters: [self] });
   });
 
-  it('waits while a voter is silent, and for the lowest one to begin', () => {
+  it('waits for all voters to respond, and for the lowest id to create the cluster', () => {
     expect(decideBootstrap(self, [1, 2, 3], new Map([blank(2)]))).toMatchObject({
       kind: 'wait',
       reason: expect.stringContaining('voter 3'),
@@ -32,7 +32,7 @@ describe('what a blank node does', () => {
     expect(decideBootstrap(outsider, [1, 2], new Map([blank(1), blank(2)]))).toMatchObject({ kind: 'wait' });
   });
 
-  it('joins what a single peer knows, whoever else is silent', () => {
+  it('joins the cluster of any one peer, even if the others do not respond', () => {
     const decision = decideBootstrap(self, [1, 2, 3], new Map([member(3, 'A')]));
     expect(decision).toMatchObject({ kind: 'join', membership: { clusterId: 'A' } });
   });

@@ -10,9 +10,9 @@ async function led() {
   return { cluster, leader, others, leaderId };
 }
 
-test('many callers share the proof that this node still leads', async () => {
+test('concurrent callers share a leadership confirmation', async () => {
   const { cluster, leader, others } = await led();
-  const asked = others.map(([, { raft }]) => vi.spyOn(raft, 'handle'));
+  const spies = others.map(([, { raft }]) => vi.spyOn(raft, 'handle'));
   let confirmed = 0;
   for (let ms = 0; ms < 100; ms++) {
     for (let caller = 0; caller < 10; caller++)
@@ -23,10 +23,10 @@ test('many callers share the proof that this node still leads', async () => {
   }
   await cluster.world.run(cluster.world.nowMs + 50);
   expect(confirmed).toBe(1000);
-  for (const { mock } of asked) expect(mock.calls.length).toBeLessThan(15);
+  for (const { mock } of spies) expect(mock.calls.length).toBeLessThan(15);
 });
 
-test('a proof that was in flight before the call does not count', async () => {
+test('a confirmation that started before the call is not reused', async () => {
   const { cluster, leader, others, leaderId } = await led();
   await cluster.world.run(cluster.world.nowMs + 100);
   const before = leader.raft.confirmLeadership();

@@ -77,7 +77,7 @@ function keepProposing(sim: QuorumSim, everyMs: number): void {
 }
 
 describe('the core under generated faults', () => {
-  it('stays safe after every event, and gets going again once healed', () => {
+  it('is safe after every event and makes progress once the faults end', () => {
     let elections = 0;
     let committed = 0;
     let confirmed = 0;
@@ -107,7 +107,7 @@ describe('the core under generated faults', () => {
     expect(confirmed).toBeGreaterThan(5000);
   });
 
-  it('replays a seed to the same notes', () => {
+  it('produces the same log messages for the same seed', () => {
     const trace = () => {
       const sim = new QuorumSim({
         seed: 7,

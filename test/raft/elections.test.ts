@@ -4,7 +4,7 @@ import { electionsStarted, followersOf, leaderOf, settled } from './support/step
 
 describe('pre-vote and check-quorum (thesis 6.2, 9.6)', () => {
   it.each(['in', 'out'])(
-    'resigns when its messages %s are lost, after at most two elections',
+    'replaces a leader within two elections if its %sbound messages are lost',
     (direction) => {
       for (let seed = 0; seed < 20; seed++) {
         const sim = settled(3, { seed });
@@ -26,7 +26,7 @@ describe('pre-vote and check-quorum (thesis 6.2, 9.6)', () => {
 });
 
 describe('leaving (thesis 3.10)', () => {
-  it('replaces a dead leader soon after the hint, and shrugs off a wrong one', () => {
+  it('replaces a dead leader soon after a hint that it is down, and tolerates a wrong hint', () => {
     const sim = settled();
     const old = leaderOf(sim);
     const others = followersOf(sim);

@@ -14,7 +14,7 @@ async function startedCluster(seed: number, voters = 3, limits = {}) {
 }
 
 describe('first start', () => {
-  it('makes one cluster of three blank nodes, and elects in a fraction of a second', async () => {
+  it('forms one cluster from three empty nodes and elects a leader in a fraction of a second', async () => {
     const times: number[] = [];
     for (let seed = 0; seed < 20; seed++) {
       const cluster = new NodeCluster({ seed, voters: 3 });
@@ -34,7 +34,7 @@ describe('first start', () => {
     expect(times[10]).toBeLessThan(45);
   });
 
-  it('waits, and says for whom, until every configured voter has responded', async () => {
+  it('waits for every configured voter and reports which ones are missing', async () => {
     const cluster = new NodeCluster({ seed: 1, voters: 3 });
     cluster.start(1);
     cluster.start(3);
@@ -47,7 +47,7 @@ describe('first start', () => {
     expect(cluster.get(1).raft.bootstrapBlocked()).toBeUndefined();
   });
 
-  it('makes at most one cluster, whenever nodes start, die and return on the way', async () => {
+  it('creates at most one cluster, even if nodes crash and restart during the bootstrap', async () => {
     await fc.assert(
       fc.asyncProperty(
         fc.integer(),
@@ -87,14 +87,15 @@ describe('first start', () => {
     expect(cluster.world.log.map(({ message }) => message)).toContain(
       'This node is a voter under a different directory id, so it runs as an observer and the quorum is one voter short',
     );
-    // Two of three voters are left; without one more of them nobody can be elected, whatever the observer says.
+    // Two of the three voters remain. If another one fails, no leader can be elected, because the observer
+    // has no vote.
     const other = cluster.voters.find((id) => id !== wiped && cluster.get(id).raft.role === 'leader') ?? 1;
     cluster.kill(other);
     await cluster.world.run(cluster.world.nowMs + 10_000);
     expect(cluster.leader()).toBeUndefined();
   });
 
-  it('fails to start blank when it is known to belong to a cluster, and in another cluster than that', async () => {
+  it('fails if a cluster id is expected but the directory is empty or belongs to another cluster', async () => {
     const cluster = await startedCluster(3);
     const clusterId = cluster.get(1).raft.clusterId ?? '';
     cluster.wipe(1);
@@ -108,7 +109,7 @@ describe('first start', () => {
     expect(foreign.startError).toMatchObject({ code: 'FOREIGN_CLUSTER' });
   });
 
-  it('starts alone when told to', async () => {
+  it('creates a single-voter cluster with bootstrapAlone', async () => {
     const cluster = new NodeCluster({ seed: 4, voters: 3 });
     cluster.start(2, { bootstrapAlone: true });
     const leader = await cluster.untilLeader();
@@ -119,7 +120,7 @@ describe('first start', () => {
 });
 
 describe('leaving', () => {
-  it('replaces a killed leader in about 150 ms when its port refuses', async () => {
+  it('replaces a killed leader in about 150 ms if its port refuses connections', async () => {
     const times: number[] = [];
     for (let seed = 0; seed < 20; seed++) {
       const cluster = await startedCluster(seed);
@@ -137,7 +138,7 @@ describe('leaving', () => {
     expect(times.at(-1)).toBeLessThan(600);
   });
 
-  it('hands over before it stops: one election, at once, nothing lost', async () => {
+  it('transfers leadership at shutdown with one immediate election and no lost entries', async () => {
     for (let seed = 0; seed < 10; seed++) {
       const cluster = await startedCluster(seed);
       const { raft } = await cluster.untilLeader();
@@ -168,7 +169,7 @@ describe('leaving', () => {
 });
 
 describe('the driver', () => {
-  it('takes another snapshot where the one that a replica waits for is corrupt', async () => {
+  it('takes a new snapshot if the one that a replica needs is corrupt', async () => {
     // This must also work if nothing was applied since the snapshot.
     for (const lastIndex of [20, 50]) {
       const limits = { snapshotEntries: 20, trailingEntries: 5, snapshotChunkBytes: 64 };
@@ -191,7 +192,7 @@ describe('the driver', () => {
     }
   });
 
-  it('does other things while it takes a snapshot', async () => {
+  it('yields to the event loop while it takes a snapshot', async () => {
     const cluster = await startedCluster(1, 3, { snapshotEntries: 5 });
     const { raft, log } = await cluster.untilLeader();
     const { timers } = cluster.machine(raft.leaderId ?? 0).platform;
@@ -208,7 +209,7 @@ describe('the driver', () => {
     expect(done).toEqual(['a part', 'something else', 'a part']);
   });
 
-  it('applies large entries in their places, though messages to others go before them', async () => {
+  it('applies large entries in order, although it sends pending messages first', async () => {
     const isLarge = fc.array(fc.boolean(), { minLength: 2, maxLength: 8 });
     await fc.assert(
       fc.asyncProperty(fc.integer(), isLarge, async (seed, entries) => {
@@ -234,7 +235,7 @@ describe('the driver', () => {
     );
   });
 
-  it('acknowledges only what is on disk', async () => {
+  it('acknowledges only entries that are on disk', async () => {
     const cluster = await startedCluster(6);
     const { raft: leader } = await cluster.untilLeader();
     const [id, candidate] = cluster.voters.filter((voter) => voter !== leader.leaderId);
@@ -250,7 +251,7 @@ describe('the driver', () => {
       candidateEpoch: leader.epoch + 7,
     };
     const log = { lastEpoch: 99, lastIndex: 99, preVote: false, transfer: false };
-    void raft.handle(Vote, { ...target, ...vote, ...log }).then((answer) => responses.push(answer));
+    void raft.handle(Vote, { ...target, ...vote, ...log }).then((response) => responses.push(response));
     await cluster.world.run(cluster.world.nowMs + 500);
     expect(raft.epoch).toBe(leader.epoch + 7);
     expect(responses).toEqual([]);
@@ -258,20 +259,24 @@ describe('the driver', () => {
     expect(responses).toMatchObject([{ errorCode: 0, voteGranted: true }]);
   });
 
-  it('rejects requests meant for another cluster, or for the disk that it had before', async () => {
+  it('rejects requests for another cluster id or its previous directory id', async () => {
     const cluster = await startedCluster(7);
     const { raft } = cluster.get(1);
     const self = raft.describe()?.voters.find((voter) => voter.id === 1);
     const target = { clusterId: raft.clusterId ?? '', voterId: 1, voterDirectoryId: self?.directoryId ?? '' };
     const end = { leaderId: 2, leaderEpoch: 1 };
-    const ask = (change: Partial<typeof target>) =>
+    const sendRequest = (change: Partial<typeof target>) =>
       raft.handle(EndQuorumEpoch, { ...target, ...end, ...change });
-    expect(await ask({})).toMatchObject({ errorCode: 0 });
-    await expect(ask({ clusterId: 'another' })).rejects.toMatchObject({ code: 'INCONSISTENT_CLUSTER_ID' });
-    await expect(ask({ voterDirectoryId: 'another' })).rejects.toMatchObject({ code: 'INVALID_VOTER_KEY' });
+    expect(await sendRequest({})).toMatchObject({ errorCode: 0 });
+    await expect(sendRequest({ clusterId: 'another' })).rejects.toMatchObject({
+      code: 'INCONSISTENT_CLUSTER_ID',
+    });
+    await expect(sendRequest({ voterDirectoryId: 'another' })).rejects.toMatchObject({
+      code: 'INVALID_VOTER_KEY',
+    });
   });
 
-  it('rejects proposals that are too large, too many, or made elsewhere', async () => {
+  it('rejects proposals that are too large, too numerous or sent to a follower', async () => {
     const cluster = await startedCluster(8, 3, { proposalBytesMax: 10, proposalsPendingMax: 3 });
     const { raft } = await cluster.untilLeader();
     const follower = cluster.voters.find((id) => id !== raft.leaderId) ?? 0;
@@ -294,7 +299,7 @@ const fault = fc.record({
 });
 
 describe('real nodes on simulated machines', () => {
-  it('keep every applied line through kills, power losses with unsynced data, and cuts', async () => {
+  it('keep every applied entry through kills, power losses and network partitions', async () => {
     await fc.assert(
       fc.asyncProperty(fc.integer(), fc.array(fault, { maxLength: 25 }), async (seed, faults) => {
         const limits = {

@@ -14,7 +14,7 @@ import {
 } from './support/steps.ts';
 
 describe('replication (Raft 5.3, 5.4.2)', () => {
-  it('tells a leader that it was replaced before it applies what its successor committed', () => {
+  it('notifies a deposed leader before applying the entries of its successor', () => {
     const sim = settled();
     const old = sim.replica(leaderOf(sim));
     sim.propose(old.key.id, 'never sent');
@@ -29,11 +29,11 @@ describe('replication (Raft 5.3, 5.4.2)', () => {
     expect(old.applied).toEqual(sim.replica(leaderOf(sim)).applied);
   });
 
-  it('takes nothing for synced that was rewritten meanwhile, across two truncations (append ABA)', () => {
+  it('does not mark rewritten entries as synced after two truncations (append ABA)', () => {
     const core = lone();
     const first = find(request(core, 2, append(1, 0, 0, [entry(1, 1), entry(2, 1)])), 'persist');
     const second = find(request(core, 3, append(2, 0, 0, [entry(1, 2)])), 'persist');
-    // The very entries of epoch 1 come back, from a leader of epoch 3 that had them.
+    // The leader of epoch 3 sends the original entries of epoch 1 again.
     const third = find(request(core, 2, append(3, 0, 0, [entry(1, 1), entry(2, 1)])), 'persist');
     const done = ({ epoch, index, generation }: typeof first) =>
       core.step({ kind: 'persisted', epoch, index, generation }, 1);
@@ -45,7 +45,7 @@ describe('replication (Raft 5.3, 5.4.2)', () => {
     expect(core.state.log.syncedIndex).toBe(2);
   });
 
-  it('backs up over a whole epoch per round trip', () => {
+  it('skips a whole conflicting epoch per round trip', () => {
     const leader = new LogView(
       { index: 0, epoch: 0, voterSet },
       [1, 1, 1, 4, 4, 5, 5, 6, 6, 6].map((e, i) => entry(i + 1, e)),
@@ -54,7 +54,7 @@ describe('replication (Raft 5.3, 5.4.2)', () => {
       { index: 0, epoch: 0, voterSet },
       [1, 1, 1, 2, 2, 2, 3, 3, 3, 3, 3].map((e, i) => entry(i + 1, e)),
     );
-    // Figure 7 (f): the leader tries (10, epoch 6).
+    // As in Raft figure 7 (f), the leader first probes index 10 with epoch 6.
     const hint = follower.lastAtOrBefore(10, 6);
     expect(hint).toEqual({ index: 10, epoch: 3 });
     expect(leader.lastAtOrBefore(hint.index, hint.epoch)).toEqual({ index: 3, epoch: 1 });
@@ -67,13 +67,13 @@ describe('replication (Raft 5.3, 5.4.2)', () => {
     expect(() => request(core, 3, append(2, 1, 1, [entry(2, 2)]))).toThrow(/committed entry 2/);
   });
 
-  it('crashes when two leaders speak in one epoch', () => {
+  it('crashes if it sees two leaders in one epoch', () => {
     const core = lone();
     request(core, 2, append(1, 0, 0, []));
     expect(() => request(core, 3, append(1, 0, 0, []))).toThrow(/two leaders in epoch 1/);
   });
 
-  it('pipelines appends up to the window, each up to its size', () => {
+  it('pipelines appends within the in-flight and size limits', () => {
     const sim = settled(3);
     const leader = leaderOf(sim);
     let inFlightMax = 0;
@@ -91,8 +91,8 @@ describe('replication (Raft 5.3, 5.4.2)', () => {
   });
 });
 
-describe('a disk that loses what it had synced', () => {
-  it('is brought up to date again, and told of', () => {
+describe('a replica that loses synced entries', () => {
+  it('catches up again, and the leader logs the loss', () => {
     const sim = settled();
     const [victim = 0] = followersOf(sim);
     const { durable } = sim.replica(victim);
@@ -125,7 +125,7 @@ describe('snapshots (Raft 7)', () => {
     }
   });
 
-  it('brings a replica that missed everything up by chunks, through losses', () => {
+  it('sends a snapshot in chunks to a lagging replica despite lost messages', () => {
     const sim = settled(3, { snapshotEvery: 10, observers: 1 });
     const late = followersOf(sim)[0] ?? 0;
     sim.crash(late);
@@ -142,7 +142,7 @@ describe('snapshots (Raft 7)', () => {
 });
 
 describe('observers', () => {
-  it('follow a new leader as soon as there is one, though voters named the dead one meanwhile', () => {
+  it('follow a new leader promptly, even if voters reported the dead leader in the meantime', () => {
     for (let seed = 1; seed <= 20; seed++) {
       const sim = settled(3, { seed, observers: 1 });
       const old = leaderOf(sim);

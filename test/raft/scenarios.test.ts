@@ -20,7 +20,7 @@ for (const file of readdirSync(directory)) {
   });
 }
 
-it('rejects a step that does not exist or finds nothing to do, and a trace that belongs to none', () => {
+it('rejects unknown steps, steps with no effect, and traces without a step', () => {
   const run = (text: string) => () => [...runScenario(text)];
   expect(run('nodes 3\nshake 2')).toThrow(/line 2, 'shake 2': no such step/);
   expect(run('nodes 3\ndeliver 1->2')).toThrow(/line 2, 'deliver 1->2': no such message/);

@@ -53,7 +53,7 @@ async function writeFrames() {
     [[entry(1, 1), entry(2, 1)], { epoch: 1, votedFor: { id: 1, directoryId: 'd1' } }],
     [[entry(3, 1), entry(4, 1), entry(5, 1)], undefined],
     [[], { epoch: 2, votedFor: undefined }],
-    // Overwrites 3, and with it drops 4 and 5.
+    // This frame overwrites entry 3, which also removes entries 4 and 5.
     [[entry(3, 2)], undefined],
     [[entry(4, 2, 'a longer payload, so that a cut may fall within it')], { epoch: 3, votedFor: undefined }],
   ];
@@ -77,7 +77,7 @@ async function writeFrames() {
 }
 
 describe('the write-ahead log', () => {
-  it('recovers the longest prefix of complete frames after a cut at every byte', async () => {
+  it('recovers the longest prefix of complete frames after truncation at any byte', async () => {
     const { disk, states } = await writeFrames();
     const bytes = disk.files.get(WAL) ?? new Uint8Array(0);
     for (let length = 0; length <= bytes.length; length++) {
@@ -107,7 +107,7 @@ describe('the write-ahead log', () => {
     }
   });
 
-  it('rejects a log whose entries are of an epoch above the one that is noted for votes', async () => {
+  it('rejects a log with entries from a higher epoch than its hard state', async () => {
     const disk = new MemoryDisk();
     const { storage } = await open(disk);
     await storage.initialize('cluster', VOTERS);
@@ -131,7 +131,7 @@ describe('the write-ahead log', () => {
     await expect(open(disk)).rejects.toMatchObject({ code: 'RAFT_LOG_CORRUPT' });
   });
 
-  it('does not resurrect a tail whose truncation lies at or below the snapshot (etcd 22442)', async () => {
+  it('does not resurrect entries truncated at or below the snapshot (etcd 22442)', async () => {
     const disk = new MemoryDisk();
     const { storage } = await open(disk);
     await storage.initialize('cluster', VOTERS);
@@ -148,12 +148,12 @@ describe('the write-ahead log', () => {
     expect(recovered?.entries).toEqual([]);
   });
 
-  it('keeps what is appended after a log that did not lead up to an installed snapshot', async () => {
+  it('keeps new entries if the old log does not connect to an installed snapshot', async () => {
     const disk = new MemoryDisk();
     const { storage } = await open(disk);
     await storage.initialize('cluster', VOTERS);
     await persist(storage, [entry(1, 1), entry(2, 1)], { epoch: 5, votedFor: undefined });
-    // The snapshot's file became durable, and the process died before the log said so.
+    // Simulate a crash after the snapshot file is durable but before the reset record is written.
     await storage.saveSnapshot({ index: 10, epoch: 4, voterSet }, [new Uint8Array(3)]);
     await storage.close();
     const second = await open(disk);
@@ -163,7 +163,7 @@ describe('the write-ahead log', () => {
     expect((await open(disk)).recovered?.entries).toEqual([entry(11, 5)]);
   });
 
-  it('opens after a crash between an installed snapshot and the round that it came with', async () => {
+  it('recovers from a crash between writing an installed snapshot and its WAL frame', async () => {
     const disk = new MemoryDisk();
     const { storage } = await open(disk);
     await storage.initialize('cluster', VOTERS);
@@ -173,7 +173,7 @@ describe('the write-ahead log', () => {
       await rename(from, to);
       crashed.push(disk.copy());
     };
-    // The first that a new node hears of the leader's epoch may be the snapshot itself.
+    // A new node may first learn the leader's epoch from the snapshot itself.
     const meta = { index: 10, epoch: 4, sizeBytes: 0, crc: 0, voterSet };
     const effect: PersistEffect = {
       kind: 'persist',
@@ -192,7 +192,7 @@ describe('the write-ahead log', () => {
     }
   });
 
-  it('joins everything that arrives during a sync into the next flush', async () => {
+  it('groups all writes that arrive during an fsync into the next flush', async () => {
     const disk = new MemoryDisk();
     const { storage } = await open(disk);
     await storage.initialize('cluster', VOTERS);
@@ -202,7 +202,7 @@ describe('the write-ahead log', () => {
     expect(disk.syncs - before).toBe(1);
   });
 
-  it('exits the process on a failed sync, and promises nothing', async () => {
+  it('exits the process after a failed fsync without acknowledging the write', async () => {
     const disk = new MemoryDisk();
     const crashes: Error[] = [];
     const { storage } = await open(disk, {}, crashes);
@@ -239,8 +239,8 @@ const operation = fc.oneof(
   { weight: 2, arbitrary: fc.record({ kind: fc.constant('reopen' as const) }) },
 );
 
-describe('recovery against a dumb model', () => {
-  it('equals memory after any run of appends, overwrites, snapshots, installs and restarts', async () => {
+describe('recovery', () => {
+  it('matches an in-memory model after any sequence of appends, overwrites, snapshots, installs and restarts', async () => {
     await fc.assert(
       fc.asyncProperty(fc.array(operation, { maxLength: 40 }), async (operations) => {
         const disk = new MemoryDisk();
@@ -304,8 +304,8 @@ describe('recovery against a dumb model', () => {
   });
 });
 
-describe('other releases', () => {
-  it('find the voters where the first ones looked for them', async () => {
+describe('compatibility with other releases', () => {
+  it('snapshots keep the voters in the field that the oldest releases read', async () => {
     const disk = new MemoryDisk();
     const { storage } = await open(disk);
     await storage.initialize('cluster', VOTERS);
@@ -316,7 +316,7 @@ describe('other releases', () => {
     expect(JSON.parse(text)).toMatchObject({ voters: VOTERS });
   });
 
-  it('write records that this one does not know: it stops, rather than to cut them off', async () => {
+  it('an unknown record type fails startup instead of being truncated', async () => {
     const frame = encodeFrame([{ kind: 'entry', entry: entry(1, 1) }], 1, 0);
     frame[16] = 9;
     new DataView(frame.buffer).setUint32(0, crc32c(frame, 4));
@@ -325,7 +325,7 @@ describe('other releases', () => {
 });
 
 describe('the voter set', () => {
-  it('is recovered with its entry, and with the snapshot that replaced the entry', async () => {
+  it('is recovered from its entry, or from the snapshot that replaced the entry', async () => {
     const disk = new MemoryDisk();
     const { storage } = await open(disk);
     await storage.initialize('cluster', VOTERS);

@@ -34,7 +34,7 @@ const faultEvent = fc.record({
     'calm',
   ),
   node: fc.nat(6),
-  /** Which nodes are on the other side of a split, as bits. */
+  /** A bit mask of the nodes on the other side of a network partition. */
   side: fc.nat(127),
 });
 type FaultEvent = typeof faultEvent extends fc.Arbitrary<infer H> ? H : never;
@@ -54,7 +54,7 @@ const schedule = fc.record({
   events: fc.array(faultEvent, { minLength: 5, maxLength: 60 }),
 });
 
-/** A quorum survives while a majority of its voters keep their disks. Without one, nothing could bring it back. */
+/** Returns whether a majority of the voters still have their disks. Otherwise the quorum is permanently lost. */
 const survives = (voters: readonly ReplicaKey[], isLost: (disk: ReplicaKey) => boolean): boolean =>
   voters.filter((voter) => !isLost(voter)).length > voters.length / 2;
 
@@ -115,7 +115,7 @@ function injectFault(sim: QuorumSim, { kind, node, side }: FaultEvent): void {
     removeLeader: () => {
       if (leader !== undefined) remove(leader, sim.replica(leader).key);
     },
-    // Only some of the others still hear of it: the next leader may know nothing of the change, and make its own.
+    // Only some nodes receive this change, so the next leader may miss it and make a conflicting one.
     changeInVain: () => {
       if (leader === undefined) return;
       for (const each of ids) if (each !== leader && (side >> each) & 1) sim.cut(leader, each);
@@ -164,7 +164,10 @@ function keepProposing(sim: QuorumSim, everyMs: number): void {
 
 const { VOTER_RUNS, VOTER_SEED, VOTER_PATH, VOTER_SHRINK } = process.env;
 
-/** Says how to repeat the one case that failed. Shrinking it takes minutes, since each stuck run waits for long. */
+/**
+ * Reports the command that reproduces a failed case. Shrinking is opt-in, because stuck runs make it last
+ * minutes.
+ */
 function report<T>(run: fc.RunDetails<T>): void {
   if (!run.failed) return;
   const again = `VOTER_SEED=${run.seed} VOTER_PATH=${run.counterexamplePath} npx vitest run test/raft/voters-fuzz.test.ts`;
@@ -173,7 +176,7 @@ function report<T>(run: fc.RunDetails<T>): void {
 }
 
 describe('the core under generated faults, while its voters change', () => {
-  it('stays safe after every event, and gets going again once healed', () => {
+  it('is safe after every event and makes progress once the faults end', () => {
     const seen = { added: 0, removed: 0, leaderRemoved: 0, replaced: 0, reverted: 0 };
     const runs = Number(VOTER_RUNS ?? 300);
     fc.assert(

@@ -48,7 +48,7 @@ function change(cluster: NodeCluster, kind: 'add' | 'remove', id: number, outcom
 }
 
 describe('real nodes on simulated machines, while their voters change', () => {
-  it('keep every applied line, and agree on who votes once healed', async () => {
+  it('keep every applied entry and agree on the voter set once the faults end', async () => {
     const outcomes: Outcomes = new Map();
     let replaced = 0;
     await fc.assert(
@@ -69,7 +69,7 @@ describe('real nodes on simulated machines, while their voters change', () => {
           startAll();
           await cluster.untilLeader();
           await cluster.world.run(cluster.world.nowMs + 500);
-          // One lost disk is a minority of any three voters or more.
+          // Wipe at most one disk, which a quorum of three or more voters tolerates.
           let wiped: number | undefined;
           for (const { afterMs, kind, node, other } of events) {
             await cluster.world.run(cluster.world.nowMs + afterMs);

@@ -28,7 +28,7 @@ const rejection = (sim: QuorumSim, change: VoterChange, id = leaderOf(sim)) =>
   sim.replica(id).core?.checkVoterChange(change, sim.nowMs);
 
 describe('adding a voter (thesis 4.1, KIP-853)', () => {
-  it('waits for the feature level from which on all replicas can read of it', () => {
+  it('requires the feature level at which all replicas support voter sets', () => {
     const sim = settled(3, 1);
     const leader = leaderOf(sim);
     const before = sim.state(leader).log.lastIndex;
@@ -44,7 +44,7 @@ describe('adding a voter (thesis 4.1, KIP-853)', () => {
 });
 
 describe('an uncommitted change', () => {
-  it('is kept in mind with its index, through truncation, compaction and snapshots', () => {
+  it('is tracked with its index across truncation, compaction and snapshots', () => {
     const key = (id: number): ReplicaKey => ({ id, directoryId: `disk-${id}` });
     const set = (...ids: number[]): VoterSet => ({ voters: ids.map(key), vacant: [] });
     const entry = (index: number, voterSet?: VoterSet): Entry => ({
@@ -69,7 +69,7 @@ describe('an uncommitted change', () => {
 });
 
 describe('a wiped voter', () => {
-  it('gets its voter slot from the next leader when the first one dies between the two steps', () => {
+  it('is added back by the next leader if the first one fails after removing it', () => {
     const sim = settled(5, 0, { wipedVoterTimeoutMs: 2000 });
     const wiped = followersOf(sim)[0] ?? 0;
     sim.wipe(wiped);
@@ -81,7 +81,7 @@ describe('a wiped voter', () => {
     expect(sim.run(20_000, () => sim.state(wiped).isVoter)).toBe(true);
   });
 
-  it('that is wiped again takes its voter slot with the disk that it has now, and not with the one in between', () => {
+  it('that is wiped again rejoins with its current disk, not the intermediate one', () => {
     const sim = settled(3, 0, { wipedVoterTimeoutMs: 2000 });
     const wiped = followersOf(sim)[0] ?? 0;
     const oldKey = sim.replica(wiped).key;
@@ -98,7 +98,7 @@ describe('a wiped voter', () => {
     expect(slot()).toMatchObject(sim.replica(wiped).key);
   });
 
-  it('takes its voter slot again with its old disk if that returns, and disturbs nobody on the way', () => {
+  it('rejoins with its old disk if that disk returns, without disrupting the leader', () => {
     const sim = settled(3, 0, { wipedVoterTimeoutMs: 2000 });
     const wiped = followersOf(sim)[0] ?? 0;
     const oldKey = sim.replica(wiped).key;
@@ -107,7 +107,7 @@ describe('a wiped voter', () => {
     sim.wipe(wiped);
     sim.start(wiped);
     expect(sim.run(5000, holdsSlot)).toBe(true);
-    // Its log ends before the entry that removed it, and names it as a voter.
+    // The log on the old disk ends before the removal, so it still lists this replica as a voter.
     sim.returnDisk(oldKey);
     sim.start(wiped);
     expect(sim.state(wiped).isVoter).toBe(true);
@@ -116,7 +116,7 @@ describe('a wiped voter', () => {
     expect(sim.state(leaderOf(sim)).epoch).toBe(epoch);
   });
 
-  it('is not counted among those that are left once its node is back with another disk', () => {
+  it('does not count toward a live majority once its node has rejoined with a new disk', () => {
     const sim = settled(3, 0);
     const [wiped = 0, other = 0] = followersOf(sim);
     sim.wipe(wiped);
@@ -127,7 +127,7 @@ describe('a wiped voter', () => {
   });
 });
 
-it('does not take a change for made because a successor committed something else in its place', async () => {
+it('does not report success if a successor committed a different entry at the same index', async () => {
   const sim = settled(3, 0);
   const old = sim.replica(leaderOf(sim));
   const { core } = old;
@@ -138,7 +138,7 @@ it('does not take a change for made because a successor committed something else
   const admin = new VoterAdmin({ core, platform, input: (input) => sim.input(old, input) });
   const changed = admin.change(remove(sim, (old.key.id % 3) + 1), 60_000);
   const index = core.state.log.lastIndex;
-  // Before it looks again, a snapshot of its successor brings it up to date.
+  // The old leader installs its successor's snapshot before it next polls for the commit.
   expect(sim.run(5000, () => sim.leaders().some((each) => each !== old && each.core?.canPropose))).toBe(true);
   for (let n = 0; n < 5; n++) sim.propose(leaderOf(sim));
   sim.run(500);
@@ -150,7 +150,7 @@ it('does not take a change for made because a successor committed something else
   await expect(world.settle(changed)).rejects.toMatchObject({ code: 'REQUEST_TIMED_OUT' });
 });
 
-it('makes a change that was possible as it was asked for, though time has gone on since', async () => {
+it('applies a change that passed validation, even if a voter has timed out since', async () => {
   const sim = settled(3, 0);
   const leader = sim.replica(leaderOf(sim));
   const { core } = leader;

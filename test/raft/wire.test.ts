@@ -18,7 +18,7 @@ test.each([
   [2, known],
   [3, changed],
 ])(
-  'a snapshot sent at catalogue level %i says who votes, or leaves it at who did',
+  'a snapshot sent at feature level %i carries its voter set or falls back to the known one',
   (featureLevel, expected) => {
     const sender = { clusterId: 'c', self: VOTER, catalogueVersion: 3, featureLevel };
     const { body } = toWire(request, { ...VOTER, id: 3 }, sender);

@@ -7,7 +7,10 @@ interface Sent {
   readonly value: number;
 }
 
-/** Faults at random while producers run: power losses, cut links, an unreachable controller, leader moves. */
+/**
+ * Injects random faults while producers run: power losses, link failures, controller outages and leader
+ * changes.
+ */
 class FaultyRun {
   readonly acknowledged: Sent[] = [];
   readonly rejected = new Map<number, number>();
@@ -25,7 +28,7 @@ class FaultyRun {
   async run(steps: number): Promise<void> {
     for (let step = 0; step < steps; step++) {
       for (let count = this.#pick(4); count > 0; count--) this.#produce();
-      // Faults strike while records are on their way to the replicas and the disks.
+      // Wait only briefly, so that faults occur while records are being replicated and written.
       await this.#cluster.run(this.#pick(50));
       if (this.#random.float() < 0.25) await this.#fault();
       await this.#cluster.run(this.#pick(300));
@@ -84,7 +87,7 @@ class FaultyRun {
         return;
       default:
         for (const controller of cluster.controllers) controller.moveLeader(id);
-        // Metadata reaches the brokers one after the other.
+        // Deliver the metadata to one broker at a time.
         for (const broker of [...cluster.brokers.keys()]) {
           cluster.publish([broker]);
           if (this.#pick(2) === 0) await cluster.run(this.#pick(50));

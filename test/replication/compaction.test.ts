@@ -29,7 +29,7 @@ function keyed(key: string, value: string | null): Uint8Array {
   return builder.build();
 }
 
-/** Sends until it is acknowledged, as a producer does. */
+/** Produces a record, retrying until it is acknowledged. */
 async function write(cluster: SimCluster, key: string, value: string | null): Promise<void> {
   for (let attempt = 0; attempt < 50; attempt++) {
     const leader = cluster.brokers.has(cluster.leaderId()) ? cluster.leaderId() : undefined;
@@ -42,7 +42,7 @@ async function write(cluster: SimCluster, key: string, value: string | null): Pr
   expect.fail('nobody takes the record');
 }
 
-/** Returns whether the partition can do without this broker: another one that runs is in sync. */
+/** Returns whether another running broker is in the ISR, so that this one can safely fail. */
 function isSpare(cluster: SimCluster, id: number): boolean {
   const { isr } = cluster.assignment(0);
   return isr.some((other) => other !== id && cluster.brokers.has(other));
@@ -72,7 +72,7 @@ const steps = fc.array(
   { minLength: 10, maxLength: 60 },
 );
 
-test('each replica has the newest values in the end, tombstones included', async () => {
+test('each replica eventually has the newest values, including tombstones', async () => {
   await fc.assert(
     fc.asyncProperty(fc.integer({ min: 1 }), steps, async (seed, list) => {
       const cluster = await SimCluster.start({
@@ -112,7 +112,7 @@ test('each replica has the newest values in the end, tombstones included', async
   );
 });
 
-test('a tombstone stays until the replica that missed it is back', async () => {
+test('a tombstone is retained until the replica that missed it has caught up', async () => {
   const cluster = await SimCluster.start({ logConfig: CONFIG, logLimits: LIMITS });
   await write(cluster, 'gone', 'x');
   await cluster.run(500);
@@ -129,7 +129,7 @@ test('a tombstone stays until the replica that missed it is back', async () => {
   expect(await newestOn(cluster, 3)).toEqual(new Map([['other', '4 9']]));
 });
 
-/** Its disk is replaced by an empty one. */
+/** Replaces a broker's disk with an empty one. */
 async function wipe(cluster: SimCluster, id: number): Promise<void> {
   const { disk } = cluster.world.node(`n${id}`).restart();
   await cluster.world.settle(disk.remove('/data'));

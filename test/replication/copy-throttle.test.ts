@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { COPIES_MAX, CopyThrottle } from '../../src/replication/copy-throttle.ts';
 
-test('copies wait until the rate makes up for what was copied', () => {
+test('the next fetch is delayed until the copied bytes are within the rate limit', () => {
   const throttle = new CopyThrottle(() => 1000);
   expect(throttle.waitMs(0)).toBe(0);
   throttle.copied(500, 0);
@@ -10,7 +10,7 @@ test('copies wait until the rate makes up for what was copied', () => {
   expect(throttle.waitMs(1000)).toBe(0);
 });
 
-test('the time that a copy is in flight counts, but a longer break is not made up for', () => {
+test('quota accumulates during a fetch, but not throughout a long pause', () => {
   const throttle = new CopyThrottle(() => 1000);
   let nowMs = 0;
   for (let copy = 0; copy < 10; copy++) {
@@ -23,7 +23,7 @@ test('the time that a copy is in flight counts, but a longer break is not made u
   expect(throttle.waitMs(60_000)).toBe(500);
 });
 
-test('another rate counts at once', () => {
+test('a new rate limit applies immediately', () => {
   let rate = 1;
   const throttle = new CopyThrottle(() => rate);
   throttle.copied(1_000_000, 0);
@@ -34,7 +34,7 @@ test('another rate counts at once', () => {
   expect(throttle.waitMs(0)).toBe(0);
 });
 
-test('a few partitions are copied at a time, and another as soon as one has arrived', () => {
+test('concurrent copies are limited, and a finished copy frees its slot', () => {
   const throttle = new CopyThrottle(() => Number.POSITIVE_INFINITY);
   const partitions = Array.from({ length: COPIES_MAX + 1 }, (_, partition) => ({ partition }));
   for (const each of partitions) if (throttle.hasSlot(each)) throttle.begin(each);

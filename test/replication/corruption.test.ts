@@ -6,7 +6,7 @@ import { SimCluster, TOPIC } from './support/sim-cluster.ts';
 function corrupt(cluster: SimCluster, id: number): void {
   const { disk } = cluster.world.node(`n${id}`);
   const path = [...disk.files().keys()].find((file) => file.includes(TOPIC) && file.endsWith('.log'));
-  if (path === undefined) throw new Error('no segment to damage');
+  if (path === undefined) throw new Error('no segment to corrupt');
   disk.rot(path, 65);
 }
 
@@ -32,7 +32,7 @@ describe('a replica whose log is corrupt', () => {
     expect(await cluster.contents(2)).toEqual(await cluster.contents(1));
   });
 
-  test('is known as soon as its broker takes roles: the heartbeat that has it unfenced must tell', async () => {
+  test('is detected as soon as its broker assumes roles, in time for the heartbeat that unfences it', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.powerLoss(2);
     corrupt(cluster, 2);
@@ -43,7 +43,7 @@ describe('a replica whose log is corrupt', () => {
     expect(manager.corruptReplicas()).toEqual([{ topicId: TOPIC, partition: 0 }]);
   });
 
-  test('is not replaced before the cluster knows: what it fetched would prove the new one to be in sync', async () => {
+  test('is not discarded until the metadata marks it corrupt, or its old fetches could put an empty log in the ISR', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.isCorruptionKnown = false;
     cluster.powerLoss(2);
@@ -57,7 +57,7 @@ describe('a replica whose log is corrupt', () => {
     expect(cluster.controllers[0]?.state.isr).toEqual([1, 2, 3]);
   });
 
-  test('keeps what it has while it may still be elected for it', async () => {
+  test('keeps its log while it is eligible for election', async () => {
     const cluster = await withRecords({ brokers: 2, minInSyncReplicas: 2 });
     cluster.powerLoss(2);
     corrupt(cluster, 2);
@@ -81,7 +81,8 @@ describe('a replica whose log is corrupt', () => {
     await cluster.run(500);
     cluster.cut.clear();
     corrupt(cluster, 2);
-    // A consumer's read finds the corruption when the broker follows already, a moment before it is told to truncate.
+    // A consumer's read finds the corruption after the broker becomes a follower, just before it would
+    // truncate.
     const read = Promise.resolve(cluster.partition(2).log?.read(0, 1, 1));
     cluster.elect(1);
     await expect(cluster.world.settle(read)).rejects.toMatchObject({ code: 'KAFKA_STORAGE_ERROR' });
@@ -92,7 +93,7 @@ describe('a replica whose log is corrupt', () => {
     expect(cluster.broker(2).manager.corruptReplicas()).toHaveLength(1);
   });
 
-  test('is not followed for ever when its topic is removed while it is being replaced', async () => {
+  test('stops fetching if its topic is deleted during the rebuild', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.powerLoss(2);
     corrupt(cluster, 2);
@@ -107,7 +108,7 @@ describe('a replica whose log is corrupt', () => {
     expect(partition.followed).toBeUndefined();
   });
 
-  test('is found by a search for a time, which is rejected for that partition alone', async () => {
+  test('is detected by a timestamp lookup, which fails only for that partition', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.powerLoss(1);
     await cluster.restart(1);
@@ -121,7 +122,7 @@ describe('a replica whose log is corrupt', () => {
     expect(cluster.partition(1).state).toBe('corrupt');
   });
 
-  test('does not lead, and says so', async () => {
+  test('does not serve as leader and reports the corruption', async () => {
     const cluster = await withRecords({ brokers: 1 });
     cluster.powerLoss(1);
     corrupt(cluster, 1);
@@ -136,7 +137,7 @@ describe('a replica whose log is corrupt', () => {
 });
 
 describe('a leader whose disk is full', () => {
-  test('asks for another leader; nothing acknowledged is lost, and it catches up once there is free space', async () => {
+  test('resigns, loses no acknowledged records, and catches up once there is free space', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     const { disk } = cluster.world.node('n1');
     disk.capacityBytes = disk.usedBytes;
@@ -156,7 +157,7 @@ describe('a leader whose disk is full', () => {
     expect(await cluster.contents(1)).toEqual(await cluster.contents(2));
   });
 
-  test('does so as well when its disk does not respond', async () => {
+  test('also resigns if its disk hangs', async () => {
     const cluster = await withRecords({ minInSyncReplicas: 2 });
     cluster.world.node('n1').disk.latency.syncMs = 1e9;
     void cluster.produce(1);
@@ -171,7 +172,7 @@ describe('a leader whose disk is full', () => {
     expect((await produced).errorCode).toBe(ERROR_CODE.NONE);
   });
 
-  test('asks for another leader also of a new partition, whose log it cannot make', async () => {
+  test('resigns from a new partition whose log it cannot create', async () => {
     const cluster = await withRecords({});
     cluster.world.node('n1').disk.inject({ operation: 'mkdir', code: 'ENOSPC', times: 100 });
     const changed = [{ ...cluster.assignment(0), topicId: 'BBBBBBBBBBBBBBBBBBBBBB' }];
@@ -181,7 +182,7 @@ describe('a leader whose disk is full', () => {
     expect(cluster.cannotLead).toContain(1);
   });
 
-  test('asks for another leader also where it had yet to truncate its log when it was elected', async () => {
+  test('resigns if it was elected with a truncation pending', async () => {
     const cluster = await withRecords({});
     cluster.elect(2);
     await cluster.run(500);
@@ -204,7 +205,7 @@ describe('a leader whose disk is full', () => {
     expect(errorDefinition(errorCode).name).toBe('NOT_LEADER_OR_FOLLOWER');
   });
 
-  test('keeps leading where nobody else could', async () => {
+  test('remains leader if no other replica can take over', async () => {
     const cluster = await withRecords({ brokers: 1 });
     const { disk } = cluster.world.node('n1');
     disk.capacityBytes = disk.usedBytes;
@@ -228,7 +229,7 @@ describe('a follower whose disk is full', () => {
     expect((await cluster.world.settle(large, 5_000)).errorCode).toBe(ERROR_CODE.NONE);
   });
 
-  test('gives up the log of a topic that is deleted to make room, though it has yet to truncate it', async () => {
+  test('removes the log of a deleted topic even if a truncation is pending', async () => {
     const cluster = await withRecords({});
     cluster.elect(2);
     await cluster.run(500);
@@ -249,7 +250,7 @@ describe('a follower whose disk is full', () => {
 });
 
 describe('log start', () => {
-  test('a follower that is behind the log start of its leader starts over there; others follow it', async () => {
+  test('a follower below the log start of the leader restarts there, and the others advance their log start', async () => {
     const cluster = await withRecords({});
     cluster.powerLoss(3);
     for (let i = 0; i < 5; i++) await cluster.world.settle(cluster.produce(1));

@@ -4,7 +4,7 @@ import { batch, SimCluster, TOPIC } from './support/sim-cluster.ts';
 
 const LIMITS = { replicaLagTimeMaxMs: 500 };
 
-/** A cluster with a batch of ten records, and two more. */
+/** Creates a cluster whose log has a batch of ten records followed by two more records. */
 async function withRecords(): Promise<SimCluster> {
   const cluster = await SimCluster.start({ limits: LIMITS });
   const ten = batch([0, 1, 2, 3, 4, 5, 6, 7, 8, 9], { id: 5, epoch: 0, sequence: 0 });
@@ -23,7 +23,7 @@ async function deleteRecords(cluster: SimCluster, offset: number, timeoutMs = 5_
 const starts = (cluster: SimCluster) => [1, 2, 3].map((id) => cluster.partition(id).log?.logStartOffset);
 
 describe('deleting records', () => {
-  test('is done once every in-sync replica has deleted them', async () => {
+  test('completes once every in-sync replica has deleted them', async () => {
     const cluster = await withRecords();
     expect(await deleteRecords(cluster, 11)).toEqual(['NONE', 11]);
     expect(starts(cluster)).toEqual([11, 11, 11]);
@@ -31,7 +31,7 @@ describe('deleting records', () => {
     expect(await deleteRecords(cluster, 3)).toEqual(['NONE', 12]);
   });
 
-  test('takes as long as a follower does that does not respond, until it is out of the ISR', async () => {
+  test('waits for an unresponsive follower until it leaves the ISR', async () => {
     const cluster = await withRecords();
     cluster.cut.add('3>1');
     expect(await deleteRecords(cluster, 11, 100)).toEqual(['REQUEST_TIMED_OUT', 0]);
@@ -40,7 +40,7 @@ describe('deleting records', () => {
     expect(starts(cluster)).toEqual([11, 11, 0]);
   });
 
-  test('is rejected beyond the high watermark, and by a broker that does not lead', async () => {
+  test('is rejected above the high watermark and on a broker that is not the leader', async () => {
     const cluster = await withRecords();
     expect(await deleteRecords(cluster, 13)).toEqual(['OFFSET_OUT_OF_RANGE', -1]);
     expect(await deleteRecords(cluster, -2)).toEqual(['OFFSET_OUT_OF_RANGE', -1]);
@@ -48,7 +48,7 @@ describe('deleting records', () => {
     expect(starts(cluster)).toEqual([0, 0, 0]);
   });
 
-  test('may leave a part of a batch, also to a replica that starts over', async () => {
+  test('may move the log start into a batch, even for a replica that restarts its log', async () => {
     const cluster = await withRecords();
     expect(await deleteRecords(cluster, 4)).toEqual(['NONE', 4]);
     cluster.powerLoss(3);

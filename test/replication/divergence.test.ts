@@ -8,7 +8,7 @@ import {
 } from '../../src/replication/partition-follower-core.ts';
 import { ModelLog } from './support/model-log.ts';
 
-/** Fetches until the follower has what the leader has; returns how many fetches that took. */
+/** Fetches until the follower's log matches the leader's. Returns the number of fetches. */
 function converge(leader: ModelLog, follower: ModelLog): number {
   for (let fetches = 1; fetches <= 20; fetches++) {
     const fetchOffset = follower.logEndOffset;
@@ -26,8 +26,9 @@ function converge(leader: ModelLog, follower: ModelLog): number {
 const values = (log: ModelLog) => log.records.map(({ value }) => value);
 
 describe('truncation by leader epoch', () => {
-  test('KIP-101, scenario 1: a follower that restarts keeps what its high watermark does not cover yet', () => {
-    // A has m1, m2 with high watermark 1; it restarts and would truncate m2; then B (the leader) dies and A leads.
+  test('KIP-101, scenario 1: a restarted follower keeps the records above its high watermark', () => {
+    // Follower A restarts with records m1 and m2 and a high watermark of 1. Truncating to the high watermark
+    // would lose m2 if leader B then failed and A took over.
     const a = new ModelLog().write(0, 1, 2);
     a.highWatermark = 1;
     const b = new ModelLog().write(0, 1, 2);
@@ -42,7 +43,7 @@ describe('truncation by leader epoch', () => {
     expect(values(a)).toEqual([1, 3]);
   });
 
-  test('KIP-279: fast fail-overs leave epochs that the other never saw', () => {
+  test('KIP-279: rapid failovers leave each replica with epochs that the other lacks', () => {
     const a = new ModelLog().write(1, 10, 11).write(3, 12, 13);
     const b = new ModelLog().write(1, 10).write(2, 20, 21, 22);
     expect(converge(b, a)).toBeLessThanOrEqual(3);
@@ -50,7 +51,7 @@ describe('truncation by leader epoch', () => {
   });
 
   test('2 to 4 elections with 0 or 1 records each converge within 3 fetches', () => {
-    // Replica 0 or 1 leads each epoch, cut off from the other, and writes at most one record.
+    // In each epoch, replica 0 or 1 is the leader and writes at most one record, which is not replicated.
     const election = fc.record({
       leads: fc.integer({ min: 0, max: 1 }),
       records: fc.integer({ min: 0, max: 1 }),
@@ -77,7 +78,8 @@ describe('truncation by leader epoch', () => {
       fc.property(runs, fc.nat(5), (history, logStart) => {
         const logs = [new ModelLog(), new ModelLog()] as const;
         let next = 0;
-        // Epoch by epoch: one of them writes alone, or (2) both hold the same records after one caught up.
+        // In each epoch, either replica 0 or 1 writes alone, or (case 2) the logs converge and both get the
+        // records.
         history.forEach(([who, count], epoch) => {
           if (who === 2) converge(logs[0], logs[1]);
           const written = Array.from({ length: count }, () => next++);
@@ -91,7 +93,7 @@ describe('truncation by leader epoch', () => {
         const whole = [...leader.records];
         leader.deleteBefore(start);
         converge(leader, follower);
-        // Also below the leader's log start, nothing stays that the leader never had.
+        // The follower must keep no divergent records, even below the leader's log start.
         expect(follower.records).toEqual(whole.slice(follower.logStartOffset));
         if (start <= common) expect(follower.logStartOffset).toBe(0);
       }),
@@ -109,14 +111,14 @@ describe('truncation by leader epoch', () => {
     expect(mustStartOver(leader, 3, 1)).toBe(false);
   });
 
-  test('an empty leader and a leader that is all newer end the fetcher at the log start', () => {
+  test('a leader with an empty log or only newer epochs reports divergence at its log start', () => {
     const empty = new ModelLog();
     empty.resetTo(5);
     expect(findDivergence(empty, 9, 3)).toEqual({ epoch: 3, endOffset: 5 });
     expect(findDivergence(empty, 5, 3)).toBeUndefined();
     empty.write(7, 1, 2);
     expect(findDivergence(empty, 9, 3)).toEqual({ epoch: 3, endOffset: 5 });
-    // A later epoch than any of the leader's: the largest that it knows.
+    // If the fetcher's epoch is newer than all of the leader's, the leader returns its own latest epoch.
     expect(findDivergence(empty, 9, 8)).toEqual({ epoch: 7, endOffset: 7 });
   });
 });
@@ -140,7 +142,7 @@ describe('follower', () => {
     return { log, follower, requested: follower.position() };
   };
 
-  test('a reply that reveals divergence brings neither records nor a high watermark (KAFKA-14704)', () => {
+  test('ignores the records and high watermark of a diverging response (KAFKA-14704)', () => {
     const { log, follower, requested } = setUp();
     const reply = response({
       divergingEpoch: { epoch: 1, endOffset: 2 },
@@ -151,7 +153,7 @@ describe('follower', () => {
     expect(log.highWatermark).toBe(0);
   });
 
-  test('drops the response to a question of another epoch, end or tail', () => {
+  test('drops a response if the leader epoch, log end offset or last epoch has changed since the request', () => {
     const { log, follower, requested } = setUp();
     expect(follower.onResponse({ ...requested, currentLeaderEpoch: 1 }, response({})).kind).toBe('drop');
     expect(follower.onResponse({ ...requested, fetchOffset: 2 }, response({})).kind).toBe('drop');
@@ -160,18 +162,18 @@ describe('follower', () => {
     expect(follower.onResponse(requested, response({})).kind).toBe('drop');
   });
 
-  test('starts over only when the leader has nothing that continues its log', () => {
+  test('resets its log only if the leader has no records that continue it', () => {
     const { follower, requested } = setUp();
     const outOfRange = (logStartOffset: number) =>
       follower.onResponse(requested, response({ errorCode: ERROR_CODE.OFFSET_OUT_OF_RANGE, logStartOffset }));
     expect(outOfRange(7)).toEqual({ kind: 'reset', offset: 7, epochBefore: -1 });
-    // The leader knows of nothing that its log would have in common with this one.
+    // The follower's log ends at the leader's log start, so the logs have no record in common.
     expect(outOfRange(3)).toMatchObject({ kind: 'reset', offset: 3 });
     expect(outOfRange(2).kind).toBe('backOff');
     expect(outOfRange(-1).kind).toBe('backOff');
   });
 
-  test('the high watermark stays within the own log and never goes back; the log start stays within it', () => {
+  test('the high watermark never decreases or passes the log end, and the log start never passes it', () => {
     const { log, follower } = setUp();
     const ahead = response({ highWatermark: 50, logStartOffset: 40 });
     expect(follower.progressAfterAppend(ahead)).toEqual({ highWatermark: 3, logStartOffset: 3 });

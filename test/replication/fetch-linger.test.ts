@@ -72,7 +72,7 @@ describe('linger', () => {
     expect(cyclesOf(cluster, 2)).toBeLessThan(55);
   });
 
-  test('learns what each follower is sent, and that it was committed', async () => {
+  test('is notified of each response to a follower and of its commit', async () => {
     const cluster = await withSlowSyncs();
     const sent = vi.spyOn(FetchLinger.prototype, 'sent');
     const committed = vi.spyOn(FetchLinger.prototype, 'committed');
@@ -83,7 +83,7 @@ describe('linger', () => {
     expect(new Set(committed.mock.contexts).size).toBe(2);
   });
 
-  test('ends by itself when nothing replaces what was acknowledged', async () => {
+  test('times out if no new batches follow the acknowledgement', async () => {
     const cluster = await withSlowSyncs();
     const burst = Promise.all(Array.from({ length: 8 }, () => cluster.produce(1)));
     await cluster.world.settle(burst);
@@ -94,24 +94,24 @@ describe('linger', () => {
 
   const LARGE = 2 ** 20;
   test.each<[string, Cycle, number]>([
-    ['not for a producer that waits for each answer', { batches: 1, bytes: LARGE }, 0],
-    ['not for a single batch that few have followed', { batches: 1, lateBatches: 2 }, 0],
-    ['not after an empty answer', { batches: 0, lateBatches: 3 }, 0],
-    ['for one more behind a crowd', { batches: 1, lateBatches: 3, arrivalsMs: [2, 3] }, 2],
-    ['not where rounds are very short', { cycleMs: 1.9 }, 0],
-    ['half a round', {}, 5],
+    ['0 ms for a producer that waits for each response', { batches: 1, bytes: LARGE }, 0],
+    ['0 ms for a single batch with a small backlog', { batches: 1, lateBatches: 2 }, 0],
+    ['0 ms after an empty response', { batches: 0, lateBatches: 3 }, 0],
+    ['for one more batch if there is a backlog', { batches: 1, lateBatches: 3, arrivalsMs: [2, 3] }, 2],
+    ['0 ms where fetch cycles are very short', { cycleMs: 1.9 }, 0],
+    ['half a fetch cycle', {}, 5],
     ['10 ms over a slow link', { cycleMs: 300 }, 10],
-    ['half a round from the commit on', { commitMs: 7 }, 12],
-    ['a round longer if a replica stands still', { commitMs: 1_000 }, 15],
+    ['half a fetch cycle from the commit on', { commitMs: 7 }, 12],
+    ['a fetch cycle longer if a replica stalls', { commitMs: 1_000 }, 15],
     ['until nine of ten batches are replaced', { arrivalsMs: [1, 1, 1, 1, 2, 2, 2, 2, 3, 4] }, 3],
     ['no longer for small batches that keep coming', { arrivalsMs: [2, 4, 6] }, 5],
-    ['two rounds for the burst of a producer that is held up', { bytes: LARGE }, 20],
+    ['two fetch cycles for the burst of a producer that is blocked', { bytes: LARGE }, 20],
     ['until that burst pauses', { bytes: LARGE, arrivalsMs: [8, 12] }, 17],
     ['no longer for a trickle', { bytes: LARGE, arrivalsMs: [4, 8, 12, 16, 19, 22] }, 20],
-    ['for the commit, whatever comes before', { bytes: LARGE, commitMs: 9, arrivalsMs: [1] }, 14],
-    ['half a round with the rest of a burst', { bytes: LARGE, lateBatches: 2 }, 5],
+    ['for the commit, even if batches arrive earlier', { bytes: LARGE, commitMs: 9, arrivalsMs: [1] }, 14],
+    ['half a fetch cycle with the rest of a burst', { bytes: LARGE, lateBatches: 2 }, 5],
     [
-      'half a round for a producer that went on meanwhile',
+      'half a fetch cycle for a producer that kept sending',
       { bytes: LARGE, lateBatches: 3, arrivalsMs: [4] },
       5,
     ],
@@ -121,7 +121,7 @@ describe('linger', () => {
 });
 
 describe("the leader's own write", () => {
-  test('waits until a follower is sent the records, but no longer than a tick', async () => {
+  test('is deferred until a follower fetches the records, for at most one tick', async () => {
     const cluster = await withSlowSyncs({ limits: { tickIntervalMs: 1_000 } });
     cluster.cut.add('2>1').add('3>1');
     await cluster.run(1_450);
@@ -133,10 +133,10 @@ describe("the leader's own write", () => {
   });
 
   test.each([
-    ['a producer asks for this disk alone', (cluster: SimCluster) => void cluster.produce(1, { acks: 1 })],
+    ['a producer uses acks=1', (cluster: SimCluster) => void cluster.produce(1, { acks: 1 })],
     ['the followers leave the ISR', (cluster: SimCluster) => [2, 3].map((id) => cluster.powerLoss(id))],
     ['another broker takes over', (cluster: SimCluster) => cluster.elect(2)],
-  ])('begins at once when %s', async (_, happen) => {
+  ])('starts immediately when %s', async (_, happen) => {
     const cluster = await withSlowSyncs({ limits: { tickIntervalMs: 60_000 } });
     cluster.cut.add('2>1').add('3>1').add('1>2');
     await cluster.run(1_450);

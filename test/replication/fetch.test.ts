@@ -15,7 +15,7 @@ describe('fetch', () => {
     expect(cluster.partition(1).waiters.consumerFetches.size).toBe(0);
   });
 
-  test('returns empty, on time, when nothing comes, and at once when it need not wait', async () => {
+  test('returns an empty response after maxWaitMs, or immediately if no wait is needed', async () => {
     const cluster = await SimCluster.start();
     const start = cluster.world.nowMs;
     expect(
@@ -38,7 +38,7 @@ describe('fetch', () => {
     expect(partitionIn(await cluster.world.settle(fetched, 10)).records.length).toBeGreaterThan(0);
   });
 
-  test('what is on disk alone is not read over and over while minBytes are not there', async () => {
+  test('does not repeatedly read from disk while waiting for minBytes', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
     cluster.powerLoss(1);
@@ -58,7 +58,7 @@ describe('fetch', () => {
     expect(partitionIn(await cluster.world.settle(fetched, 100)).records).toHaveLength(2);
   });
 
-  test('a fetch is given what its caller may be sent: nothing, at once, when that is nothing', async () => {
+  test('a response is limited to its memory reservation, and is empty and immediate if none is granted', async () => {
     const cluster = await SimCluster.start();
     const size = batch(1).byteLength;
     for (let count = 0; count < 3; count++) await cluster.world.settle(cluster.produce(1));
@@ -76,7 +76,7 @@ describe('fetch', () => {
     };
     expect(await fetch(2 * size)).toBe(2 * size);
     expect(reserved.at(-1)).toBe(2 * size);
-    // The first batch comes whole, or nobody would get past a large one.
+    // The first batch is returned even if it exceeds the limit, or a large batch would block the consumer.
     expect(await fetch(1)).toBe(size);
     expect(await fetch(0)).toBe(0);
     expect(reserved.at(-1)).toBe(0);
@@ -89,7 +89,7 @@ describe('fetch', () => {
     expect(parked.at(-1)).toBe(0);
   });
 
-  test('epochs that are over and epochs not heard of yet are told apart', async () => {
+  test('older and newer leader epochs get different errors', async () => {
     const cluster = await SimCluster.start();
     const at = async (id: number, epoch: number) =>
       errorOf(
@@ -105,7 +105,7 @@ describe('fetch', () => {
     );
   });
 
-  test('a partition whose leader does not know yet that it leads holds up no other of that leader', async () => {
+  test('a partition whose leader has stale metadata does not delay other partitions on that broker', async () => {
     const cluster = await SimCluster.start({ partitions: 2, clockCreeps: true });
     cluster.elect(2);
     await cluster.run(1000);
@@ -118,7 +118,7 @@ describe('fetch', () => {
         .slice(since)
         .filter(({ from, to }) => from === 3 && to === 2)
         .map(({ request: { topics, maxWaitMs } }) => [topics[0]?.partitions.length ?? 0, maxWaitMs]);
-    // The other one is still watched, and waited for until that one is due again.
+    // The fetch keeps waiting on the healthy partition, but only until the rejected partition's backoff ends.
     expect(requested()).toContainEqual([0, 5]);
     cluster.publish();
     await cluster.run(2000);
@@ -136,7 +136,7 @@ describe('fetch', () => {
     expect((await at(0)).records).toEqual([]);
   });
 
-  test('a leader that was replaced and does not know it tells no reader that its position is gone', async () => {
+  test('a deposed leader with stale metadata does not report a valid offset as lost', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
     cluster.controllers[0]?.moveLeader(2);
@@ -154,7 +154,7 @@ describe('fetch', () => {
     }
   });
 
-  test('nor that it does not know the epoch of the last record', async () => {
+  test('a deposed leader with stale metadata does not report a newer epoch as unknown', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
     cluster.controllers[0]?.moveLeader(2);
@@ -169,7 +169,7 @@ describe('fetch', () => {
     expect(await endOf(2, 2)).toMatchObject({ errorCode: 0, leaderEpoch: 2, endOffset: 2 });
   });
 
-  test('a consumer that read an epoch of which nothing is left is told where the one before ended', async () => {
+  test('a consumer whose last epoch was truncated entirely gets the end offset of the previous epoch', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
     cluster.elect(2);
@@ -190,7 +190,7 @@ describe('fetch', () => {
     expect(cluster.world.nowMs).toBe(start);
   });
 
-  test('a consumer that read what was truncated is told where its log leaves the leader (KIP-320)', async () => {
+  test('a consumer that read truncated records gets the diverging epoch (KIP-320)', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
     cluster.elect(2);

@@ -5,18 +5,18 @@ import { SimCluster, type SimClusterOptions } from './support/sim-cluster.ts';
 
 const LIMITS = { replicaLagTimeMaxMs: 500, fetchWaitMsMax: 200 };
 
-/** Broker 1 leads; each broker is in a rack of its own. */
+/** Starts a cluster with broker 1 as leader and each broker in its own rack. */
 const start = (options: SimClusterOptions = {}) =>
   SimCluster.start({ limits: LIMITS, rackOf: (id) => `r${id}`, ...options });
 
 type FetchOptions = Partial<FetchRequest> & { offset: number; epoch?: number };
 
-/** The response of a broker to a consumer in rack 2. */
+/** Fetches from a broker as a consumer in rack `r2`. */
 async function fetched(cluster: SimCluster, id: number, requested: FetchOptions) {
   const request = { rackId: 'r2', maxWaitMs: 100, ...requested };
   const { responses } = await cluster.world.settle(cluster.fetch(id, request));
   const response = responses[0]?.partitions[0];
-  if (!response) throw new Error('no answer');
+  if (!response) throw new Error('no response');
   const { errorCode, records, preferredReadReplica, highWatermark } = response;
   return {
     error: errorDefinition(errorCode).name,
@@ -27,7 +27,7 @@ async function fetched(cluster: SimCluster, id: number, requested: FetchOptions)
 }
 
 describe('a consumer with a rack (KIP-392)', () => {
-  test('is sent by the leader to the follower there, which serves what is committed', async () => {
+  test('is redirected to the follower in its rack, which serves committed records', async () => {
     const cluster = await start();
     for (let i = 0; i < 3; i++) await cluster.world.settle(cluster.produce(1));
     await cluster.run(2_000);
@@ -37,7 +37,7 @@ describe('a consumer with a rack (KIP-392)', () => {
     expect((await fetched(cluster, 2, { offset: 0 })).records).toBeGreaterThan(0);
   });
 
-  test('stays with the leader if that is near, if nobody is, or if the follower is not in sync', async () => {
+  test('stays with the leader if the leader is in its rack or no in-sync follower is', async () => {
     const cluster = await start();
     await cluster.world.settle(cluster.produce(1));
     for (const rackId of ['', 'r1', 'r9'])
@@ -51,7 +51,7 @@ describe('a consumer with a rack (KIP-392)', () => {
     expect(await fetched(cluster, 1, { offset: 0 })).toMatchObject({ preferredReadReplica: -1 });
   });
 
-  test('is told at the follower what the leader has committed by then', async () => {
+  test('gets an up-to-date high watermark on its first fetch from the follower', async () => {
     const cluster = await start();
     for (let i = 0; i < 3; i++) await cluster.world.settle(cluster.produce(1));
     expect(cluster.partition(2).log?.highWatermark).toBeLessThan(3);
@@ -63,7 +63,7 @@ describe('a consumer with a rack (KIP-392)', () => {
     expect(cluster.world.nowMs - startMs).toBeLessThan(50);
   });
 
-  test('hears of a record at the follower as soon as it is committed', async () => {
+  test('receives a record from the follower as soon as it is committed', async () => {
     const cluster = await start();
     await cluster.world.settle(cluster.produce(1));
     await cluster.run(2_000);
@@ -76,7 +76,7 @@ describe('a consumer with a rack (KIP-392)', () => {
     }
   });
 
-  test('is rejected by a follower that cannot tell, and goes back to the leader', async () => {
+  test('is sent back to the leader by a follower that cannot validate its position', async () => {
     const cluster = await start();
     await cluster.world.settle(cluster.produce(1));
     await cluster.run(2_000);

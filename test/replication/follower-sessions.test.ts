@@ -17,7 +17,7 @@ async function writtenInMs(cluster: SimCluster, partition: number) {
 }
 
 describe('a follower of many partitions', () => {
-  test('is sent those that were written, and names only these', async () => {
+  test('requests and receives only the partitions with new records', async () => {
     const cluster = await SimCluster.start({ partitions: 1500 });
     await cluster.run(1_000);
     await writtenInMs(cluster, 7);
@@ -32,7 +32,7 @@ describe('a follower of many partitions', () => {
     expect(new Set(mentioned).size).toBeLessThan(10);
   });
 
-  test('names quiet ones seldom, yet stays in sync and hears of their high watermarks', async () => {
+  test('rarely refreshes idle partitions, but stays in sync and learns their high watermarks', async () => {
     const cluster = await SimCluster.start({ partitions: 1500 });
     await writtenInMs(cluster, 0);
     cluster.fetches.length = 0;
@@ -40,7 +40,7 @@ describe('a follower of many partitions', () => {
     const named = cluster.fetches
       .flatMap(({ request }) => requestedIn(request))
       .filter((index) => index === 9);
-    // Two followers, every two or three seconds.
+    // Each of the two followers refreshes the partition every two to three seconds.
     expect(named.length).toBeGreaterThanOrEqual(14);
     expect(named.length).toBeLessThanOrEqual(24);
     expect(cluster.partition(3).log?.highWatermark).toBe(1);
@@ -50,7 +50,7 @@ describe('a follower of many partitions', () => {
     expect(cluster.assignment(9).partitionEpoch).toBe(partitionEpoch);
   });
 
-  test('names them again a few hundred at a time', async () => {
+  test('refreshes idle partitions a few hundred at a time', async () => {
     const cluster = await SimCluster.start({ partitions: 1500 });
     await cluster.run(2_000);
     cluster.fetches.length = 0;
@@ -58,21 +58,21 @@ describe('a follower of many partitions', () => {
     expect(Math.max(...cluster.fetches.map(({ request }) => requestedIn(request).length))).toBe(250);
   });
 
-  test('gets again what came with a response that was lost', async () => {
+  test('fetches the records of a lost response again', async () => {
     const cluster = await SimCluster.start({ partitions: 2000 });
     cluster.cut.add('1>2');
     const produced = cluster.produce(1, { partition: 5 });
     await cluster.run(10);
     cluster.cut.clear();
-    // The time of a request, which ends before the partition would be named again anyway.
+    // Wait for the request timeout, which expires before the partition's next regular refresh.
     await cluster.run(2_100);
     expect(cluster.partition(2, 5).log?.logEndOffset).toBe(1);
     expect(errorOf(await produced)).toBe('NONE');
   });
 
-  // In the second case, every fetch takes so long that the next one names all partitions again.
+  // With a wait of 1 ms, each fetch outlasts the refresh interval, so every request lists all partitions.
   test.each([1000, 1])(
-    'is sent all that did not fit into an answer, a busy partition in turn (wait: %i ms)',
+    'eventually receives records that did not fit into a response, despite a busy partition (wait: %i ms)',
     async (fetchWaitMsMax) => {
       const limits = { fetchBytesMax: batch(0).byteLength, fetchWaitMsMax, fetchBackoffMsMin: 1 };
       const cluster = await SimCluster.start({ partitions: 4, limits });
@@ -91,7 +91,7 @@ describe('a follower of many partitions', () => {
 });
 
 describe('the session at the leader', () => {
-  /** Broker 3 is cut off, and the test fetches in its place. */
+  /** Disconnects broker 3, so that the test can send fetches on its behalf. */
   async function setUp() {
     const cluster = await SimCluster.start({ limits: { replicaLagTimeMaxMs: 500 } });
     cluster.cut.add('3>1');
@@ -109,26 +109,26 @@ describe('the session at the leader', () => {
     return { cluster, fetch, continueSession: () => fetch({ sessionId, topics: [] }) };
   }
 
-  test('ends when the follower begins another', async () => {
+  test('is closed when the follower starts a new one', async () => {
     const { fetch, continueSession } = await setUp();
     expect(await continueSession()).toMatchObject({ errorCode: 0, responses: [] });
     await fetch({ sessionId: NEW_SESSION });
     expect(errorOf(await continueSession())).toBe('FETCH_SESSION_ID_NOT_FOUND');
   });
 
-  test('is not kept for a follower of a release that asks for none', async () => {
+  test('is not kept for a follower whose release does not support sessions', async () => {
     const { cluster, fetch } = await setUp();
     expect((await fetch({})).sessionId).toBe(0);
     expect(cluster.partition(1).waiters.followerFetches.size).toBeLessThanOrEqual(1);
   });
 
-  test('tells of a new leader epoch, though the partition was not named', async () => {
+  test('reports a new leader epoch even if the request omits the partition', async () => {
     const { cluster, continueSession } = await setUp();
     cluster.elect(2);
     expect(errorOf(partitionIn(await continueSession()))).toBe('FENCED_LEADER_EPOCH');
   });
 
-  test('sends the producers along when the watched position was deleted meanwhile', async () => {
+  test('returns the producer snapshot if the records at the watched position were deleted', async () => {
     const { cluster, continueSession } = await setUp();
     await cluster.world.settle(cluster.produce(1, { bytes: batch(1, { id: 1, epoch: 0, sequence: 0 }) }));
     await cluster.world.settle(cluster.partition(1).log?.advanceLogStartOffset(1) ?? Promise.reject());

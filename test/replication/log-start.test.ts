@@ -4,8 +4,8 @@ import { batch, SimCluster } from './support/sim-cluster.ts';
 /** The first batch of an idempotent producer. */
 const sent = () => batch(77, { id: 5, epoch: 0, sequence: 0 });
 
-describe('a follower whose log leaves that of its leader below the log start of the leader', () => {
-  test('gives up what the leader never had, though it ends where the leader begins', async () => {
+describe('a follower that diverges below the log start of the leader', () => {
+  test('discards its divergent records even if its log ends exactly at that offset', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
     isolate(cluster, 1);
@@ -16,13 +16,13 @@ describe('a follower whose log leaves that of its leader below the log start of 
     await expectWritten(cluster, 1);
   });
 
-  test('also where it is of an epoch that the leader never had, and that is newer', async () => {
+  test('discards divergent records from a newer epoch that the leader never had', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
     isolate(cluster, 2);
     void cluster.produce(1);
     await cluster.run(100);
-    // 2 lacks the second record, and writes another one there, alone.
+    // Broker 2 lacks the second record and writes a different, unreplicated record at that offset.
     cluster.elect(2);
     void cluster.produce(2, { bytes: sent() });
     await cluster.run(100);
@@ -31,7 +31,7 @@ describe('a follower whose log leaves that of its leader below the log start of 
     await expectWritten(cluster, 2);
   });
 
-  test('keeps all it has when the last record of both is the same, whatever epoch the leader begins there', async () => {
+  test('keeps its log if its last record matches, even if a new epoch starts at that offset', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
     await cluster.world.settle(cluster.produce(1, { bytes: sent() }));
@@ -50,7 +50,7 @@ function isolate(cluster: SimCluster, id: number): void {
     for (const link of [`${id}>${other}`, `${other}>${id}`]) cluster.cut.add(link);
 }
 
-/** Leads without the one that is cut off, until it has three records, and deletes two. */
+/** Elects a broker, which fills its log to three records and deletes two while one replica is disconnected. */
 async function lead(cluster: SimCluster, id: number): Promise<void> {
   cluster.elect(id);
   const { log } = cluster.partition(id);

@@ -24,7 +24,7 @@ function lead(isr: number[], { minInSyncReplicas = 1, replicas = [1, 2, 3], high
 }
 
 describe('high watermark', () => {
-  test('is the least synced position in the ISR, the own disk included', () => {
+  test('is the lowest synced offset in the ISR, including the leader', () => {
     const { log, leader, fetch } = lead([1, 2, 3]);
     log.append({ epoch: 5, value: 10 });
     fetch(2, 11);
@@ -45,14 +45,14 @@ describe('high watermark', () => {
     expect(leader.highWatermark).toBe(4);
   });
 
-  test('never goes back when a member does', () => {
+  test('does not decrease when the offset of a follower does', () => {
     const { leader, fetch } = lead([1, 2]);
     fetch(2, 8);
     fetch(2, 3);
     expect(leader.highWatermark).toBe(8);
   });
 
-  test('stands still below min.insync.replicas, whatever a proposal says (KIP-966)', () => {
+  test('does not advance below min.insync.replicas, even with a pending ISR expansion (KIP-966)', () => {
     const { leader, fetch } = lead([1], { minInSyncReplicas: 2 });
     expect(leader.hasEnoughReplicas).toBe(false);
     fetch(2, 10);
@@ -72,7 +72,7 @@ describe('high watermark', () => {
     expect(leader.isHighWatermarkCurrent).toBe(true);
   });
 
-  test('waits a moment for a follower that is about to join, but not for one that stalled', () => {
+  test('waits briefly for a follower that is about to join the ISR, but not for a stalled one', () => {
     const { log, leader, fetch } = lead([1]);
     fetch(2, 10, 0);
     leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, rejected(ERROR_CODE.INELIGIBLE_REPLICA), 0);
@@ -88,7 +88,7 @@ describe('high watermark', () => {
 });
 
 describe('maximal ISR (KIP-497)', () => {
-  test('a proposed member counts from the proposal on, whatever becomes of the response', () => {
+  test('a proposed member is in the maximal ISR immediately, even if the response is lost', () => {
     const { log, leader, fetch } = lead([1]);
     fetch(2, 10);
     const first = leader.takeProposal(0);
@@ -106,7 +106,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.takeProposal(60_000)?.isr.map(({ brokerId }) => brokerId)).toEqual([1, 2]);
   });
 
-  test('a metadata update that overtakes the response settles the change; the response is dropped (KAFKA-12686)', () => {
+  test('a metadata update that arrives before the response completes the change (KAFKA-12686)', () => {
     const { leader, assignment, fetch } = lead([1]);
     fetch(2, 10);
     const proposal = leader.takeProposal(0);
@@ -119,7 +119,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.maximalIsr).toEqual(new Set([1, 2, 3]));
   });
 
-  test('the response first, the metadata update after it: ignored as old news', () => {
+  test('a metadata update that arrives after the response is ignored', () => {
     const { leader, assignment, fetch } = lead([1]);
     fetch(2, 10);
     expect(leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, ok(5, [1, 2], 8), 0)).toBe('committed');
@@ -128,7 +128,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.maximalIsr).toEqual(new Set([1, 2, 3]));
   });
 
-  test('a stale partition epoch keeps counting and asking until metadata tells (KAFKA-13254)', () => {
+  test('a stale partition epoch keeps the maximal ISR and retries until new metadata arrives (KAFKA-13254)', () => {
     const { leader, assignment, fetch } = lead([1, 3]);
     fetch(2, 10);
     const id = leader.takeProposal(0)?.id ?? 0;
@@ -140,7 +140,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.hasDueProposal(100)).toBe(false);
   });
 
-  test('an ineligible replica (KIP-841) is rolled back, and not proposed again at once', () => {
+  test('an ineligible replica is rolled back and proposed again only after a backoff (KIP-841)', () => {
     const { leader, fetch } = lead([1]);
     fetch(2, 10, 0);
     const id = leader.takeProposal(0)?.id ?? 0;
@@ -152,7 +152,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.hasDueProposal(1_001)).toBe(true);
   });
 
-  test('a restarted process of an ineligible replica is proposed at once', () => {
+  test('an ineligible replica is proposed without a backoff after it restarts', () => {
     const { leader, fetch } = lead([1]);
     fetch(2, 10, 0);
     leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, rejected(ERROR_CODE.INELIGIBLE_REPLICA), 0);
@@ -160,7 +160,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.takeProposal(10)?.isr).toContainEqual({ brokerId: 2, brokerEpoch: 101 });
   });
 
-  test('a rejection after a lost response moves the partition epoch first: the lost attempt may still be accepted', () => {
+  test('a rejection after a lost response bumps the partition epoch to fence the lost attempt', () => {
     const { log, leader, fetch } = lead([1]);
     fetch(2, 10);
     const id = leader.takeProposal(0)?.id ?? 0;
@@ -177,7 +177,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.highWatermark).toBe(11);
   });
 
-  test('a replica that restarts while it is proposed does not join for what it had before (KIP-903)', () => {
+  test('a replica that restarts while it is proposed must catch up again to join (KIP-903)', () => {
     const { leader, fetch } = lead([1]);
     fetch(2, 10);
     leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, 'unknown', 0);
@@ -185,7 +185,7 @@ describe('maximal ISR (KIP-497)', () => {
     expect(leader.takeProposal(100)?.isr).toContainEqual({ brokerId: 2, brokerEpoch: 100 });
   });
 
-  test('a response of a later leader epoch does not shrink what counts', () => {
+  test('a response from a later leader epoch does not shrink the maximal ISR', () => {
     const { leader, fetch } = lead([1]);
     fetch(2, 10);
     expect(leader.onAlterOutcome(leader.takeProposal(0)?.id ?? 0, ok(6, [1], 9), 0)).toBe('retry');
@@ -194,7 +194,7 @@ describe('maximal ISR (KIP-497)', () => {
 });
 
 describe('followers', () => {
-  test('a fetch from before a restart proves nothing (KIP-903)', () => {
+  test('a fetch with a stale broker epoch is ignored (KIP-903)', () => {
     const { leader, fetch } = lead([1]);
     fetch(2, 3, 0, 101);
     expect(fetch(2, 10, 1, 100)).toBe('staleBrokerEpoch');
@@ -202,11 +202,11 @@ describe('followers', () => {
     expect(leader.hasDueProposal(1)).toBe(false);
   });
 
-  test('only assigned replicas count', () => {
+  test('fetches from unassigned brokers are ignored', () => {
     expect(lead([1]).fetch(9, 10)).toBe('notAReplica');
   });
 
-  test('joins at the high watermark and the start of the epoch, not before', () => {
+  test('a follower joins only after reaching the high watermark and the start of the epoch', () => {
     const { leader, fetch } = lead([1], { highWatermark: 4 });
     fetch(2, 9);
     expect(leader.hasDueProposal(0)).toBe(false);
@@ -214,7 +214,7 @@ describe('followers', () => {
     expect(leader.hasDueProposal(0)).toBe(true);
   });
 
-  test('a member that stays behind for replica.lag.time.max.ms leaves, and the high watermark moves on', () => {
+  test('a member that lags for replica.lag.time.max.ms is removed, and the high watermark advances', () => {
     const { log, leader, fetch } = lead([1, 2, 3]);
     fetch(2, 10, 0);
     fetch(3, 10, 0);
@@ -231,7 +231,7 @@ describe('followers', () => {
     expect(leader.highWatermark).toBe(11);
   });
 
-  test('a member that keeps up under steady load stays, though it never reaches the end', () => {
+  test('a member that keeps up under steady load stays in the ISR without reaching the log end', () => {
     const { log, leader, fetch } = lead([1, 2]);
     for (let second = 1; second <= 60; second++) {
       const endBefore = log.logEndOffset;
@@ -242,7 +242,7 @@ describe('followers', () => {
     expect(leader.hasDueProposal(60_000)).toBe(false);
   });
 
-  test('a member that is always the same few fetches behind stays', () => {
+  test('a member with a constant lag of a few fetches stays in the ISR', () => {
     const { log, leader, fetch } = lead([1, 2]);
     for (let second = 1; second <= 60; second++) {
       log.write(5, second);
@@ -252,7 +252,7 @@ describe('followers', () => {
     expect(leader.hasDueProposal(60_000)).toBe(false);
   });
 
-  test('a follower that is far behind joins only once it has caught up, or it would leave at once', () => {
+  test('a follower that is far behind joins only after catching up', () => {
     const { log, leader, fetch } = lead([1], { minInSyncReplicas: 2, highWatermark: 10 });
     log.write(5, 10, 11, 12, 13);
     leader.onSynced(0);

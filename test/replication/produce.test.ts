@@ -2,10 +2,10 @@ import { describe, expect, test } from 'vitest';
 import { batch, errorOf, partitionIn, SimCluster, TOPIC } from './support/sim-cluster.ts';
 
 describe('produce', () => {
-  test('waits for no follower that truncates another partition, however long that reads', async () => {
+  test('is not delayed by a slow truncation of another partition on a follower', async () => {
     const cluster = await SimCluster.start({ partitions: 2, minInSyncReplicas: 2 });
     await cluster.world.settle(Promise.all([0, 1].map((partition) => cluster.produce(1, { partition }))));
-    // Broker 3 has more than broker 2 when that one takes over.
+    // Make broker 3's log longer than broker 2's, so that it must truncate when broker 2 becomes leader.
     for (const link of ['1>2', '2>1']) cluster.cut.add(link);
     for (let i = 0; i < 3; i++) void cluster.produce(1, { acks: 0 });
     await cluster.run(1_000);
@@ -31,7 +31,7 @@ describe('produce', () => {
     for (const id of [1, 2, 3]) expect(cluster.partition(id).log?.highWatermark).toBe(1);
   });
 
-  test('acks=all waits for no rest that followers of a thousand partitions take', async () => {
+  test('acks=all has low latency even with more than a thousand idle partitions', async () => {
     const cluster = await SimCluster.start({ partitions: 1_200, minInSyncReplicas: 2 });
     await cluster.run(5_000);
     for (let i = 0; i < 3; i++) {
@@ -41,7 +41,7 @@ describe('produce', () => {
     }
   });
 
-  test('acks=1 waits for the leader alone, acks=0 for nobody', async () => {
+  test('acks=1 waits only for the leader, and acks=0 does not wait', async () => {
     const cluster = await SimCluster.start();
     for (const id of [2, 3]) cluster.cut.add(`${id}>1`);
     expect(errorOf(await cluster.world.settle(cluster.produce(1, { acks: 0 })))).toBe('NONE');
@@ -50,7 +50,7 @@ describe('produce', () => {
     expect(cluster.partition(1).log?.highWatermark).toBe(0);
   });
 
-  test('acks=0 waits for a disk that falls behind, so that nothing more is read from that connection', async () => {
+  test('acks=0 applies backpressure when the disk falls behind', async () => {
     const unwrittenBytesMax = batch(0).buffer.byteLength * 6;
     const cluster = await SimCluster.start({ logLimits: { tailCacheBytesMax: 0, unwrittenBytesMax } });
     cluster.world.node('n1').disk.latency.writeMs = 1_000;
@@ -65,14 +65,14 @@ describe('produce', () => {
     expect(done.at(-1)).toBeGreaterThan(100);
   });
 
-  test('names the records without a key that a compacted topic refuses (KIP-467)', async () => {
+  test('lists the keyless records that a compacted topic rejects (KIP-467)', async () => {
     const cluster = await SimCluster.start({ logConfig: { isCompacted: true } });
     const rejected = await cluster.world.settle(cluster.produce(1));
     expect(errorOf(rejected)).toBe('INVALID_RECORD');
     expect(rejected.recordErrors).toMatchObject([{ batchIndex: 0 }]);
   });
 
-  test('says which disk is full', async () => {
+  test('identifies the broker whose disk is full', async () => {
     const cluster = await SimCluster.start();
     cluster.world.node('n1').disk.capacityBytes = 0;
     await cluster.world.settle(cluster.produce(1, { acks: 0 }));
@@ -84,7 +84,7 @@ describe('produce', () => {
     ]);
   });
 
-  test('times out when replicas do not come up to it, and says when there are too few of them', async () => {
+  test('times out if followers do not replicate the records, and reports too few in-sync replicas', async () => {
     const cluster = await SimCluster.start({ minInSyncReplicas: 2 });
     for (const id of [2, 3]) cluster.cut.add(`${id}>1`);
     const before = cluster.world.nowMs;
@@ -116,7 +116,7 @@ describe('produce', () => {
     expect(await cluster.contents(1)).toHaveLength(1);
   });
 
-  test('a leader that loses the partition names the new one, to whoever waits and whoever comes', async () => {
+  test('a deposed leader returns the new leader to both waiting and new requests', async () => {
     const cluster = await SimCluster.start();
     for (const id of [2, 3]) cluster.cut.add(`${id}>1`);
     const waiting = cluster.produce(1);
@@ -130,7 +130,7 @@ describe('produce', () => {
     }
   });
 
-  test('what waits stays when the same broker leads on in a new epoch', async () => {
+  test('requests keep waiting if the same broker is leader in the next epoch', async () => {
     const cluster = await SimCluster.start();
     cluster.cut.add('2>1');
     const waiting = cluster.produce(1);
@@ -149,7 +149,7 @@ describe('produce', () => {
     expect(cluster.partition(1).log?.logEndOffset).toBe(0);
   });
 
-  test('a broker whose session lapsed rejects clients (KAFKA-14296), yet its followers continue', async () => {
+  test('a broker whose session expired rejects clients but still serves followers (KAFKA-14296)', async () => {
     const cluster = await SimCluster.start();
     const parked = cluster.fetch(1, { offset: 0, maxWaitMs: 30_000 });
     await cluster.run(10);

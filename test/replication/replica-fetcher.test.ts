@@ -7,7 +7,10 @@ import type { PartitionFollower } from '../../src/replication/partition-follower
 import { ReplicaFetcher } from '../../src/replication/replica-fetcher.ts';
 import { DEFAULT_REPLICATION_LIMITS } from '../../src/replication/types.ts';
 
-/** A fetcher, and the partitions that each of its requests names. The first response has a record of partition 0. */
+/**
+ * Creates a fetcher and records the partitions in each of its requests. The first response contains a record
+ * for partition 0.
+ */
 function setUp({ failures = 0, responseMs = 0, sessionId = 0 } = {}) {
   const world = new SimWorld({ seed: 1 });
   const { clock, timers, logger } = world.node('follower').platform;
@@ -62,7 +65,7 @@ function setUp({ failures = 0, responseMs = 0, sessionId = 0 } = {}) {
   return { world, clock, fetcher, requested, follower };
 }
 
-test('a partition that becomes due while the fetcher looks for the next one is asked for', async () => {
+test('a partition whose backoff ends while the next fetch is being scheduled is still fetched', async () => {
   const { world, clock, fetcher, requested, follower } = setUp();
   let looks = 0;
   fetcher.add(follower(0, () => (looks++ === 0 ? clock.monotonicMs() + 1 : 0)));
@@ -71,7 +74,7 @@ test('a partition that becomes due while the fetcher looks for the next one is a
   fetcher.stop();
 });
 
-test('a leader of a release without sessions is asked for all partitions each time, last for those that had records', async () => {
+test('without session support, each fetch lists all partitions, ending with those that returned records', async () => {
   const { world, fetcher, requested, follower } = setUp();
   for (const partition of [0, 1, 2]) fetcher.add(follower(partition));
   await world.run(world.nowMs + 100);
@@ -82,7 +85,7 @@ test('a leader of a release without sessions is asked for all partitions each ti
   fetcher.stop();
 });
 
-test('a leader that did not respond is asked for few partitions, and for the rest once it has', async () => {
+test('after a failure, only a few partitions are fetched until the leader responds', async () => {
   const { world, fetcher, requested, follower } = setUp({ failures: 2, sessionId: -2 });
   for (let partition = 0; partition < 3000; partition++) fetcher.add(follower(partition));
   await world.run(world.nowMs + 500);
@@ -90,7 +93,7 @@ test('a leader that did not respond is asked for few partitions, and for the res
   fetcher.stop();
 });
 
-test('quiet partitions are named again in time, however long each fetch takes', async () => {
+test('idle partitions are refreshed in time even if fetches are slow', async () => {
   const { world, fetcher, requested, follower } = setUp({ responseMs: 1_000, sessionId: -2 });
   for (let partition = 0; partition < 3000; partition++) fetcher.add(follower(partition));
   await world.run(world.nowMs + DEFAULT_REPLICATION_LIMITS.replicaLagTimeMaxMs * 0.6);

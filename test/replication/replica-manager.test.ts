@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { batch, errorOf, SimCluster, TOPIC } from './support/sim-cluster.ts';
 
 describe('offsets', () => {
-  test('the end of the log comes with an epoch that has an end, also where nothing was written since the last', async () => {
+  test('the latest offset has the epoch of the last record, even if the current epoch has no records', async () => {
     const cluster = await SimCluster.start();
     const elect = async (id: number) => {
       cluster.elect(id);
@@ -43,7 +43,7 @@ describe('offsets', () => {
 });
 
 describe('roles', () => {
-  test('takes no role before the broker is registered: metadata may name it leader of an epoch it lost', async () => {
+  test('assumes no role before the broker is registered, because its metadata may be stale', async () => {
     const cluster = new SimCluster();
     await cluster.open(1);
     cluster.publish();
@@ -54,7 +54,7 @@ describe('roles', () => {
     expect(cluster.partition(1).state).toBe('leader');
   });
 
-  test('a leader change takes effect in one event, though the old leader holds the fetch', async () => {
+  test('a leader change takes effect immediately, even while a fetch is waiting at the old leader', async () => {
     const cluster = await SimCluster.start({ limits: { fetchWaitMsMax: 30_000 } });
     cluster.elect(2);
     const produced = cluster.produce(2);
@@ -63,7 +63,7 @@ describe('roles', () => {
     expect(cluster.world.nowMs - start).toBeLessThan(50);
   });
 
-  test('logs go only with a removal; a replica that is unassigned keeps its log', async () => {
+  test('an unassigned replica keeps its log until it is explicitly removed', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
     const { manager, logs } = cluster.broker(2);
@@ -79,7 +79,7 @@ describe('roles', () => {
     expect(manager.partition(TOPIC, 0)).toBeUndefined();
   });
 
-  test('a restart goes through old metadata again, and keeps the log of a replica that was away for a while', async () => {
+  test('replaying old metadata at startup keeps the log of a replica that was removed and added back', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
     const assignment = cluster.assignment(0);
@@ -93,7 +93,7 @@ describe('roles', () => {
     expect(logs.get(TOPIC, 0)?.logEndOffset).toBe(1);
   });
 
-  test('a replica that starts over knows the producers of records that are deleted', async () => {
+  test('a replica that restarts its log receives the producer states of deleted records', async () => {
     const cluster = await SimCluster.start({ limits: { replicaLagTimeMaxMs: 500 } });
     cluster.cut.add('3>1');
     const bytes = (sequence: number) => batch(sequence, { id: 5, epoch: 0, sequence });
@@ -113,7 +113,7 @@ describe('roles', () => {
     }
   });
 
-  test('a new replica of many partitions learns of their producers bit by bit', async () => {
+  test('a new replica of many partitions receives their producer snapshots over several fetches', async () => {
     const fetchBytesMax = 2_000;
     const limits = { fetchBytesMax, replicaLagTimeMaxMs: 500 };
     const cluster = await SimCluster.start({ partitions: 8, limits });
@@ -139,7 +139,7 @@ describe('roles', () => {
     expect(Math.max(...sizes)).toBeLessThan(2 * fetchBytesMax);
   });
 
-  test('close answers whoever waits', async () => {
+  test('close completes all waiting requests', async () => {
     const cluster = await SimCluster.start();
     for (const id of [2, 3]) cluster.cut.add(`${id}>1`);
     const produced = cluster.produce(1);

@@ -13,7 +13,7 @@ function setUp() {
 }
 
 describe('AckQueue', () => {
-  test('reaching an offset answers those at or below it, in order', async () => {
+  test('reaching an offset resolves the waiters at or below it, in order', async () => {
     const { world, queue, outcomes, wait } = setUp();
     for (const offset of [3, 5, 4, 9]) wait(offset, 1_000);
     queue.reach(5);
@@ -22,7 +22,7 @@ describe('AckQueue', () => {
     expect(queue.size).toBe(1);
   });
 
-  test('each times out at its own deadline', async () => {
+  test('each waiter times out at its own deadline', async () => {
     const { world, queue, outcomes, wait } = setUp();
     wait(1, 300);
     wait(2, 100);
@@ -36,7 +36,7 @@ describe('AckQueue', () => {
     expect(queue.size).toBe(0);
   });
 
-  test('a timer left over from those who were served disturbs nobody', async () => {
+  test('a timer left by completed waiters does not affect later ones', async () => {
     const { world, queue, outcomes, wait } = setUp();
     wait(1, 100);
     queue.reach(1);
@@ -48,7 +48,7 @@ describe('AckQueue', () => {
     expect(outcomes.map(([, outcome]) => outcome)).toEqual(['reached', 'reached']);
   });
 
-  test('abandons everybody, and can be used again', async () => {
+  test('abandons all waiters and remains usable', async () => {
     const { world, queue, outcomes, wait } = setUp();
     wait(1, 100);
     wait(2, 100);
@@ -59,7 +59,7 @@ describe('AckQueue', () => {
     expect(outcomes.map(([, outcome]) => outcome)).toEqual(['abandoned', 'abandoned', 'reached']);
   });
 
-  test('serves thousands without keeping those who are done', async () => {
+  test('handles thousands of waiters without retaining completed ones', async () => {
     const { world, queue, outcomes, wait } = setUp();
     for (let offset = 1; offset <= 5_000; offset++) wait(offset, 1_000);
     for (let offset = 1; offset <= 5_000; offset++) queue.reach(offset);

@@ -1,7 +1,10 @@
 import type { Disk, DiskFile, DiskSpace } from '../../../src/platform/ports.ts';
 import { DiskError } from '../../../src/platform/ports.ts';
 
-/** Files in a map, at once durable: for tests of formats and recovery, not of crashes (those use `chaos/sim`). */
+/**
+ * An in-memory disk whose writes are durable immediately, for format and recovery tests. Crash tests use
+ * `chaos/sim`.
+ */
 export class MemoryDisk implements Disk {
   readonly files = new Map<string, Uint8Array>();
   /** Set to make every sync fail. */

@@ -5,7 +5,7 @@ import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { uuidFrom } from '../../../src/protocol/uuid.ts';
 import { RaftNode, type RaftNodeLimits, type StateMachine } from '../../../src/raft/raft-node.ts';
 
-/** A state machine that keeps what it applied, as text. */
+/** A state machine that stores each applied entry as a line of text. */
 class TextLog implements StateMachine {
   lines: string[] = [];
   index = 0;
@@ -43,12 +43,12 @@ interface Running {
   startError: unknown;
 }
 
-/** Real `RaftNode`s on simulated machines; their requests go straight from node to node, after a delay. */
+/** Runs real `RaftNode`s on simulated machines. Requests are delivered as delayed method calls. */
 export class NodeCluster {
   readonly world: SimWorld;
   readonly running = new Map<number, Running>();
   readonly voters: readonly number[];
-  /** Directed pairs `from>to` that lose everything. */
+  /** The directed links (`from>to`) that drop all messages. */
   readonly cuts = new Set<string>();
   /** Notifies the other nodes immediately when a process dies, as a refused connection would. */
   hints = true;
@@ -65,7 +65,7 @@ export class NodeCluster {
     return this.world.node(`n${id}`);
   }
 
-  /** Starts a node; `options` override what its configuration would say. */
+  /** Starts a node. `options` overrides its default configuration. */
   start(id: number, options: { clusterId?: string; bootstrapAlone?: boolean } = {}): Running {
     const machine = this.machine(id);
     const platform = machine.running ? machine.platform : machine.restart();
@@ -135,8 +135,8 @@ export class NodeCluster {
   }
 
   /**
-   * Proposes lines from now on, and checks after every event that what one node applied is a prefix of what any other did.
-   * Returns what was applied, which grows.
+   * Proposes entries continuously and checks after every event that all nodes apply the same sequence.
+   * Returns a live list of the applied entries.
    */
   keepWriting(): readonly string[] {
     const applied: string[] = [];

@@ -7,7 +7,7 @@ import type { QuorumSim, SimReplica } from './quorum-sim.ts';
 export class QuorumChecks {
   readonly #sim: QuorumSim;
   readonly leaderOfEpoch = new Map<number, string>();
-  /** The committed log, as the first replica to commit each entry had it. */
+  /** The committed log. Each entry is copied from the first replica that committed it. */
   readonly committed: { readonly epoch: number; readonly payload: string }[] = [];
   #committedVoters: ReadonlySet<string> | undefined;
   readonly #hashes = new Map<number, number>();
@@ -58,7 +58,7 @@ export class QuorumChecks {
       before.epoch === s.epoch &&
       s.commitIndex > before.commitIndex
     ) {
-      // Raft 5.4.2: counting commits an entry of this epoch, and what lies beneath it.
+      // Raft 5.4.2: a leader may advance the commit index only to an entry of its own epoch.
       const epoch = s.log.epochAt(s.commitIndex);
       if (epoch !== s.epoch)
         this.#fail(`${who} of epoch ${s.epoch} counted entry ${s.commitIndex} of epoch ${epoch}`);
@@ -95,14 +95,15 @@ export class QuorumChecks {
       this.#fail(`leader ${replica.key.id} goes by ${[...own]}, and committed is ${[...committed]}`);
   }
 
-  /** Whatever a replica commits equals what others did, and a majority of the voters holds it on disk. */
+  /** Checks that each committed entry is the same on all replicas and is on disk on a majority of the voters. */
   #checkCommitted(replica: SimReplica): void {
     const s = replica.core?.state;
     if (!s) return;
     for (let index = this.committed.length + 1; index <= s.commitIndex; index++) {
       const [entry] = s.log.slice(index, index);
       if (!entry) throw new Error('unreachable');
-      // Once it was committed, the same step may have appended the next voter set: that one did not count yet.
+      // Use the voter set from before this step, because the step may have appended a new set after the
+      // commit.
       const before = this.#seen.get(`${keyOf(replica.key)}#${replica.incarnation}`);
       this.#checkDurable(entry, s.log.voterSetAt(before?.voterSetIndex ?? s.log.voterSetIndex).voters);
       if (entry.voterSet) this.#committedVoters = new Set(entry.voterSet.voters.map(keyOf));
@@ -157,7 +158,7 @@ export class QuorumChecks {
   /** A confirmed leader must have all entries that were committed when the confirmation was requested. */
   onConfirmed(replica: SimReplica, { token, isLeader }: { token: number; isLeader: boolean }): void {
     const newest = this.#newestEpochAtRequest.get(token);
-    if (newest === undefined) this.#fail(`${keyOf(replica.key)} answered question ${token} twice`);
+    if (newest === undefined) this.#fail(`${keyOf(replica.key)} completed confirmation ${token} twice`);
     this.#newestEpochAtRequest.delete(token);
     if (!isLeader) return;
     this.confirmations++;
@@ -179,7 +180,7 @@ export class QuorumChecks {
     if (request.type === 'append' && response.type === 'append' && response.success) {
       const promised = request.entries.find((entry) => entry.index === response.matchIndex);
       const isKept = promised && isOnDisk(voter.durable, promised.index, promised.epoch);
-      // A later leader's entries may have replaced them on disk in the same round.
+      // A later leader may have overwritten the acknowledged entries within the same flush.
       const isReplaced = promised && voter.durable.hardState.epoch > request.epoch;
       if (promised && !isKept && !isReplaced) {
         this.#fail(`${keyOf(voter.key)} acknowledged entry ${promised.index} before it was on its disk`);

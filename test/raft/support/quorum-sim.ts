@@ -1,6 +1,7 @@
 /**
- * A whole quorum of pure cores in one process, without the driver and without files: messages, disks and time are
- * lists here. Each event is followed by the checks of `quorum-checks.ts`. A run is a function of its options.
+ * Simulates a quorum of Raft cores in one process, with in-memory models of the driver, network, disks and
+ * time. The invariants in `quorum-checks.ts` are checked after each event. The same options always produce
+ * the same run.
  */
 
 import { crc32c } from '../../../src/protocol/crc32c.ts';
@@ -28,7 +29,7 @@ export interface SimReplica {
   /** In-flight writes, and the actions that wait for them. */
   diskQueue: (PersistEffect | (() => void))[];
   isSyncing: boolean;
-  /** Syncs of this disk take this much longer. */
+  /** Extra latency for each fsync on this disk. */
   syncDelayMs: number;
   tokens: Map<number, (effect: Effect & { kind: 'reply' }) => void>;
   applied: AppliedState;
@@ -67,7 +68,7 @@ export class QuorumSim {
   readonly cuts = new Set<string>();
   /** Discarded disks by replica key, kept to verify earlier acknowledgements. */
   readonly lostDisks = new Map<string, SimDurable>();
-  /** Looks at a message before it goes out; true drops it. For scripted scenarios. */
+  /** Called before each request is sent. A scripted test returns true to drop it. */
   intercept: ((from: number, to: number, request: Request) => boolean) | undefined;
   readonly #limits: RaftLimits;
   readonly #snapshotEvery: number;
@@ -107,7 +108,7 @@ export class QuorumSim {
     return core.state;
   }
 
-  /** The leaders that are up, newest epoch first. */
+  /** Returns the running leaders, newest epoch first. */
   leaders(): SimReplica[] {
     const leaders = [...this.replicas.values()].filter((replica) => replica.core?.state.role === 'leader');
     return leaders.sort((a, b) => (b.core?.state.epoch ?? 0) - (a.core?.state.epoch ?? 0));
@@ -151,7 +152,7 @@ export class QuorumSim {
     this.#armTick(replica);
   }
 
-  /** The process dies; of the writes in flight a random prefix reached the disk. */
+  /** Crashes a node. A random prefix of its in-flight writes reaches the disk. */
   crash(id: number): void {
     const replica = this.replica(id);
     if (!replica.core) return;
@@ -163,7 +164,7 @@ export class QuorumSim {
     replica.tokens.clear();
   }
 
-  /** The disk is replaced: the node comes back blank, and with a new directory id. */
+  /** Replaces a node's disk with an empty one that has a new directory id. */
   wipe(id: number): void {
     this.crash(id);
     const replica = this.replica(id);
@@ -175,7 +176,7 @@ export class QuorumSim {
     replica.key = { id, directoryId: `disk-${id}-of-${this.#nextId++}` };
   }
 
-  /** The node gets back a disk that it had before, and loses its present one. */
+  /** Replaces a node's current disk with one that it had earlier. */
   returnDisk(key: ReplicaKey): void {
     const durable = this.lostDisks.get(keyOf(key));
     if (!durable) throw new Error(`the disk ${keyOf(key)} was never lost`);
@@ -209,7 +210,7 @@ export class QuorumSim {
     }
   }
 
-  /** Proposes an entry to a leader that accepts proposals. Returns whether there was one. */
+  /** Proposes an entry to a node. Returns false if that node does not accept proposals. */
   propose(id: number, payload = `p${this.#proposals++}`): boolean {
     const replica = this.replica(id);
     if (!replica.core?.canPropose) return false;
@@ -233,7 +234,7 @@ export class QuorumSim {
     return true;
   }
 
-  /** Every voter set that some disk or memory still names: each might come into force. */
+  /** Returns every voter set on any disk or in memory, since any of them may still take effect. */
   voterSets(): VoterSet[] {
     return [...this.replicas.values()].flatMap(({ core, durable }) => [
       ...(core ? [core.state.log.voterSet] : []),
@@ -273,7 +274,7 @@ export class QuorumSim {
     return until();
   }
 
-  // --- What a driver does ---------------------------------------------------------------------------------------
+  // --- Model of the driver ---
 
   #execute(replica: SimReplica, effect: Effect): void {
     switch (effect.kind) {
@@ -393,7 +394,7 @@ export class QuorumSim {
 
   #transmit(from: number, to: number, fail: () => void, deliver: () => void): void {
     if (this.cuts.has(`${from}>${to}`) || this.random() < this.lossRatio) {
-      // Sometimes the sender learns of it, sometimes it only hears nothing.
+      // Half of the lost requests fail with an error. The others get no response.
       if (this.random() < 0.5) this.schedule(50, fail);
       return;
     }
@@ -409,7 +410,7 @@ export class QuorumSim {
     if (atMs === Number.POSITIVE_INFINITY || replica.armedMs === atMs) return;
     replica.armedMs = atMs;
     this.schedule(Math.max(0, atMs - this.nowMs), () => {
-      // Only the timer of the present deadline counts; the others were moved.
+      // Ignore a stale timer, whose node has restarted or whose deadline has changed.
       if (replica.incarnation !== incarnation || replica.core !== core || core.deadlineMs() !== atMs) return;
       replica.armedMs = undefined;
       this.input(replica, { kind: 'tick' });
@@ -419,7 +420,7 @@ export class QuorumSim {
   #maybeSnapshot(replica: SimReplica): void {
     const { core } = replica;
     if (!core || core.state.appliedIndex - core.state.snapshot.index < this.#snapshotEvery) return;
-    // As the driver does: a transfer in flight keeps its file.
+    // Like the real driver, postpone a new snapshot while the current one is being sent.
     if (!core.isSendingSnapshot(this.nowMs)) this.saveSnapshot(replica);
   }
 

@@ -1,4 +1,4 @@
-/** The state machine of simulated replicas: a running hash of what was applied. */
+/** The state machine of simulated replicas, which keeps a running hash of the applied entries. */
 
 import { crc32c } from '../../../src/protocol/crc32c.ts';
 import type { Entry } from '../../../src/raft/types.ts';
@@ -14,7 +14,7 @@ export function applyEntry(state: AppliedState, entry: Entry): AppliedState {
   return { index: entry.index, hash };
 }
 
-/** Long enough to travel in several chunks. */
+/** Encodes a snapshot, padded so that its transfer needs several chunks. */
 export function encodeState(state: AppliedState): Uint8Array {
   return new TextEncoder().encode(JSON.stringify({ ...state, padding: 'x'.repeat(state.index % 40) }));
 }

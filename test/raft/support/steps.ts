@@ -4,7 +4,7 @@ import type { Effect, Entry, ReplicaKey, Request } from '../../../src/raft/types
 import { DEFAULT_RAFT_LIMITS } from '../../../src/raft/types.ts';
 import { QuorumSim } from './quorum-sim.ts';
 
-/** A quorum whose leader is known, with a few committed entries. */
+/** Creates a quorum with an elected leader and a few committed entries. */
 export function settled(
   voters = 3,
   options: { seed?: number; observers?: number; snapshotEvery?: number } = {},
@@ -36,7 +36,7 @@ export const entry = (index: number, epoch: number): Entry => ({
 
 export const voterSet = { voters: [key(1), key(2), key(3)], vacant: [] };
 
-/** Voter 1 of three, driven by hand. */
+/** Creates the core of voter 1 in a quorum of three. The test supplies all its inputs. */
 export function lone(entries: Entry[] = [], epoch = entries.at(-1)?.epoch ?? 0): RaftCore {
   const start = {
     self: key(1),

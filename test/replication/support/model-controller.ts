@@ -18,7 +18,10 @@ export interface AlterResponse {
   readonly partitionEpoch: number;
 }
 
-/** One partition as its controller sees it: compare-and-set ISR changes, fencing, elections from ISR and ELR (KIP-966). */
+/**
+ * Models the controller for one partition: compare-and-set ISR changes, fencing, and elections from the ISR
+ * and ELR (KIP-966).
+ */
 export class ModelController {
   /** Every committed state, oldest first: the metadata log. */
   readonly history: PartitionState[];
@@ -45,7 +48,7 @@ export class ModelController {
     return this.#brokerEpochs.get(id) ?? -1;
   }
 
-  /** A process registers: fenced, under a new epoch, and whatever it led it leads no longer. */
+  /** Registers a broker with a new epoch. The broker starts fenced and loses its leadership. */
   register(id: number): void {
     this.#brokerEpochs.set(id, this.brokerEpoch(id) + 1);
     this.fence(id);

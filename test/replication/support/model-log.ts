@@ -5,7 +5,7 @@ export interface ModelRecord {
   readonly value: number;
 }
 
-/** The dumbest log that could work: an array of records, its epochs found by looking at every record. */
+/** A minimal model of a log. It stores records in an array and finds epochs by a linear scan. */
 export class ModelLog implements LogView {
   logStartOffset = 0;
   highWatermark = 0;
@@ -78,7 +78,7 @@ export class ModelLog implements LogView {
     this.syncedOffset = offset;
   }
 
-  /** Power loss: what was not synced is gone. */
+  /** Simulates a power loss, which discards unsynced records. */
   crash(): void {
     this.truncateTo(this.syncedOffset);
   }

@@ -12,7 +12,7 @@ export interface Replica {
 
 export class ReplicationInvariants {
   readonly #fail: (why: string) => never;
-  /** Every record that some leader's high watermark covered: it must never change again. */
+  /** All records that have been below any leader's high watermark. They must never change. */
   readonly committed: ModelRecord[] = [];
   readonly #highWatermarks = new Map<number, number>();
 
@@ -20,7 +20,7 @@ export class ReplicationInvariants {
     this.#fail = fail;
   }
 
-  /** `replicas` are in the order of their ids, which begin with 1. */
+  /** Checks all invariants. `replicas` must be ordered by id, starting at 1. */
   check(replicas: readonly Replica[], state: PartitionState): void {
     for (const replica of replicas) {
       if (replica.leader) this.#checkLeader(replica, replica.leader, replicas, state);
@@ -47,7 +47,7 @@ export class ReplicationInvariants {
     this.#highWatermarks.set(leaderEpoch, highWatermark);
     this.#noteCommitted(id, log, highWatermark);
     if (highWatermark > log.syncedOffset) this.#fail(`leader ${id} commits what it has not synced`);
-    // A deposed leader's view of the ISR binds nobody.
+    // Skip a deposed leader, whose view of the ISR may be stale.
     if (leaderEpoch !== state.leaderEpoch) return;
     for (const member of leader.maximalIsr) {
       if ((replicas[member - 1] as Replica).log.syncedOffset < highWatermark)

@@ -34,7 +34,10 @@ interface SimNode extends Replica {
   isFetching: boolean;
 }
 
-/** Cores, model logs, a model controller and a network that delays, loses, repeats and reorders. */
+/**
+ * Runs the replication cores with model logs, a model controller, and a network that delays, drops,
+ * duplicates and reorders messages.
+ */
 export class ReplicationSim {
   readonly controller: ModelController;
   readonly nodes: SimNode[];
@@ -155,7 +158,7 @@ export class ReplicationSim {
     }
   }
 
-  /** Ends all faults and runs until nothing changes: returns how many rounds that took. */
+  /** Ends all faults and runs until the replicas converge. Returns the number of rounds needed. */
   heal(): number {
     while (this.messages.length > 0) this.#drop(0, false);
     for (const node of this.nodes) {
@@ -172,7 +175,7 @@ export class ReplicationSim {
     throw new Error(`no convergence after heal: ${this.describe()}`);
   }
 
-  /** Everybody does what is due once, and every message arrives. */
+  /** Runs each node's pending work once and delivers all messages. */
   round(): void {
     this.nowMs += 1_100;
     for (const node of this.nodes) {
@@ -200,7 +203,7 @@ export class ReplicationSim {
     return [`\n${JSON.stringify(this.controller.state)} at ${this.nowMs}`, ...nodes].join('\n');
   }
 
-  /** The replication invariants. */
+  /** Checks the replication invariants. */
   check(): void {
     for (const { leader, log } of this.nodes) {
       // Copy the high watermark to the log, as `PartitionLeader` does after each step.
@@ -288,7 +291,7 @@ export class ReplicationSim {
   #deliver(index: number, once: boolean): void {
     const message = this.messages[index];
     if (!message) return;
-    // Only requests are repeated: a reply is matched to its request, once.
+    // Only requests are duplicated, because the transport delivers at most one response per request.
     if (!once && (message.kind === 'fetchReply' || message.kind === 'alterReply')) return;
     if (once) this.messages.splice(index, 1);
     switch (message.kind) {
@@ -339,7 +342,7 @@ export class ReplicationSim {
           response.errorCode = ERROR_CODE.STALE_BROKER_EPOCH;
         records = log.from(position.fetchOffset).slice(0, 4);
       }
-      // A divergence comes with a high watermark all the same: it must not be applied (KAFKA-14704).
+      // A diverging response also carries a high watermark, which the follower must ignore (KAFKA-14704).
       response.highWatermark = leader.highWatermark;
     }
     if (replies)
@@ -393,7 +396,7 @@ export class ReplicationSim {
     node.follower = undefined;
     node.isFetching = false;
     node.log.crash();
-    // Its checkpointed high watermark is an old one.
+    // Simulate a stale high watermark checkpoint.
     node.log.highWatermark = Math.max(node.log.logStartOffset, Math.floor(node.log.highWatermark / 2));
   }
 

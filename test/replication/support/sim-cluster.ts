@@ -31,7 +31,7 @@ export interface Broker {
 }
 
 export interface SimClusterOptions {
-  /** The clock continues while code runs, by fractions of a millisecond, as real ones do. */
+  /** If true, the clock advances by fractions of a millisecond while code runs, like a real clock. */
   readonly clockCreeps?: boolean;
   readonly seed?: number;
   readonly brokers?: number;
@@ -43,16 +43,19 @@ export interface SimClusterOptions {
   readonly rackOf?: (brokerId: number) => string | null;
 }
 
-/** Replica managers over real logs on simulated disks, one model controller per partition, and delayed calls. */
+/**
+ * Runs real replica managers and logs on simulated disks, with a simulated network and one model controller
+ * per partition.
+ */
 export class SimCluster {
   readonly world: SimWorld;
   readonly controllers: ModelController[];
   readonly brokers = new Map<number, Broker>();
   readonly fetches: { from: number; to: number; request: FetchRequest; response: FetchResponse }[] = [];
   readonly cannotLead: number[] = [];
-  /** Whether committed metadata tells which copies are corrupt. */
+  /** Whether the committed metadata already marks corrupt replicas as corrupt. */
   isCorruptionKnown = true;
-  /** Directed links, `from>to`, that lose everything. */
+  /** The directed links (`from>to`) that drop all messages. */
   readonly cut = new Set<string>();
   isControllerReachable = true;
   readonly #options: SimClusterOptions;
@@ -134,7 +137,10 @@ export class SimCluster {
     return found;
   }
 
-  /** Loses power; comes back with what was synced, under a new broker epoch, unfenced once it has the metadata. */
+  /**
+   * Simulates a power loss. After a restart, the broker has its synced data and a new broker epoch, and is
+   * unfenced once it has the metadata.
+   */
   powerLoss(id: number): void {
     this.brokers.delete(id);
     this.world.node(`n${id}`).powerLoss();
@@ -151,13 +157,13 @@ export class SimCluster {
     this.publish();
   }
 
-  /** Makes a broker the leader of the first partition, and tells everybody. */
+  /** Makes a broker the leader of the first partition and publishes the metadata. */
   elect(leaderId: number): void {
     this.controllers[0]?.moveLeader(leaderId);
     this.publish();
   }
 
-  /** Every broker that runs learns the newest committed state. */
+  /** Delivers the latest committed metadata to the given brokers, by default all running ones. */
   publish(ids: Iterable<number> = this.brokers.keys()): void {
     for (const id of ids) {
       const changed = this.controllers.map((_, partition) => this.assignment(partition));
@@ -198,7 +204,7 @@ export class SimCluster {
     return this.broker(id).manager.fetch(fetchRequest(fields), reserve);
   }
 
-  /** Everything in a replica's log, as offset and value. */
+  /** Returns the offset and value of every record in a replica's log. */
   async contents(id: number, partition = 0): Promise<{ offset: number; value: number }[]> {
     const { log } = this.partition(id, partition);
     if (!log) return [];
@@ -235,7 +241,7 @@ export class SimCluster {
     return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, topics };
   }
 
-  /** A call over the network: late both ways, lost when the link is cut or either side is gone by then. */
+  /** Simulates a request with latency in both directions. It times out if the link or either node is down. */
   #call<T>(from: number, to: number, serve: () => Promise<T>): Promise<T> {
     const caller = this.brokers.get(from);
     return new Promise((resolve, reject) => {

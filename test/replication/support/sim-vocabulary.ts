@@ -53,7 +53,7 @@ export interface AlterMessage {
   readonly brokerEpoch: number;
   readonly leader: PartitionLeaderCore;
   readonly proposal: LeaderProposal;
-  /** The sender has given up on it, yet it may still arrive. */
+  /** True if the request has timed out at the sender, although it may still arrive. */
   readonly isLate: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
- * The language of `test/raft/scenarios/*.txt`. A line at the margin is a step, the indented lines below it are the
- * trace that it must leave, and `#` opens a comment. The first comment says what the scenario shows.
+ * The interpreter for `test/raft/scenarios/*.txt`. An unindented line is a step, the indented lines below it
+ * are its expected trace, and `#` starts a comment. The first comment is the title of the test.
  */
 
 import type { RaftLimits, ReplicaKey } from '../../../../src/raft/types.ts';
@@ -8,7 +8,7 @@ import { DEFAULT_RAFT_LIMITS } from '../../../../src/raft/types.ts';
 import type { Links } from './network.ts';
 import { ScenarioWorld } from './world.ts';
 
-/** A run has one world at a time. */
+/** The state of a running scenario. Each `nodes` step replaces its simulated cluster. */
 class Run {
   limits: Partial<RaftLimits> = {};
   #world: ScenarioWorld | undefined;
@@ -22,7 +22,7 @@ class Run {
     return this.#world;
   }
 
-  /** Returns what happened since the last call, one line each. */
+  /** Returns the events since the last call, one per line. */
   takeTrace(): string {
     const lines = this.#world?.takeTrace() ?? [];
     return lines.map((line) => `  ${line}`).join('\n');
@@ -32,18 +32,18 @@ class Run {
 type Step = (run: Run, ...words: string[]) => void;
 
 /**
- * Words in capitals stand for what a scenario fills in: NODES is `2` or `2,3`; LINKS is `1->2,3`, or `3` for all links of
- * node 3; VOTER is `3`, or `3'` with its second disk.
+ * The available steps. Uppercase words are parameters: NODES is `2` or `2,3`; LINKS is `1->2,3`, or `3` for
+ * all links of node 3; VOTER is `3`, or `3'` for node 3 with its second disk.
  */
 const STEPS: Record<string, Step> = {
-  /** Sets one of `RaftLimits` for the nodes to come. */
+  /** Sets one of the `RaftLimits` for the next `nodes` step. */
   'limit NAME VALUE': (run, name = '', value) => {
     if (!(name in DEFAULT_RAFT_LIMITS)) throw new Error(`there is no limit ${name}`);
     run.limits = { ...run.limits, [name]: numberOf(value) };
   },
-  /** Voters 1 to COUNT, all blank. */
+  /** Creates voters 1 to COUNT with empty logs. */
   'nodes COUNT': (run, count) => run.begin(numberOf(count)),
-  /** The same, and NODE has won epoch 1 and committed its no-op. */
+  /** Creates the voters, elects NODE in epoch 1 and commits its no-op. */
   'nodes COUNT led by NODE': (run, count, id) => {
     run.begin(numberOf(count));
     run.world.elect(numberOf(id));
@@ -65,7 +65,7 @@ const STEPS: Record<string, Step> = {
   'cut LINKS': ({ world }, links) => world.network.cut(linksOf(links)),
   heal: ({ world }) => world.network.heal(),
 
-  /** From now on the node's writes wait for `sync`, which makes the oldest one durable. */
+  /** Suspends the node's writes. Each `sync` step then completes the oldest one. */
   'hold disk NODE': ({ world }, id) => world.holdDisk(numberOf(id)),
   'sync NODE': ({ world }, id) => world.sync(numberOf(id)),
   'snapshot NODE': ({ world }, id) => world.snapshot(numberOf(id)),
@@ -74,8 +74,8 @@ const STEPS: Record<string, Step> = {
   'wipe NODE': ({ world }, id) => world.wipe(numberOf(id)),
 
   'propose NODE PAYLOAD': ({ world }, id, payload = '') => world.propose(numberOf(id), payload),
-  'read NODE': ({ world }, id) => world.ask(numberOf(id), { kind: 'confirm', token: 0 }),
-  'resign NODE': ({ world }, id) => world.ask(numberOf(id), { kind: 'resign' }),
+  'read NODE': ({ world }, id) => world.submit(numberOf(id), { kind: 'confirm', token: 0 }),
+  'resign NODE': ({ world }, id) => world.submit(numberOf(id), { kind: 'resign' }),
   'add VOTER at NODE': ({ world }, voter, id) =>
     world.changeVoters(numberOf(id), { kind: 'add', voter: voterOf(voter) }),
   'remove VOTER at NODE': ({ world }, voter, id) =>
@@ -105,14 +105,14 @@ function linksOf(words = ''): Links {
 }
 
 export interface TracedStep {
-  /** Counts from 1. */
+  /** The step's line number, starting at 1. */
   readonly line: number;
   readonly step: string;
   readonly expected: string;
   readonly actual: string;
 }
 
-/** Runs a scenario, step by step. A step that makes no sense throws, with its line. */
+/** Runs a scenario step by step. An invalid step throws an error with its line number. */
 export function* runScenario(text: string): Generator<TracedStep> {
   const run = new Run();
   const lines = text.split('\n');
@@ -144,7 +144,7 @@ function execute(run: Run, step: string): void {
   throw new Error(`no such step. There are:\n  ${Object.keys(STEPS).join('\n  ')}`);
 }
 
-/** The same scenario with the traces that its steps leave now. */
+/** Returns the scenario's text with the expected traces replaced by the actual ones. */
 export function retrace(text: string): string {
   const traces = new Map([...runScenario(text)].map(({ line, actual }) => [line, actual]));
   return text

@@ -1,4 +1,4 @@
-/** A link, or all links of a node. */
+/** A predicate that selects network links. */
 export type Links = (from: number, to: number) => boolean;
 
 export interface Message {
@@ -9,7 +9,7 @@ export interface Message {
   readonly fail: () => void;
 }
 
-/** Far more messages than any step of a scenario needs. */
+/** Guards against endless message loops. No valid step comes near this limit. */
 const DELIVERIES_MAX = 1000;
 
 /** The messages between the nodes of a scenario, in the order in which they were sent. */
@@ -17,7 +17,7 @@ export class Network {
   #inFlight: Message[] = [];
   #cuts: Links[] = [];
 
-  /** Returns whether the message is on its way. On a link that is cut it fails at once. */
+  /** Queues a message. If its link is down, fails the message immediately and returns false. */
   post(message: Message): boolean {
     const isCut = this.#cuts.some((links) => links(message.from, message.to));
     if (isCut) message.fail();
@@ -40,7 +40,7 @@ export class Network {
     return taken;
   }
 
-  /** Delivers every message, and those that they lead to. */
+  /** Delivers all messages, including any sent as a result. */
   deliverAll(isEnough = () => false): void {
     for (let count = 0; this.#inFlight.length > 0 && !isEnough(); count++) {
       if (count > DELIVERIES_MAX) throw new Error('the messages never come to an end');

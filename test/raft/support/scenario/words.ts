@@ -1,4 +1,4 @@
-/** The words of a scenario's trace. An entry is `3@2`: index 3 of epoch 2. A voter with a new disk is `3'`. */
+/** Formats scenario traces. `3@2` is the entry at index 3 in epoch 2, and `3'` is voter 3 with a new disk. */
 
 import type { RaftState } from '../../../../src/raft/state.ts';
 import type { Effect, Entry, ReplicaKey, Request, Response, VoterSet } from '../../../../src/raft/types.ts';
@@ -8,7 +8,7 @@ export const votersOf = ({ voters, vacant }: VoterSet) =>
   [`voters ${namesOf(voters)}`, ...(vacant.length > 0 ? [`vacant ${namesOf(vacant)}`] : [])].join(' ');
 const namesOf = (replicas: readonly ReplicaKey[]) => replicas.map(({ directoryId }) => directoryId).join(',');
 
-/** The opening entry of an epoch only repeats the voters, so it reads as the no-op that it is. */
+/** An epoch's first entry only repeats the current voter set, so it is shown as a no-op. */
 const isNoOp = (entry: Entry, previous: VoterSet) =>
   entry.payload.length === 0 && (!entry.voterSet || votersOf(entry.voterSet) === votersOf(previous));
 
@@ -60,7 +60,7 @@ export function changesOf(before: Before, s: Readonly<RaftState>, effects: reado
     changes.push(`appends ${persist.entries.map((entry) => entryText(entry, s)).join(', ')}`);
   if (s.commitIndex > before.commitIndex) changes.push(`commits ${s.commitIndex}`);
   for (const effect of effects) {
-    if (effect.kind === 'confirmed') changes.push(effect.isLeader ? 'serves the read' : 'refuses the read');
+    if (effect.kind === 'confirmed') changes.push(effect.isLeader ? 'serves the read' : 'rejects the read');
     if (effect.kind === 'compacted') changes.push(`compacts its log to ${effect.index}`);
   }
   return changes;
@@ -69,7 +69,7 @@ export function changesOf(before: Before, s: Readonly<RaftState>, effects: reado
 export function requestText(request: Request, s: Readonly<RaftState>): string {
   switch (request.type) {
     case 'vote': {
-      const name = request.preVote ? 'pre-vote?' : request.transfer ? 'vote, as the leader asked?' : 'vote?';
+      const name = request.preVote ? 'pre-vote?' : request.transfer ? 'transfer vote?' : 'vote?';
       return `${name} epoch ${request.epoch}, log ends ${position(request.lastIndex, request.lastEpoch)}`;
     }
     case 'append': {
@@ -91,13 +91,13 @@ export function responseText(request: Request, response: Response): string {
   switch (response.type) {
     case 'vote': {
       const name = request.type === 'vote' && request.preVote ? 'pre-vote' : 'vote';
-      return `${name} ${response.granted ? 'granted' : 'refused'}, epoch ${response.epoch}`;
+      return `${name} ${response.granted ? 'granted' : 'rejected'}, epoch ${response.epoch}`;
     }
     case 'append':
       if (response.success) return `matches up to ${response.matchIndex}, epoch ${response.epoch}`;
       return response.conflictIndex > 0
         ? `mismatch, try ${position(response.conflictIndex, response.conflictEpoch)}, epoch ${response.epoch}`
-        : `refused, epoch ${response.epoch}`;
+        : `rejected, epoch ${response.epoch}`;
     case 'snapshot':
       return response.installed ? 'snapshot installed' : `snapshot from byte ${response.nextPosition}`;
     case 'hello':

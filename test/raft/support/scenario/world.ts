@@ -14,16 +14,16 @@ import { blank, keepSnapshot, type SimDurable, write } from '../durable.ts';
 import { type Message, Network } from './network.ts';
 import { changesOf, entriesOf, look, requestText, responseText, statusOf, votersOf } from './words.ts';
 
-/** Far more ticks than any node needs to change its role. */
+/** Guards against endless loops. A node changes its role in far fewer ticks. */
 const TICKS_MAX = 1000;
 
 interface Node {
   key: ReplicaKey;
   core: RaftCore | undefined;
-  /** Each node has a clock of its own, so that a timer can run out at one of them alone. */
+  /** Each node has its own clock, so that a scenario can fire a timer on one node only. */
   nowMs: number;
   durable: SimDurable;
-  /** Writes that are not durable yet, and the messages that wait for those before them. */
+  /** Pending writes, and the messages that must wait for earlier writes. */
   disk: (PersistEffect | (() => void))[];
   isDiskHeld: boolean;
   /** The state machine: the payloads that were applied. */
@@ -38,8 +38,8 @@ interface Line {
 }
 
 /**
- * Pure cores that do nothing by themselves: a scenario says which timer runs out, which message arrives, and which
- * write becomes durable. It collects what happened as the trace of the step.
+ * A cluster of Raft cores under a scenario's control. The scenario decides which timer fires, which message
+ * arrives and which write completes. The resulting events form the trace of each step.
  */
 export class ScenarioWorld {
   readonly network = new Network();
@@ -57,7 +57,7 @@ export class ScenarioWorld {
     for (const id of ids) this.#add(id, ids.map(original));
   }
 
-  /** Returns what happened since the last call. */
+  /** Returns the trace lines recorded since the last call. */
   takeTrace(): string[] {
     const lines = this.#trace.map(({ sender, ids, text }) =>
       sender === undefined ? `${ids} ${text}` : `${sender}->${ids} ${text}`,
@@ -171,7 +171,7 @@ export class ScenarioWorld {
 
   // --- Time ------------------------------------------------------------------------------------------------
 
-  /** The next timer of this node runs out, before those of the others. */
+  /** Fires this node's next timer without advancing the other nodes' clocks. */
   tick(id: number): void {
     const node = this.#up(id);
     const deadlineMs = node.core.deadlineMs();
@@ -189,14 +189,14 @@ export class ScenarioWorld {
     throw new Error(`node ${id} never becomes ${role}: it is ${statusOf(this.#up(id).core.state)}`);
   }
 
-  /** No node that follows has heard a leader for an election timeout, and this one is the first to act. */
+  /** Lets an election timeout pass on all non-leaders, and makes this node start the first pre-vote. */
   campaign(id: number): void {
     for (const node of this.#nodes.values())
       if (node.core?.state.role !== 'leader') node.nowMs += this.#limits.electionTimeoutMsMax;
     this.tick(id);
   }
 
-  /** Time passes for all nodes alike, and every message arrives at once. */
+  /** Advances all clocks together and delivers every message immediately. */
   wait(forMs: number): void {
     let leftMs = forMs;
     const untilDue = ({ core, nowMs }: Node) =>
@@ -214,7 +214,7 @@ export class ScenarioWorld {
     });
   }
 
-  /** Has a node win an election, and leaves nothing in flight. */
+  /** Elects a node and delivers all resulting messages. */
   elect(id: number): void {
     this.#quietly(() => {
       this.campaign(id);
@@ -229,7 +229,7 @@ export class ScenarioWorld {
     this.#quietly(() => this.network.deliverAll());
   }
 
-  /** The same until a node has a role: messages that it sends in that role stay in flight. */
+  /** Delivers messages until a node has the given role. Messages that it sends in that role stay in flight. */
   stabilizeUntil(id: number, role: string): void {
     const isThere = () => this.#up(id).core.state.role === role;
     if (isThere()) throw new Error(`node ${id} is a ${role} already`);
@@ -244,7 +244,7 @@ export class ScenarioWorld {
     this.#tracesMessages = true;
   }
 
-  // --- What people ask of a node ---------------------------------------------------------------------------
+  // --- Client and operator requests ---
 
   propose(id: number, payload: string): void {
     const node = this.#up(id);
@@ -259,11 +259,11 @@ export class ScenarioWorld {
   changeVoters(id: number, change: VoterChange): void {
     const node = this.#up(id);
     const rejection = node.core.checkVoterChange(change, node.nowMs);
-    if (rejection) this.#addTrace(id, `refuses: ${rejection}`);
+    if (rejection) this.#addTrace(id, `rejects: ${rejection}`);
     else this.#input(node, { kind: 'changeVoters', change, checkedMs: node.nowMs });
   }
 
-  ask(id: number, input: Input): void {
+  submit(id: number, input: Input): void {
     this.#input(this.#up(id), input);
   }
 
@@ -284,9 +284,12 @@ export class ScenarioWorld {
     }
   }
 
-  // --- The driver's part -----------------------------------------------------------------------------------
+  // --- Model of the driver ---
 
-  /** A message that is lost at once fails while the step that sent it is still being carried out, so inputs queue. */
+  /**
+   * Inputs are queued, because a message can fail synchronously while the step that sent it is still
+   * executing.
+   */
   #input(node: Node, input: Input): void {
     this.#inputs.push({ node, input });
     if (this.#inputs.length > 1) return;
@@ -333,8 +336,8 @@ export class ScenarioWorld {
   #send(sender: Node, to: ReplicaKey, request: Request): void {
     const { core, key: from } = sender;
     if (!core) return;
-    const input = (answer: Input) => {
-      if (sender.core === core) this.#input(sender, answer);
+    const input = (result: Input) => {
+      if (sender.core === core) this.#input(sender, result);
     };
     const fail = () => input({ kind: 'failed', to, request });
     const arrive = () => {
@@ -347,8 +350,8 @@ export class ScenarioWorld {
       }
       const token = this.#nextToken++;
       this.#responses.set(token, ({ response }) => {
-        const answer = () => input({ kind: 'response', from: target.key, request, response });
-        this.#post({ from: to.id, to: from.id, arrive: answer, fail }, responseText(request, response));
+        const deliver = () => input({ kind: 'response', from: target.key, request, response });
+        this.#post({ from: to.id, to: from.id, arrive: deliver, fail }, responseText(request, response));
       });
       this.#input(target, { kind: 'request', from, request: withChunk(sender, request), token });
     };
@@ -359,7 +362,7 @@ export class ScenarioWorld {
     if (this.network.post(message) && this.#tracesMessages) this.#addTrace(message.to, text, message.from);
   }
 
-  /** Adds to the trace what happened at a node, or what a sender sent it. */
+  /** Adds an event on node `id` to the trace. If `sender` is given, the event is a message to that node. */
   #addTrace(id: number, text: string, sender?: number): void {
     const last = this.#trace.at(-1);
     if (last?.text === text && last.sender === sender && !last.ids.includes(id)) last.ids.push(id);

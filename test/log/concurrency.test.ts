@@ -8,7 +8,7 @@ function append(log: PartitionLog, count: number, epoch: number): void {
 }
 
 test.each([false, true])(
-  'many logs truncate, as when their leader is gone (on a full disk: %s)',
+  'many logs truncate concurrently, as after a leader failure (disk full: %s)',
   async (isFull) => {
     for (let seed = 1; seed <= 5; seed++) {
       const node = new TestNode(seed);

@@ -29,9 +29,9 @@ async function compactionMs(recordsMeanwhile: number): Promise<number> {
   return node.world.nowMs - startedMs;
 }
 
-test('compaction takes its time, but not while logs grow faster than it cleans them', async () => {
+test('compaction runs slowly unless logs grow faster than it cleans them', async () => {
   const throttledMs = await compactionMs(0);
   expect(throttledMs).toBeGreaterThan(3 * (await compactionMs(RECORDS)));
-  // A few new records are no reason to hurry.
+  // A few new records do not raise the compaction rate.
   expect(await compactionMs(1)).toBeGreaterThan(throttledMs / 2);
 });
