@@ -13,14 +13,14 @@ describe('registration', () => {
     expect((await h.register(1)).epoch).toBeGreaterThan(broker.epoch);
   });
 
-  test('a foreign cluster is rejected', async () => {
+  test('a broker from another cluster is rejected', async () => {
     const h = new Harness();
     await expect(h.register(1, { clusterId: ZERO_UUID })).rejects.toMatchObject({
       code: 'INCONSISTENT_CLUSTER_ID',
     });
   });
 
-  test('a live id is not taken over from another directory, until its session ends', async () => {
+  test("a broker with another directory cannot register a live broker's id until its session expires", async () => {
     const h = new Harness();
     await h.start(1);
     await expect(h.register(1, { directory: 9 })).rejects.toMatchObject({
@@ -30,7 +30,7 @@ describe('registration', () => {
     await expect(h.register(1, { directory: 9 })).resolves.toMatchObject({ id: 1 });
   });
 
-  test('the same directory restarts at once, and the old incarnation is stale', async () => {
+  test('a broker with the same directory can register again immediately, which makes the old epoch stale', async () => {
     const h = new Harness();
     const old = await h.start(1);
     const now = await h.register(1);
@@ -56,7 +56,7 @@ describe('registration', () => {
 });
 
 describe('sessions', () => {
-  test('a broker is unfenced once it is caught up, and fenced when it falls silent', async () => {
+  test('a broker is unfenced once it is caught up, and fenced when its heartbeats stop', async () => {
     const h = new Harness();
     const broker = await h.register(1);
     expect(await h.heartbeat(broker, { offset: broker.epoch - 1 })).toMatchObject({
@@ -79,7 +79,7 @@ describe('sessions', () => {
     expect(await h.heartbeat(broker)).toMatchObject({ isFenced: false });
   });
 
-  test('a broker that is back is elected for its partitions a thousand at a time, also by the next controller', async () => {
+  test('an unfenced broker is elected for 1,000 partitions at a time, even across a controller failover', async () => {
     const h = new Harness();
     const broker = await h.start(1);
     await h.createTopic('t', { numPartitions: 2500, replicationFactor: 1 });
@@ -131,7 +131,7 @@ describe('sessions', () => {
     }
   });
 
-  test('and where all come back, none waits for the session of another', async () => {
+  test('if all crashed brokers return, registration does not wait for a session to expire', async () => {
     const h = new Harness();
     await h.startAll(1, 2, 3);
     await h.createPartition([3, 1, 2]);
@@ -157,7 +157,7 @@ describe('sessions', () => {
     expect(h.image.brokers.get(2)?.fenced).toBe(false);
   });
 
-  test('an old controller that was heard until just now keeps most of its session', async () => {
+  test('a previous controller with recent contact keeps most of its session', async () => {
     const h = new Harness();
     await h.startAll(1, 2, 3);
     h.depose();
@@ -178,7 +178,7 @@ describe('sessions', () => {
     }
   });
 
-  test('a controller that stalled fences nobody for it (KAFKA-15019, KAFKA-19586)', async () => {
+  test('a controller stall does not cause brokers to be fenced (KAFKA-15019, KAFKA-19586)', async () => {
     const h = new Harness();
     const brokers = await h.startAll(1, 2, 3);
     for (let i = 0; i < 5; i++) {
@@ -190,7 +190,7 @@ describe('sessions', () => {
     }
   });
 
-  test('a slow quorum fences nobody: heartbeats that change nothing do not wait for it (KAFKA-15019)', async () => {
+  test('heartbeats that change nothing do not wait for a slow quorum, so no broker is fenced (KAFKA-15019)', async () => {
     const h = new Harness();
     const brokers = await h.startAll(1, 2, 3);
     h.autoCommit = false;
@@ -217,7 +217,7 @@ describe('sessions', () => {
     expect(h.image.brokers.get(1)?.fenced).toBe(false);
   });
 
-  test('a refused connection fences at once, and a wrong guess heals with the next heartbeat', async () => {
+  test('a refused connection fences a broker immediately, and its next heartbeat unfences it', async () => {
     const h = new Harness();
     const [first] = await h.startAll(1, 2, 3);
     await h.createPartition([1, 2, 3]);
@@ -231,7 +231,7 @@ describe('sessions', () => {
 });
 
 describe('controlled shutdown', () => {
-  test('leaders move first, others learn of it, then the broker may stop', async () => {
+  test('a broker may exit only after the other brokers have applied the leader changes', async () => {
     const h = new Harness();
     const [first, second, third] = await h.startAll(1, 2, 3);
     if (!first || !second || !third) return;
@@ -246,7 +246,7 @@ describe('controlled shutdown', () => {
       shouldShutDown: true,
       isFenced: true,
     });
-    // KIP-841: it does not come back by a late fetch or heartbeat.
+    // A delayed ISR expansion or heartbeat must not bring the broker back (KIP-841).
     expect((await h.alterIsr(second, [1, 2, 3])).errorCode).toBe(107);
     expect(await h.heartbeat(first)).toMatchObject({ isFenced: true });
   });
@@ -260,7 +260,7 @@ describe('controlled shutdown', () => {
     expect((await h.alterIsr(second, [1, 2, 3])).errorCode).toBe(107);
   });
 
-  test('where nobody else can lead, the broker leads until it stops', async () => {
+  test('a broker keeps leading until it exits if no other replica is eligible', async () => {
     const h = new Harness();
     const [only] = await h.startAll(1);
     if (!only) return;
@@ -274,7 +274,7 @@ describe('controlled shutdown', () => {
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1] });
   });
 
-  test('a new controller carries the shutdown on', async () => {
+  test('a new controller continues the shutdown', async () => {
     const h = new Harness();
     const [first, second, third] = await h.startAll(1, 2, 3);
     if (!first || !second || !third) return;

@@ -5,7 +5,7 @@ import { Harness, type TestBroker } from './support/harness.ts';
 import { three } from './support/three-brokers.ts';
 
 describe('a corrupt replica', () => {
-  const damage = (h: Harness, broker: TestBroker) => {
+  const reportCorrupt = (h: Harness, broker: TestBroker) => {
     const { topicId, partition } = h.partition();
     return h.heartbeat(broker, { offlineReplicas: [{ topicId, partition }] });
   };
@@ -13,9 +13,9 @@ describe('a corrupt replica', () => {
   test('loses leadership and eligibility, even if the ISR is small', async () => {
     const { h, a, b, lose } = await three({ 'min.insync.replicas': '3' });
     lose(3);
-    await damage(h, a);
+    await reportCorrupt(h, a);
     expect(h.partition()).toMatchObject({ leader: 2, isr: [2], elr: [3] });
-    await damage(h, a);
+    await reportCorrupt(h, a);
     expect(h.partition()).toMatchObject({ leader: 2, leaderEpoch: 1 });
     expect(h.image.brokers.get(1)?.fenced).toBe(false);
     const preferred = { electionType: 0, topicPartitions: null, timeoutMs: 1 };
@@ -26,35 +26,35 @@ describe('a corrupt replica', () => {
     expect((await h.alterIsr(b, [a, b])).errorCode).toBe(0);
   });
 
-  test('that was replaced does not join by what it had fetched', async () => {
+  test('cannot rejoin the ISR based on fetches from before it was rebuilt', async () => {
     const { h, a, b, c } = await three();
     const { leaderEpoch } = h.partition();
-    await damage(h, c);
+    await reportCorrupt(h, c);
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1, 2], leaderEpoch });
-    const ofBefore = h.partition();
+    const stale = h.partition();
     await h.heartbeat(c);
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1, 2], leaderEpoch: leaderEpoch + 1 });
-    expect((await h.alterIsr(a, [a, b, c], ofBefore)).errorCode).toBe(ERROR_CODE.FENCED_LEADER_EPOCH);
+    expect((await h.alterIsr(a, [a, b, c], stale)).errorCode).toBe(ERROR_CODE.FENCED_LEADER_EPOCH);
   });
 
-  test('that is the only one stays in the ISR without leading, until it is repaired', async () => {
+  test('stays in the ISR without leading until it is repaired, if it is the last member', async () => {
     const { h, a, lose } = await three();
     lose(2);
     lose(3);
-    await damage(h, a);
+    await reportCorrupt(h, a);
     const { leaderEpoch } = h.partition();
     expect(h.partition()).toMatchObject({ leader: -1, isr: [1], elr: [] });
-    for (let i = 0; i < 3; i++) await damage(h, a);
+    for (let i = 0; i < 3; i++) await reportCorrupt(h, a);
     expect(h.partition()).toMatchObject({ leader: -1, leaderEpoch });
     await h.heartbeat(a);
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1], elr: [] });
   });
 
-  test('is not what an unclean election chooses', async () => {
+  test('is not chosen in an unclean election', async () => {
     const { h, a, b, lose } = await three();
     lose(2);
     lose(3);
-    await damage(h, a);
+    await reportCorrupt(h, a);
     await h.heartbeat(b);
     expect(h.partition().leader).toBe(-1);
     h.uncleanAllowed = true;
@@ -62,30 +62,30 @@ describe('a corrupt replica', () => {
     expect(h.partition()).toMatchObject({ leader: 2, isr: [2], elr: [] });
   });
 
-  test('waits for others that are trusted and away', async () => {
+  test('leaves the partition leaderless until an offline ELR member returns', async () => {
     const { h, a, c, lose } = await three({ 'min.insync.replicas': '2' });
     lose(2);
     lose(3);
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1], elr: [3] });
-    await damage(h, a);
+    await reportCorrupt(h, a);
     expect(h.partition()).toMatchObject({ leader: -1, isr: [3], elr: [] });
     await h.heartbeat(c);
     expect(h.partition()).toMatchObject({ leader: 3, isr: [3], elr: [] });
   });
 
-  test('that comes back first after all were lost at once does not cost the others their trust', async () => {
+  test('does not make the other replicas ineligible by returning first after a full outage', async () => {
     const { h, b } = await three();
     h.time.advance(4_000);
     h.commit();
     expect(h.partition()).toMatchObject({ leader: -1, isr: [1, 2, 3] });
-    await damage(h, await h.register(1, { clean: false }));
+    await reportCorrupt(h, await h.register(1, { clean: false }));
     expect(h.image.brokers.get(1)?.fenced).toBe(false);
     expect(h.partition()).toMatchObject({ leader: -1, isr: [2, 3] });
     await h.heartbeat(b);
     expect(h.partition()).toMatchObject({ leader: 2, isr: [2] });
   });
 
-  test('is found in a set, however many are reported', async () => {
+  test('is looked up in constant time, however many are reported', async () => {
     const h = new Harness();
     const [a] = (await h.startAll(1, 2, 3)) as [TestBroker];
     await h.createTopic('t', { numPartitions: 200 });
@@ -109,7 +109,7 @@ describe('a corrupt replica', () => {
     const h = new Harness();
     const a = await h.start(1, { catalogueVersion: 2 });
     await h.createPartition([1]);
-    await damage(h, a);
+    await reportCorrupt(h, a);
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1] });
   });
 });

@@ -19,7 +19,7 @@ describe('the feature level', () => {
     expect(h.shell.featureLevels()).toEqual({ level: 3, heldBackBy: [] });
   });
 
-  test('is that of a fresh cluster from the first registration on', async () => {
+  test('is the current protocol version as soon as the first broker of a new cluster registers', async () => {
     const h = new Harness();
     await h.register(1);
     expect(h.image.featureLevel).toBe(PROTOCOL_VERSION);
@@ -52,16 +52,16 @@ describe('the feature level', () => {
   test('never falls: an older broker is rejected with a remedy', async () => {
     const h = new Harness();
     const broker = await h.start(1, { catalogueVersion: 3 });
-    const refusal = {
+    const rejection = {
       code: 'UNSUPPORTED_VERSION',
       message: expect.stringContaining('upgrade it, or raise catalogueVersion in its config'),
     };
-    await expect(h.register(2, { catalogueVersion: 2 })).rejects.toMatchObject(refusal);
-    await expect(h.heartbeat({ ...broker, catalogueVersion: 2 })).rejects.toMatchObject(refusal);
+    await expect(h.register(2, { catalogueVersion: 2 })).rejects.toMatchObject(rejection);
+    await expect(h.heartbeat({ ...broker, catalogueVersion: 2 })).rejects.toMatchObject(rejection);
     expect(h.image.featureLevel).toBe(3);
   });
 
-  test('does not rise for a decision that was lost', async () => {
+  test('does not rise if the entry that raises it is never committed', async () => {
     const h = new Harness();
     h.autoCommit = false;
     h.register(1, { catalogueVersion: 3 }).catch(() => undefined);

@@ -7,7 +7,7 @@ import { Harness, type TestBroker } from './support/harness.ts';
 import { three } from './support/three-brokers.ts';
 
 describe('fencing', () => {
-  test('the leader comes from the ISR; the last member stays, without leading', async () => {
+  test('leaders are elected from the ISR, and its last member stays in it when fenced', async () => {
     const { h, a, b, c, lose } = await three();
     lose(1);
     expect(h.partition()).toMatchObject({ leader: 2, isr: [2, 3], leaderEpoch: 1, partitionEpoch: 1 });
@@ -37,7 +37,7 @@ describe('fencing', () => {
     expect(h.partition()).toMatchObject({ leader: 2, isr: [1, 2], elr: [] });
   });
 
-  test('all brokers lost at once stay in the ISR, and the first one back leads', async () => {
+  test('brokers that are fenced together stay in the ISR, and the first to return becomes leader', async () => {
     const { h, b, c } = await three();
     h.time.advance(4_000);
     h.commit();
@@ -48,7 +48,7 @@ describe('fencing', () => {
     expect(h.partition()).toMatchObject({ leader: 3, isr: [3], leaderEpoch: 2 });
   });
 
-  test('an unclean election happens only where the topic allows it', async () => {
+  test('an unclean election happens only if the topic allows it', async () => {
     const { h, a, lose } = await three();
     lose(1);
     lose(3);
@@ -61,7 +61,7 @@ describe('fencing', () => {
 });
 
 describe('restarts', () => {
-  test('the last replica standing is not trusted after an unclean stop (KIP-966, KAFKA-18106)', async () => {
+  test('the last ISR member loses its eligibility after an unclean shutdown (KIP-966, KAFKA-18106)', async () => {
     const { h, b, lose } = await three({ 'min.insync.replicas': '2', flush: 'os' });
     lose(3);
     lose(2);
@@ -75,7 +75,7 @@ describe('restarts', () => {
     expect(h.partition()).toMatchObject({ leader: 2, isr: [2] });
   });
 
-  test('an unclean restart of an ELR member takes it out, with a new partition epoch (KAFKA-18106)', async () => {
+  test('an unclean restart removes a replica from the ELR and bumps the partition epoch (KAFKA-18106)', async () => {
     const { h, lose } = await three({ 'min.insync.replicas': '2', flush: 'os' });
     lose(3);
     lose(2);
@@ -130,7 +130,7 @@ describe('restarts', () => {
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1] });
   });
 
-  test('what was synced survives: with flush=sync an unclean stop keeps the membership', async () => {
+  test('with flush=sync, replicas stay in the ISR and ELR after an unclean shutdown', async () => {
     const { h, lose } = await three({ 'min.insync.replicas': '2' });
     lose(3);
     lose(2);
@@ -142,7 +142,7 @@ describe('restarts', () => {
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1], elr: [2] });
   });
 
-  test('a sole replica with flush=os leads again: nothing better can come', async () => {
+  test('a sole replica with flush=os is re-elected after an unclean shutdown', async () => {
     const h = new Harness();
     await h.start(1);
     await h.createPartition([1], { flush: 'os' });
@@ -150,7 +150,7 @@ describe('restarts', () => {
     expect(h.partition()).toMatchObject({ leader: 1, isr: [1], leaderEpoch: 2 });
   });
 
-  test('an empty disk is trusted with nothing, whatever the flush', async () => {
+  test('a replica with an empty disk loses its eligibility, even with flush=sync', async () => {
     const { h, lose } = await three({ 'min.insync.replicas': '2' });
     lose(3);
     lose(2);
@@ -159,7 +159,7 @@ describe('restarts', () => {
     expect(h.partition()).toMatchObject({ leader: -1, isr: [2], elr: [] });
   });
 
-  test('a leader that restarts unnoticed loses the leadership with its incarnation', async () => {
+  test('a leader that restarts before its session expires loses leadership', async () => {
     const { h } = await three();
     await h.register(1);
     expect(h.partition()).toMatchObject({ leader: 2, isr: [2, 3], leaderEpoch: 1 });
@@ -167,7 +167,7 @@ describe('restarts', () => {
 });
 
 describe('AlterPartition', () => {
-  test('compare-and-set: stale, repeated and future requests are told apart', async () => {
+  test('stale epochs, future epochs and requests from non-leaders get distinct errors', async () => {
     const { h, a, b } = await three();
     expect(await h.alterIsr(a, [a, b])).toMatchObject({ errorCode: 0, isr: [1, 2], partitionEpoch: 1 });
     const code = async (over: object, from = a) => (await h.alterIsr(from, [from], over)).errorCode;
@@ -181,7 +181,7 @@ describe('AlterPartition', () => {
     expect(h.partition()).toMatchObject({ isr: [2], leader: 2 });
   });
 
-  test('a second change races the first that is not committed: only one wins', async () => {
+  test('only the first of two concurrent changes succeeds', async () => {
     const { h, a, b, c } = await three();
     h.autoCommit = false;
     const first = h.alterIsr(a, [a, b]);
@@ -191,7 +191,7 @@ describe('AlterPartition', () => {
     expect((await second).errorCode).toBe(ERROR_CODE.INVALID_UPDATE_VERSION);
   });
 
-  test('the ISR set again moves the partition epoch, and so fences a change that is still on its way', async () => {
+  test('an unchanged ISR still bumps the partition epoch, which fences an in-flight change', async () => {
     const { h, a, b, c, lose } = await three();
     lose(3);
     const { partitionEpoch } = h.partition();
@@ -203,7 +203,7 @@ describe('AlterPartition', () => {
     expect(h.partition()).toMatchObject({ isr: [1, 2], leaderEpoch: 0 });
   });
 
-  test('only live replicas of the incarnation that caught up may join (KIP-841, KIP-903)', async () => {
+  test('a replica may join only if its broker is unfenced and has not restarted (KIP-841, KIP-903)', async () => {
     const { h, a, b } = await three();
     const stale = { ...b };
     h.shell.brokerUnreachable(2);
@@ -231,13 +231,14 @@ describe('AlterPartition', () => {
           },
         ],
       });
-    const answer = async (topicId: string) => (await request(topicId)).topics[0]?.partitions[0]?.errorCode;
-    expect(await answer('AAAAAAAAAAAAAAAAAAAAAA')).toBe(ERROR_CODE.UNKNOWN_TOPIC_ID);
-    expect(await answer(h.partition().topicId)).toBe(ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION);
+    const errorCodeFor = async (topicId: string) =>
+      (await request(topicId)).topics[0]?.partitions[0]?.errorCode;
+    expect(await errorCodeFor('AAAAAAAAAAAAAAAAAAAAAA')).toBe(ERROR_CODE.UNKNOWN_TOPIC_ID);
+    expect(await errorCodeFor(h.partition().topicId)).toBe(ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION);
     await expect(request(h.partition().topicId, 1)).rejects.toMatchObject({ code: 'STALE_BROKER_EPOCH' });
   });
 
-  test('a leader that does not know of a higher min.insync.replicas yet cannot shrink the ISR by it', async () => {
+  test('an ISR shrink based on an outdated, lower min.insync.replicas is rejected', async () => {
     const { h, a, lose } = await three();
     lose(3);
     const { partitionEpoch } = h.partition();
@@ -259,7 +260,7 @@ describe('AlterPartition', () => {
     expect(h.partition()).toMatchObject({ isr: [1], elr: [] });
   });
 
-  test('changes of many ISRs are applied together, because each time copies the partitions of the topic', async () => {
+  test('the ISR changes of one request are applied to the image in one step', async () => {
     const h = new Harness();
     const [a] = (await h.startAll(1, 2, 3)) as [TestBroker];
     await h.createTopic('t', { numPartitions: 30 });
@@ -276,7 +277,7 @@ describe('AlterPartition', () => {
     await h.call(AlterPartition, { brokerId: 1, brokerEpoch: a.epoch, topics });
     expect(led).toHaveLength(10);
     for (const { partition } of led) expect(h.partition('t', partition).isr).toEqual([1, 2]);
-    // Once for the decision, and once for the committed entry.
+    // The records are applied once to the speculative image and once to the committed image.
     expect(applied).toHaveBeenCalledTimes(2);
     applied.mockRestore();
   });

@@ -47,7 +47,7 @@ const requests = fc
     };
   });
 
-test('replicas are on as many racks and machines as there can be; leaders and replicas are even', () => {
+test('replicas span as many racks and machines as possible, and leaders and replicas are balanced', () => {
   fc.assert(
     fc.property(requests, ({ request, racks, equalRacks }) => {
       const { brokers, replicationFactor } = request;
@@ -105,7 +105,7 @@ test('cluster load breaks ties, so many small topics are balanced too', () => {
   expect(spread(replicas)).toBeLessThanOrEqual(1);
 });
 
-test('the leaders of a lost broker go to many others', () => {
+test('the partitions that one broker leads fail over to several brokers', () => {
   const brokers = [1, 2, 3, 4].map((id) => ({ id, rack: null, machine: null }));
   const placed = assignReplicas({
     brokers,
@@ -116,8 +116,8 @@ test('the leaders of a lost broker go to many others', () => {
     start: 0,
   });
   for (const { id } of brokers) {
-    const heirs = placed.filter(([leader]) => leader === id).map(([, second]) => second);
-    expect(new Set(heirs).size).toBeGreaterThanOrEqual(2);
+    const successors = placed.filter(([leader]) => leader === id).map(([, second]) => second);
+    expect(new Set(successors).size).toBeGreaterThanOrEqual(2);
   }
 });
 

@@ -5,7 +5,7 @@ import { Harness } from './support/harness.ts';
 import { three } from './support/three-brokers.ts';
 
 describe('preferred leaders', () => {
-  test('of many partitions follow one another soon', async () => {
+  test('leadership moves in batches that are 500 ms apart', async () => {
     const h = new Harness({ leaderRebalanceIntervalMs: 60_000, leaderRebalancePartitionsMax: 2 });
     const brokers = await h.startAll(1, 2);
     const assignments = [0, 1, 2, 3, 4].map((partitionIndex) => ({ partitionIndex, brokerIds: [1, 2] }));

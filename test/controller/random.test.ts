@@ -40,11 +40,11 @@ const prologue: Step[] = [
   { kind: 'commit', a: 0, b: 0, c: 0 },
 ];
 
-test('random brokers, ISR changes, topics and lost leaderships keep every invariant', async () => {
+test('invariants hold under random broker failures, ISR changes, topic changes and failovers', async () => {
   const seen = new Map<string, number>();
   const steps = fc.array(step, { maxLength: STEPS_MAX, size: 'max' });
   await fc.assert(
-    fc.asyncProperty(steps, fc.nat(), fc.nat(1000), async (random, seed, cut) => {
+    fc.asyncProperty(steps, fc.nat(), fc.nat(1000), async (random, seed, snapshotPoint) => {
       const model = new Model(seed);
       for (const each of [...prologue, ...random]) await model.step(each);
       const { h } = model;
@@ -54,7 +54,7 @@ test('random brokers, ISR changes, topics and lost leaderships keep every invari
       for (const [what, count] of Object.entries(model.seen)) seen.set(what, (seen.get(what) ?? 0) + count);
       // Once everything is committed, the speculative, replayed and restored images must be equal.
       expect(joined(h.shell.speculativeImage())).toEqual(joined(h.image));
-      const at = cut % (h.committed + 1);
+      const at = snapshotPoint % (h.committed + 1);
       const before = replay(MetadataImage.EMPTY, h.log, at);
       const restored = decodeSnapshot(joined(before), at);
       expect(joined(replay(restored, h.log, h.committed))).toEqual(joined(h.image));

@@ -30,7 +30,7 @@ const list = async (h: Harness) =>
   (await h.call(ListPartitionReassignments, { timeoutMs: 1, topics: null })).topics;
 
 describe('a reassignment', () => {
-  test('is complete once every target replica is in sync, and the leader moves then', async () => {
+  test('completes and moves the leader once every target replica is in sync', async () => {
     const { h, brokers } = await four();
     const [a, b, c, d] = brokers;
     expect(await move(h, [4, 2, 3])).toBe('NONE');
@@ -47,18 +47,18 @@ describe('a reassignment', () => {
       removingReplicas: [1],
     };
     expect(await list(h)).toEqual([{ name: 't', partitions: [partition] }]);
-    // A change that brings no target replica into sync completes nothing.
+    // The reassignment stays in progress while any target replica is out of sync.
     await h.alterIsr(a, [a, b]);
     await h.alterIsr(a, [a, b, d]);
     expect(h.partition()).toMatchObject({ replicas: [1, 2, 3, 4], leader: 1, leaderEpoch: 0 });
-    const answer = await h.alterIsr(a, [a, b, c, d]);
-    expect(answer).toMatchObject({ errorCode: 0, leaderId: 4, leaderEpoch: 1 });
+    const result = await h.alterIsr(a, [a, b, c, d]);
+    expect(result).toMatchObject({ errorCode: 0, leaderId: 4, leaderEpoch: 1 });
     const moved = { replicas: [4, 2, 3], isr: [4, 2, 3], leader: 4, leaderEpoch: 1, reassignment: null };
     expect(h.partition()).toMatchObject(moved);
     expect(await list(h)).toEqual([]);
   });
 
-  test('only removes replicas at once if the others are in sync, and raises the leader epoch', async () => {
+  test('removes replicas only when the remaining ones are in sync, and bumps the leader epoch', async () => {
     const { h, brokers } = await four();
     const [a, b, c] = brokers;
     await h.alterIsr(a, [a, b]);
@@ -70,7 +70,7 @@ describe('a reassignment', () => {
     expect(h.partition()).toMatchObject({ replicas: [3, 1], leader: 1, leaderEpoch: 1 });
   });
 
-  test('gives the old replicas back, in their order, when it is cancelled', async () => {
+  test('restores the original replicas and their order when it is cancelled', async () => {
     const { h, brokers } = await four([3, 1]);
     const [a, , c, d] = brokers;
     expect(await move(h, null)).toBe('NO_REASSIGNMENT_IN_PROGRESS');
@@ -82,7 +82,7 @@ describe('a reassignment', () => {
     expect({ ...others, isr: [...isr].sort() }).toMatchObject(before);
   });
 
-  test('replaces one that is in progress, and drops what only that had added', async () => {
+  test('replaces a reassignment in progress and drops the replicas that are no longer needed', async () => {
     const { h } = await four([1]);
     await move(h, [2, 3]);
     await move(h, [4]);
@@ -92,7 +92,7 @@ describe('a reassignment', () => {
     });
   });
 
-  test('is not cancelled where only the added replicas have the records', async () => {
+  test('cannot be cancelled if only the added replicas have the records', async () => {
     const { h, brokers } = await four([1]);
     const [a, , , d] = brokers;
     await move(h, [2, 4]);
@@ -106,7 +106,7 @@ describe('a reassignment', () => {
     expect(h.partition()).toMatchObject({ replicas: [4], leader: 4 });
   });
 
-  test('to more replicas does not raise min.insync.replicas before they are in sync', async () => {
+  test('does not raise the effective min.insync.replicas until the added replicas are in sync', async () => {
     const { h, brokers } = await four([1], { 'min.insync.replicas': '2' });
     const [a, b, c] = brokers;
     await move(h, [1, 2, 3]);
@@ -131,7 +131,7 @@ describe('a reassignment', () => {
     expect(await move(h, [4, 1, 2], sameFactor)).toBe('NONE');
   });
 
-  test('waits until every node can read it', async () => {
+  test('is rejected below the required feature level', async () => {
     const h = new Harness();
     await h.start(1, { catalogueVersion: 5 });
     await h.start(2);

@@ -25,12 +25,12 @@ describe('leadership', () => {
     const h = new Harness();
     await h.startAll(1, 2, 3);
     h.autoCommit = false;
-    let answered = false;
+    let hasResponded = false;
     const created = h.createTopic('t').finally(() => {
-      answered = true;
+      hasResponded = true;
     });
     await Promise.resolve();
-    expect(answered).toBe(false);
+    expect(hasResponded).toBe(false);
     expect(h.shell.speculativeImage().topicByName('t')).toBeDefined();
     h.depose();
     // The change may still commit, so the error must say that its outcome is unknown.
@@ -46,13 +46,13 @@ describe('leadership', () => {
     await h.startAll(1, 2, 3);
     h.autoCommit = false;
     const first = h.createTopic('t');
-    let answered = false;
+    let hasResponded = false;
     const second = h.createTopic('t').finally(() => {
-      answered = true;
+      hasResponded = true;
     });
     await Promise.resolve();
     await Promise.resolve();
-    expect(answered).toBe(false);
+    expect(hasResponded).toBe(false);
     h.commit();
     expect((await first).errorCode).toBe(0);
     expect((await second).errorCode).toBe(36);
@@ -63,12 +63,12 @@ describe('leadership', () => {
     await h.startAll(1, 2, 3);
     await h.createTopic('t');
     h.autoCommit = false;
-    const refused = h.createTopic('t');
+    const rejected = h.createTopic('t');
     h.shell.onNotLeader();
-    await expect(refused).rejects.toMatchObject({ code: 'NOT_CONTROLLER' });
+    await expect(rejected).rejects.toMatchObject({ code: 'NOT_CONTROLLER' });
   });
 
-  test('decisions pipelined over what is not committed yet all hold', async () => {
+  test('pipelined requests build on uncommitted changes', async () => {
     const h = new Harness();
     await h.startAll(1, 2, 3);
     h.autoCommit = false;
@@ -87,7 +87,7 @@ describe('leadership', () => {
     expect(h.image.topicByName('t')?.id).toBe((await again).topicId);
   });
 
-  test('too many waiting requests, and too long a wait, get clear retriable errors', async () => {
+  test('a full queue and a commit timeout produce retriable errors', async () => {
     const h = new Harness({ pendingRequestsMax: 1, requestTimeoutMs: 1_000 });
     await h.startAll(1, 2, 3);
     h.autoCommit = false;
@@ -104,21 +104,21 @@ describe('leadership', () => {
     expect(h.image.topicByName('b')).toBeUndefined();
   });
 
-  test('a fencing that could not be appended is tried again, and so is a heartbeat', async () => {
+  test('fencing and unfencing can be retried after a failed append', async () => {
     const h = new Harness();
     const [a] = await h.startAll(1, 2);
-    h.refuse = new KafkaError('THROTTLING_QUOTA_EXCEEDED');
+    h.appendError = new KafkaError('THROTTLING_QUOTA_EXCEEDED');
     h.shell.brokerUnreachable(1);
     h.time.advance(3_500);
     expect(h.shell.speculativeImage().brokers.every((broker) => !broker.fenced)).toBe(true);
     await expect(h.createTopic('t', { replicationFactor: 1 })).rejects.toMatchObject({ retriable: true });
-    h.refuse = undefined;
+    h.appendError = undefined;
     h.time.advance(100);
     h.commit();
     expect(h.image.brokers.every((broker) => broker.fenced)).toBe(true);
-    h.refuse = new KafkaError('THROTTLING_QUOTA_EXCEEDED');
+    h.appendError = new KafkaError('THROTTLING_QUOTA_EXCEEDED');
     if (a) await expect(h.heartbeat(a)).rejects.toMatchObject({ retriable: true });
-    h.refuse = undefined;
+    h.appendError = undefined;
     if (a) expect(await h.heartbeat(a)).toMatchObject({ isFenced: false });
     h.time.advance(3_200);
     h.commit();
@@ -130,7 +130,7 @@ describe('leadership', () => {
     await expect(h.shell.handle(Vote, {} as never)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' });
   });
 
-  test('a log that goes back is a broken invariant', async () => {
+  test('a log index that goes backwards crashes the controller', async () => {
     const h = new Harness();
     await h.startAll(1, 2, 3);
     h.log.length = 2;
@@ -138,7 +138,7 @@ describe('leadership', () => {
     expect(h.crashed?.message).toContain('the log index did not advance');
   });
 
-  test('entries between those of the controller do not disturb it', async () => {
+  test('the broker epoch is correct when the log has entries that the controller did not write', async () => {
     const h = new Harness();
     h.log.push(new Uint8Array(0));
     const broker = await h.register(1);
@@ -173,7 +173,7 @@ describe('records of the group coordinator', () => {
     expect((await read).index).toBe(index + 1);
   });
 
-  test('a record that cannot be encoded is rejected and leaves no trace', async () => {
+  test('a record that cannot be encoded is rejected without changing the log or the image', async () => {
     const h = new Harness();
     const before = h.log.length;
     await expect(h.shell.propose([{ type: 'ProducerIds', nextProducerId: 1.5 }])).rejects.toThrow();

@@ -21,8 +21,8 @@ describe('IncrementalAlterConfigs', () => {
   async function altered(h: Harness, name: string, configOperation: number, value: string | null) {
     const configs = [{ name, configOperation, value }];
     const resources = [{ resourceType: TOPIC, resourceName: 't', configs }];
-    const answer = await h.call(IncrementalAlterConfigs, { resources, validateOnly: false });
-    return answer.responses[0]?.errorCode;
+    const response = await h.call(IncrementalAlterConfigs, { resources, validateOnly: false });
+    return response.responses[0]?.errorCode;
   }
 
   test('appends to lists and subtracts from them', async () => {
@@ -56,7 +56,7 @@ describe('IncrementalAlterConfigs', () => {
     expect(own()).toEqual({});
   });
 
-  test('deletes a config that only other releases of Kafka know, as MirrorMaker does to mirror defaults', async () => {
+  test('accepts the deletion of a config from another Kafka release, which MirrorMaker sends', async () => {
     const { h, own } = await withTopic();
     expect(await altered(h, 'message.downconversion.enable', DELETE, null)).toBe(0);
     expect(own()).toEqual({});
@@ -78,8 +78,8 @@ describe('AlterConfigs', () => {
 
   test('replaces all configs of a topic', async () => {
     const { h, own } = await withTopic({}, { 'retention.ms': '5', 'segment.ms': '7' });
-    const answer = await h.call(AlterConfigs, request({ 'segment.ms': '8', 'retention.bytes': '9' }));
-    expect(answer.responses).toMatchObject([{ errorCode: 0, resourceType: TOPIC, resourceName: 't' }]);
+    const response = await h.call(AlterConfigs, request({ 'segment.ms': '8', 'retention.bytes': '9' }));
+    expect(response.responses).toMatchObject([{ errorCode: 0, resourceType: TOPIC, resourceName: 't' }]);
     expect(own()).toEqual({ 'segment.ms': '8', 'retention.bytes': '9' });
   });
 
@@ -103,13 +103,13 @@ describe('AlterConfigs', () => {
     }
   });
 
-  test("leaves a topic with the cluster's own min.insync.replicas, as a new one", async () => {
+  test('resets min.insync.replicas to the default for new topics', async () => {
     const { h, own } = await withTopic({ defaultMinInsyncReplicas: 2 }, { 'min.insync.replicas': '3' });
     await h.call(AlterConfigs, request({}));
     expect(own()).toEqual({ 'min.insync.replicas': '2' });
   });
 
-  test('changes nothing where a value is wrong, a resource is named twice, or when it only validates', async () => {
+  test('changes nothing for an invalid value, a duplicate resource or validateOnly', async () => {
     const { h, own } = await withTopic({}, { 'retention.ms': '5' });
     const codes = async (...args: Parameters<typeof request>) =>
       (await h.call(AlterConfigs, request(...args))).responses.map(({ errorCode }) => errorCode);
@@ -122,7 +122,7 @@ describe('AlterConfigs', () => {
   });
 });
 
-test('a topic is not compacted as long as a node of an older release would delete its records', async () => {
+test('compaction requires feature level 4, because older nodes would delete the records', async () => {
   const h = new Harness();
   await h.start(1, { catalogueVersion: 3 });
   const configs = [{ name: 'cleanup.policy', value: 'compact' }];

@@ -20,18 +20,18 @@ const manual = (...replicas: number[][]) => ({
 });
 
 describe('create', () => {
-  test('a topic has partitions with all replicas in sync, and an id', async () => {
+  test('a new topic gets an id and starts with all replicas in sync', async () => {
     const h = await three();
-    const answer = await h.createTopic('flights', { numPartitions: 6 });
-    expect(answer).toMatchObject({ errorCode: 0, numPartitions: 6, replicationFactor: 3 });
+    const result = await h.createTopic('flights', { numPartitions: 6 });
+    expect(result).toMatchObject({ errorCode: 0, numPartitions: 6, replicationFactor: 3 });
     const topic = h.image.topicByName('flights');
-    expect(topic?.id).toBe(answer.topicId);
+    expect(topic?.id).toBe(result.topicId);
     const leaders = topic?.partitions.map((p) => p.leader).sort();
     expect(leaders).toEqual([1, 1, 2, 2, 3, 3]);
     for (const p of topic?.partitions ?? []) expect([...p.isr].sort()).toEqual([1, 2, 3]);
   });
 
-  test("the cluster's own min.insync.replicas is written to a topic that names none", async () => {
+  test('the default min.insync.replicas is stored for a topic that does not set it', async () => {
     const h = await three({ defaultMinInsyncReplicas: 2 });
     await h.createTopic('defaulted');
     await h.createTopic('named', { configs: [{ name: 'min.insync.replicas', value: '3' }] });
@@ -39,18 +39,18 @@ describe('create', () => {
     expect(h.image.topicByName('named')?.config.minInsyncReplicas).toBe(3);
   });
 
-  test('more replicas than brokers are rejected, and the message says how many there are', async () => {
+  test('a replication factor above the broker count is rejected, and the message gives the count', async () => {
     const h = await three();
-    const answer = await h.createTopic('t', { replicationFactor: 4 });
-    expect(answer.errorCode).toBe(ERROR_CODE.INVALID_REPLICATION_FACTOR);
-    expect(answer.errorMessage).toContain('replication factor 4');
-    expect(answer.errorMessage).toContain('brokers, 3');
+    const result = await h.createTopic('t', { replicationFactor: 4 });
+    expect(result.errorCode).toBe(ERROR_CODE.INVALID_REPLICATION_FACTOR);
+    expect(result.errorMessage).toContain('replication factor 4');
+    expect(result.errorMessage).toContain('brokers, 3');
     h.shell.brokerUnreachable(3);
     h.commit();
     expect((await h.createTopic('t')).errorMessage).toContain('brokers, 2 (3 registered)');
   });
 
-  test('a drained broker gets no new replicas, neither placed nor by hand, until it is added again', async () => {
+  test('a cordoned broker gets no new replicas, whether they are assigned automatically or manually', async () => {
     const h = await three();
     const cordon = async (value: string) =>
       (await h.alterConfig({ broker: 3 }, 'cordoned.log.dirs', value)).responses[0]?.errorCode;
@@ -58,10 +58,10 @@ describe('create', () => {
     await h.createTopic('t', { numPartitions: 6, replicationFactor: 2 });
     const hosts = () => new Set(h.image.topicByName('t')?.partitions.flatMap(({ replicas }) => replicas));
     expect(hosts()).toEqual(new Set([1, 2]));
-    const byHand = { numPartitions: -1, replicationFactor: -1 };
+    const noCounts = { numPartitions: -1, replicationFactor: -1 };
     const assignments = [{ partitionIndex: 0, brokerIds: [3, 1] }];
-    const answer = await h.createTopic('hand', { ...byHand, assignments });
-    expect(answer.errorCode).toBe(ERROR_CODE.INVALID_REPLICA_ASSIGNMENT);
+    const result = await h.createTopic('hand', { ...noCounts, assignments });
+    expect(result.errorCode).toBe(ERROR_CODE.INVALID_REPLICA_ASSIGNMENT);
     expect((await h.createTopic('wide')).errorMessage).toContain('brokers, 2 (3 registered)');
     expect(await cordon('some/dir')).toBe(ERROR_CODE.INVALID_CONFIG);
     expect(await cordon('')).toBe(0);
@@ -89,7 +89,7 @@ describe('create', () => {
     expect(await code('over')).toBe(ERROR_CODE.INVALID_PARTITIONS);
   });
 
-  test('-1 takes the defaults; validateOnly changes nothing; a name twice in a request is rejected', async () => {
+  test('-1 selects the defaults, validateOnly changes nothing, and duplicate names are rejected', async () => {
     const h = await three({ defaultPartitions: 2, defaultReplicationFactor: 2 });
     const request = h.topicRequest('t', { numPartitions: -1, replicationFactor: -1 });
     const [dry] = (await h.call(CreateTopics, { ...request, validateOnly: true })).topics;
@@ -122,7 +122,7 @@ describe('create', () => {
 });
 
 describe('change and delete', () => {
-  test('partitions are added, never taken away', async () => {
+  test('the partition count can only increase', async () => {
     const h = await three();
     await h.createTopic('t', { numPartitions: 2, replicationFactor: 2 });
     const grow = async (count: number, assignments: { brokerIds: number[] }[] | null = null, name = 't') => {
@@ -137,8 +137,8 @@ describe('change and delete', () => {
     expect(await grow(3, [{ brokerIds: [1, 3] }])).toBe(0);
     expect(await grow(6)).toBe(0);
     const twice = [7, 8].map((count) => ({ name: 't', count, assignments: null }));
-    const refused = await h.call(CreatePartitions, { topics: twice, timeoutMs: 1, validateOnly: false });
-    expect(refused.results.map(({ errorCode }) => errorCode)).toEqual(
+    const rejected = await h.call(CreatePartitions, { topics: twice, timeoutMs: 1, validateOnly: false });
+    expect(rejected.results.map(({ errorCode }) => errorCode)).toEqual(
       twice.map(() => ERROR_CODE.INVALID_REQUEST),
     );
     const partitions = h.image.topicByName('t')?.partitions ?? [];
@@ -146,7 +146,7 @@ describe('change and delete', () => {
     expect(partitions.map((p) => p.leader).sort()).toEqual([1, 1, 2, 2, 3, 3]);
   });
 
-  test('topics are deleted by name or id, and a new one of the same name is another one', async () => {
+  test('topics are deleted by name or id, and a recreated topic gets a new id', async () => {
     const h = await three();
     const { topicId } = await h.createTopic('t');
     const remove = async (name: string | null, id = ZERO_UUID) => {
@@ -163,7 +163,7 @@ describe('change and delete', () => {
     expect(h.image.topics.size).toBe(0);
   });
 
-  test('configs are set and deleted; wrong ones change nothing', async () => {
+  test('configs can be set and deleted, and invalid changes are rejected', async () => {
     const h = await three();
     await h.createTopic('t');
     const code = async (...args: Parameters<typeof h.alterConfig>) =>
@@ -175,14 +175,14 @@ describe('change and delete', () => {
     expect(await code('t', 'retention.ms', 'soon')).toBe(ERROR_CODE.INVALID_CONFIG);
     expect(await code('t', 'nonsense', '1')).toBe(ERROR_CODE.INVALID_CONFIG);
     expect(await code('x', 'retention.ms', '1')).toBe(ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION);
-    const answer = await h.call(IncrementalAlterConfigs, {
+    const result = await h.call(IncrementalAlterConfigs, {
       resources: [{ resourceType: 8, resourceName: '1', configs: [] }],
       validateOnly: false,
     });
-    expect(answer.responses[0]?.errorCode).toBe(ERROR_CODE.INVALID_REQUEST);
+    expect(result.responses[0]?.errorCode).toBe(ERROR_CODE.INVALID_REQUEST);
   });
 
-  test('each producer id is handed out once, also across controllers', async () => {
+  test('producer id blocks never overlap, even across a controller failover', async () => {
     const h = new Harness({ producerIdBlockLength: 10 });
     const broker = await h.start(1);
     const next = async () =>

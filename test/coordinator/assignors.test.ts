@@ -39,7 +39,7 @@ function moved(before: Target, after: Target): number {
 const ids = fc.uniqueArray(fc.nat(30), { minLength: 1, maxLength: 9 });
 
 describe('uniform', () => {
-  it('gives every partition to one member, evenly, and moves no more than a change demands', () => {
+  it('assigns every partition once, balances the members and moves as few partitions as possible', () => {
     fc.assert(
       fc.property(counts, ids, ids, (wanted, before, after) => {
         const partitions = new Map(Object.entries(wanted));
@@ -73,7 +73,7 @@ describe('uniform', () => {
     );
   });
 
-  it('with mixed subscriptions: each partition to a subscriber, and no single move would level more', () => {
+  it('with mixed subscriptions, assigns only to subscribers, and no single move improves the balance', () => {
     const mixed = fc.array(fc.subarray(['t1', 't2', 't3'], { minLength: 1 }), { minLength: 1, maxLength: 6 });
     fc.assert(
       fc.property(counts, mixed, mixed, (wanted, before, after) => {
@@ -99,7 +99,7 @@ describe('uniform', () => {
 });
 
 describe('range', () => {
-  it('gives contiguous runs per topic, so that equal partitions of equal topics meet', () => {
+  it('assigns contiguous ranges, so co-partitioned topics are assigned alike', () => {
     const partitions = new Map([
       ['t1', 5],
       ['t2', 5],
@@ -109,7 +109,7 @@ describe('range', () => {
     expect([...(target.get('m2') ?? [])]).toEqual(['t1:3', 't1:4', 't2:3', 't2:4']);
   });
 
-  it('covers everything, even within one per topic', () => {
+  it("assigns every partition, and members' counts for each topic differ by at most one", () => {
     fc.assert(
       fc.property(counts, ids, (wanted, group) => {
         const partitions = new Map(Object.entries(wanted));

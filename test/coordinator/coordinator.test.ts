@@ -72,11 +72,11 @@ const fetch = (groupId: string) =>
     requireStable: false,
   });
 
-/** `proposalBytesMax` of the quorum. */
+/** The maximum size of a Raft entry (`proposalBytesMax`). */
 const ENTRY_BYTES_MAX = 4 * 1024 * 1024;
 const entryBytes = (records: readonly MetadataRecord[]) => encodeRecords(records, PROTOCOL_VERSION).length;
 
-/** Whether a promise has settled, without waiting for it. */
+/** Returns whether a promise has settled, without waiting for it. */
 async function isDone(promise: Promise<unknown>): Promise<boolean> {
   let done = false;
   promise.then(
@@ -103,7 +103,7 @@ describe('a coordinator', () => {
     });
   });
 
-  it('that is not active rejects everything with NOT_COORDINATOR', async () => {
+  it('rejects every request with NOT_COORDINATOR while it is inactive', async () => {
     const { NOT_COORDINATOR } = ERROR_CODE;
     expect(await beat('a', 0, ['t'])).toMatchObject({ errorCode: NOT_COORDINATOR });
     const committed = await commit('g', 0, 1);
@@ -122,7 +122,7 @@ describe('a coordinator', () => {
     expect(logger.lines.every(({ level }) => level === 'debug')).toBe(true);
   });
 
-  it('responds to a heartbeat when its records are committed, and one without records not before them', async () => {
+  it("responds to a heartbeat only after the group's pending records are committed", async () => {
     coordinator.onLeader();
     log.auto = false;
     const joining = beat('a', 0, ['t']);
@@ -135,7 +135,7 @@ describe('a coordinator', () => {
     expect(await beat('a', 1)).toMatchObject({ errorCode: 0 });
   });
 
-  it('responds to the heartbeats of a group, though the change of another one waits for a slow quorum', async () => {
+  it("responds to one group's heartbeats while another group's change waits for the quorum", async () => {
     coordinator.onLeader();
     await beat('a', 0, ['t'], 'settled');
     log.auto = false;
@@ -146,7 +146,7 @@ describe('a coordinator', () => {
     await joining;
   });
 
-  it('gathers the commits that arrive while one is in flight into one entry', async () => {
+  it('batches the commits that arrive while an append is in flight', async () => {
     coordinator.onLeader();
     log.auto = false;
     const first = commit('g', 0, 1);
@@ -174,7 +174,7 @@ describe('a coordinator', () => {
     expect(log.committed.groups.get('g')?.offsets.get(TOPIC)?.get(0)?.offset).toBe(3);
   });
 
-  it('leaves a place in __consumer_offsets for the state of the group after each change of members', async () => {
+  it('reserves an offset in __consumer_offsets for the group metadata after each membership change', async () => {
     const ends = async () => {
       await commit('g', 0, 1, 'a', log.committed.groups.get('g')?.members.get('a')?.memberEpoch);
       return Math.max(...log.committed.offsetsLogEnds);
@@ -187,7 +187,7 @@ describe('a coordinator', () => {
     expect([await ends(), await ends()]).toEqual([5, 6]);
   });
 
-  it('keeps waiting commits in front of whatever is decided after them', async () => {
+  it('appends queued commits before later changes', async () => {
     coordinator.onLeader();
     log.auto = false;
     const commits = [commit('g', 0, 1), commit('g', 0, 2)];
@@ -201,7 +201,7 @@ describe('a coordinator', () => {
     await Promise.all([...commits, joining]);
   });
 
-  it('gathers no more commits than fit into an entry', async () => {
+  it('keeps batches of commits within the entry size limit', async () => {
     coordinator.onLeader();
     log.auto = false;
     const metadata = 'm'.repeat(GROUP_LIMITS.offsetMetadataBytesMax);
@@ -213,20 +213,20 @@ describe('a coordinator', () => {
     expect(Math.max(...log.proposals.map(entryBytes))).toBeLessThan(ENTRY_BYTES_MAX);
   });
 
-  it('rejects more waiting commits than its limit, as retriable', async () => {
+  it('rejects commits beyond commitsPendingMax with a retriable error', async () => {
     coordinator = coordinatorWith({ commitsPendingMax: 2 });
     coordinator.onLeader();
     log.auto = false;
     const accepted = [commit('g', 0, 1), commit('g', 0, 2), commit('g', 0, 3)];
-    const refused = await commit('g', 0, 4);
-    expect(refused.topics[0]?.partitions[0]?.errorCode).toBe(ERROR_CODE.COORDINATOR_LOAD_IN_PROGRESS);
+    const rejected = await commit('g', 0, 4);
+    expect(rejected.topics[0]?.partitions[0]?.errorCode).toBe(ERROR_CODE.COORDINATOR_LOAD_IN_PROGRESS);
     log.commit();
     await settled();
     log.commit();
     await Promise.all(accepted);
   });
 
-  it('reads what is committed, once the quorum confirmed that it leads, and writes nothing', async () => {
+  it('fetches only committed offsets, after confirming its leadership and without writing to the log', async () => {
     coordinator.onLeader();
     await commit('g', 2, 5);
     log.auto = false;
@@ -241,7 +241,7 @@ describe('a coordinator', () => {
     expect((await fetch('g')).groups[0]?.errorCode).toBe(ERROR_CODE.NOT_COORDINATOR);
   });
 
-  it('that loses leadership fails all pending requests', async () => {
+  it('fails all pending requests when it loses leadership', async () => {
     coordinator.onLeader();
     log.auto = false;
     const waiting = [beat('a', 0, ['t']), beat('a', 1)];
@@ -255,7 +255,7 @@ describe('a coordinator', () => {
     expect(log.committed.groups.size).toBe(0);
   });
 
-  it('removes silent members by itself, and expired offsets in time', async () => {
+  it('removes members and offsets when they expire', async () => {
     coordinator = coordinatorWith({ offsetsRetentionMs: 3_600_000 });
     coordinator.onLeader();
     await beat('a', 0, ['t']);
@@ -270,7 +270,7 @@ describe('a coordinator', () => {
     expect(log.committed.groups.has('g')).toBe(false);
   });
 
-  it('removes members that are gone also where the log was too busy to take that at first', async () => {
+  it('retries the removal of a member after a throttled append', async () => {
     coordinator.onLeader();
     await beat('silent', 0, ['t']);
     await time.pass(3_000);
@@ -287,7 +287,7 @@ describe('a coordinator', () => {
     expect(log.committed.groups.get('g')?.members.size).toBe(0);
   });
 
-  it('removes silent members although the change of another group is too large for the log', async () => {
+  it("removes expired members even if another group's change is too large for the log", async () => {
     coordinator.onLeader();
     await Promise.all([beat('a', 0, ['t'], 'large'), beat('a', 0, ['t'], 'small')]);
     const propose = log.propose.bind(log);
@@ -319,7 +319,7 @@ describe('a coordinator', () => {
     expect(log.committed.groups.get('g')?.offsets.get(TOPIC)?.get(0)?.offset).toBe(2);
   });
 
-  it('expires the offsets of many groups in short steps, as after a long time off, by entries that the log takes', async () => {
+  it('expires the offsets of many groups in short steps that stay within the entry size limit', async () => {
     const position = { topicId: TOPIC, offset: 1, leaderEpoch: 0, metadata: '', commitTimestampMs: 0 };
     const commits = Array.from({ length: 1_000 }, (_, partition) => ({ ...position, partition }));
     const groupIds = Array.from({ length: 100 }, (_, n) => `console-consumer-${n}`);

@@ -20,7 +20,7 @@ const STEPS: readonly (readonly [weight: number, step: (world: GroupWorld, pick:
   [8, (world, pick) => world.deliverRequest(pick)],
   [8, (world) => world.commit(Number.POSITIVE_INFINITY)],
   [2, (world, pick) => world.commit(1 + (pick % 3))],
-  [8, (world, pick) => world.deliverAnswer(pick)],
+  [8, (world, pick) => world.deliverResponse(pick)],
   [2, (world, pick) => on(world, pick, (member) => world.timeOut(member))],
   [3, (world, pick) => on(world, pick, (member) => world.finishRelease(member))],
   [1, (world, pick) => on(world, pick, (member) => world.crash(member))],
@@ -31,10 +31,10 @@ const STEPS: readonly (readonly [weight: number, step: (world: GroupWorld, pick:
   [1, (world, pick) => on(world, pick, (member) => world.subscribe(member, topicsOf(pick >> 3)))],
   [3, (world, pick) => on(world, pick, (member) => world.sendCommit(member))],
   [3, (world, pick) => world.deliverCommit(pick)],
-  [3, (world, pick) => round(world, pick)],
+  [3, (world, pick) => roundTrip(world, pick)],
 ];
 
-const WHEEL = STEPS.flatMap(([weight, step]) => Array.from({ length: weight }, () => step));
+const WEIGHTED_STEPS = STEPS.flatMap(([weight, step]) => Array.from({ length: weight }, () => step));
 
 function topicsOf(pick: number): string[] {
   return pick % 4 === 3 ? ['a'] : [...TOPICS];
@@ -51,17 +51,17 @@ function on(world: GroupWorld, pick: number, act: (member: WorldMember) => void)
 }
 
 /** Completes a heartbeat round trip without faults, so that random runs make progress. */
-function round(world: GroupWorld, pick: number): void {
+function roundTrip(world: GroupWorld, pick: number): void {
   on(world, pick, (member) => {
     world.finishRelease(member);
     world.heartbeat(member);
     world.deliverRequest(world.requests.length - 1);
     world.commit(Number.POSITIVE_INFINITY);
-    world.deliverAnswer(world.responses.length - 1);
+    world.deliverResponse(world.responses.length - 1);
   });
 }
 
-const script = fc.array(fc.tuple(fc.nat(WHEEL.length - 1), fc.nat(10_000)), {
+const script = fc.array(fc.tuple(fc.nat(WEIGHTED_STEPS.length - 1), fc.nat(10_000)), {
   minLength: 20,
   maxLength: 300,
 });
@@ -74,21 +74,23 @@ function run(steps: readonly (readonly [number, number])[]): GroupWorld {
   world.setTopic('b', 3);
   world.commit(2);
   for (const [kind, pick] of steps) {
-    WHEEL[kind]?.(world, pick);
+    WEIGHTED_STEPS[kind]?.(world, pick);
     world.checkOwnership();
   }
   return world;
 }
 
-describe('GroupCoordinatorCore in a hostile world', () => {
-  it('never lets two members consume one partition, and offsets never go back', { timeout: 120_000 }, () => {
+describe('GroupCoordinatorCore under random faults', () => {
+  it('never lets two members consume one partition or a committed offset decrease', {
+    timeout: 120_000,
+  }, () => {
     fc.assert(
       fc.property(script, (steps) => void run(steps)),
       { numRuns: 2000 },
     );
   });
 
-  it('settles once the world is calm: each partition consumed once, loads even, nothing more written', {
+  it('converges to a complete, balanced assignment and stops writing once the faults end', {
     timeout: 120_000,
   }, () => {
     fc.assert(

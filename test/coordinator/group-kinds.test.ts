@@ -23,7 +23,7 @@ test.each<[string, GroupKind, MetadataRecord[]]>([
   ['a group with a topology', 'streams', [topology, consumer]],
   ['a classic group that gets a topology', 'streams', [classic, topology]],
   ['a group whose topology is cleared', 'consumer', [topology, consumer, { ...topology, topology: null }]],
-])('%s has the kind %s, also after a snapshot', (_, kind, records) => {
+])('%s has the kind %s, before and after a snapshot', (_, kind, records) => {
   const level = { type: 'CatalogueLevel', level: FEATURE_LEVEL.streamsGroups } as const;
   const image = MetadataImage.EMPTY.apply([level, ...records], 1);
   expect(image.groups.get('g')?.kind).toBe(kind);

@@ -1,7 +1,7 @@
 /**
- * A small world around the coordinator core: members as careful clients, a network that delays and loses, a metadata
- * log that commits late, and coordinators that fail over. Everything is driven by plain calls, so that a property can
- * choose the order.
+ * Simulates the environment of the coordinator core: well-behaved members, a network that delays and drops
+ * messages, a metadata log that commits late, and coordinator failovers. Every event is a method call, so a
+ * property test can choose their order.
  */
 
 import { GroupCoordinatorCore } from '../../src/coordinator/core.ts';
@@ -21,12 +21,12 @@ import { uuidFromBytes } from '../../src/protocol/uuid.ts';
 const GROUP = 'g';
 const REBALANCE_TIMEOUT_MS = 6_500;
 /** The time for which a process retries while its instance id is in use. */
-const SUCCESSION_TIMEOUT_MS = 8_000;
+const TAKEOVER_TIMEOUT_MS = 8_000;
 
 export interface WorldMember {
   readonly id: string;
   readonly instanceId: string | null;
-  readonly bornMs: number;
+  readonly startedMs: number;
   readonly names: string[];
   alive: boolean;
   epoch: number;
@@ -36,7 +36,7 @@ export interface WorldMember {
   readonly releasing: Set<string>;
   readonly positions: Map<string, number>;
   /** The send time of the last request that got a response. */
-  heardMs: number;
+  lastContactMs: number;
   inFlight: number | undefined;
   /** A member retries on a new connection after a timeout. */
   connectionId: number;
@@ -97,7 +97,7 @@ export class GroupWorld {
       this.nowMs += Math.min(100, left);
       for (const { records } of this.#core.tick(this.speculative, this.#now()))
         this.#propose(records, () => {});
-      for (const member of this.members) this.#stopWhenCutOff(member);
+      for (const member of this.members) this.#rejoinIfSessionExpired(member);
     }
   }
 
@@ -146,19 +146,19 @@ export class GroupWorld {
 
   // ---------------------------------------------------------------- members
 
-  /** Starts a process. Another one may have the same static name. */
+  /** Starts a member process. Several processes may have the same instance id. */
   addMember(names: string[], instanceId: string | null = null): WorldMember {
     const member: WorldMember = {
       id: `m${this.#nextId++}`,
       instanceId,
-      bornMs: this.nowMs,
+      startedMs: this.nowMs,
       names: [...names],
       alive: true,
       epoch: 0,
       owned: new Set(),
       releasing: new Set(),
       positions: new Map(),
-      heardMs: this.nowMs,
+      lastContactMs: this.nowMs,
       inFlight: undefined,
       connectionId: this.#nextConnection++,
       committing: false,
@@ -180,7 +180,7 @@ export class GroupWorld {
   }
 
   /** Reports the member's closed connection to the coordinator. */
-  hangUp(member: WorldMember): void {
+  disconnect(member: WorldMember): void {
     this.#core.disconnected(GROUP, member.id, member.connectionId, this.#now());
   }
 
@@ -240,22 +240,22 @@ export class GroupWorld {
     }
   }
 
-  deliverAnswer(index: number): void {
-    const [answer] = this.responses.splice(index % Math.max(1, this.responses.length), 1);
-    if (!answer) return;
-    const { member, id, sentMs, response, error } = answer;
+  deliverResponse(index: number): void {
+    const [delayed] = this.responses.splice(index % Math.max(1, this.responses.length), 1);
+    if (!delayed) return;
+    const { member, id, sentMs, response, error } = delayed;
     if (!member.alive || member.inFlight !== id) return;
     member.inFlight = undefined;
     if (!response) {
-      const isTooLate = this.nowMs >= member.bornMs + SUCCESSION_TIMEOUT_MS;
+      const isTooLate = this.nowMs >= member.startedMs + TAKEOVER_TIMEOUT_MS;
       const isReplaced = error?.code === 'FENCED_INSTANCE_ID';
       if (isReplaced || (error?.code === 'UNRELEASED_INSTANCE_ID' && isTooLate)) this.crash(member);
       else this.#rejoin(member);
       return;
     }
-    member.heardMs = sentMs;
+    member.lastContactMs = sentMs;
     member.epoch = response.memberEpoch;
-    const { topicPartitions } = answer.request;
+    const { topicPartitions } = delayed.request;
     if (topicPartitions) member.reported = JSON.stringify(topicPartitions);
     if (response.assignment) this.#take(member, toKeys(response.assignment.topicPartitions));
   }
@@ -274,7 +274,7 @@ export class GroupWorld {
     }
   }
 
-  // ---------------------------------------------------------------- what must hold
+  // ---------------------------------------------------------------- invariants
 
   checkOwnership(): void {
     const owners = new Map<string, string>();
@@ -294,7 +294,7 @@ export class GroupWorld {
       for (const member of this.members) this.heartbeat(member);
       while (this.requests.length > 0) this.deliverRequest(0);
       this.commit(Number.POSITIVE_INFINITY);
-      while (this.responses.length > 0) this.deliverAnswer(0);
+      while (this.responses.length > 0) this.deliverResponse(0);
       for (const member of this.members) if (member.inFlight !== undefined) this.timeOut(member);
       this.checkOwnership();
       this.advance(200);
@@ -302,11 +302,15 @@ export class GroupWorld {
     }
   }
 
-  /** Why the group is not settled; undefined when every partition has its one owner and loads differ by one at most. */
+  /**
+   * Returns why the group is not stable, or undefined if every partition has one owner and the assignment is
+   * balanced.
+   */
   unsettled(): string | undefined {
     const alive = this.members.filter(({ alive }) => alive);
     const group = this.committed.groups.get(GROUP);
-    if (alive.length === 0) return group && group.members.size > 0 ? 'the dead are members' : undefined;
+    if (alive.length === 0)
+      return group && group.members.size > 0 ? 'dead processes are still members' : undefined;
     if (!group || stateOf(group) !== 'Stable') return `state ${group && stateOf(group)}`;
     const wanted = new Set<string>();
     for (const { names } of alive) {
@@ -323,7 +327,7 @@ export class GroupWorld {
     return undefined;
   }
 
-  // ---------------------------------------------------------------- inside
+  // ---------------------------------------------------------------- internals
 
   #now() {
     return { monotonicMs: this.nowMs, wallMs: this.nowMs };
@@ -391,9 +395,9 @@ export class GroupWorld {
   }
 
   /** A member that gets no response for a whole session must assume that its partitions were reassigned. */
-  #stopWhenCutOff(member: WorldMember): void {
-    const cutOff = this.nowMs >= member.heardMs + this.limits.groupSessionTimeoutMs;
-    if (member.alive && cutOff) this.#rejoin(member);
+  #rejoinIfSessionExpired(member: WorldMember): void {
+    const isExpired = this.nowMs >= member.lastContactMs + this.limits.groupSessionTimeoutMs;
+    if (member.alive && isExpired) this.#rejoin(member);
   }
 
   #rejoin(member: WorldMember): void {
@@ -401,7 +405,7 @@ export class GroupWorld {
     member.epoch = 0;
     if (member.inFlight !== undefined) this.timeOut(member);
     member.sendFull = true;
-    member.heardMs = this.nowMs;
+    member.lastContactMs = this.nowMs;
   }
 
   #abandon(member: WorldMember): void {

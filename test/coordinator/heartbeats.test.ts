@@ -9,7 +9,7 @@ const world = coreWorld();
 const { apply, beat, growTo, join, now, tickFor } = world;
 
 describe('a heartbeat', () => {
-  it('of the first member takes all, and then changes nothing', () => {
+  it('assigns all partitions to the first member, and writes nothing after that', () => {
     const joined = join('a');
     expect(joined).toMatchObject({
       memberEpoch: 1,
@@ -28,7 +28,7 @@ describe('a heartbeat', () => {
     expect(assigned(beat('a', 1, owning(0, 1)))).toBeNull();
   });
 
-  it('repeats an assignment until the member reports to own exactly that', () => {
+  it('repeats an assignment until the member reports owning exactly those partitions', () => {
     join('a');
     expect(assigned(beat('a', 1))).toEqual([0, 1, 2, 3]);
     expect(assigned(beat('a', 1, owning(0, 1)))).toEqual([0, 1, 2, 3]);
@@ -36,7 +36,7 @@ describe('a heartbeat', () => {
     expect(assigned(beat('a', 1, owning(0, 1, 2, 3)))).toBeNull();
   });
 
-  it('passes partitions on only when the old owner confirmed the release', () => {
+  it('reassigns partitions only after the previous owner has acknowledged their revocation', () => {
     join('a');
     beat('a', 1, owning(0, 1, 2, 3));
     const b = join('b');
@@ -45,9 +45,9 @@ describe('a heartbeat', () => {
       memberEpoch: 2,
       heartbeatIntervalMs: GROUP_LIMITS.groupRebalanceHeartbeatIntervalMs,
     });
-    const told = beat('a', 1, owning(0, 1, 2, 3));
-    expect(told.memberEpoch).toBe(1);
-    const kept = assigned(told) ?? [];
+    const revocation = beat('a', 1, owning(0, 1, 2, 3));
+    expect(revocation.memberEpoch).toBe(1);
+    const kept = assigned(revocation) ?? [];
     expect(kept).toHaveLength(2);
     // Neither an unchanged report nor a partial release completes the revocation.
     beat('a', 1);
@@ -58,7 +58,7 @@ describe('a heartbeat', () => {
     expect([...kept, ...granted].sort()).toEqual([0, 1, 2, 3]);
   });
 
-  it('counts a release only from a heartbeat after the order', () => {
+  it('acknowledges a revocation only if it arrives after the revocation was requested', () => {
     join('a');
     join('b');
     // Member a may have sent this report before it applied its assignment of partitions 0 to 3.
@@ -77,14 +77,15 @@ describe('a heartbeat', () => {
     expect(world.image.groups.get('g')?.members.get('a')?.partitionsPendingRevocation).toHaveLength(0);
   });
 
-  it('raises the epoch with each release, so that commits in progress for it are stale', () => {
+  it('bumps the epoch with each revocation, so in-flight commits for revoked partitions are rejected', () => {
     join('a');
     beat('a', 1, owning(0, 1, 2, 3));
     join('b');
     const kept = assigned(beat('a', 1, owning(0, 1, 2, 3))) ?? [];
     join('c');
     join('d');
-    // a confirms the first release while the next is due already: it does not reach the target epoch yet.
+    // Member a acknowledges the first revocation but must revoke more, so it does not reach the target epoch
+    // yet.
     const again = beat('a', 1, owning(...kept));
     expect(again.memberEpoch).toBe(2);
     expect(assigned(again)).toHaveLength(1);
@@ -97,11 +98,12 @@ describe('a heartbeat', () => {
     };
     const released = [0, 1, 2, 3].filter((partition) => !kept.includes(partition));
     for (const partition of released) expect(() => late(partition)).toThrow(code('STALE_MEMBER_EPOCH'));
-    // No other member can have consumed the partitions that it kept or is still revoking.
+    // Commits are accepted for partitions that member a kept or is still revoking, since no other member can
+    // have consumed them.
     for (const partition of kept) expect(late(partition)).toHaveLength(1);
   });
 
-  it('accepts the epoch before when the member cannot own too much, and fences all others', () => {
+  it('accepts the previous epoch if the member owns only assigned partitions, and fences other epochs', () => {
     join('a');
     join('b');
     beat('a', 1, owning(0, 1, 2, 3));
@@ -114,7 +116,7 @@ describe('a heartbeat', () => {
     expect(() => beat('x', 1)).toThrow(code('UNKNOWN_MEMBER_ID'));
   });
 
-  it('joining again frees nothing that the member may still hold, and fences its older self', () => {
+  it('that rejoins fences the old epoch and releases no partition that the member may still own', () => {
     join('a');
     beat('a', 1, owning(0, 1, 2, 3));
     join('b');
@@ -130,7 +132,7 @@ describe('a heartbeat', () => {
     ).toHaveLength(2);
   });
 
-  it('follows the topics: growth, deletion, and those created later', () => {
+  it('updates the assignment when topics grow, are deleted or are created', () => {
     join('a');
     growTo(6);
     expect(assigned(beat('a', 1))).toEqual([0, 1, 2, 3, 4, 5]);
@@ -144,7 +146,7 @@ describe('a heartbeat', () => {
     expect(beat('a', 3).assignment?.topicPartitions).toEqual([{ topicId: other, partitions: [0] }]);
   });
 
-  it('that leaves frees its partitions at once', () => {
+  it("that leaves the group releases the member's partitions immediately", () => {
     join('a');
     join('b');
     expect(beat('a', -1)).toMatchObject({ memberEpoch: -1 });
@@ -154,7 +156,7 @@ describe('a heartbeat', () => {
     expect(() => beat('b', -1)).toThrow(code('UNKNOWN_MEMBER_ID'));
   });
 
-  it('uses the assignor that most members ask for', () => {
+  it('uses the assignor that most members request', () => {
     beat('a', 0, { subscribedTopicNames: ['t'], serverAssignor: 'range' });
     expect(world.image.groups.get('g')?.assignorName).toBe('range');
     join('b');
@@ -171,13 +173,13 @@ describe('a heartbeat', () => {
     ['INVALID_REQUEST', { instanceId: '' }],
     ['INVALID_REQUEST', { topicPartitions: [{ topicId: TOPIC, partitions: [0] }] }],
     ['UNSUPPORTED_ASSIGNOR', { serverAssignor: 'sticky' }],
-  ] as const)('is refused with %s: %j', (name, more) => {
+  ] as const)('is rejected with %s: %j', (name, more) => {
     const request = { ...EMPTY, memberId: 'a', subscribedTopicNames: ['t'], ...more } as typeof EMPTY;
     expect(() => world.core.heartbeat(world.image, request, CLIENT, now())).toThrow(code(name));
   });
 });
 
-it('keeps nothing of a group that is gone', async () => {
+it('a deleted group does not keep old metadata from being garbage-collected', async () => {
   setFlagsFromString('--expose-gc');
   join('a');
   beat('a', 1);
@@ -199,7 +201,7 @@ describe('static members', () => {
     serverAssignor: 'range',
   });
 
-  it('find their partitions after a restart, and the others do not notice', () => {
+  it('get their partitions back after a restart without a rebalance', () => {
     const { memberEpoch } = beat('b', 0, named('1'));
     expect(assigned(beat('b', memberEpoch, { instanceId: '1', ...owning(0, 1, 2, 3) }))).toBeNull();
     beat('b', -2, { instanceId: '1' });
@@ -208,7 +210,7 @@ describe('static members', () => {
     expect(back.memberEpoch).toBe(memberEpoch);
   });
 
-  it('are assigned ranges in the order of their names, and before other members', () => {
+  it('are assigned ranges in instance id order, before dynamic members', () => {
     beat('c', 0, named('1'));
     beat('b', 0, named('2'));
     beat('a', 0, { ...named(''), instanceId: null });

@@ -56,7 +56,7 @@ async function commit(memberId: string, epoch: number, committedOffset: number, 
   return log.committed.groups.get('g')?.offsets.get(TOPIC)?.get(0)?.offset;
 }
 
-test('a late heartbeat does not confirm that a partition was given up which was granted after it', async () => {
+test('a delayed heartbeat does not release a partition that was assigned after it was sent', async () => {
   await beat('a', 0, []);
   await beat('b', 0, [], OLD);
   // Member b's report that it owns nothing is delayed here, so it retries.
@@ -72,20 +72,20 @@ test('a late heartbeat does not confirm that a partition was given up which was 
   expect(await beat('c', 3, [])).toEqual([3]);
 });
 
-test('a late join does not fence the member that joined since', async () => {
+test('a delayed join does not fence a member that has since rejoined', async () => {
   await beat('a', 0, []);
   expect(await beat('a', 0, [], OLD)).toBe(ERROR_CODE.COORDINATOR_NOT_AVAILABLE);
   expect(await beat('a', 1, [0, 1, 2, 3])).toEqual([0, 1, 2, 3]);
 });
 
-test('a late commit does not undo a newer one', async () => {
+test('a delayed commit does not overwrite a newer one', async () => {
   await beat('a', 0, []);
   expect(await commit('a', 1, 5, OLD)).toBe(5);
   expect(await commit('a', 1, 9, NEW)).toBe(9);
   expect(await commit('a', 1, 7, OLD)).toBe(9);
 });
 
-test('a late commit of a classic member does not undo a newer one, also when its coordinator is elected again', async () => {
+test("a classic member's delayed commit does not overwrite a newer one, even after a re-election", async () => {
   const request = {
     groupId: 'g',
     memberId: '',

@@ -1,4 +1,4 @@
-/** The limits on groups and transactional ids: who is rejected or evicted, and how an operator learns of it. */
+/** Tests the limits on groups and transactional ids: rejections, evictions, and their logs and metrics. */
 
 import { describe, expect, test, vi } from 'vitest';
 import { GroupCoordinator } from '../../src/coordinator/coordinator.ts';
@@ -31,7 +31,7 @@ function coordinators(limits: Partial<GroupLimits & TransactionLimits>, level = 
     writeMarkers: () => expect.unreachable(),
   });
   void log.propose([{ type: 'CatalogueLevel', level }, ...topicRecords('t', TOPIC, 1)]);
-  /** Another node takes over, with only a snapshot to go by. */
+  /** Simulates a failover to a node that restores its state from a snapshot. */
   const failOver = () => {
     log.committed = decodeSnapshot(Buffer.concat([...encodeSnapshot(log.committed)]), log.committed.index);
     log.lose();
@@ -128,11 +128,11 @@ describe('groups', () => {
     'JoinGroup',
     'ConsumerGroupHeartbeat',
     'StreamsGroupHeartbeat',
-  ] as const)('%s creates no more than the principal and the cluster may have', async (api) => {
+  ] as const)('%s enforces the per-principal and cluster-wide group limits', async (api) => {
     const { create, failOver, warnings, metrics } = coordinators({ groupsMax: 3, groupsPerPrincipalMax: 2 });
     const attempt = async (groupId: string, owner: string | null) =>
       errorName(await create[api](groupId, owner));
-    // Concurrent requests count each other's groups.
+    // The limit must also count groups that concurrent requests are creating.
     const concurrent = await Promise.all(['a1', 'a2', 'a3'].map((groupId) => attempt(groupId, ALICE)));
     expect(concurrent).toEqual(['NONE', 'NONE', 'POLICY_VIOLATION']);
     failOver();
@@ -167,7 +167,7 @@ describe('groups', () => {
     expect(await create.OffsetCommit('three', ALICE)).toBe(0);
   });
 
-  test('a member that a full classic group rejects is logged with the limit', async () => {
+  test('a join rejected by a full classic group is logged with the name of the limit', async () => {
     const { join, warnings } = coordinators({ groupMembersMax: 1 });
     void join('full', null, false);
     expect(errorName((await join('full', null)).errorCode)).toBe('GROUP_MAX_SIZE_REACHED');
@@ -175,7 +175,7 @@ describe('groups', () => {
   });
 });
 
-test('a deleted topic takes its committed and pending offsets from the groups, and leaves no trace', async () => {
+test('deleting a topic removes its committed and pending offsets and its index entry', async () => {
   const { create, log, groups } = coordinators({});
   for (const groupId of ['committed', 'deleted']) await create.OffsetCommit(groupId, null);
   await create.TxnOffsetCommit('pending', null);
@@ -197,7 +197,7 @@ test('metrics have series for every group with members, but not for every empty 
 });
 
 describe('transactional ids', () => {
-  test('the longest-idle one without an open transaction makes room', async () => {
+  test('the least recently used id without an open transaction is evicted', async () => {
     const { init, begin, ids, metrics } = coordinators({ transactionalIdsMax: 3 });
     await begin('open');
     await init('used again');
@@ -205,14 +205,14 @@ describe('transactional ids', () => {
     await init('used again');
     expect((await init('new')).error).toBe('NONE');
     expect(ids()).toEqual(['new', 'open', 'used again']);
-    // It was the next candidate when `idle` was evicted.
+    // This id is the next eviction candidate. Using it again must protect it.
     await init('used again');
     await init('newer');
     expect(ids()).toEqual(['newer', 'open', 'used again']);
     expect(await metrics()).toContain('odradek_transactional_ids_evicted_total 2');
   });
 
-  test('a principal at its limit evicts only its own, also after a fail-over', async () => {
+  test('a principal at its limit evicts only its own ids, even after a failover', async () => {
     const { init, ids, failOver } = coordinators({ transactionalIdsPerPrincipalMax: 2 });
     await init('bob', BOB);
     for (const id of ['a1', 'a2', 'a3']) await init(id, ALICE);
@@ -237,7 +237,7 @@ describe('transactional ids', () => {
     ]);
   });
 
-  test('a long id counts as several', async () => {
+  test('a long id counts as several ids towards the limit', async () => {
     const { init, ids } = coordinators({ transactionalIdsMax: 4 });
     for (const id of ['a', 'b', 'c', 'd']) await init(id);
     await init('x'.repeat(300));
@@ -261,7 +261,7 @@ describe('transactional ids', () => {
     marker: null,
   });
 
-  test('many are listed in steps, up to a limit', async () => {
+  test('listing many ids runs in steps and enforces transactionsListedMax', async () => {
     const { log, time, transactions, warnings } = coordinators({ transactionsListedMax: 10 });
     await log.propose(Array.from({ length: MANY }, (_, n) => idle(n)));
     const soon = vi.spyOn(time, 'soon');
@@ -276,7 +276,7 @@ describe('transactional ids', () => {
     expect(soon.mock.calls.length).toBeGreaterThan(3);
   });
 
-  test('many are scanned in steps, which find the oldest and the expired ones', async () => {
+  test('the scan for evictable and expired ids runs in steps', async () => {
     const { init, log, time } = coordinators({ transactionalIdsMax: MANY });
     await log.propose(Array.from({ length: MANY }, (_, n) => idle(n)));
     expect((await init('new')).error).toBe('COORDINATOR_LOAD_IN_PROGRESS');
@@ -301,7 +301,7 @@ test('below feature level 10 no owner is stored, and the limits of the cluster a
     expect(await create.OffsetCommit(id, ALICE)).toBe(0);
     await init(id, ALICE);
   }
-  // A snapshot is encoded at the level of its image, and rejects what that level lacks.
+  // The failover encodes a snapshot, which would throw at this feature level if an owner were stored.
   failOver();
   expect(ids()).toEqual(['one', 'two']);
   expect(errorName(await create.OffsetCommit('three', ALICE))).toBe('POLICY_VIOLATION');

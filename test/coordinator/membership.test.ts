@@ -24,8 +24,8 @@ function moved(before: readonly string[][], after: readonly string[][]): string[
   return after.flatMap((keys, i) => keys.filter((key) => !before[i]?.includes(key)));
 }
 
-describe('partitions are even within one, and no more of them move than have to', () => {
-  it('when the fifth of five members joins, and when one of them fails', () => {
+describe('the assignment stays balanced with minimal partition movement', () => {
+  it('when a fifth member joins, and when a member crashes', () => {
     const four = start(4);
     world.settle(SOON_MS);
     expect(loads(four)).toEqual([2, 2, 2, 2]);
@@ -47,7 +47,7 @@ describe('partitions are even within one, and no more of them move than have to'
     expect(moved(kept, ownedBy(rest)).sort()).toEqual(orphans.sort());
   });
 
-  it('when a member leaves, at once', () => {
+  it('when a member leaves, without waiting for its session to expire', () => {
     const [leaving, ...rest] = start(3) as [WorldMember, ...WorldMember[]];
     world.settle(SOON_MS);
     world.leave(leaving);
@@ -65,7 +65,7 @@ describe('partitions are even within one, and no more of them move than have to'
     expect(moved(before, ownedBy(members))).toHaveLength(2);
   });
 
-  it('when a topic comes, and when it is deleted', () => {
+  it('when a topic is created or deleted', () => {
     const members = start(2, ['t', 'u']);
     world.settle(SOON_MS);
     expect(loads(members)).toEqual([4, 4]);
@@ -100,41 +100,41 @@ describe('a static member', () => {
     expect(before.length).toBeGreaterThan(1);
   });
 
-  const come = () => world.addMember(['t'], 'one');
+  const startInstance = () => world.addMember(['t'], 'one');
 
-  it('that closes and comes back in time moves nothing: not even the epoch changes', () => {
+  it('keeps its partitions and the group epoch if it restarts within its session timeout', () => {
     const [was, kept] = [epoch(), ownedBy(others)];
     world.leave(first);
     world.settle(SOON_MS);
-    const again = come();
+    const again = startInstance();
     world.settle(SOON_MS);
     expect([...again.owned].sort()).toEqual(before);
     expect([epoch(), ownedBy(others)]).toEqual([was, kept]);
   });
 
-  it('that stays away for longer than its session gives its partitions up', () => {
+  it('loses its partitions if it is absent for longer than its session timeout', () => {
     world.leave(first);
     world.settle(world.limits.groupConsumerSessionTimeoutMs + SOON_MS);
     expect(loads(others)).toEqual([4, 4]);
-    expect(come().owned.size).toBe(0);
+    expect(startInstance().owned.size).toBe(0);
   });
 
-  it('that is away does not hold up what others are to have by now', () => {
+  it('does not block a rebalance while it is absent', () => {
     world.leave(first);
     world.settle(SOON_MS);
     const all = [...others, ...start(1)];
     world.settle(SOON_MS);
     expect(loads(all)).toEqual([2, 2, 2]);
-    all.push(come());
+    all.push(startInstance());
     world.settle(SOON_MS);
     expect(loads(all)).toEqual([2, 2, 2, 2]);
   });
 
-  it('that crashed takes its place again as soon as its old process has surely stopped', () => {
+  it('gets its partitions back after a crash, once the disconnect grace period has passed', () => {
     const was = epoch();
     world.crash(first);
-    world.hangUp(first);
-    const again = come();
+    world.disconnect(first);
+    const again = startInstance();
     world.settle(groupDisconnectGraceMs - 300);
     expect(again.owned.size).toBe(0);
     world.settle(600);
@@ -142,17 +142,17 @@ describe('a static member', () => {
     expect(epoch()).toBe(was);
   });
 
-  it('keeps its place while it lives: a second process of its name is rejected', () => {
-    const double = come();
+  it('keeps its instance id while it is alive, so a second process with that id is rejected', () => {
+    const duplicate = startInstance();
     world.settle(10_000);
     expect([...first.owned].sort()).toEqual(before);
-    expect([first.alive, double.alive]).toEqual([true, false]);
+    expect([first.alive, duplicate.alive]).toEqual([true, false]);
   });
 
-  it('that another process replaced after it lost its connection is fenced, and commits nothing', () => {
-    world.hangUp(first);
+  it('is fenced and cannot commit after it disconnects and another process replaces it', () => {
+    world.disconnect(first);
     world.advance(groupDisconnectGraceMs);
-    const again = come();
+    const again = startInstance();
     exchange(again);
     expect([...again.owned].sort()).toEqual(before);
     world.sendCommit(first);
@@ -169,5 +169,5 @@ function exchange(member: WorldMember): void {
   world.heartbeat(member);
   world.deliverRequest(0);
   world.commit(Number.POSITIVE_INFINITY);
-  world.deliverAnswer(0);
+  world.deliverResponse(0);
 }

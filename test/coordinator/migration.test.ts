@@ -33,7 +33,7 @@ function apply(records: readonly MetadataRecord[]): void {
   if (records.length > 0) image = image.apply(records, image.index + 1);
 }
 
-/** A heartbeat of the consumer protocol. */
+/** Sends a ConsumerGroupHeartbeat and applies its records. */
 function beat(memberId: string, memberEpoch: number, instanceId: string | null = null) {
   const joins = memberEpoch === 0;
   const { records, reply } = core.heartbeat(
@@ -93,7 +93,7 @@ const named = (memberId: string, generationId: number) => ({
 });
 
 describe('when the last member of the consumer protocol leaves', () => {
-  it('the others rejoin, in the generation that they know, also at the next coordinator', () => {
+  it('classic members get REBALANCE_IN_PROGRESS for their generation, even after a failover', () => {
     beat('new', 0);
     const [joined] = join('old', ['range']);
     const heartbeat = () =>
@@ -120,7 +120,7 @@ describe('when the first member of the consumer protocol joins', () => {
   });
 });
 
-test("Kafka's clients wait for the upgrade of the last node", () => {
+test('Kafka clients get a retriable error below the required feature level', () => {
   image = MetadataImage.EMPTY.apply(topicRecords('t', TOPIC, 4), 1);
   expect(() => join('old', ['range'])).toThrow(code('COORDINATOR_NOT_AVAILABLE'));
   expect(() => beat('new', 0)).toThrow(code('COORDINATOR_NOT_AVAILABLE'));
@@ -142,7 +142,7 @@ describe('a group downgraded to the classic protocol', () => {
     expect([...(groupOf()?.members.keys() ?? [])]).toEqual(['old']);
   });
 
-  it('keeps its epoch when a member of the consumer protocol comes before the others have joined again', () => {
+  it('does not reuse an epoch if it is upgraded again before its members have rejoined', () => {
     beat('new', 0);
     join('old', ['range']);
     beat('new', -1);
@@ -152,10 +152,10 @@ describe('a group downgraded to the classic protocol', () => {
   });
 });
 
-describe('a static member of the classic protocol in a group of both', () => {
+describe('a static classic member in a mixed-protocol group', () => {
   const name = { groupInstanceId: 'one' };
 
-  it('cannot come back once a later process has its name', () => {
+  it('is fenced once a newer process has its instance id', () => {
     beat('new', 0);
     join('old', ['range'], name);
     join('later', ['range'], name);
@@ -163,7 +163,7 @@ describe('a static member of the classic protocol in a group of both', () => {
     expect([...(image.groups.get('g')?.members.keys() ?? [])].sort()).toEqual(['later', 'new']);
   });
 
-  it('joins as a new process when the group has removed it', () => {
+  it('gets UNKNOWN_MEMBER_ID if it rejoins after being removed', () => {
     beat('new', 0);
     expect(() => join('', ['range'], { ...name, memberId: 'old' })).toThrow(code('UNKNOWN_MEMBER_ID'));
   });

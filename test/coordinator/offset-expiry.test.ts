@@ -15,13 +15,13 @@ interface Setting {
   /** The protocol type of a classic group. Undefined for a consumer group. */
   readonly protocolType?: string;
   readonly phase?: Phase;
-  /** The subscription of the one member; there is none if this is undefined. */
+  /** The topics to which the group's only member subscribes. Undefined for an empty group. */
   readonly subscribed?: string[];
   readonly pattern?: string | null;
   readonly emptySinceMs?: number;
 }
 
-/** A group that has committed offsets of both topics. */
+/** Builds an image with a group that has committed offsets for both topics. */
 function groupOf({ protocolType, subscribed, pattern = null, emptySinceMs = -1 }: Setting): MetadataImage {
   const classic = protocolType === undefined ? null : { protocolType, protocolName: 'range', leaderId: 'a' };
   const epochs = { groupEpoch: 1, assignmentEpoch: 1 };
@@ -71,7 +71,7 @@ function groupOf({ protocolType, subscribed, pattern = null, emptySinceMs = -1 }
   );
 }
 
-/** Names the topics whose offsets expire after the retention time, or `group` if all of it does. */
+/** Returns the topics whose offsets have expired after `idleMs`, or `group` if the whole group has. */
 function expiredOf(setting: Setting, idleMs = RETENTION_MS): string[] {
   const phaseOf = () => setting.phase;
   const nowMs = COMMITTED_AT_MS + idleMs;
@@ -83,7 +83,7 @@ function expiredOf(setting: Setting, idleMs = RETENTION_MS): string[] {
 
 const classic = { protocolType: 'consumer', phase: 'Stable' } as const;
 
-it('forgets a group that has been empty for the retention time', () => {
+it('removes a group that has been empty for the retention time', () => {
   expect(expiredOf({})).toEqual(['group']);
   expect(expiredOf({}, RETENTION_MS - 1)).toEqual([]);
   const emptySinceMs = COMMITTED_AT_MS + 5;
@@ -91,7 +91,7 @@ it('forgets a group that has been empty for the retention time', () => {
   expect(expiredOf({ emptySinceMs }, RETENTION_MS + 5)).toEqual(['group']);
 });
 
-it('forgets offsets of topics to which no member subscribes, in groups of both protocols (KIP-211)', () => {
+it('expires the offsets of unsubscribed topics in classic and consumer groups (KIP-211)', () => {
   for (const protocol of [{}, classic]) {
     expect(expiredOf({ ...protocol, subscribed: ['read'] })).toEqual(['dropped']);
     expect(expiredOf({ ...protocol, subscribed: ['read'] }, RETENTION_MS - 1)).toEqual([]);
@@ -106,10 +106,10 @@ it('counts topics that match the pattern of a member as subscribed', () => {
 
 it('keeps all offsets while the subscriptions are unknown', () => {
   expect(expiredOf({ protocolType: 'connect', phase: 'Stable', subscribed: [] })).toEqual([]);
-  // The subscription could not be read.
+  // For a classic member, an empty topic list means that its subscription could not be decoded.
   expect(expiredOf({ ...classic, subscribed: [] })).toEqual([]);
   expect(expiredOf({ ...classic, phase: 'PreparingRebalance', subscribed: ['read'] })).toEqual([]);
-  // The first members are joining, which is not stored yet.
+  // The first members are still joining, so they are not in the image yet.
   expect(expiredOf({ phase: 'PreparingRebalance' })).toEqual([]);
 });
 

@@ -31,7 +31,7 @@ describe('offsets', () => {
   const fetchAs = (memberId: string | null, memberEpoch: number) =>
     fetchOffsets(world.image, { groupId: 'g', memberId, memberEpoch, topics: null });
 
-  it('are committed by members of the current epoch, and by nobody else', () => {
+  it('of a non-empty group can be committed only by members with the current epoch', () => {
     join('a');
     expect(commitAs('a', 1)).toBe(ERROR_CODE.NONE);
     expect(() => commitAs('a', 0)).toThrow(code('STALE_MEMBER_EPOCH'));
@@ -57,10 +57,10 @@ describe('offsets', () => {
   it('of an empty group can be committed by consumers with manual assignment', () => {
     expect(commitAs('', -1)).toBe(ERROR_CODE.NONE);
     expect(commitAs('', -1, 9)).toBe(ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION);
-    // With these, kafkajs marks the beginning and the end of a partition (`resetOffsets`).
+    // The `resetOffsets` call of kafkajs commits -2 and -1 to mean the earliest and latest offsets.
     for (const offset of [-2, -1]) expect(commitAs('', -1, 0, offset)).toBe(ERROR_CODE.NONE);
     expect(fetchAs(null, -1).topics[0]?.partitions[0]?.committedOffset).toBe(-1);
-    // librdkafka names the id that it would join with.
+    // librdkafka sends a member id even if it has not joined the group.
     expect(commitAs('unjoined', -1)).toBe(ERROR_CODE.NONE);
     expect(fetchAs('unjoined', -1).errorCode).toBe(ERROR_CODE.NONE);
     expect(commitAs('', -1, 0, 1, 'x'.repeat(5_000))).toBe(ERROR_CODE.OFFSET_METADATA_TOO_LARGE);

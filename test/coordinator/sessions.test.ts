@@ -6,7 +6,7 @@ import { assigned, CLIENT, code, coreWorld, EMPTY, owning } from './support/core
 const world = coreWorld();
 const { beat, join, now, tickFor } = world;
 
-describe('a connection that ends', () => {
+describe('a closed connection', () => {
   const connected = (connectionId: number) => {
     const request = { ...EMPTY, memberId: 'a', memberEpoch: 1 };
     world.core.heartbeat(world.image, request, { ...CLIENT, connectionId }, now());
@@ -14,7 +14,7 @@ describe('a connection that ends', () => {
   const evictedAfter = (ms: number) => tickFor(ms).map(({ memberId }) => memberId);
   const { groupDisconnectGraceMs, groupSessionTimeoutMs } = GROUP_LIMITS;
 
-  it('leaves its member little time to come back', () => {
+  it("shortens the member's session to the disconnect grace period", () => {
     const [first, second] = [1, 2];
     join('a');
     connected(first);
@@ -26,7 +26,7 @@ describe('a connection that ends', () => {
     expect(evictedAfter(groupDisconnectGraceMs)).toEqual(['a']);
   });
 
-  it('means nothing to a coordinator that has not heard the member: it may still be heard by another', () => {
+  it("is ignored if the member has sent no heartbeat in the coordinator's current term", () => {
     const first = 1;
     join('a');
     connected(first);
@@ -35,7 +35,7 @@ describe('a connection that ends', () => {
     expect(evictedAfter(groupDisconnectGraceMs)).toEqual([]);
   });
 
-  it('means nothing for a member that was heard by another one since', () => {
+  it('is ignored if the member has since sent a heartbeat on another connection', () => {
     const [first, second] = [1, 2];
     join('a');
     connected(first);
@@ -45,21 +45,21 @@ describe('a connection that ends', () => {
   });
 });
 
-it('members have a session to find a new coordinator, or a grace when the old one is dead', () => {
+it('after a failover, members get a full session, or a grace period if the old coordinator is dead', () => {
   const { groupTakeoverGraceMs, groupSessionTimeoutMs } = GROUP_LIMITS;
   join('a');
-  const patienceOf = (predecessor: 'dead' | 'unknown') => {
+  const msUntilEviction = (predecessor: 'dead' | 'unknown') => {
     world.core.reset(world.image, now(), predecessor);
     let ms = 0;
     while (world.core.tick(world.image, { ...now(), monotonicMs: world.nowMs + ms }).length === 0) ms += 500;
     return ms;
   };
-  expect(patienceOf('unknown')).toBe(groupSessionTimeoutMs);
-  expect(patienceOf('dead')).toBe(groupTakeoverGraceMs);
+  expect(msUntilEviction('unknown')).toBe(groupSessionTimeoutMs);
+  expect(msUntilEviction('dead')).toBe(groupTakeoverGraceMs);
 });
 
-describe('time', () => {
-  it('removes a member that is silent for a session', () => {
+describe('timeout handling', () => {
+  it('removes a member whose session expires', () => {
     join('a');
     join('b');
     tickFor(5_000);
@@ -68,7 +68,7 @@ describe('time', () => {
     expect(assigned(beat('b', 2))).toEqual([0, 1, 2, 3]);
   });
 
-  it('removes the members of very many groups in several ticks', () => {
+  it('spreads the removals from many groups over several ticks', () => {
     for (let n = 0; n < 300; n++) beat('a', 0, { groupId: `g${n}`, subscribedTopicNames: ['t'] });
     expect(tickFor(GROUP_LIMITS.groupSessionTimeoutMs)).toHaveLength(200);
     expect(tickFor(100)).toHaveLength(100);

@@ -67,7 +67,7 @@ function apply(records: readonly MetadataRecord[]): void {
 const create = (name: string, partitions: number) =>
   apply(topicRecords(name, uuidFromBytes(new Uint8Array(16).fill(++topics)), partitions));
 
-const arranged = (topology: Topology) => resolveTopology(topology, image);
+const resolved = (topology: Topology) => resolveTopology(topology, image);
 
 function beat(memberId: string, memberEpoch: number, more: Partial<StreamsGroupHeartbeatRequest> = {}) {
   const joins = memberEpoch === 0;
@@ -107,11 +107,11 @@ const named = (tasks: Tasks | null) =>
 
 function createAll(): void {
   create('lines', 2);
-  for (const { name, partitions } of arranged(WORD_COUNT).missing) create(name, partitions);
+  for (const { name, partitions } of resolved(WORD_COUNT).missing) create(name, partitions);
 }
 
 describe('the tasks of an application', () => {
-  it('wait for its source topics, then for its internal topics, which are as wide as what they are made of', () => {
+  it('are assigned once the source topics and matching internal topics exist', () => {
     expect(beat('a', 0).status).toMatchObject([
       { statusCode: STREAMS_STATUS.missingSourceTopics, statusDetail: 'lines' },
     ]);
@@ -121,7 +121,7 @@ describe('the tasks of an application', () => {
       { statusCode: STREAMS_STATUS.missingInternalTopics, statusDetail: 'words, counts' },
     ]);
     expect(activeTasks ?? []).toEqual([]);
-    const { missing } = arranged(WORD_COUNT);
+    const { missing } = resolved(WORD_COUNT);
     expect(missing).toMatchObject([
       { name: 'words', partitions: 3 },
       { name: 'counts', partitions: 3 },
@@ -132,7 +132,7 @@ describe('the tasks of an application', () => {
     expect(named(ready.activeTasks)).toEqual(['0_0', '0_1', '0_2', '1_0', '1_1', '1_2']);
   });
 
-  it('are shared, and move only once they were given up', () => {
+  it('are balanced across members and move only after they are revoked', () => {
     createAll();
     const first = beat('a', 0);
     expect(named(first.activeTasks)).toHaveLength(4);
@@ -146,7 +146,7 @@ describe('the tasks of an application', () => {
     expect([...moved, ...(named(kept.activeTasks) ?? [])].sort()).toEqual(named(first.activeTasks));
   });
 
-  it('read the same partition of topics that are joined', () => {
+  it('read the same partition of co-partitioned topics', () => {
     create('orders', 4);
     create('customers', 4);
     const join = subtopology('0', {
@@ -164,7 +164,7 @@ describe('the tasks of an application', () => {
   });
 });
 
-test('the next coordinator knows the topology, and continues', () => {
+test('the topology and the assignment survive a coordinator failover', () => {
   createAll();
   const { memberEpoch, activeTasks } = beat('a', 0);
   core = new GroupCoordinatorCore(GROUP_LIMITS);
@@ -177,7 +177,7 @@ test('the next coordinator knows the topology, and continues', () => {
   expect(named(beat('b', 0).activeTasks)).toEqual([]);
 });
 
-describe('the numbers of partitions', () => {
+describe('the partition count', () => {
   const joined = (internalPartitions: number): Topology => ({
     epoch: 0,
     subtopologies: [
@@ -190,38 +190,38 @@ describe('the numbers of partitions', () => {
     ],
   });
 
-  it('of a repartition topic is that of the topic that it is joined with', () => {
+  it('of a repartition topic matches the topic with which it is co-partitioned', () => {
     create('lines', 2);
     create('table', 5);
-    expect(arranged(joined(0)).missing).toMatchObject([{ name: 'by-key', partitions: 5 }]);
+    expect(resolved(joined(0)).missing).toMatchObject([{ name: 'by-key', partitions: 5 }]);
   });
 
-  it('of joined topics must not differ', () => {
+  it('of co-partitioned topics must be equal', () => {
     create('lines', 2);
     create('table', 5);
-    expect(arranged(joined(3)).status).toMatchObject([
+    expect(resolved(joined(3)).status).toMatchObject([
       { statusCode: STREAMS_STATUS.incorrectlyPartitionedTopics, statusDetail: 'table, by-key' },
     ]);
   });
 
-  it('of a topic that exists must fit', () => {
+  it('of an existing internal topic must match the topology', () => {
     create('lines', 2);
     create('words', 7);
-    expect(arranged(WORD_COUNT).status).toMatchObject([
+    expect(resolved(WORD_COUNT).status).toMatchObject([
       { statusCode: STREAMS_STATUS.incorrectlyPartitionedTopics, statusDetail: 'words needs 2 partitions' },
     ]);
   });
 
-  it('are found for a topology that reads what it writes', () => {
+  it('is computed without looping forever on a cyclic topology', () => {
     const loop = subtopology('0', {
       repartitionSinkTopics: ['loop'],
       repartitionSourceTopics: [internal('loop')],
     });
-    expect(arranged({ epoch: 0, subtopologies: [loop] }).missing).toMatchObject([{ partitions: 0 }]);
+    expect(resolved({ epoch: 0, subtopologies: [loop] }).missing).toMatchObject([{ partitions: 0 }]);
   });
 });
 
-test('another topology waits until all members have left', () => {
+test('a different topology is rejected until all members have left', () => {
   createAll();
   const other: Topology = { epoch: 0, subtopologies: [subtopology('0', { sourceTopics: ['lines'] })] };
   beat('a', 0);
@@ -253,7 +253,7 @@ test('consumers and Kafka Streams do not share a group', () => {
   expect(() => beat('a', 0)).toThrow(code('GROUP_ID_NOT_FOUND'));
 });
 
-test('a member can ask all others to stop', () => {
+test('a member can request the shutdown of the whole application', () => {
   createAll();
   const { memberEpoch } = beat('a', 0);
   beat('b', 0, { shutdownApplication: true });

@@ -32,7 +32,7 @@ describe('a member that subscribes by a pattern', () => {
     if (records.length > 0) image = image.apply(records, image.index + 1);
   };
 
-  /** Returns the member's epoch and what it is assigned, such as `orders-eu:0`. */
+  /** Sends a heartbeat. Returns the member's epoch and assigned partitions, such as `orders-eu:0`. */
   function beat(memberEpoch: number, more: Partial<ConsumerGroupHeartbeatRequest> = {}) {
     const request = { groupId: 'g', memberId: 'a', memberEpoch, instanceId: null, rackId: null };
     const rest = { rebalanceTimeoutMs: -1, subscribedTopicNames: null, serverAssignor: null };
@@ -45,7 +45,7 @@ describe('a member that subscribes by a pattern', () => {
     return { epoch: reply.memberEpoch, assigned: assigned?.sort() };
   }
 
-  it('gets the topics whose whole name matches, and those that it names', () => {
+  it('is assigned the topics whose whole name matches, plus those it subscribes to by name', () => {
     expect(beat(0, { subscribedTopicRegex: 'orders-.*' }).assigned).toEqual(['orders-eu:0', 'orders-eu:1']);
     beat(-1);
     expect(beat(0, { subscribedTopicRegex: 'orders' }).assigned).toEqual([]);
@@ -65,7 +65,7 @@ describe('a member that subscribes by a pattern', () => {
     expect(beat(grown.epoch).assigned).toEqual(['orders-us:0']);
   });
 
-  it('keeps the pattern until it gives another, or an empty one', () => {
+  it('keeps its pattern until it sends a new or empty one', () => {
     const { epoch } = beat(0, { subscribedTopicRegex: 'orders-.*' });
     expect(beat(epoch, { subscribedTopicNames: [] }).epoch).toBe(epoch);
     const topicPartitions = [{ topicId: idOf(1), partitions: [0, 1] }];
@@ -78,16 +78,16 @@ describe('a member that subscribes by a pattern', () => {
 
   it.each([
     ['a syntax error', '('],
-    ['what RE2 does not have', '(?=orders)'],
+    ['syntax that RE2 does not support', '(?=orders)'],
     ['too many characters', 'a'.repeat(GROUP_LIMITS.regexSizeMax + 1)],
     ['too many repetitions', 'a{1000}'.repeat(580)],
   ])('is rejected for %s', (_, subscribedTopicRegex) => {
-    const refusal = expect.objectContaining({ code: 'INVALID_REGULAR_EXPRESSION' });
-    expect(() => beat(0, { subscribedTopicRegex })).toThrow(refusal);
+    const rejection = expect.objectContaining({ code: 'INVALID_REGULAR_EXPRESSION' });
+    expect(() => beat(0, { subscribedTopicRegex })).toThrow(rejection);
     expect(image.groups.size).toBe(0);
   });
 
-  it('is told so if the stored pattern is beyond the limit of a new coordinator', () => {
+  it('gets an error if its stored pattern exceeds the limit of a new coordinator', () => {
     const { epoch } = beat(0, { subscribedTopicRegex: 'orders-.{0,200}' });
     core = new GroupCoordinatorCore({ ...GROUP_LIMITS, regexSizeMax: 100 });
     core.reset(image, NOW);
@@ -96,7 +96,7 @@ describe('a member that subscribes by a pattern', () => {
     expect(() => beat(next.epoch)).toThrow('limits.regexSizeMax is 100');
   });
 
-  it('gets __consumer_offsets as in Kafka, unless the pattern is a RegExp of our client', () => {
+  it("is assigned __consumer_offsets as in Kafka, unless Odradek's client built the pattern from a RegExp", () => {
     image = Object.assign(image.at(image.index), { offsetsLogEnds: [0, 0] });
     const topicsFor = (subscription: Partial<ConsumerGroupHeartbeatRequest>) => {
       beat(0, subscription);
@@ -112,7 +112,7 @@ describe('a member that subscribes by a pattern', () => {
     ]);
   });
 
-  it('protects the committed offsets of the topics that it reads', () => {
+  it('prevents the deletion of committed offsets for matching topics', () => {
     beat(0, { subscribedTopicRegex: 'orders-.*' });
     const topics = ['orders-eu', 'returns'].map((name) => ({ name, partitions: [{ partitionIndex: 0 }] }));
     const { response } = decideDeleteOffsets(image, { groupId: 'g', topics }, () => undefined);
@@ -120,10 +120,10 @@ describe('a member that subscribes by a pattern', () => {
   });
 });
 
-describe('the matches of patterns', () => {
+describe('pattern matches', () => {
   const names = Array.from({ length: 10_000 }, (_, i) => `topic-${i}`);
 
-  it('are looked for once; later on, only new topics are compared', () => {
+  it('are cached, so that only new topics are compared later', () => {
     const compared = vi.spyOn(RE2Set.prototype, 'match');
     const patterns = new TopicPatterns();
     const before = new Set(names);
@@ -140,7 +140,7 @@ describe('the matches of patterns', () => {
     compared.mockRestore();
   });
 
-  it('are kept up to a size, not up to a number of patterns', () => {
+  it('are evicted from the cache by total size', () => {
     const patterns = new TopicPatterns();
     const topics = new Set(names);
     const first = patterns.matches('.*', topics);

@@ -48,7 +48,7 @@ function filled(): MetadataImage {
 }
 
 describe('image', () => {
-  test('names are plain keys, whatever they are', () => {
+  test('names such as __proto__ are ordinary keys', () => {
     const image = filled();
     for (const name of HOSTILE) expect(image.topicByName(name)?.name).toBe(name);
     expect(image.topicByName('valueOf')).toBeUndefined();
@@ -66,7 +66,7 @@ describe('image', () => {
     expect(image.topics.get(id(1))?.partitions.map(({ leader }) => leader)).toEqual([1, 1]);
   });
 
-  test('a later image shares what did not change with the one before', () => {
+  test('a new image shares its unchanged parts with the previous one', () => {
     const before = filled();
     const after = before.apply(
       [{ ...partition(id(1), 1), leader: 2, partitionEpoch: 2 } as MetadataRecord],
@@ -79,7 +79,7 @@ describe('image', () => {
     expect(deltaOf(after.topics, committed.topics)).toEqual({ changed: [], removed: [] });
   });
 
-  test('a snapshot is made in small parts, also where there are very many offsets', () => {
+  test('a snapshot is encoded in small chunks, even with many offsets', () => {
     const committed = { topicId: id(0), offset: 1, leaderEpoch: -1, metadata: '', commitTimestampMs: 1 };
     const commits = Array.from({ length: 500 }, (_, partition) => ({ ...committed, partition }));
     const records = Array.from(
@@ -97,11 +97,11 @@ describe('image', () => {
     const restored = decodeSnapshot(bytes, image.index);
     expect(joined(encodeSnapshot(restored))).toEqual(bytes);
     expect(restored.topicByName('constructor')?.config.retentionMs).toBe(5);
-    for (let cut = 1; cut < bytes.length; cut += 7)
-      expect(() => decodeSnapshot(bytes.subarray(0, cut), 2)).toThrow();
+    for (let end = 1; end < bytes.length; end += 7)
+      expect(() => decodeSnapshot(bytes.subarray(0, end), 2)).toThrow();
   });
 
-  test('a snapshot keeps all that is known of brokers, groups and transactions', () => {
+  test('a snapshot preserves the full state of brokers, groups and transactions', () => {
     const broker = { brokerId: 4, brokerEpoch: 9 };
     const partitions = [{ topicId: id(0), partitions: [1] }];
     const group = { groupId: 'g', memberId: 'm' };
@@ -202,7 +202,7 @@ describe('image', () => {
     expect(() => raised.apply([{ type: 'CatalogueLevel', level: 6 }], 4)).toThrow();
   });
 
-  test('a broker epoch is the index of its registration, also after a snapshot', () => {
+  test('a broker epoch is the index of its registration and survives a snapshot', () => {
     const image = MetadataImage.EMPTY.apply(
       [
         {
@@ -223,14 +223,14 @@ describe('image', () => {
     expect(restored.brokers.get(4)?.epoch).toBe(41);
   });
 
-  test('committed offsets go with their topic, groups with their removal', () => {
+  test("RemoveTopic deletes the topic's committed offsets, and RemoveGroup deletes the group", () => {
     const image = filled().apply([{ type: 'RemoveTopic', topicId: id(0) }], 3);
     expect(image.groups.get('__proto__')?.offsets.size).toBe(0);
     expect(image.topicByName('__proto__')).toBeUndefined();
     expect(image.apply([{ type: 'RemoveGroup', groupId: '__proto__' }], 4).groups.size).toBe(0);
   });
 
-  test('an entry that does not fit, or comes twice, is a broken invariant', () => {
+  test('applying a conflicting or duplicate entry throws', () => {
     expect(() => filled().apply([], 2)).toThrow();
     expect(() => filled().apply([partition(id(9), 0)], 3)).toThrow();
     expect(() => filled().apply([partition(id(0), 5)], 3)).toThrow();
@@ -238,14 +238,14 @@ describe('image', () => {
 });
 
 describe('topic names and configs', () => {
-  test('names follow the rules of Kafka', () => {
+  test("names follow Kafka's rules", () => {
     for (const name of ['a', '__proto__', 'a.b_c-D9', 'x'.repeat(249)])
       expect(topicNameProblem(name)).toBeUndefined();
     for (const name of ['', '.', '..', 'a/b', 'a b', 'ü', 'x'.repeat(250), 'a\n', '__consumer_offsets'])
       expect(topicNameProblem(name)).toBeTypeOf('string');
   });
 
-  test('a wrong config is rejected with the nearest right one', () => {
+  test('an invalid config is rejected with a suggestion', () => {
     expect(topicConfigProblem('retention.mss', '1')).toContain('did you mean retention.ms?');
     expect(topicConfigProblem('min.isync.replicas', '1')).toContain('min.insync.replicas');
     expect(topicConfigProblem('__proto__', '1')).toContain('unknown');
@@ -259,7 +259,7 @@ describe('topic names and configs', () => {
       expect(topicConfigProblem('retention.ms', value)).toBeTypeOf('string');
   });
 
-  test('each default is a value that can be set', () => {
+  test('every default is a valid value', () => {
     for (const { name, default: value } of TOPIC_CONFIGS.values())
       expect(topicConfigProblem(name, value), name).toBeUndefined();
   });
@@ -272,16 +272,16 @@ describe('topic names and configs', () => {
     ['min.cleanable.dirty.ratio', ['0', '0.01', '1'], ['1.1', '-0.5', '.5.', '']],
     ['leader.replication.throttled.replicas', ['*', '0:1,1:2', ''], ['0', '0:a']],
     ['remote.storage.enable', ['false'], ['true']],
-  ])('%s has the values of Kafka', (name, right, wrong) => {
-    for (const value of right) expect(topicConfigProblem(name, value), value).toBeUndefined();
-    for (const value of wrong) expect(topicConfigProblem(name, value), value).toContain(name);
+  ])('%s accepts the same values as in Kafka', (name, valid, invalid) => {
+    for (const value of valid) expect(topicConfigProblem(name, value), value).toBeUndefined();
+    for (const value of invalid) expect(topicConfigProblem(name, value), value).toContain(name);
   });
 
   test('a config removed in Kafka 4 is reported as unavailable, without a suggestion', () => {
     expect(topicConfigProblem('message.format.version', '2')).toMatch(/is not available: (?!.*did you mean)/);
   });
 
-  test('retention applies only where the policy has delete', () => {
+  test('retention applies only if cleanup.policy includes delete', () => {
     const configOf = (policy: string) =>
       topicConfigOf(
         new Map([

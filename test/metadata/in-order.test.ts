@@ -3,9 +3,9 @@ import { inStableOrder } from '../../src/metadata/in-order.ts';
 import { persistentMap } from '../../src/metadata/persistent-map.ts';
 
 test.each([3, 2_000])(
-  'equal maps of %i times three keys are in one order, whatever their history',
+  'equal maps with %i sets of colliding keys have the same order, regardless of insertion order',
   (count) => {
-    // The three keys of each number have the same hash.
+    // "Aa", "BB" and "C#" have the same hash, so each number yields three colliding keys.
     const keys = Array.from({ length: count }, (_, n) =>
       ['Aa', 'BB', 'C#'].map((end) => `${n}${end}`),
     ).flat();

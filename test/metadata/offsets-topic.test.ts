@@ -27,13 +27,13 @@ const logOffsets = (image: MetadataImage, groupId: string) =>
     ?.map(({ logOffset }) => logOffset)
     .toJS();
 
-describe('the offsets of commits in __consumer_offsets', () => {
-  test('a group has the partition that its hash names in Java', () => {
-    // The hash of the second one is the smallest integer, which has no positive counterpart.
+describe('log offsets in __consumer_offsets', () => {
+  test("a group's partition is derived from Java's String.hashCode", () => {
+    // "polygenelubricants" hashes to Integer.MIN_VALUE, whose absolute value overflows in Java.
     expect(['', 'polygenelubricants', 'test', 'grüße'].map(offsetsPartitionOf)).toEqual([0, 0, 48, 23]);
   });
 
-  test('rise by one with each commit of the partition', () => {
+  test('increase by one with each commit in the partition', () => {
     const image = MetadataImage.EMPTY.apply([level(4)], 1)
       .apply([commit('test', 0, 1), commit('', 0), commit('polygenelubricants', 0)], 2)
       .apply([commit('test', 1)], 3);
@@ -43,7 +43,7 @@ describe('the offsets of commits in __consumer_offsets', () => {
     expect([image.offsetsLogEnds[48], image.offsetsLogEnds[0]]).toEqual([3, 2]);
   });
 
-  test('are the same after a snapshot, and go on from there', () => {
+  test('are preserved by a snapshot and continue after it', () => {
     const image = MetadataImage.EMPTY.apply([level(4)], 1)
       .apply([commit('test', 0, 1, 2)], 2)
       .apply(
@@ -56,7 +56,7 @@ describe('the offsets of commits in __consumer_offsets', () => {
     expect(logOffsets(copy.apply([commit('test', 0)], 4), 'test')).toEqual({ 0: 4, 1: 1, 2: 2 });
   });
 
-  test('begin with the level of the cluster that has them, for older commits too', () => {
+  test('are assigned to existing commits when the feature level enables the topic', () => {
     const old = MetadataImage.EMPTY.apply([level(3)], 1).apply([commit('test', 0, 1)], 2);
     expect(restored(old).groups.toJS()).toEqual(old.groups.toJS());
     expect(offsetsTopicIn(old)).toBeUndefined();

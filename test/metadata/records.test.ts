@@ -55,7 +55,7 @@ const samples: MetadataRecord[] = [
 ];
 
 describe('metadata records', () => {
-  test('a record is not written before the level that it came with', () => {
+  test('a record is rejected below its feature level', () => {
     const record: MetadataRecord = { type: 'CatalogueLevel', level: 3 };
     expect(() => encodeRecords([record], 2)).toThrow(
       expect.objectContaining({
@@ -66,7 +66,7 @@ describe('metadata records', () => {
     expect(decodeRecords(encodeRecords([record], 3))).toEqual([record]);
   });
 
-  test('a field is not written before the level that it came with, and has its default until then', () => {
+  test('a field is omitted below its feature level and must have its default value there', () => {
     const member = struct({ id: string(), metadata: bytes().sinceProtocol(5) });
     const grown = {
       Grown: {
@@ -90,36 +90,36 @@ describe('metadata records', () => {
     expect(codec.decode(codec.encode([atFour], 4))).toEqual([atFour]);
     expect(codec.decode(codec.encode([atFive], 5))).toEqual([atFive]);
 
-    const refused = (message: string) => expect.objectContaining({ code: 'UNSUPPORTED_VERSION', message });
+    const rejection = (message: string) => expect.objectContaining({ code: 'UNSUPPORTED_VERSION', message });
     expect(() => codec.encode([atFour], 3)).toThrow(
-      refused('protocol version 3 has no Grown record.protocolType; it requires version 4'),
+      rejection('protocol version 3 has no Grown record.protocolType; it requires version 4'),
     );
     expect(() => codec.encode([atFive], 4)).toThrow(
-      refused('protocol version 4 has no Grown record.generation; it requires version 5'),
+      rejection('protocol version 4 has no Grown record.generation; it requires version 5'),
     );
   });
 
-  test('every type has a number of its own', () => {
+  test('every record type has a unique id', () => {
     const ids = Object.values(RECORDS).map(({ id }) => id);
     expect(new Set(ids).size).toBe(ids.length);
   });
 
-  test('an entry decodes to the records that it was made from', () => {
+  test('records survive an encoding round trip', () => {
     expect(decodeRecords(encodeRecords(samples, PROTOCOL_VERSION))).toEqual(samples);
   });
 
-  test('the no-op of an epoch has no records', () => {
+  test("a new leader's no-op entry has no records", () => {
     expect(decodeRecords(new Uint8Array(0))).toEqual([]);
   });
 
   test('a corrupt entry throws only ProtocolError', () => {
     const bytes = encodeRecords(samples, PROTOCOL_VERSION);
     fc.assert(
-      fc.property(fc.nat(bytes.length - 1), fc.nat(255), fc.boolean(), (at, value, cut) => {
-        const damaged = cut ? bytes.slice(0, at + 1) : bytes.slice();
-        if (!cut) damaged[at] = value;
+      fc.property(fc.nat(bytes.length - 1), fc.nat(255), fc.boolean(), (at, value, truncate) => {
+        const corrupt = truncate ? bytes.slice(0, at + 1) : bytes.slice();
+        if (!truncate) corrupt[at] = value;
         try {
-          decodeRecords(damaged);
+          decodeRecords(corrupt);
         } catch (error) {
           expect(error).toBeInstanceOf(ProtocolError);
         }
@@ -129,7 +129,7 @@ describe('metadata records', () => {
   });
 
   test('a record that this release does not know is rejected, never skipped', () => {
-    // [[99, []]]
+    // These bytes are the MessagePack encoding of [[99, []]], a record of the unknown type 99.
     expect(() => decodeRecords(new Uint8Array([0x91, 0x92, 99, 0x90]))).toThrow(ProtocolError);
   });
 });

@@ -51,7 +51,7 @@ class FakeTime implements Clock, Timers {
   get pending() {
     return this.#timers.length;
   }
-  /** Time passes and every timer fires when it is due. */
+  /** Advances the clock and fires each timer when it is due. */
   advance(ms: number) {
     const end = this.nowMs + ms;
     for (;;) {
@@ -109,17 +109,17 @@ interface HeartbeatFields {
 export class Harness {
   readonly time = new FakeTime();
   readonly shell: Controller;
-  /** The log; its first `committed` entries are committed, the others may vanish. */
+  /** The log entries. The first `committed` are committed, and the rest may be lost in a failover. */
   log: Uint8Array[] = [];
   committed = 0;
   image = MetadataImage.EMPTY;
-  /** Entries commit as soon as they are appended. */
+  /** If true, `call` commits the appended entries immediately. */
   autoCommit = true;
   epoch = 0;
   crashed: Error | undefined;
   leading = false;
   /** If set, every append throws this error. */
-  refuse: Error | undefined;
+  appendError: Error | undefined;
   /** True if the test has requested an unclean election. */
   uncleanAllowed = false;
   /** The voters of the quorum, which need not be registered brokers. */
@@ -129,7 +129,7 @@ export class Harness {
   constructor(config: Partial<ControllerConfig> = {}, seed = 1) {
     this.shell = new Controller({
       propose: (payload) => {
-        if (this.refuse) throw this.refuse;
+        if (this.appendError) throw this.appendError;
         if (!this.leading) throw new Error('not the leader');
         this.log.push(payload);
         return this.log.length;
@@ -150,7 +150,7 @@ export class Harness {
     this.elect();
   }
 
-  /** Commits up to `count` entries, checking every invariant at each of them. */
+  /** Commits up to `count` entries and checks the invariants after each. */
   commit(count = Number.POSITIVE_INFINITY): void {
     while (count-- > 0 && this.committed < this.log.length) {
       const payload = this.log[this.committed++] as Uint8Array;
@@ -161,14 +161,17 @@ export class Harness {
     }
   }
 
-  /** The controller loses its leadership; entries that are not committed may be lost with it. */
+  /** Ends the controller's leadership and discards all but the first `keepUncommitted` uncommitted entries. */
   depose(keepUncommitted = 0): void {
     this.leading = false;
     this.log.length = Math.min(this.log.length, this.committed + keepUncommitted);
     this.shell.onNotLeader();
   }
 
-  /** `before` identifies the previous leader and the time of the last contact with it. */
+  /**
+   * Activates the controller. `before` identifies the previous leader and the time of the last contact with
+   * it.
+   */
   elect(before?: { id: number; contactMs: number }): void {
     this.leading = true;
     this.log.push(new Uint8Array(0));
@@ -177,9 +180,9 @@ export class Harness {
   }
 
   async call<Q, R>(api: Api<Q, R>, request: Q): Promise<R> {
-    const answer = this.shell.handle(api, request);
+    const result = this.shell.handle(api, request);
     if (this.autoCommit) this.commit();
-    return answer;
+    return result;
   }
 
   async register(
@@ -243,20 +246,20 @@ export class Harness {
 
   async createTopic(name: string, over: Partial<CreateTopicsRequest['topics'][number]> = {}) {
     const response = await this.call(CreateTopics, this.topicRequest(name, over));
-    const [answer] = response.topics;
-    if (!answer) throw new Error('no answer');
-    return answer;
+    const [result] = response.topics;
+    if (!result) throw new Error('no response');
+    return result;
   }
 
-  /** One partition with these replicas and configs. */
+  /** Creates the topic `t` with one partition that has these replicas and configs. */
   async createPartition(replicas: number[], configs: Record<string, string> = {}): Promise<void> {
-    const answer = await this.createTopic('t', {
+    const result = await this.createTopic('t', {
       numPartitions: -1,
       replicationFactor: -1,
       assignments: [{ partitionIndex: 0, brokerIds: replicas }],
       configs: Object.entries(configs).map(([name, value]) => ({ name, value })),
     });
-    if (answer.errorCode !== 0) throw new Error(answer.errorMessage ?? 'refused');
+    if (result.errorCode !== 0) throw new Error(result.errorMessage ?? 'rejected');
   }
 
   alterConfig(of: string | { broker: number }, name: string, value: string | null) {
@@ -311,9 +314,9 @@ export class Harness {
         },
       ],
     });
-    const answer = response.topics[0]?.partitions[0];
-    if (!answer) throw new Error('no answer');
-    return answer;
+    const result = response.topics[0]?.partitions[0];
+    if (!result) throw new Error('no response');
+    return result;
   }
 
   /** Appends and commits records without going through the controller. */

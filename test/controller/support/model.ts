@@ -55,19 +55,19 @@ const TOPICS = ['a', 'b', '__proto__'];
 
 export class Model {
   readonly h: Harness;
-  /** Running incarnations, by broker. */
+  /** The running, registered process of each broker, by broker id. */
   readonly #running = new Map<number, TestBroker>();
   /** The most recently started process of each broker. */
   readonly #boots = new Map<number, number>();
   readonly #directories = new Map<number, number>();
-  /** Brokers whose unclean stop the controller has not heard of yet. */
+  /** Brokers that have not yet reported their unclean shutdown to the controller. */
   readonly #unclean = new Set<number>();
   readonly #logs = new Map<string, Set<number>>();
   readonly #last = new Map<string, PartitionImage>();
   readonly #acked = new Map<string, number[]>();
   /** ISR changes that leaders have proposed and that have no response yet. */
   readonly #pending = new Map<string, Set<{ ids: number[]; partitionEpoch: number }>>();
-  /** Requests that are still on their way. */
+  /** Delayed requests that have not been delivered yet. */
   readonly #late: (() => Promise<unknown>)[] = [];
   /** Requests that the network may deliver again. */
   readonly #sent: (() => Promise<unknown>)[] = [];
@@ -169,7 +169,7 @@ export class Model {
     this.check();
   }
 
-  /** Every leader of a topic that never allowed an unclean election holds what was acknowledged. */
+  /** Checks that every running leader has all acknowledged writes. */
   check(): void {
     for (const [topic, p] of this.#partitions()) {
       this.#count(topic, p);
@@ -200,7 +200,7 @@ export class Model {
     if (removed.length > 0) this.seen.moves++;
   }
 
-  /** Keeps a promise from becoming an unhandled rejection, and the request for a replay. */
+  /** Sends a request, ignoring failures, and saves it so that it can be delivered again. */
   #send(request: () => Promise<unknown>): void {
     this.#sent.push(request);
     request().catch(ignore);
@@ -287,19 +287,19 @@ export class Model {
       // A leader does not retry after it has received a response.
       if (!pending.has(proposal)) return;
       const partitionEpoch = p.partitionEpoch + skew;
-      const answer = await this.h.alterIsrOf(leader, members, { partition: p, partitionEpoch });
-      if (answer.errorCode !== 0) pending.delete(proposal);
+      const response = await this.h.alterIsrOf(leader, members, { partition: p, partitionEpoch });
+      if (response.errorCode !== 0) pending.delete(proposal);
     };
     if (delayed) this.#late.push(request);
     else this.#send(request);
   }
 
-  /** A write reaches the maximal ISR: that of the image, and each that may yet be accepted (KIP-497). */
+  /** Writes to the maximal ISR: the committed ISR plus the members of all pending proposals (KIP-497). */
   #write(topic: TopicImage, p: PartitionImage): void {
     if (p.leader === NO_LEADER || p.isr.length < minIsrOf(topic, p)) return;
     const pending = [...(this.#pending.get(key(p)) ?? [])];
-    const underWay = pending.filter((proposal) => proposal.partitionEpoch === p.partitionEpoch);
-    const maximal = [...new Set([...p.isr, ...underWay.flatMap((proposal) => proposal.ids)])];
+    const inFlight = pending.filter((proposal) => proposal.partitionEpoch === p.partitionEpoch);
+    const maximal = [...new Set([...p.isr, ...inFlight.flatMap((proposal) => proposal.ids)])];
     if (!maximal.every((id) => this.#sameIncarnation(id))) return;
     const value = ++this.#value;
     for (const id of maximal) this.#log(p, id).add(value);
@@ -307,7 +307,7 @@ export class Model {
     this.#acked.set(key(p), [...(this.#acked.get(key(p)) ?? []), value]);
   }
 
-  /** The running incarnation of a broker, if it is the one that the image knows. */
+  /** Returns a broker's running process if its epoch matches the registration in the image. */
   #sameIncarnation(id: number): TestBroker | undefined {
     const broker = this.#running.get(id);
     return broker && this.h.image.brokers.get(id)?.epoch === broker.epoch ? broker : undefined;
@@ -327,7 +327,7 @@ export class Model {
 }
 
 const key = (p: PartitionImage) => `${p.topicId}-${p.partition}`;
-/** With `flush=os`, a copy is trusted after an unclean stop only if there is no other. */
+/** True for a sole replica, which stays eligible after an unclean shutdown even with `flush=os`. */
 const isSole = (p: PartitionImage) => replicationFactorOf(p) === 1 && p.isr.length <= 1;
 const ignore = () => undefined;
 

@@ -1,6 +1,6 @@
 import { Harness, type TestBroker } from './harness.ts';
 
-/** Three brokers with a partition of theirs, led by the first. */
+/** Starts three brokers and creates one partition with a replica on each, led by broker 1. */
 export async function three(configs: Record<string, string> = {}, config = {}) {
   const h = new Harness(config);
   const [a, b, c] = (await h.startAll(1, 2, 3)) as [TestBroker, TestBroker, TestBroker];

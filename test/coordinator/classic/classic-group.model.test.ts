@@ -17,7 +17,7 @@ class Client {
   memberId = '';
   generation = -1;
   /** The pending request, or undefined while the client consumes. */
-  asked: JoinGroupRequest | SyncGroupRequest | undefined;
+  pendingRequest: JoinGroupRequest | SyncGroupRequest | undefined;
   assignment: string | undefined;
   /** If this client is the group leader, the members for which it must still send an assignment. */
   assigns: readonly string[] = [];
@@ -32,7 +32,7 @@ class Client {
 class World {
   readonly group = new ClassicGroup(LIMITS);
   readonly clients: Client[] = [];
-  /** By generation: its leader, and the assignment that this leader made for each member. */
+  /** The leader of each generation. `assigned` holds its assignments, by generation and member id. */
   readonly leaders = new Map<number, string>();
   readonly assigned = new Map<string, string>();
   nowMs = 0;
@@ -42,9 +42,9 @@ class World {
     this.clients.push(new Client(`c${++this.#ids}`, instanceId));
   }
 
-  /** Lets one client do its next step. */
+  /** Sends the client's next request: JoinGroup, SyncGroup or Heartbeat. */
   act(client: Client): void {
-    if (client.isGone || client.asked) return;
+    if (client.isGone || client.pendingRequest) return;
     if (client.generation < 0) this.#join(client);
     else if (client.assignment === undefined) this.#sync(client, client.assigns);
     else this.#beat(client);
@@ -66,12 +66,12 @@ class World {
   }
 
   deliver(): void {
-    for (const answer of this.group.takeEffects().responses) {
-      const client = this.clients.find(({ asked }) => asked === answer.to);
+    for (const delayed of this.group.takeEffects().responses) {
+      const client = this.clients.find(({ pendingRequest }) => pendingRequest === delayed.to);
       if (!client || client.isGone) continue;
-      client.asked = undefined;
-      if (isJoin(answer)) this.#joined(client, answer.response);
-      else this.#synced(client, answer.response);
+      client.pendingRequest = undefined;
+      if (isJoin(delayed)) this.#joined(client, delayed.response);
+      else this.#synced(client, delayed.response);
     }
   }
 
@@ -85,12 +85,12 @@ class World {
       protocolType: 'consumer',
       protocols: [{ name: 'even', metadata: new TextEncoder().encode(client.name) }],
     };
-    client.asked = request;
+    client.pendingRequest = request;
     client.assignment = undefined;
-    const who = { clientId: client.name, clientHost: 'h', connectionId: 1, usesServerTimeouts: false };
+    const clientInfo = { clientId: client.name, clientHost: 'h', connectionId: 1, usesServerTimeouts: false };
     const newMemberId = `${client.name}-${++this.#ids}`;
     this.group.join(
-      { request, client: who, newMemberId, requiresKnownMemberId: true, canSkipAssignment: true },
+      { request, client: clientInfo, newMemberId, requiresKnownMemberId: true, canSkipAssignment: true },
       this.nowMs,
     );
     this.deliver();
@@ -113,7 +113,7 @@ class World {
       expect(leader, `one leader in generation ${generationId}`).toBe(known);
       this.leaders.set(generationId, leader);
     }
-    // Another client may act before it assigns, and time may pass.
+    // The leader sends its assignment in a later step, so other requests and timeouts can occur in between.
     client.assigns =
       leader === memberId && !response.skipAssignment ? members.map((each) => each.memberId) : [];
     for (const each of client.assigns)
@@ -134,10 +134,10 @@ class World {
         assignment: new TextEncoder().encode(`${memberId} in ${generation}`),
       })),
     };
-    client.asked = request;
+    client.pendingRequest = request;
     const code = this.#codeOf(() => this.group.sync(request, this.nowMs));
     if (code !== 'NONE') {
-      client.asked = undefined;
+      client.pendingRequest = undefined;
       this.#restart(client, ERROR_CODE[code as keyof typeof ERROR_CODE]);
     }
     this.deliver();
@@ -181,8 +181,8 @@ class World {
   }
 }
 
-const isJoin = (answer: DelayedResponse): answer is Extract<DelayedResponse, { to: JoinGroupRequest }> =>
-  'protocols' in answer.to;
+const isJoin = (delayed: DelayedResponse): delayed is Extract<DelayedResponse, { to: JoinGroupRequest }> =>
+  'protocols' in delayed.to;
 
 const step = fc.oneof(
   { weight: 12, arbitrary: fc.record({ act: fc.nat(CLIENTS) }) },
@@ -214,7 +214,7 @@ test('under random joins, leaves and timeouts, members of a generation agree and
         const crashed = 'crash' in each ? pick(each.crash) : undefined;
         if (crashed) crashed.isGone = true;
         const leaving = 'leave' in each ? pick(each.leave) : undefined;
-        if (leaving && !leaving.asked && leaving.generation >= 0) {
+        if (leaving && !leaving.pendingRequest && leaving.generation >= 0) {
           const { memberId, instanceId: groupInstanceId } = leaving;
           leaving.isGone = true;
           try {
@@ -225,7 +225,7 @@ test('under random joins, leaves and timeouts, members of a generation agree and
           world.deliver();
         }
       }
-      // Enough time for silent members to go, and for the others to join again.
+      // Run long enough for crashed members to expire and for the others to rejoin.
       for (let round = 0; round < 120; round++) {
         for (const client of world.clients) world.act(client);
         world.pass(1000);

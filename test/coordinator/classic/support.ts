@@ -54,11 +54,11 @@ export class GroupUnderTest {
       },
       this.nowMs,
     );
-    return this.#answerTo(request);
+    return this.#responseTo(request);
   }
 
   /** Joins as a new member whose client does not support MEMBER_ID_REQUIRED. */
-  enter(name: string, options: JoinOptions = {}) {
+  joinAsNew(name: string, options: JoinOptions = {}) {
     return this.join(name, { memberId: '', ...options });
   }
 
@@ -76,25 +76,25 @@ export class GroupUnderTest {
       })),
     };
     this.group.sync(request, this.nowMs);
-    const answered = this.#answerTo<SyncGroupResponse>(request);
+    const pending = this.#responseTo<SyncGroupResponse>(request);
     return {
       get assignment() {
-        return answered.answer && text(answered.answer.assignment);
+        return pending.response && text(pending.response.assignment);
       },
       get errorCode() {
-        return answered.answer?.errorCode;
+        return pending.response?.errorCode;
       },
     };
   }
 
   /** Sends a heartbeat and returns the name of its error code. */
   heartbeat(memberId: string, generationId: number, instanceId: string | null = null): string {
-    return this.refusal(() =>
+    return this.errorNameOf(() =>
       this.group.heartbeat({ memberId, generationId, groupInstanceId: instanceId }, this.nowMs),
     );
   }
 
-  refusal(act: () => void): string {
+  errorNameOf(act: () => void): string {
     try {
       act();
       return 'NONE';
@@ -107,10 +107,10 @@ export class GroupUnderTest {
   }
 
   leave(memberId: string, instanceId: string | null = null): string {
-    return this.refusal(() => this.group.leave({ memberId, groupInstanceId: instanceId }, this.nowMs));
+    return this.errorNameOf(() => this.group.leave({ memberId, groupInstanceId: instanceId }, this.nowMs));
   }
 
-  /** Lets time pass, as the coordinator sees it: a tick each 100 ms. */
+  /** Advances the clock in 100 ms ticks. Returns the ids of the members whose sessions expired. */
   pass(ms: number): string[] {
     const silent: string[] = [];
     for (const endMs = this.nowMs + ms; this.nowMs < endMs; ) {
@@ -127,12 +127,12 @@ export class GroupUnderTest {
     for (const { to, response } of responses) this.responses.set(to, response);
   }
 
-  #answerTo<Response = JoinGroupResponse>(request: object) {
+  #responseTo<Response = JoinGroupResponse>(request: object) {
     this.#take();
     const { responses } = this;
     return {
       request,
-      get answer() {
+      get response() {
         return responses.get(request) as Response | undefined;
       },
     };

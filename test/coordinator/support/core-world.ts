@@ -32,7 +32,7 @@ export const assigned = (reply: Pick<ConsumerGroupHeartbeatResponse, 'assignment
   reply.assignment && (reply.assignment.topicPartitions[0]?.partitions ?? []);
 export const code = (name: keyof typeof ERROR_CODE) => expect.objectContaining({ code: name });
 
-/** The core of a group coordinator for each test of a file, and a topic of four partitions. */
+/** Creates a new group coordinator core and a four-partition topic before each test. */
 export function coreWorld() {
   const world = {
     image: MetadataImage.EMPTY,

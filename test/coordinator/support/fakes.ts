@@ -25,7 +25,7 @@ export class FakeTime implements Clock, Timers {
 
   soon = (fn: () => void): void => void this.set(0, fn);
 
-  /** Lets time pass, timer by timer, promises settled in between. */
+  /** Advances the clock and fires the due timers, letting promises settle between them. */
   async pass(ms: number): Promise<void> {
     const endMs = this.nowMs + ms;
     for (;;) {
@@ -40,7 +40,7 @@ export class FakeTime implements Clock, Timers {
   }
 }
 
-/** Runs all microtasks that are due. */
+/** Waits until all pending microtasks have run. */
 export const settled = () => new Promise<void>((resolve) => setImmediate(resolve));
 
 export class FakeLogger implements Logger {
@@ -52,7 +52,7 @@ export class FakeLogger implements Logger {
   child = () => this;
 }
 
-/** Draws the same ids in each run. */
+/** Returns constant values, so that generated ids are the same in every run. */
 export const fakeRandom: Random = {
   float: () => 0.5,
   bytes: (length) => new Uint8Array(length).fill(7),
@@ -70,7 +70,7 @@ export class FakeLog implements MetadataLog {
   readonly proposals: (readonly MetadataRecord[])[] = [];
   /** True if a newer leader exists that this node does not know of. */
   isReplaced = false;
-  /** Commit each entry at once. */
+  /** If true, each entry commits immediately. */
   auto = true;
   #entries: Entry[] = [];
 
@@ -104,7 +104,7 @@ export class FakeLog implements MetadataLog {
     }
   }
 
-  /** Ends the leadership. The first `kept` of the entries in flight commit all the same, which nobody here learns. */
+  /** Simulates a loss of leadership. All in-flight proposals are rejected, but the first `kept` still commit. */
   lose(kept = 0): void {
     for (const [i, { records, reject }] of this.#entries.splice(0).entries()) {
       if (i < kept) this.committed = this.committed.apply(records, this.committed.index + 1);
@@ -114,7 +114,7 @@ export class FakeLog implements MetadataLog {
   }
 }
 
-/** The records of a topic whose partitions all look alike. */
+/** Returns the records that create a topic whose partitions all have the same replicas and leader. */
 export function topicRecords(
   name: string,
   topicId: string,

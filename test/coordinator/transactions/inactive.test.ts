@@ -3,7 +3,7 @@ import { TransactionCoordinator } from '../../../src/coordinator/transactions/co
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { FakeLog, FakeLogger, FakeTime } from '../support/fakes.ts';
 
-it('a node that is elected and not active yet rejects its own partitions as retriable', async () => {
+it('an inactive coordinator rejects AddPartitionsToTxn with NOT_COORDINATOR', async () => {
   const time = new FakeTime();
   const coordinator = new TransactionCoordinator({
     log: new FakeLog(),
@@ -13,6 +13,6 @@ it('a node that is elected and not active yet rejects its own partitions as retr
     groups: { decideTransactionalCommit: () => expect.unreachable() },
     writeMarkers: () => expect.unreachable(),
   });
-  const answer = await coordinator.addPartitions({ transactions: [] });
-  expect(answer.errorCode).toBe(ERROR_CODE.NOT_COORDINATOR);
+  const response = await coordinator.addPartitions({ transactions: [] });
+  expect(response.errorCode).toBe(ERROR_CODE.NOT_COORDINATOR);
 });

@@ -39,8 +39,8 @@ const init = (self: Producer = NEW, transactionTimeoutMs = TIMEOUT_MS) =>
 const started = () => init() ?? NEW;
 
 const add = (producer: Producer, partitions = [0], verifyOnly = false) => {
-  const asked = { transactionalId: ID, ...producer, verifyOnly, topics: [{ name: 't', partitions }] };
-  const results = apply(addPartitions(image, asked, nowMs));
+  const request = { transactionalId: ID, ...producer, verifyOnly, topics: [{ name: 't', partitions }] };
+  const results = apply(addPartitions(image, request, nowMs));
   return results[0]?.resultsByPartition.map(({ partitionErrorCode }) => partitionErrorCode);
 };
 const end = (producer: Producer, committed: boolean, raisesEpoch = true) =>
@@ -50,10 +50,10 @@ const finish = () => {
   if (transaction) apply({ records: complete(transaction, nowMs), reply: undefined });
 };
 const stateNow = () => image.transactions.get(ID)?.state;
-const refused = (code: ErrorName) => expect.objectContaining({ code });
+const rejection = (code: ErrorName) => expect.objectContaining({ code });
 const next = ({ producerId, producerEpoch }: Producer) => ({ producerId, producerEpoch: producerEpoch + 1 });
 
-/** Puts the producer into its last epoch. */
+/** Starts a producer and sets its epoch to the maximum. */
 function exhaust(): Producer {
   const { producerId } = started();
   const transaction = image.transactions.get(ID);
@@ -62,29 +62,29 @@ function exhaust(): Producer {
   return { producerId, producerEpoch: LAST_EPOCH };
 }
 
-describe('the end of a transaction', () => {
-  it('raises the epoch of a newer producer, and can be asked for again', () => {
+describe('EndTxn', () => {
+  it('bumps the epoch of a KIP-890 producer and can be retried', () => {
     const producer = started();
     add(producer);
     expect(end(producer, true)).toEqual(next(producer));
     expect(end(producer, true)).toEqual(next(producer));
-    expect(() => end(producer, false)).toThrow(refused('INVALID_TXN_STATE'));
+    expect(() => end(producer, false)).toThrow(rejection('INVALID_TXN_STATE'));
     expect(image.transactions.get(ID)?.marker).toEqual(next(producer));
     finish();
     expect(end(producer, true, false)).toEqual(next(producer));
     expect(stateNow()).toBe('CompleteCommit');
   });
 
-  it('leaves the epoch of an older producer, and can be asked for again', () => {
+  it('keeps the epoch of an older producer and can be retried', () => {
     const producer = started();
     add(producer);
     expect(end(producer, false, false)).toEqual(producer);
     finish();
     expect(end(producer, false, false)).toEqual(producer);
-    expect(() => end(producer, true, false)).toThrow(refused('INVALID_TXN_STATE'));
+    expect(() => end(producer, true, false)).toThrow(rejection('INVALID_TXN_STATE'));
   });
 
-  it('gives a new producer id after the last epoch, whose markers still fence the old one', () => {
+  it('issues a new producer id when the epochs are exhausted, and its markers fence the old id', () => {
     const last = exhaust();
     add(last);
     const successor = end(last, true);
@@ -97,24 +97,24 @@ describe('the end of a transaction', () => {
 
   it('is rejected without an open transaction, except for an abort', () => {
     const producer = started();
-    expect(() => end(producer, true)).toThrow(refused('INVALID_TXN_STATE'));
-    expect(() => end(producer, false, false)).toThrow(refused('INVALID_TXN_STATE'));
+    expect(() => end(producer, true)).toThrow(rejection('INVALID_TXN_STATE'));
+    expect(() => end(producer, false, false)).toThrow(rejection('INVALID_TXN_STATE'));
     expect(end(producer, false)).toEqual(next(producer));
   });
 
-  it('lets the next transaction wait until all markers are written', () => {
+  it('blocks the next transaction until all markers are written', () => {
     const producer = started();
     add(producer);
     const successor = end(producer, true);
-    expect(() => add(successor)).toThrow(refused('CONCURRENT_TRANSACTIONS'));
-    expect(() => init()).toThrow(refused('CONCURRENT_TRANSACTIONS'));
+    expect(() => add(successor)).toThrow(rejection('CONCURRENT_TRANSACTIONS'));
+    expect(() => init()).toThrow(rejection('CONCURRENT_TRANSACTIONS'));
     finish();
     expect(add(successor)).toEqual([ERROR_CODE.NONE]);
   });
 });
 
 describe('a new producer', () => {
-  it('fences the one before, whose transaction is aborted first', () => {
+  it('fences the previous producer after aborting its transaction', () => {
     const old = started();
     add(old);
     expect(init()).toBeUndefined();
@@ -122,12 +122,12 @@ describe('a new producer', () => {
     finish();
     const successor = started();
     expect(successor).toEqual(next(next(old)));
-    expect(() => add(old)).toThrow(refused('PRODUCER_FENCED'));
-    expect(() => end(old, true)).toThrow(refused('PRODUCER_FENCED'));
-    expect(() => init(old)).toThrow(refused('PRODUCER_FENCED'));
+    expect(() => add(old)).toThrow(rejection('PRODUCER_FENCED'));
+    expect(() => end(old, true)).toThrow(rejection('PRODUCER_FENCED'));
+    expect(() => init(old)).toThrow(rejection('PRODUCER_FENCED'));
   });
 
-  it('that continues after an error names itself, and can ask again', () => {
+  it('recovers from an error by sending its current id and epoch, and can retry', () => {
     const producer = started();
     expect(init(producer)).toEqual(next(producer));
     expect(init(producer)).toEqual(next(producer));
@@ -137,15 +137,15 @@ describe('a new producer', () => {
     expect(init(next(producer))).toEqual(next(next(producer)));
   });
 
-  it('gets a new id after the last epoch', () => {
+  it('gets a new id when the epochs are exhausted', () => {
     const last = exhaust();
     expect(init()).toEqual({ producerId: last.producerId + 1, producerEpoch: 0 });
   });
 
-  it('may not ask for any timeout', () => {
+  it('is rejected if its transaction timeout is out of range', () => {
     const { transactionMaxTimeoutMs } = TRANSACTION_LIMITS;
     for (const timeoutMs of [0, transactionMaxTimeoutMs + 1])
-      expect(() => init(NEW, timeoutMs)).toThrow(refused('INVALID_TRANSACTION_TIMEOUT'));
+      expect(() => init(NEW, timeoutMs)).toThrow(rejection('INVALID_TRANSACTION_TIMEOUT'));
     expect(init(NEW, transactionMaxTimeoutMs)).toBeDefined();
   });
 });
@@ -160,7 +160,7 @@ describe('partitions', () => {
     expect(stateNow()).toBe('Empty');
   });
 
-  it('can be looked for without adding them', () => {
+  it('are checked but not added with verifyOnly', () => {
     const producer = started();
     add(producer, [1]);
     const verifyOnly = true;
@@ -196,7 +196,7 @@ describe('offsets', () => {
   it.each([
     [true, 5],
     [false, undefined],
-  ])('are decided with the transaction, in one entry: committed %s', (isCommitted, expected) => {
+  ])('are applied or dropped atomically with the transaction (committed: %s)', (isCommitted, expected) => {
     const producer = started();
     commit(producer);
     expect(committed()).toBeUndefined();
@@ -205,7 +205,7 @@ describe('offsets', () => {
     expect(image.groups.get('g')?.pendingOffsets.size).toBe(0);
   });
 
-  it('that are committed outside of the transaction meanwhile are newer', () => {
+  it('from a later non-transactional commit supersede the pending ones', () => {
     const producer = started();
     commit(producer);
     apply({
@@ -218,13 +218,13 @@ describe('offsets', () => {
 
   it('from an older producer require AddOffsetsToTxn first', () => {
     const producer = started();
-    expect(() => checkGroup(image, group(producer))).toThrow(refused('INVALID_TXN_STATE'));
+    expect(() => checkGroup(image, group(producer))).toThrow(rejection('INVALID_TXN_STATE'));
     apply({ records: addGroup(image, group(producer), nowMs), reply: 0 });
     expect(checkGroup(image, group(producer))).toEqual([]);
   });
 });
 
-it('a transaction is overdue after its timeout, and a transactional id without use is forgotten', () => {
+it('a transaction is overdue after its timeout, and an unused transactional id expires', () => {
   const producer = started();
   add(producer);
   nowMs += TIMEOUT_MS;
@@ -240,7 +240,7 @@ it('a transaction is overdue after its timeout, and a transactional id without u
   expect(expired()).toEqual([{ type: 'RemoveTransaction', transactionalId: ID }]);
 });
 
-it('administrators find transactions by state, producer, duration and pattern', () => {
+it('ListTransactions filters by state, producer, duration and pattern', () => {
   const all = { stateFilters: [], producerIdFilters: [], durationFilter: -1, transactionalIdPattern: null };
   const listed = (filter: Partial<Parameters<typeof listTransactions>[1]>) =>
     listTransactions(image, { ...all, ...filter }, nowMs, TRANSACTION_LIMITS).next().value?.transactionStates

@@ -27,17 +27,17 @@ interface Producer {
   readonly producerEpoch: number;
 }
 
-/** The last epochs of a producer in a partition, and the transaction that is open there. */
+/** A producer's latest epochs and open transaction in one partition. */
 interface ProducerState {
   epoch: number;
   coordinatorEpoch: number;
   open: string | undefined;
 }
 
-/** A partition as its leader keeps it. */
+/** Models the transaction state that a partition leader keeps. */
 class Partition {
   readonly #producers = new Map<number, ProducerState>();
-  /** By transaction, whether its records were committed. */
+  /** The outcome of each transaction, by name: true if committed, false if aborted. */
   readonly outcomes = new Map<string, boolean>();
 
   get open(): string[] {
@@ -53,7 +53,7 @@ class Partition {
     const known = this.#producers.get(producerId);
     if (known && producerEpoch < known.epoch) throw new KafkaError('INVALID_PRODUCER_EPOCH');
     if (known?.open !== undefined && known.open !== transaction)
-      throw new Error(`${transaction} meets ${known.open}, which is still open`);
+      throw new Error(`${transaction} started while ${known.open} is still open`);
     const coordinatorEpoch = known?.coordinatorEpoch ?? -1;
     this.#producers.set(producerId, { epoch: producerEpoch, coordinatorEpoch, open: transaction });
   }
@@ -137,7 +137,7 @@ export class TransactionWorld {
 
   async #init(transactionalId: string): Promise<Producer> {
     const request = { transactionalId, transactionTimeoutMs: TIMEOUT_MS, producerId: -1, producerEpoch: -1 };
-    const { errorCode, ...producer } = await this.#asked(
+    const { errorCode, ...producer } = await this.#sendWithRetries(
       (coordinator) => coordinator.initProducer({ ...request, enable2Pc: false, keepPreparedTxn: false }),
       ({ errorCode }) => errorCode,
     );
@@ -155,7 +155,8 @@ export class TransactionWorld {
     for (let partition = 0; partition < PARTITIONS; partition++) {
       if (this.#random() < 0.4) continue;
       if (!isNew) await this.#add(sender, partition, false);
-      // The leader asks the coordinator before it begins a transaction in its partition.
+      // Before a transaction's first write, the partition leader adds or verifies the partition with the
+      // coordinator.
       const leader = this.partitions[partition];
       if (!leader?.isOpen(producer)) await this.#add(sender, partition, !isNew);
       leader?.append(producer, attempt.name);
@@ -165,7 +166,7 @@ export class TransactionWorld {
     const groupId = 'g';
     if (this.#random() < 0.5 || attempt.partitions.size === 0) {
       if (!isNew)
-        await this.#asked(
+        await this.#sendWithRetries(
           (coordinator) => coordinator.addOffsets({ ...sender, groupId }),
           ({ errorCode }) => errorCode,
         );
@@ -178,14 +179,14 @@ export class TransactionWorld {
       };
       const member = { generationId: -1, memberId: '', groupInstanceId: null };
       const topics = [{ name: 'input', partitions: [offset] }];
-      await this.#asked(
+      await this.#sendWithRetries(
         (coordinator) => coordinator.commitOffsets({ ...sender, groupId, ...member, topics }, isNew),
-        (answer) => answer.topics[0]?.partitions[0]?.errorCode ?? -1,
+        (response) => response.topics[0]?.partitions[0]?.errorCode ?? -1,
       );
       attempt.offset = partitionIndex;
     }
     const committed = this.#random() < 0.7;
-    const { errorCode, ...next } = await this.#asked(
+    const { errorCode, ...next } = await this.#sendWithRetries(
       (coordinator) => coordinator.end({ ...sender, committed }, isNew),
       ({ errorCode }) => errorCode,
     );
@@ -199,7 +200,7 @@ export class TransactionWorld {
     verifyOnly: boolean,
   ): Promise<void> {
     const topics = [{ name: 't', partitions: [partition] }];
-    await this.#asked(
+    await this.#sendWithRetries(
       (coordinator) => coordinator.addPartitions({ transactions: [{ ...sender, verifyOnly, topics }] }),
       ({ errorCode, resultsByTransaction }) =>
         errorCode ||
@@ -211,19 +212,19 @@ export class TransactionWorld {
    * Retries a request until it succeeds or fails with a non-retriable error.
    * @throws KafkaError
    */
-  async #asked<DelayedResponse>(
-    send: (coordinator: TransactionCoordinator) => Promise<DelayedResponse>,
-    codeOf: (answer: DelayedResponse) => number,
-  ): Promise<DelayedResponse> {
+  async #sendWithRetries<Response>(
+    send: (coordinator: TransactionCoordinator) => Promise<Response>,
+    codeOf: (response: Response) => number,
+  ): Promise<Response> {
     for (;;) {
       await this.#after(this.#random() * 20);
       const coordinator = this.#coordinator;
       if (!coordinator) throw new Error('there is no coordinator');
-      const answer = await send(coordinator);
+      const response = await send(coordinator);
       const isLost = this.#random() < this.loss;
-      const { name, retriable } = errorDefinition(codeOf(answer));
+      const { name, retriable } = errorDefinition(codeOf(response));
       if (isLost || retriable) continue;
-      if (name === 'NONE') return answer;
+      if (name === 'NONE') return response;
       throw new KafkaError(name);
     }
   }
@@ -256,10 +257,10 @@ export class TransactionWorld {
         })),
       })),
     }));
-    const givenUp = this.#after(MARKER_TIMEOUT_MS).then(() => {
-      throw new Error('no answer');
+    const timedOut = this.#after(MARKER_TIMEOUT_MS).then(() => {
+      throw new Error('no response');
     });
-    return await Promise.race([written, givenUp]);
+    return await Promise.race([written, timedOut]);
   }
 
   #after(ms: number): Promise<void> {

@@ -5,7 +5,7 @@ import { TransactionWorld } from './transaction-world.ts';
 const PRODUCERS = ['old a', 'old b', 'new a', 'new b'];
 const TRANSACTIONS = 12;
 
-/** Runs producers while coordinators are replaced, then lets all timeouts pass. */
+/** Runs the producers through repeated coordinator failovers, then waits for all timeouts to expire. */
 async function run(seed: number): Promise<TransactionWorld> {
   const world = new TransactionWorld(randomFrom(seed));
   world.loss = 0.1;
@@ -20,7 +20,7 @@ async function run(seed: number): Promise<TransactionWorld> {
   return world;
 }
 
-/** xorshift32 */
+/** Returns a seeded xorshift32 random number generator. */
 function randomFrom(seed: number): () => number {
   let state = seed | 1;
   return () => {
@@ -31,7 +31,7 @@ function randomFrom(seed: number): () => number {
   };
 }
 
-it('ends each transaction in one way everywhere, with its offsets, and leaves none open', {
+it('each transaction has the same outcome in all of its partitions and offsets, and none stays open', {
   timeout: 120_000,
 }, async () => {
   await fc.assert(
