@@ -242,7 +242,7 @@ export class SimNetwork implements PipeNetwork {
     from: string,
     target: Machine | undefined,
     port: number,
-    targetNodeId: number | undefined,
+    askedNodeId: number | undefined,
   ): { side: SimSide } | { refusal: CloseReason } | undefined {
     if (target === undefined) return { refusal: { code: 'unreachable', message: 'unknown host' } };
     if (!target.powered) return undefined;
@@ -257,7 +257,7 @@ export class SimNetwork implements PipeNetwork {
     const side: SimSide = { owner, handlers: undefined, messageBytesMax: options.messageBytesMax };
     const accept = () => {
       const connection = pipe.connection('b', `${from}:${pipe.id}`);
-      return options.onConnection(Object.assign(connection, { targetNodeId }));
+      return options.onConnection(Object.assign(connection, { askedNodeId }));
     };
     return { side: { ...side, accept } };
   }

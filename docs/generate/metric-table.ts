@@ -4,12 +4,12 @@ import { markdownTable } from './markdown.ts';
 
 /** Lists the given metrics, by default all metrics of a node. */
 export function metricTable(metrics: readonly Metric[] = allMetrics()): string {
-  const rows = metrics.map(({ name, type, labels, help, alertWhen }) => [
+  const rows = metrics.map(({ name, type, labels, help, worry }) => [
     `\`${name}\``,
     type,
     labels?.map((label) => `\`${label}\``).join(', ') ?? '',
     help,
-    alertWhen ?? '',
+    worry ?? '',
   ]);
   return markdownTable(['metric', 'type', 'labels', 'meaning', 'investigate when'], rows);
 }

@@ -6,7 +6,7 @@ export const BROKER_METRICS = {
     type: 'counter',
     labels: ['api', 'error'],
     help: 'Rejected requests, or rejected parts of requests such as a topic or partition',
-    alertWhen:
+    worry:
       'an error other than those of a leader change (NOT_LEADER_OR_FOLLOWER, FENCED_LEADER_EPOCH) keeps growing',
   },
   deniedRequests: {
@@ -14,7 +14,7 @@ export const BROKER_METRICS = {
     type: 'counter',
     labels: ['api'],
     help: 'Requests that were denied, wholly or in part, for lack of authentication or of an ACL',
-    alertWhen: 'it keeps growing: the log lines with `audit: "denied"` name the principal and the resource',
+    worry: 'it keeps growing: the log lines with `audit: "denied"` name the principal and the resource',
   },
   administrativeChanges: {
     name: 'odradek_administrative_changes_total',
@@ -33,14 +33,14 @@ export const BROKER_METRICS = {
     type: 'counter',
     labels: ['scope'],
     help: 'Produced batches rejected by limits.decompressedBytesMax, by the scope of the limit: batch, request or node',
-    alertWhen: 'it keeps growing: a producer sends decompression bombs, or the limit is too low',
+    worry: 'it keeps growing: a producer sends decompression bombs, or the limit is too low',
   },
   schemaRejections: {
     name: 'odradek_schema_validation_rejections_total',
     type: 'counter',
     labels: ['reason'],
     help: 'Produced batches that failed schema validation, by reason: missing_id, unknown_id, or unavailable (the registry is down; producers retry)',
-    alertWhen:
+    worry:
       'it keeps growing: a producer uses the wrong serializer or subject, or the topic _schemas cannot be read',
   },
   failedAuthentications: {
@@ -48,20 +48,20 @@ export const BROKER_METRICS = {
     type: 'counter',
     labels: ['reason'],
     help: 'Failed SASL and HTTP authentications, by reason: invalid (credentials) or rate-limited (loginFailureRatePerAddressMax)',
-    alertWhen: 'it keeps growing: a client has outdated credentials, or somebody is guessing passwords',
+    worry: 'it keeps growing: a client has outdated credentials, or somebody is guessing passwords',
   },
   expiredSessions: {
     name: 'odradek_ended_logins_total',
     type: 'counter',
     help: 'Connections closed because the client did not re-authenticate before its session expired',
-    alertWhen:
+    worry:
       'it keeps growing: a client cannot renew its credentials, or does not support re-authentication',
   },
   hangingTransactions: {
     name: 'odradek_hanging_transactions_total',
     type: 'counter',
     help: 'Hanging transactions that were aborted: still open in a partition, but already completed by the coordinator',
-    alertWhen:
+    worry:
       'it grows: partitions are losing the tail of their logs, through power failures with flush=os or unclean elections',
   },
   fetchSessions: {
@@ -78,6 +78,6 @@ export const BROKER_METRICS = {
     name: 'odradek_fetch_session_evictions_total',
     type: 'counter',
     help: 'Fetch sessions evicted from the cache; their consumers fall back to a full fetch',
-    alertWhen: 'it keeps growing: there are more consumers than the session cache can hold',
+    worry: 'it keeps growing: there are more consumers than the session cache can hold',
   },
 } satisfies Record<string, Metric>;

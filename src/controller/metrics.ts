@@ -6,14 +6,14 @@ export const CONTROLLER_METRICS = {
     name: 'odradek_controller_active',
     type: 'gauge',
     help: '1 on the active controller, 0 on other nodes',
-    alertWhen: 'the sum over all nodes is not 1 for longer than an election takes',
+    worry: 'the sum over all nodes is not 1 for longer than an election takes',
   },
   brokers: {
     name: 'odradek_controller_brokers',
     type: 'gauge',
     labels: ['state'],
     help: 'Registered brokers by state (active or fenced). Reported by the active controller',
-    alertWhen: 'any broker is fenced',
+    worry: 'any broker is fenced',
   },
   topics: {
     name: 'odradek_controller_topics',
@@ -29,32 +29,32 @@ export const CONTROLLER_METRICS = {
     name: 'odradek_controller_partitions_offline',
     type: 'gauge',
     help: 'Partitions without a leader. Reported by the active controller',
-    alertWhen: 'it is above 0: these partitions cannot be read or written',
+    worry: 'it is above 0: these partitions cannot be read or written',
   },
   lost: {
     name: 'odradek_controller_partitions_lost',
     type: 'gauge',
     help: 'Offline partitions whose last in-sync replica lost its data. Reported by the active controller',
-    alertWhen:
+    worry:
       'it is above 0: they stay offline until the loss is accepted with `odradek topics elect-leaders --unclean`',
   },
   reassigning: {
     name: 'odradek_controller_partitions_reassigning',
     type: 'gauge',
     help: 'Partitions with a reassignment in progress. Reported by the active controller',
-    alertWhen: 'it stays above 0 for longer than copying takes: a new replica cannot catch up',
+    worry: 'it stays above 0 for longer than copying takes: a new replica cannot catch up',
   },
   pending: {
     name: 'odradek_controller_pending_requests',
     type: 'gauge',
     help: 'Requests waiting for their metadata change to commit. Reported by the active controller',
-    alertWhen: 'it keeps growing',
+    worry: 'it keeps growing',
   },
   featureLevel: {
     name: 'odradek_controller_catalogue_level',
     type: 'gauge',
     help: 'The feature level: the highest protocol version that every node supports. Reported by the active controller',
-    alertWhen: 'it does not rise after a rolling upgrade: a node still reports an older version',
+    worry: 'it does not rise after a rolling upgrade: a node still reports an older version',
   },
   elections: {
     name: 'odradek_controller_leader_elections_total',
@@ -63,13 +63,13 @@ export const CONTROLLER_METRICS = {
     help:
       'Partition leader elections by kind: first (new partition), failover, preferred, same (same leader, new epoch), ' +
       'moved (a reassignment removed the leader), unclean (may lose records), none (no eligible replica)',
-    alertWhen: 'the kind unclean or none increases, or failover increases although no node was stopped',
+    worry: 'the kind unclean or none increases, or failover increases although no node was stopped',
   },
   shrinks: {
     name: 'odradek_controller_isr_shrinks_total',
     type: 'counter',
     help: 'In-sync replica sets that lost a member',
-    alertWhen: 'it increases although no node was stopped: followers are too slow',
+    worry: 'it increases although no node was stopped: followers are too slow',
   },
   expansions: {
     name: 'odradek_controller_isr_expansions_total',
@@ -80,6 +80,6 @@ export const CONTROLLER_METRICS = {
     name: 'odradek_controller_fences_total',
     type: 'counter',
     help: 'Brokers fenced because their session expired or their process exited',
-    alertWhen: 'it increases although no node was stopped',
+    worry: 'it increases although no node was stopped',
   },
 } satisfies Record<string, Metric>;

@@ -18,7 +18,7 @@ export const COORDINATOR_METRICS = {
     type: 'gauge',
     labels: ['limit'],
     help: 'Used fraction of each limit on groups, members and transactional ids. Per-principal and per-group limits show the highest usage. Reported by the active controller',
-    alertWhen:
+    worry:
       'it exceeds 0.8: find the application that leaks groups or transactional ids, or raise the limit in the `limits` config',
   },
   limitRejections: {
@@ -26,7 +26,7 @@ export const COORDINATOR_METRICS = {
     type: 'counter',
     labels: ['limit'],
     help: 'Group and transaction requests rejected for exceeding a limit, by its key in the `limits` config',
-    alertWhen: 'it increases: the log names the group or transactional id',
+    worry: 'it increases: the log names the group or transactional id',
   },
   members: {
     name: 'odradek_group_members',
@@ -38,7 +38,7 @@ export const COORDINATOR_METRICS = {
     name: 'odradek_group_rebalances_total',
     type: 'counter',
     help: 'Group rebalances',
-    alertWhen: 'it increases although no consumer starts or stops: members are missing heartbeats',
+    worry: 'it increases although no consumer starts or stops: members are missing heartbeats',
   },
   evictions: {
     name: 'odradek_group_evictions_total',

@@ -5,7 +5,7 @@ export const LOG_METRICS = {
     name: 'odradek_log_commit_round_seconds',
     type: 'histogram',
     help: 'Duration of one group commit flush: the writes and the fsync of one partition log',
-    alertWhen: 'it grows while odradek_fsync_seconds does not: too many logs share the disk',
+    worry: 'it grows while odradek_fsync_seconds does not: too many logs share the disk',
   },
   logs: { name: 'odradek_logs', type: 'gauge', help: 'Partition logs on this node' },
   tailCache: {
@@ -17,7 +17,7 @@ export const LOG_METRICS = {
     name: 'odradek_log_clean_start',
     type: 'gauge',
     help: '1 if the last shutdown was clean or the machine did not restart; 0 if unsynced writes may have been lost, or on the first start',
-    alertWhen: 'it is 0 without a known power failure',
+    worry: 'it is 0 without a known power failure',
   },
   recoveries: {
     name: 'odradek_log_recoveries_total',
@@ -28,25 +28,25 @@ export const LOG_METRICS = {
     name: 'odradek_log_truncations_total',
     type: 'counter',
     help: 'Log truncations, either to match a new leader or to remove a torn write',
-    alertWhen: 'it grows without leader changes',
+    worry: 'it grows without leader changes',
   },
   corruptions: {
     name: 'odradek_log_corruptions_total',
     type: 'counter',
     help: 'Logs found to be corrupt; each is rebuilt from its leader',
-    alertWhen: 'it is above 0: check the disk',
+    worry: 'it is above 0: check the disk',
   },
   corrupt: {
     name: 'odradek_log_corrupt',
     type: 'gauge',
     help: 'Logs that are currently offline because they are corrupt',
-    alertWhen: 'it stays above 0: no other replica can become leader, so the log cannot be rebuilt',
+    worry: 'it stays above 0: no other replica can become leader, so the log cannot be rebuilt',
   },
   diskFull: {
     name: 'odradek_log_disk_full',
     type: 'gauge',
     help: 'Logs and background jobs blocked because the disk is full or has less free space than limits.diskFreeBytesMin; appends are rejected',
-    alertWhen: 'it is above 0',
+    worry: 'it is above 0',
   },
   deletedSegments: {
     name: 'odradek_log_deleted_segments_total',
@@ -62,7 +62,7 @@ export const LOG_METRICS = {
     name: 'odradek_log_compaction_dirty_ratio',
     type: 'gauge',
     help: 'Highest dirty ratio of any compacted log: the fraction written since its last compaction (0 to 1)',
-    alertWhen: 'it stays above min.cleanable.dirty.ratio: compaction is falling behind or failing for a log',
+    worry: 'it stays above min.cleanable.dirty.ratio: compaction is falling behind or failing for a log',
   },
   compactionReadBytes: {
     name: 'odradek_log_compaction_read_bytes_total',
@@ -78,12 +78,12 @@ export const LOG_METRICS = {
     name: 'odradek_log_compaction_failed',
     type: 'gauge',
     help: 'Logs whose last compaction failed; they retain all records and are retried after ten minutes',
-    alertWhen: 'it is above 0: the log line "Could not compact a log" has the reason',
+    worry: 'it is above 0: the log line "Could not compact a log" has the reason',
   },
   compactionPaused: {
     name: 'odradek_log_compaction_paused',
     type: 'gauge',
     help: '1 if compaction is paused because there is not enough free disk space to rewrite a segment',
-    alertWhen: 'it is 1: free up disk space',
+    worry: 'it is 1: free up disk space',
   },
 } satisfies Record<string, Metric>;

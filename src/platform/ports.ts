@@ -85,7 +85,7 @@ export interface Connection {
   /** Undefined on a connection without TLS. */
   readonly tls?: ConnectionTls | undefined;
   /** The node that the client requested in its URL (`?node=`), or undefined for any node. */
-  readonly targetNodeId?: number | undefined;
+  readonly askedNodeId?: number | undefined;
   /** Bytes queued by `send` and not yet written to the kernel. */
   readonly bufferedBytes: number;
   /**
@@ -309,7 +309,7 @@ export interface Metric {
   /** The meaning of the metric, in one line. */
   readonly help: string;
   /** The condition under which an operator should investigate. */
-  readonly alertWhen?: string;
+  readonly worry?: string;
   /** Label names; values are given in this order. */
   readonly labels?: readonly string[];
   /** Upper bounds of a histogram's buckets, ascending. */

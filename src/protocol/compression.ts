@@ -31,7 +31,7 @@ export interface Codec {
    */
   decompress(bytes: Uint8Array, bytesMax: number, charge?: ChargeOverhead): Uint8Array;
   /** Loads the full codec. Present only on a codec that was loaded without its compressor to save memory. */
-  withCompressor?(): Promise<Codec>;
+  whole?(): Promise<Codec>;
 }
 
 /** Loads the codec with the given id. Never called for `none`. */
@@ -77,15 +77,15 @@ export async function loadCodec(id: number): Promise<void> {
 
 /** Returns whether this codec is loaded for compression. */
 export function hasCompressor(id: number): boolean {
-  return hasCodec(id) && codecs.get(id)?.withCompressor === undefined;
+  return hasCodec(id) && codecs.get(id)?.whole === undefined;
 }
 
 /** Loads a codec for both compression and decompression. Rejects like `loadCodec`. */
 export async function loadCompressor(id: number): Promise<void> {
   await loadCodec(id);
   try {
-    const withCompressor = await codecs.get(id)?.withCompressor?.();
-    if (withCompressor) codecs.set(id, withCompressor);
+    const whole = await codecs.get(id)?.whole?.();
+    if (whole) codecs.set(id, whole);
   } catch (cause) {
     throw unsupported(id, cause);
   }

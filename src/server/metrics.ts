@@ -21,26 +21,26 @@ export const SERVER_METRICS = {
     name: 'odradek_ready',
     type: 'gauge',
     help: '1 if the node is ready to serve requests, otherwise 0; /readyz reports what it is waiting for',
-    alertWhen: 'it stays 0',
+    worry: 'it stays 0',
   },
   controllerId: {
     name: 'odradek_controller_id',
     type: 'gauge',
     help: 'The node id of the active controller as known to this node, or -1 if there is none',
-    alertWhen: 'nodes disagree, or it stays -1',
+    worry: 'nodes disagree, or it stays -1',
   },
   fenced: {
     name: 'odradek_broker_fenced',
     type: 'gauge',
     help: '1 if this broker is fenced and serves no partitions, because it is starting or its controller session has expired',
-    alertWhen: 'it stays 1',
+    worry: 'it stays 1',
   },
   groupLag: {
     name: 'odradek_group_lag_records',
     type: 'gauge',
     labels: ['group', 'topic', 'partition'],
     help: "Consumer lag: records between a group's committed offset and the high watermark. Each partition's leader reports it, and includes at most 10,000 empty groups",
-    alertWhen: 'it keeps growing',
+    worry: 'it keeps growing',
   },
 } satisfies Record<string, Metric>;
 

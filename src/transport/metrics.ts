@@ -15,7 +15,7 @@ export const TRANSPORT_METRICS = {
       'Request latency by stage: queue (waiting because of a connection limit), handle (processing, including waiting ' +
       'for replicas or records), send (encoding the response and writing it to the socket)',
     buckets: [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10],
-    alertWhen:
+    worry:
       'the queue stage is not near 0, or the handle stage of Produce is far above odradek_fsync_seconds',
   },
   errors: {
@@ -23,7 +23,7 @@ export const TRANSPORT_METRICS = {
     type: 'counter',
     labels: ['api', 'listener', 'error'],
     help: 'Requests that failed with a top-level error',
-    alertWhen: 'UNKNOWN_SERVER_ERROR occurs, which indicates a bug; the log has the stack trace',
+    worry: 'UNKNOWN_SERVER_ERROR occurs, which indicates a bug; the log has the stack trace',
   },
   bytesReceived: {
     name: 'odradek_received_bytes_total',
@@ -42,14 +42,14 @@ export const TRANSPORT_METRICS = {
     type: 'gauge',
     labels: ['listener'],
     help: 'Open connections',
-    alertWhen: 'it nears limits.connectionsMax',
+    worry: 'it nears limits.connectionsMax',
   },
   opened: {
     name: 'odradek_connections_opened_total',
     type: 'counter',
     labels: ['listener'],
     help: 'Connections accepted',
-    alertWhen: 'it grows fast while odradek_connections does not: clients reconnect for every request',
+    worry: 'it grows fast while odradek_connections does not: clients reconnect for every request',
   },
   refused: {
     name: 'odradek_connections_refused_total',
@@ -59,21 +59,21 @@ export const TRANSPORT_METRICS = {
       'Connections refused because of a limit (connectionsMax, connectionsPerAddressMax, connectionRateMax, ' +
       'connectionRatePerAddressMax, connectionsPerPrincipalMax, connectionRatePerPrincipalMax, loginTimeoutMs, ' +
       'bytesBeforeLoginMax, requestBytesMax) or a disallowed browser origin (origin)',
-    alertWhen: 'it grows',
+    worry: 'it grows',
   },
   beyondLimit: {
     name: 'odradek_request_limit_rejections_total',
     type: 'counter',
     labels: ['limit'],
     help: 'Requests rejected for too many entries (requestEntriesMax) or too large a response (responseBytesMax)',
-    alertWhen: 'it grows: the log names the client',
+    worry: 'it grows: the log names the client',
   },
   waiting: {
     name: 'odradek_requests_waiting',
     type: 'gauge',
     labels: ['listener'],
     help: 'Requests received and not started, because their connection is at a limit',
-    alertWhen: 'it stays above 0',
+    worry: 'it stays above 0',
   },
   inFlight: {
     name: 'odradek_requests_in_flight',
@@ -86,13 +86,13 @@ export const TRANSPORT_METRICS = {
     type: 'gauge',
     labels: ['listener'],
     help: 'Response bytes that clients have not read yet',
-    alertWhen: 'it keeps growing: clients read responses too slowly',
+    worry: 'it keeps growing: clients read responses too slowly',
   },
   held: {
     name: 'odradek_connection_buffers_bytes',
     type: 'gauge',
     help: 'Bytes of unread responses and partially received messages, across all connections',
-    alertWhen: 'it nears odradek_connection_buffers_limit_bytes',
+    worry: 'it nears odradek_connection_buffers_limit_bytes',
   },
   heldMax: {
     name: 'odradek_connection_buffers_limit_bytes',
@@ -103,13 +103,13 @@ export const TRANSPORT_METRICS = {
     name: 'odradek_connections_ended_total',
     type: 'counter',
     help: 'Connections closed to keep the total buffer size within limits.connectionBuffersBytesMax',
-    alertWhen: 'it grows: clients do not read their responses, or stall while sending requests',
+    worry: 'it grows: clients do not read their responses, or stall while sending requests',
   },
   throttles: {
     name: 'odradek_connection_throttles_total',
     type: 'counter',
     labels: ['listener'],
     help: 'Times the node applied backpressure by pausing reads from a connection',
-    alertWhen: 'it grows steadily: clients read responses too slowly, or the node is overloaded',
+    worry: 'it grows steadily: clients read responses too slowly, or the node is overloaded',
   },
 } satisfies Record<string, Metric>;

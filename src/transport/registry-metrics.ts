@@ -7,6 +7,6 @@ export const REGISTRY_METRICS = {
     type: 'counter',
     labels: ['reason'],
     help: 'Schema registry requests rejected as invalid, too large (size) or too expensive (work: registry.workMax, limits.regexSizeMax)',
-    alertWhen: 'size or work keeps growing: a client sends hostile schemas, or a limit is too low',
+    worry: 'size or work keeps growing: a client sends hostile schemas, or a limit is too low',
   },
 } satisfies Record<string, Metric>;

@@ -203,10 +203,10 @@ export class RpcServer {
       },
       onRefused: (reason) => metrics.refused(reason),
       onConnection: (connection) => {
-        const { targetNodeId } = connection;
+        const { askedNodeId } = connection;
         const slot = gate.slotOf(connection.remote);
-        if (proxy && targetNodeId !== undefined && targetNodeId !== nodeId)
-          return this.#proxy(connection, listenerState, slot, (caller) => proxy(caller, targetNodeId, name));
+        if (proxy && askedNodeId !== undefined && askedNodeId !== nodeId)
+          return this.#proxy(connection, listenerState, slot, (caller) => proxy(caller, askedNodeId, name));
         return this.#serve(connection, listenerState, slot);
       },
     });

@@ -22,7 +22,7 @@ const MESSAGE_TOO_BIG = 1009;
 export class WsConnection implements Connection, MonitoredConnection {
   readonly remote: string;
   readonly tls: ConnectionTls | undefined;
-  readonly targetNodeId: number | undefined;
+  readonly askedNodeId: number | undefined;
   readonly #ws: WebSocket;
   readonly #heartbeat: Heartbeat;
   #handlers: ConnectionHandlers | undefined;
@@ -51,11 +51,11 @@ export class WsConnection implements Connection, MonitoredConnection {
     ws: WebSocket,
     remote: string,
     heartbeat: Heartbeat,
-    { tls, targetNodeId }: Pick<Connection, 'tls' | 'targetNodeId'> = {},
+    { tls, askedNodeId }: Pick<Connection, 'tls' | 'askedNodeId'> = {},
   ) {
     this.#ws = ws;
     this.tls = tls;
-    this.targetNodeId = targetNodeId;
+    this.askedNodeId = askedNodeId;
     this.remote = remote;
     this.#heartbeat = heartbeat;
     ws.binaryType = 'fragments';

@@ -191,7 +191,7 @@ class WsListener implements Listener {
   #accept(ws: WebSocket, request: IncomingMessage, remote: string): void {
     const connection = new WsConnection(ws, remote, this.#parts.heartbeat, {
       tls: tlsOf(request.socket),
-      targetNodeId: nodeIn(request.url ?? ''),
+      askedNodeId: nodeIn(request.url ?? ''),
     });
     this.#connections.add(connection);
     if (this.#parts.budget) connection.charge(this.#parts.budget, request.socket);

@@ -19,7 +19,7 @@ const loaders = { native: nodeCodecs(silentLogger), javascript: javascriptCodecs
 const cases = Object.entries(loaders).flatMap(([kind, loader]) => {
   const load = async (id: CompressionId) => {
     const reader = await loader(id);
-    return (await reader.withCompressor?.()) ?? reader;
+    return (await reader.whole?.()) ?? reader;
   };
   return names.map((name) => ({ kind, load, name }));
 });

@@ -55,7 +55,7 @@ const records = Array.from({ length: 400 }, (_, i) => ({
 beforeAll(async () => {
   for (const { kind, name } of cases) {
     const reader = await loaders[kind](COMPRESSION[name]);
-    codecs.set(`${kind} ${name}`, (await reader.withCompressor?.()) ?? reader);
+    codecs.set(`${kind} ${name}`, (await reader.whole?.()) ?? reader);
   }
 });
 

@@ -7,7 +7,7 @@ export const TRANSACTION_METRICS = {
     type: 'gauge',
     labels: ['state'],
     help: 'Transactional ids by transaction state. Reported by the active controller',
-    alertWhen: 'PrepareCommit or PrepareAbort stay above 0: a partition cannot write its marker',
+    worry: 'PrepareCommit or PrepareAbort stay above 0: a partition cannot write its marker',
   },
   idsByPrincipal: {
     name: 'odradek_principal_transactional_ids',
@@ -19,7 +19,7 @@ export const TRANSACTION_METRICS = {
     name: 'odradek_transactional_ids_evicted_total',
     type: 'counter',
     help: 'Idle transactional ids that were removed before their expiration to make room for new ones',
-    alertWhen:
+    worry:
       'it increases while producers fail with INVALID_PRODUCER_ID_MAPPING: raise `limits.transactionalIdsMax` and `limits.transactionalIdsPerPrincipalMax`',
   },
   ended: {
@@ -27,7 +27,7 @@ export const TRANSACTION_METRICS = {
     type: 'counter',
     labels: ['outcome'],
     help: 'Finished transactions by outcome: committed, aborted (by the producer) or forced (aborted by the coordinator)',
-    alertWhen:
+    worry:
       'the outcome forced increases: producers crash, or leave transactions open for longer than transaction.timeout.ms',
   },
 } satisfies Record<string, Metric>;

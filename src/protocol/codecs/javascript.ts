@@ -24,12 +24,12 @@ export const javascriptCodecs: CodecLoader = async (id): Promise<Codec> => {
         throw new Error('zstd is loaded for decompression only: await loadCompressor first');
       };
       // Only compression needs the WebAssembly module, which uses 10 MB.
-      const withCompressor = async () => {
+      const whole = async () => {
         const { Zstd } = await import('@hpcc-js/wasm-zstd');
         const zstd = await Zstd.load();
         return zstdCodec((bytes, level) => zstd.compress(bytes, level));
       };
-      return { ...zstdCodec(unable), withCompressor };
+      return { ...zstdCodec(unable), whole };
     }
     default:
       throw new Error(`there is no codec ${id}`);
