@@ -230,7 +230,7 @@ export class ReplicaWatch implements Invariant {
    */
   #isProofLost(id: number, name: string, core: PartitionLeader['core']): boolean {
     const follower = core.describeFollowers().find(({ brokerId }) => brokerId === id);
-    return follower !== undefined && follower.provenEpoch <= this.#replica(id, name).lostEpoch;
+    return follower !== undefined && follower.caughtUpEpoch <= this.#replica(id, name).lostEpoch;
   }
 
   #brokerEpoch(id: number): number {

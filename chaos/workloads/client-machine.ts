@@ -40,7 +40,7 @@ export class ClientMachine {
     client.on('truncated', this.#onTruncated);
     // No fault restores or replaces the cluster, so this event is a false alarm that could cause duplicates.
     client.on('clusterReset', ({ reason }) => {
-      this.machine.crashes.push(new Error(`a client takes the cluster for ${reason}`));
+      this.machine.crashes.push(new Error(`a client reports the cluster as ${reason}`));
     });
     return client;
   }

@@ -53,7 +53,7 @@ class Intruder implements Workload {
       () => false,
     );
     client.close();
-    if (isServed) recorder.unexpected.push(new Intrusion(`somebody was served by this trick: ${trick}`));
+    if (isServed) recorder.unexpected.push(new Intrusion(`an unauthenticated client was served: ${trick}`));
   }
 
   /** Authenticates with bad credentials and ignores the failure. */

@@ -98,7 +98,7 @@ export function findValidBatch(bytes: Uint8Array, position: number, brokenOffset
  * that batch to the end of the file. If the checksum matches the available bytes, the batch is complete and
  * its length field is corrupt, so the result is false.
  */
-export function isCutShort(bytes: Uint8Array, offset: number): boolean {
+export function isIncomplete(bytes: Uint8Array, offset: number): boolean {
   const MAGIC_AT = 16;
   const CRC_AT = 17;
   const CRC_FROM = 21;
@@ -117,7 +117,7 @@ export interface Corruption {
   /** A valid batch of a later offset follows, in this segment or a later one. */
   readonly validAfter: boolean;
   /** The file ends within the batch. */
-  readonly isCutShort: boolean;
+  readonly isIncomplete: boolean;
   /** The rest of the file is the padding that a direct (`O_DIRECT`) write adds after its last batch. */
   readonly isPadding: boolean;
   /** The invalid region contains a sector that was never written. */
@@ -147,7 +147,7 @@ export function classifyCorruption(corruption: Corruption): Verdict {
     // (KIP-966).
     return { verdict: 'torn', reason: 'nothing valid follows' };
   }
-  if (!corruption.validAfter && corruption.isCutShort)
+  if (!corruption.validAfter && corruption.isIncomplete)
     return { verdict: 'torn', reason: 'the last write is incomplete' };
   if (corruption.pageCacheLost && corruption.flush === 'os') {
     // With `flush=os`, unsynced writes can reach the disk in any order. Such a replica is not eligible for

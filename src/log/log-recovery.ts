@@ -294,14 +294,14 @@ class Recovery {
     });
     // An interrupted write leaves readable sectors, so a read error cannot be a torn tail.
     if (corruption === undefined) return { verdict: 'corrupt', reason: 'the disk cannot read it' };
-    const { validAfter, unwrittenSector, isCutShort, isPadding } = corruption;
+    const { validAfter, unwrittenSector, isIncomplete, isPadding } = corruption;
     return classifyCorruption({
       offset: endOffset,
       recoveryPoint: this.#requiredOffset,
       // A segment is created only after the previous one is durable, so a later segment counts as valid data.
       validAfter: validAfter || hasNext,
       unwrittenSector: unwrittenSector && !hasNext,
-      isCutShort,
+      isIncomplete,
       isPadding,
       pageCacheLost: this.#options.pageCacheLost,
       flush: this.#state.config.flush,

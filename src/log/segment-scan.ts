@@ -2,7 +2,7 @@
 
 import { hasUnwrittenSector, isPadding, PADDING_MARK } from '../platform/disk/blocks.ts';
 import type { RecordBatchHeader } from '../protocol/record-batch.ts';
-import { type Corruption, findValidBatch, isCutShort, scanBatches } from './batch-scan.ts';
+import { type Corruption, findValidBatch, isIncomplete, scanBatches } from './batch-scan.ts';
 import { isUnreadable } from './file-helpers.ts';
 import type { LogFiles } from './log-files.ts';
 
@@ -98,7 +98,7 @@ export async function inspectCorruption(
   baseOffset: number,
   at: { readonly position: number; readonly offset: number; readonly endPosition: number },
 ): Promise<
-  Pick<Corruption, 'validAfter' | 'unwrittenSector' | 'isCutShort' | 'isPadding'> & { validAt: number }
+  Pick<Corruption, 'validAfter' | 'unwrittenSector' | 'isIncomplete' | 'isPadding'> & { validAt: number }
 > {
   let unwrittenSector = false;
   let incomplete = at.position >= at.endPosition;
@@ -107,7 +107,7 @@ export async function inspectCorruption(
     const length = Math.min(SEARCH_BYTES + BATCH_BYTES_MAX, at.endPosition - position);
     const bytes = await files.read(baseOffset, position, length);
     if (position === at.position && position + length === at.endPosition) {
-      incomplete = isCutShort(bytes, at.offset);
+      incomplete = isIncomplete(bytes, at.offset);
       padding = isPadding(bytes, position);
     }
     // A sector that an interrupted direct write did not reach still holds the old padding. Treat it as
@@ -120,9 +120,9 @@ export async function inspectCorruption(
         validAfter: true,
         validAt: position + next,
         unwrittenSector,
-        isCutShort: incomplete,
+        isIncomplete: incomplete,
         isPadding: false,
       };
   }
-  return { validAfter: false, validAt: -1, unwrittenSector, isCutShort: incomplete, isPadding: padding };
+  return { validAfter: false, validAt: -1, unwrittenSector, isIncomplete: incomplete, isPadding: padding };
 }

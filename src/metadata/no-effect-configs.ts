@@ -80,7 +80,7 @@ export const NO_EFFECT_CONFIGS: Readonly<Record<string, TopicConfigRow>> = {
   'file.delete.delay.ms': long(
     0,
     60_000,
-    'The files of deleted segments are removed after one minute.',
+    'The delay before files are deleted cannot be set per topic.',
     'log.segment.delete.delay.ms',
   ),
   preallocate: {

@@ -27,6 +27,11 @@ const ONE_MEMBER =
 const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   UNKNOWN_SERVER_ERROR:
     "Check the broker's log. This error indicates a server bug or a problem in the server's environment.",
+  SECURITY_DISABLED: 'Enable security.acls on the nodes.',
+  INVALID_TRANSACTION_TIMEOUT: 'Lower the transaction timeout, or raise limits.transactionMaxTimeoutMs.',
+  INVALID_SESSION_TIMEOUT:
+    'Use a timeout between limits.groupMinSessionTimeoutMs and limits.groupMaxSessionTimeoutMs.',
+  LISTENER_NOT_FOUND: 'Configure the same listener names on every node.',
   OFFSET_OUT_OF_RANGE: 'Seek to an offset that exists, or set autoOffsetReset to earliest or latest.',
   END_OFFSET_CHANGED:
     'Read the records that other producers have appended, then retry with the new end offset if the write is still valid.',

@@ -174,7 +174,7 @@ export const ERROR_TABLE = {
     'retry',
     'not attempted, because another operation of the same request failed',
   ),
-  KAFKA_STORAGE_ERROR: row(56, true, 'refresh-metadata', "the broker's disk failed"),
+  KAFKA_STORAGE_ERROR: row(56, true, 'refresh-metadata', "the broker's disk is full or has failed"),
   LOG_DIR_NOT_FOUND: row(57, false, 'give-up', 'the broker has no such log directory'),
   SASL_AUTHENTICATION_FAILED: row(58, false, 'give-up', 'the authentication failed'),
   UNKNOWN_PRODUCER_ID: row(59, false, 'give-up', 'the broker no longer knows this producer id'),

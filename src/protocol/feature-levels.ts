@@ -16,12 +16,12 @@ export const FEATURE_LEVEL = {
   patternSubscriptions: 4,
   /** Committed offsets can be read from `__consumer_offsets`. */
   offsetsTopic: 4,
-  /** Topics accept `cleanup.policy=compact`. Older nodes would apply retention anyway. */
-  cleanupPolicy: 4,
+  /** Topics accept `cleanup.policy=compact`. Compaction itself starts at level 6. */
+  cleanupPolicy: 4, // Older nodes would apply retention anyway.
   /** Transactions. */
   transactions: 5,
-  /** The log cleaner compacts topics. Older nodes cannot recover from a crash during a segment swap. */
-  compaction: 6,
+  /** The log cleaner compacts topics. */
+  compaction: 6, // Older nodes cannot recover from a crash during a segment swap.
   /** Partition reassignment, including rebalancing and draining. */
   reassignment: 6,
   /** Replica placement takes into account which nodes share a `machine`. */
@@ -40,10 +40,10 @@ export const FEATURE_LEVEL = {
   memberPrincipals: 7,
   /** Streams groups (KIP-1071). */
   streamsGroups: 8,
-  /** Followers write with direct I/O. Older nodes would mistake the padding in a segment for corruption. */
-  segmentPadding: 9,
-  /** The metadata log stores the principal that created each group and transactional id. */
+  /** Followers write with direct I/O. */
+  segmentPadding: 9, // Older nodes would mistake the padding in a segment for corruption.
+  /** Groups and transactional ids record their creator. The Odradek consumer chooses its session timeout. */
   owners: 10,
-  /** Topics can validate the schema ids of produced records. An older leader would accept any record. */
-  schemaValidation: 11,
+  /** Topics can validate the schema ids of produced records. */
+  schemaValidation: 11, // An older leader would accept any record.
 };

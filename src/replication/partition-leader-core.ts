@@ -45,7 +45,7 @@ interface FollowerState {
    * The broker epoch with which the follower was proposed for the ISR. Retries keep this value, because a
    * restarted follower must catch up again (KIP-903).
    */
-  provenEpoch: number;
+  caughtUpEpoch: number;
   /** The follower's durable log end offset, or -1 until it fetches in this leader epoch. */
   fetchOffset: number;
   /** The follower's log start offset, or -1 until it fetches in this leader epoch. */
@@ -224,7 +224,7 @@ export class PartitionLeaderCore {
   takeProposal(nowMs: number): LeaderProposal | undefined {
     const proposal = this.#isr.takeProposal(nowMs);
     if (!proposal) return undefined;
-    const epochs = new Map(this.#followers.map(({ brokerId, provenEpoch }) => [brokerId, provenEpoch]));
+    const epochs = new Map(this.#followers.map(({ brokerId, caughtUpEpoch }) => [brokerId, caughtUpEpoch]));
     return {
       id: proposal.id,
       leaderEpoch: this.leaderEpoch,
@@ -248,10 +248,10 @@ export class PartitionLeaderCore {
   }
 
   /** The followers' positions and the broker epochs they were proposed for, for logs and status pages. */
-  describeFollowers(): readonly Pick<FollowerState, 'brokerId' | 'provenEpoch' | 'fetchOffset'>[] {
-    return this.#followers.map(({ brokerId, provenEpoch, fetchOffset }) => ({
+  describeFollowers(): readonly Pick<FollowerState, 'brokerId' | 'caughtUpEpoch' | 'fetchOffset'>[] {
+    return this.#followers.map(({ brokerId, caughtUpEpoch, fetchOffset }) => ({
       brokerId,
-      provenEpoch,
+      caughtUpEpoch,
       fetchOffset,
     }));
   }
@@ -318,7 +318,7 @@ export class PartitionLeaderCore {
     // Reaching the high watermark is not enough: below `min.insync.replicas` it stalls, and the log end may
     // be far ahead.
     if (this.#isLagging(follower, nowMs)) return;
-    follower.provenEpoch = follower.brokerEpoch;
+    follower.caughtUpEpoch = follower.brokerEpoch;
     this.#isr.propose([...this.#isr.committed, follower.brokerId].sort(ascending), nowMs);
   }
 
@@ -361,7 +361,7 @@ function newFollower(brokerId: number, lastCaughtUpMs: number): FollowerState {
   return {
     brokerId,
     brokerEpoch: -1,
-    provenEpoch: -1,
+    caughtUpEpoch: -1,
     logStartOffset: -1,
     fetchOffset: -1,
     lastFetchMs: NEVER,

@@ -78,18 +78,16 @@ const principal = z.string().refine((written) => /^User:./.test(written), {
 const topicDefaults = z.strictObject({
   partitions: count(1, 10_000)
     .default(1)
-    .describe(
-      "The number of partitions of a topic that is created without one. Equivalent to Kafka's `num.partitions`.",
-    ),
+    .describe("The default number of partitions of new topics. Equivalent to Kafka's `num.partitions`."),
   replicationFactor: count(1, 100)
     .default(3)
     .describe(
-      "The replication factor of a topic that is created without one. Equivalent to Kafka's `default.replication.factor`.",
+      "The default replication factor of new topics. Equivalent to Kafka's `default.replication.factor`.",
     ),
   minInsyncReplicas: count(1, 100)
     .default(1)
     .describe(
-      'The `min.insync.replicas` of a topic that is created without one: the number of in-sync replicas that a write with `acks=all` requires.',
+      'The default `min.insync.replicas` of new topics: the number of in-sync replicas that a write with `acks=all` requires.',
     ),
 });
 
@@ -102,7 +100,7 @@ const limits = z.strictObject({
   decompressedBytesMax: bytes(1024 * 1024)
     .default(100 * 1024 * 1024)
     .describe(
-      'The maximum total size to which the batches of one produce request may decompress during validation. A single batch is also limited to 64 MiB. To contain decompression bombs, the same value limits how many bytes per second the node decompresses in excess of 64 times the compressed size.',
+      'The maximum total size to which the batches of one produce request may decompress during validation. A single batch is also limited to 64 MiB. To contain decompression bombs, output beyond 64 times the compressed size is also limited to this many bytes per second on each node.',
     ),
   requestEntriesMax: count(1000, 100_000_000)
     .default(MESSAGE_LIMITS.requestEntriesMax)
@@ -242,7 +240,7 @@ const limits = z.strictObject({
   wipedVoterTimeoutMs: ms(1000, 24 * 3600 * 1000)
     .default(10_000)
     .describe(
-      "When a voter's node returns with a new disk, the time for which the old disk must have been unreachable before the new one replaces it in the metadata quorum. See `replaceWipedVoters`.",
+      "How long a voter's old disk must be unreachable before its new disk replaces it in the metadata quorum. See `replaceWipedVoters`.",
     ),
   brokerSessionTimeoutMs: ms(100, 600_000)
     .default(1800)
@@ -449,7 +447,7 @@ const security = z.strictObject({
 export const configSchema = z
   .strictObject({
     nodeId: count(0, 2 ** 31 - 1).describe(
-      'The id of this node. It must be unique in the cluster and must never be reused for another node.',
+      'The id of this node, unique in the cluster. Keep it when you replace the disk or the machine, and never give it to an unrelated node.',
     ),
     dataDir: text.describe(
       "The directory for this node's persistent data: its identity, the metadata log and the partition logs.",

@@ -12,11 +12,10 @@ export const TRANSPORT_METRICS = {
     type: 'histogram',
     labels: ['api', 'listener', 'stage'],
     help:
-      'Request latency by stage: queue (waiting because of a connection limit), handle (processing, including waiting ' +
+      'Request latency by stage: queue (waiting behind other requests of the connection), handle (processing, including waiting ' +
       'for replicas or records), send (encoding the response and writing it to the socket)',
     buckets: [0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 10],
-    worry:
-      'the queue stage is not near 0, or the handle stage of Produce is far above odradek_fsync_seconds',
+    worry: 'the queue stage is not near 0, or the handle stage of Produce is far above odradek_fsync_seconds',
   },
   errors: {
     name: 'odradek_request_errors_total',

@@ -4,7 +4,7 @@ import {
   type Corruption,
   classifyCorruption,
   findValidBatch,
-  isCutShort,
+  isIncomplete,
   scanBatches,
 } from '../../src/log/batch-scan.ts';
 import { stampBatch } from '../../src/protocol/record-batch.ts';
@@ -60,20 +60,20 @@ describe('an incomplete write', () => {
 
   test('is detected for every prefix of the expected batch', () => {
     for (let length = 0; length < a.length; length++)
-      expect(isCutShort(a.subarray(0, length), 10)).toBe(true);
-    expect(isCutShort(a, 10)).toBe(false);
+      expect(isIncomplete(a.subarray(0, length), 10)).toBe(true);
+    expect(isIncomplete(a, 10)).toBe(false);
   });
 
   test('is not confused with a complete batch that has a corrupt length', () => {
     const wrong = a.slice();
     wrong[8] = 1;
-    expect(isCutShort(wrong, 10)).toBe(false);
+    expect(isIncomplete(wrong, 10)).toBe(false);
   });
 
   test('is not confused with an overwritten batch followed by an incomplete one', () => {
     const bytes = Buffer.concat([a, b.subarray(0, -11), new Uint8Array(11)]);
     bytes.fill('x', 0, 11);
-    expect(isCutShort(bytes, 10)).toBe(false);
+    expect(isIncomplete(bytes, 10)).toBe(false);
   });
 });
 
@@ -83,14 +83,14 @@ describe('corruption', () => {
     recoveryPoint: 50,
     validAfter: false,
     unwrittenSector: false,
-    isCutShort: false,
+    isIncomplete: false,
     isPadding: false,
     pageCacheLost: true,
     flush: 'sync',
   };
   test.each<[string, Partial<Corruption>, string]>([
     ['at the very end', {}, 'torn'],
-    ['incomplete at the log end', { pageCacheLost: false, isCutShort: true }, 'torn'],
+    ['incomplete at the log end', { pageCacheLost: false, isIncomplete: true }, 'torn'],
     ['complete at the log end, without a power loss', { pageCacheLost: false }, 'corrupt'],
     ['padding', { pageCacheLost: false, isPadding: true }, 'padding'],
     ['padding where a synced batch is expected', { isPadding: true, recoveryPoint: 51 }, 'corrupt'],

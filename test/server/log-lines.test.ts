@@ -167,7 +167,7 @@ test('a fenced client logs one line with its own and the current epoch', async (
       error: 'INVALID_PRODUCER_EPOCH',
       name: 'orders',
       index: 0,
-      errorMessage: expect.stringMatching(/producer 7 has epoch 1 .* older epoch 0/),
+      errorMessage: expect.stringMatching(/has epoch 0, but producer 7 is already at epoch 1/),
     },
     {
       ...who,

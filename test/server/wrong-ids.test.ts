@@ -20,7 +20,7 @@ test('bootstrapping with duplicate node ids reports which id is at which address
   await start(world, 'b', 1, voters);
   const isSaid = () => node.waitingFor?.includes('the address belongs to node 1, not node 2') === true;
   expect(await world.runUntil(isSaid, 5000)).toBe(true);
-  expect(node.waitingFor).toMatch(/^waiting for voter 2 to answer .+ \(voter 2: /);
+  expect(node.waitingFor).toMatch(/^waiting for voter 2 to respond .+ \(voter 2: /);
 });
 
 test('a node with the id of a live node reports why it cannot register', async () => {

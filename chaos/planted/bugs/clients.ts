@@ -9,6 +9,6 @@ export const CLIENT_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'failovers',
     seedsMax: 20,
-    trips: 'takes the cluster for restored',
+    trips: 'reports the cluster as restored',
   },
 ];

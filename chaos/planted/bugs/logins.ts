@@ -1,6 +1,11 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-const COMMON = { row: 'security', scenario: 'logins', seedsMax: 20, trips: 'somebody was served' } as const;
+const COMMON = {
+  row: 'security',
+  scenario: 'logins',
+  seedsMax: 20,
+  trips: 'an unauthenticated client was served',
+} as const;
 
 /** Bugs in authentication. */
 export const LOGIN_BUGS: readonly PlantedBug[] = [

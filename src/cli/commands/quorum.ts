@@ -37,7 +37,7 @@ export function quorumCommand(cli: Argv<Common>): Argv<Common> {
       )
       .command(
         'remove-voter',
-        'Permanently remove a voter from the quorum',
+        'Remove a voter from the quorum; the node remains a broker',
         (command: Argv<Common>) =>
           withVoter(command).example(
             example(

@@ -156,7 +156,7 @@ export class LogDump {
       recoveryPoint: log.recoveryPoint,
       validAfter: invalidRange.validAfter || hasNext,
       unwrittenSector: invalidRange.unwrittenSector && !hasNext,
-      isCutShort: invalidRange.isCutShort,
+      isIncomplete: invalidRange.isIncomplete,
       isPadding: invalidRange.isPadding,
       pageCacheLost: this.#pageCacheLost,
       flush: log.flush,

@@ -28,7 +28,7 @@ export interface InvalidRange {
   readonly problem: string;
   readonly validAfter: boolean;
   readonly unwrittenSector: boolean;
-  readonly isCutShort: boolean;
+  readonly isIncomplete: boolean;
   readonly isPadding: boolean;
 }
 

@@ -9,7 +9,13 @@ type HeaderValue = Uint8Array | string | null | undefined;
  */
 export type HeadersInput =
   | Iterable<
-      { readonly key: string; readonly value: HeaderValue } | readonly [key: string, value: HeaderValue]
+      | {
+          /** The header name. */
+          readonly key: string;
+          /** The header value. */
+          readonly value: HeaderValue;
+        }
+      | readonly [key: string, value: HeaderValue]
     >
   | { readonly [key: string]: HeaderValue };
 

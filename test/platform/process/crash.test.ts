@@ -16,15 +16,15 @@ afterEach(() => rmSync(dir, { recursive: true }));
 const endWhileDiskHangs = (end: string) =>
   runScript(`
     import { open } from 'node:fs/promises';
-    import { endAtOnce, exitProcess } from './src/platform/process/crash.ts';
+    import { exitImmediately, exitProcess } from './src/platform/process/crash.ts';
     import { trackCall } from './src/platform/disk/disk-calls.ts';
     process.on('SIGTERM', () => {});
     void trackCall('the pipe', open(${JSON.stringify(join(dir, 'pipe'))}, 'r'));
     await ${end};`);
 
 test('a second signal or a crash exits the process while its disk hangs', () => {
-  expect(endWhileDiskHangs('endAtOnce(143)').signal).toBe('SIGTERM');
-  expect(endWhileDiskHangs('endAtOnce(134)').signal).toBe('SIGABRT');
+  expect(endWhileDiskHangs('exitImmediately(143)').signal).toBe('SIGTERM');
+  expect(endWhileDiskHangs('exitImmediately(134)').signal).toBe('SIGABRT');
 });
 
 test('a graceful shutdown with a hung disk exits with the crash status and prints the cause', () => {
