@@ -1,24 +1,52 @@
+import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { Verdict } from './test/verdict.ts';
 
-/** The longest first, so that no core idles at the end: vitest knows how long files take only from an earlier run. */
+/** Calls that replace modules or globals, or that measure the whole process. */
+const USES_PROCESS_STATE =
+  /vi\.(mock|doMock|stub|spyOn|useFake|resetModules)|\b(set|has)Codec|setCrc32c|process\.(env\.\w+ =|chdir|memoryUsage|cpuUsage|getActive|on)|\/proc\/self|globalThis|largestAllocation|node:v8/;
+
+const files = readdirSync(join(import.meta.dirname, 'test'), { recursive: true, encoding: 'utf8' })
+  .filter((name) => name.endsWith('.test.ts'))
+  .map((name) => `test/${name.replaceAll('\\', '/')}`);
+
+/** Importing the source again for every file would cost a third of the run, so only these get their own process. */
+const isolated = files.filter(
+  (file) =>
+    file.endsWith('.long.test.ts') ||
+    USES_PROCESS_STATE.test(readFileSync(join(import.meta.dirname, file), 'utf8')),
+);
+const shared = files.filter((file) => !isolated.includes(file));
+
+/**
+ * Starts slow files first, so that no core is idle at the end. Each project's files stay together, because a worker
+ * is reused only if the next file belongs to the same project.
+ */
 class LongestFirst extends BaseSequencer {
-  override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const sorted = await super.sort(files);
-    // Whole clusters live in test/chaos/.
-    const rank = ({ moduleId }: TestSpecification) =>
-      (moduleId.endsWith('.long.test.ts') ? 0 : 2) + (moduleId.includes('/test/chaos/') ? 0 : 1);
+  override async sort(specifications: TestSpecification[]): Promise<TestSpecification[]> {
+    const sorted = await super.sort(specifications);
+    const rank = ({ moduleId, project }: TestSpecification) =>
+      (project.name === 'isolated' ? 0 : 4) +
+      (moduleId.endsWith('.long.test.ts') ? 0 : 2) +
+      (moduleId.includes('/test/chaos/') ? 0 : 1);
     return sorted.sort((a, b) => rank(a) - rank(b));
   }
 }
 
 export default defineConfig({
   test: {
-    include: ['test/**/*.test.ts'],
+    projects: [
+      { extends: true, test: { name: 'isolated', include: isolated } },
+      {
+        extends: true,
+        test: { name: 'shared', include: shared, isolate: false },
+      },
+    ],
     setupFiles: ['test/seed.ts'],
-    // One more than two cores could keep busy: tests of real processes mostly wait.
+    // Three workers even on two cores, because tests of real processes mostly wait.
     maxWorkers: Math.max(3, availableParallelism()),
     testTimeout: 60_000,
     hookTimeout: 60_000,

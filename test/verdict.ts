@@ -2,10 +2,10 @@ import { relative } from 'node:path';
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
 
 const SHOWN_MS_MIN = 30_000;
-/** Some tests end their message with a command that repeats less than the whole test: one plan of many, say. */
+/** Matches a narrower reproduction command at the end of a failure message, such as one for a single seed. */
 const OWN_COMMAND = /\bmake (?:sim|chaos) [^\n]{1,200}$/m;
 
-/** Ends a run with what its reader needs next: the minutes of the long files, and a command for each test that failed. */
+/** Prints the durations of slow files after a run, and a command that reproduces each failure. */
 export class Verdict implements Reporter {
   onTestRunEnd(files: readonly TestModule[]): void {
     const long = files
@@ -32,7 +32,7 @@ function commandOf(file: TestModule, test: TestCase): string {
   const [error] = test.result().errors ?? [];
   const [own] = OWN_COMMAND.exec(error?.message ?? '') ?? [];
   if (own !== undefined) return own;
-  // A pattern to vitest, which the shell reads first: dots stand for what either would interpret.
+  // The title becomes a regular expression inside a shell command, so special characters become wildcards.
   const parts = test.fullName.split(' > ').map((part) => part.replaceAll(/[^\p{L}\p{N} ,:;_=-]/gu, '.'));
   return `npx vitest run ${pathOf(file)} -t '${parts.join('.*')}'`;
 }
