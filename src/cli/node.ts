@@ -2,10 +2,8 @@
 import { resolve } from 'node:path';
 import { DiskError } from '../platform/ports.ts';
 import { crashOnUncaught, exitImmediately, exitProcess } from '../platform/process/crash.ts';
-import { inline } from '../platform/process/v8-flags.ts';
 import type { NodeConfig } from '../server/config.ts';
 import type { OdradekNode } from '../server/odradek-node.ts';
-import { followInlining } from './inlining.ts';
 import { type ConfigArguments, loadConfig } from './node-config.ts';
 import { run } from './run.ts';
 
@@ -53,8 +51,6 @@ async function runNode(args: ConfigArguments, keepCompiled: () => void): Promise
     const { joined } = await node.start();
     await serveRegistry(node);
     await Promise.race([joined.then(keepCompiled), stopped]);
-    // Not before: the next process takes the compiled code only if that was kept under the flags that it starts with.
-    followInlining(node.store, inline);
   } catch (error) {
     if (!wasStopped(error)) {
       // Exit explicitly, because the node's remaining timers and connections would keep the process alive.

@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { collectLessOften, spareHelperThreads, stayOptimized } from '../platform/process/v8-flags.ts';
+import { collectLessOften, stayOptimized } from '../platform/process/v8-flags.ts';
 import { loadProgram } from './compiled.ts';
 import type { ConfigArguments } from './node-config.ts';
 
@@ -12,7 +12,6 @@ export function startNode({ config, set, pretty }: StartArguments): Promise<void
   // Set the V8 flags first: V8 accepts a code cache only under the flags that it was created with.
   collectLessOften();
   stayOptimized();
-  spareHelperThreads();
   const { exports, keepCompiled } = loadProgram<typeof import('./node.ts')>('node');
   return exports.main({ config, set: pretty ? [...set, 'logPretty=true'] : set }, keepCompiled);
 }
