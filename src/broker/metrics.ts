@@ -54,8 +54,7 @@ export const BROKER_METRICS = {
     name: 'odradek_ended_logins_total',
     type: 'counter',
     help: 'Connections closed because the client did not re-authenticate before its session expired',
-    worry:
-      'it keeps growing: a client cannot renew its credentials, or does not support re-authentication',
+    worry: 'it keeps growing: a client cannot renew its credentials, or does not support re-authentication',
   },
   hangingTransactions: {
     name: 'odradek_hanging_transactions_total',
