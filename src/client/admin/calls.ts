@@ -59,7 +59,10 @@ export class AdminCalls {
     return this.cluster.retry(this.limits().deadlineMs, attempt, this.signal);
   }
 
-  /** Retries a change. After a lost response, the error `doneCode` means that the change succeeded. */
+  /**
+   * Retries a request that modifies the cluster. After a lost response, the error `doneCode` (such as
+   * `TOPIC_ALREADY_EXISTS`) means that an earlier attempt succeeded.
+   */
   change<T>(
     doneCode: KafkaError['code'] | undefined,
     attempt: (number: number, maybeDone: boolean) => Promise<T>,

@@ -38,7 +38,7 @@ export async function offsetsOf(
       if (position === 'latest') return [partition, end];
       if ('last' in position) return [partition, Math.max(start, end - position.last)];
       const found = 'offset' in position ? position.offset : (listed[i]?.offset ?? -1);
-      // A negative offset means that the partition has no record at or after the time.
+      // After a timestamp lookup, a negative offset means that no record is at or after that timestamp.
       return [partition, found < 0 ? end : Math.min(Math.max(found, start), end)];
     }),
   );

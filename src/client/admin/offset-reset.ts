@@ -73,6 +73,6 @@ function wantedOffset(
   if (target.to === 'latest') return of.end;
   if (target.to === 'offset') return target.offset;
   if (target.to === 'shift') return of.oldOffset === null ? undefined : of.oldOffset + target.by;
-  // Without a record at or after the time, the offset moves to the end.
+  // If no record is at or after the target timestamp, reset to the end offset.
   return of.atTime === undefined || of.atTime.offset < 0 ? of.end : of.atTime.offset;
 }

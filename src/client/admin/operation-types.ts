@@ -96,7 +96,7 @@ export interface PartitionLag extends TopicPartition {
 export interface GroupLag extends GroupDescription {
   /** Every partition that is assigned or has a committed offset, sorted by topic and partition. */
   readonly partitions: readonly PartitionLag[];
-  /** The sum over all partitions whose lag is known. */
+  /** The group's lag, summed over all partitions whose lag is known. */
   readonly totalLag: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Retries changes. An attempt may have succeeded although its response was lost, so a later error such as
- * "already exists" counts as success.
+ * Retries admin requests that modify the cluster. An attempt may have succeeded although its response was
+ * lost, so a later error such as "already exists" counts as success.
  */
 
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';

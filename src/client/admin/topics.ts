@@ -54,7 +54,7 @@ export async function describeTopics(
   });
 }
 
-/** Returns the name of a topic, and `undefined` for one that was deleted a moment ago. */
+/** Returns the name of the topic with the given id, or undefined if the topic has just been deleted. */
 export async function topicName(cluster: Cluster, topicId: string): Promise<string | undefined> {
   const known = cluster.metadata.topicById(topicId);
   if (known !== undefined) return known.name;

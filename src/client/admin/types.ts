@@ -32,7 +32,7 @@ export interface ListOffsetsOptions {
 
 /** The options of `listTransactions`. */
 export interface ListTransactionsOptions {
-  /** Lists only ids whose latest transaction has not completed. Default false. */
+  /** If true, lists only the transactional ids whose latest transaction has not completed. Default false. */
   readonly open?: boolean | undefined;
 }
 
@@ -199,7 +199,10 @@ export interface GroupDescription {
   readonly groupId: string;
   /** The group's state, such as `Stable` or `Empty`. */
   readonly state: string;
-  /** Increases whenever the members, their subscriptions or the partitions of their topics change. */
+  /**
+   * The group epoch, which increases whenever the members, their subscriptions or their topics' partitions
+   * change.
+   */
   readonly groupEpoch: number;
   /** The group epoch for which partitions were last assigned. */
   readonly assignmentEpoch: number;

@@ -12,7 +12,7 @@ const OBSERVER_WAIT_MS = 5000;
 const OBSERVER_POLL_MS = 250;
 
 interface VoterCallOptions {
-  /** A time on the monotonic clock. */
+  /** The time at which retries stop, on the monotonic clock. */
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
 }
@@ -56,7 +56,8 @@ async function directoryToAdd(cluster: Cluster, voter: VoterKey, options: VoterC
   const giveUpMs = Math.min(options.deadlineMs, clock.monotonicMs() + OBSERVER_WAIT_MS);
   for (;;) {
     const { observers, currentVoters } = await describe(cluster, options);
-    // Prefer the most recent responder, because the quorum may still list the node's previous disk.
+    // After a disk replacement, a node may be listed under two directory ids. Prefer the entry that responded
+    // last.
     const newestFirst = observers.toSorted((a, b) => a.lastResponseMsAgo - b.lastResponseMsAgo);
     const directoryId = directoryOf(voter, newestFirst) ?? directoryOf(voter, currentVoters);
     if (directoryId !== undefined) return directoryId;

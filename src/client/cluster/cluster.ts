@@ -123,7 +123,7 @@ export class Cluster {
     this.requestUpdate();
   }
 
-  /** Includes a topic in every refresh from now on. */
+  /** Includes a topic in every metadata refresh from now on. */
   addInterest(topic: string): void {
     this.#refresh.addInterest(topic);
   }
@@ -211,7 +211,7 @@ export class Cluster {
     }
   }
 
-  /** Like `topic`, but also waits for the partition, which may have just been added. */
+  /** Returns a topic's metadata once it includes the given partition, which may have just been added. */
   topicWithPartition(name: string, partition: number, deadlineMs: number): Promise<TopicMetadata> {
     return this.retry(deadlineMs, async (attempt) => {
       if (attempt > 0) await this.#nextUpdate(deadlineMs);

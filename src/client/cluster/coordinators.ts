@@ -71,8 +71,8 @@ export class Coordinators {
     const { metadata } = this.#nodes;
     const response = await this.#nodes.sendHedged(FindCoordinator, {
       keyType: GROUP_KEY_TYPE,
-      // One node coordinates all groups and transactions. Naming a specific one would require authorization
-      // for it.
+      // One node coordinates all groups and transactions, so use a placeholder key. A real group id or
+      // transactional id would require authorization.
       coordinatorKeys: [ANY_COORDINATOR],
     });
     const [found] = response.coordinators;

@@ -10,7 +10,10 @@
 
 import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
 
-/** `restored`: the same cluster id with an older state. `replaced`: another cluster id. */
+/**
+ * The way a cluster was reset: `restored` to an older state with the same cluster id, or `replaced` by a new
+ * cluster.
+ */
 export type ResetReason = 'restored' | 'replaced';
 
 type Registration = NonNullable<MetadataResponse['registrations']>[number];
@@ -41,8 +44,8 @@ export function compareHistory(
     const seen = known.registrations.find((each) => each.nodeId === nodeId);
     if (seen === undefined || seen.incarnationId === incarnationId || brokerEpoch > known.offset)
       return false;
-    // A lagging node may report an earlier incarnation of a broker, but that incarnation cannot be the
-    // responder.
+    // A lagging node may list an earlier process of a broker. That indicates a restore only if the listed
+    // process sent this response, or if the node is past the offset of the newer registration.
     return isResponder || metadataOffset >= seen.brokerEpoch;
   };
   if (registrations.some(contradicts)) return 'restored';

@@ -19,7 +19,7 @@ export interface BrokerAddress {
 
 export interface PartitionMetadata {
   readonly partition: number;
-  /** Undefined while the partition has no leader, for example during an election. */
+  /** The leader's broker id, or undefined while the partition has no leader, for example during an election. */
   readonly leaderId: number | undefined;
   readonly leaderEpoch: number;
   readonly replicas: readonly number[];
@@ -32,7 +32,7 @@ export interface TopicMetadata {
   readonly name: string;
   readonly topicId: string;
   readonly isInternal: boolean;
-  /** Indexed by partition number, without gaps. */
+  /** The topic's partitions, indexed by partition number, without gaps. */
   readonly partitions: readonly PartitionMetadata[];
 }
 
@@ -116,7 +116,10 @@ export class MetadataCache {
     return this.topicById(topicId)?.partitions[partition];
   }
 
-  /** Returns the reason for the reset since the last call, if there was one. */
+  /**
+   * Returns whether the cluster was restored or replaced since the last call, or undefined if neither
+   * happened.
+   */
   takeReset(): ResetReason | undefined {
     const reset = this.#reset;
     this.#reset = undefined;
@@ -124,8 +127,9 @@ export class MetadataCache {
   }
 
   /**
-   * Forgets all topics and their epochs if the response shows that the cluster was restored or replaced. `known` is
-   * `history` as it was when the request was sent. Returns false if the response may be from another history.
+   * Forgets all topics and their epochs if the response shows that the cluster was restored or replaced.
+   * `known` is the value of `history` when the request was sent. Returns false if it is uncertain whether the
+   * response comes from the same metadata log as the cached state.
    */
   observe(response: MetadataResponse, known: History): boolean {
     if (known.resets !== this.#history.resets) return false;

@@ -15,7 +15,7 @@ import type { NodeLinks } from './node-links.ts';
 import type { ClientRuntime } from './rpc.ts';
 import type { ClientStats } from './stats.ts';
 
-/** The part of `Cluster` that a refresh needs. */
+/** The part of `Cluster` that `MetadataRefresh` uses. */
 interface RefreshedCluster {
   readonly runtime: ClientRuntime;
   readonly limits: BackoffLimits & { readonly metadataMaxAgeMs: number };

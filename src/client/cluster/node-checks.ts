@@ -9,7 +9,7 @@ import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { isRetriable } from '../errors.ts';
 import type { MetadataCache } from './metadata-cache.ts';
 
-/** The part of `Cluster` that a check needs. */
+/** The part of `Cluster` that `NodeChecks` uses. */
 interface CheckedCluster {
   readonly metadata: MetadataCache;
   announceReset(): void;
@@ -17,7 +17,7 @@ interface CheckedCluster {
 
 export class NodeChecks {
   readonly #cluster: CheckedCluster;
-  /** The addresses that have passed the check since their last disconnect. */
+  /** The node addresses that have been checked for a cluster restore since their last disconnect. */
   readonly #passed = new Set<string>();
   readonly #pending = new Map<string, Promise<void>>();
   #hasDisconnected = false;
@@ -32,8 +32,9 @@ export class NodeChecks {
   }
 
   /**
-   * Returns the check that a request to this address must wait for, if any. It rejects if the request must not be sent.
-   * Requests that await it directly keep their order.
+   * Starts or joins the check for a cluster restore that must precede a request to `url`. Returns undefined
+   * if no check is needed. The promise rejects if the request must not be sent. Requests that await it
+   * directly keep their order.
    */
   before(url: string, send: () => Promise<MetadataResponse>): Promise<void> | undefined {
     const pending = this.#pending.get(url);

@@ -37,7 +37,7 @@ export class NodeLinks {
   /** Called on the first failure of a previously healthy address. */
   readonly #onNewFailure: () => void;
   readonly #links = new Map<string, NodeLink>();
-  /** The links that have received a response on their current connection. */
+  /** The keys of the entries in `#links` that have received a response on their current connection. */
   readonly #connected = new Set<string>();
   /**
    * Client-side throttling (KIP-219), keyed by API and address. Requests wait until the throttle time has
@@ -46,7 +46,7 @@ export class NodeLinks {
   readonly #throttled = new Map<string, Pause>();
   /** The deadlines after which requests are reported as slow. */
   readonly #deadlines: Deadlines;
-  /** The time (monotonic) at which each address last failed; `candidates` puts the others first. */
+  /** The monotonic time of each address's last failure. `candidates` lists addresses without a failure first. */
   readonly #failedAtMs = new Map<string, number>();
   /**
    * True if the bootstrap address belongs to a node. With `oneAddress`, the client then connects directly to
@@ -224,7 +224,7 @@ export class ResponseLimitError extends KafkaError {
   }
 }
 
-/** A link that uses the transport's `RpcClient` and converts its errors to `KafkaError`s. */
+/** A connection to one node that uses the transport's `RpcClient` and converts its errors to `KafkaError`s. */
 export class RpcLink implements NodeLink {
   readonly #options: RpcLinkOptions;
   #client: RpcClient;

@@ -5,7 +5,7 @@ import type { Api } from '../../protocol/api.ts';
 
 export interface SendOptions {
   readonly timeoutMs: number;
-  /** The request has no response (Produce with `acks=0`), so the promise resolves once it has been sent. */
+  /** True if the request has no response (Produce with `acks=0`). The promise then resolves once it is sent. */
   readonly oneWay?: boolean;
 }
 

@@ -28,7 +28,7 @@ export async function describeHealth(admin: AdminRequests): Promise<ClusterHealt
   const byTopic = await Promise.all(
     topics.map(async (topic) => {
       const health = topicHealth(topic, replicaLogs, 1, moving);
-      // `min.insync.replicas` costs a request per topic, and matters only if a replica is out of sync.
+      // Reading `min.insync.replicas` costs one request per topic, so skip it if all partitions are healthy.
       if (health.every(({ state }) => state === 'ok')) return health;
       return topicHealth(topic, replicaLogs, await minInSyncReplicas(admin, topic.name), moving);
     }),

@@ -107,7 +107,10 @@ export function countStates(partitions: readonly PartitionHealth[]): Record<Part
   return counts;
 }
 
-/** This topic is a view of the metadata log. It has no data of its own, so it cannot be lost. */
+/**
+ * The offsets topic is a view of the metadata log. It stores no data of its own, so it is never reported as
+ * lost.
+ */
 const OFFSETS_TOPIC = '__consumer_offsets';
 
 interface Described {

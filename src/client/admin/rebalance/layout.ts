@@ -1,4 +1,4 @@
-/** A node as seen by the planner. */
+/** A broker on which the reassignment planner can place replicas. */
 export interface Host {
   readonly id: number;
   readonly rack: string | null;
@@ -59,7 +59,7 @@ export class Layout {
       .sort((a, b) => this.load(a.id) - this.load(b.id) || a.id - b.id);
   }
 
-  /** The number of replicas that a node would hold. */
+  /** Returns the number of replicas that a node holds in the planned layout. */
   load(id: number): number {
     return this.#loads.get(id) ?? 0;
   }
@@ -82,8 +82,8 @@ export class Layout {
   }
 
   /**
-   * Returns the co-location penalty of a node: 1 per other replica in its rack, or `SAME_MACHINE` on its
-   * machine.
+   * Returns the penalty for placing a replica of a partition on node `id`. Each other replica adds
+   * `SAME_MACHINE` if it is on the same machine, or 1 if it is only in the same rack.
    */
   colocationPenalty({ replicas }: Planned, id: number, except?: number): number {
     const domain = this.#domainOf(id);

@@ -33,7 +33,10 @@ export function toReassignment({ from, replicas }: Move): PlannedReassignment {
   return { topic, partition, currentReplicas, replicas, sizeBytes, bytesToCopy: added.length * sizeBytes };
 }
 
-/** Treats reassignments in progress as complete, so that a plan does not move the same partition twice. */
+/**
+ * Reads the brokers and the replicas of every partition. Reassignments in progress are treated as complete,
+ * so that a plan does not move the same partition twice.
+ */
 export async function readPlacement(admin: AdminRequests): Promise<Placement> {
   const [cluster, listed, ongoing] = await Promise.all([
     admin.describeCluster(),

@@ -82,7 +82,7 @@ export function assign(partitions: readonly PlacedPartition[], replicas: readonl
     .filter(isChange);
 }
 
-/** Moves replicas that share a rack or machine to one that the partition does not use yet. */
+/** Moves replicas that share a rack or machine to a rack or machine that the partition does not use yet. */
 function spreadOut(layout: Layout, planned: Planned): void {
   for (const id of [...planned.replicas].reverse()) {
     if (layout.colocationPenalty(planned, id) === 0) continue;
