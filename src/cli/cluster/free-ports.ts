@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
 import { KAFKA_PORT_OFFSET } from './ports.ts';
 
-/** This range is below the ephemeral ports that operating systems assign to outgoing connections. */
+/** Base ports are chosen below the ephemeral range that operating systems use for outgoing connections. */
 const LOWEST = 10_000;
 const HIGHEST = 30_000;
 const ATTEMPTS_MAX = 100;

@@ -31,7 +31,7 @@ interface Layout {
 /** A cluster of node processes on this machine. Its layout is stored in `cluster.json` in its directory. */
 export class LocalCluster {
   readonly nodes: readonly NodeProcess[];
-  /** Undefined unless the cluster was created with `secure`. */
+  /** The cluster's certificate, secrets and admin user; undefined unless it was created with `secure`. */
   readonly security: ClusterSecurity | undefined;
 
   private constructor(dir: string, layout: Layout) {
@@ -104,7 +104,10 @@ export class LocalCluster {
     return `${this.nodes[0]?.url.replace(/^ws/, 'http')}/`;
   }
 
-  /** @throws Error if no node has this id */
+  /**
+   * Returns the node with the given id.
+   * @throws Error if there is no such node
+   */
   node(id: number): NodeProcess {
     const node = this.nodes.find((each) => each.id === id);
     if (!node) throw new Error(`there is no node ${id}; this cluster has nodes 1 to ${this.nodes.length}`);

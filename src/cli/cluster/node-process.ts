@@ -35,7 +35,7 @@ interface NodeEndpoint {
 }
 
 const LOCALHOST = '127.0.0.1';
-/** Exceeds the timeout of a controlled shutdown. */
+/** The wait between SIGTERM and SIGKILL, which is longer than the timeout of a controlled shutdown. */
 const STOP_TIMEOUT_MS = 15_000;
 /** Maximum wait for the kernel to close the sockets of a dead process. */
 const CLOSE_TIMEOUT_MS = 5000;

@@ -7,7 +7,7 @@ import { makeCertificate } from './certificates.ts';
 
 const ADMIN = 'admin';
 const SECRET_BYTES = 24;
-/** Only the user who runs the cluster can read these files. */
+/** The file mode for secrets and client configs, which only the user who runs the cluster may read. */
 const PRIVATE = { mode: 0o600 };
 
 interface Secrets {

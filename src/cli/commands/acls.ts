@@ -28,7 +28,7 @@ interface EntryOptions extends Common, Target {
 
 const OPERATIONS = Object.keys(OPERATION).filter((name) => name !== 'any');
 
-/** `odradek acls list|allow|deny|remove`. */
+/** Defines the commands `odradek acls list|allow|deny|remove`. */
 export function aclsCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('acls', 'Manage access control lists (ACLs)', (acls) =>
     acls

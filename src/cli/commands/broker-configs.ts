@@ -13,7 +13,7 @@ interface Options extends Common {
   readonly node: number | undefined;
 }
 
-/** `odradek cluster configs`. */
+/** Defines the command `odradek cluster configs`, which shows or sets dynamic broker configs. */
 export function brokerConfigsCommand(cluster: Argv<Common>): Argv<Common> {
   return cluster.command(
     'configs [configs..]',
@@ -42,7 +42,10 @@ export function brokerConfigsCommand(cluster: Argv<Common>): Argv<Common> {
   );
 }
 
-/** This function is async so that an invalid pair becomes a rejection, which is reported as a usage error. */
+/**
+ * Runs `cluster configs`. It is async so that an invalid `key=value` argument rejects the promise, which is
+ * reported as a usage error.
+ */
 async function configs({ bootstrap, json, configs: pairs, node }: Options): Promise<void> {
   const wanted = Object.entries(keyValues(pairs, 'cluster configs'));
   const changes = Object.fromEntries(wanted.map(([name, value]) => [name, value === '' ? null : value]));

@@ -16,10 +16,10 @@ interface Common {
   readonly json: boolean;
 }
 
-/** Limits the unhealthy partitions listed. `topics describe` shows all partitions of a topic. */
+/** The maximum number of unhealthy partitions that `cluster describe` lists. */
 const UNHEALTHY_SHOWN_MAX = 20;
 
-/** `odradek cluster describe`. */
+/** Defines the command `odradek cluster` and its subcommands. */
 export function clusterCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command(
     'cluster',

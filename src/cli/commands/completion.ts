@@ -2,7 +2,7 @@ import type { Argv } from 'yargs';
 import { SCRIPTS, SHELLS } from '../completion/scripts.ts';
 import { example } from '../options.ts';
 
-/** `odradek completion SHELL`. */
+/** Defines the command `odradek completion SHELL`. */
 export function completionCommand<T>(cli: Argv<T>): Argv<T> {
   return cli.command(
     'completion <shell>',

@@ -6,7 +6,10 @@ interface Common {
   readonly json: boolean;
 }
 
-/** `odradek config show|check`. Both resolve the file, the environment and `--set` exactly as `start` does. */
+/**
+ * Defines `odradek config show|check`. Both commands merge the config file, the environment and `--set`
+ * exactly as `odradek start` does.
+ */
 export function configCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('config', "Show or check a node's configuration", (config) =>
     config
@@ -33,7 +36,8 @@ async function show(args: ConfigArguments & Common): Promise<void> {
     import('../../server/written-config.ts'),
   ]);
   const written = new Map(writtenConfig(config));
-  // Skip the placeholder keys of user-named sections. Their actual keys are in `written`.
+  // Skip template keys, in which `NAME` stands for a section name chosen by the user. `written` has those
+  // keys under their real names.
   const names = [...configKeys().keys()].filter((name) => !name.includes('.NAME.'));
   const rows = Array.from(new Set([...names, ...written.keys()]), (name) => ({
     name,

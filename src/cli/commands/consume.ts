@@ -60,7 +60,7 @@ const COMMIT_INTERVAL_MS = 1000;
 const POLL_RECORDS_MAX = 2000;
 const LEAVE_TIMEOUT_MS = 3000;
 
-/** `odradek consume TOPIC`. */
+/** Defines the command `odradek consume TOPIC`. */
 export function consumeCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command(
     'consume <topic>',
@@ -192,7 +192,10 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-/** This function is async so that an invalid option becomes a rejection, which is reported as a usage error. */
+/**
+ * Runs `consume`. It is async so that an invalid option rejects the promise, which is reported as a usage
+ * error.
+ */
 async function consume(options: ConsumeOptions): Promise<void> {
   const { topic, group, grep } = options;
   check(options);

@@ -17,7 +17,7 @@ interface Options extends Common {
   readonly partition: number | undefined;
 }
 
-/** `odradek topics delete-records`. */
+/** Defines the command `odradek topics delete-records`. */
 export function deleteRecordsCommand(topics: Argv<Common>): Argv<Common> {
   return topics.command(
     'delete-records <name>',

@@ -9,7 +9,7 @@ import type { LogDumpArguments, MetadataDumpArguments } from '../dump/run-dump.t
 import { example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { BYTES_FORMATS, type BytesFormat, bytesFormat } from '../record-json.ts';
 
-/** `odradek log dump`. */
+/** Defines the command `odradek log dump`. */
 export function logCommand<T>(cli: Argv<T>): Argv<T> {
   return cli.command('log', "Inspect partition logs on a node's disk", (log) =>
     log
@@ -61,7 +61,7 @@ export function logCommand<T>(cli: Argv<T>): Argv<T> {
   );
 }
 
-/** `odradek metadata dump`. */
+/** Defines the command `odradek metadata dump`. */
 export function metadataCommand<T>(cli: Argv<T>): Argv<T> {
   return cli.command('metadata', "Inspect the metadata log on a node's disk", (metadata) =>
     metadata

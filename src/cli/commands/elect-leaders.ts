@@ -16,7 +16,7 @@ interface Options extends Common {
   readonly unclean: boolean;
 }
 
-/** `odradek topics elect-leaders`. */
+/** Defines the command `odradek topics elect-leaders`. */
 export function electLeadersCommand(topics: Argv<Common>): Argv<Common> {
   return topics.command(
     'elect-leaders <name>',

@@ -20,7 +20,7 @@ interface GroupOptions extends Common {
   readonly group: string;
 }
 
-/** `odradek groups list|describe|delete|reset-offsets`. */
+/** Defines the commands `odradek groups list|describe|delete|reset-offsets`. */
 export function groupsCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('groups', 'Manage consumer groups and their offsets, and show consumer lag', (groups) =>
     groups
@@ -217,7 +217,10 @@ interface ResetArguments extends GroupOptions, ResetOptions {
   readonly dryRun: boolean;
 }
 
-/** This function is async so that an invalid option becomes a rejection, which is reported as a usage error. */
+/**
+ * Runs `groups reset-offsets`. It is async so that an invalid option rejects the promise, which is reported
+ * as a usage error.
+ */
 async function reset(options: ResetArguments): Promise<void> {
   const { group, dryRun } = options;
   const target = resetTarget(options);

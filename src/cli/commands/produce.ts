@@ -30,7 +30,10 @@ interface ProduceOptions extends Common, InputOptions, EncodingOptions {
 
 /** Maximum wait for outstanding acknowledgements after Ctrl-C. */
 const FINAL_ACKS_TIMEOUT_MS = 3000;
-/** Keeps three brokers busy, yet is small enough that latencies measure the cluster and not this queue. */
+/**
+ * The producer's buffer size: large enough to keep three brokers busy, yet small enough that the reported
+ * latencies measure the cluster and not time spent in the buffer.
+ */
 const BUFFER_BYTES_MAX = 8 * 1024 * 1024;
 const COMPRESSIONS = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const;
 const ACKS: Readonly<Record<string, Acks>> = { all: 'all', '1': 1, '0': 0 };
@@ -38,7 +41,7 @@ const ACKS: Readonly<Record<string, Acks>> = { all: 'all', '1': 1, '0': 0 };
 const text = (name: string, describe: string) =>
   ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
 
-/** `odradek produce TOPIC [FILE]`. */
+/** Defines the command `odradek produce TOPIC [FILE]`. */
 export function produceCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command(
     'produce <topic> [file]',
@@ -182,7 +185,10 @@ export function produceCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-/** This function is async so that an invalid option becomes a rejection, which is reported as a usage error. */
+/**
+ * Runs `produce`. It is async so that an invalid option rejects the promise, which is reported as a usage
+ * error.
+ */
 async function produce(options: ProduceOptions): Promise<void> {
   const warn = noteOnce();
   const reader = new InputReader(options, warn);
@@ -208,7 +214,8 @@ async function produce(options: ProduceOptions): Promise<void> {
     const sender = new LineSender(producer, topic, options.partition);
     const stopProgress = showProgress(() => sender.summary);
     const signal = interruption();
-    // Without this limit, undeliverable records would delay the exit until the producer stops retrying.
+    // After Ctrl-C, close the producer on a timer. Otherwise, undeliverable records would delay the exit
+    // until the producer stops retrying.
     const giveUp = () =>
       setTimeout(() => void producer.close({ timeoutMs: 0 }), FINAL_ACKS_TIMEOUT_MS).unref();
     signal.addEventListener('abort', giveUp);

@@ -16,7 +16,7 @@ interface VoterOptions extends Common {
   readonly directory: string | undefined;
 }
 
-/** `odradek quorum describe|add-voter|remove-voter`. */
+/** Defines the commands `odradek quorum describe|add-voter|remove-voter`. */
 export function quorumCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('quorum', 'Describe the metadata quorum and change its voters', (quorum) =>
     quorum

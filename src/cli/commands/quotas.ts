@@ -20,7 +20,7 @@ interface SetOptions extends Common {
   readonly defaultIp: boolean;
 }
 
-/** `odradek quotas list|set`. */
+/** Defines the commands `odradek quotas list|set`. */
 export function quotasCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('quotas', 'Manage client quotas', (quotas) =>
     quotas
@@ -102,7 +102,10 @@ function rowsOf({ user, clientId, ip, quotas }: QuotaDescription) {
   return Object.entries(quotas).map(([key, limit]) => [named(user), named(clientId), named(ip), key, limit]);
 }
 
-/** This function is async so that an invalid option becomes a rejection, which is reported as a usage error. */
+/**
+ * Runs `quotas set`. It is async so that an invalid option rejects the promise, which is reported as a usage
+ * error.
+ */
 async function set({ bootstrap, json, quotas: pairs, ...options }: SetOptions): Promise<void> {
   const entity = entityOf(options);
   const quotas = Object.fromEntries(

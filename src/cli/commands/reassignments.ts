@@ -49,7 +49,7 @@ const withReassignmentOptions = <T>(command: Argv<T>) =>
       describe: 'Cancel the reassignments that are still in progress',
     });
 
-/** `odradek topics move`. */
+/** Defines the command `odradek topics move`. */
 export function moveCommand(topics: Argv<Common>): Argv<Common> {
   return topics.command(
     'move <names..>',
@@ -94,7 +94,7 @@ export function moveCommand(topics: Argv<Common>): Argv<Common> {
 /** The broker config that prevents new replicas from being placed on a broker (KIP-1066). */
 const CORDONED = 'cordoned.log.dirs';
 
-/** `odradek cluster rebalance|drain|add`. */
+/** Defines the commands `odradek cluster rebalance|drain|add`. */
 export function reassignmentCommands(cluster: Argv<Common>): Argv<Common> {
   return cluster
     .command(

@@ -25,7 +25,7 @@ const JSON_FIELDS = [
 ];
 const MODES = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT'];
 
-/** `odradek schemas config|mode`. */
+/** Defines the commands `odradek schemas config|mode`. */
 export function schemaSettingsCommands(cli: Argv<Common>, registryOf: RegistryOf): Argv<Common> {
   return cli
     .command(

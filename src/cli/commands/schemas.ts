@@ -33,7 +33,7 @@ interface Compared extends OfSubject {
 
 const TYPES: Readonly<Record<string, SchemaType>> = { avsc: 'AVRO', proto: 'PROTOBUF', json: 'JSON' };
 
-/** `odradek schemas register|list|show|check|diff|delete|compatibility|config|mode`. */
+/** Defines the command `odradek schemas` and its subcommands. */
 export function schemasCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('schemas', 'Manage schemas in the built-in schema registry', (schemas) =>
     schemaSettingsCommands(schemas, registryOf)

@@ -22,7 +22,7 @@ interface SinkOptions extends Common {
   readonly dryRun: boolean;
 }
 
-/** `odradek sink KIND --config FILE`. */
+/** Defines the command `odradek sink KIND --config FILE`. */
 export function sinkCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command(
     'sink <kind>',

@@ -35,7 +35,7 @@ interface TopicOptions extends Common {
 const PARTITIONS_MAX = 10_000;
 const REPLICAS_MAX = 100;
 
-/** `odradek topics` and its subcommands. */
+/** Defines the command `odradek topics` and its subcommands. */
 export function topicsCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('topics', 'Create, list, describe, alter, move and delete topics', (topics) =>
     electLeadersCommand(deleteRecordsCommand(moveCommand(topics)))

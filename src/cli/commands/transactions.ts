@@ -14,7 +14,7 @@ interface TransactionOptions extends Common {
   readonly id: string;
 }
 
-/** `odradek transactions list|describe|abort`. */
+/** Defines the commands `odradek transactions list|describe|abort`. */
 export function transactionsCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('transactions', 'List, describe and abort transactions', (transactions) =>
     transactions

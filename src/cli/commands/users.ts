@@ -18,7 +18,7 @@ interface UserOptions extends Common {
 
 const PASSWORD_BYTES = 18;
 
-/** `odradek users list|set|remove`. */
+/** Defines the commands `odradek users list|set|remove`. */
 export function usersCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('users', 'Manage users and passwords for SASL authentication', (users) =>
     users

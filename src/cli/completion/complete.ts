@@ -13,7 +13,7 @@ interface Typed {
 
 type Usual = (done: (error: unknown, found: string[] | undefined) => void) => void;
 
-/** `--option=` and the beginning of its value, as one word. */
+/** Matches an option and its partly typed value in a single word, such as `--topic=ord`. */
 const OPTION_AND_VALUE = /^(--[^=]+)=(.*)$/;
 
 /**
@@ -32,7 +32,8 @@ async function completionsOf(args: string[]): Promise<string[]> {
   let found: Promise<string[]> | string[] = [];
   const complete = (current: string, typed: Typed, usual: Usual, done: (found: string[]) => void): void => {
     const words = typed._.slice(1).map(String);
-    // The current word is missing from these when it is the value of an option.
+    // If the word being completed is an option's value, it is not in `words`, and the positionals are
+    // ignored.
     const positionals = words.at(-1) === current ? words : [];
     const kind = current.startsWith('-') ? undefined : nameKindAt(positionals, args.at(-2));
     if (kind === undefined) {

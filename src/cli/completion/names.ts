@@ -1,6 +1,6 @@
 import type { Admin } from '../../client/node.ts';
 
-/** The timeout is short because the user is waiting after pressing Tab. */
+/** The timeout for fetching names to complete. It is short because the user is waiting after pressing Tab. */
 const TIMEOUT_MS = 1200;
 const TOPIC_COMMANDS: ReadonlySet<string> = new Set(['produce', 'consume']);
 const TOPIC_ACTIONS: ReadonlySet<string> = new Set(['describe', 'alter', 'move', 'delete', 'delete-records']);

@@ -9,7 +9,7 @@ export interface Content extends Uint8Array {
 
 export type BytesRecord = ConsumerRecord<Content, Content>;
 
-/** The part of a consumer that `consume` uses. */
+/** The consumer methods that the `consume` command uses. */
 export interface RecordSource {
   poll(timeoutMs: number, options: { readonly signal: AbortSignal }): Promise<BytesRecord[]>;
   assignment(): TopicPartition[];

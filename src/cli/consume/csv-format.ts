@@ -1,4 +1,4 @@
-/** `consume --format csv`: a header row, then one row for each record. */
+/** Formats records for `consume --format csv`: a header row, then one row for each record. */
 
 import { stringify } from 'csv-stringify/sync';
 import { printableLines } from '../../platform/text/printable.ts';
@@ -33,7 +33,10 @@ const TOKENS = new Map<string, { readonly title: string; of(record: BytesRecord)
   ['%v', { title: 'value', of: ({ value }) => contentValue(value) }],
   ['%h', { title: 'headers', of: ({ headers }) => headersAsJson(headers) }],
 ]);
-/** The default columns if the values are not objects. */
+/**
+ * The default CSV columns if record values are not objects: partition, offset, timestamp, key, value and
+ * headers.
+ */
 const RECORD_COLUMNS = ['%p', '%o', '%T', '%k', '%v', '%h'];
 /** Without a byte order mark, Excel assumes a legacy code page. */
 const BYTE_ORDER_MARK = '\ufeff';
@@ -72,7 +75,7 @@ export function csvFormat(
     const mark = !hasHeader && spreadsheet && !isTerminal ? BYTE_ORDER_MARK : '';
     if (!hasHeader) rows.unshift(columns.map((name) => TOKENS.get(name)?.title ?? name));
     hasHeader = true;
-    // An empty string is quoted, and null is not.
+    // Quote empty strings, so that they can be distinguished from nulls, which are left unquoted.
     const layout = { delimiter: csvSeparator, quoted_match: /^$|[,;\t|]/ };
     const text = stringify(
       rows.map((row) => row.map(cell)),

@@ -9,8 +9,8 @@ type Piece = Uint8Array | ((record: BytesRecord) => Uint8Array | string);
 const NOTHING = new Uint8Array(0);
 
 /**
- * The output of each token. A null key or value prints nothing and has length -1. A header with a null value
- * prints only its name.
+ * Maps each `%` token of `--format` to its output. A null key or value prints nothing and has length -1. A
+ * header with a null value prints only its name.
  */
 const TOKENS: ReadonlyMap<string, Piece> = new Map<string, Piece>([
   ['t', ({ topic }) => topic],

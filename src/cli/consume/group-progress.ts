@@ -13,7 +13,7 @@ export async function checkUnused(admin: Admin, group: string): Promise<void> {
   );
 }
 
-/** The part of the command's consumer that is used here. */
+/** The consumer method that `GroupProgress` needs to find the command's own group member id. */
 interface Member {
   groupMetadata(): { readonly memberId: string } | undefined;
 }
@@ -36,7 +36,7 @@ export class GroupProgress {
     this.#note = note;
   }
 
-  /** The committed offsets by partition. */
+  /** Fetches the group's committed offsets for the topic, keyed by partition. */
   async committed(): Promise<Map<number, number>> {
     this.#polls++;
     if (this.#polls === POLLS_BEFORE_NOTICE) {
