@@ -114,15 +114,18 @@ export function isIncomplete(bytes: Uint8Array, offset: number): boolean {
 export interface Corruption {
   readonly offset: number;
   readonly recoveryPoint: number;
-  /** A valid batch of a later offset follows, in this segment or a later one. */
+  /** True if a valid batch with a later offset follows the invalid bytes, in the same segment or a later one. */
   readonly validAfter: boolean;
-  /** The file ends within the batch. */
+  /** True if the segment file ends in the middle of the invalid batch. */
   readonly isIncomplete: boolean;
-  /** The rest of the file is the padding that a direct (`O_DIRECT`) write adds after its last batch. */
+  /** True if the rest of the file is the padding that a direct (`O_DIRECT`) write adds after its last batch. */
   readonly isPadding: boolean;
-  /** The invalid region contains a sector that was never written. */
+  /** True if the invalid region contains a disk sector that was never written. */
   readonly unwrittenSector: boolean;
-  /** The machine has restarted since the log was last open, so unsynced writes may be only partly on disk. */
+  /**
+   * True if the machine has restarted since the log was last open, so unsynced writes may be only partly on
+   * disk.
+   */
   readonly pageCacheLost: boolean;
   readonly flush: 'sync' | 'os';
 }
@@ -150,8 +153,8 @@ export function classifyCorruption(corruption: Corruption): Verdict {
   if (!corruption.validAfter && corruption.isIncomplete)
     return { verdict: 'torn', reason: 'the last write is incomplete' };
   if (corruption.pageCacheLost && corruption.flush === 'os') {
-    // With `flush=os`, unsynced writes can reach the disk in any order. Such a replica is not eligible for
-    // leadership (KIP-966).
+    // With `flush=os`, unsynced writes can reach the disk in any order. Truncating is safe, because a replica
+    // that lost its page cache is not eligible for leadership (KIP-966).
     return { verdict: 'torn', reason: 'flush=os, and the page cache was lost' };
   }
   if (corruption.pageCacheLost && corruption.unwrittenSector) {

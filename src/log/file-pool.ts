@@ -9,7 +9,7 @@ interface PooledFile {
   readonly file: Promise<DiskFile>;
   users: number;
   forgotten: boolean;
-  /** The file is being opened without `create`, so it may turn out to be missing. */
+  /** True while the file is being opened without `create`, so that it may turn out to be missing. */
   mayBeMissing: boolean;
 }
 

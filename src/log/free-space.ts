@@ -6,7 +6,10 @@
 import type { Disk, DiskSpace } from '../platform/ports.ts';
 import { KafkaError } from '../protocol/errors.ts';
 
-/** The threshold is capped at this fraction of the volume, which matters on small volumes. */
+/**
+ * The free space threshold, below which logs reject appends, is capped at this fraction of the volume's size.
+ * The cap matters on small volumes.
+ */
 const FLOOR_SHARE_MAX = 0.05;
 /** Appends resume when free space reaches this multiple of the threshold. The margin prevents flapping. */
 const RESUME_FACTOR = 1.25;
@@ -24,7 +27,7 @@ export class FreeSpace {
   readonly #freeBytesMin: number;
   readonly #onChange: (isLow: boolean) => void;
   #isLow = false;
-  /** Free bytes above the threshold. */
+  /** The number of bytes that can still be written before free space is so low that logs reject appends. */
   #spareBytes = Number.POSITIVE_INFINITY;
 
   constructor(disk: Disk, dir: string, freeBytesMin: number, onChange: (isLow: boolean) => void) {
@@ -38,14 +41,14 @@ export class FreeSpace {
     return this.#isLow;
   }
 
-  /** Returns whether `bytes` more can be written without falling below the threshold. */
+  /** Returns whether `bytes` more can be written without free space falling below the required minimum. */
   hasRoomFor(bytes: number): boolean {
     return !this.#isLow && bytes <= this.#spareBytes;
   }
 
   /**
-   * Measures the free space.
-   * @throws KafkaError while it is below the threshold
+   * Measures the free space on the log volume.
+   * @throws KafkaError if the free space is below the required minimum
    */
   async check(): Promise<void> {
     if (this.#freeBytesMin === 0) return;

@@ -12,7 +12,7 @@ import type { LogEvents } from './log-events.ts';
 interface Job {
   readonly name: string;
   intervalMs: number;
-  /** Undefined while the job runs. */
+  /** The timer for the job's next run, or `undefined` while the job is running. */
   timer: Timer | undefined;
   run(): Promise<void>;
 }

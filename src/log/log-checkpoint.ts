@@ -17,7 +17,8 @@ export function checkpointOf(name: string, state: LogState): OffsetsCheckpoint |
     recoveryPoint: isCorrupt ? Math.max(durableOffset, validOffset + 1) : durableOffset,
     highWatermark,
     logStartOffset,
-    // Records that were written under `os` and not synced may still be lost.
+    // Records written with `flush=os` may be lost until they are fsynced, so the checkpoint says `os` until
+    // then.
     flush: durableOffset < syncedOffset ? 'os' : flush,
     cleanedOffset,
   };

@@ -5,9 +5,9 @@ export interface LogConfig {
   readonly segmentBytes: number;
   /** `segment.ms`: a segment is rolled when its first batch was appended longer ago than this. */
   readonly segmentMs: number;
-  /** `retention.ms`: -1 keeps records forever. */
+  /** `retention.ms`: how long records are kept. -1 keeps them forever. */
   readonly retentionMs: number;
-  /** `retention.bytes`: -1 does not limit the size. */
+  /** `retention.bytes`: the log size above which old segments are deleted. -1 means no limit. */
   readonly retentionBytes: number;
   /** `max.message.bytes`: the largest record batch that a leader accepts. */
   readonly maxMessageBytes: number;
@@ -30,8 +30,8 @@ export interface LogConfig {
   /** `min.compaction.lag.ms`: records younger than this are not compacted. */
   readonly minCompactionLagMs: number;
   /**
-   * `max.compaction.lag.ms`: a log with an older uncompacted record is compacted regardless of its dirty
-   * ratio.
+   * `max.compaction.lag.ms`: a log is compacted regardless of its dirty ratio once an uncompacted record
+   * exceeds this age.
    */
   readonly maxCompactionLagMs: number;
 }

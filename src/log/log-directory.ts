@@ -69,14 +69,14 @@ export interface LogDirectoryOptions {
 const FAILED_MARK_MS_MAX = 2_000;
 const FREE_SPACE_INTERVAL_MS = 1_000;
 /**
- * The scrubber looks for due segments every `SCRUB_PAUSE_SHARE` of the scrub interval, and at least this
- * often.
+ * The longest pause between two runs of the scrubber, which verifies closed segments in the background. Below
+ * this cap, the pause is `scrubIntervalMs` multiplied by `SCRUB_PAUSE_SHARE`.
  */
 const SCRUB_PAUSE_MS_MAX = 60_000;
 const SCRUB_PAUSE_SHARE = 0.01;
 /**
- * Used until a topic's config is known. Retention is disabled, because the topic may keep its records
- * forever.
+ * The config of a log until its topic's config is known. Retention is disabled, because the topic may keep
+ * its records forever.
  */
 const CONFIG_UNKNOWN: LogConfig = { ...DEFAULT_LOG_CONFIG, retentionMs: -1, retentionBytes: -1 };
 
@@ -91,9 +91,12 @@ export class LogDirectory {
   readonly cleanShutdown: boolean;
   /** The pool of reusable buffers for disk reads. */
   readonly slabs: Slabs;
-  /** Returns whether logs may be compacted now. Set by the layer above. */
+  /** Returns whether logs may be compacted now. The owner of the `LogDirectory` replaces this default. */
   mayCompact: () => boolean = () => true;
-  /** Returns whether direct writes may leave padding at the end of a segment. Set by the layer above. */
+  /**
+   * Returns whether direct (`O_DIRECT`) writes may leave padding at the end of a segment. The owner of the
+   * `LogDirectory` replaces this default.
+   */
   mayPad: () => boolean = () => true;
   readonly #options: LogDirectoryOptions;
   readonly #marks: ShutdownMarkers;
@@ -210,8 +213,8 @@ export class LogDirectory {
   }
 
   /**
-   * Returns a partition's log, or `undefined` while it is being created or removed. Use `create` to wait for
-   * that.
+   * Returns a partition's log, or `undefined` if it does not exist or is being created or removed. Unlike
+   * this method, `create` waits for a pending creation or removal.
    */
   get(topicId: string, partition: number): PartitionLog | undefined {
     const name = `${topicId}-${partition}`;
@@ -259,7 +262,7 @@ export class LogDirectory {
       await this.#groupCommit.drop(log.flusher);
       await log.idle();
       while (!(await this.#tryRemove(name, log))) {
-        // The remaining files are removed after the next startup.
+        // Stop retrying at shutdown. The log's remaining files are removed after the next startup.
         if (this.#isClosing) return;
         const { timers } = this.#options;
         await new Promise<void>((resolve) => timers.set(this.#limits.diskFullRetryMs, resolve));
@@ -269,7 +272,10 @@ export class LogDirectory {
     });
   }
 
-  /** Returns false if the disk is full, because even a removal needs some free space. */
+  /**
+   * Moves a log's directory to the trash. Returns false if the disk is full, because even a removal needs
+   * some free space.
+   */
   async #tryRemove(name: string, log: PartitionLog): Promise<boolean> {
     try {
       // Delete the indexes to free the space that the next steps need on a full disk.
@@ -295,7 +301,10 @@ export class LogDirectory {
     this.#context.pool.forgetDirectory(path);
   }
 
-  /** Call this once the controller has durably recorded the value of `cleanShutdown`. */
+  /**
+   * Clears the on-disk marker of possible data loss. Call it once the controller has durably recorded the
+   * value of `cleanShutdown`.
+   */
   async markLossReported(): Promise<void> {
     if (this.#isClosing) return;
     try {
@@ -347,7 +356,7 @@ export class LogDirectory {
     this.#housekeeping.stop();
     this.#trash.close();
     this.#scrubber.stop();
-    // The callers of these operations receive their errors.
+    // Wait for running creations, removals and background jobs. Their errors go to their own callers.
     await Promise.allSettled(this.#changes.values());
     await this.#groupCommit.idle();
     const logs = [...this.#logs.values()];

@@ -53,8 +53,8 @@ export class LogReader {
       const found = await this.within(segment, async () =>
         this.#readFrom(segment, await this.index(segment), offset, bytesMax, stopOffset),
       );
-      // Read again after a truncation, which may have made the result stale. Retention does not invalidate
-      // it.
+      // Read again if the log was truncated during the read, because the result may be stale. Deletion by
+      // retention does not make the result stale.
       if (found === undefined || generation !== this.#state.generation) continue;
       return found;
     }
@@ -329,7 +329,10 @@ class Collector {
   readonly #stopOffset: number;
   #sizeBytes = 0;
   #isFull = false;
-  /** `undefined` until the scan reaches the batch that holds the offset. */
+  /**
+   * The offset at which the next read continues. It is `undefined` until the scan reaches the batch that
+   * contains the requested offset.
+   */
   #nextOffset: number | undefined;
 
   constructor(offset: number, bytesMax: number, stopOffset: number) {
@@ -372,8 +375,8 @@ export class CorruptSegment extends Error {
 }
 
 /**
- * Returns whether the search can stop at this segment, because no later marker can abort records below
- * `toOffset`.
+ * Returns whether the search for aborted transactions can stop at this segment, because no later marker can
+ * abort records below `toOffset`.
  */
 function isLast({ openOffset }: SegmentTransactions, endOffset: number, toOffset: number): boolean {
   return Math.min(openOffset, endOffset) >= toOffset;

@@ -28,11 +28,17 @@ export interface RecoveryOptions {
   readonly files: LogFiles;
   readonly config: LogConfig;
   readonly checkpoint: OffsetsCheckpoint | undefined;
-  /** The directory was closed cleanly. */
+  /** True if the log directory was closed cleanly at the last shutdown. */
   readonly isClean: boolean;
-  /** The machine has restarted since the log was last open, so unsynced writes may be only partly on disk. */
+  /**
+   * True if the machine has restarted since the log was last open, so unsynced writes may be only partly on
+   * disk.
+   */
   readonly pageCacheLost: boolean;
-  /** An fsync failed in the last run. Data in the page cache may not be on disk, so recovery writes it again. */
+  /**
+   * True if an fsync failed in the last run. Data in the page cache may not be on disk, so recovery writes it
+   * again.
+   */
   readonly mustRewrite: boolean;
   readonly lines: PartitionLogAggregator;
 }
@@ -41,7 +47,7 @@ export async function recoverLog(options: RecoveryOptions): Promise<LogState> {
   return new Recovery(options).run();
 }
 
-/** A new, empty log. */
+/** Creates the in-memory state of an empty log that starts at `startOffset`. */
 export function emptyLog(context: LogContext, config: LogConfig, startOffset: number): LogState {
   return new LogState({
     config,
@@ -229,8 +235,8 @@ class Recovery {
     }
     state.restore(segments, endOffset);
     if (state.failed !== undefined) return;
-    // Include empty segments: a file with no record below the recovery point may not have a durable directory
-    // entry.
+    // Select the segments to fsync, including empty ones: a file with no record below the recovery point may
+    // not have a durable directory entry.
     const unsynced = segments.filter(
       ({ baseOffset, endOffset: end }) => Math.max(baseOffset + 1, end) > this.#recoveryPoint,
     );

@@ -33,7 +33,7 @@ interface Shape {
   readonly attributes: number;
   /** The append timestamp if the batch uses `LogAppendTime`, otherwise -1. */
   readonly appendMs: number;
-  /** See `ATTRIBUTE.deleteHorizon`; -1 if the batch has none. */
+  /** The delete horizon: the time after which the batch's tombstones may be removed, or -1 if it is not set. */
   readonly horizonMs: number;
 }
 

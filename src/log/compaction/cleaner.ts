@@ -17,7 +17,7 @@ import type { CleanerHost } from './log-cleaner.ts';
 import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
 import { beginOn, ThreadFailed } from './work-thread.ts';
 
-/** A log that could not be cleaned is tried again after this time. */
+/** The delay before the cleaner retries a log whose compaction failed. */
 const RETRY_MS = 600_000;
 const SECRET_BYTES = 8;
 

@@ -28,8 +28,8 @@ export interface CompactionRules {
   readonly nowWallMs: number;
   readonly deleteRetentionMs: number;
   /**
-   * True if every replica has these records. Only then may tombstones be removed: a replica that has a record
-   * but misses its tombstone would keep the record forever.
+   * True if every replica has the records being compacted. Only then may tombstones be removed: a replica
+   * that has a record but misses its tombstone would keep the record forever.
    */
   readonly isOnAllReplicas: boolean;
   readonly aborted: readonly AbortedTransaction[];

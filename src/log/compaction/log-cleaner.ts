@@ -22,7 +22,10 @@ import type { CompactionRun, CompactionWork } from './work.ts';
 
 /** The memory limit of the offset map. Keys that do not fit are left for the next compaction. */
 const MAP_BYTES_MAX = 16 * 2 ** 20;
-/** Map memory per dirty byte. A key needs 16 bytes in the map but almost none in a well-compressed log. */
+/**
+ * The bytes of offset map to allocate per byte of uncompacted log. A key needs 16 bytes in the map but almost
+ * none in a well-compressed log.
+ */
 const MAP_BYTES_PER_BYTE = 16;
 const PACKED_BYTES_MAX = 64 * 2 ** 10;
 
@@ -41,7 +44,10 @@ export interface CleaningReport {
   readonly bytesKept: number;
   readonly recordsRead: number;
   readonly recordsKept: number;
-  /** Records without a key, written before compaction was enabled. They are removed, as in Kafka. */
+  /**
+   * The number of records without a key, written before compaction was enabled. They are removed, as in
+   * Kafka.
+   */
   readonly keylessRecords: number;
 }
 
@@ -138,7 +144,7 @@ export class LogCleaner {
     try {
       return await this.#cleanBy(work, part, nowWallMs, host);
     } finally {
-      // This only releases resources, so a failure can be ignored.
+      // `work.end()` only releases files and memory, so its failure can be ignored.
       await work.end().catch(() => {});
     }
   }

@@ -16,7 +16,7 @@ export class SegmentSwap {
   readonly #pool: FilePool;
   readonly #directory: string;
   readonly #from: number;
-  /** The end of the last segment that is replaced. */
+  /** The end offset of the last segment that the swap replaces. */
   readonly #to: number;
 
   constructor(disk: Disk, pool: FilePool, directory: string, from: number, to: number) {

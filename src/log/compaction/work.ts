@@ -39,7 +39,7 @@ export interface CompactionWork {
   mapKeys(fromOffset: number): Promise<number | undefined>;
   /** Sets the rules for retaining records. Call it once the offset map is complete. */
   decide(rules: RunRules): Promise<void>;
-  /** Begins a new segment. */
+  /** Creates the new segment file to which `rewrite` appends the retained records. */
   open(segment: NewSegment): Promise<void>;
   /** Appends the retained records of the batches just read to the new segment. */
   rewrite(): Promise<void>;
