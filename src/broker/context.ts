@@ -36,7 +36,7 @@ export interface BrokerContext {
   readonly access: AccessControl;
   readonly authenticator: Authenticator;
   readonly replicas: Replicas;
-  /** The disk of the partitions' logs. */
+  /** The disk that holds the partition logs. */
   readonly disk: Pick<Disk, 'space'>;
   readonly fetchSessions: FetchSessionCache;
   readonly decompression: DecompressionLimiter;
@@ -45,17 +45,20 @@ export interface BrokerContext {
   /** The topics that the broker generates instead of storing, by topic id. */
   readonly virtualTopics: ReadonlyMap<string, VirtualTopic>;
   readonly catchUp: Pick<MetadataCatchUp, 'until'>;
-  /** Both coordinators respond with NOT_COORDINATOR unless this node is the active controller. */
+  /**
+   * The group coordinator. Like the transaction coordinator, it responds with NOT_COORDINATOR unless this
+   * node is the active controller.
+   */
   readonly coordinator: GroupCoordinator;
   readonly transactions: TransactionCoordinator;
   readonly controller: ControllerAccess;
   /** The committed metadata that this node has applied. */
   image(): MetadataImage;
-  /** Undefined until the cluster is bootstrapped or joined. */
+  /** Returns the cluster id, or undefined until this node has bootstrapped or joined a cluster. */
   clusterId(): string | undefined;
   /** The epoch of this broker's registration, or -1 before it has registered. */
   brokerEpoch(): number;
-  /** The quorum as this node sees it; meaningful on the leader. */
+  /** Describes the metadata quorum as this node sees it. The result is meaningful only on the quorum leader. */
   describeQuorum(): DescribeQuorumResponse;
 }
 

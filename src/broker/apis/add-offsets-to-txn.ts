@@ -4,7 +4,7 @@ import { compatibleFencingError } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { expectOffsets } from '../transactions/stalled-producers.ts';
 
-/** The first version of this API that supports PRODUCER_FENCED. */
+/** The first version of AddOffsetsToTxn that supports PRODUCER_FENCED. */
 const FENCED_SINCE = 2;
 
 export const addOffsetsToTxn = serves(AddOffsetsToTxn, async (context, request, from) => {

@@ -3,12 +3,12 @@ import { compatibleFencingError, isAtLeast } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
 /**
- * From this version on, brokers send the request, with many transactions. Older versions are sent by
- * producers.
+ * The first version of AddPartitionsToTxn that brokers send, with many transactions per request. Older
+ * versions are sent by producers.
  */
 const BATCHED_SINCE = 4;
 
-/** The first version of this API that supports PRODUCER_FENCED. */
+/** The first version of AddPartitionsToTxn that supports PRODUCER_FENCED. */
 const FENCED_SINCE = 2;
 
 export const addPartitionsToTxn = serves(AddPartitionsToTxn, async ({ transactions }, request, from) => {

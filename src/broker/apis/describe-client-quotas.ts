@@ -9,7 +9,7 @@ import { serves } from '../serves.ts';
 
 type Component = DescribeClientQuotasRequest['components'][number];
 
-/** Kafka's ClientQuotaFilterComponent. */
+/** The match types of a quota filter, as in Kafka's ClientQuotaFilterComponent. */
 const MATCH = { exact: 0, default: 1, any: 2 } as const;
 
 /** Describes the client quotas in this broker's metadata image. */

@@ -21,7 +21,7 @@ import { BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, TOPIC_RESOURCE } from './list
  */
 const MESSAGE_LENGTH_MAX = 2_000;
 
-/** Kafka's ConfigType. */
+/** The wire code of each config type, as in Kafka's ConfigType. */
 const CONFIG_TYPE = { boolean: 1, enum: 2, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
 
 type Resource = DescribeConfigsRequest['resources'][number];

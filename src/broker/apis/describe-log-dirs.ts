@@ -7,7 +7,7 @@ import { serves } from '../serves.ts';
 
 type TopicResponse = DescribeLogDirsResponse['results'][number]['topics'][number];
 
-/** Reported if the size of the disk cannot be determined (KIP-827). */
+/** The disk sizes to report if the real ones cannot be determined (KIP-827). */
 const UNKNOWN_SPACE = { totalBytes: -1, usableBytes: -1 };
 
 /** Describes the logs on this broker's disk. Requested logs that are not here are left out, as in Kafka. */

@@ -6,7 +6,7 @@ import { stopExpectingOffsets } from '../transactions/stalled-producers.ts';
 /** From this version on, the producer epoch is bumped with each transaction (KIP-890). */
 const RAISES_EPOCH_SINCE = 5;
 
-/** The first version of this API that supports PRODUCER_FENCED. */
+/** The first version of EndTxn that supports PRODUCER_FENCED. */
 const FENCED_SINCE = 2;
 
 export const endTxn = serves(EndTxn, async (context, request, from) => {

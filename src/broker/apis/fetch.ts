@@ -58,7 +58,10 @@ export const fetch = serves(
   { authorizesItself: true },
 );
 
-/** Permissions are checked for all partitions of a session, and not only for those that a request names. */
+/**
+ * Wraps `read` with authorization. Permissions are checked for all partitions of a fetch session, not only
+ * for those that the request names.
+ */
 const readPermitted = guarded(Fetch, read);
 
 /**
@@ -104,8 +107,8 @@ async function read(
 }
 
 /**
- * Returns read buffers to the pool. A partition's batches from disk share one slab, except possibly the first
- * batch.
+ * Returns a fetch's read buffers (slabs) to the pool. A partition's batches from disk share one buffer,
+ * except possibly the first batch.
  */
 function release(slabs: Slabs, { responses }: FetchResponse): void {
   for (const { partitions } of responses) {
@@ -142,7 +145,7 @@ function byId(context: BrokerContext, request: Complete<FetchRequest>): Resolved
     names.set(topicId, requested.topic);
     return [{ ...requested, topicId }];
   });
-  // An error is reported at once instead of after the wait.
+  // If a topic is unknown, the fetch returns the error immediately instead of waiting for records.
   const maxWaitMs = unknown.length > 0 ? 0 : request.maxWaitMs;
   return { requested: { ...request, topics, maxWaitMs }, names, unknown };
 }
@@ -164,7 +167,10 @@ function upToZstd(topic: TopicResponse): TopicResponse {
 
 const isFetched = ({ errorCode }: FetchedPartition) => errorCode === ERROR_CODE.NONE;
 
-/** Corrects the error of a partition that is not led here, and adds the current leader (KIP-951). */
+/**
+ * Corrects the error code of a partition that this broker does not lead, and adds the current leader
+ * (KIP-951).
+ */
 function explain(
   context: BrokerContext,
   from: RequestContext,

@@ -10,7 +10,7 @@ import { serves } from '../serves.ts';
 /** The first version of InitProducerId that supports PRODUCER_FENCED. */
 const FENCED_SINCE = 4;
 const PRODUCER_EPOCH_MAX = 32_767;
-/** Matches a producer's usual request timeout. */
+/** The timeout for obtaining a block of producer ids. It matches a producer's usual request timeout. */
 const ALLOCATION_TIMEOUT_MS = 30_000;
 const ATTEMPT_TIMEOUT_MS = 3_000;
 /** Transient allocation errors: the broker is about to register or re-register, or the controller is busy. */
@@ -57,7 +57,7 @@ class ProducerIdBlock {
   }
 }
 
-/** The block of each broker; in tests, many brokers share a process. */
+/** The producer id block of each broker. In tests, many brokers share a process. */
 const blocks = new WeakMap<BrokerContext, ProducerIdBlock>();
 
 /** Gives a new producer its id; a producer that lost its sequence gets its next epoch (KIP-360). */

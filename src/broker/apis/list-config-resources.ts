@@ -4,7 +4,7 @@ import { ListConfigResources } from '../../protocol/messages/list-config-resourc
 import { isAtLeast } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
-/** Kafka's ConfigResource.Type. */
+/** The codes of config resource types, as in Kafka's ConfigResource.Type. */
 export const TOPIC_RESOURCE = 2;
 export const BROKER_RESOURCE = 4;
 const BROKER_LOGGER_RESOURCE = 8;
@@ -23,7 +23,7 @@ const NAMES: ReadonlyMap<number, (image: MetadataImage) => string[]> = new Map([
   [GROUP_RESOURCE, () => []],
 ]);
 
-/** Version 0 lists only client metrics subscriptions. */
+/** The first version that lists all resource types. Version 0 lists only client metrics subscriptions. */
 const ALL_TYPES_SINCE = 1;
 
 /** Lists the resources that have configs: topics and brokers. */

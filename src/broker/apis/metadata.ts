@@ -23,7 +23,7 @@ type TopicResponse = MetadataResponse['topics'][number];
 const AUTO_CREATE_TIMEOUT_MS = 3_000;
 /** The first version of Metadata that supports LISTENER_NOT_FOUND. */
 const LISTENER_NOT_FOUND_SINCE = 6;
-/** The longest wait for a committed change to be applied here, which normally takes a round trip. */
+/** The maximum wait for this broker to apply a committed metadata change, which normally takes a round trip. */
 const APPLIED_WAIT_MS_MAX = 1_000;
 const APPLIED_RETRY_MS = 5;
 

@@ -56,7 +56,8 @@ export const produce = serves(Produce, async (context, request, from) => {
         return append(context, request, topic, data, from, allowAnySequence, validation);
       };
       const inSequence = (data: PartitionData, validation: ValidationResult) => {
-        // Odradek clients restart their sequence when the log does not know them, so they need no exception.
+        // Odradek clients restart at sequence 0 when the partition has no state for their producer id, so the
+        // sequence check is never relaxed for them.
         if (from.caller.encoding === 'websocket') return producePartition(data, validation, () => false);
         const first = new FirstSequence(from.caller, `${name} ${topicId} ${data.index}`, data.records[0]);
         // Record the rejection now: a transactional batch is appended asynchronously, together with the next
@@ -74,8 +75,8 @@ export const produce = serves(Produce, async (context, request, from) => {
         const batch = { topic, partition: data.index, bytes: data.records[0], caller, decompressor };
         return schemaValidator.admit(batch, (validation) => inSequence(data, validation));
       };
-      // Each partition waits separately. Otherwise a later request could overtake this one on a known
-      // partition.
+      // Each partition waits separately for this broker's metadata to include it. Otherwise a later request
+      // could overtake this request on a partition that is already known.
       const partitionResponses = await Promise.all(
         partitionData.map((data) => {
           const catchingUp = context.catchUp.until((image) => hasPartition(image, topicId, name, data.index));
@@ -124,7 +125,10 @@ function requestProblem({ acks, transactionalId, topicData }: ProduceRequest): P
   return { code: 'INVALID_REQUIRED_ACKS', message: `acks is ${acks}; it must be -1 (all), 0 or 1` };
 }
 
-/** The checks that need the topic's metadata or the request's version, which the log does not know. */
+/**
+ * Runs the checks on a partition's data that the log cannot, because they need the topic's metadata or the
+ * request's version.
+ */
 function partitionProblem(
   { virtualTopics }: BrokerContext,
   topic: TopicImage,

@@ -8,8 +8,8 @@ import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
 
 /**
- * Shorter than the coordinator's request timeout. The coordinator resends a marker that was not replicated in
- * time.
+ * The maximum wait for a transaction marker to be replicated. It is shorter than the request timeout of the
+ * coordinator, which resends a marker that was not replicated in time.
  */
 const REPLICATION_MS_MAX = 2_000;
 

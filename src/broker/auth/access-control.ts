@@ -1,4 +1,4 @@
-/** Authorization. `routes.ts` wraps every API handler with `authenticated` and `guarded`. */
+/** Authorizes requests. `routes.ts` wraps every API handler with `authenticated` and `guarded`. */
 
 import type { MetadataImage } from '../../metadata/image.ts';
 import { resolveTopic } from '../../metadata/resolve-topic.ts';
@@ -35,7 +35,10 @@ export interface AccessControlOptions extends PermissionOptions {
    * them.
    */
   readonly hasNodeCredentials: boolean;
-  /** Also accepts unauthenticated nodes, so that credentials can be introduced in a rolling restart. */
+  /**
+   * If true, unauthenticated nodes are also accepted, so that credentials can be introduced in a rolling
+   * restart.
+   */
   readonly acceptUnprovenNodes: boolean;
 }
 

@@ -37,7 +37,7 @@ export interface AuthenticatorOptions {
   /** Token validation settings; undefined if OAUTHBEARER is disabled. */
   readonly tokens?: TokenCheck | undefined;
   readonly limits?: typeof DEFAULT_LIMITS;
-  /** Hashes the passwords of PLAIN and HTTP; on this thread by default. */
+  /** The function that hashes SASL PLAIN and HTTP Basic passwords. The default runs on the calling thread. */
   readonly pbkdf2?: Pbkdf2 | undefined;
   readonly random: Random;
   readonly clock: Clock;
@@ -86,7 +86,7 @@ export class Authenticator {
   /** Connections on which authentication failed. They get no second attempt. */
   readonly #rejected = new WeakSet<Caller>();
   readonly #nodeCredentials: readonly ScramCredential[];
-  /** Callers with a message that is being checked. */
+  /** Connections whose latest SASL message is still being verified. */
   readonly #checking = new WeakSet<Caller>();
   readonly #fakes: FakeCredentials;
   readonly #limiter: FailureLimiter;
@@ -229,7 +229,8 @@ export class Authenticator {
   #credentialOf(user: string, mechanism: ScramMechanism): ScramCredential & { readonly hash: HashName } {
     const image = this.#options.image();
     const { number, hash } = SCRAM_MECHANISMS[mechanism];
-    // The fake is computed for existing users too, so that timing does not reveal whether a user exists.
+    // A fake credential, used for unknown users, is computed for existing users too, so that timing does not
+    // reveal whether a user exists.
     const fake = this.#fakes.of(image, user, mechanism);
     return { ...(image.scramCredentials.get(credentialKey({ user, mechanism: number })) ?? fake), hash };
   }
@@ -252,7 +253,8 @@ export class Authenticator {
       isUnchecked ? 'Authentication was rejected by the rate limit' : 'Authentication failed',
     );
     await new Promise<void>((resolve) => timers.set(FAILURE_DELAY_MS, resolve));
-    // Clients give up after an error response, but retry after a disconnect, and these credentials may be right.
+    // A rate-limited attempt may have valid credentials, so disconnect: clients retry after a disconnect, but
+    // give up after an error response.
     if (isUnchecked) caller.close(reason);
     // Close after the error response has been sent.
     else timers.soon(() => caller.close('authentication failed'));

@@ -17,12 +17,12 @@ export class TooManyFailuresError extends KafkaError {
 
 interface Source {
   readonly failures: TokenBucket;
-  /** Settles when the last check that was queued is done. */
+  /** A promise that settles when the last queued authentication check from this address has finished. */
   last: Promise<unknown>;
   queued: number;
 }
 
-/** Idle sources are evicted after this time, by which their token bucket has refilled. */
+/** An idle source address is forgotten after this time, by which its token bucket has refilled. */
 const FORGET_AFTER_MS = 5000;
 
 /**
@@ -41,8 +41,9 @@ export class FailureLimiter {
   }
 
   /**
-   * Runs a check after the source's earlier ones, and counts a failure if it throws. @throws
-   * TooManyFailuresError
+   * Runs an authentication check after earlier checks from the same source address, and counts a failure if
+   * it throws.
+   * @throws TooManyFailuresError
    */
   check<Result>(name: string, check: () => Result | Promise<Result>): Promise<Result> {
     const source = this.#sourceOf(name);

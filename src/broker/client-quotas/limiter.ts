@@ -62,7 +62,10 @@ const CLIENTS_MAX = 10_000;
  */
 const QUIET_MS = 60_000;
 
-/** Longer names are hashed, because clients choose their own ids and could otherwise exhaust memory. */
+/**
+ * The maximum length of a cache key. Longer names are hashed, because clients choose their own ids and could
+ * otherwise exhaust memory.
+ */
 const NAME_LENGTH_MAX = 500;
 
 const shortened = (name: string): string =>
@@ -72,7 +75,10 @@ export class ClientQuotaLimiter {
   #quotas: Quotas | undefined;
   /** Caches the limits by user and client id until the quotas change. */
   readonly #clients = new Map<string, readonly Limit[]>();
-  /** The number of lookups with names too long to cache. Each may still have created a bucket. */
+  /**
+   * The number of quota lookups whose user and client id were too long to cache. Each may still have created
+   * a token bucket.
+   */
   #uncached = 0;
   /** Token buckets by quota key and by the entity that shares the quota. They survive quota changes. */
   readonly #buckets = new Map<string, Bucket>();

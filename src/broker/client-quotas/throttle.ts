@@ -28,11 +28,11 @@ import { mutationsOf } from './mutations.ts';
  * dead.
  */
 const WAIT_MS_MAX = 10_000;
-/** A produce request is held in memory for this long at most. */
+/** The maximum time that a throttled produce request is held in memory. */
 const HOLD_MS_MAX = 60_000;
 /**
- * A throttled consumer resumes up to this many steps of `STAGGER_MS` late. Its quota keeps accruing
- * meanwhile.
+ * Throttled consumers that share a quota resume at staggered times, up to this many steps of `STAGGER_MS`
+ * late. The quota keeps accruing meanwhile.
  */
 const STAGGER_STEPS = 10;
 const STAGGER_MS = 10;
@@ -43,7 +43,7 @@ export interface ThrottleOptions {
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
   readonly image: () => MetadataImage;
-  /** The partition count of a topic that is created without one. */
+  /** The partition count of a new topic whose request does not specify a count. */
   readonly defaultPartitions: number;
 }
 
@@ -61,7 +61,7 @@ export class ClientThrottle {
   readonly #limiter = new ClientQuotaLimiter();
   /** Connections whose next requests are delayed by a throttle. */
   readonly #paused = new WeakMap<Caller, Pause>();
-  /** The number of fetches in a row that returned no records. */
+  /** The number of consecutive fetches that returned no records, per connection. */
   readonly #emptyFetches = new WeakMap<Caller, number>();
 
   constructor(options: ThrottleOptions) {
@@ -152,8 +152,8 @@ export class ClientThrottle {
 
   /** Limits a fetch to one quota window of bytes (but at least one batch). A client in debt gets no records. */
   #fetch(handler: BrokerRoute['handler'], request: FetchRequest, from: RequestContext): unknown {
-    // A waiting fetch calls this on every read, because other connections may have used the shared quota
-    // meanwhile.
+    // A waiting fetch calls `reserveResponse` on every read, because other connections may have used the
+    // shared quota meanwhile.
     const reserveResponse = (bytesMax: number): number => {
       const balance = this.#balance(from, 'consumer_byte_rate');
       if (!balance) return from.reserveResponse(bytesMax);

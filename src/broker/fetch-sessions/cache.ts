@@ -37,7 +37,7 @@ const DEFAULT_LIMITS: FetchSessionLimits = {
 };
 
 export interface FetchPlan {
-  /** All partitions to read, in this order. */
+  /** All partitions that the fetch must read, in reading order. */
   readonly topics: Complete<FetchRequest>['topics'];
   /** Converts the result of reading `topics` into the response for the client. */
   readonly toResponse: (fetched: FetchResponse) => FetchResponse;
@@ -108,8 +108,8 @@ export class FetchSessionCache {
   }
 
   /**
-   * Ids count up from a random start, so that a session id from before a broker restart is unlikely to match
-   * another client's session.
+   * Returns an unused session id. Ids count up from a random start, so that an id from before a broker
+   * restart is unlikely to match another client's session.
    */
   #newId(): number {
     let id = this.#lastId ?? Math.floor(this.#random.float() * SESSION_ID_MAX);

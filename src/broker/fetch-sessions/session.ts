@@ -23,13 +23,16 @@ const EPOCH_MAX = 0x7fff_ffff;
 /** The partitions that a client fetches from this broker, and the offsets last reported for each. */
 export class FetchSession {
   readonly id: number;
-  /** Topics are named by id or by name, the same way in all fetches of a session. */
+  /** True if the session identifies topics by id instead of by name. All of its fetches must do the same. */
   readonly usesTopicIds: boolean;
-  /** The principal that created the session. Session ids are easy to guess, so no other may use or end it. */
+  /**
+   * The principal that created the session. Session ids are easy to guess, so no other principal may use or
+   * close the session.
+   */
   readonly owner: string;
   readonly createdAtMs: number;
   usedAtMs: number;
-  /** The epoch of the next fetch. */
+  /** The session epoch that the client's next fetch must carry. */
   epoch = 1;
   /** The session's partitions, in the order in which they are read. */
   readonly #cached = new Map<string, SessionPartition>();
@@ -112,7 +115,10 @@ export function mustReport(fetched: FetchedPartition): boolean {
   return errorCode !== 0 || records.length > 0 || preferredReadReplica >= 0 || divergingEpoch.epoch >= 0;
 }
 
-/** Prefers the topic name: if the request used a name, the response has both the name and the id. */
+/**
+ * Returns a partition's key in the session. The topic name is preferred to the id: if the request used a
+ * name, the response has both.
+ */
 function keyOf(topic: string | undefined, topicId: string, partition: number): string {
   return `${topic || topicId} ${partition}`;
 }

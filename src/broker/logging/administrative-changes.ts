@@ -56,7 +56,10 @@ function resourceOf(
   return { resourceType: on, resource: name ?? '' };
 }
 
-/** Undefined if every part was rejected, or if the result lists nothing that was affected. */
+/**
+ * Returns the outcome to record in the audit log. Returns undefined if every part of the result was rejected,
+ * or if the result lists nothing that was affected.
+ */
 function outcomeOf(result: Fields): Change['outcome'] | undefined {
   if (result.errorCode === ERROR_CODE.REQUEST_TIMED_OUT) return 'unknown';
   if (result.errorCode) return undefined;

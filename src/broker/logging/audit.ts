@@ -20,7 +20,7 @@ export interface Action {
 export interface Change extends Action {
   /** The part of the request that describes the change. */
   readonly detail?: unknown;
-  /** `unknown` if the request timed out: the change may still have been made. */
+  /** The outcome is `unknown` if the request timed out, because the change may still have been made. */
   readonly outcome: 'done' | 'unknown';
 }
 

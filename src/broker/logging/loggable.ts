@@ -1,10 +1,10 @@
 /** Sanitizes request fields for logging: it truncates them and removes secrets. */
 
-/** Longer than a topic name, and than nearly every principal. */
+/** Logged strings are truncated to this length, which fits any topic name and nearly every principal. */
 const STRING_LENGTH_MAX = 300;
 /** The maximum number of values in one log line, including nested ones. */
 const VALUES_MAX = 100;
-/** Configs with such names hold credentials, in Kafka and in the tools around it. */
+/** Matches the names of configs that hold credentials in Kafka and related tools. */
 const SECRET_NAME = /password|secret|jaas|\.key$/i;
 
 /** Returns a copy in which long strings and lists are truncated, and bytes (salts, keys) are left out. */
