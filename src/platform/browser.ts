@@ -1,4 +1,4 @@
-/** The Clock, Timers and Random ports for a browser page or worker. */
+/** Implements the Clock, Timers and Random interfaces for a browser page or worker. */
 
 import type { Clock, Random, Timers } from './ports.ts';
 import { unfaked } from './time/unfaked.ts';

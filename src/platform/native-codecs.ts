@@ -14,7 +14,7 @@ export interface BoundedCompressor extends Compressor {
 }
 
 export interface PlainCompressor extends Compressor {
-  /** The caller must have checked the decompressed size. */
+  /** Decompresses without a size limit, so the caller must check the decompressed size first. */
   uncompress(bytes: Uint8Array): Uint8Array;
 }
 
@@ -33,7 +33,7 @@ export async function nativeGzip(): Promise<BoundedCompressor> {
   };
 }
 
-/** Undefined before Node.js 22.15. */
+/** Loads the zstd codec of `node:zlib`. Returns undefined before Node.js 22.15, which added that codec. */
 export async function nativeZstd(): Promise<BoundedCompressor | undefined> {
   const zlib: object = await import('node:zlib');
   if (!hasZstd(zlib)) return undefined;

@@ -30,7 +30,7 @@ export interface Timers {
 }
 
 export interface Random {
-  /** A float in [0, 1). */
+  /** Returns a random float in [0, 1). */
   float(): number;
   /** Returns `length` random bytes, suitable for identifiers. */
   bytes(length: number): Uint8Array;
@@ -53,7 +53,7 @@ export interface Digests {
 export interface CloseReason {
   readonly code: 'refused' | 'timeout' | 'closed' | 'reset' | 'protocol' | 'unreachable' | 'oversized';
   readonly message: string;
-  /** Set with `protocol` if this side received a message above its own `messageBytesMax`. */
+  /** True if this side received a message larger than its own `messageBytesMax`. `code` is then `protocol`. */
   readonly isOverLimit?: boolean;
 }
 
@@ -82,7 +82,7 @@ export interface MessageLimit {
 export interface Connection {
   /** The peer's address, for logs. */
   readonly remote: string;
-  /** Undefined on a connection without TLS. */
+  /** The TLS identity of the peer, or undefined on a connection without TLS. */
   readonly tls?: ConnectionTls | undefined;
   /** The node that the client requested in its URL (`?node=`), or undefined for any node. */
   readonly askedNodeId?: number | undefined;
@@ -127,7 +127,7 @@ export interface HttpRequest {
   readonly remote: string;
   /** Whether the request is protected against eavesdropping. */
   readonly isEncrypted: boolean;
-  /** Keyed by lower-case header name. */
+  /** The request headers, keyed by lower-case name. */
   readonly headers: Readonly<Record<string, string>>;
   /**
    * Reads the body; call it at most once. Resolves with an HTTP status instead if the body exceeds `bytesMax`
@@ -139,14 +139,14 @@ export interface HttpRequest {
 export interface HttpResponse {
   readonly status: number;
   readonly body: string | Uint8Array;
-  /** Defaults to plain text. */
+  /** The value of the Content-Type header. Defaults to plain text. */
   readonly contentType?: string;
   readonly headers?: Readonly<Record<string, string>>;
 }
 
 /** A socket that a listener has just accepted, before TLS, HTTP or any message. */
 interface AcceptedSocket {
-  /** Equals `remote` of the connection or HTTP requests on this socket. */
+  /** The peer's address. Connections and HTTP requests on this socket have the same `remote` value. */
   readonly remote: string;
   destroy(): void;
   onClose(fn: () => void): void;
@@ -156,7 +156,7 @@ export interface ListenOptions {
   /** The listener's name in the node's config. Defaults to the inter-node listener. */
   readonly name?: string;
   readonly host: string;
-  /** 0 picks a free port; read it back from `Listener.port`. */
+  /** The port to listen on. With 0, the system picks a free port, which `Listener.port` reports. */
   readonly port: number;
   readonly messageBytesMax: number;
   readonly connectionsMax: number;
@@ -174,7 +174,7 @@ export interface ListenOptions {
   onSocket?(socket: AcceptedSocket): void;
   /** Called when a connection is refused before it is established. */
   onRefused?(reason: 'connectionsMax' | 'origin'): void;
-  /** A peer or client connected; returns the handlers of its connection. */
+  /** Called when a node or client connects. Returns the handlers for the new connection. */
   onConnection(connection: Connection): ConnectionHandlers;
 }
 
@@ -187,8 +187,8 @@ export interface Listener {
 /** The client side of a network, which opens connections to `ws://host:port`. */
 export interface Dialer {
   /**
-   * Set if connections cannot detect a dead peer themselves, as in browsers. A client that awaits a response
-   * and receives nothing for this long sends a liveness probe.
+   * How long a client waits for a response without receiving anything before it sends a liveness probe. Set
+   * only if connections cannot detect a dead peer themselves, as in browsers.
    */
   readonly silenceMsMax?: number;
   connect(
@@ -241,9 +241,9 @@ export interface DiskSpace {
   readonly usableBytes: number;
 }
 
-/** A file is always opened for reading and writing. */
+/** Options for `Disk.open`. A file is always opened for both reading and writing. */
 export interface OpenOptions {
-  /** Creates an empty file when there is none. */
+  /** Whether to create the file if it does not exist. */
   readonly create?: boolean;
   /** A hint that most writes will use `writeDurably`, which makes those writes cheaper. */
   readonly durable?: boolean;
@@ -266,7 +266,10 @@ export interface Disk {
   /** Makes the creation, renaming and removal of a directory's entries durable. */
   syncDir(path: string): Promise<void>;
   space(path: string): Promise<DiskSpace>;
-  /** Identifies this boot of the machine. While it stays the same, the page cache has lost nothing. */
+  /**
+   * Returns an id that changes when the machine reboots. An unchanged id means that unsynced writes in the
+   * page cache have not been lost.
+   */
   bootId(): Promise<string>;
 }
 
@@ -303,7 +306,7 @@ export interface Logger {
 
 /** The declaration of a metric. docs/reference/metrics.md is generated from these declarations. */
 export interface Metric {
-  /** `odradek_..._<unit>`; counters end in `_total` (Prometheus' naming conventions). */
+  /** The metric name, in the form `odradek_..._<unit>`. By Prometheus convention, counters end in `_total`. */
   readonly name: string;
   readonly type: 'counter' | 'gauge' | 'histogram';
   /** The meaning of the metric, in one line. */
@@ -371,7 +374,7 @@ export interface Platform {
   /** The buffer pool for records read from disk for fetch responses. By default each node has its own. */
   readonly slabs?: Slabs;
   readonly logger: Logger;
-  /** If omitted, no metrics are recorded. */
+  /** The metrics recorder. If omitted, no metrics are recorded. */
   readonly meter?: Meter;
   /** Logs an invariant violation or a fatal disk error, and exits immediately without a graceful shutdown. */
   crash(error: Error): never;

@@ -7,7 +7,7 @@
  * slab is garbage-collected normally, so error paths need not release it.
  */
 
-/** Enough for the fetches of several consumers that catch up at once. */
+/** The maximum total size of idle buffers in the pool, enough for several consumers that catch up at once. */
 const FREE_BYTES_MAX = 16 * 2 ** 20;
 const FREE_SLABS_MAX = 64;
 const POISON_BYTE = 0xdb;

@@ -74,11 +74,11 @@ export interface Rule<Request = never, RequestPath = string, ResponsePath = stri
   readonly orOnCluster?: Operation;
   /** An operation on any one topic that also satisfies the rule. */
   readonly orOnAnyTopic?: Operation;
-  /** Restricts the rule to requests for which this returns true. */
+  /** If set, the rule applies only to requests for which this function returns true. */
   when?(request: Request): boolean;
 }
 
-/** The rules of an API; each of them must be met. */
+/** The authorization rules of an API. A request must satisfy all of them. */
 export type Access = 'everybody' | readonly Rule[];
 
 /** `Access` with field paths type-checked against the API's request and response. */

@@ -9,7 +9,7 @@ export type Versions = readonly [min: number, max: number];
 
 /** The versions of an API in Kafka's protocol. */
 interface KafkaVersions {
-  /** The versions that the declaration describes. */
+  /** The Kafka API versions that the request and response schemas cover. */
   readonly versions: Versions;
   /** The first version in the compact encoding, with tagged fields (KIP-482). */
   readonly flexible: number;
@@ -51,7 +51,10 @@ interface InKafka<Request, Response> {
   errorResponse(request: Complete<Request>, rejection: Rejection): Response | undefined;
 }
 
-/** Lists from which the broker removes duplicate names. Each path refers to the innermost list. */
+/**
+ * The paths of the message arrays from which the broker removes duplicate names. If arrays are nested, only
+ * the innermost array on the path is deduplicated.
+ */
 interface Distinct<RequestPath = string, ResponsePath = string> {
   /** Lists deduplicated in the request, so the handler sees only the first occurrence. */
   readonly request?: readonly RequestPath[];

@@ -26,7 +26,7 @@ export function readUint32(bytes: Uint8Array, position: number): number {
   return readInt32(bytes, position) >>> 0;
 }
 
-/** The result is rounded above 2^53, so the caller must check `Number.isSafeInteger`. */
+/** Reads an int64. The result is rounded above 2^53, so the caller must check `Number.isSafeInteger`. */
 export function readInt64(bytes: Uint8Array, position: number): number {
   return readInt32(bytes, position) * TWO_32 + readUint32(bytes, position + 4);
 }

@@ -3,7 +3,10 @@
  * last block with padding: one marker byte followed by zeros.
  */
 
-/** At least the sector size of any current disk. This value is part of the segment format. */
+/**
+ * The alignment of O_DIRECT writes, which is at least the sector size of any current disk. This value is part
+ * of the segment format.
+ */
 export const BLOCK_BYTES = 4096;
 /**
  * The first byte of padding. No batch starts with it, since offsets are never negative. Without a marker,

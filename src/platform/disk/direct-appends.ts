@@ -9,7 +9,10 @@ import { BLOCK_BYTES, blockEnd, blockStart, pad } from './blocks.ts';
 
 /** The cast adds the `maxByteLength` option from ES2024. */
 const ResizableBuffer = ArrayBuffer as new (bytes: number, o: { maxByteLength: number }) => ArrayBuffer;
-/** V8 page-aligns resizable buffers. If that ever changes, the kernel rejects the write with EINVAL. */
+/**
+ * A pool of page-aligned buffers, as O_DIRECT requires. It relies on V8 page-aligning resizable buffers. If
+ * that ever changes, the kernel rejects the write with EINVAL.
+ */
 const pages = new Slabs({ allocate: (bytes) => new ResizableBuffer(bytes, { maxByteLength: bytes }) });
 
 /**

@@ -11,7 +11,10 @@ interface FileSystemStats {
   readonly frsize?: number;
 }
 
-/** A `bsize` up to this is taken as the block size: the file systems that differ report a much larger one. */
+/**
+ * A `bsize` of at most one page is assumed to be the block size. File systems whose `bsize` is not their
+ * block size report a much larger value.
+ */
 const PAGE_BYTES = 4096;
 const STAT_TIMEOUT_MS = 2000;
 

@@ -68,8 +68,8 @@ class NodeFile implements DiskFile {
   #other: Promise<FileHandle | undefined> | undefined;
   #appends: DirectAppends | undefined;
   /**
-   * The file reopened with O_DIRECT. Without it, `#appends` writes through the page cache, still with
-   * padding.
+   * The file reopened with O_DIRECT. If undefined, `#appends` writes the same padded blocks through the page
+   * cache.
    */
   #direct: NodeFile | undefined;
 
@@ -110,7 +110,8 @@ class NodeFile implements DiskFile {
     try {
       await this.#appends.append(position, parts);
     } catch (error) {
-      // Some file systems accept the flag but reject the writes (open(2), "O_DIRECT").
+      // Some file systems accept O_DIRECT on open but reject the writes (see open(2)). Retry without the
+      // flag.
       if (!this.#direct || !(error instanceof DiskError) || error.code !== 'EINVAL') throw error;
       await this.#closeDirect();
       this.#appends = new DirectAppends(this);

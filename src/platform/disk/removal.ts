@@ -12,7 +12,10 @@ import { diskSpace } from './disk-space.ts';
 
 const STEP_BYTES = 2 ** 20;
 const STEP_DELAY_MS = 2;
-/** Each queued file holds a descriptor. Files beyond this limit are freed in one step. */
+/**
+ * The maximum number of unlinked files queued for gradual truncation, since each holds a descriptor. Files
+ * beyond this limit are freed in one step.
+ */
 const WAITING_MAX = (openFilesMax() ?? 1024) / 4;
 /** Below this much free space, files are freed in one step, because the logs may already be rejecting writes. */
 const LOW_SPACE = { bytes: 2 ** 32, share: 1 / 16 };
@@ -59,7 +62,7 @@ async function free(path: string, file: FileHandle): Promise<void> {
 
 async function shrink(path: string, file: FileHandle): Promise<void> {
   const { size, nlink } = await file.stat();
-  // The removal failed, or a backup holds a hard link to the file.
+  // Do not truncate a file that still has a name: the removal failed, or a backup holds a hard link to it.
   if (nlink > 0) return;
   const removedMs = performance.now();
   for (let left = size - STEP_BYTES; left > 0; ) {

@@ -2,7 +2,7 @@ import type { Disk, DiskFile } from '../ports.ts';
 import { blockingDisk } from './blocking-disk.ts';
 import { nodeDisk } from './node-disk.ts';
 
-/** Larger reads use the thread pool. */
+/** The size limit of a synchronous read. Larger reads use the thread pool. */
 const READ_BYTES_MAX = 2 ** 17;
 
 /** A call that takes longer than this is assumed to have missed the page cache. */

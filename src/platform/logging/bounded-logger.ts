@@ -36,7 +36,10 @@ function shortValue(value: unknown): unknown {
   return Object.assign(short, { name, stack: `${name}: ${short.message}${frames}` });
 }
 
-/** Also checks the error's properties and causes, since they are logged too and may contain client input. */
+/**
+ * Returns whether an error can be logged without truncation. Its properties and causes are checked too, since
+ * they are also logged and may contain client input.
+ */
 function isShort(error: Error): boolean {
   const texts = [error.message, ...Object.values(error)];
   if (texts.some((text) => typeof text === 'string' && text.length > TEXT_LENGTH_MAX)) return false;

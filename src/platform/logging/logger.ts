@@ -5,7 +5,7 @@ import { LogOutput } from './log-output.ts';
 
 export interface LoggerOptions {
   readonly level: Level | 'silent';
-  /** Fields of every line, e.g. the node id. */
+  /** Fields added to every log line, such as the node id. */
   readonly fields?: object;
   /** The stream that lines are written to; the standard output by default. */
   readonly stream?: DestinationStream;

@@ -31,7 +31,7 @@ export class PartitionLogAggregator {
     this.#logger.debug(fields, message);
   }
 
-  /** Logs the lines. Call it once all partitions were added. */
+  /** Writes the aggregated log lines. Call this method after all partitions have been added. */
   end(): void {
     for (const { level, fields, message, partitions } of this.#lines.values())
       this.#logger[level](partitions === 1 ? fields : { ...fields, partitions }, message);

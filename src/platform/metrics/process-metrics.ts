@@ -80,7 +80,7 @@ const DISK_TIMEOUT_MS = 500;
 const NANOSECONDS_PER_SECOND = 1e9;
 const PERCENTILES = [50, 90, 99];
 
-/** Shared by all nodes in this process, since they share the event loop. */
+/** The event loop delay monitor. All nodes in this process share it, since they share the event loop. */
 let loopDelay: IntervalHistogram | undefined;
 
 /** Registers the process metrics, which are collected at scrape time. */

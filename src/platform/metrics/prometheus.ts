@@ -53,7 +53,7 @@ export class PrometheusMeter implements Meter {
     return this.#clock.monotonicMs() / 1000;
   }
 
-  /** Concurrent calls share one scrape. */
+  /** Collects all metrics and renders them as text. Concurrent calls share one scrape. */
   scrape(): Promise<Scraped> {
     this.#inFlight ??= this.#scrape().finally(() => {
       this.#inFlight = undefined;
@@ -84,7 +84,10 @@ export class PrometheusMeter implements Meter {
 class Family {
   readonly #metric: Metric;
   readonly #children = new Map<string, { readonly labels: string; readonly child: Child }>();
-  /** The first `#count` entries belong to the current scrape, and the rest to the previous one. */
+  /**
+   * The series that collectors reported. The first `#count` entries belong to the current scrape, and the
+   * rest to the previous scrape.
+   */
   readonly #sampled: Sampled[] = [];
   #count = 0;
 

@@ -10,10 +10,7 @@ import type { BackgroundThread } from '../ports.ts';
 
 type Reply = { readonly response: unknown } | { readonly failure: string };
 
-/**
- * Starts a worker thread that runs the script at `path`, which must install a handler with the function
- * below.
- */
+/** Starts a worker thread that runs the script at `path`. The script must call `serveThreadRequests`. */
 export function startBackgroundThread(path: string): BackgroundThread {
   const worker = new Worker(path);
   worker.unref();

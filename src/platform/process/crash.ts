@@ -15,7 +15,7 @@ const CRASH_EXIT_CODE = SIGNALLED + 6;
 export function nodeCrash(logger: Logger): Platform['crash'] {
   return (error) => {
     try {
-      // Logs wrap disk errors to add the directory, so check the cause as well.
+      // The storage layer wraps a `DiskError` to add the log directory, so check the cause as well.
       const isDisk = [error, error.cause].some((each) => each instanceof DiskError);
       logger.error(
         { err: error },

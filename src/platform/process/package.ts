@@ -19,7 +19,7 @@ export function packageVersion(): string {
   try {
     return String(JSON.parse(readFileSync(join(packageRoot, MANIFEST), 'utf8')).version);
   } catch {
-    // The code has been bundled into another application.
+    // package.json is missing if this code has been bundled into another application.
     return 'unknown';
   }
 }

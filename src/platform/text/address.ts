@@ -42,7 +42,7 @@ export function canonicalAddress(address: string): string {
   return halves?.flatMap((half) => [half >> 8, half & 0xff]).join('.') ?? shortest;
 }
 
-/** A canonical IPv6 address as Java writes it, without `::`. */
+/** Expands the `::` in a canonical IPv6 address to zero groups, which is how Java formats addresses. */
 export function uncompressedAddress(address: string): string {
   if (!address.includes('::')) return address;
   const [head = [], tail = []] = address.split('::').map((half) => half.split(':').filter(Boolean));

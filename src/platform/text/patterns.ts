@@ -9,13 +9,19 @@ import { RE2JSException, RE2Set } from 're2js';
 /** The default of `limits.regexSizeMax`. */
 export const REGEX_SIZE_MAX = 10_000;
 
-/** The DFA memory allowed per unit of the size limit, which gives 10 MB at the default limit. */
+/** The memory that RE2's DFA may use per unit of `limits.regexSizeMax`: 10 MB in total at the default limit. */
 const AUTOMATON_BYTES_PER_UNIT = 1024;
-/** A character class compiles to one instruction, but a long class costs as much as several. */
+/**
+ * Each run of this many characters in a character class adds 1 to the estimated pattern size. A class
+ * compiles to one instruction, but a long class costs as much as several.
+ */
 const RANGES_PER_UNIT = 24;
-/** `\pL` expands to about 700 character ranges. */
+/** The estimated size of a Unicode class such as `\pL`, which expands to about 700 character ranges. */
 const UNICODE_CLASS_SIZE = 32;
-/** To ignore case, the compiler visits every character of a range, up to 125,000 of them. */
+/**
+ * The estimated size of a non-ASCII range in a case-insensitive pattern. The compiler visits every character
+ * of such a range, up to 125,000 of them.
+ */
 const FOLDED_RANGE_SIZE = 2000;
 
 /** A regular expression is invalid, or too expensive to compile or to match. */
@@ -79,7 +85,7 @@ export function compilePattern(
 const TOKEN =
   /\\Q(?<quoted>.*?)(?:\\E|$)|(?<set>\[\^?\]?(?:\[:\^?[a-z]+:\]|\\.|[^\]\\])*\]?)|\\[pPx]\{[^}]*\}?|\\[pP]?.|\{(?<min>\d+)(?:,(?<max>\d*))?\}|(?<flags>\(\?[a-zA-Z-]*\))|./gs;
 
-/** Estimates the instructions that a pattern compiles to, without expanding it. It need not be valid. */
+/** Estimates the number of RE2 instructions that a pattern compiles to. Invalid patterns are accepted. */
 export function expandedSize(pattern: string): number {
   const mayIgnoreCase = /\(\?[a-zU-]*i/.test(pattern);
   /** The size so far of each enclosing group. */

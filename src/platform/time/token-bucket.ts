@@ -21,7 +21,7 @@ export class TokenBucket {
     return this.#tokens >= 0 ? 0 : (-this.#tokens * 1000) / ratePerSec;
   }
 
-  /** Takes one token if there is one. */
+  /** Consumes one token and returns true, or returns false if no token is available. */
   tryTake(ratePerSec: number, nowMs: number): boolean {
     this.take(0, ratePerSec, nowMs);
     if (this.#tokens < 1) return false;
@@ -29,7 +29,7 @@ export class TokenBucket {
     return true;
   }
 
-  /** The time of the last use. */
+  /** The time of the last call to `take` or `tryTake`. */
   get usedAtMs(): number {
     return this.#atMs;
   }

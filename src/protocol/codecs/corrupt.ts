@@ -5,7 +5,7 @@ export function corrupt(what: string): RecordBatchError {
   return new RecordBatchError('corrupt', `the records cannot be decompressed: ${what}`);
 }
 
-/** The input may be valid, but it decompresses to more than the caller allows. */
+/** Thrown when input, which may be valid, decompresses to more bytes than the caller allows. */
 export class DecompressionLimitError extends RecordBatchError {}
 
 /** Returns the error for a batch that exceeds the decompressed size limit. */

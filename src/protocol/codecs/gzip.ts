@@ -1,4 +1,4 @@
-/** gzip in JavaScript. */
+/** The gzip codec, implemented in JavaScript. */
 
 import { Gunzip, gzipSync } from 'fflate';
 import type { Codec } from '../compression.ts';

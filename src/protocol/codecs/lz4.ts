@@ -11,7 +11,7 @@ import { read32 } from './read32.ts';
 /** A native implementation that compresses and decompresses whole frames. */
 export interface Lz4Frames {
   compress(bytes: Uint8Array): Uint8Array;
-  /** Decompresses one frame, which has been checked before. */
+  /** Decompresses one LZ4 frame, which the caller must have validated. */
   uncompress(frame: Uint8Array): Uint8Array;
 }
 
@@ -24,12 +24,15 @@ const FLAG = {
   contentChecksum: 0x04,
   dictionary: 0x01,
 };
-/** The id of 64 KiB among the block sizes that a header can announce. Java's client writes this size too. */
+/** The code for a 64 KiB block size in an LZ4 frame header. Kafka's Java client uses the same size. */
 const BLOCK_BYTES_ID = 4;
 const BLOCK_BYTES = 65_536;
 const RAW_BLOCK = 0x8000_0000;
 const CHECKSUM_BYTES = 4;
-/** See `ChargeOverhead`. */
+/**
+ * The fixed cost of decoding an LZ4 frame or block, charged in bytes to the decompression budget (see
+ * `ChargeOverhead`).
+ */
 const OVERHEAD_BYTES = { frame: 8192, block: 64 };
 
 interface Block {
@@ -42,7 +45,7 @@ interface Frame {
   readonly start: number;
   readonly end: number;
   readonly blocks: readonly Block[];
-  /** A block's matches may reach back into the frame's earlier blocks. */
+  /** True if back-references in a block may point into earlier blocks of the frame. */
   readonly isLinked: boolean;
   readonly contentBytes: number;
 }

@@ -79,7 +79,7 @@ function littleEndian(bytes: Uint8Array, at: number, count: number): number {
   return value;
 }
 
-/** A copy may overlap its own output, which encodes a repeating run. */
+/** Expands a Snappy back-reference. The source may overlap the output, which encodes a repeating run. */
 function copyWithin(out: Uint8Array, at: number, offset: number, count: number): void {
   if (offset >= count) {
     out.copyWithin(at, at - offset, at - offset + count);
