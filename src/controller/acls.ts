@@ -67,7 +67,10 @@ export function deleteAcls(
  */
 const SCANS_MAX = 20;
 
-/** Returns a function that finds the entries which a filter may match. It throws once a request has scanned too many. */
+/**
+ * Returns a function that finds the ACLs that a filter may match. The function throws once the filters of one
+ * request have scanned too many ACLs.
+ */
 function aclFinder({ acls }: MetadataImage): (filter: AclFilter) => readonly AclImage[] {
   const all = [...acls.values()];
   const byName = groupBy(all, ({ resourceName }) => resourceName);

@@ -39,7 +39,7 @@ export function alterBroker(draft: Draft, brokerName: string, changes: readonly 
   else draft.note({ brokerId, configs }, 'Altered the configs of a broker');
 }
 
-/** Sets these configs, and resets all others. */
+/** Sets the given dynamic configs of a broker and deletes all of its other dynamic configs. */
 export function replaceBroker(draft: Draft, brokerName: string, configs: readonly NewConfig[]): void {
   const before = draft.image.brokerConfigs.get(idOf(brokerName));
   const removed = [...(before?.keys() ?? [])].filter((own) => !configs.some(({ name }) => name === own));

@@ -50,13 +50,13 @@ export class Brokers {
   readonly #featureLevels: FeatureLevels;
   readonly #clusterId: string;
   /**
-   * A metadata log index per broker id. A fenced broker must apply that entry before it is unfenced. In a
-   * controlled shutdown, all other brokers must apply it before the broker may exit.
+   * Maps a broker id to a metadata log index. A fenced broker must apply the entry at that index before it is
+   * unfenced. In a controlled shutdown, all other brokers must apply the entry before the broker may exit.
    */
   readonly #requiredIndexes = new Map<number, number>();
   /** The last applied index when this controller became active. It covers all changes by earlier controllers. */
   readonly #activationIndex: number;
-  /** Registered brokers that have not yet sent this controller a heartbeat. */
+  /** The ids of the registered brokers that have not yet sent this controller a heartbeat. */
   readonly #awaitingHeartbeat: Set<number>;
   /** The machine name that each broker reports in its heartbeats, by broker id. */
   readonly #machines = new Map<number, string | null>();
@@ -175,8 +175,8 @@ export class Brokers {
   }
 
   /**
-   * Stores the reported machine names. It checks all brokers, because the feature level may have just been
-   * raised.
+   * Writes the machine names that brokers reported in heartbeats to the metadata log. All brokers are
+   * checked, because the cluster may have just reached the feature level that allows storing these names.
    */
   #recordMachines(draft: Draft): void {
     if (draft.image.featureLevel < FEATURE_LEVEL.machines) return;
@@ -242,11 +242,15 @@ export class Brokers {
    * would block this node and its Raft followers long enough to miss quorum heartbeats.
    */
   #electMissing(draft: Draft): void {
-    // A draft may never be appended, so the flag is cleared only when a pass finds nothing to elect.
+    // The election records may never reach the metadata log, so `#mayLackLeaders` is cleared only when a pass
+    // finds no leader to elect.
     this.#mayLackLeaders = electMissingLeaders(draft, ELECTIONS_MAX) > 0;
   }
 
-  /** Continues the elections that exceeded `ELECTIONS_MAX` in an earlier entry. */
+  /**
+   * Elects leaders for partitions that are still leaderless because one Raft entry holds at most
+   * `ELECTIONS_MAX` elections.
+   */
   electMissing(image: MetadataImage): Draft {
     const draft = new Draft(image);
     if (this.#mayLackLeaders) this.#electMissing(draft);
@@ -278,13 +282,19 @@ export class Brokers {
   }
 }
 
-/** A new directory id means that the broker lost all data. An unclean shutdown may have lost unsynced writes. */
+/**
+ * Determines how much data a restarted broker has lost. A new directory id means that it lost all data. An
+ * unclean shutdown may have lost unsynced writes.
+ */
 function lossOf(before: BrokerImage, request: BrokerRegistrationRequest): Loss {
   if (before.directoryId !== request.directoryId) return 'all';
   return request.cleanShutdown ? 'none' : 'unsynced';
 }
 
-/** A broker in controlled shutdown must register again, so that a late heartbeat cannot unfence it (KIP-841). */
+/**
+ * True if a heartbeat may unfence the broker. A broker in controlled shutdown must register again first, so
+ * that a late heartbeat cannot unfence it (KIP-841).
+ */
 function mayUnfence(broker: BrokerImage, { wantFence, wantShutDown }: BrokerHeartbeatRequest): boolean {
   return broker.fenced && !broker.inControlledShutdown && !wantFence && !wantShutDown;
 }

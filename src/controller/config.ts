@@ -6,17 +6,23 @@ export interface ControllerConfig {
    * excluded.
    */
   readonly brokerSessionTimeoutMs: number;
-  /** The interval at which sessions are checked. */
+  /** The interval at which the controller checks for expired broker sessions. */
   readonly tickMs: number;
   /** The interval at which leaders are moved back to the preferred replicas. */
   readonly leaderRebalanceIntervalMs: number;
-  /** The maximum number of leaders moved back in one batch. The next batch follows half a second later. */
+  /**
+   * The maximum number of partitions whose leadership returns to the preferred replica in one batch. The next
+   * batch follows half a second later.
+   */
   readonly leaderRebalancePartitionsMax: number;
   /** The partition count of a new topic when the request specifies -1. */
   readonly defaultPartitions: number;
   /** The replication factor of a new topic when the request specifies -1. */
   readonly defaultReplicationFactor: number;
-  /** `min.insync.replicas` of a topic that is created without it. Kafka's own default of 1 is not stored. */
+  /**
+   * The `min.insync.replicas` given to a new topic that does not set this config. A value of 1, which is
+   * Kafka's default, is not stored in the topic's configs.
+   */
   readonly defaultMinInsyncReplicas: number;
   /** The maximum number of partitions that one request may create. */
   readonly partitionsPerRequestMax: number;
@@ -27,9 +33,9 @@ export interface ControllerConfig {
   readonly partitionsMax: number;
   /** The number of producer ids that a broker gets at once. */
   readonly producerIdBlockLength: number;
-  /** The maximum number of requests waiting for their entries to commit. */
+  /** The maximum number of requests that may wait for their metadata log entries to commit. */
   readonly pendingRequestsMax: number;
-  /** A request fails with REQUEST_TIMED_OUT if its entry is not committed within this time. */
+  /** A request fails with REQUEST_TIMED_OUT if its metadata log entry is not committed within this time. */
   readonly requestTimeoutMs: number;
 }
 

@@ -11,7 +11,7 @@ import {
   partitionChanges,
 } from './partition-changes.ts';
 
-/** Logs and counts the decisions of the active controller, once they are appended. */
+/** Writes log messages and updates metrics for the changes that the controller appends to the metadata log. */
 export class ControllerEvents {
   readonly #logger: Logger;
   readonly #elections: ReadonlyMap<ElectionKind, Counter>;

@@ -1,7 +1,8 @@
 /**
- * The controller's I/O shell. It keeps the speculative image, proposes the core's decisions as Raft entries,
- * and responds once they are committed. Every node has a controller, but only the Raft leader's is active.
- * The others reject every request with NOT_CONTROLLER.
+ * Connects `ControllerCore` to Raft. The controller keeps the speculative image (the metadata including
+ * uncommitted changes), proposes each change as a Raft entry, and responds once the entry is committed. Every
+ * node has a controller, but only the Raft leader's is active. The others reject every request with
+ * NOT_CONTROLLER.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
@@ -29,9 +30,12 @@ export interface ControllerShellOptions {
   readonly propose: (payload: Uint8Array) => number;
   /** Resolves if this node was still the Raft leader at the time of the call, and rejects otherwise. */
   readonly confirmLeadership: () => Promise<void>;
-  /** The id of the cluster; known once there is a leader. */
+  /** Returns the cluster id, which is known once the quorum has elected a leader. */
   readonly clusterId: () => string;
-  /** The ids of the quorum's voters. The feature level is raised only when they support it too. */
+  /**
+   * Returns the ids of the Raft voters. The feature level is raised only when all voters support the new
+   * level.
+   */
   readonly voterIds?: () => readonly number[];
   readonly clock: Clock;
   readonly timers: Timers;
@@ -68,7 +72,8 @@ export class Controller {
   constructor(options: ControllerShellOptions) {
     this.#options = options;
     const config = { ...CONTROLLER_DEFAULTS, ...options.config };
-    // Sessions are checked tick by tick, so several ticks have to fit into one session.
+    // Broker sessions are checked once per tick, so the tick interval is at most a quarter of the session
+    // timeout.
     this.#config = { ...config, tickMs: Math.min(config.tickMs, config.brokerSessionTimeoutMs / 4) };
     this.#events = new ControllerEvents(options.logger, options.meter);
     this.#leadership = new Leadership({
@@ -124,7 +129,8 @@ export class Controller {
     const { term } = this.#leadership;
     if (!term) return;
     term.applied = image;
-    // All appended entries are committed, so the two images are equal and can share one object.
+    // All appended entries are committed, so the speculative and applied images are equal and can share one
+    // object.
     if (image.index >= term.speculative.index) term.speculative = image;
     term.pending.applied(image.index);
   }
@@ -160,7 +166,10 @@ export class Controller {
     return this.#attempt(() => this.#options.confirmLeadership());
   }
 
-  /** A linearizable read: resolves with everything that was committed before this call. */
+  /**
+   * Performs a linearizable read: resolves with a metadata image that has every change committed before this
+   * call.
+   */
   async read(): Promise<MetadataImage> {
     await this.confirm();
     return this.#leadership.requireTerm().applied;
@@ -199,7 +208,7 @@ export class Controller {
     this.#act(({ core, speculative }) => core.tick(speculative, nowMs));
   }
 
-  /** Makes and appends a decision that has no request waiting for it. */
+  /** Appends a metadata change that the controller initiates itself, so no request waits for the result. */
   #act(decide: (term: Term) => Draft): void {
     const done = this.#attempt((term) => {
       const draft = decide(term);
@@ -212,7 +221,10 @@ export class Controller {
     );
   }
 
-  /** Runs a decision. Expected errors reject the promise. Any other error is a bug and exits the process. */
+  /**
+   * Calls `run` with the state of the current Raft term. A `KafkaError` or `ProtocolError` rejects the
+   * promise. Any other error is a bug and exits the process.
+   */
   #attempt<T>(run: (term: Term) => Promise<T>): Promise<T> {
     try {
       return run(this.#leadership.requireTerm());
@@ -243,7 +255,7 @@ export class Controller {
     });
   }
 
-  /** Proposes the records of a draft as one entry; returns its index. */
+  /** Proposes the records of `draft` as one Raft entry and returns the index of that entry. */
   #append(term: Term, draft: Draft): number {
     const index = this.#proposeEntry(encodeRecords(draft.records, draft.image.featureLevel));
     if (!this.#leadership.isCurrent(term)) throw new UnknownOutcomeError();

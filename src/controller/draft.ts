@@ -1,12 +1,13 @@
 /**
- * A draft collects the records of one controller decision on top of the speculative image. Each record is
- * applied immediately, so later steps of the decision see it. A draft has no effect until it is proposed.
+ * A draft collects the metadata records of one controller operation. Each record is applied immediately to
+ * the draft's own metadata image, so later steps of the operation see it. A draft has no effect on the
+ * cluster until it is proposed as a Raft entry.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 
-/** A log line that is written once the draft is proposed. */
+/** A message that is logged once the draft's records have been appended to the metadata log. */
 export interface Note {
   readonly fields: object;
   readonly message: string;
@@ -45,7 +46,8 @@ function withRecords(image: MetadataImage, records: readonly MetadataRecord[], i
 }
 
 /**
- * The records to append and the response to send once they commit. `reply` receives the index of their entry.
+ * The result of handling a controller request: the metadata records to append and the response to send once
+ * they commit. `reply` receives the index of the log entry that holds the records.
  */
 export interface Decision<Response> {
   readonly draft: Draft;

@@ -44,8 +44,8 @@ export class FeatureLevels {
   }
 
   /**
-   * Returns the nodes that must be upgraded before the level can rise. Empty if no node supports a newer
-   * version.
+   * Returns the nodes that must be upgraded before the feature level can rise. The list is empty if no node
+   * supports a newer protocol version.
    */
   heldBackBy(image: MetadataImage): number[] {
     const { featureLevel } = image;

@@ -17,8 +17,8 @@ export function alterPartition(
   request: AlterPartitionRequest,
 ): Decision<AlterPartitionResponse> {
   brokerOfEpoch(image, request.brokerId, request.brokerEpoch);
-  // Push all changes at once, because each push copies the partition arrays of its topics and a restarted
-  // broker joins thousands of ISRs.
+  // Collect the changes and add them to the draft in one call. Each call copies the partition arrays of the
+  // affected topics, and a restarted broker joins thousands of ISRs.
   const changes = new Map<PartitionImage, RecordOf<'Partition'>>();
   const topics = request.topics.map(({ topicId, partitions }) => ({
     topicId,

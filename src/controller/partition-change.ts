@@ -19,13 +19,15 @@ export type Assignment = Pick<PartitionImage, 'replicas' | 'reassignment'>;
 
 /** The desired state of a partition and the constraints on electing its leader. */
 export interface PartitionGoal {
-  /** Shows which brokers are alive and which replicas are corrupt. */
+  /** The cluster metadata, used to check which brokers are alive and which replicas are corrupt. */
   readonly image: MetadataImage;
   /** The desired ISR. If no leader can be elected, `leaderlessIsr` determines the ISR instead. */
   readonly isr: readonly number[];
-  /** A replica outside the desired ISR that may have lost records that it acknowledged. */
+  /**
+   * The broker id of a replica that may have lost records that it acknowledged. It is not in the desired ISR.
+   */
   readonly lost?: number;
-  /** `min.insync.replicas`, which may exceed the number of replicas. */
+  /** The topic's `min.insync.replicas`, which may exceed the number of replicas. */
   readonly minIsr: number;
   /** A live broker that must give up leadership. */
   readonly leaving?: number;
@@ -43,8 +45,8 @@ interface Election {
 }
 
 /**
- * Returns the record that moves a partition to the goal and the given assignment, or `undefined` if nothing
- * changes.
+ * Returns the metadata record that moves a partition to the desired state (`goal`) and replica assignment, or
+ * `undefined` if nothing changes.
  */
 export function changePartition(
   before: PartitionImage,
@@ -74,7 +76,9 @@ function withReplicas(partition: PartitionImage, { replicas, reassignment }: Ass
   };
 }
 
-/** Brings the leader, the ISR and the ELR as near to the goal as the partition's replicas allow. */
+/**
+ * Computes the leader, ISR and ELR that come as close to the desired state as the partition's replicas allow.
+ */
 function advance(before: PartitionImage, wanted: PartitionGoal): PartitionImage {
   const isReplica = (id: number) => before.replicas.includes(id);
   const minIsr = Math.min(wanted.minIsr, replicationFactorOf(before));
@@ -104,7 +108,7 @@ function completeReassignment(partition: PartitionImage, goal: PartitionGoal): P
   return completed.leader === NO_LEADER ? partition : completed;
 }
 
-/** Makes `leader`, a member of the ISR, the leader. */
+/** Returns the record that transfers partition leadership to broker `leader`, which must be in the ISR. */
 export function moveLeader(before: PartitionImage, leader: number): PartitionRecord {
   return partitionRecord(before, { ...before, leader });
 }

@@ -10,13 +10,16 @@ import type { MetadataRecord } from '../metadata/records.ts';
 export const ELECTION_KINDS = ['first', 'failover', 'preferred', 'same', 'moved', 'unclean', 'none'] as const;
 export type ElectionKind = (typeof ELECTION_KINDS)[number];
 
-/** The effect of a decision on one partition, for logs and metrics. */
+/** Describes how a metadata record changed one partition, for logs and metrics. */
 export interface PartitionChange {
-  /** Undefined when the leader epoch is unchanged. */
+  /** The kind of leader election, or undefined if the leader epoch is unchanged. */
   readonly election: ElectionKind | undefined;
   readonly isrShrank: boolean;
   readonly isrGrew: boolean;
-  /** Undefined when neither a reassignment nor the replicas changed. */
+  /**
+   * The change in the partition's reassignment, or undefined if neither the reassignment nor the replicas
+   * changed.
+   */
   readonly reassignment: 'began' | 'completed' | 'cancelled' | undefined;
   readonly before: PartitionImage | undefined;
   readonly after: PartitionImage;
@@ -24,8 +27,8 @@ export interface PartitionChange {
 
 /** Extracts the elections and ISR changes from a list of records, in order. */
 export function partitionChanges(base: MetadataImage, records: readonly MetadataRecord[]): PartitionChange[] {
-  // Indexed by topic id and then partition, because building a string key per partition would dominate the
-  // cost.
+  // `newest` holds the latest state of each partition. It is indexed by topic id and then by partition,
+  // because building a string key per partition would dominate the cost.
   const newest = new Map<string, PartitionImage[]>();
   const changes: PartitionChange[] = [];
   for (const record of records) {

@@ -13,7 +13,9 @@ import type { RecordOf } from '../metadata/records.ts';
 import type { Draft } from './draft.ts';
 import { changePartition, fenceChanges, type PartitionGoal } from './partition-change.ts';
 
-/** Returns the default goal: keep the live ISR members, and keep the current leader if possible. */
+/**
+ * Returns a partition's default desired state: keep the live ISR members, and the current leader if possible.
+ */
 export function goalOf(image: MetadataImage, topic: TopicImage, partition: PartitionImage): PartitionGoal {
   return {
     image,

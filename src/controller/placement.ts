@@ -10,7 +10,7 @@ import { type MetadataImage, targetReplicasOf } from '../metadata/image.ts';
 export interface UsableBroker {
   readonly id: number;
   readonly rack: string | null;
-  /** The machine's name within the rack, or null if the broker has a machine to itself. */
+  /** The name of the broker's machine within its rack, or null if the broker does not share a machine. */
   readonly machine: string | null;
 }
 
@@ -21,7 +21,7 @@ export interface PlacementRequest {
   readonly replicationFactor: number;
   /** The replicas of the topic's existing partitions. */
   readonly existingReplicas: readonly (readonly number[])[];
-  /** Leaders and replicas per broker in the whole cluster, this topic included. */
+  /** The number of preferred leaders and replicas on each broker across all topics, keyed by broker id. */
   readonly clusterLoad: ReadonlyMap<number, Load>;
   /** A random number in [0, 1) that breaks ties between equally loaded brokers. */
   readonly start: number;
@@ -38,8 +38,8 @@ interface Candidate extends UsableBroker {
   readonly inTopic: Load;
   readonly inCluster: Load;
   /**
-   * Counts, per leader id, the partitions with this broker as second replica. Keeping these even spreads the
-   * load after a failover.
+   * The number of partitions that have this broker as their second replica, keyed by the id of their leader.
+   * Keeping these counts even spreads the load when a leader fails.
    */
   readonly secondReplicaCounts: Map<number, number>;
 }
@@ -130,14 +130,17 @@ function count(replicas: readonly (Candidate | undefined)[], load: (candidate: C
   });
 }
 
-/** Preferred leaders and replicas per broker. */
+/** Counts the preferred leaders and replicas on each broker, keyed by broker id. */
 export function clusterLoadOf(image: MetadataImage): Map<number, Load> {
   const loads = new Map<number, Load>();
   for (const { partitions } of image.topics.values()) addLoad(loads, partitions.map(targetReplicasOf));
   return loads;
 }
 
-/** Adds partitions, each given by its replicas, the preferred leader first. */
+/**
+ * Adds partitions to the per-broker counts in `loads`. Each partition is a list of broker ids, with the
+ * preferred leader first.
+ */
 export function addLoad(loads: Map<number, Load>, partitions: readonly (readonly number[])[]): void {
   for (const replicas of partitions) {
     replicas.forEach((id, i) => {

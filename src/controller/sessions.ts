@@ -9,22 +9,23 @@
 
 interface Session {
   brokerEpoch: number;
-  /** The controller's running time at the broker's last contact. */
+  /** The time of the broker's last contact, measured on a clock that excludes stalls of the controller. */
   lastContactMs: number;
   /** The last metadata entry that the broker applied. */
   metadataIndex: number;
   /**
-   * Heartbeats awaiting a response. The broker cannot send another meanwhile, so its session must not expire.
+   * The number of the broker's heartbeats that await a response. The broker cannot send another heartbeat
+   * while it waits, so its session must not expire.
    */
   heldHeartbeats: number;
 }
 
 /**
- * The minimum session time left to the previous controller. If it is alive, this is enough for it to discover
- * the new controller and send a heartbeat.
+ * After a controller failover, the broker session of the previous controller's node lasts at least this long.
+ * A live node needs this time to discover the new controller and send a heartbeat.
  */
 const FAILOVER_GRACE_MS = 300;
-/** A tick that comes later than this many intervals after the one before counts as a stall. */
+/** A gap between two timer ticks that is longer than this many tick intervals counts as a controller stall. */
 const TICKS_PER_STALL = 2;
 
 export class BrokerSessions {
@@ -78,8 +79,8 @@ export class BrokerSessions {
   }
 
   /**
-   * Shortens the previous leader's session by the time it has been silent. At least `FAILOVER_GRACE_MS` remain,
-   * because the silence may have been caused by a pause of this node.
+   * Shortens the broker session of the previous Raft leader by the time since its last message. At least
+   * `FAILOVER_GRACE_MS` remain, because the silence may have been caused by a pause of this node.
    */
   wasSilent(brokerId: number, silentMs: number): void {
     const session = this.#sessions.get(brokerId);

@@ -1,4 +1,4 @@
-/** Creating and deleting topics, and adding partitions to them. */
+/** Handles CreateTopics, DeleteTopics and CreatePartitions. */
 
 import { type MetadataImage, type TopicImage, targetReplicasOf } from '../metadata/image.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
@@ -21,7 +21,10 @@ import { configRecord, withDefaults } from './topic-configs.ts';
 
 type NewTopic = CreateTopicsRequest['topics'][number];
 
-/** Nondeterministic inputs that the caller supplies so that the core stays pure: random values and the time. */
+/**
+ * The random values and the time for one request. The caller supplies them so that `ControllerCore` stays
+ * deterministic.
+ */
 export interface Entropy {
   readonly topicIds: readonly string[];
   /** A random number in [0, 1) that breaks ties in replica placement. */

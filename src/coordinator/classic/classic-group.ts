@@ -51,8 +51,8 @@ export class ClassicGroup {
   /** The deadline for members to send JoinGroup or SyncGroup in the current rebalance. */
   #deadlineMs = Number.POSITIVE_INFINITY;
   /**
-   * Set during the initial rebalance delay: its latest end, and whether a member joined since it was last
-   * extended.
+   * The state of the initial rebalance delay while it runs. `endMs` is the limit up to which the delay can be
+   * extended, and `hasNewMember` is true if a member has joined since the last extension.
    */
   #initialDelay: { readonly endMs: number; hasNewMember: boolean } | undefined;
   #isStored = true;
@@ -92,8 +92,8 @@ export class ClassicGroup {
   }
 
   /**
-   * The earliest time at which `tick` can have work. Heartbeats only postpone deadlines, so they need not
-   * update it.
+   * The earliest time at which one of the group's timeouts can expire. Heartbeats only postpone deadlines, so
+   * they need not update this value.
    */
   get dueMs(): number {
     return this.#dueMs;
@@ -155,7 +155,7 @@ export class ClassicGroup {
     }
   }
 
-  /** Throws REBALANCE_IN_PROGRESS when the member has to join again. */
+  /** Renews a member's session. Throws REBALANCE_IN_PROGRESS if the member must rejoin the group. */
   heartbeat(request: MemberIdentity & { readonly generationId: number }, nowMs: number): void {
     const member = this.#members.named(request);
     if (request.generationId !== this.#generation) throw new KafkaError('ILLEGAL_GENERATION');
@@ -204,8 +204,8 @@ export class ClassicGroup {
   }
 
   /**
-   * Carries over each member's last commit connection, since commits from this node's earlier term may be in
-   * flight.
+   * Copies each member's `lastCommitConnectionId` from the group's previous in-memory state, because offset
+   * commits sent during this node's earlier term as coordinator may still be in flight.
    */
   inheritCommitOrder(earlier: ClassicGroup): void {
     for (const member of this.#members)
@@ -343,8 +343,8 @@ export class ClassicGroup {
 
   /** Responds to a member's JoinGroup request with the current generation. */
   #respondToJoin(member: ClassicMember, nowMs: number, reportedLeaderId = this.#leaderId): void {
-    // A leader reaches this point in a stable group only as a restarted static member, which must not
-    // reassign.
+    // In a stable group, the group leader gets a JoinGroup response only if it is a restarted static member.
+    // It must not compute a new assignment in that case.
     const skipAssignment = this.#phase === 'Stable';
     this.#responses.join(member, { ...this.state, leaderId: reportedLeaderId }, skipAssignment, nowMs);
   }

@@ -80,7 +80,7 @@ export class ClassicGroups {
   }
 }
 
-/** Converts a stored group to classic state. A group of another kind is only passed in when it is empty. */
+/** Converts a stored group to `ClassicState`. Callers pass a non-classic group only if it has no members. */
 function stateOf(group: GroupImage | undefined, nowMs: number): ClassicState | undefined {
   if (!group) return undefined;
   const { classic, groupEpoch: epoch, assignmentEpoch: generation, members } = group;

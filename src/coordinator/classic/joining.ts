@@ -9,14 +9,14 @@ import { type ClassicMember, type MemberProtocol, supportsProtocol } from './mem
 export interface JoinContext {
   readonly request: JoinGroupRequest;
   readonly client: ClientInfo;
-  /** The id that the member gets if it has none. */
+  /** The member id to assign if the JoinGroup request has an empty member id. */
   readonly newMemberId: string;
   /**
-   * The client handles MEMBER_ID_REQUIRED and rejoins with the issued id, so a lost response leaves no
-   * orphaned member.
+   * True if the client handles MEMBER_ID_REQUIRED by rejoining with the issued id, so that a lost response
+   * leaves no orphaned member.
    */
   readonly requiresKnownMemberId: boolean;
-  /** The client supports `skipAssignment` (KIP-814). */
+  /** True if the client supports `skipAssignment` in the JoinGroup response (KIP-814). */
   readonly canSkipAssignment: boolean;
 }
 

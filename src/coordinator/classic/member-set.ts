@@ -57,7 +57,10 @@ export class MemberSet implements Iterable<ClassicMember> {
     return instanceId === null ? undefined : this.find((member) => member.instanceId === instanceId);
   }
 
-  /** @throws KafkaError FENCED_INSTANCE_ID if another member now has the instance id, or UNKNOWN_MEMBER_ID */
+  /**
+   * Returns the member that a request identifies.
+   * @throws KafkaError FENCED_INSTANCE_ID if another member now has the instance id, or UNKNOWN_MEMBER_ID
+   */
   named({ memberId, groupInstanceId }: MemberIdentity): ClassicMember {
     const holder = this.static(groupInstanceId);
     if (holder && holder.memberId !== memberId)

@@ -20,7 +20,7 @@ export interface ClassicMember {
   readonly rebalanceTimeoutMs: number;
   readonly protocols: readonly MemberProtocol[];
   assignment: Uint8Array;
-  /** The member's JoinGroup request while it waits for the others. */
+  /** The member's pending JoinGroup request, held until the other members have joined. */
   joining: JoinGroupRequest | undefined;
   /** The member's SyncGroup request while it waits for the leader's assignment. */
   syncing: SyncGroupRequest | undefined;
@@ -33,7 +33,7 @@ export interface ClassicMember {
   lastCommitConnectionId?: number | undefined;
 }
 
-/** The part of a group that is stored. */
+/** The part of a classic group's state that is stored in the metadata log. */
 export interface ClassicState {
   readonly generation: number;
   /**

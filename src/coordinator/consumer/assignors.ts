@@ -17,7 +17,7 @@ export interface AssignorMember {
 
 type StaticMember = AssignorMember & { readonly instanceId: string };
 
-/** Topic id -> number of partitions. */
+/** The number of partitions of each topic, keyed by topic id. */
 export type PartitionCounts = ReadonlyMap<string, number>;
 export type Assignor = (
   members: readonly AssignorMember[],
@@ -108,8 +108,8 @@ function assignEqual(
 }
 
 /**
- * Assigns when subscriptions differ: each free partition goes to its least loaded subscriber, then partitions
- * move for as long as that evens out the load.
+ * Assigns partitions when the members' subscriptions differ. Each unassigned partition goes to its least
+ * loaded subscriber, and partitions then move between members until no move improves the balance.
  */
 function assignMixed(
   members: readonly AssignorMember[],
@@ -157,7 +157,10 @@ function assignMixed(
   return target;
 }
 
-/** The partitions that each member may keep of its previous target. No partition is kept twice. */
+/**
+ * Returns the partitions that each member may keep from the previous target assignment. No partition is kept
+ * by two members.
+ */
 function retained(
   members: readonly AssignorMember[],
   existing: { has(key: PartitionKey): boolean },
@@ -175,7 +178,7 @@ function retained(
   return kept;
 }
 
-/** Every partition of the subscribed topics with its topic id, in order. */
+/** Maps every partition of the subscribed topics to its topic id, sorted by topic id and partition. */
 function subscribedPartitions(
   members: readonly AssignorMember[],
   counts: PartitionCounts,
