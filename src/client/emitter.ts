@@ -27,7 +27,10 @@ export class Emitter<E extends Events> {
     return () => listeners.delete(listener);
   }
 
-  /** Returns whether the event had a listener, those of parents included. */
+  /**
+   * Calls the event's listeners on this emitter and its parents. Returns true if there was at least one
+   * listener.
+   */
   emit<N extends keyof E>(name: N, event: E[N]): boolean {
     const listeners = [...(this.#listeners.get(name) ?? [])];
     for (const listener of listeners) {

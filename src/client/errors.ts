@@ -29,7 +29,7 @@ export type ClientErrorCode =
   | 'TRANSACTION_FENCED'
   | 'TRANSACTION_UNFINISHED';
 
-/** The advice for each code, which errors carry as `advice`. */
+/** The suggested remedy for each error code, exposed as `ClientError.advice`. */
 export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
   ABORTED:
     'No action is needed if the abort was intended. Requests that were already sent may still take effect.',
@@ -192,7 +192,7 @@ export class DeserializationError extends ClientError {
   readonly offset: number;
   /** Seek to this offset to skip the record, or all records of a batch. */
   readonly nextOffset: number;
-  /** The part that could not be read. */
+  /** The part that could not be read: the record's key, its value, or the whole batch. */
   readonly part: 'key' | 'value' | 'batch';
   /** The record's timestamp or the batch's largest timestamp, in milliseconds since the epoch. */
   readonly timestamp: number;

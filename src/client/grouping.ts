@@ -5,7 +5,7 @@ export function addTo<K, V>(lists: Map<K, V[]>, key: K, value: V): void {
   else list.push(value);
 }
 
-/** Turns lists by topic id into the `topics` field of a request. */
+/** Converts partition lists, keyed by topic id, to the `topics` field of a request. */
 export function topicsOf<T>(lists: ReadonlyMap<string, T>): { topicId: string; partitions: T }[] {
   return [...lists].map(([topicId, partitions]) => ({ topicId, partitions }));
 }

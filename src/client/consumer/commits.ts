@@ -60,7 +60,8 @@ export class ConsumerCommits {
       offsets === undefined
         ? this.#currentPositions()
         : commitsOf(this.#cluster, offsets, deadlineMs, this.#positions);
-    // Otherwise the next automatic commit would move the offsets back to the start of the last poll.
+    // Mark the returned records as processed, or the next automatic commit would move the offsets back to the
+    // start of the last poll.
     if (offsets === undefined) this.#positions.markProcessed();
     for (const state of this.#positions.all()) state.committed = -1;
     await this.#committer.commit(commits, deadlineMs, offsets !== undefined);
@@ -82,7 +83,10 @@ export class ConsumerCommits {
     return { groupId, identity, commits };
   }
 
-  /** Commits in the background. Callbacks are called in order. Without one, a failure is logged. */
+  /**
+   * Commits offsets in the background and calls the callbacks in commit order. Without a callback, a failure
+   * is logged.
+   */
   commitAsync(
     offsets: readonly PartitionOffset[] | undefined,
     deadlineMs: number,
@@ -135,7 +139,8 @@ export class ConsumerCommits {
       const committed = this.#committer.commit(commits, deadlineMs, false);
       const { settled } = this.#committer;
       await committed;
-      // A commit that was made since may have changed these offsets.
+      // If another commit was queued in the meantime, it may change these offsets, so leave them marked as
+      // unknown.
       if (this.#committer.settled !== settled) return;
       changed.forEach((state, i) => {
         state.committed = (commits[i] as Commit).offset;

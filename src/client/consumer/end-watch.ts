@@ -2,7 +2,7 @@ import type { TopicPartition } from '../node.ts';
 
 /** The offsets up to which a topic is read. */
 export interface EndGoal {
-  /** The offset to stop at, by partition; 0 for partitions without anything to read. */
+  /** The offset to stop at, indexed by partition number. It is 0 for a partition with no records to read. */
   readonly offsets: readonly number[];
   /** Called after an empty poll. Throws if the end offsets can no longer be reached. */
   check(): Promise<void>;

@@ -44,7 +44,7 @@ export class FetchPositions {
   readonly #onTruncation: (error: LogTruncationError) => void;
   readonly #decodeLimits: DecodeLimits;
   readonly #partitions = new Map<string, PartitionState>();
-  /** Partitions whose `next` has moved since the last `markProcessed`. */
+  /** The partitions whose position (`next`) has advanced since the last call to `markProcessed`. */
   readonly #touched = new Set<PartitionState>();
   /** Partitions with an error that has not yet been thrown to the application. */
   readonly #failed = new Set<PartitionState>();
@@ -130,7 +130,10 @@ export class FetchPositions {
     this.#dropBuffer(state);
   }
 
-  /** Makes room by dropping the records of paused partitions; they are fetched again after `resume`. */
+  /**
+   * Frees buffer space by dropping the prefetched records of paused partitions. They are refetched after
+   * `resume`.
+   */
   dropPaused(): void {
     for (const state of this.all()) if (state.paused && state.bufferedBytes > 0) this.#fetchAgain(state);
   }
@@ -165,7 +168,10 @@ export class FetchPositions {
     }
   }
 
-  /** Applies the offset at which the restored records end. A position beyond it is handled as log truncation. */
+  /**
+   * Checks a position after the cluster was restored from a backup. A position beyond `endOffset`, where the
+   * restored records end, is handled as log truncation.
+   */
   onRestoredEnd(state: PartitionState, endOffset: number): void {
     const { fetch } = state;
     if (endOffset < fetch.offset)
@@ -305,7 +311,7 @@ export class FetchPositions {
     return undefined;
   }
 
-  /** True once every partition that is not paused has reached its `untilOffset`. */
+  /** True once every unpaused partition has reached the offset at which `untilEnd` stops reading. */
   get isAtEnd(): boolean {
     return [...this.all()].every(({ paused, next, untilOffset }) => paused || next.offset >= untilOffset);
   }
@@ -323,7 +329,7 @@ export class FetchPositions {
     if (state.recordsAt >= state.records.length) {
       state.records = [];
       state.recordsAt = 0;
-      // Partitions take turns, one batch each.
+      // The batch is exhausted, so move to the next partition in round-robin order.
       this.#nextTurn();
     }
   }
@@ -480,7 +486,8 @@ export class FetchPositions {
     state.failures = 0;
     state.retryAtMs = 0;
     state.phase = 'fetching';
-    // If the leader's epoch is newer than this one, the position is validated before the first fetch.
+    // If the current leader epoch is newer than the position's epoch, the position is validated before the
+    // first fetch.
     state.validatedEpoch = at.leaderEpoch;
   }
 

@@ -18,7 +18,10 @@ import type { PartitionState } from './partition-state.ts';
 import { retryOrFail } from './position-retry.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 
-/** A partition in an in-flight fetch, with its `generation` at the time of the request. */
+/**
+ * A partition in an in-flight fetch. If its `generation` changes, for example on a seek, the response is
+ * ignored.
+ */
 interface RequestedPartition {
   readonly state: PartitionState;
   readonly generation: number;
@@ -27,7 +30,8 @@ interface RequestedPartition {
 type PartitionResponse = FetchResponse['responses'][number]['partitions'][number];
 
 /**
- * A second fetch lets a partition that becomes fetchable proceed while the first fetch is still long polling.
+ * The maximum number of concurrent fetches per broker. A second fetch lets a newly fetchable partition
+ * proceed while the first fetch is still long polling.
  */
 const FETCHES_PER_NODE_MAX = 2;
 const CONSUMER = { replicaId: -1, replicaEpoch: -1 };
@@ -204,8 +208,8 @@ export class Fetcher {
     }
     if (errorCode !== ERROR_CODE.NONE) {
       this.#onFailure(state, errorFor(errorCode));
-      // Apply the hint last: it may start a fetch from the new leader, which must not inherit the failure
-      // recorded above.
+      // Apply the leader hint (KIP-951) after recording the failure. The hint may start a fetch from the new
+      // leader, which must not inherit that failure.
       const { leaderId, leaderEpoch } = currentLeader;
       if (leaderId >= 0) this.#cluster.leaderHint(state.topicId, state.partition, leaderId, leaderEpoch);
       return;

@@ -68,13 +68,13 @@ export class GroupSubscription {
     this.#heartbeats = new HeartbeatSender(cluster, group, this.member, telemetry, polledAtMs, onChange);
   }
 
-  /** The identity with which this consumer commits; undefined while it is in no group. */
+  /** The member id and epoch sent with offset commits, or undefined while the consumer is not a group member. */
   get identity(): CommitIdentity | undefined {
     const { memberId, epoch, membership } = this.member;
     return epoch < 0 ? undefined : { memberId, epoch, instanceId: this.#instanceId, membership };
   }
 
-  /** The part of the identity that the application sees. */
+  /** The group id, member id and member epoch that `consumer.groupMetadata()` returns. */
   get metadata(): GroupMetadata | undefined {
     const { identity } = this;
     return identity && { groupId: this.#groupId, memberId: identity.memberId, memberEpoch: identity.epoch };

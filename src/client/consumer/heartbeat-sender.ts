@@ -21,7 +21,7 @@ export class HeartbeatSender {
   readonly #telemetry: ConsumerTelemetry;
   /** Returns the time of the application's last poll. */
   readonly #polledAtMs: () => number;
-  /** Called when a reconciliation step may be pending. */
+  /** Notifies the consumer that its partition assignment may have changed. */
   readonly #onChange: () => void;
   readonly #alarm: Alarm;
   #failures = 0;

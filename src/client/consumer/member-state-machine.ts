@@ -23,7 +23,7 @@ export interface MemberOptions {
   readonly instanceId: string | null;
   readonly rackId: string | null;
   readonly rebalanceTimeoutMs: number;
-  /** The requested session timeout. The coordinator's response has the one that applies. */
+  /** The session timeout that the member requests. The coordinator's response contains the effective timeout. */
   readonly sessionTimeoutMs: number;
   /** The member leaves the group if the application does not poll for this long. */
   readonly maxPollIntervalMs: number;
@@ -66,7 +66,7 @@ export class MemberStateMachine {
   readonly #options: MemberOptions;
   /** A token that is replaced on every join, used to detect commits started in an earlier membership. */
   membership = {};
-  /** The reason why the partitions were last lost, for the warning. */
+  /** The reason why the member last lost its partitions, which is included in the logged warning. */
   lossReason = '';
   #phase: Phase = 'idle';
   #epoch = JOIN_EPOCH;
@@ -74,8 +74,8 @@ export class MemberStateMachine {
   #subscription: Subscription = { names: [] };
   readonly #owned = new Map<string, PartitionId>();
   /**
-   * Partitions that the current step is adding. Heartbeats list them as owned, because the coordinator would
-   * otherwise consider them released.
+   * The partitions that the consumer is currently adding to its assignment. Heartbeats list them as owned,
+   * because the coordinator would otherwise consider them released.
    */
   #adding: readonly PartitionId[] = [];
   #target = new Map<string, PartitionId>();
@@ -224,8 +224,8 @@ export class MemberStateMachine {
       topicPartitions: all || this.#sendOwned ? this.#ownedByTopic() : null,
       sessionTimeoutMs: this.#options.sessionTimeoutMs,
     };
-    // The coordinator may reassign any partition that this list omits. Drop such partitions from the target
-    // assignment until a response assigns them again.
+    // The coordinator may reassign any partition that the heartbeat does not list as owned. Drop such
+    // partitions from the target assignment until a response assigns them again.
     if (request.topicPartitions !== null) this.#dropUnclaimedTargets();
     this.#sendAll = false;
     this.#sendOwned = false;

@@ -21,7 +21,7 @@ const NO_TOPIC: Layout = { topicId: ZERO_UUID, partitions: 0 };
 export class NewPartitions {
   readonly #cluster: Cluster;
   #subscription: Subscription | undefined;
-  /** The topics as they were at the time of the subscription. */
+  /** The id and partition count of each topic when the consumer subscribed, keyed by topic name. */
   #layouts = new Map<string, Layout>();
   /** True if `#layouts` covers every topic that existed at the time of the subscription. */
   #isComplete = false;
@@ -47,7 +47,7 @@ export class NewPartitions {
         if (!isCaughtUp(response)) throw new KafkaError('BROKER_NOT_AVAILABLE', 'the node is still starting');
         if (this.#subscription === subscription) this.#learn(response, topics === null);
       })
-      // Heartbeats fail with the same error and report it to the application.
+      // Ignore the error, because heartbeats fail in the same way and report it to the application.
       .catch(() => {});
   }
 
@@ -55,7 +55,10 @@ export class NewPartitions {
     this.#subscription = undefined;
   }
 
-  /** Returns true if the partition is new, and this consumer gets it for the first time. */
+  /**
+   * Returns true if the partition was created after the consumer subscribed and is assigned to it for the
+   * first time.
+   */
   take({ topic, topicId, partition }: TopicPartition & PartitionId): boolean {
     const layout = this.#layouts.get(topic) ?? (this.#isComplete ? NO_TOPIC : undefined);
     if (layout === undefined || (layout.topicId === topicId && partition < layout.partitions)) return false;

@@ -21,7 +21,7 @@ export interface Commit extends TopicPartition {
   readonly metadata: string | null;
 }
 
-/** The member that commits, or `NO_MEMBER`. */
+/** Identifies the group member in an offset commit. Commits from outside the group use `NO_MEMBER`. */
 export interface CommitIdentity {
   readonly memberId: string;
   readonly epoch: number;
@@ -30,7 +30,7 @@ export interface CommitIdentity {
   readonly membership: object;
 }
 
-/** The positions of a consumer, and the member that may commit them now. */
+/** A consumer's positions and its group member identity, as needed for a transactional offset commit. */
 export interface Consumed {
   readonly groupId: string;
   readonly identity: CommitIdentity;
@@ -110,8 +110,8 @@ export class OffsetCommitter {
   }
 
   /**
-   * Waits for earlier commits and sends this one. If a newer commit supersedes it, returns that commit
-   * instead.
+   * Sends a queued commit after all earlier commits have settled. If a newer queued commit supersedes it,
+   * sends nothing and returns the newer commit.
    */
   async #sendInOrder(
     queued: QueuedCommit,
@@ -148,8 +148,8 @@ export class OffsetCommitter {
       );
     // Read the identity on every attempt, because the member epoch may have changed (STALE_MEMBER_EPOCH).
     const identity = this.#identity();
-    // If the member has rejoined since, another member may have owned these partitions and committed later
-    // offsets.
+    // If the member has rejoined since the commit was queued, another member may have owned these partitions
+    // and committed later offsets.
     if (identity === undefined || identity.membership !== queuedMembership) {
       throw notMemberError(this.#group);
     }

@@ -78,7 +78,7 @@ export class PartitionState implements TopicPartition {
   fetch: OffsetAndEpoch = UNKNOWN;
   next: OffsetAndEpoch = UNKNOWN;
   done: OffsetAndEpoch = UNKNOWN;
-  /** The leader epochs of the records before `next`, and where each began. */
+  /** The leader epochs of the consumed records, with the start offset of each epoch. */
   epochs = new ConsumedEpochs();
   /** The latest leader epoch against which the position was validated. */
   validatedEpoch = -1;
@@ -130,7 +130,10 @@ export class PartitionState implements TopicPartition {
   readonly batches: Uint8Array[] = [];
   /** The entries of `batches` that belong to aborted transactions. Used only with `read_committed`. */
   readonly aborted = new Set<Uint8Array>();
-  /** A batch that cannot be decoded. It comes before `batches`, and stays until it is skipped. */
+  /**
+   * The error for a batch that cannot be decoded. It blocks the remaining `batches` until the bad batch is
+   * skipped.
+   */
   unreadable: DeserializationError | undefined;
   records: RecordData[] = [];
   recordsAt = 0;

@@ -16,7 +16,8 @@ export function retryOrFail(
 ): void {
   const { clock, random, logger } = cluster.runtime;
   state.busy = false;
-  // A fenced member loses the partition with its next heartbeat, so the application has nothing to do.
+  // Fencing errors are not reported to the application, because the member loses the partition on its next
+  // heartbeat.
   if (!isRetriable(error) && !mustRejoin(error)) {
     positions.fail(state, error);
     return;

@@ -104,8 +104,8 @@ export class Rebalancer {
   async #addPartitions(partitions: readonly NamedPartition[]): Promise<void> {
     for (const named of partitions) {
       const { topic, topicId, partition } = named;
-      // The backup may predate the group's first commit. Without an offset, resume from the time of the
-      // subscription.
+      // After a cluster restore, the group may have no committed offset. In that case, `latest` resumes from
+      // the time at which the consumer subscribed.
       const sinceMs = this.#lostInReset.delete(keyOf(topicId, partition))
         ? this.#subscribedWallMs
         : undefined;
@@ -121,7 +121,10 @@ export class Rebalancer {
     await this.listener.onAssigned?.(assigned);
   }
 
-  /** The warning goes to the console if the application has neither a listener nor a logger. */
+  /**
+   * Logs a warning about lost partitions. It goes to the console if the application has no listener and no
+   * logger.
+   */
   #warnOfLoss(partitions: readonly TopicPartition[], hasListener: boolean): void {
     const { logger, warnings } = this.#cluster.runtime;
     (hasListener ? logger : warnings).warn(

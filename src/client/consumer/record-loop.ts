@@ -17,7 +17,7 @@ import type { ConsumerStats } from './stats.ts';
 
 export type ConsumerMode = 'none' | 'group' | 'assigned' | 'closed';
 
-/** The part of the consumer that the loop needs. */
+/** The consumer's settings and callbacks that `RecordLoop` uses. */
 interface LoopHost {
   readonly recordsMax: number;
   readonly onDeserializationError: DeserializationPolicy;

@@ -27,7 +27,7 @@ interface Parts {
   readonly telemetry: ConsumerTelemetry;
   readonly loop: Pick<RecordLoop<unknown, unknown>, 'isProcessing' | 'polledAtMs'>;
   readonly changes: ChangeSignal;
-  /** Called when there may be something to fetch, or to look up. */
+  /** Notifies the consumer that a fetch or offset lookup may be due. */
   onChange(): void;
 }
 
@@ -53,7 +53,7 @@ export class SubscriptionState {
     return this.#mode === 'closed';
   }
 
-  /** Undefined while the consumer is in no group. */
+  /** The consumer's group subscription, or undefined if the consumer has not subscribed. */
   get membership(): GroupSubscription | undefined {
     return this.#membership;
   }
@@ -97,7 +97,8 @@ export class SubscriptionState {
     this.#markProcessed();
     const committed = commits.commitProcessed(replaced, deadlineMs);
     for (const state of replaced) positions.remove(state);
-    // The next reader of these partitions, which may be this consumer, starts at the committed offsets.
+    // Wait for the commit, because the next consumer of the removed partitions starts at the committed
+    // offsets.
     await abortable(committed, signal);
     if (this.#assigning !== call) return;
     for (const { topic, partition } of partitions) {
@@ -213,10 +214,10 @@ async function releaseAssignment(
 const PARTITION_WAIT_MS = 5_000;
 
 /**
- * Returns the topic, once it exists and has that partition.
+ * Waits until a topic exists and has the given partition, then returns the topic's metadata.
  *
- * @throws ClientError `INVALID_STATE` where there is no such partition after 5,000 ms
- * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` when the topic did not appear in time
+ * @throws ClientError `INVALID_STATE` if the partition does not exist after 5,000 ms
+ * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the topic does not appear before the deadline
  */
 async function waitForPartition(
   cluster: Cluster,
