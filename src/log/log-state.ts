@@ -32,7 +32,10 @@ export interface PendingWrite {
 
 /** A truncation that is applied in memory but not yet on disk. No append is allowed until it is durable. */
 export interface PendingTruncation {
-  /** A `reset` discards all records and restarts the log at `offset`. */
+  /**
+   * A `truncate` discards the records from `offset` on. A `reset` discards all records and restarts the log
+   * at `offset`.
+   */
   readonly kind: 'truncate' | 'reset';
   readonly offset: number;
   /** The location of the batch that starts at `offset`, or `undefined` if it must be looked up on disk. */
@@ -77,7 +80,7 @@ export class LogState {
    */
   generation = 0;
   truncation: PendingTruncation | undefined;
-  /** Closed segments that the writer has not finished yet, with the producer states at their end. */
+  /** The closed segments whose index and producer snapshot have not been written to disk yet. */
   rolled: RolledSegment[] = [];
   /** Segments below the log start whose files have not been deleted yet. */
   dropped: readonly Segment[] = [];
@@ -96,9 +99,9 @@ export class LogState {
   isOnAnotherReplica = false;
   /** True if the latest batches were fetched from a leader. */
   isFollowing = false;
-  /** Set while compaction swaps segment files. Reads from disk wait for it. */
+  /** A promise that is pending while compaction swaps segment files. Reads from disk wait for it. */
   replacing: Promise<void> | undefined;
-  /** Incremented each time compaction replaces segments. */
+  /** The number of times that compaction has replaced segments of this log. */
   replacements = 0;
 
   constructor(o: {
@@ -221,7 +224,10 @@ export class LogState {
     return moved;
   }
 
-  /** Reads from memory; `undefined` if the batch that holds `offset` is not there. */
+  /**
+   * Reads batches from the in-memory cache. Returns `undefined` if the batch that contains `offset` is not
+   * cached.
+   */
   readTail(offset: number, bytesMax: number, endOffset: number): FetchedRecords | undefined {
     if (!this.tail.serves(offset)) return undefined;
     const records: Uint8Array[] = [];
@@ -335,8 +341,8 @@ export class LogState {
   }
 
   /**
-   * Call once a new log start offset is durable. A crash can no longer restore the records below it, so their
-   * epochs are removed.
+   * Removes the leader epochs below a new log start offset. Call it once that offset is durable, when a crash
+   * can no longer restore the records below it.
    */
   startPersisted(offset: number): void {
     this.epochs.truncateFromStart(Math.min(offset, this.logStartOffset));

@@ -29,11 +29,14 @@ export class LogWriter {
   readonly #context: LogContext;
   readonly #onError: (error: unknown) => void;
   /**
-   * The position at which the padding of the last direct write starts. Only the last segment may have
-   * padding.
+   * The segment and position of the padding that the last direct (`O_DIRECT`) write added to fill its disk
+   * block. Only the last segment may have padding.
    */
   #padding: { readonly segment: Segment; readonly position: number } | undefined;
-  /** Set after a reset, because the checkpoint is the only record of an empty log's start offset. */
+  /**
+   * True if the offsets checkpoint must be written because the log was reset. The checkpoint is the only
+   * record of an empty log's start offset.
+   */
   #mustCheckpointStart = false;
   /**
    * The tail of the queue of truncations and housekeeping jobs. They run serially, because they create and
@@ -212,8 +215,8 @@ export class LogWriter {
     for (const write of writes) {
       if (generation !== state.generation) return 0;
       if (await this.#write(write)) durableOffset = write.endOffset;
-      // Advance after each write, so that a full disk rolls back and retries only the write that failed.
-      // Rolling back a segment that already has a successor would look like corruption.
+      // Advance `writtenOffset` after each write, so that a full disk rolls back and retries only the write
+      // that failed. Rolling back a segment that already has a successor would look like corruption.
       if (generation === state.generation) state.tail.writtenOffset = write.endOffset;
     }
     return durableOffset;
@@ -346,8 +349,8 @@ export class LogWriter {
         'Disk full, index not written',
       );
     }
-    // On a full disk this throws and is retried later. Unlike an index, a snapshot cannot be rebuilt once its
-    // segment is deleted.
+    // On a full disk, writing the producer snapshot throws and is retried later. Unlike an index, a snapshot
+    // cannot be rebuilt once its segment is deleted.
     await this.#files.writeSnapshot(endOffset, producers);
   }
 
@@ -376,7 +379,8 @@ export class LogWriter {
   async #truncateFiles(truncation: NonNullable<LogState['truncation']>): Promise<void> {
     // Capture the active segment now, because a further truncation may change it during the awaits below.
     const { active } = this.#state;
-    // Remove the newest first, each durably before the next, so that a crash leaves a prefix, never a gap.
+    // Delete segments newest first, making each deletion durable before the next, so that a crash never
+    // leaves a gap in the log.
     for (const segment of truncation.toRemove.toReversed()) {
       if (!segment.mayExist) continue;
       await this.#files.removeSegment(segment.baseOffset);

@@ -11,7 +11,10 @@ export class OffsetsFile {
   readonly #dir: string;
   readonly #logger: Logger;
   readonly #filesAtOnceMax: number;
-  /** The newest contents known to be durable. */
+  /**
+   * The contents of the checkpoint file as last written durably, used to skip writes that would change
+   * nothing.
+   */
   #onDisk: Uint8Array | undefined;
 
   constructor(disk: Disk, dir: string, logger: Logger, filesAtOnceMax: number) {

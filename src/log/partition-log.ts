@@ -185,8 +185,8 @@ export class PartitionLog {
   }
 
   /**
-   * Schedules a flush of the batches appended as `deferred`. Until then, they are written only if something
-   * else triggers a flush.
+   * Schedules a flush of the batches that `appendAsLeader` appended without requesting one (`flush =
+   * 'deferred'`). Until then, they are written only if something else triggers a flush.
    */
   writeDeferred(): void {
     this.flusher.requestDeferred();
@@ -262,8 +262,8 @@ export class PartitionLog {
   }
 
   /**
-   * Returns the largest known epoch <= `epoch` and the offset where it ended, at the start of the next one;
-   * -1 and -1 if unknown.
+   * Returns the largest known leader epoch <= `epoch` and the offset at which it ended. Both are -1 if the
+   * epoch is unknown.
    */
   endOffsetForEpoch(epoch: number): EpochEnd {
     return this.#state.epochs.endOffsetFor(epoch, this.#state.logEndOffset);
@@ -295,8 +295,8 @@ export class PartitionLog {
     this.#checkOpen();
     const state = this.#state;
     if (offset < state.logStartOffset) return this.resetTo(offset);
-    // Committed records are being lost. Compaction on any replica may have removed older records because of
-    // them, so the whole log must be fetched again.
+    // Truncating below the high watermark discards committed records. Compaction on any replica may have
+    // removed the older records that they superseded, so a compacted log must be fetched again in full.
     if (state.config.isCompacted && offset < state.highWatermark) return this.resetTo(state.logStartOffset);
     if (offset >= state.logEndOffset && state.failed === undefined) {
       // Also remove any epoch in which this replica was leader but wrote no record (KIP-279).
@@ -397,7 +397,7 @@ export class PartitionLog {
     return checkpointOf(this.name, this.#state);
   }
 
-  /** @internal A truncation or reset is not on disk yet. */
+  /** @internal True while a truncation or reset is applied in memory but not yet on disk. */
   get isTruncating(): boolean {
     return this.#state.truncation !== undefined;
   }
@@ -406,7 +406,8 @@ export class PartitionLog {
   async idle(): Promise<void> {
     await this.cleaner.idle();
     await this.writer.idle();
-    // Unwritten batches are never evicted and would block the eviction of other logs' batches.
+    // Drop the log's cached batches explicitly. Unwritten batches are never evicted and would block the
+    // eviction of other logs' batches.
     this.#state.tail.truncate(-1);
   }
 

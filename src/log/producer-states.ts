@@ -61,7 +61,7 @@ export interface CheckOptions {
   readonly rejection?: KafkaError | undefined;
 }
 
-/** A marker as the coordinator sends it. */
+/** A transaction marker (commit or abort) as the transaction coordinator sends it. */
 export interface SentMarker extends TransactionMarker {
   /**
    * From version 2, each transaction has its own producer epoch and its marker carries the next epoch
@@ -70,7 +70,7 @@ export interface SentMarker extends TransactionMarker {
   readonly transactionVersion: number;
 }
 
-/** Sequences are 31 bits wide and wrap around to 0. */
+/** Adds `delta` to a producer sequence number. Sequence numbers are 31 bits wide and wrap around to 0. */
 export function addSequence(sequence: number, delta: number): number {
   return (sequence + delta) % (SEQUENCE_MAX + 1);
 }

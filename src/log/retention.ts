@@ -18,7 +18,7 @@ export function isPlausible(
   return maxTimestamp >= 0 && maxTimestamp - nowWallMs <= timestampAfterMaxMs;
 }
 
-/** Returns the segments to remove. The active one is removed by age alone, never by size. */
+/** Returns the segments that retention deletes. The active segment can expire by age, but never by size. */
 export function expiredSegments(
   segments: readonly Segment[],
   config: LogConfig,

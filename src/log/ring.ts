@@ -8,7 +8,7 @@
 const KEPT_SLOTS_MAX = 64;
 
 export class Ring<T> {
-  /** The number of slots is zero or a power of two. */
+  /** The ring's backing array. Its length is zero or a power of two. */
   #slots: (T | undefined)[] = [];
   #head = 0;
   #length = 0;

@@ -38,7 +38,10 @@ export class SegmentIndex {
   readonly baseOffset: number;
   endOffset: number;
   sizeBytes = 0;
-  /** The largest timestamp; -1 without a batch. After a truncation it may be too large, never too small. */
+  /**
+   * The largest timestamp in the segment, or -1 if the segment is empty. After a truncation the value may be
+   * too large, but never too small.
+   */
   maxTimestamp = -1;
   /** True if the index was built by a scan or by appends, false if it was read from its files. */
   isTrusted = true;
@@ -63,7 +66,7 @@ export class SegmentIndex {
     return this.#offsets.length * 16;
   }
 
-  /** Batches must come in order; each begins where the one before it ended. */
+  /** Updates the index for the segment's next batch. Batches must be added in order and without gaps. */
   add(batch: IndexedBatch): void {
     const lastPosition = this.#count === 0 ? 0 : (this.#positions[this.#count - 1] ?? 0);
     if (this.sizeBytes - lastPosition >= this.#intervalBytes) {
@@ -79,7 +82,10 @@ export class SegmentIndex {
     return this.#entry(lastBelow(this.#offsets, this.#count, offset - this.baseOffset + 1));
   }
 
-  /** Like `floor`, with the largest timestamp before that batch; -1 at the segment's start. */
+  /**
+   * Returns the last index entry at or before `offset`, and the largest timestamp of the batches before that
+   * entry (-1 at the start of the segment).
+   */
   floorWithTimestamp(offset: number): IndexEntry & { readonly timestampBefore: number } {
     const i = lastBelow(this.#offsets, this.#count, offset - this.baseOffset + 1);
     return { ...this.#entry(i), timestampBefore: i < 0 ? -1 : (this.#timestampsBefore[i] ?? -1) };

@@ -26,7 +26,7 @@ export interface ScanStart {
   readonly offset: number;
   readonly endPosition: number;
   readonly rewriteFrom?: number | undefined;
-  /** The size of each read. It is increased for a larger batch. */
+  /** The number of bytes per disk read. The scan reads more when a single batch is larger. */
   readonly chunkBytes?: number;
 }
 

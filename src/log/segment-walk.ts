@@ -12,7 +12,10 @@ export interface Throttle {
   after(bytes: number): Promise<void>;
 }
 
-/** Thrown to cancel a walk because its log was truncated, closed or removed, or because the job has to stop. */
+/**
+ * Thrown to cancel a compaction or scrub because its log was truncated, closed or removed, or because the job
+ * has to stop.
+ */
 export class Interrupted extends Error {}
 
 export class Walk {

@@ -19,15 +19,24 @@ export class Segment {
    * it if the timestamps are not plausible.
    */
   appendedWallMs: number;
-  /** Always loaded for a non-empty active segment. The index of a closed segment is loaded on demand. */
+  /**
+   * The segment's offset and time index. It is always loaded for a non-empty active segment, and on demand
+   * for a closed segment.
+   */
   index: SegmentIndex | undefined;
-  /** The largest timestamp; `undefined` for a closed segment until its index is needed. */
+  /**
+   * The largest record timestamp in the segment. For a closed segment it may be `undefined` until the index
+   * is loaded.
+   */
   maxTimestamp: number | undefined = -1;
-  /** Always loaded for the active segment. The transactions of a closed segment are loaded on demand. */
+  /**
+   * The segment's aborted and open transactions. They are always loaded for the active segment, and on demand
+   * for a closed segment.
+   */
   transactions: SegmentTransactions | undefined = noTransactions();
   /** True once the file exists and its directory entry is durable. */
   created = false;
-  /** A write to the file has begun, so the file may exist. */
+  /** True once a write to the segment file has begun, so that the file may exist on disk. */
   mayExist = false;
   /** True after a failed fsync. Unsynced data must be written again before another fsync can be trusted. */
   mustRewrite = false;

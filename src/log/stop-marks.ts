@@ -77,20 +77,26 @@ export class ShutdownMarkers {
     return this.#lastBootId === undefined && !this.isClean;
   }
 
-  /** Call this once the logs are recovered, before the first append. */
+  /**
+   * Records the machine's current boot id in `.boot`. Call it once the logs are recovered, before the first
+   * append.
+   */
   async opened(): Promise<void> {
     if (!this.pageCacheLost) return;
     await writeAtomically(this.#disk, this.#dir, BOOT_FILE, new TextEncoder().encode(this.#bootId));
   }
 
-  /** Call this once the controller has durably recorded whether anything may have been lost. */
+  /**
+   * Deletes the `.loss` marker file. Call it once the controller has durably recorded whether unsynced writes
+   * may have been lost.
+   */
   async lossReported(): Promise<void> {
     if (this.nothingLost) return;
     await this.#disk.remove(`${this.#dir}/${LOSS_FILE}`);
     await this.#disk.syncDir(this.#dir);
   }
 
-  /** Call this once everything is synced and closed. */
+  /** Writes the clean shutdown marker, `.clean`. Call it once all logs are fsynced and closed. */
   async closed(): Promise<void> {
     await writeReplacing(this.#disk, `${this.#dir}/${CLEAN_FILE}`, NOTHING, { sync: true });
     await this.#disk.syncDir(this.#dir);

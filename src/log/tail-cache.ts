@@ -19,22 +19,27 @@ export interface TailBatch {
 
 interface CachedBatch extends TailBatch {
   readonly costBytes: number;
-  /** The total bytes ever charged to the budget before this batch was added. It measures the batch's age. */
+  /**
+   * The total bytes that all logs had ever added to the cache before this batch. The total's growth since
+   * then measures the batch's age.
+   */
   readonly chargedBytes: number;
 }
 
 /** The cache keeps at least this many bytes, even without readers. */
 const KEPT_BYTES_MIN = 256 * 2 ** 10;
-/** `trim` stops after skipping this many unwritten batches. */
+/** A cache eviction pass (`TailBudget.trim`) stops after skipping this many batches that are not on disk yet. */
 const WAITING_MAX = 64;
 
 export class Tail {
-  /** Batches that end at or below this are on disk and may be evicted. Set by the log. */
+  /**
+   * The offset up to which the log is written to disk. Cached batches that end at or below it may be evicted.
+   */
   writtenOffset = 0;
   readonly #budget: TailBudget;
   /**
-   * A `Ring` is used because an array keeps evicted batches alive through minor GCs, causing a full GC every
-   * 60 MB.
+   * The cached batches, oldest first. A `Ring` is used because an array keeps evicted batches alive through
+   * minor GCs, causing a full GC every 60 MB.
    */
   readonly #batches = new Ring<CachedBatch>();
 
@@ -64,15 +69,19 @@ export class Tail {
     return batch !== undefined && batch.baseOffset <= offset ? batch : undefined;
   }
 
-  /** Returns whether the batch that contains `offset` is cached, and reports the read to the budget. */
+  /**
+   * Returns whether the batch that contains `offset` is cached. Also reports the read to `TailBudget`, which
+   * sizes the cache by how far readers lag.
+   */
   serves(offset: number): boolean {
     const batch = this.find(offset);
-    // The age of a missing batch is unknown, so a cache miss raises the target size to the limit.
+    // The cache is sized by the age of the batches that are read. A missing batch has no known age, so a miss
+    // raises the cache's target size to its limit.
     this.#budget.reached(batch?.chargedBytes ?? Number.NEGATIVE_INFINITY);
     return batch !== undefined;
   }
 
-  /** Yields the batches from the one that holds `offset` on. */
+  /** Yields the cached batches in order, starting with the batch that contains `offset`. */
   *from(offset: number): Generator<TailBatch, void, undefined> {
     for (let i = this.#search(offset); i < this.#batches.length; i++) {
       const batch = this.#batches.at(i);
@@ -147,7 +156,10 @@ export class TailBudget {
     return this.#chargedBytes;
   }
 
-  /** Raises the target size after a read of the batch that was added at `chargedBytes`. */
+  /**
+   * Raises the cache's target size to twice a reader's lag in bytes, up to the limit. `chargedBytes` comes
+   * from the `CachedBatch` that was read.
+   */
   reached(chargedBytes: number): void {
     const wantedBytes = Math.min(2 * (this.#chargedBytes - chargedBytes), this.#bytesMax);
     this.#wantedBytes = Math.max(this.#wantedBytes, wantedBytes);
@@ -162,14 +174,17 @@ export class TailBudget {
     this.#newestBuffer = bytes.buffer;
     this.#bytes += costBytes;
     this.#chargedBytes += costBytes;
-    // Shrink the target slowly, so that a periodic reader still hits the cache even if it lags a third more
-    // next time.
+    // Shrink the cache's target size slowly, so that a periodic reader still hits the cache even if it lags a
+    // third more next time.
     this.#wantedBytes -= costBytes / 2;
     this.#queue.push(tail);
     return costBytes;
   }
 
-  /** The bytes that are kept beyond the limit, because they are not on disk yet. */
+  /**
+   * Returns the number of bytes by which the cache exceeds its limit because unwritten batches cannot be
+   * evicted.
+   */
   excessBytes(): number {
     this.trim();
     return Math.max(0, this.#bytes - this.#bytesMax);

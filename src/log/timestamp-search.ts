@@ -1,4 +1,6 @@
-/** Finds records by their timestamps: the first at or after a time, and the largest. */
+/**
+ * Searches a log for the first record at or after a given time, or for the record with the largest timestamp.
+ */
 
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
 import { decompressIfCheap } from '../protocol/decompression.ts';
@@ -108,8 +110,8 @@ export class TimestampSearch {
 }
 
 /**
- * Loads the codec of a batch that may contain the record. If that fails, the search falls back to the batch's
- * base offset.
+ * Loads the compression codec of a batch that may contain a record at or after `timestamp`. If loading fails,
+ * the timestamp search falls back to the batch's base offset.
  */
 async function loadCodecFor(batch: Uint8Array, timestamp: number): Promise<void> {
   const { attributes, maxTimestamp } = readBatchHeader(batch);

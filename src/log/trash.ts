@@ -46,7 +46,7 @@ export class Trash {
     this.#deleteLater(path, this.#isLowOnSpace ? 0 : this.#delayMs);
   }
 
-  /** While set, the trash is emptied without delay because disk space is low. */
+  /** Records whether disk space is low. While it is, the trash is emptied without the usual delay. */
   setLowOnSpace(isLowOnSpace: boolean): void {
     this.#isLowOnSpace = isLowOnSpace;
     const paths = [...this.#pending.values()];

@@ -7,7 +7,10 @@
 import type { LogContext } from './log-context.ts';
 import type { LogState } from './log-state.ts';
 
-/** A `direct` write bypasses the page cache, is also fsynced, and leaves padding after the last batch. */
+/**
+ * The ways to write batches to a segment: without fsync (`unsynced`), with fsync (`synced`), or `direct`,
+ * which is fsynced, bypasses the page cache and leaves padding after the last batch.
+ */
 export type WriteMode = 'unsynced' | 'synced' | 'direct';
 
 const SECOND_MS = 1000;

@@ -12,7 +12,7 @@ import { voterFromWire } from './wire.ts';
 /** A peer's response to a bootstrap probe: its directory id and the cluster that it belongs to. */
 export interface PeerResponse {
   readonly directoryId: string;
-  /** Undefined if the peer has not joined a cluster either. */
+  /** The cluster that the peer belongs to, or `undefined` if the peer has not joined one yet. */
   readonly cluster: Membership | undefined;
 }
 
@@ -81,7 +81,7 @@ export function decideBootstrap(
 export interface BootstrapOptions {
   readonly self: ReplicaKey;
   readonly voters: readonly ConfiguredVoter[];
-  /** Creates a cluster with this node as its only voter, without contacting any peer. */
+  /** If true, this node creates a cluster with itself as the only voter, without contacting any peer. */
   readonly alone: boolean;
   /** The highest protocol version that this node supports. */
   readonly catalogueVersion: number;
@@ -93,7 +93,7 @@ export interface BootstrapOptions {
 
 const PROBE_DELAY_MS_MIN = 50;
 const PROBE_DELAY_MS_MAX = 1000;
-/** At most this many different reasons for waiting are logged. */
+/** The maximum number of distinct reasons that a node logs while it waits to join or create a cluster. */
 const LOGGED_MAX = 100;
 
 /**

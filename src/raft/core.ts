@@ -138,8 +138,8 @@ export class RaftCore {
     if (nowMs < s.electionDeadlineMs) return;
     if (s.mayCampaign) {
       startPreVote(s, nowMs);
-      // This node may have been removed from the voter set without knowing. A hello registers it as an
-      // observer, so that it receives the entry that removed it.
+      // This node may have been removed from the voter set without knowing. A `QuorumHello` request registers
+      // it as an observer, so that it receives the entry that removed it.
       if (s.role === 'prospective' && s.electionAttempts > 1) this.#sayHello();
       return;
     }
@@ -188,8 +188,8 @@ export class RaftCore {
   }
 
   /**
-   * True while a snapshot is being sent to a live replica. Taking new snapshots would delete that one and the
-   * entries after it, so a slow replica might never catch up.
+   * True while a snapshot is being sent to a live replica. Taking new snapshots would delete the snapshot in
+   * transfer and the entries after it, so a slow replica might never catch up.
    */
   isSendingSnapshot(nowMs: number): boolean {
     const { replicas, limits } = this.#s;
@@ -265,8 +265,8 @@ export class RaftCore {
     const s = this.#s;
     if (s.leaderId !== undefined || response.epoch < s.epoch) return;
     if (response.leaderId === undefined || response.leaderId === s.self.id) return;
-    // The leader may be in a voter set that this log does not have yet. The directory id can then be empty,
-    // because a hello is addressed by node id only.
+    // The leader may be in a voter set that this log does not have yet. Its directory id can then be left
+    // empty, because a `QuorumHello` request is addressed by node id only.
     const known = s.voters.find((voter) => voter.id === response.leaderId);
     const leader = known ?? { id: response.leaderId, directoryId: '' };
     if (!s.isVoter) {

@@ -49,12 +49,15 @@ export interface RaftDriverOptions {
 const CONFIRM_INTERVAL_MS = 10;
 
 /**
- * Above this size, the leader sends pending messages before it applies entries. Such entries can change
- * thousands of partitions and take a large part of a second to apply.
+ * If the entries to apply exceed this many bytes, the leader sends its pending messages first. Such entries
+ * can change thousands of partitions and take a large part of a second to apply.
  */
 const APPLIED_AT_ONCE_BYTES_MAX = 2 ** 15;
 
-/** While a snapshot is being sent, the next one is postponed until this multiple of the snapshot threshold. */
+/**
+ * While a snapshot is being sent to a replica, taking a new snapshot is postponed until the log has grown by
+ * this many times the usual snapshot threshold.
+ */
 const POSTPONED_MAX = 10;
 
 /** Executes the core's effects in order and feeds the results back as inputs. It contains no protocol logic. */
@@ -129,7 +132,7 @@ export class RaftDriver {
     this.#nextConfirmation = new Promise((resolve) => {
       timers.set(delayMs, () => {
         this.#nextConfirmation = undefined;
-        // If the epoch has changed, another node may have been leader since the call.
+        // If the epoch has changed, another node may have been leader since `confirm` was called.
         resolve(epoch === this.#options.core.state.epoch && this.#confirm());
       });
     });
@@ -323,7 +326,10 @@ export class RaftDriver {
     }
   }
 
-  /** Keeps one timer. When the deadline moves to a later time, the old timer fires and sets the next. */
+  /**
+   * Sets the single timer for the Raft core's next deadline. If the deadline has moved later, the existing
+   * timer is kept and is set again after it fires.
+   */
   #armTimer(): void {
     const { clock, timers } = this.#options.platform;
     const atMs = this.#options.core.deadlineMs();
