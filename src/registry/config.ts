@@ -3,7 +3,7 @@
 import * as z from 'zod';
 import { metadataShape, ruleSetShape } from './metadata.ts';
 
-/** The fields that the registry acts on. Other fields are stored and returned as they were sent. */
+/** The config fields that the registry acts on. Other fields are stored and returned as they were sent. */
 export const CONFIG_FIELDS = {
   compatibilityLevel: z.string(),
   /** The metadata property whose value divides the versions into groups. Only versions of one group are compared. */

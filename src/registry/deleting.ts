@@ -14,7 +14,10 @@ import { contextOf, type RegisteredSchema } from './schema.ts';
 import { assertWritable } from './settings.ts';
 import type { RegistryState } from './state.ts';
 
-/** @param version undefined for the latest */
+/**
+ * Plans the deletion of one version of a subject.
+ * @param version the version number, or undefined for the latest version
+ */
 export function deleteVersion(
   state: RegistryState,
   subject: string,
@@ -37,7 +40,7 @@ export function deleteVersion(
   return { result: found.version, changes };
 }
 
-/** Returns the numbers of the deleted versions. */
+/** Plans the deletion of a subject. The result lists the numbers of the deleted versions. */
 export function deleteSubject(
   state: RegistryState,
   subject: string,
@@ -79,7 +82,10 @@ function permanentDeletion(
   ];
 }
 
-/** The id of a soft-deleted schema still works, so its references must stay until it is deleted permanently. */
+/**
+ * Throws if another schema references one of `versions`. A reference from a soft-deleted schema still blocks
+ * a permanent delete, because clients can still fetch that schema by id.
+ */
 function checkReferrers(
   state: RegistryState,
   subject: string,

@@ -9,7 +9,7 @@ import { guidFromBytes } from '../protocol/uuid.ts';
 import { spend } from './formats/work-budget.ts';
 import type { Schema } from './schema.ts';
 
-/** The marker that precedes the metadata and the rule set, and follows a disabled rule. */
+/** A marker byte in the hash input. It precedes the metadata and the rule set, and follows a disabled rule. */
 const MARK = '\x01';
 
 export function guidOf({ text, references, metadata, ruleSet }: Omit<Schema, 'type'>): string {

@@ -21,7 +21,7 @@ export interface SchemaQuery {
   /** The schema, with its text in the form in which it would be stored. */
   readonly schema: Schema & Contract;
   readonly parsed: ParsedSchema;
-  /** Also matches a stored schema that differs only in what normalization removes. */
+  /** If true, a stored schema also matches when the two schemas are equal after normalization. */
   readonly isLoose: boolean;
 }
 
@@ -35,7 +35,8 @@ export function findVersion(
   const identity = { type: schema.type, guid: guidOf(schema) };
   const exact = candidates.findLast((each) => isSame(each, identity));
   if (exact || candidates.length === 0) return exact;
-  // Use a separate budget, so that searching a long history cannot make the registration fail.
+  // Use a separate work budget, so that searching a subject with many versions cannot make the registration
+  // exceed `registry.workMax`.
   return withSpareBudget(() => {
     const version = propertyOf(schema, VERSION_PROPERTY);
     const contract = contractDigest(schema);
@@ -94,7 +95,10 @@ function fingerprints({ type, parsed }: ParsedSchema): Fingerprints {
   return { canonical: resolved, normalized: resolved };
 }
 
-/** Each stored version is parsed once, however often its subject is searched. */
+/**
+ * Caches the hashes of each stored version, so that the version is parsed only once however often its subject
+ * is searched.
+ */
 const cache = new WeakMap<RegisteredSchema, Fingerprints>();
 
 function storedFingerprints(state: RegistryState, stored: RegisteredSchema): Fingerprints | undefined {
@@ -103,7 +107,8 @@ function storedFingerprints(state: RegistryState, stored: RegisteredSchema): Fin
     cache.set(stored, found);
     return found;
   } catch (error) {
-    // A copied topic can hold a schema that does not parse here, or whose references are missing.
+    // A `_schemas` topic copied from another registry can hold a schema that does not parse here, or whose
+    // references are missing.
     if (error instanceof InvalidSchema || error instanceof RegistryError) return undefined;
     throw error;
   }

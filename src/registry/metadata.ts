@@ -40,7 +40,10 @@ const RESERVED_PROPERTY = 'confluent:reserved';
 
 const contracts = new WeakMap<Schema, Contract>();
 
-/** The contract of a stored schema. Earlier releases stored any JSON: a malformed part counts as absent. */
+/**
+ * Returns the metadata and rule set of a stored schema. Earlier releases accepted any JSON for them, so a
+ * malformed value counts as absent.
+ */
 export function contractOf(schema: Schema): Contract {
   if (schema.metadata === undefined && schema.ruleSet === undefined) return {};
   const contract = contracts.get(schema) ?? {
@@ -68,7 +71,7 @@ export function reservedFields(contract: Contract): Set<string> {
   return new Set(names.map((name) => name.trim()).filter((name) => name !== ''));
 }
 
-/** A tag or property of `over` replaces the one of the same name in `base`. */
+/** Merges two metadata objects. If both have a tag or property of the same name, `over` takes precedence. */
 export function mergeMetadata(base: Metadata | undefined, over: Metadata | undefined): Metadata | undefined {
   if (!base || !over) return base ?? over;
   const merged = { ...base, ...over };
@@ -78,7 +81,10 @@ export function mergeMetadata(base: Metadata | undefined, over: Metadata | undef
   return merged;
 }
 
-/** The rules of `over` run after those of `base`, and replace those of the same name. */
+/**
+ * Merges two rule sets. The rules of `over` run after the rules of `base`, and replace any with the same
+ * name.
+ */
 export function mergeRuleSets(base: RuleSet | undefined, over: RuleSet | undefined): RuleSet | undefined {
   if (!base || !over) return base ?? over;
   const merged = { ...base, ...over };

@@ -51,7 +51,10 @@ export function versionWithId(
   return any;
 }
 
-/** @param version undefined for the latest */
+/**
+ * Returns one version of a subject, or throws if it does not exist.
+ * @param version the version number, or undefined for the latest version
+ */
 export function versionIn(
   state: RegistryState,
   subject: string,
@@ -74,7 +77,10 @@ export function visibleOf(
   return flag(query, 'deleted') ? versions : versions.filter(({ isDeleted }) => !isDeleted);
 }
 
-/** Applies `subjectPrefix` of a query. Without a prefix and a context, the subjects of all contexts match. */
+/**
+ * Returns a subject filter for the `subjectPrefix` query parameter. If the request gives neither a prefix nor
+ * a schema context, the subjects of all contexts match.
+ */
 export function prefixFilter(query: URLSearchParams, context: string): (subject: string) => boolean {
   const prefix = query.get('subjectPrefix') ?? (context === DEFAULT_CONTEXT ? ANY_CONTEXT : '');
   const isEverywhere = prefix.startsWith(ANY_CONTEXT);

@@ -9,7 +9,7 @@ import type { RegistryState } from './state.ts';
 /** The maximum number of direct and transitive references of a schema. */
 export const REFERENCED_MAX = 1_000;
 
-/** The fixed cost of parsing a schema, in work units. */
+/** The fixed cost of parsing a schema, which counts toward the CPU limit `registry.workMax`. */
 const SCHEMA_WORK = 100;
 
 /**
@@ -28,7 +28,10 @@ export function parse(
   return { type: schema.type, parsed: formatOf(schema.type).parse(schema.text, referenced, origin) };
 }
 
-/** Replaces `LATEST` by the version that it means now: a later version must not change a registered schema. */
+/**
+ * Replaces `LATEST` in each reference with the current version number, so that a new version of the
+ * referenced subject cannot change a registered schema.
+ */
 export const pinned = (
   state: RegistryState,
   subject: string,

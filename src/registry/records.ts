@@ -9,7 +9,7 @@ import type { RegisteredSchema } from './schema.ts';
 const reference = z.object({ name: z.string(), subject: z.string(), version: z.int() });
 const schemaValue = z.object({
   id: z.int().min(0),
-  /** The guid, if Confluent's registry has written the record. */
+  /** The schema's GUID in base64. It is present only in records written by Confluent's registry. */
   md5: z.base64().length(24).nullish().catch(null),
   schema: z.string(),
   schemaType: z.enum(['AVRO', 'JSON', 'PROTOBUF']).nullish(),
@@ -47,7 +47,7 @@ const record = z.union([
 
 export type RegistryRecord = z.output<typeof record>;
 
-/** A record to write. */
+/** A record to append to `_schemas`. A null value is a tombstone. */
 export interface Change {
   readonly key: string;
   readonly value: string | null;
@@ -73,7 +73,10 @@ const keyOf = (keytype: string, subject: string | null, magic: number, version?:
  * tombstone expired.
  */
 export class KeySpellings {
-  /** Maps our spelling of a key to its other spellings that still have a value in the topic, oldest first. */
+  /**
+   * Maps a record key, as this registry serializes it, to the other serializations of that key that still
+   * have a value in the topic, oldest first.
+   */
   readonly #others = new Map<string, readonly string[]>();
 
   note(written: string, { key, value }: RegistryRecord): void {
@@ -89,14 +92,20 @@ export class KeySpellings {
     else this.#others.delete(ours);
   }
 
-  /** Repeats a tombstone in every spelling of its key. */
+  /**
+   * Returns the records to write for a change. A tombstone is repeated for every known serialization of its
+   * key.
+   */
   expand(change: Change): Change[] {
     const others = change.value === null ? (this.#others.get(change.key) ?? []) : [];
     return [...others.map((key) => ({ key, value: null })), change];
   }
 }
 
-/** The number of spellings tracked per key. It exceeds the number that known registries have used. */
+/**
+ * The maximum number of alternative serializations tracked per record key. It exceeds the number that known
+ * registries have used.
+ */
 const SPELLINGS_MAX = 8;
 
 export function schemaRecord(registered: RegisteredSchema): Change {

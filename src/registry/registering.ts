@@ -41,7 +41,10 @@ import type { RegistryState } from './state.ts';
 
 /** A schema as a client sends it. An empty text means the schema of the latest version. */
 export interface SentSchema extends Omit<Schema, keyof Contract>, Contract {
-  /** The id to keep. Allowed only in IMPORT mode, which is used to migrate from another registry. */
+  /**
+   * The schema id to register the schema under. It is allowed only in IMPORT mode, which is used to migrate
+   * from another registry.
+   */
   readonly id?: number;
   /** The version number to match or assign. With `LATEST`, only the latest existing version can match. */
   readonly version?: number;
@@ -129,7 +132,10 @@ function modeProblem(subject: string, mode: string, { id }: SentSchema): string 
   return undefined;
 }
 
-/** A version is never overwritten, not even a soft-deleted one: records still carry its id. */
+/**
+ * Chooses the version number of a new schema. An existing version is never overwritten with another schema,
+ * even if it is soft-deleted, because records still carry its schema id.
+ */
 function versionFor(state: RegistryState, subject: string, sent: SentSchema, isImport: boolean): number {
   const next = (state.versions(subject).at(-1)?.version ?? 0) + 1;
   const { version = next } = sent;
@@ -160,15 +166,15 @@ class Draft {
   readonly #isImport: boolean;
   readonly #schema: Omit<Schema, keyof Contract>;
   readonly #parsed: ParsedSchema;
-  /** The contract that a new version would have. */
+  /** The metadata and rule set that the schema would have if it were registered as a new version. */
   readonly #contract: Contract;
   /**
-   * The validation error, if any. It is deferred because the schema may match a version stored before the
-   * rule was enforced.
+   * The validation error, if any. It is not thrown at once, because the schema may match a version that was
+   * stored before the violated rule was enforced.
    */
   #invalid: InvalidSchema | undefined;
 
-  /** @param isImport accepts the schema unchanged, without defaults, normalization or validation */
+  /** @param isImport if true, the schema is accepted unchanged, without defaults, normalization or validation */
   constructor(
     state: RegistryState,
     subject: string,
@@ -193,13 +199,17 @@ class Draft {
     const format = formatOf(type);
     const { parsed } = this.#parsed;
     const text = this.#isNormalized ? format.normalized(parsed) : format.canonical(parsed);
-    // A longer text could be stored, but never parsed again.
+    // Check the length of the reformatted text too. A text over the limit could be stored, but never parsed
+    // again.
     checkLength(text);
     this.#schema = { type, text, references: pinned(state, subject, source.references) };
     this.#contract = isImport ? sent : this.#completedContract();
   }
 
-  /** Finds the version that a registration returns instead of adding one. */
+  /**
+   * Finds an existing version that matches the submitted schema. A registration returns that version instead
+   * of adding a new one.
+   */
   findRegistered(candidates: readonly RegisteredSchema[]): RegisteredSchema | undefined {
     const { defaultMetadata, overrideMetadata, defaultRuleSet, overrideRuleSet } = this.#config;
     // If defaults or overrides are configured, a version that was stored without them must not match.
@@ -218,7 +228,7 @@ class Draft {
     return find(this.#parsed) ?? (former === undefined ? undefined : find({ type, parsed: former }));
   }
 
-  /** @throws InvalidSchema */
+  /** Throws `InvalidSchema` if the submitted schema is not valid as a new version. */
   assertValid(): void {
     if (this.#invalid) throw this.#invalid;
     if (this.#isImport || this.#config.validateFields !== true || this.#schema.type !== 'JSON') return;
@@ -270,7 +280,10 @@ class Draft {
     }
   }
 
-  /** A part that the client did not send is inherited from the latest version. */
+  /**
+   * Returns the metadata and rule set with the configured defaults and overrides applied. If the client
+   * omitted either, it is inherited from the latest version.
+   */
   #completedContract(): Contract {
     const { defaultMetadata, overrideMetadata, defaultRuleSet, overrideRuleSet } = this.#config;
     const inherited = this.#latest ? contractOf(this.#latest) : {};
@@ -282,8 +295,8 @@ class Draft {
   }
 
   /**
-   * Searches with the metadata and rules as sent (if `asSent` is true), and then with defaults and overrides
-   * applied.
+   * Finds the candidate version that matches the schema. It first tries the metadata and rules as the client
+   * sent them (if `asSent` is true), and then with defaults and overrides applied.
    */
   #find(
     candidates: readonly RegisteredSchema[],
@@ -323,7 +336,10 @@ class Draft {
   }
 }
 
-/** A version is parsed only when it is compared: most levels look at the latest one alone. */
+/**
+ * Wraps a stored version so that it is parsed only when it is compared. Non-transitive compatibility levels
+ * compare only the latest version.
+ */
 const lazilyParsed = (state: RegistryState, stored: RegisteredSchema): EarlierSchema => ({
   type: stored.type,
   version: stored.version,

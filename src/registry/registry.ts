@@ -54,7 +54,10 @@ export class Registry {
     await this.#topic.refresh().catch(() => {}); // the first request retries and reports the error
   }
 
-  /** Resolves once `inMemory` knows every schema that was registered before the call. The topic must exist. */
+  /**
+   * Prepares for broker-side schema id validation by loading every schema that was registered before the
+   * call. The `_schemas` topic must exist.
+   */
   async prepareValidation(): Promise<void> {
     // The node that served the topic list may have older metadata than this node.
     if (!(await this.#topic.refresh())) throw new Error('the topic _schemas is not known to every node yet');
@@ -70,7 +73,8 @@ export class Registry {
   async handleRequest(request: HttpRequest): Promise<HttpResponse> {
     const [, name, rest] = /^\/contexts\/([\w.:%~-]+)(\/.*)$/.exec(request.url) ?? [];
     const context = name === undefined ? DEFAULT_CONTEXT : contextNamed(name);
-    // Callers choose the names of contexts, so their routers are not cached.
+    // Only the router of the default context is cached. Clients can send any context name, so a cache of the
+    // others would be unbounded.
     const router = context === DEFAULT_CONTEXT ? this.#defaultRouter : this.#routerFor(context);
     try {
       const response = await router.handle({ ...request, url: rest ?? request.url });

@@ -11,9 +11,15 @@ import { LATEST } from './schema.ts';
 import type { ConfigUpdate } from './settings.ts';
 
 const BAD_REQUEST = 400;
-/** Metadata and rules are stored as they are sent, and `JSON.stringify` is recursive. */
+/**
+ * The maximum nesting depth of a request body. Metadata and rules are stored as they are sent, and deep
+ * nesting would overflow the stack in `JSON.stringify`.
+ */
 const BODY_DEPTH_MAX = 100;
-/** Parsing takes far longer per value than per character. */
+/**
+ * The maximum number of JSON values in a request body. The size limit is not enough, because parsing takes
+ * far longer per value than per character.
+ */
 const BODY_VALUES_MAX = 100_000;
 
 const schemaRequest = z.object({
@@ -27,12 +33,15 @@ const schemaRequest = z.object({
     .nullish(),
   metadata: metadataShape.nullish(),
   ruleSet: ruleSetShape.nullish(),
-  // 0 means unset, as does an id of -1.
+  // An `id` or `version` of 0 means that the field is not set. So does an `id` of -1.
   id: z.int32().nullish(),
   version: z.int32().nullish(),
 });
 
-/** The fields of a JSON body. @throws RegistryError */
+/**
+ * Parses a request body as a JSON object.
+ * @throws RegistryError
+ */
 export function jsonOf(body: Uint8Array): Record<string, unknown> {
   checkStructure(body);
   try {
@@ -78,7 +87,7 @@ export function schemaOf(body: Uint8Array): SentSchema {
     throw reject(describeIssue(error));
   }
   const { schema, schemaType, references, metadata, ruleSet, id, version } = data;
-  // A request may change the metadata or the rules alone.
+  // A request may omit the schema text if it changes only the metadata or the rule set.
   if (!schema && !metadata && !ruleSet) throw registryErrors.invalidSchema('"schema" is missing or empty');
   return {
     type: schemaType ?? 'AVRO',

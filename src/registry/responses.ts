@@ -24,7 +24,10 @@ export const versionResponse = (registered: RegisteredSchema, request: RequestHe
   return { subject, version, id, ...schemaResponse(registered, request) };
 };
 
-/** The response to a lookup by id with a subject hint. Clients resolve references in the context of its `subject`. */
+/**
+ * The response to `GET /schemas/ids/{id}?subject=...`. Clients use the returned `subject` to choose the
+ * schema context in which they resolve references.
+ */
 export const hintedSchemaResponse = (registered: RegisteredSchema, request: RequestHeaders) => {
   const { subject, version } = registered;
   return {

@@ -93,7 +93,10 @@ export function registryRoutes(
     );
     return response;
   };
-  /** Tries the subject in each candidate context. If all attempts fail, throws the first error. */
+  /**
+   * Looks up the request's subject in each schema context that it may belong to. If all lookups fail, throws
+   * the first error.
+   */
   const inAnyContext = (
     call: HttpCall,
     find: (state: RegistryState, subject: string) => RegisteredSchema,
@@ -137,7 +140,10 @@ export function registryRoutes(
         return { is_compatible: messages.length === 0, ...(flag(call.query, 'verbose') && { messages }) };
       });
     });
-  /** `/config` and `/config/{subject}` differ only in their scope. An alias has settings of its own. */
+  /**
+   * Returns the `/config` and `/mode` routes, either global or per subject depending on `path`. These routes
+   * do not follow subject aliases, because an alias has its own settings.
+   */
   const settings = (path: string): RegistryRoute[] => {
     const scope = (state: RegistryState, { params }: HttpCall) =>
       state.qualify(context, params.subject ?? '') || null;
@@ -309,7 +315,10 @@ function firstFound(
   throw firstError;
 }
 
-/** With `aliases=true`, the prefix also selects subjects by their aliases, and each schema lists those. */
+/**
+ * Handles `GET /schemas`. With `aliases=true`, `subjectPrefix` also matches subject aliases, and each entry
+ * lists the matching aliases of its subject.
+ */
 function listSchemas(state: RegistryState, context: string, call: HttpCall): object[] {
   const { query } = call;
   const hasPrefix = prefixFilter(query, context);

@@ -58,7 +58,10 @@ export const isQualified = (subject: string): boolean => CONTEXT.test(subject);
 /** The name of a subject without its context. Empty for the name of a context, such as `:.team:`. */
 export const unqualified = (subject: string): string => subject.replace(CONTEXT, '');
 
-/** The full name of a subject, which is in `context` unless it names its own. `:.:` names the default context. */
+/**
+ * Returns the subject name qualified with its schema context. `context` applies unless the subject already
+ * has a context prefix. The prefix `:.:` means the default context.
+ */
 export function inContext(context: string, subject: string): string {
   const itsContext = isQualified(subject) ? contextOf(subject) : context;
   return (itsContext === DEFAULT_CONTEXT ? '' : `:${itsContext}:`) + unqualified(subject);

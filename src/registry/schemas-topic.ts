@@ -29,7 +29,10 @@ const POLL_MS = 1_000;
 const FETCH_BYTES = 262_144;
 /** The timeout for writes and admin requests, after which the registry reports that it is unavailable. */
 const TIMEOUT_MS = 10_000;
-/** The time that a read with a fallback result waits for this node to catch up with the topic. */
+/**
+ * How long `readWithFallback` waits for this node to catch up with `_schemas` before it returns an inexact
+ * match.
+ */
 const CATCH_UP_MS = 1_000;
 const UNAVAILABLE = 50002;
 
@@ -63,7 +66,7 @@ export class SchemasTopic {
     this.#admin = client.admin({ timeoutMs: TIMEOUT_MS });
   }
 
-  /** The state as far as this node has read. */
+  /** The registry state, built from the `_schemas` records that this node has read so far. */
   get state(): RegistryState {
     return this.#state;
   }
@@ -87,8 +90,9 @@ export class SchemasTopic {
   }
 
   /**
-   * Like `read`, for a `find` that may return a fallback. An exact match may have just been registered on
-   * another node, so the fallback is used only after catching up, or if the topic is unavailable.
+   * Queries the state like `read`, but `find` may return an inexact match (a fallback). An exact match may
+   * have just been registered on another node, so the fallback is used only after catching up with
+   * `_schemas`, or if that topic is unavailable.
    */
   async readWithFallback<T>(
     find: (state: RegistryState) => T,
@@ -143,8 +147,8 @@ export class SchemasTopic {
 
   async #change<T>(decide: (state: RegistryState) => Decision<T>): Promise<T> {
     /**
-     * The first decision that was at least partly written. Its result is returned even if a retry writes the
-     * rest.
+     * The first return value of `decide` whose records were at least partly written. Its result is returned
+     * even if a retry writes the remaining records.
      */
     let begun: Decision<T> | undefined;
     for (;;) {

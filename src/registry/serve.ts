@@ -55,7 +55,10 @@ export interface RegistryHost {
       reword: (rejection: HttpResponse) => HttpResponse,
     ): Promise<HttpResponse>;
   };
-  /** The broker validates the schema ids of produced records against this. */
+  /**
+   * The broker's validator for the schema ids of produced records. The registry sets `directory`, through
+   * which the validator looks up ids.
+   */
   readonly schemaValidator: {
     directory: {
       inMemory<Result>(check: (isRegistered: IsRegistered) => Result): Result;

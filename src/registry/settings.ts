@@ -10,7 +10,7 @@ import type { RegistryState } from './state.ts';
 
 const MODES: readonly string[] = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT', 'FORWARD'];
 
-/** The fields that a request changes. `null` removes one. */
+/** The config fields that a request changes. A `null` value removes the field. */
 export type ConfigUpdate = Readonly<Record<string, unknown>>;
 
 export function assertWritable(state: RegistryState, subject: string | null): void {

@@ -18,7 +18,10 @@ import {
   type SchemaReference,
 } from './schema.ts';
 
-/** The keys of the settings that apply to a subject, from the widest to its own. */
+/**
+ * Returns the scopes whose config and mode apply to a subject, from the least specific (global) to the most
+ * specific (the subject itself).
+ */
 const scopesOf = (subject: string): string[] =>
   contextOf(subject) === GLOBAL_CONTEXT
     ? [subject]
@@ -83,12 +86,18 @@ export class RegistryState {
     return this.#subjects.get(subject)?.filter(({ isDeleted }) => !isDeleted) ?? [];
   }
 
-  /** The full name of a subject. Earlier releases stored `:.:name` as it was written, and such a subject keeps its name. */
+  /**
+   * Returns the subject name qualified with its schema context. Earlier releases did not strip the default
+   * context prefix from `:.:name`, so a subject stored in that form keeps its name.
+   */
   qualify(context: string, name: string): string {
     return name.startsWith(':.:') && this.#subjects.has(name) ? name : inContext(context, name);
   }
 
-  /** The full name of a subject, or of the one that it is an alias for. An alias of an alias is not followed. */
+  /**
+   * Returns the context-qualified name of a subject or, if the subject is an alias, of its target. Only one
+   * level of aliases is followed.
+   */
   resolve(context: string, name: string): string {
     const subject = this.qualify(context, name);
     const alias = this.#configs.get(subject)?.alias;
@@ -114,7 +123,10 @@ export class RegistryState {
     return [...(this.#byGuid.get(guid) ?? [])];
   }
 
-  /** Any version with this guid, or with this id in the default context. */
+  /**
+   * Returns any one version that has the given GUID (a string), or the given schema id (a number) in the
+   * default context.
+   */
   anyWith(id: number | string): RegisteredSchema | undefined {
     return (typeof id === 'string' ? this.#byGuid.get(id) : this.#byId.get(DEFAULT_CONTEXT)?.get(id))?.[0];
   }
@@ -156,7 +168,7 @@ export class RegistryState {
     return versions?.findLast((each) => (version === LATEST ? !each.isDeleted : each.version === version));
   }
 
-  /** All references to versions of a subject, also those of deleted schemas. */
+  /** Returns all references to any version of a subject, including references from soft-deleted schemas. */
   referencesTo(subject: string): { readonly from: RegisteredSchema; readonly to: RegisteredSchema }[] {
     const targets = new Map(this.versions(subject).map((each) => [each.version, each]));
     const latest = this.liveVersions(subject).at(-1);
@@ -181,14 +193,20 @@ export class RegistryState {
     return this.#modes.get(subject ?? '');
   }
 
-  /** The config in effect. Each field is the subject's own, else its context's, else the registry's. */
+  /**
+   * Returns the effective config of a subject. Each field comes from the most specific scope that sets it:
+   * the subject, its context, or the registry.
+   */
   config(subject: string): SubjectConfig {
     const configs = scopesOf(subject).map((scope) => this.#configs.get(scope));
     const { alias: _, ...inherited }: SubjectConfig = Object.assign({}, ...configs);
     return { ...inherited, ...this.#configs.get(subject) };
   }
 
-  /** The mode in effect: the most specific one, unless a wider one is READONLY_OVERRIDE. */
+  /**
+   * Returns the effective mode of a subject. The most specific scope that sets a mode wins, unless any scope
+   * is set to READONLY_OVERRIDE.
+   */
   mode(subject: string): string {
     const modes = scopesOf(subject).flatMap((scope) => this.#modes.get(scope) ?? []);
     return modes.find((mode) => mode === 'READONLY_OVERRIDE') ?? modes.at(-1) ?? 'READWRITE';

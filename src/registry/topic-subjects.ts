@@ -11,7 +11,10 @@ import { parse } from './reading-schemas.ts';
 import { DEFAULT_CONTEXT, type RegisteredSchema } from './schema.ts';
 import type { RegistryState } from './state.ts';
 
-/** Confluent's subject name strategies: `orders-value`, `shop.Order` and `orders-shop.Order`. */
+/**
+ * Determines the subject of a topic's keys or values. `strategy` is one of Confluent's subject name
+ * strategies: `topic` (`orders-value`), `record` (`shop.Order`) or `topicRecord` (`orders-shop.Order`).
+ */
 export interface SubjectRule {
   readonly topic: string;
   readonly part: 'key' | 'value';
@@ -20,7 +23,10 @@ export interface SubjectRule {
 
 export type IsRegistered = (rule: SubjectRule, id: number | string) => boolean;
 
-/** A soft-deleted version counts: producers have cached its id, and consumers can still read it. */
+/**
+ * Returns true if the schema id or GUID is registered under the subject that the rule selects. Soft-deleted
+ * versions count, because producers have cached their ids and consumers can still fetch them.
+ */
 export function isRegistered(
   state: RegistryState,
   { topic, part, strategy }: SubjectRule,

@@ -31,8 +31,8 @@ export interface SchemaFormat<Parsed = unknown> {
    */
   resolved?(parsed: Parsed): string;
   /**
-   * Drops details that earlier releases and Confluent's registry do not store, so that lookups match schemas
-   * stored by them.
+   * Returns the schema without the details that earlier releases and Confluent's registry do not store, so
+   * that a lookup also matches the schemas that they stored.
    */
   asFormerlyStored?(parsed: Parsed): Parsed;
   /** The names of the top-level fields. */

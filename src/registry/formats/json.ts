@@ -14,12 +14,18 @@ interface JsonNumber {
 
 /** The maximum length of a schema. A longer one would not fit in a record of `_schemas`. */
 const MAX_LENGTH = 1_000_000;
-/** Well above the depth of real schemas, and well below a stack overflow. */
+/**
+ * The maximum JSON nesting depth. It is well above the depth of real schemas, and well below the depth that
+ * overflows the stack.
+ */
 const MAX_DEPTH = 500;
 
 const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|true|false|null|[[\]{}:,]/g;
 
-/** @throws InvalidSchema */
+/**
+ * Parses JSON text, preserving the digits of numbers and the order of object members.
+ * @throws InvalidSchema
+ */
 export function readJson(text: string): Json {
   checkLength(text);
   spend(text.length);
@@ -64,7 +70,10 @@ export function readJson(text: string): Json {
 const unquoted = (token: string): string =>
   token.includes('\\') ? (JSON.parse(token) as string) : token.slice(1, -1);
 
-/** @throws InvalidSchema */
+/**
+ * Checks the length of a schema's text.
+ * @throws InvalidSchema if the text is longer than `MAX_LENGTH`
+ */
 export function checkLength(text: string): void {
   if (text.length > MAX_LENGTH) {
     throw new InvalidSchema(`${text.length} characters long, the limit is ${MAX_LENGTH}`);

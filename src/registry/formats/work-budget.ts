@@ -8,9 +8,12 @@
  */
 
 export interface SchemaLimits {
-  /** `registry.workMax`. One unit is about the work of parsing one character of an Avro schema. */
+  /**
+   * The CPU budget of one request, from the setting `registry.workMax`. One unit is about the work of parsing
+   * one character of an Avro schema.
+   */
   readonly workMax: number;
-  /** `limits.regexSizeMax`. */
+  /** The maximum size of a regular expression in a schema, from the setting `limits.regexSizeMax`. */
   readonly regexSizeMax?: number;
 }
 
@@ -23,7 +26,10 @@ let limits: SchemaLimits = { workMax: Number.POSITIVE_INFINITY };
 let spent = 0;
 let spareSpent = 0;
 
-/** Runs a synchronous job with its own budget. @throws TooExpensive */
+/**
+ * Runs a synchronous job with its own CPU work budget.
+ * @throws TooExpensive if the job exceeds the budget
+ */
 export function withLimits<Result>(jobLimits: SchemaLimits, job: () => Result): Result {
   const outer = { limits, spent, spareSpent };
   limits = jobLimits;
@@ -68,10 +74,16 @@ export function spend(units: number): void {
     );
 }
 
-/** Names up to this length are not charged to the budget, because parsing their schema already was. */
+/**
+ * Names up to this length are not charged to the work budget, because the charge for parsing their schema
+ * covers them.
+ */
 const FREE_NAME_LENGTH = 100;
 
-/** Charges the budget for a qualified name. One long namespace makes every name in it long. */
+/**
+ * Charges the work budget for the length of a fully qualified name. A long namespace appears once in the
+ * schema, but is copied into every name in it.
+ */
 export function spendOnName(name: string): string {
   spend(Math.max(0, name.length - FREE_NAME_LENGTH));
   return name;

@@ -21,7 +21,10 @@ const ENUM_ATTRIBUTES = [...TYPE_ATTRIBUTES, 'default'];
 const FIELD_ATTRIBUTES = 'default doc name order type aliases'.split(' ');
 const ORDERS = ['ascending', 'descending', 'ignore'] as const;
 
-/** @throws InvalidSchema */
+/**
+ * Parses an Avro schema, which may use the named types that `references` define.
+ * @throws InvalidSchema
+ */
 export function parseAvro(
   text: string,
   references: readonly ReferencedText[],
@@ -46,7 +49,7 @@ class TypeReader {
    * accepted them.
    */
   readonly #strict: boolean;
-  /** Records whose fields are being read. */
+  /** The Avro record types whose fields are still being parsed. */
   readonly #open = new Set<AvroType>();
 
   constructor(known: Map<string, NamedType>, strict: boolean) {
@@ -240,7 +243,7 @@ function isInteger(json: Json, bits: number): boolean {
   return BigInt.asIntN(bits, value) === value;
 }
 
-/** Shared by all types without extra attributes, to save memory. */
+/** An empty attribute map. All types without extra attributes share it, to save memory. */
 const NONE: JsonObject = new Map();
 
 function rest(json: JsonObject, known: readonly string[]): JsonObject {

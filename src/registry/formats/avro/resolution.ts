@@ -44,8 +44,8 @@ class Comparison {
    */
   readonly ambiguous: string[] = [];
   /**
-   * Results by reader type and writer type. A pair counts as compatible while it is being compared, so that
-   * recursion terminates.
+   * The comparison results, keyed by reader type and then by writer type. A pair counts as compatible while
+   * it is being compared, so that recursion terminates.
    */
   readonly #compared = new Map<AvroType, Map<AvroType, readonly string[]>>();
   readonly #budget: ComparisonBudget;

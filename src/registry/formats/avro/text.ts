@@ -11,7 +11,10 @@ import type { AvroSchema, AvroType, Field, NamedType } from './types.ts';
 
 export const canonicalAvro = ({ type, references }: AvroSchema): string => writeType(type, among(references));
 
-/** Sorts extra attributes and aliases, and omits an empty `doc` of a named type. */
+/**
+ * Returns the normalized schema text: extra attributes and aliases are sorted, and an empty `doc` of a named
+ * type is omitted.
+ */
 export const normalizedAvro = ({ type, references }: AvroSchema): string =>
   writeType(type, among(references), true);
 
@@ -101,10 +104,16 @@ function writeType(
   return write(type, '');
 }
 
-/** The logical type and its parameters come first. */
+/**
+ * Returns the sort rank of an attribute name. `logicalType`, `precision` and `scale` sort before all other
+ * attributes.
+ */
 const rank = (name: string): number => (['logicalType', 'precision', 'scale'].indexOf(name) + 4) % 4;
 
-/** Omits the namespace if it is the enclosing one, unless the short name is an Avro type keyword. */
+/**
+ * Returns a type name without its namespace if that equals the enclosing namespace, unless the short name is
+ * an Avro type keyword.
+ */
 function relativeName(name: string, namespace: string): string {
   const short = shortName(spendOnName(name));
   return namespaceOf(name) === namespace && !TYPE_WORDS.has(short) ? short : name;

@@ -239,13 +239,16 @@ function compareNumbers(reader: NumberShape, writer: NumberShape): readonly Inco
   return incompatibilities;
 }
 
-/** Uses a tolerance, because a quotient such as 0.3 / 0.1 is not exact in floating point. */
+/**
+ * Returns true if `value` is a multiple of `divisor`. The check uses a tolerance, because a quotient such as
+ * 0.3 / 0.1 is not exact in floating point.
+ */
 function isMultiple(value: number, divisor: number): boolean {
   const quotient = value / divisor;
   return Math.abs(quotient - Math.round(quotient)) < 1e-9;
 }
 
-/** Describes a shape for error messages. */
+/** Returns the kind of a subschema, such as `integer` or `oneOf`, for error messages. */
 function describe(shape: Shape): string {
   const whole = resolved(shape);
   if (whole.kind === 'combined') return whole.by;

@@ -52,7 +52,10 @@ const DRAFTS: readonly Draft[] = [
   },
 ];
 
-/** @throws InvalidSchema */
+/**
+ * Validates a JSON schema against the meta-schema of `draft`.
+ * @throws InvalidSchema
+ */
 export function checkJsonSchema(schema: unknown, draft: string): void {
   const { metaSchema, validator } = DRAFTS.find(({ url }) => url.test(draft)) ?? DRAFT_7;
   const ajv = validator();

@@ -11,7 +11,7 @@ import { spend, spendOnName } from '../work-budget.ts';
 const DEFAULT_BASE_URI = 'schema://registry/';
 
 export class References {
-  /** Schemas by URI, including the anchor if there is one. */
+  /** The schemas that a `$ref` can point to, keyed by URI, including the anchor if there is one. */
   readonly #targets = new Map<string, Json>();
   /** The base URI for the references in each object. */
   readonly #bases = new Map<JsonObject, string>();

@@ -28,7 +28,7 @@ type Kind =
   | Reference;
 
 interface Limited {
-  /** `minLength`, `maximum` and the like. */
+  /** The values of the limit keywords, such as `minLength` and `maximum`, keyed by keyword. */
   readonly limits: ReadonlyMap<string, number>;
 }
 export interface StringShape extends Limited {
@@ -42,9 +42,12 @@ export interface NumberShape extends Limited {
 }
 /** The rules for undeclared items or properties. */
 export interface Rest {
-  /** `additionalItems` or `additionalProperties`: `false`, a schema, or neither. */
+  /**
+   * The value of `additionalItems` or `additionalProperties`. It is undefined if the keyword is absent or
+   * `true`.
+   */
   readonly additional: Shape | false | undefined;
-  /** `unevaluatedItems` or `unevaluatedProperties`. */
+  /** The subschema given by `unevaluatedItems` or `unevaluatedProperties`. */
   readonly unevaluated: Shape | undefined;
 }
 export interface ArrayShape extends Limited, Rest {
@@ -69,7 +72,10 @@ export interface CombinedShape {
 interface Reference {
   readonly kind: 'reference';
   readonly name: string;
-  /** Set after the whole schema is parsed. Stays empty if a stored schema has an unresolvable reference. */
+  /**
+   * The subschema that the `$ref` points to. `shape` is set after the whole schema is parsed, and stays unset
+   * if a stored schema has an unresolvable reference.
+   */
   readonly target: { shape?: Shape };
 }
 
@@ -84,7 +90,7 @@ const KEYWORDS = {
   number: 'minimum maximum exclusiveMinimum exclusiveMaximum multipleOf'.split(' '),
   string: 'minLength maxLength pattern'.split(' '),
 };
-/** The work units charged for each shape, regardless of the length of its text. */
+/** The fixed cost of parsing one subschema, which counts toward the CPU limit `registry.workMax`. */
 const SHAPE_WORK = 10;
 
 const UNCOMPARED = ['if', 'then', 'else', 'contains', 'propertyNames'];
@@ -144,7 +150,8 @@ export function readShape(root: Json, references: References, isModern: boolean,
     const constant = json.get('const');
     if (constant !== undefined) parts.push({ kind: 'const', values: new Set([sortedJson(constant)]) });
     parts.push(...typed(json));
-    // These subschemas are not compared, but their references must resolve too.
+    // Compatibility checks ignore subschemas such as `if` and `contains`. Parse them anyway, to verify that
+    // their references resolve.
     for (const keyword of stored ? [] : UNCOMPARED) {
       const subschema = json.get(keyword);
       if (subschema !== undefined) shape(subschema);
@@ -154,7 +161,7 @@ export function readShape(root: Json, references: References, isModern: boolean,
   };
 
   const identity = identities();
-  /** Duplicates count once. */
+  /** Parses a list of subschemas, and drops duplicates. */
   const distinct = (schemas: readonly Json[]): Shape[] =>
     [...new Map(schemas.map((each) => [identity(each), each])).values()].map(shape);
 
@@ -165,7 +172,8 @@ export function readShape(root: Json, references: References, isModern: boolean,
     const declared: Kind[] = isArray(type)
       ? [{ kind: 'combined', by: 'anyOf', parts: kinds.map(plain) }]
       : kinds;
-    // Keywords that apply to a type not listed in `type` become separate shapes.
+    // Keywords that apply to a type not listed in `type`, such as `minLength` on a number, become separate
+    // subschemas.
     const others = FAMILIES.filter(
       (family) =>
         !kinds.some(({ kind }) => kind === family) && KEYWORDS[family].some((keyword) => json.has(keyword)),
@@ -274,7 +282,8 @@ function matcher(pattern: string, stored: boolean): (name: string) => boolean {
     try {
       if (!compiled && size <= sizeMax) spend(500 + 20 * size);
       compiled ??= compilePattern(pattern, { match: 'part', sizeMax });
-      // In the worst case, each character adds a state to the automaton.
+      // Charge the work budget for the worst case, in which each character of the name adds a state to the
+      // regex automaton.
       spend(name.length * (1 + size / 8));
       return compiled(name);
     } catch (cause) {

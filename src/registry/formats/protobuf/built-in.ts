@@ -158,7 +158,8 @@ function confluentTypes(): FileDescriptorProto[] {
     file('confluent/type/decimal.proto', 'confluent.type', {
       messageType: [message('Decimal', 'bytes value, uint32 precision, int32 scale')],
     }),
-    // The path under which Confluent's Python, Go and JavaScript clients used to ship the same message.
+    // Confluent's Python, Go and JavaScript clients used to ship `confluent.type.Decimal` under this older
+    // import path.
     file('confluent/types/decimal.proto', '', {
       dependency: ['confluent/type/decimal.proto'],
       publicDependency: [0],
@@ -181,7 +182,10 @@ function file(
   });
 }
 
-/** @param fields each as `type name`, optionally followed by `repeated` or `oneof`. They are numbered from 1. */
+/**
+ * Builds a message descriptor whose fields are numbered from 1.
+ * @param fields a comma-separated list of `type name`, each optionally followed by `repeated` or `oneof`
+ */
 function message(name: string, fields: string): { name: string; field: FieldInit[] } {
   const field = fields.split(', ').map((text, at): FieldInit => {
     const [type = '', name = '', mark] = text.split(' ');

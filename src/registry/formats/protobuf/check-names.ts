@@ -6,7 +6,10 @@ import { builtInFile } from './built-in.ts';
 import { type Extension, type Field, type Message, nested, type ProtoFile } from './syntax.ts';
 import { findType, type Imports, join, mapOf, SCALARS, type Types } from './types.ts';
 
-/** @throws InvalidSchema */
+/**
+ * Checks that all imports and type names of a .proto file resolve.
+ * @throws InvalidSchema
+ */
 export function checkNames(file: ProtoFile, references: Imports, types: Types): void {
   const visible = visiblePaths(file, references);
   const checkType = (name: string, scope: string, user: string): void => {
@@ -36,7 +39,10 @@ export function checkNames(file: ProtoFile, references: Imports, types: Types): 
     for (const type of [request, response]) checkType(type.replace('stream ', ''), file.package, name);
 }
 
-/** The files whose types a file may use: its imports, and what those import publicly. */
+/**
+ * Returns the paths of the files whose types `file` may use: its imports, and the files that they re-export
+ * with `import public`.
+ */
 function visiblePaths(file: ProtoFile, references: Imports): ReadonlySet<string> {
   // An `import option` provides no types, and clients do not need its file.
   const visible = new Set(file.imports.filter(({ kind }) => kind !== 'option').map(({ path }) => path));
@@ -46,7 +52,8 @@ function visiblePaths(file: ProtoFile, references: Imports): ReadonlySet<string>
       `the import "${path}" is neither built in nor a reference; register that file, and add a reference with this name`,
     );
   }
-  // A set's iterator also visits what is added meanwhile.
+  // This loop follows public imports transitively, because a Set iterator also visits entries added during
+  // iteration.
   for (const path of visible) for (const each of publicImports(path, references)) visible.add(each);
   return visible;
 }

@@ -153,7 +153,8 @@ class Comparison {
     if (toEncoding !== fromEncoding) return mismatch;
     if (toEncoding !== 'message') return [];
     if ((to?.name ?? reader) !== (from?.name ?? writer)) return mismatch;
-    // Only imported messages need comparing here. `files` compares the messages that the two files declare.
+    // Only imported messages need comparing here. The `files` method compares the messages that the reader
+    // and writer schemas declare themselves.
     if (!to?.message || !from?.message || !(to.isImported || from.isImported)) return [];
     return this.#message(to.message, from.message, to.fullName, from.fullName, path);
   }
@@ -195,7 +196,7 @@ function compareOneofs(reader: Message, writer: Message, path: string): string[]
       incompatibilities.push(`${path}.${field.name}: the reader lacks this field of the oneof ${name}`);
     }
     const kept = fields.flatMap(({ number }) => after.get(number) ?? []);
-    // A oneof may be renamed, and one with a single field may become that field.
+    // It is compatible to rename a oneof, or to replace a single-field oneof with a plain field.
     const successor = oneofs.has(name) ? name : kept.find(({ oneof }) => oneof !== undefined)?.oneof;
     if (successor === undefined && kept.length === 1) continue;
     for (const field of kept) {

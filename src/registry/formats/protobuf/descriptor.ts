@@ -74,7 +74,10 @@ export interface ServiceDescriptor {
 
 const { FileDescriptorProto } = descriptor;
 
-/** @throws InvalidSchema */
+/**
+ * Decodes a base64-encoded FileDescriptorProto.
+ * @throws InvalidSchema
+ */
 export function decodeDescriptor(base64: string): FileDescriptor {
   try {
     const file = FileDescriptorProto.decode(

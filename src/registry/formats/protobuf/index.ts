@@ -52,7 +52,10 @@ const unordered = (message: Message): Message => ({
   messages: message.messages.map(unordered),
 });
 
-/** Work units per character. The text is parsed twice: by this module and by protobufjs. */
+/**
+ * The cost of parsing one character, which counts toward `registry.workMax`. The text is parsed twice: by
+ * this module and by protobufjs.
+ */
 const CHARACTER_WORK = 2;
 
 function read(text: string): ProtoFile {
@@ -66,7 +69,10 @@ function read(text: string): ProtoFile {
   return readProto(source);
 }
 
-/** Every member of a descriptor is optional, and options can hold any text, so either conversion can fail. */
+/**
+ * Runs a conversion to or from a FileDescriptorProto, and reports a failure as `InvalidSchema`. Both
+ * directions can fail, because every descriptor field is optional and options can hold any text.
+ */
 function converted(convert: () => string): string {
   try {
     return convert();

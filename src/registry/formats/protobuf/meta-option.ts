@@ -26,7 +26,10 @@ for (const type of Object.keys(NAMES) as (keyof typeof NAMES)[]) {
   descriptor[type].add(new protobuf.Field('confluentMeta', 1088, '.confluent.Meta'));
 }
 
-/** @param value the member `confluentMeta` of the options */
+/**
+ * Converts Confluent's metadata option from its descriptor form to .proto syntax.
+ * @param value the `confluentMeta` field of the descriptor's options
+ */
 export function readMeta(value: object, type: string): Option {
   const lines = textformat
     .toText(Meta, Meta.fromObject(value as Record<string, unknown>))
@@ -36,7 +39,10 @@ export function readMeta(value: object, type: string): Option {
   return { name: `(confluent.${NAMES[type as keyof typeof NAMES]})`, value: `{ ${lines.join(' ')} }` };
 }
 
-/** Returns the member `confluentMeta` of the options, if there is any. */
+/**
+ * Converts the `(confluent.*_meta)` options, if there are any, to the `confluentMeta` field of a descriptor's
+ * options.
+ */
 export function writeMeta(options: readonly Option[]): { readonly confluentMeta?: object } {
   const texts = options.flatMap(({ name, value }) => {
     const [isMeta, , member] = /^\(\.?confluent\.(\w+_meta)\)(?:\.(\w+))?$/.exec(name) ?? [];

@@ -86,7 +86,7 @@ const enumeration = (type: Enum): Enum => ({
   ranges: sortRanges(type.ranges),
 });
 
-/** Puts negative numbers last: in proto3 an enum begins with zero. */
+/** A sort key that puts negative enum numbers last, because the first value of a proto3 enum must be zero. */
 const unsigned = (number: number): number => number >>> 0;
 
 const sortOptions = (options: readonly Option[]): readonly Option[] =>

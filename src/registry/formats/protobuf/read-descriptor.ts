@@ -25,7 +25,10 @@ import {
 
 type Syntax = ProtoFile['syntax'];
 
-/** @throws InvalidSchema */
+/**
+ * Converts a base64-encoded FileDescriptorProto to the syntax tree of a .proto file.
+ * @throws InvalidSchema
+ */
 export function readDescriptor(base64: string): ProtoFile {
   const file = decodeDescriptor(base64);
   const edition = file.edition?.replace('EDITION_', '');
@@ -51,7 +54,8 @@ export function readDescriptor(base64: string): ProtoFile {
 function message(type: MessageDescriptor, syntax: Syntax): Message {
   const isMap = ({ options }: MessageDescriptor): boolean => options?.mapEntry === true;
   const { nestedType = [], oneofDecl = [] } = type;
-  // Several fields can name one group, which is then read once for each of them.
+  // Charge the work budget on every call: several fields can refer to the same proto2 group, which is then
+  // converted once per field.
   spend(20 + JSON.stringify({ ...type, nestedType: nestedType.map(({ name }) => name) }).length / 4);
   const byName = new Map(nestedType.map((each) => [each.name, each]));
   const groups = new Set(
@@ -162,7 +166,7 @@ const service = (service: ServiceDescriptor): Service => ({
   })),
 });
 
-/** Editions write the names without quotes. */
+/** Returns a `reserved` statement for each name. Protobuf editions write reserved names without quotes. */
 const reservedNames = (names: readonly string[] = [], syntax: Syntax): readonly string[] =>
   names.map((name) => (syntax.startsWith('edition') ? `reserved ${name}` : `reserved "${name}"`));
 

@@ -21,8 +21,8 @@ import {
 } from './syntax.ts';
 
 /**
- * Unterminated comments and strings also match. Otherwise each later opening delimiter would rescan the rest
- * of the text.
+ * Matches one token or comment of a .proto file. Unterminated comments and strings also match, because
+ * otherwise each later opening delimiter would rescan the rest of the text.
  */
 const TOKEN =
   /\/\/[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|("[^"\\]*(?:\\.[^"\\]*)*"?|'[^'\\]*(?:\\.[^'\\]*)*'?|\.?\d(?:[eE][+-]|[\w.])*|[\w.]+|\S)/g;
@@ -39,7 +39,10 @@ interface Statement {
   readonly body: readonly Statement[] | undefined;
 }
 
-/** @throws InvalidSchema */
+/**
+ * Parses the text of a .proto file into a syntax tree.
+ * @throws InvalidSchema
+ */
 export function readProto(text: string): ProtoFile {
   const statements = readStatements(text);
   spendOnFullNames(
@@ -209,7 +212,8 @@ function message(name: string, statements: readonly Statement[]): Message {
 
 function nestedNames(statements: readonly Statement[]): readonly string[] {
   return statements.flatMap(({ head, body }) => {
-    // Only the head of a field is read: the body of a group would be read once for each level around it.
+    // Parse only the field's declaration and skip its body. Otherwise the body of a proto2 group would be
+    // parsed again for each enclosing message.
     if (!isKeyword(head)) return declaredBy(fieldsOf([{ head, body: body && [] }]));
     if (head[0] === 'message') return head[1] as string;
     return head[0] === 'oneof' || head[0] === 'extend' ? nestedNames(body ?? []) : [];
@@ -242,7 +246,7 @@ function service({ head, body = [] }: Statement): Service {
     name: head[1] as string,
     options: scope(body).options,
     methods: bodies(body, 'rpc').map(({ head, body }): Method => {
-      // rpc Name ( stream Request ) returns ( Response )
+      // The tokens have the form `rpc Name ( stream Request ) returns ( Response )`.
       const [request = [], response = []] = split(head.slice(2), 'returns').map((part) => part.slice(1, -1));
       return {
         name: head[1] as string,

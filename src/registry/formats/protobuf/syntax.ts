@@ -3,7 +3,7 @@
  * as text.
  */
 export interface ProtoFile {
-  /** Empty if the file does not declare a syntax, which means proto2. */
+  /** The file's declared syntax or edition. It is empty if the file declares none, which means proto2. */
   readonly syntax: '' | 'proto2' | 'proto3' | `edition ${string}`;
   readonly package: string;
   readonly imports: readonly Import[];
@@ -22,7 +22,7 @@ export interface Option {
   readonly name: string;
   readonly value: string;
 }
-/** `export` or `local`, since edition 2024. */
+/** The visibility modifier of a message or enum: `export` or `local`. Protobuf edition 2024 introduced it. */
 type Visibility = string | undefined;
 export interface Message {
   readonly name: string;
@@ -32,8 +32,8 @@ export interface Message {
   readonly oneofs: readonly Oneof[];
   readonly messages: readonly Message[];
   /**
-   * The names of the nested types in the order of their declaration, including those of groups and of map entries. Records
-   * name their message by its index among these.
+   * The names of the nested message types in declaration order, including groups and map entries. A
+   * serialized record identifies its message type by an index into this list.
    */
   readonly nestedNames: readonly string[];
   readonly enums: readonly Enum[];
@@ -107,7 +107,7 @@ export const entryName = ({ name }: Field): string => `${jsonName(`_${name}`)}En
 export const declaredBy = (fields: readonly Field[]): readonly string[] =>
   fields.flatMap((field) => field.group?.name ?? (field.type.startsWith('map<') ? entryName(field) : []));
 
-/** The fields of each oneof. */
+/** Groups the fields of a message by the name of their oneof. */
 export function byOneof({ fields }: Pick<Message, 'fields'>): ReadonlyMap<string, readonly Field[]> {
   const members = new Map<string, Field[]>();
   for (const field of fields) {

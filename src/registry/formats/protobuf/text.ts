@@ -1,4 +1,7 @@
-/** Writes a .proto file: the parts in the order and layout of Confluent's registry, without comments. */
+/**
+ * Formats a syntax tree as .proto text, with the declaration order and layout that Confluent's registry uses.
+ * Comments are omitted.
+ */
 import { spend, spendOnText } from '../work-budget.ts';
 import {
   byOneof,

@@ -8,10 +8,13 @@ export interface Type {
   /** `fullName` includes the package; `name` does not. */
   readonly fullName: string;
   readonly name: string;
-  /** Undefined for enums and for built-in types, which never change. */
+  /**
+   * The definition of the message type. It is undefined for enums, and for built-in types, which never
+   * change.
+   */
   readonly message: Message | undefined;
   readonly isEnum: boolean;
-  /** Defined in a referenced file. */
+  /** True if the type is defined in an imported .proto file. */
   readonly isImported: boolean;
   /** The import path of the defining file. Empty for types that are not imported. */
   readonly path: string;
@@ -25,7 +28,7 @@ export const SCALARS = new Set(
   ),
 );
 
-/** Referenced files by the path under which they are imported. */
+/** The referenced .proto files, keyed by import path. */
 export type Imports = ReadonlyMap<string, ProtoFile>;
 
 export function typesOf(file: ProtoFile, references: Imports): Types {
@@ -48,7 +51,10 @@ export function typesOf(file: ProtoFile, references: Imports): Types {
   return types;
 }
 
-/** Looks for a type from a scope outwards, as Protobuf does ("Packages and Name Resolution"). */
+/**
+ * Resolves a type name by searching `scope` and then each enclosing scope, as Protobuf does ("Packages and
+ * Name Resolution").
+ */
 export function findType(types: Types, name: string, scope: string): Type | undefined {
   const named = (fullName: string) => types.get(fullName) ?? BUILT_IN.get(fullName);
   if (name.startsWith('.')) return named(name.slice(1));

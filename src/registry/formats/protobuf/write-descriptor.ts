@@ -90,7 +90,10 @@ export function writeDescriptor(file: ProtoFile, types: Types): string {
     };
   };
 
-  /** A map is a repeated message of keys and values. */
+  /**
+   * Builds the entry message of a map field. Protobuf represents a map as a repeated message with a key and a
+   * value.
+   */
   const entryOf = (field: Field, scope: string): MessageDescriptor | undefined => {
     const map = mapOf(field.type);
     if (!map) return undefined;
@@ -153,7 +156,10 @@ const enumOf = (type: Enum): EnumDescriptor => ({
   ...optionsOf(type.options, 'EnumOptions'),
 });
 
-/** A statement reserves either numbers or names, and names may contain digits. */
+/**
+ * Matches a `reserved` statement that lists names rather than numbers. It tests the first character, because
+ * names may contain digits.
+ */
 const NAMES = /^reserved ["A-Za-z_]/;
 
 const rangesOf = (ranges: readonly string[], keyword: string, beyond: number): readonly Range[] =>
@@ -180,7 +186,10 @@ function optionsOf(options: readonly Option[], type: OptionsType): { readonly op
   return Object.keys(all).length === 0 ? {} : { options: all };
 }
 
-/** In editions, features decide presence and the encoding. Each is set as `features.name = VALUE`, or within braces. */
+/**
+ * Extracts the Protobuf edition features, which control field presence and encoding, from a list of options.
+ * A feature is written as `features.name = VALUE` or `features = { name: VALUE }`.
+ */
 function featuresOf(options: readonly Option[]): { readonly features?: Options } {
   const settings = options.flatMap(({ name, value }) => {
     if (name === 'features') return [...value.matchAll(/\b(\w+): (\w+)/g)].map((match) => match.slice(1));
