@@ -165,7 +165,10 @@ async function remainingBytes({ admin }: Connection, moves: readonly PlannedReas
   );
 }
 
-/** @throws Error if another client cancelled or changed a reassignment */
+/**
+ * Checks that every moved partition has its target replicas.
+ * @throws Error if another client cancelled or changed a reassignment
+ */
 async function checkCompleted({ admin }: Connection, moves: readonly PlannedReassignment[]): Promise<void> {
   const topics = await admin.describeTopics([...new Set(moves.map(({ topic }) => topic))]);
   const replicas = new Map(

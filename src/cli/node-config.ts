@@ -27,7 +27,10 @@ export function configOptions<T>(command: Argv<T>) {
     });
 }
 
-/** @throws UsageError that lists every invalid setting with its location */
+/**
+ * Merges the config file, the environment and `--set` into a node's configuration.
+ * @throws UsageError that lists every invalid setting with its location
+ */
 export async function loadConfig({ config, set }: ConfigArguments): Promise<ResolvedConfig> {
   const [{ CONFIG_FILE_ENV, resolveConfig }, { ConfigError }] = await Promise.all([
     import('../server/config-sources.ts'),

@@ -14,7 +14,10 @@ export type RecordPart = (typeof RECORD_PARTS)[number];
 const SCHEMA_NOT_FOUND = 40403;
 const UNKNOWN_IDS_MAX = 10_000;
 
-/** Protobuf times always use ISO 8601. Its JSON mapping has no numeric form that `produce` could read back. */
+/**
+ * Returns the time format for a decoded value. Protobuf always uses ISO 8601, because its JSON mapping has no
+ * numeric form of times that `produce` could read back.
+ */
 const timesOf = (decoded: Decoded, times: 'iso' | 'epoch'): 'iso' | 'epoch' =>
   decoded.schemaType === 'PROTOBUF' ? 'iso' : times;
 

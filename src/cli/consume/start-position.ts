@@ -60,7 +60,7 @@ export function checkOffset(start: Start, { starts, ends }: LogEnds): void {
   );
 }
 
-/** The part of a consumer that is used here. */
+/** The consumer method that `InitialSeek` needs. */
 export interface Seekable {
   seek(to: PartitionOffset): void;
 }
@@ -74,7 +74,10 @@ export class InitialSeek {
   readonly #offsets: ReadonlyMap<number, number> | undefined;
   readonly #placed = new Set<number>();
 
-  /** Without offsets the consumer begins at its group's committed offsets. */
+  /**
+   * `offsets` holds each partition's start offset. If it is undefined, the consumer starts at its group's
+   * committed offsets.
+   */
   constructor(consumer: Seekable, offsets: ReadonlyMap<number, number> | undefined) {
     this.#consumer = consumer;
     this.#offsets = offsets;

@@ -14,11 +14,11 @@ export interface PartitionDirectory {
 }
 
 export interface LogDirectory {
-  /** Sorted by topic id and partition. */
+  /** The partition directories, sorted by topic id and partition number. */
   readonly partitions: readonly PartitionDirectory[];
-  /** The offsets checkpoint cannot be read: the next start will scan every log. */
+  /** True if the offsets checkpoint file cannot be decoded, so the node's next start will scan every log. */
   readonly isCheckpointCorrupt: boolean;
-  /** The machine has rebooted since the log was opened, so unsynced writes may be incomplete. */
+  /** True if the machine has rebooted since the log was opened, so unsynced writes may be incomplete. */
   readonly pageCacheLost: boolean;
 }
 

@@ -1,6 +1,6 @@
 /**
  * `odradek log dump` prints partition segments as JSON lines. Each line has a `type`: `partition`, `segment`,
- * `batch`, `record`, `skipped`, `invalidRange` or `removed`, and with `verify` also `index`, `epochs` or
+ * `batch`, `record`, `skipped`, `damage` or `removed`, and with `verify` also `index`, `epochs` or
  * `producers`. The dump reports each corrupt range and continues after it.
  */
 

@@ -14,7 +14,7 @@ import type { JsonLines } from './json-lines.ts';
 import { imageOf, type RaftDirectory, type ReadSnapshot, type ReadWal } from './raft-directory.ts';
 
 export interface MetadataDumpOptions {
-  /** Entries below this index are skipped. */
+  /** The index of the first metadata log entry to print. */
   readonly from: number;
   readonly records: boolean;
 }

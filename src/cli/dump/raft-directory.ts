@@ -15,7 +15,10 @@ import { isMissing } from './read-only-disk.ts';
 export interface ReadSnapshot {
   readonly path: string;
   readonly index: number;
-  /** Undefined if the file is corrupt, in which case `problem` holds the reason. */
+  /**
+   * The snapshot's header and data. Undefined if the file is corrupt, in which case `problem` holds the
+   * reason.
+   */
   readonly content: { readonly header: SnapshotHeader; readonly data: Uint8Array } | undefined;
   readonly problem: string;
 }
@@ -27,7 +30,7 @@ export interface ReadWal {
 }
 
 export interface RaftDirectory {
-  /** Oldest first. */
+  /** The metadata snapshots, oldest first. */
   readonly snapshots: readonly ReadSnapshot[];
   readonly wal: readonly ReadWal[];
 }
@@ -48,7 +51,7 @@ export async function readRaftDirectory(disk: Disk, dir: string): Promise<RaftDi
   for (const sequence of walSequences(await disk.readDir(dir))) {
     const path = `${dir}/${walName(sequence)}`;
     const bytes = await readIfExists(disk, path);
-    // A running node deletes files that a snapshot covers.
+    // The WAL file may be gone by now, because a running node deletes files that a snapshot covers.
     if (bytes) wal.push({ path, sizeBytes: bytes.length, ranges: [...walkWal(bytes, sequence)] });
   }
   return { snapshots, wal };
@@ -68,7 +71,7 @@ export function imageOf({ snapshots, wal }: RaftDirectory): MetadataImage {
       index = entry.index;
     }
   } catch {
-    // The dump reports undecodable entries when it prints them.
+    // Stop the replay at an undecodable entry. `metadata dump` reports such entries when it prints them.
   }
   return image;
 }

@@ -106,7 +106,7 @@ async function dataDirOf(options: {
   const dir =
     dataDir === undefined ? (await loadConfig({ config, set: [] })).config.dataDir : expandHome(dataDir);
   if (await readOnlyDisk.exists(`${dir}/node.json`)) return dir;
-  // `bin/cluster` keeps a node's data one level down.
+  // `bin/cluster` keeps a node's data in the `data` subdirectory of the node's directory.
   if (await readOnlyDisk.exists(`${dir}/data/node.json`)) return `${dir}/data`;
   throw new Error(`${dir} is not a data directory: it contains no node.json`);
 }

@@ -14,7 +14,7 @@ const CHUNK_BYTES = 2 ** 20;
 export interface WalkedBatch {
   readonly header: RecordBatchHeader;
   readonly position: number;
-  /** The whole batch. */
+  /** The encoded record batch, including its header. */
   readonly bytes: Uint8Array;
 }
 
@@ -23,7 +23,7 @@ export interface InvalidRange {
   readonly position: number;
   /** The position at which the next valid batch begins, or the end of the file. */
   readonly endPosition: number;
-  /** The base offset expected at this position. */
+  /** The base offset that a valid batch at `position` would have had. */
   readonly offset: number;
   readonly problem: string;
   readonly validAfter: boolean;

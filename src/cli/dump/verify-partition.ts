@@ -9,7 +9,8 @@ import { lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batc
 import { fileName } from './log-directory.ts';
 
 /**
- * `absent` and `outdated` are not errors: an index is only a hint, and is written when its segment is closed.
+ * The result of checking a segment's index files. `absent` and `outdated` are not errors, because an index is
+ * only a hint and is written when its segment is closed.
  */
 export interface IndexVerdict {
   readonly status: 'matches' | 'absent' | 'outdated' | 'damaged' | 'wrong';

@@ -29,7 +29,10 @@ const COLUMNS: Readonly<Record<string, 'group' | 'topic' | 'partition' | 'offset
 const WITHOUT_GROUP = ['topic', 'partition', 'offset'];
 const SEPARATORS = ['\t', ';', ','];
 
-/** @throws UsageError with the file name and the invalid line */
+/**
+ * Reads the group's offsets from the CSV file at `path`.
+ * @throws UsageError with the file name and the invalid line
+ */
 export function offsetsFile(path: string, group: string): FileOffset[] {
   try {
     return parseOffsets(textOf(readFileSync(expandHome(path))), group);
@@ -72,7 +75,7 @@ export function parseOffsets(text: string, group: string): FileOffset[] {
   throw new Error(others > 0 ? `it has offsets for other groups, none for "${group}"` : 'it has no offsets');
 }
 
-/** A single cell that cannot be the name of a topic. */
+/** Returns true if a CSV row is a title: a single cell that is not a valid topic name. */
 const isTitle = ([first = '', ...others]: readonly string[]): boolean =>
   others.length === 0 && !/^[\w.-]+$/.test(first);
 
@@ -90,7 +93,7 @@ function rowsOf(text: string): Row[] {
   return best.map((cells, index) => ({ cells, line: index + 1 })).filter(({ cells }) => cells.length > 0);
 }
 
-/** The cells of a line without their quotes, and without empty ones at the end. */
+/** Splits a CSV line into cells, removing their quotes and any trailing empty cells. */
 function cellsOf(line: string, separator: string): string[] {
   const cells = [
     ...line.matchAll(new RegExp(`(?:^|${separator})\\s*(?:"((?:[^"]|"")*)"|([^${separator}]*))`, 'g')),

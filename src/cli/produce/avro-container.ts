@@ -1,4 +1,4 @@
-/** `--input avro`: the values of an object container file (Avro 1.12, "Object Container Files"). */
+/** Reads an Avro object container file for `produce --input avro` (Avro 1.12, "Object Container Files"). */
 
 import { crc32, inflateRawSync } from 'node:zlib';
 import { asError } from '../../platform/as-error.ts';
@@ -23,7 +23,10 @@ const CODECS = new Map<string, (block: Uint8Array) => Uint8Array>([
   ['zstandard', (block) => unzstd(block, BLOCK_BYTES_MAX)],
 ]);
 
-/** Holds one block in memory at a time. @throws Error naming the row */
+/**
+ * Yields the rows of an Avro container file, holding one block in memory at a time.
+ * @throws Error with the number of the unreadable row
+ */
 export async function* avroRows(chunks: Chunks): Batches<Value> {
   const stream = new ByteStream(chunks);
   const { decode, decompress, sync } = await readHeader(stream);
@@ -59,7 +62,7 @@ async function readHeader(stream: ByteStream) {
     throw new Error('the input is not an Avro container file: it does not begin with "Obj"');
   const metadata = new Map<string, Buffer>();
   for (let count = await stream.long(); count !== 0; count = await stream.long()) {
-    // A negative count is followed by the size of the block.
+    // In an Avro map, a negative entry count is followed by the block's size in bytes, which is skipped here.
     if (count < 0) await stream.long();
     for (let left = Math.abs(count); left > 0; left--)
       metadata.set((await stream.bytes()).toString(), await stream.bytes());
@@ -78,7 +81,7 @@ async function readHeader(stream: ByteStream) {
   }
 }
 
-/** A Snappy block is followed by the CRC-32 of its content. */
+/** Decompresses a Snappy block of an Avro file, and verifies the CRC-32 of the content that follows it. */
 function unsnappy(block: Uint8Array): Uint8Array {
   const compressed = block.subarray(0, -4);
   checkBlockBytes(snappyLength(compressed).length);
@@ -123,7 +126,7 @@ class ByteStream {
     return Number(new Input(await this.take(length || LONG_BYTES_MAX), 0).long());
   }
 
-  /** Reads a length, and that many bytes. */
+  /** Reads a length-prefixed Avro `bytes` value. */
   async bytes(): Promise<Buffer> {
     return this.take(checkBlockBytes(await this.long()));
   }

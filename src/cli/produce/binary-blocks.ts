@@ -2,7 +2,10 @@
 
 import { zstdCodec } from '../../protocol/codecs/zstd.ts';
 
-/** Writers default to 64 kB for an Avro block and 1 MB for a Parquet page. A corrupt size must not exhaust the memory. */
+/**
+ * The size limit for an Avro block or a Parquet page, so that a corrupt size cannot exhaust memory. Writers
+ * default to 64 kB and 1 MB respectively.
+ */
 export const BLOCK_BYTES_MAX = 256 * 1024 * 1024;
 export const ROWS_PER_BATCH = 1000;
 

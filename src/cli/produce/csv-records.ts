@@ -7,7 +7,7 @@ import { type Chunks, peek } from './input-source.ts';
 export interface CsvRecord {
   /** The line on which the record begins. */
   readonly line: number;
-  /** An empty cell is null, unless it is quoted. */
+  /** The cells of the CSV row. An empty cell is null, unless it is quoted. */
   readonly cells: readonly (string | null)[];
 }
 
@@ -19,11 +19,14 @@ export interface CsvDialect {
 const SEPARATORS = [',', ';', '\t'];
 const LINE_ENDS = ['\r\n', '\n', '\r'];
 const LINE_END = /\r\n|\n|\r/g;
-/** Excel reads and writes this line above the header. */
+/** Matches Excel's separator hint, such as `sep=;`, on the line above the header row. */
 const SEPARATOR_LINE = /^"?sep=(.)"?[,;\t]*(\r\n|\n|\r)/i;
 const HEAD_BYTES_MAX = 1024 * 1024;
 
-/** @param text UTF-8 @throws Error naming the line */
+/**
+ * Parses a stream of UTF-8 text as CSV, and yields the rows in batches.
+ * @throws Error with the number of the invalid line
+ */
 export async function* csvRecords(
   text: Chunks,
   { csvSeparator, skipLines = 0 }: CsvDialect,
@@ -103,16 +106,20 @@ function separatorsOf([header = '', row = '']: readonly string[]): string[] {
   throw new Error(`the header row contains ${names}; name the separator with --csv-separator`);
 }
 
-/** Whether the header row has a space after every separator. The spaces are then not part of the cells either. */
+/**
+ * Returns true if the header row has a space after every separator. Leading spaces are then trimmed from all
+ * cells.
+ */
 function isPadded(header: string, [separator = '\t']: readonly string[]): boolean {
   const names = header.split(separator).slice(1);
   return separator !== '\t' && names.length > 0 && names.every((name) => name.startsWith(' '));
 }
 
 /**
- * The relaxed parser accepts a quote inside an unquoted cell, such as `5" disk`. It also accepts text after a closing
- * quote, which can join two rows, and it does not report which cells were quoted. The strict parser with `cast` does
- * both jobs but is much slower, so it only sees the records for which that matters.
+ * Returns a row's cells, with null for unquoted empty cells. Rows are first parsed with `relax_quotes`, which
+ * allows cells such as `5" disk`. That mode also accepts text after a closing quote, which can join two rows,
+ * and does not report which cells were quoted. Strict parsing with `cast` solves both problems but is much
+ * slower, so only the rows that may be affected are parsed again.
  */
 function cellsOf(cells: readonly string[], raw: string, layout: Options): (string | null)[] {
   const isDoubtful = cells.some((cell) => cell.startsWith('"') || (cell === '' && raw.includes('""')));

@@ -15,7 +15,10 @@ import type { Chunks } from './input-source.ts';
 import type { Batches, Positioned } from './line-record.ts';
 
 export interface CsvInputOptions extends CsvDialect {
-  /** Whether to remove the apostrophes of `consume --format csv`. If undefined, they are ambiguous and rejected. */
+  /**
+   * Whether to remove the leading apostrophes with which `consume --format csv` escapes cells for
+   * spreadsheets. If undefined, a cell that looks escaped is rejected as ambiguous.
+   */
   readonly spreadsheet?: boolean | undefined;
 }
 
@@ -26,7 +29,7 @@ interface Context {
 }
 
 interface Column {
-  /** Undefined for a column that must stay empty. */
+  /** The column's field name. Undefined for an untitled column, whose cells must all be empty. */
   readonly name: string | undefined;
   /** The value of an unquoted empty cell. */
   readonly empty: '' | null;
@@ -35,7 +38,10 @@ interface Column {
 const TITLE_ADVICE =
   'use --skip-lines for a title above the header, and --csv-separator for another separator';
 
-/** @param text UTF-8 @throws Error naming the line */
+/**
+ * Parses UTF-8 CSV text, and yields each data row as an object keyed by column name.
+ * @throws Error with the number of the invalid line
+ */
 export async function* csvRows(text: Chunks, options: CsvInputOptions, context: Context): Batches<Value> {
   let columns: readonly Column[] | undefined;
   let number = 0;
@@ -84,7 +90,7 @@ function columnsOf({ line, cells }: CsvRecord, { valueType, warn }: Context): Co
     const type = fields?.get(name)?.type;
     const isOptional =
       type !== undefined && (isNullable(type) || (type.kind === 'string' && type.format !== undefined));
-    // pandas and R write their row labels in a first column without a name.
+    // Allow an untitled first column, because pandas and R write their row labels there.
     return { name: name === '' && index > 0 ? undefined : name, empty: isOptional ? null : '' };
   });
 }
@@ -136,7 +142,7 @@ async function* checkedUtf8(text: Chunks): Chunks {
   };
   for await (const chunk of text) {
     const bytes = Buffer.concat([rest, chunk]);
-    // The last character may be incomplete, and so may a CRLF.
+    // Carry a possibly incomplete UTF-8 character or CRLF over to the next chunk.
     const last = bytes.findLastIndex((byte) => byte < 0x80 || byte >= 0xc0);
     const end =
       last >= 0 && last >= bytes.length - 4 && (bytes[last] === 0x0d || (bytes[last] as number) >= 0xc0)

@@ -43,7 +43,10 @@ export class InputReader {
     this.#pieces = piecesOf(options, RECORD_BYTES_MAX);
   }
 
-  /** @param valueType the type declared by the value schema, if any */
+  /**
+   * Yields the records of the input in batches.
+   * @param valueType the type declared by the value schema, if any
+   */
   async *read(source: InputSource, valueType?: Type): Batches<InputRecord> {
     if (!hasRows(this.#options.input)) return yield* this.#lines(source);
     for await (const rows of await this.#rows(source, valueType))

@@ -13,7 +13,7 @@ import { InputFile } from './input-file.ts';
 export type Chunks = AsyncIterable<Uint8Array>;
 
 export interface InputSource {
-  /** Set only for a regular file, for which `read` can be called repeatedly. */
+  /** The file descriptor. It is set only for a regular file, for which `read` can be called repeatedly. */
   readonly fd?: number;
   readonly signal: AbortSignal;
   read(): Chunks;
@@ -23,7 +23,9 @@ const STDIN = 0;
 const GZIP_MAGIC = Buffer.of(0x1f, 0x8b, 0x08);
 
 /**
- * @param needsFile copies a stream to a temporary file, for a format that is read from its end
+ * Opens the file at `path`, or standard input if there is no path.
+ * @param needsFile whether to copy a stream to a temporary file, because the format (Parquet) is read from
+ * its end
  * @throws UsageError
  */
 export async function openInput(
@@ -52,7 +54,8 @@ function openFile(path: string): number {
 
 function streamOf(fd: number): Readable {
   if (fd === STDIN) return process.stdin;
-  // A file stream would block a thread on an idle pipe, and the process could not exit.
+  // Read a pipe as a socket. A file stream would block a thread while the pipe is idle, and the process could
+  // not exit.
   return fstatSync(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
 }
 
@@ -74,7 +77,10 @@ async function temporaryCopy(chunks: Chunks): Promise<number> {
   return fd;
 }
 
-/** Reads until `isEnough` or the end. Returns what was read, and the whole stream including it. */
+/**
+ * Reads the start of a stream until `isEnough` returns true or the stream ends. Returns those bytes as
+ * `head`, and the complete stream as `chunks`.
+ */
 export async function peek(
   input: Chunks,
   isEnough: (head: Buffer) => boolean,

@@ -1,4 +1,7 @@
-/** `--input json-array`: the items of JSON arrays, and values outside arrays, such as the indented output of `jq`. */
+/**
+ * Reads the input of `produce --input json-array`. Each item of a top-level array becomes a record, and so
+ * does any other top-level JSON value, as in the indented output of `jq`.
+ */
 
 import { asError } from '../../platform/as-error.ts';
 import { parseJson } from '../../values/json.ts';
@@ -14,21 +17,24 @@ const [OPEN_ARRAY, CLOSE_ARRAY, OPEN_OBJECT, CLOSE_OBJECT] = [code('['), code(']
 const isSpace = (byte: number): boolean =>
   byte === 0x20 || byte === LINE_FEED || byte === 0x0d || byte === 0x09;
 
-/** Holds one item in memory at a time. @param text UTF-8 */
+/** Yields the items of JSON arrays in a UTF-8 stream, without holding a whole array in memory. */
 export async function* jsonArrayRows(text: Chunks, itemBytesMax: number): Batches<Value> {
   const splitter = new Splitter(itemBytesMax);
   for await (const chunk of text) yield splitter.read(chunk);
   yield splitter.end();
 }
 
-/** Only finds where each item ends. `parseJson` validates the items. */
+/**
+ * Splits streamed JSON into array items. It only finds their boundaries, and leaves validation to
+ * `parseJson`.
+ */
 class Splitter {
   readonly #itemBytesMax: number;
-  /** The most recent token outside an item. */
+  /** The last token read in the top-level array, or `document` outside an array. */
   #after: 'document' | 'open' | 'item' | 'comma' = 'document';
   #line = 1;
   #rows = 0;
-  /** The item that is being read. */
+  /** The position of the array item that is being read; undefined between items. */
   #position: Position | undefined;
   #parts: Uint8Array[] = [];
   #bytes = 0;

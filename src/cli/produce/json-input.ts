@@ -41,7 +41,10 @@ export function jsonRecord({ keepPartitions, schema, keySchema }: JsonInputOptio
   };
 }
 
-/** `consume` prints a decoded value as a string of JSON. With a schema, inline JSON is accepted too. */
+/**
+ * Reads the key or value of a JSON row. It is normally a string, as `consume` prints it. With a schema,
+ * inline JSON is accepted too.
+ */
 const content = (value: Value, hasSchema: boolean, what: string): InputRecord['value'] =>
   hasSchema && !isBytesJson(value) ? { value, isText: false } : bytesFromJson(value, what);
 
@@ -53,7 +56,7 @@ function schemaName(row: Fields, name: string, where: string): SchemaName {
   throw new Error(`${where}: "${name}" has no "id"`);
 }
 
-/** Reads a list of `{key, value}` or, as is easier to write by hand, an object of names and values. */
+/** Parses record headers, given as a list of `{key, value}` or as an object that maps names to values. */
 function headersOf(headers: Value, where: string): InputHeader[] {
   const header = (key: Value | undefined, value: Value = null): InputHeader => {
     if (typeof key !== 'string') throw new Error(`${where}: a header has no "key"`);

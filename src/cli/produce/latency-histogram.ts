@@ -34,7 +34,7 @@ export class LatencyHistogram {
   }
 }
 
-/** The first bucket whose upper end is not below the latency. */
+/** Returns the index of the first histogram bucket whose upper bound is at least `latencyMs`. */
 function bucketOf(latencyMs: number): number {
   return Math.ceil(Math.log(latencyMs / FLOOR_MS) / STEP_LOG - 1e-9);
 }

@@ -1,4 +1,4 @@
-/** Turns pieces of the input into records. */
+/** Parses each line (or other delimited piece) of the input of `produce` into a record. */
 
 import { unescaped } from '../escapes.ts';
 import { asBuffer } from '../record-json.ts';
@@ -17,7 +17,10 @@ export type Encoding = (typeof ENCODINGS)[number];
 
 /** Formats in which each row becomes the value of one record. */
 const ROW_FORMATS = ['json-array', 'csv', 'parquet', 'avro'] as const;
-/** `json` is what `consume --format json` prints. With `whole`, all of the input is one value. */
+/**
+ * The values of `produce --input`. `json` reads the output of `consume --format json`, and `whole` sends the
+ * entire input as one value.
+ */
 export const INPUT_FORMATS = ['lines', 'json', 'whole', ...ROW_FORMATS] as const;
 export type InputFormat = (typeof INPUT_FORMATS)[number];
 
@@ -57,7 +60,7 @@ function gapsOf({ input, keyField, keySeparator, headerSeparator, schema }: Pars
     line.every(isSpace) && !separators.some((separator) => asBuffer(line).indexOf(separator) >= 0);
 }
 
-/** A space, or a tab, line end or form feed. */
+/** Returns true if the byte is ASCII whitespace. */
 const isSpace = (byte: number): boolean => byte === 0x20 || (byte >= 0x09 && byte <= 0x0d);
 
 function checkOptions(options: ParserOptions): void {
@@ -118,7 +121,10 @@ function separator(text: string, what: string) {
   };
 }
 
-/** Parses `name=value,name=value`, as `%h` prints it. A name without `=` has a null value. */
+/**
+ * Parses headers in the form `name=value,name=value`, which `consume --format %h` prints. A name without `=`
+ * has a null value.
+ */
 function headersOf(text: string): InputHeader[] {
   return text === '' ? [] : text.split(',').map((each) => headerOf(each));
 }

@@ -11,7 +11,7 @@ export interface LineRecord {
   readonly key: Uint8Array | null;
   readonly value: Uint8Array | null;
   readonly headers?: readonly InputHeader[];
-  /** Milliseconds since the epoch. */
+  /** The record's timestamp, in milliseconds since the Unix epoch. */
   readonly timestamp?: number;
   readonly partition?: number;
 }
@@ -19,9 +19,9 @@ export interface LineRecord {
 /** A key or value that the input format has already parsed. */
 export interface Parsed {
   readonly value: Value;
-  /** True if the scalars are untyped text from CSV cells. */
+  /** True if `value` was read from CSV, so its numbers and booleans are still strings. */
   readonly isText: boolean;
-  /** The field that a key was taken from. */
+  /** For a record key, the name of the input field that it was taken from (`--key-field`). */
   readonly field?: string;
 }
 
@@ -37,7 +37,7 @@ export interface InputRecord extends Omit<LineRecord, 'key' | 'value'> {
 /** The position of a record in the input. */
 export interface Position {
   readonly unit: 'line' | 'row';
-  /** Counts from 1. */
+  /** The line or row number, starting at 1. */
   readonly number: number;
   /** The line on which a row of a CSV file begins. */
   readonly line?: number | undefined;
@@ -55,5 +55,5 @@ export const describePosition = ({ unit, number, line }: Position): string =>
 
 export type RecordParser = (line: Uint8Array, number: number) => InputRecord;
 
-/** Returns undefined for a blank line that should be skipped. */
+/** Parses an input line into a record, or returns undefined for a blank line that should be skipped. */
 export type LineParser = (...line: Parameters<RecordParser>) => InputRecord | undefined;

@@ -4,7 +4,10 @@ import { isGzip } from './input-source.ts';
 
 const COLUMN_NAME = /^ *"?([\p{L}_#][\p{L}\p{N}_ .()/%$#-]{0,63})?"? *$/u;
 
-/** Returns a warning, or undefined. @param head the first bytes of the input */
+/**
+ * Returns a warning if the input looks like another format than plain lines, otherwise undefined.
+ * @param head the first bytes of the input
+ */
 export function lookalike(head: Buffer, path = ''): string | undefined {
   const [format, advice] = formatOf(head, path) ?? [];
   return (
@@ -19,7 +22,7 @@ function formatOf(head: Buffer, path: string): [format: string, advice: string] 
   if (magic === 'Obj\x01') return ['an Avro container file', 'use --input avro'];
   if (magic === 'PK\x03\x04') return ['a ZIP or Excel file', 'unpack it, or save it as CSV'];
   if (isGzip(head)) return ['gzip', 'decompress it first'];
-  // Without its zeros and its byte order mark, UTF-16 looks like the same text in UTF-8.
+  // Strip zero bytes and the byte order mark, so that the checks below also work on UTF-16 input.
   const text = head
     .toString()
     .replaceAll('\0', '')

@@ -12,7 +12,7 @@ import {
 
 const LINES_PER_TURN = 1000;
 
-/** The part of a producer that `produce` uses. */
+/** The producer methods that the `produce` command uses. */
 export interface LineProducer {
   send(record: LineRecord & { readonly topic: string }): Promise<Pick<RecordMetadata, 'offset'>>;
   ready(): Promise<void>;
@@ -72,7 +72,7 @@ export class LineSender {
       if (!isAbort(error)) inputError = error;
     } finally {
       await this.#producer.flush();
-      // Lets the promises of the flushed records settle first.
+      // Let the callbacks of the flushed records run before checking for a failure.
       await Promise.resolve();
     }
     if (this.#failure) {

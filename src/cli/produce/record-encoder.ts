@@ -27,7 +27,7 @@ export interface EncodingOptions {
   readonly topic: string;
   /** Headers to add to every record, as `name=value`. */
   readonly header?: readonly string[] | undefined;
-  /** The subjects of values and of keys. */
+  /** The registry subjects whose schemas encode values (`schema`) and keys (`keySchema`). */
   readonly schema?: string | undefined;
   readonly keySchema?: string | undefined;
   readonly message?: string | undefined;
@@ -43,7 +43,10 @@ type Schemas = Pick<TypedSchemas, 'encoder' | 'encoderById'>;
 
 const PARTS = ['key', 'value'] as const;
 
-/** @throws UsageError */
+/**
+ * Validates the schema options of `produce`.
+ * @throws UsageError if an option requires another that is missing
+ */
 export function checkSchemaOptions(
   options: EncodingOptions & {
     readonly input?: string | undefined;
@@ -83,7 +86,10 @@ export class RecordEncoder {
     this.#fixedHeaders = (options.header ?? []).map((text) => headerOf(text));
   }
 
-  /** Loads the latest schemas of the subjects once, so that a file is sent with the schemas that it was checked with. */
+  /**
+   * Creates an encoder. It fetches the subjects' latest schemas only once, so that a file is validated and
+   * then sent with the same schemas.
+   */
   static async create(
     options: EncodingOptions,
     connect: () => Promise<Schemas>,
@@ -105,7 +111,10 @@ export class RecordEncoder {
     return this.#bySubject.value?.type;
   }
 
-  /** Yields a batch only if all of its records are valid. @throws Error naming the position and the field */
+  /**
+   * Encodes the input records, and yields a batch only if all of its records are valid.
+   * @throws Error that names the invalid line or row and field
+   */
   async *encodeAll(input: Batches<InputRecord>): Batches<LineRecord> {
     for await (const batch of input) {
       if (this.#schemas) await this.#loadNamed(this.#schemas, batch);

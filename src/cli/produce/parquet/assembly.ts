@@ -1,6 +1,7 @@
 /**
- * Assembles rows from the levels of their columns (the Dremel encoding). hyparquet's own assembly builds plain objects,
- * which reorder the keys of a map and drop its duplicates.
+ * Assembles Parquet rows from the definition and repetition levels of their columns (the Dremel encoding).
+ * The hyparquet library's assembly is not used because it builds plain objects, which reorder map keys and
+ * drop duplicates.
  */
 
 import type { SchemaTree } from 'hyparquet';
@@ -24,7 +25,7 @@ interface Parent {
 
 type OpenColumn = (schemaPath: SchemaTree[]) => ColumnCursor;
 
-/** Calls `open` for each column, in the order of the schema. */
+/** Returns a reader of whole Parquet rows. It calls `open` for each column, in schema order. */
 export function rowReader(root: SchemaTree, open: OpenColumn): Reader {
   return groupReader(root, { path: [root], definition: 0, repetition: 0 }, open);
 }
@@ -74,7 +75,10 @@ function presentReader(node: SchemaTree, self: Parent, open: OpenColumn): Reader
   return { columns, read: () => mapOf(entries(), node) };
 }
 
-/** Whether the repeated field is the item itself, as in older files, rather than a wrapper around it. */
+/**
+ * Returns true if the repeated field of a Parquet LIST is the list item itself, as in older files, rather
+ * than a wrapper around the item.
+ */
 const isListItem = ({ element, children }: SchemaTree, listName: string): boolean =>
   children.length !== 1 ||
   children[0]?.element.repetition_type === 'REPEATED' ||
@@ -97,7 +101,7 @@ function groupReader({ children }: SchemaTree, self: Parent, open: OpenColumn): 
   };
 }
 
-/** Keys that are not strings become their text, as in JSON. */
+/** Builds a map from the entries of a Parquet MAP. Non-string keys are converted to strings, as in JSON. */
 function mapOf(entries: readonly (readonly Value[])[], node: SchemaTree): Fields {
   const map = new Map<string, Value>();
   for (const [given = null, value = null] of entries) {

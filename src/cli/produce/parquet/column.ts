@@ -1,4 +1,4 @@
-/** Reads one column chunk, a page at a time. */
+/** Reads one Parquet column chunk, a page at a time. */
 
 import { crc32 } from 'node:zlib';
 import type { ColumnMetaData, DataReader, PageHeader, SchemaTree } from 'hyparquet';
@@ -20,13 +20,13 @@ export class ColumnCursor {
   readonly #convert: (value: Physical) => Scalar;
   readonly #definitionMax: number;
   #dictionary: ArrayLike<Physical> = [];
-  /** Entries in the pages that have not been read. */
+  /** The number of column entries in the pages that have not been decoded yet. */
   #unread: number;
   #page: Page = { definitions: [], repetitions: [], values: [] };
   #entry = 0;
   #value = 0;
 
-  /** @param schemaPath leads from the root to the column */
+  /** @param schemaPath the Parquet schema nodes from the root down to this column */
   constructor(bytes: Uint8Array, metadata: ColumnMetaData, schemaPath: SchemaTree[]) {
     const { element } = schemaPath.at(-1) as SchemaTree;
     const { type, codec, path_in_schema: pathInSchema } = metadata;

@@ -22,7 +22,10 @@ function lz4Block(block: Uint8Array, bytesMax: number): Uint8Array {
   return bytes;
 }
 
-/** Hadoop puts both sizes before each block. Other writers used the same codec name for a bare block. */
+/**
+ * Decompresses LZ4 in Hadoop's framing, which prefixes each block with its uncompressed and compressed sizes.
+ * Returns undefined for unframed data, which other writers store under the same codec name.
+ */
 function hadoopLz4(bytes: Buffer, length: number): Uint8Array | undefined {
   const blocks: [compressed: Buffer, length: number][] = [];
   let at = 0;

@@ -1,4 +1,4 @@
-/** Decodes one page of a column into its levels and its physical values. */
+/** Decodes one Parquet page into its definition levels, repetition levels and physical values. */
 
 import type { DataReader, Encoding, PageHeader } from 'hyparquet';
 import { decompressPage, readDataPage } from 'hyparquet/src/datapage.js';
@@ -11,11 +11,14 @@ import type { Physical } from './scalars.ts';
 export interface Page {
   readonly definitions: ArrayLike<number>;
   readonly repetitions: ArrayLike<number>;
-  /** The values that are not null. */
+  /** The non-null values in the page. */
   readonly values: ArrayLike<Physical>;
 }
 
-/** Writers default to 20,000 rows in a page. Run-length encoding lets a few bytes claim any number. */
+/**
+ * The limit on values in a Parquet page. With run-length encoding, a few corrupt bytes could declare any
+ * number. Writers default to 20,000 rows per page.
+ */
 const PAGE_VALUES_MAX = 20_000_000;
 
 export const readerOf = (bytes: Uint8Array): DataReader => ({
@@ -41,7 +44,8 @@ export function dataPage(
   const { data_page_header: v1, data_page_header_v2: v2, uncompressed_page_size: size } = header;
   const { num_values: entries, encoding = 'PLAIN' } = v1 ?? v2 ?? {};
   const count = checkedCount(entries);
-  // Version 1 pages also compress the levels, and prefix each list of levels with its length.
+  // Parquet v1 data pages compress the levels together with the values, and prefix each list of levels with
+  // its length.
   let rest = v1 ? decompressPage(bytes, size, column.codec, COMPRESSORS) : bytes;
   const levels = (levelMax: number, length: number | undefined, levelEncoding: Encoding = 'RLE') => {
     if (levelMax > 0 && levelEncoding !== 'RLE')
@@ -92,7 +96,8 @@ function valuesOf(
     definition_level_encoding: 'RLE',
     repetition_level_encoding: 'RLE',
   } as const;
-  // The empty path means that there are no levels. The copy keeps hyparquet's views within the page.
+  // An empty `schemaPath` makes hyparquet decode only values, because the levels are already decoded. The
+  // bytes are copied so that hyparquet cannot read beyond the page.
   return readDataPage(new Uint8Array(bytes), header, { ...column, schemaPath: [] }).dataPage;
 }
 

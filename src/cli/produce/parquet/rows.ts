@@ -1,4 +1,7 @@
-/** `--input parquet`: holds the compressed bytes of one row group in memory, and one decoded page of each column. */
+/**
+ * Reads a Parquet file for `produce --input parquet`. The reader keeps one compressed row group in memory,
+ * and one decoded page of each column.
+ */
 
 import { fstatSync, readSync } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
@@ -17,12 +20,18 @@ import type { Batches, Positioned } from '../line-record.ts';
 import { rowReader } from './assembly.ts';
 import { ColumnCursor } from './column.ts';
 
-/** The length of the metadata, and the magic bytes. */
+/** A Parquet file ends with the 4-byte length of its metadata and 4 magic bytes. */
 const FOOTER_BYTES = 8;
-/** Early releases of parquet-mr left the header of the dictionary page out of a column's size. */
+/**
+ * Extra bytes to read after a column chunk, because early releases of parquet-mr omitted the dictionary page
+ * header from the chunk's size.
+ */
 const SIZE_SLACK_BYTES = 100;
 
-/** @throws Error naming the row and the column */
+/**
+ * Yields the rows of a Parquet file in batches.
+ * @throws Error that names the unreadable row and column
+ */
 export async function* parquetRows(fd: number, signal: AbortSignal): Batches<Value> {
   const metadata = readMetadata(fd);
   let number = 0;
@@ -36,7 +45,7 @@ export async function* parquetRows(fd: number, signal: AbortSignal): Batches<Val
       if (columns.length === 0 || chunks.length > 0)
         throw new Error('the columns of a row group differ from the schema');
       for (let left = Number(group.num_rows); left > 0; left -= ROWS_PER_BATCH) {
-        // The reads are synchronous, so Ctrl-C and the connections need a turn of the event loop.
+        // File reads are synchronous, so yield to the event loop to handle Ctrl-C and network I/O.
         await setImmediate(undefined, { signal });
         const rows: Positioned<Value>[] = [];
         while (rows.length < Math.min(left, ROWS_PER_BATCH)) {

@@ -1,4 +1,7 @@
-/** Converts Parquet's physical values to the value model by their logical type. hyparquet's own conversions round. */
+/**
+ * Converts Parquet's physical values to `Scalar` values according to their logical type. The hyparquet
+ * library's own conversions are not used because they lose precision.
+ */
 
 import type { LogicalType, SchemaElement } from 'hyparquet';
 import { parseFloat16 } from 'hyparquet/src/convert.js';
@@ -12,7 +15,10 @@ export type Physical = boolean | number | bigint | Uint8Array;
 const UNITS: Readonly<Record<string, TimeUnit>> = { MILLIS: 'millis', MICROS: 'micros', NANOS: 'nanos' };
 const JULIAN_DAY_OF_1970 = 2_440_588n;
 
-/** Older writers only set the converted type (LogicalTypes.md in parquet-format gives the mapping). */
+/**
+ * Returns the logical type of a Parquet column. Older writers set only the legacy `converted_type`, which is
+ * mapped as in LogicalTypes.md of parquet-format.
+ */
 function logicalTypeOf(element: SchemaElement): LogicalType | undefined {
   const { logical_type: logical, converted_type: converted, precision = 0, scale = 0 } = element;
   if (logical?.type !== undefined || converted === undefined) return logical;
