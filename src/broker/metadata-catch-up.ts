@@ -10,7 +10,10 @@ import { resolveTopic } from '../metadata/resolve-topic.ts';
 import type { Clock, Timers } from '../platform/ports.ts';
 import { Pause } from '../platform/time/pause.ts';
 
-/** The longest wait for the controller's response, and again for the entries. Each normally takes one round trip. */
+/**
+ * The timeout for getting the controller's commit index, and separately for applying the metadata log up to
+ * that index. Each normally takes one round trip.
+ */
 const WAIT_MS_MAX = 250;
 
 export interface MetadataCatchUpOptions {
@@ -40,7 +43,10 @@ interface Waiter {
 
 export class MetadataCatchUp {
   readonly #options: MetadataCatchUpOptions;
-  /** Waiters in arrival order, so that batches for one partition are appended in that order. */
+  /**
+   * The requests that wait for metadata, in arrival order, so that batches for one partition are appended in
+   * that order.
+   */
   readonly #waiters = new Set<Waiter>();
   readonly #applying: Pause;
   #targetIndex = 0;
@@ -52,8 +58,9 @@ export class MetadataCatchUp {
   }
 
   /**
-   * Returns undefined if `isKnown` holds already. Otherwise resolves as soon as it does, or when this node has caught up or
-   * given up. However many requests wait, at most one request to the controller is in flight.
+   * Waits until the metadata image satisfies `isKnown`, this node has caught up with the controller, or the
+   * wait times out. Returns undefined if `isKnown` is already true. At most one request to the controller is
+   * in flight, however many callers wait.
    */
   until(isKnown: (image: MetadataImage) => boolean): Promise<void> | undefined {
     if (isKnown(this.#options.image())) return undefined;
@@ -63,7 +70,10 @@ export class MetadataCatchUp {
     });
   }
 
-  /** Call this after each change of the image, once the replicas have their assignments. */
+  /**
+   * Resumes the requests that were waiting for this metadata. Call it after each change of the image, once
+   * the replicas have their assignments.
+   */
   onApplied(image: MetadataImage): void {
     for (const waiter of this.#waiters) if (waiter.isKnown(image)) this.#release(waiter);
     if (image.index >= this.#targetIndex) this.#applying.end();
@@ -73,7 +83,8 @@ export class MetadataCatchUp {
     const { image, commitIndex } = this.#options;
     this.#isRunning = true;
     while (this.#waiters.size > 0) {
-      // Requests that arrive later need a commit index that is read later.
+      // This iteration covers only the requests that are already waiting. Later requests need a newer commit
+      // index.
       const covered = [...this.#waiters];
       // Without a controller, the client gets the retriable error that this node's metadata implies.
       this.#targetIndex = await commitIndex(WAIT_MS_MAX).catch(() => 0);

@@ -48,7 +48,7 @@ export interface RequestContext {
   };
 }
 
-/** The client id under which nodes call each other: `node-3`. */
+/** Matches the client id that a node uses when it calls another node, such as `node-3`. */
 const PEER_CLIENT_ID = /^node-\d+$/;
 
 /** True when this is the client id of another node. */

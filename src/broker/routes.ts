@@ -14,7 +14,7 @@ import { deduplicated } from './repeated-names.ts';
 import { isPeer, type RequestContext } from './request-context.ts';
 import type { ServedApi } from './serves.ts';
 
-/** One served API; the transport's routes have this shape. */
+/** An API and its handler, in the form that the transport layer expects of a route. */
 export interface BrokerRoute {
   readonly api: AnyApi;
   readonly handler: (request: unknown, from: RequestContext) => unknown;

@@ -16,7 +16,7 @@ export interface Authorizer {
   topicName(topicId: string): string | undefined;
 }
 
-/** A message, or a part of one, whose type does not matter here. */
+/** A request, a response or a nested struct, treated as untyped fields. */
 export type Fields = Readonly<Record<string, unknown>>;
 
 /** A rejected part of a request. */

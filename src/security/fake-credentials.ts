@@ -16,7 +16,10 @@ import {
 
 /** The properties of a credential that a caller can observe, apart from the random value of its salt. */
 interface Shape {
-  /** A number of random bytes, or the text that Kafka's Java tools generate: a 130-bit number in base 36. */
+  /**
+   * The salt's format: its length in random bytes, or `base36` for the text that Kafka's Java tools generate
+   * (a 130-bit number in base 36).
+   */
   readonly salt: number | 'base36';
   readonly iterations: number;
 }
@@ -25,9 +28,12 @@ interface CountedShape extends Shape {
   readonly users: number;
 }
 
-/** The shape of the credentials that `odradek users set` creates. */
+/** The salt length and iteration count of the credentials that `odradek users set` creates. */
 const DEFAULT_SHAPE: Shape = { salt: 16, iterations: SCRAM_ITERATIONS.min };
-/** Each shape costs one hash per authentication, so only the most common ones are imitated. */
+/**
+ * Fake credentials imitate at most this many of the most common shapes (salt format and iteration count),
+ * because each shape costs one hash per authentication.
+ */
 const SHAPES_MAX = 16;
 const BLOCK_BYTES = 64;
 
@@ -37,7 +43,7 @@ export class FakeCredentials {
   #credentials: MetadataImage['scramCredentials'] | undefined;
   readonly #shapes = new Map<ScramMechanism, readonly CountedShape[]>();
 
-  /** `ownKey` is random. It is used until a broker has registered. */
+  /** `ownKey` is a random key from which fake credentials are derived until the first broker has registered. */
   constructor(digests: Digests, ownKey: Uint8Array) {
     this.#digests = digests;
     this.#ownKey = ownKey;
@@ -99,8 +105,9 @@ const numberOf = (bytes: Uint8Array, bits: number): bigint =>
 const nameOf = ({ salt, iterations }: Shape): string => `${salt} ${iterations}`;
 
 /**
- * Chooses each shape as often as real users have it, by weighted rendezvous hashing: adding or removing a user
- * changes the choice for few names.
+ * Chooses the salt format and iteration count of a fake credential, with the same distribution as among real
+ * users. It uses weighted rendezvous hashing, so adding or removing a user changes the choice for few
+ * usernames.
  */
 function chosen(shapes: readonly CountedShape[], derive: Derive): Shape {
   let best = { shape: DEFAULT_SHAPE, score: Number.POSITIVE_INFINITY };

@@ -54,7 +54,10 @@ const granteeOf = (principal: string, host: string): string => `${host.length} $
 class Entries {
   readonly #literal = new Map<string, Grants>();
   readonly #prefixed: PrefixIndex<Grants>;
-  /** For each grantee, one sample resource name per pattern on which it has an ALLOW entry. */
+  /**
+   * For each grantee (principal and host), a sample resource name for each pattern on which it has an ALLOW
+   * entry.
+   */
   readonly allowedTo = new Map<string, { readonly name: string; readonly grant: Grant }[]>();
 
   constructor(acls: readonly AclImage[]) {
@@ -74,7 +77,7 @@ class Entries {
     this.#prefixed = new PrefixIndex(prefixed);
   }
 
-  /** The entries whose pattern covers a name. */
+  /** Returns the grants of all literal, wildcard and prefixed ACL patterns that match a resource name. */
   covering(name: string): Grants[] {
     const literal = [this.#literal.get(WILDCARD), this.#literal.get(name)];
     return [...literal.filter((grants) => grants !== undefined), ...this.#prefixed.covering(name)];
@@ -87,7 +90,7 @@ function obtain<Key, Value>(map: Map<Key, Value>, key: Key, create: () => Value)
   return value;
 }
 
-/** The identities under which entries and `superUsers` can name a sender. */
+/** Whether a caller is a super user, and the principal and host combinations under which ACLs can match it. */
 interface Identities {
   readonly isSuperUser: boolean;
   readonly grantees: readonly string[];
@@ -97,7 +100,7 @@ export class Permissions {
   readonly #options: PermissionOptions;
   readonly #superUsers: ReadonlySet<string>;
   readonly #acls = new Map<number, AclImage[]>();
-  /** Each type is indexed when it is first needed. */
+  /** The ACL index of each resource type, built on first use. */
   readonly #entries = new Map<Resource, Entries>();
   /** Caches the last sender's identities, because one request checks many resources. */
   #last: (Sender & Identities) | undefined;

@@ -1,7 +1,7 @@
 interface Node<Value> {
   readonly prefix: string;
   readonly value: Value;
-  /** The node of the longest other prefix with which this one begins. */
+  /** The node with the longest proper prefix of this node's `prefix`, if there is any. */
   readonly parent: Node<Value> | undefined;
 }
 
@@ -30,7 +30,10 @@ export class PrefixIndex<Value> {
   }
 }
 
-/** In sorted order, every prefix of a name is also a prefix of the last node before that name. */
+/**
+ * Finds the node with the longest prefix of `name`. `before` is the last node that sorts at or before `name`,
+ * so every indexed prefix of `name` is `before` or one of its ancestors.
+ */
 function longestPrefixOf<Value>(name: string, before: Node<Value> | undefined): Node<Value> | undefined {
   if (!before) return undefined;
   const { prefix } = before;

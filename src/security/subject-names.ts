@@ -3,7 +3,10 @@
  * rule could silently fail to apply.
  */
 
-/** Java writes these attributes as an OID and DER in hex, where OpenSSL has a name and text. */
+/**
+ * Maps Java's names for subject attributes to OpenSSL's. Java writes most of these as an OID with a
+ * hex-encoded DER value.
+ */
 const ATTRIBUTE_NAMES: Readonly<Record<string, string>> = {
   '1.2.840.113549.1.9.1': 'emailAddress',
   '2.5.4.4': 'SN',
@@ -21,9 +24,12 @@ const ATTRIBUTE_NAMES: Readonly<Record<string, string>> = {
   STREET: 'street',
 };
 
-/** One attribute, up to the next separator that is not escaped. */
+/** Matches one attribute of a certificate subject, up to the next unescaped separator. */
 const ATTRIBUTE = /(?:\\.|[^\\,+])+/gs;
-/** A UTF8String, PrintableString or IA5String, and its length. */
+/**
+ * Matches a hex-encoded DER string (UTF8String, PrintableString or IA5String), and captures the content after
+ * its tag and length.
+ */
 const DER_STRING = /^#(?:0c|13|16)(?:[0-7][\da-f]|81[\da-f]{2})((?:[\da-f]{2})*)$/i;
 const USER_PREFIX = 'User:';
 const SPECIAL = /[,+"\\<>;]/g;
@@ -48,7 +54,10 @@ export function fromJavaSpelling(name: string): string {
   );
 }
 
-/** Java escapes every `=` and `#`. RFC 4514 requires that only of a leading `#`. */
+/**
+ * Removes unneeded escapes from an attribute value. Java escapes every `=` and `#`, but RFC 4514 requires
+ * escaping only a leading `#`.
+ */
 const withoutOptionalEscapes = (value: string): string =>
   value.replace(/\\(.)/gs, (pair, character: string, at: number) =>
     character === '=' || (character === '#' && at > 0) ? character : pair,
@@ -57,6 +66,9 @@ const withoutOptionalEscapes = (value: string): string =>
 const decoded = (hex: string): string =>
   new TextDecoder().decode(Uint8Array.from(hex.match(/../g) ?? [], (pair) => Number.parseInt(pair, 16)));
 
-/** A subject as releases before feature level 10 spelled it. Stored ACLs and configs may still have that form. */
+/**
+ * Returns a certificate subject in the doubly escaped form used before feature level 10. Stored ACLs and
+ * configs may still have that form.
+ */
 export const escapedTwice = (subject: string): string =>
   subject.replace(/\\.|\+/gs, (part) => (part === '+' ? ' \\+ ' : part.replace(SPECIAL, '\\$&')));

@@ -41,9 +41,12 @@ export class ActiveController {
   readonly transactions: TransactionCoordinator;
   readonly #options: ActiveControllerOptions;
   readonly #voterChanges: VoterChanges;
-  /** The last leader of the quorum; undefined when that is, or was, this node. */
+  /** The most recent quorum leader, or undefined if this node was the most recent leader. */
   #predecessor: { readonly id: number; readonly epoch: number; isDead: boolean } | undefined;
-  /** By node id, the time until which it counts as a recent coordinator; infinite for the current one. */
+  /**
+   * Maps a node id to the time until which that node counts as a recent coordinator. The time is infinite for
+   * the current coordinator.
+   */
   readonly #coordinatorUntilMs = new Map<number, number>();
 
   constructor(options: ActiveControllerOptions) {
@@ -119,7 +122,7 @@ export class ActiveController {
     this.controller.onNotLeader();
   }
 
-  /** Call this whenever the quorum leader may have changed. */
+  /** Records the current quorum leader. Call it whenever the leader may have changed. */
   onQuorumChange(): void {
     const { leaderId, epoch } = this.#options.raft;
     if (leaderId !== undefined) this.#noteCoordinator(leaderId);
@@ -127,7 +130,7 @@ export class ActiveController {
     if (epoch !== this.#predecessor?.epoch) this.#predecessor = { id: leaderId, epoch, isDead: false };
   }
 
-  /** True for the last known coordinator, and for those that it replaced a few seconds ago. */
+  /** True if the node is the last known coordinator, or was the coordinator until a few seconds ago. */
   isRecentCoordinator(nodeId: number): boolean {
     const untilMs = this.#coordinatorUntilMs.get(nodeId) ?? Number.NEGATIVE_INFINITY;
     return this.#options.platform.clock.monotonicMs() < untilMs;

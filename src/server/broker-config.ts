@@ -27,7 +27,8 @@ export function brokerConfig(config: NodeConfig): BrokerConfig {
     ...BROKER_DEFAULTS,
     autoCreateTopics: config.autoCreateTopics,
     logDir,
-    // Computed on first use, because it would noticeably slow down startup.
+    // The config list for DescribeConfigs is built on first use, because building it would noticeably slow
+    // down startup.
     get shown() {
       shown ??= shownConfig(config, logDir);
       return shown;

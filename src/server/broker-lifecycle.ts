@@ -24,7 +24,7 @@ export interface BrokerLifecycleOptions {
   readonly isolationTimeoutMs: number;
   /** The registration to send; undefined until the node knows its cluster. */
   registration(): BrokerRegistrationRequest | undefined;
-  /** The last metadata index applied here. */
+  /** Returns the index of the last metadata log entry that this node has applied. */
   metadataIndex(): number;
   /** Returns the local replicas that are corrupt. */
   corruptReplicas(): BrokerHeartbeatRequest['offlineReplicas'];
@@ -202,7 +202,7 @@ export class BrokerLifecycle {
   #failed(error: unknown): number {
     const code = error instanceof KafkaError ? error.code : 'UNKNOWN';
     const message = asError(error).message;
-    // The controller knows another incarnation of this broker, or none, so this one registers again.
+    // The controller has no current registration for this broker process, so the broker registers again.
     if (code === 'STALE_BROKER_EPOCH' || code === 'BROKER_ID_NOT_REGISTERED') {
       this.#brokerEpoch = -1;
       this.#setFenced(true);

@@ -10,7 +10,7 @@ export class ConfigError extends Error {
   readonly code = 'INVALID_CONFIG';
 }
 
-/** The problem with one key. */
+/** A validation error for one config key. */
 export interface ConfigProblem {
   readonly name: string;
   readonly message: string;
@@ -31,7 +31,7 @@ export function checkConfig(input: unknown): { config: NodeConfig } | { problems
   return { problems: result.error.issues.flatMap((issue) => problems(issue, input)) };
 }
 
-/** The message about a key that does not exist. */
+/** Builds the error message for an unknown config key, with a suggestion. */
 export function unknownKey(name: string): string {
   const [inside] = keysIn(name);
   if (inside !== undefined) return `${name} is a section; one of its keys is ${inside}`;
@@ -94,7 +94,7 @@ function wrongValue(key: ConfigKey, value: unknown, issue: z.core.$ZodIssue): st
   return `${name} must be ${expects}, not ${shown}${rest}${hint}`;
 }
 
-/** The valid value closest to a wrong one, if there is one. */
+/** Returns the valid value closest to an invalid config value, or undefined if there is nothing to suggest. */
 function nearestValue({ type, choices, min, max }: ConfigKey, value: unknown): string | undefined {
   if (type === 'integer')
     return typeof value === 'number' ? String(Math.min(Math.max(Math.round(value), min), max)) : undefined;

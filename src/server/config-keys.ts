@@ -9,7 +9,7 @@ export interface ConfigKey {
    * name, as in `listeners.NAME.port`.
    */
   readonly name: string;
-  /** The environment variable: `ODRADEK_LIMITS_REQUEST_BYTES_MAX`. */
+  /** The environment variable that sets the key, such as `ODRADEK_LIMITS_REQUEST_BYTES_MAX`. */
   readonly env: string;
   readonly type: 'text' | 'integer' | 'flag' | 'choice' | 'list';
   /** The valid values, worded to follow "must be": `an integer from 0 to 65535`. */
@@ -18,12 +18,12 @@ export interface ConfigKey {
   readonly default: unknown;
   readonly required: boolean;
   readonly description: string;
-  /** The value is never shown. */
+  /** True if the key holds a secret, whose value is never displayed. */
   readonly isSecret: boolean;
-  /** Bounds of an integer. */
+  /** `min` and `max` are the inclusive bounds of an integer key. */
   readonly min: number;
   readonly max: number;
-  /** The values of a choice or flag. */
+  /** The allowed values of a key of type `choice` or `flag`. */
   readonly choices: readonly string[];
 }
 
@@ -50,7 +50,7 @@ function keysUnder(property: string): readonly ConfigKey[] {
   return keys;
 }
 
-/** Every key by name, in the order of the schema. Sections are not keys. */
+/** Returns all config keys by dotted name, in schema order. Sections, such as `limits`, are not included. */
 export function configKeys(): ReadonlyMap<string, ConfigKey> {
   return new Map(
     Object.keys(configSchema.shape)
@@ -66,7 +66,7 @@ export function configKey(name: string): ConfigKey | undefined {
   return found && { ...found, name, env: envOf(name) };
 }
 
-/** The key that an environment variable sets: `ODRADEK_LISTENERS_EXTERNAL_PORT`. */
+/** Returns the config key that an environment variable, such as `ODRADEK_LISTENERS_EXTERNAL_PORT`, sets. */
 export function keyOfVariable(variable: string): ConfigKey | undefined {
   for (const key of configKeys().values()) {
     if (key.env === variable) return key;
@@ -77,7 +77,7 @@ export function keyOfVariable(variable: string): ConfigKey | undefined {
   return undefined;
 }
 
-/** The names of the sections. */
+/** Returns the dotted names of all config sections, such as `limits` and `security.tls`. */
 function configSections(): readonly string[] {
   const names = [...configKeys().keys()].flatMap((name) => {
     const sections = name.split('.').slice(0, -1);

@@ -158,7 +158,7 @@ function setSetting(written: string): Setting {
 
 /** Converts settings with known dotted names to the nested object that the schema expects. */
 function treeOf(settings: Iterable<Setting>): Record<string, unknown> {
-  // Without a prototype, a listener may even be called "constructor".
+  // The objects have no prototype, so that a listener can even be named "constructor".
   const empty = (): Record<string, unknown> => Object.create(null);
   const tree = empty();
   for (const { name, value } of settings) {

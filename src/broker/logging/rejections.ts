@@ -58,7 +58,7 @@ export class Rejections {
   /** Reports a request that was rejected as a whole. */
   thrown(api: string, request: unknown, error: unknown, from: RequestContext): void {
     const errorCode = codeOf(error);
-    // This is a bug, not a rejection. The transport logs its stack trace.
+    // UNKNOWN_SERVER_ERROR indicates a bug, not a rejection. The transport logs its stack trace.
     if (errorCode === ERROR_CODE.UNKNOWN_SERVER_ERROR) return;
     const errorMessage = error instanceof Error ? error.message : null;
     this.#report(api, request, errorCode, () => ({ errorMessage }), from);

@@ -21,12 +21,12 @@ import { type Commit, commitRecord, groupRecord } from './records.ts';
  * do for each commit.
  */
 export const REFRESH_MS = 100;
-/** An abort marker without a transaction. */
+/** The control record that `markerAt` uses as filler: an abort marker that belongs to no transaction. */
 const MARKER = { key: new Uint8Array(4), value: new Uint8Array(6) };
 const MARKER_BATCH_BYTES = 100;
 const NO_LEADER_EPOCH = -1;
 
-/** The positions that Kafka encodes as negative timestamps. */
+/** The special negative timestamps with which ListOffsets requests a position in the log. */
 const LATEST_TIMESTAMP = -1;
 const MAX_TIMESTAMP = -3;
 const EARLIEST_TIMESTAMPS: ReadonlySet<number> = new Set([-2, -4]);
@@ -43,7 +43,7 @@ export class OffsetsLog implements VirtualTopic {
   readonly #clock: Clock;
   #image: MetadataImage | undefined;
   #refreshedAtMs = 0;
-  /** The groups of each partition, computed on the first read. */
+  /** The consumer groups in each partition of `__consumer_offsets`, computed on the first read. */
   #groups: readonly (readonly GroupImage[])[] | undefined;
   /** Caches the highest log offset of a group's commits. Each commit replaces the map that serves as the key. */
   readonly #lastOffsets = new WeakMap<Offsets, number>();
@@ -61,7 +61,7 @@ export class OffsetsLog implements VirtualTopic {
     const image = this.#view();
     const endOffset = image.offsetsLogEnds[partition];
     if (endOffset === undefined) return undefined;
-    // The consumer may have read further on another broker than this one has applied.
+    // An offset past the end is not an error: the consumer may have read from a broker with newer metadata.
     if (offset >= endOffset || bytesMax <= 0) return { endOffset, records: [] };
     const entries = withGroups(image, this.#commitsFrom(image, partition, offset), offset);
     const { count, records } = batchOf(entries, bytesMax);
@@ -93,7 +93,7 @@ export class OffsetsLog implements VirtualTopic {
     return image;
   }
 
-  /** The commits of a partition from an offset on, in the order of their offsets. */
+  /** Returns the commits in a partition of `__consumer_offsets` from `offset` onwards, in log order. */
   #commitsFrom(image: MetadataImage, partition: number, offset: number): Commit[] {
     this.#groups ??= byPartition(image);
     const found: Commit[] = [];
@@ -131,7 +131,7 @@ function byPartition({ groups, offsetsLogEnds }: MetadataImage): GroupImage[][] 
 /** Merges the groups' metadata records with their commits from offset `from` onwards. */
 function withGroups(image: MetadataImage, commits: readonly Commit[], from: number): Entry[] {
   const { groups } = image;
-  // A group that never had members has no state.
+  // A group that never had members gets no group metadata record.
   const assigned = groupRecordOffsets(commits, from, (groupId) => (groups.get(groupId)?.groupEpoch ?? 0) > 0);
   const entries = commits.map((commit): Entry => {
     return { logOffset: commit.committed.logOffset, record: () => commitRecord(commit) };

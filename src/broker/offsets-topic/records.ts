@@ -9,7 +9,7 @@ import { KafkaWriter } from '../../protocol/kafka-writer.ts';
 import type { RecordInput } from '../../protocol/record-batch-builder.ts';
 import { array, bytes, int32, int64, type Schema, string, struct, uuid } from '../../protocol/schema.ts';
 
-/** The version of a key also identifies the record type. */
+/** Encodes the key of an offset commit record. A key's version also identifies the record type. */
 const commitKey = encoder(
   'offset commit key',
   struct({ group: string(), topic: string(), partition: int32() }),

@@ -25,7 +25,7 @@ const REPLICATION_MS_MAX = 2_000;
 
 export interface HangingTransactionsOptions {
   readonly replicas: Pick<ReplicaManager, 'partitions' | 'writeMarker'>;
-  /** Sends a request to the transaction coordinator once. */
+  /** Sends a request to the transaction coordinator, without retrying. */
   send<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
   readonly clock: Clock;
   readonly timers: Timers;

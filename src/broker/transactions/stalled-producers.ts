@@ -13,10 +13,16 @@ import { closeCallbacks, type RequestContext } from '../request-context.ts';
 /** How long to wait for TxnOffsetCommit. Every client sends it right after AddOffsetsToTxn. */
 const OFFSETS_WAIT_MS = 2_000;
 
-/** For each node, by transactional id, the function that ends the wait. In tests, many nodes share a process. */
+/**
+ * The functions that cancel a wait for TxnOffsetCommit, keyed by node and transactional id. In tests, many
+ * nodes share a process.
+ */
 const waits = new WeakMap<BrokerContext, Map<string, () => void>>();
 
-/** Call this when AddOffsetsToTxn has succeeded. */
+/**
+ * Closes a Kafka producer's connection unless a TxnOffsetCommit arrives in time. Call it when AddOffsetsToTxn
+ * has succeeded.
+ */
 export function expectOffsets(
   context: BrokerContext,
   transactionalId: string,
@@ -44,7 +50,10 @@ export function expectOffsets(
   closeCallbacks(caller).set(stop, stop);
 }
 
-/** Call this when the producer continues its transaction, on any connection. */
+/**
+ * Cancels the wait for TxnOffsetCommit. Call it when the producer continues its transaction, on any
+ * connection.
+ */
 export function stopExpectingOffsets(context: BrokerContext, transactionalId: string): void {
   waits.get(context)?.get(transactionalId)?.();
 }

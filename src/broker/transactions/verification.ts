@@ -22,7 +22,10 @@ const ABORTABLE_SINCE = 11;
 const RESPONSE_TIMEOUT_MS = 10_000;
 const ATTEMPT_MS_MAX = 3_000;
 
-/** Replaces transient coordinator errors. Producers retry this error without refreshing their metadata. */
+/**
+ * The error that producers get in place of a transient coordinator error. They retry it without refreshing
+ * their metadata.
+ */
 const TRY_AGAIN = 'NOT_ENOUGH_REPLICAS';
 const TRANSIENT_ERRORS: ReadonlySet<ErrorName> = new Set([
   ...(['COORDINATOR_NOT_AVAILABLE', 'COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'] as const),
@@ -78,7 +81,7 @@ function forVersion(from: RequestContext, error: ErrorName): ErrorName {
   return error;
 }
 
-/** The checks of each broker; in tests, many brokers share a process. */
+/** The queue of transaction verifications for each broker. In tests, many brokers share a process. */
 const checksOf = new WeakMap<BrokerContext, TransactionChecks>();
 
 /** Batches all verifications from one event loop iteration into one request. */
@@ -147,7 +150,10 @@ type Transaction = AddPartitionsToTxnRequest['transactions'][number];
 const transactionKey = ({ producerId, producerEpoch, verifyOnly, transactionalId }: Check): string =>
   `${producerId} ${producerEpoch} ${verifyOnly} ${transactionalId}`;
 
-/** Groups checks by `transactionKey`. */
+/**
+ * Groups partition verifications into the transactions of an AddPartitionsToTxn request, keyed by
+ * `transactionKey`.
+ */
 function transactionsOf(checks: readonly Check[]): Map<string, Transaction> {
   const transactions = new Map<string, Transaction>();
   const partitionsOf = new Map<string, number[]>();

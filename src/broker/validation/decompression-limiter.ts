@@ -18,7 +18,10 @@ import type { ProduceRequest } from '../../protocol/messages/produce.ts';
 import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 
-/** The minimum charge per batch. Starting a codec takes about as long as decoding this many bytes. */
+/**
+ * The minimum that a batch is charged against the decompression budget. Starting a codec takes about as long
+ * as decoding this many bytes.
+ */
 const BATCH_COST_BYTES_MIN = 4096;
 
 export interface DecompressionOptions {
@@ -88,12 +91,18 @@ export class DecompressionLimiter {
     };
   }
 
-  /** Returns the milliseconds until the node's budget is out of debt. */
+  /**
+   * Charges bytes to the node's decompression budget, and returns the milliseconds until the budget is out of
+   * debt.
+   */
   #chargeNode(bytes: number): number {
     return this.#nodeBudget.take(bytes, this.#bytesMax, this.#clock.monotonicMs());
   }
 
-  /** Only a batch that is too large by itself fails permanently. Any other can succeed in a later request. */
+  /**
+   * Builds the error for an exceeded decompression limit. The error is retriable unless the batch is too
+   * large by itself.
+   */
   #rejection(scope: 'batch' | 'request' | 'node'): KafkaError {
     this.#meter.counter(BROKER_METRICS.decompressionRejections, scope).add();
     const limit = `limits.decompressedBytesMax (${this.#bytesMax} bytes)`;

@@ -27,10 +27,16 @@ export interface SchemaIdFault {
 
 const [ID_MAGIC, ID_BYTES] = [0, 5];
 const [GUID_MAGIC, GUID_BYTES] = [1, 17];
-/** The check stops at this many invalid records, which bounds both the response and the lookups that fail. */
+/**
+ * Schema validation stops after this many invalid records, which bounds the response size and the number of
+ * failed lookups.
+ */
 const INVALID_RECORDS_MAX = 100;
 
-/** Returns undefined if every record passes. @throws RecordBatchError */
+/**
+ * Checks the schema id of each record in a batch. Returns the failure, or undefined if every record passes.
+ * @throws RecordBatchError
+ */
 export function findSchemaIdFault(
   cursor: RecordCursor,
   topic: string,
@@ -64,13 +70,15 @@ interface Fault {
   readonly message: string;
 }
 
-/** Checks either the keys or the values of one batch. */
+/** Checks the schema ids of either the keys or the values of one batch. */
 class PartCheck {
   readonly #cursor: RecordCursor;
   readonly #rule: SubjectRule;
   readonly #isRegistered: IsRegistered;
   readonly #headerName: string;
-  /** The position of each id or guid that was accepted, by its first four bytes. */
+  /**
+   * The byte position in the batch of each schema id or GUID already accepted, keyed by its first four bytes.
+   */
   readonly #accepted = new Map<number, number>();
   /** The byte range of the current record's last schema id header, or -1 if it has none. */
   #headerStart = -1;

@@ -55,7 +55,7 @@ interface Verdict extends ValidationResult {
   readonly reason?: 'missing_id' | 'unknown_id' | 'unavailable';
 }
 
-/** The reason why the registry could not catch up; undefined if it did. */
+/** The reason why the schema registry could not load the latest schemas, or undefined if it succeeded. */
 type Outage = string | undefined;
 
 const REFRESH_MS_MAX = 3_000;
@@ -66,12 +66,18 @@ const NOT_STARTED: SchemaDirectory = {
 };
 
 export class SchemaValidator {
-  /** The registry sets this when it starts. */
+  /** The source of registered schemas. The schema registry sets this field when it starts. */
   directory: SchemaDirectory = NOT_STARTED;
   readonly #options: SchemaValidatorOptions;
-  /** By connection and partition: resolves once the last waiting batch has been handed to the log. */
+  /**
+   * For each connection and partition, a promise that resolves once the last batch waiting for the registry
+   * has been passed to the log.
+   */
   readonly #queues = new Map<ProducedBatch['caller'], Map<string, Promise<Outage>>>();
-  /** A batch that waited must be decompressed again, so its request gets exactly one additional budget. */
+  /**
+   * Maps a request's decompressor to a second one with a fresh budget. A batch that waited for the registry
+   * must be decompressed again, so its request gets exactly one additional budget.
+   */
   readonly #secondBudgets = new WeakMap<Decompressor, Decompressor>();
   #lastRefresh: Promise<unknown> = Promise.resolve();
   #nextRefresh: Promise<Outage> | undefined;
@@ -80,7 +86,10 @@ export class SchemaValidator {
     this.#options = options;
   }
 
-  /** False if the batches of this topic and connection can go to the log without `admit`. */
+  /**
+   * True if a batch must go through `admit`: its topic validates schemas, or its connection has batches
+   * waiting for the registry.
+   */
   concerns({ config }: TopicImage, caller: ProducedBatch['caller']): boolean {
     return config.schemaValidation !== undefined || this.#queues.has(caller);
   }
@@ -186,7 +195,10 @@ export class SchemaValidator {
   }
 }
 
-/** Uses NOT_ENOUGH_REPLICAS, because every producer retries that error and knows that nothing was written. */
+/**
+ * Builds the rejection for an unavailable schema registry. It uses NOT_ENOUGH_REPLICAS, because every
+ * producer retries that error and knows that nothing was written.
+ */
 const unavailable = (outage: string, decompressor: Decompressor): Verdict => ({
   decompressor,
   reason: 'unavailable',
