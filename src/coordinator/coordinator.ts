@@ -72,7 +72,7 @@ export interface GroupCoordinatorOptions {
 interface Term {
   readonly log: GroupLog;
   nextExpiryMs: number;
-  /** The groups that the current pass has yet to check for expired offsets. */
+  /** The ids of the groups that the running scan for expired offsets has not checked yet. */
   expiring: Iterator<string> | undefined;
 }
 
@@ -185,7 +185,7 @@ export class GroupCoordinator {
     this.#core.disconnected(groupId, memberId, connectionId, this.#now());
   }
 
-  /** Resolves once all members of the group have joined. */
+  /** Handles JoinGroup. The promise resolves once all members of the group have joined. */
   join(joining: Omit<JoinContext, 'newMemberId'>): Promise<ResponseOf<typeof JoinGroup>> {
     const { request, client } = joining;
     const newMemberId = this.#newMemberId(request.groupInstanceId ?? client.clientId);
@@ -202,7 +202,7 @@ export class GroupCoordinator {
     });
   }
 
-  /** Resolves once the group leader has sent the assignment. */
+  /** Handles SyncGroup. The promise resolves once the group leader has sent the assignment. */
   readonly sync: Handles<typeof SyncGroup> = (request) =>
     this.#handle(SyncGroup, request, (term) => {
       const outcome = this.#core.sync(term.log.image(), request, this.#now());
@@ -259,7 +259,10 @@ export class GroupCoordinator {
     });
   }
 
-  /** Decides which offsets of a transaction to accept. The transaction coordinator stores them. */
+  /**
+   * Validates a TxnOffsetCommit request and returns the accepted offsets, which the transaction coordinator
+   * stores.
+   */
   decideTransactionalCommit(
     image: MetadataImage,
     request: RequestOf<typeof TxnOffsetCommit>,
@@ -383,7 +386,10 @@ export class GroupCoordinator {
     }
   }
 
-  /** Starts `#execute` without awaiting it. A failure reaches the pending requests and is logged. */
+  /**
+   * Appends a group's records without waiting for the commit. If the append fails, the group's pending
+   * requests are rejected and the error is logged.
+   */
   #executeInBackground(
     term: Term,
     groupId: string,

@@ -55,8 +55,8 @@ export interface Due extends Outcome {
 }
 
 /**
- * The accepted commits and the response. `created` creates the group if it is new, and must precede the
- * commits.
+ * The accepted offset commits of a request, and its response. If the group is new, `created` holds the
+ * records that create it, which must be appended before the commits.
  */
 type CommitDecision = ReturnType<typeof decideCommit> & { readonly created: readonly MetadataRecord[] };
 
@@ -216,7 +216,8 @@ export class GroupCoordinatorCore {
       outcomes.push({ records: this.#withDowngrade(image, groupId, records, now), responses: NO_RESPONSES });
     }
     return {
-      // Each outcome's records contain the group's full state, so only the last set is needed.
+      // Every non-empty list of records in `outcomes` holds the group's full state, so only the last list is
+      // needed.
       records: outcomes.findLast(({ records }) => records.length > 0)?.records ?? [],
       responses: outcomes.flatMap((outcome) => outcome.responses),
       reply: { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, members: responses },
@@ -348,7 +349,10 @@ export class GroupCoordinatorCore {
   }
 }
 
-/** Rejects Kafka clients with a retriable error until the feature level allows their members to be stored. */
+/**
+ * Throws a retriable error while the cluster's feature level is too low to store members of the client's
+ * group protocol.
+ */
 function checkLevel({ featureLevel }: MetadataImage, since = FEATURE_LEVEL.classicGroups): void {
   if (featureLevel >= since) return;
   const message = `this group protocol requires feature level ${since}; upgrade all nodes`;

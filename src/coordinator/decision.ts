@@ -1,12 +1,15 @@
 import type { MetadataRecord } from '../metadata/records.ts';
 
-/** The sender of a request, as the image and `ConsumerGroupDescribe` show it. */
+/**
+ * Identifies the client that sent a group request. The client id and host are stored with the member and
+ * returned by ConsumerGroupDescribe.
+ */
 export interface ClientInfo {
   readonly clientId: string;
   readonly clientHost: string;
   /** The sender's principal, such as `User:alice`. Set only when authorization applies. */
   readonly principal?: string;
-  /** The principal whose group limit is charged if this request creates a group. */
+  /** If the request creates a group, the group counts towards this principal's `groupsPerPrincipalMax` limit. */
   readonly owner?: string | null;
   /** The id of the request's connection. Newer connections have higher ids. */
   readonly connectionId: number;
@@ -24,7 +27,7 @@ export interface Now {
 }
 
 export interface Decision<Reply> {
-  /** The records to append as one entry; empty when nothing changes. */
+  /** The records to append to the metadata log as one entry. The list is empty if nothing changes. */
   readonly records: MetadataRecord[];
   /** The reply to send once the records are committed. */
   readonly reply: Reply;

@@ -27,11 +27,14 @@ export interface EncodedMember {
 interface GroupKindRules {
   /** True if the coordinator assigns the partitions and tracks the members with epochs, as in KIP-848. */
   readonly isServerAssigned: boolean;
-  /** The error for a member of each protocol while the group has members. Null if such a member may join. */
+  /**
+   * For each group protocol, builds the error that a member using it gets from a non-empty group of this
+   * kind. The entry is null if such a member may join.
+   */
   readonly conflicts: Readonly<Record<GroupKind, ((groupId: string) => KafkaError) | null>>;
-  /** Returns the group's types for ListGroups. */
+  /** Returns the protocol type and the group type that ListGroups reports for the group. */
   listing(group: GroupImage): { readonly protocolType: string; readonly groupType: string };
-  /** Returns the group's protocol in the terms of the classic protocol. */
+  /** Returns the protocol type and the protocol name that DescribeGroups reports for the group. */
   protocolOf(group: GroupImage): { readonly protocolType: string; readonly protocolName: string };
   /** Returns a member's current and target assignment. */
   assignmentOf(

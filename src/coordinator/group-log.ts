@@ -12,11 +12,11 @@ import { partitionKey } from './partitions.ts';
 
 /** The part of the active controller that the coordinator uses. */
 export interface MetadataLog {
-  /** The metadata with every appended record, committed or not. */
+  /** Returns the metadata image with all appended records applied, including uncommitted ones. */
   speculativeImage(): MetadataImage;
   /**
-   * Resolves with the image that contains the records once they are committed; rejects when leadership is
-   * lost.
+   * Appends records to the metadata log. Resolves with the updated image once they are committed, and rejects
+   * if leadership is lost.
    */
   propose(records: readonly MetadataRecord[]): Promise<MetadataImage>;
   /** Resolves with an image that contains everything committed before this call. */
@@ -34,10 +34,11 @@ interface Waiting {
 }
 
 /**
- * The target size of a batched log entry. An oversized entry would be rejected along with all of its commits.
+ * The target size of a metadata log entry that batches offset commits. An oversized entry would be rejected
+ * along with all of its commits.
  */
 const ENTRY_BYTES = 32 * 1024;
-/** The size of a commit without its metadata. */
+/** The estimated encoded size of one offset commit, excluding its metadata string. */
 const COMMIT_BYTES = 64;
 
 export class GroupLog {
@@ -46,9 +47,12 @@ export class GroupLog {
   #waiting: Waiting[] = [];
   #waitingCommits = 0;
   #batchesInFlight = 0;
-  /** The member maps for which `#proposeCommits` has already reserved an offset in `__consumer_offsets`. */
+  /**
+   * The group memberships for which `#proposeCommits` has already reserved an offset in `__consumer_offsets`.
+   * A group's `members` map is immutable, so each map identifies one version of its membership.
+   */
   readonly #membersWithReservedOffset = new WeakSet<GroupImage['members']>();
-  /** For each group, the newest append of its records that is not committed yet. */
+  /** The promise of each group's latest uncommitted append to the metadata log, keyed by group id. */
   readonly #tails = new Map<string, Promise<unknown>>();
 
   constructor(log: MetadataLog, commitsPendingMax: number) {
@@ -106,12 +110,12 @@ export class GroupLog {
     }
   }
 
-  /** Appends the waiting commits now, so that `image()` includes them. */
+  /** Appends the queued offset commits to the metadata log now, so that `image()` includes them. */
   appendWaiting(): void {
     for (const batch of splitIntoEntries(this.#take())) this.#appendBatch(batch);
   }
 
-  /** Rejects all waiting commits. */
+  /** Rejects all queued offset commits with NOT_COORDINATOR. */
   close(): void {
     for (const { reject } of this.#take()) reject(new KafkaError('NOT_COORDINATOR'));
   }
@@ -135,8 +139,9 @@ export class GroupLog {
   }
 
   /**
-   * Writes the first commit after a membership change twice. The duplicate supersedes the original and frees
-   * its offset in `__consumer_offsets`, where readers of that topic are served the group's new metadata.
+   * Appends offset commits to the metadata log. A group's first commit after a membership change is written
+   * twice. The second copy supersedes the first, which leaves an unused offset in the emulated
+   * `__consumer_offsets` topic. Readers of that topic receive the group's new metadata record at that offset.
    */
   async #proposeCommits(records: readonly Offsets[]): Promise<MetadataImage> {
     const { groups } = this.image();

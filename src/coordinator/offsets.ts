@@ -176,8 +176,8 @@ function allPartitions(
 }
 
 /**
- * The groups and offsets checked per step. A step takes a few milliseconds, and its removals fit in one log
- * entry.
+ * The number of groups and offsets that one step of the offset expiry scan checks. A step takes a few
+ * milliseconds, and its removals fit in one metadata log entry.
  */
 const EXPIRY_CHECKS_PER_STEP = 2_000;
 
@@ -228,8 +228,8 @@ export function expiredOffsets(
         else expired.push({ type: 'RemoveGroupOffsets', groupId: group.id, topicId, partition });
       }
     }
-    // Removing the group removes its offsets as well. Removed one by one, the offsets of many groups would
-    // not fit into an entry.
+    // One RemoveGroup record also removes all of the group's offsets. With one record per offset, the
+    // removals for many groups would not fit into a metadata log entry.
     if (kept === 0 && isEmpty(group, phaseOf)) records.push({ type: 'RemoveGroup', groupId: group.id });
     else for (const record of expired) records.push(record);
   }

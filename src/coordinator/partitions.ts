@@ -34,7 +34,10 @@ export function toKeys(
   return keys;
 }
 
-/** Converts keys to lists, sorted by topic id and partition, so that equal sets give equal lists. */
+/**
+ * Converts partition keys to per-topic lists, sorted by topic id and partition so that equal sets give equal
+ * lists.
+ */
 export function toTopics(keys: Iterable<PartitionKey>): TopicPartitions[] {
   const byTopic = new Map<string, number[]>();
   for (const key of keys) {

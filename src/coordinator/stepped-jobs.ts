@@ -2,7 +2,7 @@
 
 import type { Timers } from '../platform/ports.ts';
 
-/** A job yields whenever the event loop should get a turn, and returns its result. */
+/** A long-running job, written as a generator that yields whenever other work on the event loop should run. */
 export type Steps<Result> = Generator<void, Result>;
 
 /** The number of items to visit before yielding, which takes a few milliseconds. */

@@ -47,7 +47,10 @@ export interface Removal {
   readonly evictions: Eviction[];
 }
 
-/** Limits the groups changed per tick, so that the node stays responsive when many sessions expire at once. */
+/**
+ * The maximum number of groups whose expired members are removed in one timer tick. The limit keeps the node
+ * responsive when many sessions expire at once.
+ */
 const REMOVALS_PER_TICK = 200;
 
 type HeartbeatRequest = ConsumerGroupHeartbeatRequest;
@@ -59,8 +62,9 @@ export class ConsumerGroups {
   readonly #patterns: TopicPatterns;
   readonly #canDescribeTopic: CanDescribe | undefined;
   /**
-   * Caches, per group, the topics and targets at which its target assignment was last found up to date. The
-   * key is the group's immutable `members` map.
+   * Caches the last successful check that a group's target assignment matches the existing topics. The key is
+   * the group's immutable `members` map, and the value holds the topics and the target assignment that were
+   * checked.
    */
   readonly #fresh = new WeakMap<object, { topics: unknown; targets: unknown }>();
 
@@ -145,9 +149,10 @@ export class ConsumerGroups {
         memberId: member.memberId,
         memberEpoch: member.memberEpoch,
         heartbeatIntervalMs: this.#heartbeatIntervalMs(settled, client),
-        // Responses can be lost, so the assignment is resent until the member reports owning exactly that. It
-        // is also sent if it has just changed to match the report, because the member may still be about to
-        // apply a larger assignment from an earlier response.
+        // Responses can be lost, so the assignment is resent until the member reports owning exactly the
+        // assigned partitions. An assignment that has just changed is sent even if it matches the member's
+        // report, because the member may still be about to apply a larger assignment from an earlier
+        // response.
         assignment:
           session.reported &&
           sameKeys(session.reported, member.assigned) &&
@@ -248,7 +253,10 @@ export class ConsumerGroups {
       : this.#limits.groupConsumerHeartbeatIntervalMs;
   }
 
-  /** Returns the timeouts for which a member may keep consuming without a response from the coordinator. */
+  /**
+   * Returns the session timeout and the disconnect grace period for a heartbeat response. They limit how long
+   * the member may keep consuming without a response from the coordinator.
+   */
   #timeoutsOf(member: Member): { readonly sessionTimeoutMs: number; readonly disconnectGraceMs: number } {
     const { groupSessionTimeoutMs, groupDisconnectGraceMs } = this.#limits;
     const sessionTimeoutMs = member.sessionTimeoutMs < 0 ? groupSessionTimeoutMs : member.sessionTimeoutMs;
@@ -327,8 +335,8 @@ export class ConsumerGroups {
 }
 
 /**
- * Checks the epoch of a heartbeat (KIP-848). It must be the current one, or the previous one when the member
- * reports no partition beyond those assigned to it.
+ * Validates the member epoch of a heartbeat (KIP-848). The current epoch is always accepted. The previous
+ * epoch is accepted if the member reports owning only partitions that it is assigned or still revoking.
  */
 function checkMemberEpoch(member: Member, request: HeartbeatRequest): void {
   if (request.memberEpoch === member.memberEpoch) return;

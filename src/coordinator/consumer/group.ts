@@ -73,7 +73,7 @@ export class Group {
     this.remove(predecessor.memberId);
   }
 
-  /** Removes a member. Returns whether it was there. */
+  /** Removes a member from the group. Returns false if the group had no such member. */
   remove(memberId: string): boolean {
     const members = new Map(this.#members);
     this.#members = members;
@@ -123,8 +123,8 @@ export class Group {
   }
 
   /**
-   * True when topics have changed since the target was computed: it lacks a partition of a subscribed topic,
-   * or has one that is gone.
+   * True if the target assignment is out of date: it lacks a partition of a subscribed topic, or contains a
+   * partition that no longer exists.
    */
   isTargetStale(topics: MetadataImage): boolean {
     const counts = this.#partitionCounts(topics);
@@ -239,8 +239,8 @@ function memberRecord(groupId: string, member: Member): RecordOf<'GroupMember'> 
   };
 }
 
-// Images are immutable, so their converted parts are cached: heartbeats of a group that does not change cost
-// no conversion.
+// These caches hold the results of `membersOf` and `targetsOf`. Metadata images are immutable, so heartbeats
+// to an unchanged group can reuse the converted maps.
 const membersCache = new WeakMap<object, Members>();
 const targetsCache = new WeakMap<object, Targets>();
 

@@ -19,21 +19,24 @@ export interface Member extends Holding, Subscription {
   readonly rebalanceTimeoutMs: number;
   readonly serverAssignor: string | null;
   readonly sessionTimeoutMs: number;
-  /** Set if the member uses the classic protocol. */
+  /** The member's classic-protocol state, or null if the member does not use the classic protocol. */
   readonly classic: GroupMemberImage['classic'];
 }
 
 /** The additional fields that a classic-protocol member supplies when it joins. */
 export type ClassicPart = Pick<Member, 'sessionTimeoutMs' | 'classic'>;
 
-/** The state of a member that has no partitions, as when it is new. */
+/** The field values of a member that owns no partitions, such as a new member. */
 export const NOTHING_HELD = {
   previousMemberEpoch: -1,
   assigned: NO_PARTITIONS,
   pendingRevocation: NO_PARTITIONS,
 };
 
-/** Returns the member with the changes of the request, or `known` itself when nothing changes. */
+/**
+ * Applies the fields of a heartbeat to a member. Returns the existing member object, `known`, if nothing
+ * changes.
+ */
 export function withHeartbeat(
   known: Member | undefined,
   request: ConsumerGroupHeartbeatRequest,
@@ -79,8 +82,8 @@ export function withOnly(member: Member, owned: ReadonlySet<string>): Member {
 }
 
 /**
- * Returns the session timeout to store. Only Odradek's client can request one. -1 means the minimum,
- * `groupSessionTimeoutMs`.
+ * Returns the session timeout to store for a member. Only Odradek's client can request its own timeout. A
+ * result of -1 stands for the minimum, `groupSessionTimeoutMs`.
  */
 function sessionTimeoutOf(
   { sessionTimeoutMs: requestedMs = -1 }: ConsumerGroupHeartbeatRequest,
@@ -96,8 +99,9 @@ function sessionTimeoutOf(
 }
 
 /**
- * The rebalance timeout is at least the session timeout. By then a member has either received the request to
- * revoke a partition, or has had no response for a whole session and released all partitions by itself.
+ * Returns a member's rebalance timeout. A requested value is raised to at least the session timeout. Within
+ * that time, the member has either received the request to revoke a partition, or has had no response for a
+ * whole session and released all partitions by itself.
  */
 function rebalanceTimeoutMs(
   known: Member | undefined,

@@ -9,7 +9,10 @@ import { isSubset, NO_PARTITIONS, overlaps, type PartitionKey } from '../partiti
 /** The partitions that a member holds, and its epoch. */
 export interface Holding {
   readonly memberEpoch: number;
-  /** The previous epoch is still accepted, because the member may have missed the response that bumped it. */
+  /**
+   * The member's previous epoch. It is still accepted, because the member may have missed the response that
+   * carried the new epoch.
+   */
   readonly previousMemberEpoch: number;
   /** The partitions that the member may own. */
   readonly assigned: ReadonlySet<PartitionKey>;
@@ -29,7 +32,7 @@ export interface ReconcileInput {
   readonly heldByOthers: ReadonlySet<PartitionKey>;
 }
 
-/** Returns the member's next state, or the same object when nothing changes. */
+/** Moves a member one step towards its target assignment. Returns the same object if nothing changes. */
 export function reconcile<H extends Holding>(member: H, input: ReconcileInput): H {
   let { memberEpoch } = member;
   if (member.pendingRevocation.size > 0) {
@@ -51,7 +54,10 @@ export function reconcile<H extends Holding>(member: H, input: ReconcileInput): 
   return advance(member, targetEpoch, assigned, NO_PARTITIONS);
 }
 
-/** True when the member has reached its target, so that the normal heartbeat interval is enough. */
+/**
+ * True if the member has reached its target assignment and no longer needs the shorter heartbeat interval of
+ * a rebalance.
+ */
 export function isSettled(member: Holding, target: ReadonlySet<PartitionKey>, targetEpoch: number): boolean {
   return (
     member.memberEpoch === targetEpoch &&

@@ -13,20 +13,20 @@ export interface Overdue {
   readonly reason: 'session expired' | 'rebalance timeout';
 }
 
-/** The kinds of requests whose order matters. */
+/** The request kinds that are rejected if the member has already sent the same kind on a newer connection. */
 type OrderedRequestKind = 'heartbeat' | 'commit';
 
 export interface Session {
   /** The member is removed unless it sends a heartbeat by this time. */
   expiresAtMs: number;
   /**
-   * Without a heartbeat by this time, the member has stopped consuming its partitions. Another process may
-   * then take over a static member's instance id (KIP-345).
+   * The time after which a member that has sent no further heartbeat is assumed to have stopped consuming.
+   * Another process may then take over a static member's instance id (KIP-345).
    */
   silentAtMs: number;
-  /** The connection of the last heartbeat to this coordinator; undefined before the first. */
+  /** The id of the connection that carried the member's last heartbeat to this coordinator, if any. */
   lastConnectionId: number | undefined;
-  /** True if closing the connection shortens the session. */
+  /** True if the member's session expires early when its heartbeat connection closes. */
   endsWithConnection: boolean;
   /**
    * The newest connection id seen for each kind of request. It is preserved across this node's terms as
@@ -47,9 +47,11 @@ export type Predecessor = 'dead' | 'unknown';
 interface SessionMember {
   readonly memberId: string;
   readonly instanceId: string | null;
-  /** -1 for an Odradek client that uses the minimum session timeout, `groupSessionTimeoutMs`. */
+  /**
+   * The member's session timeout, or -1 for an Odradek client that uses the minimum, `groupSessionTimeoutMs`.
+   */
   readonly sessionTimeoutMs: number;
-  /** Null unless the member uses the classic protocol. */
+  /** The member's classic-protocol state, or null if the member does not use the classic protocol. */
   readonly classic: object | null;
 }
 
@@ -227,8 +229,8 @@ export class Sessions {
 
   /**
    * Extends all sessions after this node was paused or overloaded, because heartbeats may be waiting unread
-   * in its sockets (KAFKA-15019). A gap counts as a stall from half of the shortest member deadline,
-   * `groupDisconnectGraceMs`. Returns the extension in milliseconds.
+   * in its sockets (KAFKA-15019). The node has stalled if the time since the last call is at least half of
+   * `groupDisconnectGraceMs`, the shortest member deadline. Returns the extension in milliseconds.
    */
   extendAfterStall(nowMs: number): number {
     const stalledMs = nowMs - (this.#checkedAtMs ?? nowMs);

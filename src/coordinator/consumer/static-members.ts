@@ -34,8 +34,8 @@ export function predecessorOf(
   const holder = holderOf(group, request);
   if (!holder) return undefined;
   if (request.memberEpoch !== JOIN_EPOCH) throw fenced(request);
-  // In the classic protocol the newest process always wins the instance id. Keeping that rule for classic
-  // holders lets a static member upgrade to the consumer protocol.
+  // In the classic protocol, the newest process always takes over an instance id. The same rule applies here
+  // if a classic member holds the id, so that a static member can upgrade to the consumer protocol.
   const isReleased = holder.memberEpoch === STATIC_LEAVE_EPOCH || holder.classic !== null;
   if (!isReleased && isInUse(holder))
     throw new KafkaError(

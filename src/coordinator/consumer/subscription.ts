@@ -10,8 +10,8 @@ export interface Subscription {
 }
 
 /**
- * A join carries the full subscription. Later heartbeats omit unchanged fields, and send '' to clear the
- * pattern.
+ * Returns a member's subscription after a heartbeat. The joining heartbeat carries the full subscription.
+ * Later heartbeats omit unchanged fields, and send an empty string to clear the topic pattern.
  */
 export function subscriptionOf(
   request: ConsumerGroupHeartbeatRequest,

@@ -24,7 +24,7 @@ interface Resolved {
   /** The set of topics from which `matches` was computed. */
   readonly topics: TopicNames;
   readonly matches: readonly string[];
-  /** The reason why the pattern is rejected. It then matches nothing. */
+  /** The error message if the pattern was rejected. A rejected pattern matches no topics. */
   readonly problem?: string;
 }
 
@@ -63,7 +63,10 @@ export class TopicPatterns {
     return this.#resolved.get(pattern)?.problem;
   }
 
-  /** Returns the names of the topics that match. Only topics created since the last call are compared. */
+  /**
+   * Returns the names of the topics that match `pattern`. Results are cached, so only topics created since
+   * the last call are tested.
+   */
   matches(pattern: string, topics: TopicNames): readonly string[] {
     const known = this.#resolved.get(pattern);
     if (known && (known.topics === topics || known.problem !== undefined)) return known.matches;

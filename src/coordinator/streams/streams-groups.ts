@@ -57,7 +57,7 @@ export class StreamsGroups {
     return [{ type: 'GroupTopology', groupId, topology }];
   }
 
-  /** Handles a heartbeat to a group that has a topology. */
+  /** Handles StreamsGroupHeartbeat for a group whose topology is already in the metadata image. */
   heartbeat(
     image: MetadataImage,
     request: StreamsGroupHeartbeatRequest,

@@ -35,7 +35,7 @@ export function assignTasks(
 const interleaved = (keys: ReadonlySet<PartitionKey>): Set<PartitionKey> =>
   new Set([...keys].sort().sort((a, b) => parseKey(a).partition - parseKey(b).partition));
 
-/** The partitions that these tasks read. */
+/** Returns the source topic partitions that the given Kafka Streams tasks read. */
 export function partitionsOf(tasks: Readonly<Tasks>, sources: readonly TaskSource[]): Set<PartitionKey> {
   const keys = new Set<PartitionKey>();
   const named = new Map<string, Set<number>>();
@@ -55,7 +55,7 @@ export function partitionsOf(tasks: Readonly<Tasks>, sources: readonly TaskSourc
   return keys;
 }
 
-/** The tasks that read these partitions. */
+/** Returns the Kafka Streams tasks that read the given partitions. */
 export function tasksOf(keys: ReadonlySet<PartitionKey>, sources: readonly TaskSource[]): Tasks {
   return sources.flatMap((source) => {
     const { id, count } = widestOf(source) ?? { id: '', count: 0 };

@@ -18,10 +18,13 @@ export interface Topics {
   ): { readonly id: string; readonly partitions: { readonly length: number } } | undefined;
 }
 
-/** The topics that the tasks of a subtopology read. Task 3 reads partition 3 of each topic that has one. */
+/**
+ * The source topics of a subtopology. Task N reads partition N of every source topic that has such a
+ * partition.
+ */
 export interface TaskSource {
   readonly subtopologyId: string;
-  /** Topic id -> number of partitions, for the topics that exist. */
+  /** The number of partitions of each existing source topic, keyed by topic id. */
   readonly counts: PartitionCounts;
 }
 
@@ -40,7 +43,7 @@ export interface ResolvedTopology {
   readonly missing: readonly InternalTopic[];
 }
 
-/** The status of a heartbeat lists at most this many topics. */
+/** The maximum number of topics named in the status detail of a StreamsGroupHeartbeat response. */
 const LISTED_MAX = 20;
 
 export function statusDetailOf(items: readonly string[], separator: string): string {

@@ -65,7 +65,10 @@ interface Term {
   readonly log: GroupLog;
   readonly markers: Markers;
   readonly idleIds: IdleIds;
-  /** Requests waiting for the markers of the previous transaction to be written, by transactional id. */
+  /**
+   * The callbacks that resume requests waiting for the previous transaction's markers, keyed by transactional
+   * id.
+   */
   readonly waiting: Map<string, Set<() => void>>;
   nextCheckMs: number;
 }
@@ -135,7 +138,10 @@ export class TransactionCoordinator {
     this.#leadership.stop();
   }
 
-  /** @param owner The principal whose limit is charged if the transactional id is new */
+  /**
+   * Handles InitProducerId for a transactional producer.
+   * @param owner The principal whose limit on transactional ids applies if the id is new
+   */
   initProducer(
     request: RequestOf<typeof InitProducerId>,
     owner: string | null = null,
@@ -196,9 +202,9 @@ export class TransactionCoordinator {
     });
 
   /**
-   * Stores offsets that take effect when the transaction commits.
+   * Handles TxnOffsetCommit by storing offsets that take effect when the transaction commits.
    * @param addsGroup True to add the group implicitly, for clients that skip AddOffsetsToTxn (KIP-890)
-   * @param owner The principal whose limit is charged if the group is new
+   * @param owner The principal whose limit on groups applies if the group is new
    */
   commitOffsets(
     request: RequestOf<typeof TxnOffsetCommit>,
@@ -223,7 +229,10 @@ export class TransactionCoordinator {
     );
   }
 
-  /** @param raisesEpoch True for clients that adopt the producer id and epoch in the response (KIP-890) */
+  /**
+   * Handles EndTxn, which commits or aborts a transaction.
+   * @param raisesEpoch True for clients that adopt the producer id and epoch in the response (KIP-890)
+   */
   end(request: RequestOf<typeof EndTxn>, raisesEpoch: boolean): Promise<ResponseOf<typeof EndTxn>> {
     const { transactionalId, committed } = request;
     return this.#handle(EndTxn, request, async (term) => {
@@ -333,7 +342,10 @@ export class TransactionCoordinator {
     }
   }
 
-  /** Completes the transactions whose markers are all written, and resumes the requests that wait for that. */
+  /**
+   * Completes each transaction whose markers are all written, and resumes the requests waiting for its
+   * completion.
+   */
   #finish(term: Term): void {
     const { clock, logger } = this.#options;
     for (const { transactionalId } of term.markers.finished(term.log.image())) {
@@ -398,7 +410,10 @@ export class TransactionCoordinator {
       .catch((error: unknown) => this.#reportFailure(error, { removals: removals.length }));
   }
 
-  /** Appends without waiting. If leadership is lost first, the next coordinator makes the same change. */
+  /**
+   * Appends records to the metadata log without waiting for the commit. If leadership is lost first, the next
+   * coordinator makes the same change.
+   */
   #appendInBackground(term: Term, transactionalId: string, records: readonly MetadataRecord[]): void {
     this.#append(term, transactionalId, records).catch((error: unknown) =>
       this.#reportFailure(error, { transactionalId }),

@@ -21,7 +21,10 @@ const STATES: ReadonlySet<string> = new Set<TransactionImage['state']>([
   ...(['Empty', 'Ongoing', 'PrepareCommit', 'PrepareAbort', 'CompleteCommit', 'CompleteAbort'] as const),
 ]);
 
-/** Throws a `KafkaError` if the pattern is invalid or too many transactional ids match. */
+/**
+ * Handles ListTransactions. Throws a `KafkaError` if the transactional id pattern is invalid or too many ids
+ * match.
+ */
 export function* listTransactions(
   image: MetadataImage,
   { stateFilters, producerIdFilters, durationFilter, transactionalIdPattern }: ListTransactionsRequest,
