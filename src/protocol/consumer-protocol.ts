@@ -39,13 +39,17 @@ const codes = (schema: Schema<unknown>, name: string): readonly KafkaCode[] =>
 const subscriptionCodes = codes(subscription, 'consumer subscription');
 const assignmentCodes = codes(assignment, 'consumer assignment');
 
-/** @throws ProtocolError */
+/**
+ * Decodes the subscription that a member sent in JoinGroup.
+ * @throws ProtocolError
+ */
 export function readSubscription(metadata: Uint8Array): ConsumerSubscription {
   return read(subscriptionCodes, metadata) as ConsumerSubscription;
 }
 
 /**
- * A member that the group leader omitted gets zero bytes, which decode to no partitions.
+ * Decodes a member's assignment. A member that the group leader omitted gets zero bytes, which decode to no
+ * partitions.
  * @throws ProtocolError
  */
 export function readAssignment(metadata: Uint8Array): ConsumerAssignment {

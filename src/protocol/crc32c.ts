@@ -29,7 +29,7 @@ function buildTables(): Int32Array {
   return tables;
 }
 
-/** The JavaScript implementation. It is also the reference for testing native ones. */
+/** Computes CRC-32C in JavaScript. Native implementations are tested against this function. */
 export function crc32cJs(bytes: Uint8Array, start: number, end: number, before = 0): number {
   const t = TABLES;
   let crc = ~before;
@@ -57,7 +57,7 @@ export function crc32cJs(bytes: Uint8Array, start: number, end: number, before =
 
 let implementation: Crc32c = crc32cJs;
 
-/** Replaces the implementation for the whole process. The caller must have verified it. */
+/** Replaces the CRC-32C implementation for the whole process. The caller must have tested `native`. */
 export function setCrc32c(native: Crc32c): void {
   implementation = native;
 }

@@ -9,11 +9,14 @@ export type Decompressor = (compression: number, body: Uint8Array) => Uint8Array
 
 export interface Decompressed {
   readonly records: Uint8Array;
-  /** The size of the output, or the codec's overhead if that is larger: see `Codec.decompress`. */
+  /**
+   * The cost of the decompression: the output size or the total overhead charged for frames and blocks,
+   * whichever is larger (see `Codec.decompress`).
+   */
   readonly costBytes: number;
 }
 
-/** Batches of ordinary data expand less than this. */
+/** The highest compression ratio expected of ordinary data, as opposed to a decompression bomb. */
 export const ORDINARY_RATIO_MAX = 64;
 const SMALL_OUTPUT_BYTES = 4 * 2 ** 20;
 
@@ -22,8 +25,8 @@ export const decompress: Decompressor = (compression, body) =>
   decompressWithin(compression, body, DECOMPRESSED_BYTES_MAX).records;
 
 /**
- * Throws if a batch is unusually expensive to decompress. For code on a broker's event loop that prefers an
- * approximate result to a stall.
+ * Decompresses a batch, but throws if doing so is unusually expensive. Use it on a broker's event loop where
+ * an approximate result is better than a stall.
  */
 export const decompressIfCheap: Decompressor = (compression, body) => {
   const bytesMax = Math.max(SMALL_OUTPUT_BYTES, ORDINARY_RATIO_MAX * body.length);
@@ -50,7 +53,7 @@ export function decompressWithin(compression: number, body: Uint8Array, bytesMax
   }
 }
 
-/** Node's zlib reports `maxOutputLength` with this code. */
+/** Returns whether Node's zlib failed because the output exceeded `maxOutputLength`. */
 function isZlibLimit(error: unknown): boolean {
   return (
     typeof error === 'object' && error !== null && 'code' in error && error.code === 'ERR_BUFFER_TOO_LARGE'

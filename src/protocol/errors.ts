@@ -9,7 +9,7 @@ export interface ErrorDefinition extends ErrorRow {
   readonly name: ErrorName;
 }
 
-/** Every definition, by ascending code. */
+/** All error definitions, sorted by numeric code. */
 export const ERRORS: readonly ErrorDefinition[] = Object.entries(ERROR_TABLE).map(([name, row]) => ({
   name: name as ErrorName,
   ...row,

@@ -87,7 +87,7 @@ function compileShape({ shape, marks }: Schema<unknown>, path: string, dialect: 
 
 type Fixed = 'bool' | 'int8' | 'int16' | 'uint16' | 'int32' | 'int64' | 'float64' | 'uuid';
 
-/** Writes and reads the types of a fixed size. The values have been checked already. */
+/** The codecs of the fixed-size types. The caller validates values before writing them. */
 const FIXED: Readonly<Record<Fixed, KafkaCode>> = {
   bool: { write: (w, value) => w.int8(value ? 1 : 0), read: (r) => r.int8() !== 0, bytesMin: 1 },
   int8: { write: (w, value) => w.int8(value as number), read: (r) => r.int8(), bytesMin: 1 },

@@ -52,7 +52,7 @@ export class KafkaReader {
     return new DataView(buffer, byteOffset + this.#advance(8)).getFloat64(0);
   }
 
-  /** A 32-bit integer in groups of seven bits, the lowest first. */
+  /** Reads an unsigned 32-bit varint: seven bits per byte, least significant group first. */
   unsignedVarint(): number {
     let value = 0;
     for (let i = 0; i < VARINT_BYTES_MAX; i++) {
@@ -74,7 +74,7 @@ export class KafkaReader {
   /** Returns a view of the next `length` bytes, without copying. */
   take(length: number): Uint8Array {
     const start = this.#advance(length);
-    // A plain Uint8Array, even if the frame is a Buffer, because the `slice` of a Buffer does not copy.
+    // Return a plain Uint8Array even if the frame is a Buffer, because `Buffer.slice` does not copy.
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + start, length);
   }
 

@@ -12,7 +12,10 @@ const CHUNK_BYTES = 256;
 export class KafkaWriter {
   readonly #parts: Uint8Array[] = [];
   #chunk = new Uint8Array(CHUNK_BYTES);
-  /** The part that is being written is `#chunk` from `#start` to `#position`. */
+  /**
+   * The position in `#chunk` of the first byte not yet added to `#parts`. The written data ends at
+   * `#position`.
+   */
   #start = 0;
   #position = 0;
   readonly #bytesMax: number;
@@ -117,7 +120,8 @@ export class KafkaWriter {
       this.#position += length;
       return position;
     }
-    // Complete parts stay in the old chunk; only the unfinished one moves.
+    // Grow the buffer. Entries of `#parts` keep referring to the old buffer, so copy only the bytes after
+    // them.
     const written = this.#chunk.subarray(this.#start, position);
     this.#chunk = new Uint8Array(Math.max(2 * this.#chunk.length, written.length + length));
     this.#chunk.set(written);

@@ -2,7 +2,9 @@
 
 import { KafkaError } from './errors.ts';
 
-/** See the `limits.*` config keys with the same names. */
+/**
+ * Limits on a single request and its response. Each field mirrors the `limits.*` config key of the same name.
+ */
 export interface MessageLimits {
   readonly requestEntriesMax: number;
   readonly responseBytesMax: number;
@@ -11,8 +13,8 @@ export interface MessageLimits {
 export const MESSAGE_LIMITS: MessageLimits = { requestEntriesMax: 200_000, responseBytesMax: 100 * 2 ** 20 };
 
 /**
- * This many string bytes count as one entry. Unlike records, decoded strings use heap memory and are often
- * echoed in the response.
+ * The number of string bytes that count as one entry against `requestEntriesMax`. Unlike records, decoded
+ * strings use heap memory and are often echoed in the response.
  */
 const BYTES_PER_ENTRY = 100;
 const NAME_BYTES_PER_WEIGHT = 250;
@@ -51,7 +53,10 @@ export class EntryBudget {
     this.#entriesMax = entriesMax;
   }
 
-  /** @throws MessageLimitError */
+  /**
+   * Counts array entries against the request's limit.
+   * @throws MessageLimitError if the limit is exceeded
+   */
   chargeEntries(count: number): void {
     this.#charge(count * this.#weight);
   }

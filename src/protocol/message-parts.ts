@@ -35,7 +35,7 @@ export class PartsReader {
     const part = this.#parts[this.#index];
     if (length === 0 || part === undefined) return new Uint8Array(0);
     if (part.length - this.#position < length) return this.#join(length);
-    // A plain Uint8Array, even if the part is a Buffer, because the `slice` of a Buffer does not copy.
+    // Return a plain Uint8Array even if the part is a Buffer, because `Buffer.slice` does not copy.
     const view = new Uint8Array(part.buffer, part.byteOffset + this.#position, length);
     this.#position += length;
     return view;

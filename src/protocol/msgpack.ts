@@ -147,7 +147,7 @@ class MsgpackReader {
   #copy(length: number): Uint8Array {
     const at = this.#advance(length);
     this.#count(ELEMENTS_PER_BYTE_ARRAY);
-    // The `slice` of Node's Buffer would not copy.
+    // Copy explicitly, because the input may be a Buffer, whose `slice` returns a view.
     const copy = new Uint8Array(length);
     copy.set(this.#bytes.subarray(at, at + length));
     return copy;
@@ -178,7 +178,7 @@ class MsgpackReader {
   }
 }
 
-/** Makes a DataView, which only the rare types need. */
+/** Creates a DataView on demand. Only floats and uint64 values need one, and they are rare. */
 function viewOf({ buffer, byteOffset, byteLength }: Uint8Array): DataView {
   return new DataView(buffer, byteOffset, byteLength);
 }

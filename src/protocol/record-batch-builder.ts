@@ -34,7 +34,10 @@ export interface RecordInput {
 export interface RecordBatchOptions {
   /** The maximum uncompressed size of the batch. The first record is accepted regardless of its size. */
   readonly sizeBytesMax: number;
-  /** The codec must be loaded before `build`. The batch stays uncompressed if compression would enlarge it. */
+  /**
+   * The compression codec, which must be loaded before `build`. The batch stays uncompressed if compression
+   * would enlarge it.
+   */
   readonly compression?: CompressionId;
   readonly compressionLevel?: number;
   /** The expected batch size, used to preallocate the buffer. */

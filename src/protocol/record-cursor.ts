@@ -16,7 +16,7 @@ import {
 } from './record-batch.ts';
 import { VarintReader } from './varint.ts';
 
-/** The smallest header: an empty key and no value. */
+/** The size of the smallest record header, which has an empty key and no value. */
 const HEADER_BYTES_MIN = 2;
 const NULL_LENGTH = -1;
 
@@ -44,8 +44,9 @@ export class RecordCursor {
   end: number;
 
   /**
-   * Does not check the CRC: see `verifyBatch`. Like the methods, it throws a `RecordBatchError` for malformed bytes.
-   * It throws `UNSUPPORTED_COMPRESSION_TYPE` if the codec is not loaded.
+   * Opens a batch for iteration, without checking its CRC (see `verifyBatch`). The constructor and the
+   * methods throw `RecordBatchError` for malformed bytes. The constructor throws
+   * `UNSUPPORTED_COMPRESSION_TYPE` if the codec is not loaded.
    */
   constructor(batch: Uint8Array, header: RecordBatchHeader, decompressor: Decompressor = decompress) {
     const reader = openRecords(batch, header, decompressor);
@@ -69,7 +70,7 @@ export class RecordCursor {
     return this.header.baseTimestamp + this.timestampDelta;
   }
 
-  /** The timestamp that consumers see: the time of the append, if the batch has one. */
+  /** The timestamp that consumers see: the log append time if the batch uses it, otherwise the create time. */
   get timestamp(): number {
     const { attributes, maxTimestamp } = this.header;
     return (attributes & ATTRIBUTE.logAppendTime) === 0 ? this.createTimestamp : maxTimestamp;

@@ -17,14 +17,20 @@ export interface RecordData {
   readonly headers: readonly RecordHeader[];
 }
 
-/** A record or header takes a few bytes in a batch and up to 300 as an object, so their number must be limited. */
+/**
+ * Limits on the number of records and headers in a batch. Each can be a few bytes on the wire but up to 300
+ * bytes as a decoded object.
+ */
 export interface DecodeLimits {
   readonly batchRecordsMax: number;
   /** The maximum total number of record headers in a batch. */
   readonly batchHeadersMax: number;
 }
 
-/** One million is also the largest `batch.num.messages` of librdkafka. */
+/**
+ * The default limits per batch. One million records is also the largest `batch.num.messages` that librdkafka
+ * allows.
+ */
 export const DEFAULT_DECODE_LIMITS: DecodeLimits = { batchRecordsMax: 1_000_000, batchHeadersMax: 1_000_000 };
 
 /** A batch exceeds the reader's limit on records or headers. Fetching it again does not help. */

@@ -77,7 +77,7 @@ function compileShape(shape: Shape, path: string): Code {
   }
 }
 
-/** A struct of one field, written as that field alone. */
+/** Compiles a single-field struct that is encoded as just that field, without an enclosing array. */
 function onlyField(shape: Shape, path: string): Code {
   const [only, ...others] = shape.kind === 'struct' ? shape.fields : [];
   if (!only || others.length > 0)
@@ -90,7 +90,10 @@ function onlyField(shape: Shape, path: string): Code {
   };
 }
 
-/** The msgpack head stores only the length of each run of batches. The bytes follow the head. */
+/**
+ * Compiles a `records` field. Only the lengths of its byte arrays are encoded in msgpack. The bytes
+ * themselves follow the msgpack section of the message.
+ */
 function records(path: string): Code {
   return {
     encode: (value, raw) => addRuns(value, raw, path),
@@ -149,7 +152,8 @@ function struct(fields: Declared, path: string): Code {
     },
     decode(wire, raw) {
       if (!Array.isArray(wire)) throw wrongValue(path, 'an array of fields', wire);
-      // Cloning a template object is faster with few struct types, but slower with the full set.
+      // Build the object field by field. Cloning a template object is faster with a few struct types, but
+      // slower with all of the protocol's types in use.
       const value: Record<string, unknown> = {};
       for (let i = 0; i < codes.length; i++) {
         value[names[i] as string] =

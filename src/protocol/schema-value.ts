@@ -96,7 +96,7 @@ export function addRuns(value: unknown, runs: Uint8Array[], path: string): numbe
 /** Reads one byte array from `source` for each of the given lengths. */
 export function takeRuns(lengths: unknown, source: PartsReader, path: string): Uint8Array[] {
   const runs = arrayOf(lengths, RECORD_RUNS_MAX, path);
-  // The first run is free, since its partition entry was already charged.
+  // The first byte array does not count against the request's entry limit, since its partition already did.
   source.budget?.chargeEntries(Math.max(0, runs.length - 1));
   return runs.map((length) => {
     if (Number.isInteger(length) && (length as number) >= 1) return source.take(length as number);

@@ -38,9 +38,9 @@ export interface Marks {
    * false, '' or [].
    */
   readonly default?: number | string | boolean;
-  /** The writer may leave the field out. */
+  /** True if the sender may omit the field. */
   readonly optional: boolean;
-  /** In msgpack, a struct of one field is written as that field alone. */
+  /** True if msgpack encodes this single-field struct as just that field. */
   readonly bare: boolean;
 }
 
@@ -176,8 +176,8 @@ export const records = () => plain<readonly Uint8Array[]>({ kind: 'records' });
 export const array = <T>(element: Schema<T>, lengthMax = ARRAY_LENGTH_MAX) =>
   plain<T[]>({ kind: 'array', element, lengthMax });
 /**
- * Fields are positional in msgpack. Never remove or reorder released fields, and mark new ones with
- * `sinceProtocol`.
+ * Declares a struct. Its fields are positional in msgpack, so never remove or reorder released fields, and
+ * mark new fields with `sinceProtocol`.
  */
 export const struct = <F extends Fields>(fields: F) =>
   plain<InferStruct<F>>({ kind: 'struct', fields: Object.entries(fields) });

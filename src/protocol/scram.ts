@@ -68,7 +68,10 @@ export function isEqual(left: Uint8Array, right: Uint8Array): boolean {
   return difference === 0;
 }
 
-/** A parsing limit above the attribute count of any valid message, including extensions. */
+/**
+ * The maximum number of attributes parsed from a SCRAM message. Valid messages have fewer, even with
+ * extensions.
+ */
 const ATTRIBUTES_MAX = 64;
 
 /** Parses a message such as `r=nonce,s=salt,i=4096`. Values may contain `=` but not commas. */

@@ -18,7 +18,7 @@ export interface TransactionMarker {
 /** Kafka's types of control records. */
 const ABORT = 0;
 const COMMIT = 1;
-/** Both the key and the value begin with a version of two bytes, which is 0. */
+/** The key and the value of a transaction marker each begin with a two-byte version, which is 0. */
 const VERSION_BYTES = 2;
 const KEY_BYTES = VERSION_BYTES + 2;
 const VALUE_BYTES = VERSION_BYTES + 4;

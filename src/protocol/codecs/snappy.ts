@@ -19,7 +19,10 @@ const XERIAL_HEADER = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0,
 const XERIAL_MAGIC_BYTES = 8;
 const XERIAL_BLOCK_BYTES = 32_768;
 const LENGTH_BYTES = 4;
-/** See `ChargeOverhead`. */
+/**
+ * The fixed cost of decoding a Snappy block, charged in bytes to the decompression budget (see
+ * `ChargeOverhead`).
+ */
 const BLOCK_OVERHEAD_BYTES = 1024;
 
 export function snappyCodec(blocks: SnappyBlocks): Codec {
@@ -54,7 +57,7 @@ function decompress(
   let totalBytes = 0;
   let at = XERIAL_HEADER.length;
   while (at < bytes.length) {
-    // Streams may be concatenated.
+    // Xerial streams may be concatenated, so skip any further stream header.
     if (isXerial(bytes, at)) {
       at += XERIAL_HEADER.length;
       continue;

@@ -10,14 +10,17 @@ import { BLOCK, BLOCK_BYTES_MAX, readBlockHeader, type ZstdFrame } from './zstd-
 
 const LITERALS = { raw: 0, runLength: 1, compressed: 2, treeless: 3 };
 const TABLE_MODE = { predefined: 0, runLength: 1, compressed: 2, repeat: 3 };
-/** Longer runs of bytes are copied faster by a native call. */
+/** Matches up to this length are copied in a loop. For longer matches, a native copy is faster. */
 const SHORT_BYTES = 24;
-/** The initial output buffer of a frame without a content size is this multiple of its input. */
+/** The assumed compression ratio, which sizes the initial output buffer if a frame does not declare its size. */
 const RATIO_GUESS = 6;
 
 const repeat = (value: number, count: number): number[] => new Array<number>(count).fill(value);
 
-/** Decodes one of a sequence's three values: literal length, match length or offset (section 3.1.1.3.2.1.1). */
+/**
+ * Decodes one of the three values of a zstd sequence: literal length, match length or offset (RFC 8878,
+ * section 3.1.1.3.2.1.1).
+ */
 class SequenceCode {
   readonly extraBits: Uint8Array;
   readonly baselines: Int32Array;
@@ -50,7 +53,7 @@ class SequenceCode {
     this.table.log = -1;
   }
 
-  /** Selects the table of a block, and returns the position after its description. */
+  /** Selects the FSE decoding table for a block, and returns the position after the table's description. */
   select(mode: number, view: DataView, start: number, end: number): number {
     if (mode !== TABLE_MODE.repeat)
       this.table = mode === TABLE_MODE.predefined ? this.#predefined : this.#described;
@@ -74,9 +77,9 @@ class SequenceCode {
   }
 }
 
-/** Holds 270 kB of tables and buffers, which all frames reuse. */
+/** A zstd frame decoder. It holds 270 kB of tables and buffers, which are reused for every frame. */
 export class ZstdDecoder {
-  /** The current block, with a margin on both sides. */
+  /** A copy of the block being decoded, padded on both sides so that bit reads stay inside the buffer. */
   readonly #block = new Uint8Array(BLOCK_BYTES_MAX + 2 * MARGIN_BYTES);
   readonly #view = new DataView(this.#block.buffer);
   readonly #literals = new Uint8Array(BLOCK_BYTES_MAX);
@@ -96,7 +99,7 @@ export class ZstdDecoder {
     6,
     [1, 4, 3, ...repeat(2, 6), ...repeat(1, 37), ...repeat(-1, 7)],
   );
-  /** Offsets of 1 GiB and more are not supported: no output is that long. */
+  /** The decoder for match offsets. Offsets of 1 GiB or more are not supported, since no output is that long. */
   readonly #offsets = new SequenceCode(1, [...repeat(0, 30).keys()], 8, 5, [
     ...repeat(1, 6),
     ...repeat(2, 3),
@@ -155,7 +158,7 @@ export class ZstdDecoder {
     return grown;
   }
 
-  /** Section 3.1.1.3.1. Returns the position after the literals. */
+  /** Decodes the literals section of a block (RFC 8878, section 3.1.1.3.1) and returns its end position. */
   #decodeLiterals(start: number, end: number): number {
     const word = this.#view.getUint32(start, true);
     const kind = word & 3;
@@ -188,7 +191,7 @@ export class ZstdDecoder {
 
   #decodeStreams(start: number, end: number, streamCount: number): void {
     const share = Math.ceil(this.#literalCount / streamCount);
-    // The sizes of all streams but the last come first.
+    // The Huffman streams are preceded by a table with the two-byte size of each stream except the last.
     let at = start + 2 * (streamCount - 1);
     for (let i = 0; i < streamCount; i++) {
       const isLast = i === streamCount - 1;
@@ -200,7 +203,7 @@ export class ZstdDecoder {
     }
   }
 
-  /** Section 3.1.1.3.2. */
+  /** Decodes the sequences section of a block (RFC 8878, section 3.1.1.3.2) and writes the block's output. */
   #decodeSequences(start: number, end: number): void {
     const view = this.#view;
     const first = view.getUint8(start);
@@ -225,7 +228,10 @@ export class ZstdDecoder {
     this.#filled += rest.length;
   }
 
-  /** Decodes and executes sequences (section 3.1.1.4). Returns the number of literals that they used. */
+  /**
+   * Decodes `count` sequences and copies their literals and matches to the output (RFC 8878, section
+   * 3.1.1.4). Returns the number of literal bytes consumed.
+   */
   #execute(count: number, bits: BackwardBits): number {
     const literalLengths = this.#literalLengths;
     const offsets = this.#offsets;
@@ -266,7 +272,10 @@ export class ZstdDecoder {
     return literalAt;
   }
 
-  /** Section 3.1.1.5: the values 1 to 3 refer to recent offsets. */
+  /**
+   * Converts an encoded offset value to a match offset. The values 1 to 3 refer to recently used offsets (RFC
+   * 8878, section 3.1.1.5).
+   */
   #resolveOffset(value: number, literalLength: number): number {
     const recent = this.#recentOffsets;
     const latest = recent[0] as number;

@@ -2,7 +2,10 @@
 
 import { corrupt } from './corrupt.ts';
 
-/** A bit stream loads four bytes at a time and may run past its start once, so its input needs this margin on both sides. */
+/**
+ * The padding required on both sides of a bit stream's input. The reader loads four bytes at a time, and may
+ * read past the start of the stream before the overrun is detected.
+ */
 export const MARGIN_BYTES = 32;
 
 const FSE_LOG_MAX = 9;
@@ -32,7 +35,7 @@ export class BackwardBits {
     this.position = (end - 1) * 8 + highestBit(view.getUint8(end - 1));
   }
 
-  /** Negative once more bits were read than the stream has. */
+  /** The number of unread bits. It is negative if the reader has run past the start of the stream. */
   get remaining(): number {
     return this.position - this.startBit;
   }
@@ -63,7 +66,7 @@ export class FseTable {
     this.#bases[0] = 0;
   }
 
-  /** Reads a table description (section 4.1.1), and returns the position after it. */
+  /** Reads an FSE table description (RFC 8878, section 4.1.1) and returns its end position. */
   read(view: DataView, start: number, end: number, logMax: number, symbolCountMax: number): number {
     const log = bitsAt(view, start * 8, 4) + 5;
     if (log > logMax) throw malformed('an FSE table that is too large');
@@ -92,7 +95,10 @@ export class FseTable {
     return (position + 7) >> 3;
   }
 
-  /** `counts` has the number of states of each symbol; -1 is one state at the end of the table. */
+  /**
+   * Builds the FSE decoding table. `counts` gives the number of states for each symbol. A count of -1 marks a
+   * rare symbol, which gets a single state at the end of the table.
+   */
   build(log: number, counts: readonly number[]): void {
     const { symbols } = this;
     const size = 1 << log;
@@ -121,13 +127,16 @@ export class FseTable {
 }
 
 export class HuffmanTable {
-  /** The length of the longest code; -1 while the table is undefined. */
+  /** The length in bits of the longest Huffman code, or -1 if no table has been read. */
   log = -1;
-  /** For each value of the next `log` bits: the length of the code in the high byte, and its symbol in the low one. */
+  /**
+   * The Huffman lookup table, indexed by the next `log` input bits. Each entry holds the code length in its
+   * high byte and the symbol in its low byte.
+   */
   readonly #entries = new Uint16Array(1 << HUFFMAN_LOG_MAX);
   readonly #weightTable = new FseTable();
 
-  /** Reads a tree description (section 4.2.1), and returns the position after it. */
+  /** Reads a Huffman tree description (RFC 8878, section 4.2.1) and returns its end position. */
   read(view: DataView, start: number, end: number): number {
     const header = view.getUint8(start);
     const directCount = header - 127;
@@ -142,7 +151,10 @@ export class HuffmanTable {
     return after;
   }
 
-  /** Fills `out[from, to)` from a stream, which must be consumed exactly. */
+  /**
+   * Decodes Huffman-coded literals into `out[from, to)`. Throws unless they use exactly the bits of the
+   * stream.
+   */
   decode(
     { view, startBit, position: endBit }: BackwardBits,
     out: Uint8Array,

@@ -23,7 +23,10 @@ export const BLOCK_BYTES_MAX = 131_072;
 export const BLOCK = { raw: 0, runLength: 1, compressed: 2 };
 const BLOCK_HEADER_BYTES = 3;
 const CHECKSUM_BYTES = 4;
-/** See `ChargeOverhead`. Each frame needs decoder setup, and each compressed block can define four tables. */
+/**
+ * The fixed costs of decoding, charged in bytes to the decompression budget (see `ChargeOverhead`). Each
+ * frame needs decoder setup, and each compressed block can define four entropy tables.
+ */
 const OVERHEAD_BYTES = { frame: 8192, compressedBlock: 2048, otherBlock: 32 };
 
 /** Returns all non-skippable frames. Throws if a frame is certain to decompress to more than `bytesMax`. */
@@ -99,7 +102,10 @@ function walkBlocks(
   return { end: at, bytesBound };
 }
 
-/** `start` and `end` delimit the content. `size` is its length, or the number of repetitions of a run. */
+/**
+ * Parses a zstd block header. In the result, `start` and `end` delimit the block's content. `size` is the
+ * content length or, for a run-length block, the repeat count.
+ */
 export function readBlockHeader(
   bytes: Uint8Array,
   at: number,

@@ -10,7 +10,10 @@ import { type ZstdFrame, zstdFrames } from './zstd-frames.ts';
 
 let decoder: ZstdDecoder | undefined;
 
-/** `native` decodes one frame, and throws if it holds more than `bytesMax`. */
+/**
+ * Creates the zstd codec. The optional `native` function decodes one frame, and must throw if the output
+ * exceeds `bytesMax`.
+ */
 export function zstdCodec(
   compress: Codec['compress'],
   native?: (frame: Uint8Array, bytesMax: number) => Uint8Array,

@@ -1,7 +1,7 @@
 import { api } from '../api.ts';
 import { int16, int32, int64, string, struct } from '../schema.ts';
 
-/** Announces that a transaction will commit offsets of a group. Newer clients leave it out (KIP-890). */
+/** Declares that a transaction will commit a group's offsets. Clients that use KIP-890 skip this request. */
 export const AddOffsetsToTxn = api({
   key: 25,
   name: 'AddOffsetsToTxn',

@@ -49,7 +49,10 @@ export const AddPartitionsToTxn = api({
         transactionalId: string(),
         producerId: int64(),
         producerEpoch: int16(),
-        /** Only verifies membership. Partitions outside the transaction get TRANSACTION_ABORTABLE. */
+        /**
+         * If true, the coordinator only checks that the partitions are already in the transaction. Partitions
+         * that are not get TRANSACTION_ABORTABLE.
+         */
         verifyOnly: bool(),
         topics: topics(),
       }),

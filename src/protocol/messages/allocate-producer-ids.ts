@@ -3,7 +3,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { int16, int32, int64, struct } from '../schema.ts';
 
-/** A broker fetches a block of producer ids to hand out. */
+/** Requests a block of producer ids from the controller, which the broker then assigns to producers. */
 export const AllocateProducerIds = api({
   key: 67,
   name: 'AllocateProducerIds',

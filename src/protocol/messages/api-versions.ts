@@ -14,7 +14,7 @@ export const ApiVersions = api({
   kafka: { versions: [0, 4], flexible: 3 },
   access: 'everybody',
   request: struct({
-    /** Some clients send null, although Kafka's schema does not allow it. */
+    /** The name of the client library. Some clients send null, although Kafka's schema does not allow it. */
     clientSoftwareName: string().since(3).nullable(),
     clientSoftwareVersion: string().since(3).nullable(),
     /** The newest protocol version that the client supports. */

@@ -28,8 +28,8 @@ export const BrokerHeartbeat = api({
       ignorable: true,
     }),
     /**
-     * The machine that hosts the broker. It is sent here because the broker may have registered before the
-     * feature level supported it.
+     * The name of the machine that hosts the broker. Heartbeats carry it because the broker may have
+     * registered before the cluster's feature level supported machine names.
      */
     machine: string().nullable().sinceProtocol(6, { ignorable: true }).optional(),
   }),

@@ -44,7 +44,7 @@ export const ConsumerGroupDescribe = api({
             subscribedTopicRegex: string().nullable().sinceProtocol(4, { ignorable: true }).optional(),
             assignment: assignment(),
             targetAssignment: assignment(),
-            /** 0: a member of the classic protocol; 1: of the consumer protocol; -1: unknown (KIP-1099). */
+            /** The member's group protocol: 0 for classic, 1 for consumer, or -1 if unknown (KIP-1099). */
             memberType: int8().since(1).default(-1).sinceProtocol(4, { ignorable: true }).optional(),
           }),
         ),

@@ -27,14 +27,17 @@ export const ConsumerGroupHeartbeat = api({
     instanceId: string().nullable(),
     rackId: string().nullable(),
     rebalanceTimeoutMs: int32().default(-1),
-    /** null: unchanged since the last heartbeat. */
+    /** The subscribed topics, or null if they have not changed since the last heartbeat. */
     subscribedTopicNames: array(string()).nullable(),
     /** An RE2 pattern that subscribes to topics in addition to `subscribedTopicNames`. */
     subscribedTopicRegex: string().since(1).nullable().sinceProtocol(4).optional(),
     serverAssignor: string().nullable(),
     /** The partitions that the member owns now; null: unchanged since the last heartbeat. */
     topicPartitions: array(struct({ topicId: uuid(), partitions: array(int32()) })).nullable(),
-    /** The requested session timeout; -1 for the shortest. The response has the one that applies. */
+    /**
+     * The requested session timeout, or -1 for the shortest allowed. The response carries the effective
+     * timeout.
+     */
     sessionTimeoutMs: int32().default(-1).notInKafka().sinceProtocol(10, { ignorable: true }).optional(),
   }),
   response: struct({
@@ -44,13 +47,13 @@ export const ConsumerGroupHeartbeat = api({
     memberId: string().nullable(),
     memberEpoch: int32(),
     heartbeatIntervalMs: int32(),
-    /** null: unchanged. */
+    /** The member's assigned partitions, or null if the assignment has not changed. */
     assignment: struct({
       topicPartitions: array(struct({ topicId: uuid(), partitions: array(int32()) })),
     }).nullable(),
     /** The member must consider its partitions lost this long after its last successful heartbeat. */
     sessionTimeoutMs: int32().default(-1).notInKafka(),
-    /** The timeout that applies instead if the member has also lost its connection. */
+    /** The timeout that applies instead of `sessionTimeoutMs` if the member has lost its connection. */
     disconnectGraceMs: int32().default(-1).notInKafka(),
   }),
   errorResponse: ({ memberId, memberEpoch }, { code, message }) => ({

@@ -34,7 +34,7 @@ export const CreateTopics = api({
         topicId: uuid().since(7),
         errorCode: int16(),
         errorMessage: string().nullable(),
-        /** The error that left `configs` null. */
+        /** The error code that explains why the topic's `configs` could not be returned. */
         topicConfigErrorCode: int16().since(5).tagged(0).optional(),
         numPartitions: int32().since(5).default(-1),
         replicationFactor: int16().since(5).default(-1),
@@ -43,7 +43,7 @@ export const CreateTopics = api({
             name: string(),
             value: string().nullable(),
             readOnly: bool(),
-            /** As in DescribeConfigs. */
+            /** The origin of the value (Kafka's ConfigSource), as in a DescribeConfigs response. */
             configSource: int8().default(-1),
             isSensitive: bool(),
           }),

@@ -17,7 +17,7 @@ export const DeleteTopics = api({
   distinct: { request: ['topics', 'topicNames'] },
   request: struct({
     topics: array(struct({ name: string().nullable(), topicId: uuid() })).since(6),
-    /** Replaces `topics` in Kafka's versions up to 5. */
+    /** The topics to delete in Kafka API versions up to 5. Later versions use `topics`. */
     topicNames: array(string()).until(5).optional(),
     timeoutMs: int32(),
   }),

@@ -15,7 +15,9 @@ export const DescribeClientQuotas = api({
     components: array(
       struct({
         entityType: string(),
-        /** 0: this name, 1: the default, 2: any entity of this type. */
+        /**
+         * The entities to match: 0 for the name in `match`, 1 for the default entity, 2 for any of this type.
+         */
         matchType: int8(),
         match: string().nullable(),
       }),

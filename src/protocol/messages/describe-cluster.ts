@@ -13,7 +13,7 @@ export const DescribeCluster = api({
   access: 'everybody',
   request: struct({
     includeClusterAuthorizedOperations: bool().optional(),
-    /** 1 brokers, 2 controllers (KIP-919). */
+    /** The type of node to describe: 1 for brokers, 2 for controllers (KIP-919). */
     endpointType: int8().since(1).default(1).optional(),
     includeFencedBrokers: bool().since(2),
   }),

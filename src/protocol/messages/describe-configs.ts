@@ -2,7 +2,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int8, int16, int32, string, struct } from '../schema.ts';
 
-/** Configs of topics (resourceType 2) and brokers (4), each with its source. */
+/** Returns the configs of topics (`resourceType` 2) and brokers (4), with the source of each value. */
 export const DescribeConfigs = api({
   key: 32,
   name: 'DescribeConfigs',
@@ -16,7 +16,7 @@ export const DescribeConfigs = api({
       struct({
         resourceType: int8(),
         resourceName: string(),
-        /** null: every key. */
+        /** The config keys to describe, or null for all keys. */
         configurationKeys: array(string()).nullable(),
       }),
     ),
@@ -36,7 +36,10 @@ export const DescribeConfigs = api({
             name: string(),
             value: string().nullable(),
             readOnly: bool(),
-            /** 1 topic, 4 static broker, 5 default (Kafka's ConfigSource). */
+            /**
+             * The origin of the value (Kafka's ConfigSource), such as 1 for a topic config, 4 for a static
+             * broker config or 5 for the default.
+             */
             configSource: int8().default(-1),
             isSensitive: bool(),
             synonyms: array(struct({ name: string(), value: string().nullable(), source: int8() })),

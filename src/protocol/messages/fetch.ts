@@ -29,7 +29,7 @@ export const Fetch = api({
     /** The fetching replica's id in Kafka's versions up to 14. In Odradek only consumers use these versions. */
     replicaId: int32().until(14).default(-1).optional(),
     replicaState: struct({
-      /** -1 for a consumer. */
+      /** The broker id of the fetching replica, or -1 for a consumer. */
       replicaId: int32().default(-1),
       /** The broker epoch of the fetching replica (KIP-903); -1 for a consumer. */
       replicaEpoch: int64().default(-1),
@@ -40,7 +40,7 @@ export const Fetch = api({
     minBytes: int32(),
     maxBytes: int32().default(0x7fff_ffff),
     isolationLevel: int8(),
-    /** KIP-227; 0 and -1 for a fetch without a session. */
+    /** The fetch session id (KIP-227). A fetch without a session has id 0 and epoch -1. */
     sessionId: int32().since(7).optional(),
     sessionEpoch: int32().since(7).default(-1).optional(),
     topics: array(
@@ -53,8 +53,8 @@ export const Fetch = api({
             currentLeaderEpoch: int32().since(9).default(-1),
             fetchOffset: int64(),
             /**
-             * The epoch of the last record that the fetcher has, by which the leader finds out whether their
-             * logs diverge (KIP-595). -1 if it is unknown.
+             * The leader epoch of the fetcher's last record, or -1 if unknown. The leader uses it to detect
+             * log divergence (KIP-595).
              */
             lastFetchedEpoch: int32().since(12).default(-1),
             logStartOffset: int64().since(5).default(-1),
@@ -80,7 +80,7 @@ export const Fetch = api({
   response: struct({
     throttleTimeMs: int32(),
     errorCode: int16().since(7),
-    /** 0 if no fetch session was created. */
+    /** The fetch session id, or 0 if no session was created. */
     sessionId: int32().since(7).optional(),
     responses: array(
       struct({
@@ -109,7 +109,10 @@ export const Fetch = api({
               .since(12)
               .tagged(2)
               .optional(),
-            /** Sorted by `firstOffset`. Null for `read_uncommitted` fetches. */
+            /**
+             * The aborted transactions in the fetched range, sorted by `firstOffset`. Null for
+             * `read_uncommitted` fetches.
+             */
             abortedTransactions: array(struct({ producerId: int64(), firstOffset: int64() }))
               .nullable()
               .optional(),

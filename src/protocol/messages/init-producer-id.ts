@@ -2,7 +2,7 @@ import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { bool, int16, int32, int64, string, struct } from '../schema.ts';
 
-/** Hands out a producer id, or bumps the epoch of the given one (KIP-360). */
+/** Allocates a producer id, or bumps the epoch of an existing producer id (KIP-360). */
 export const InitProducerId = api({
   key: 22,
   name: 'InitProducerId',

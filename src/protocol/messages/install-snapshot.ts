@@ -2,7 +2,7 @@ import { NODES_ONLY } from '../access.ts';
 import { api } from '../api.ts';
 import { bool, bytes, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
-/** The quorum leader sends its snapshot, chunk by chunk. Raft 7. */
+/** Sends one chunk of the quorum leader's metadata snapshot to a follower (Raft paper, section 7). */
 export const InstallSnapshot = api({
   key: 10001,
   name: 'InstallSnapshot',
@@ -15,7 +15,7 @@ export const InstallSnapshot = api({
     voterDirectoryId: uuid(),
     leaderId: int32(),
     leaderEpoch: int32(),
-    /** The last entry that the snapshot holds. */
+    /** The index of the last log entry that the snapshot covers. */
     lastIndex: int64(),
     lastEpoch: int32(),
     position: int64(),
@@ -23,7 +23,7 @@ export const InstallSnapshot = api({
     /** CRC32C of the whole snapshot. */
     crc: int64(),
     chunk: bytes(),
-    /** The voters as of the last entry, as JSON. It is empty if they have never changed. */
+    /** The JSON-encoded voter set as of `lastIndex`. Empty if the voter set has never changed. */
     voterSet: bytes().sinceProtocol(3),
   }),
   response: struct({

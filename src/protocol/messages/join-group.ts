@@ -17,9 +17,12 @@ export const JoinGroup = api({
   request: struct({
     groupId: string(),
     sessionTimeoutMs: int32(),
-    /** -1 in version 0, which uses the session timeout instead. */
+    /**
+     * The time allowed for rejoining during a rebalance. It is -1 in version 0, which uses the session
+     * timeout.
+     */
     rebalanceTimeoutMs: int32().since(1).default(-1),
-    /** Empty on the first join (KIP-394). */
+    /** The member id assigned by the coordinator. Empty on the first join (KIP-394). */
     memberId: string(),
     groupInstanceId: string().since(5).nullable(),
     protocolType: string(),

@@ -2,10 +2,10 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
-/** The highest value of `limits.groupsMax`. */
+/** The maximum number of groups in a response, equal to the largest allowed value of `limits.groupsMax`. */
 const GROUPS_MAX = 10_000_000;
 
-/** All groups of the cluster. */
+/** Lists the groups in the cluster, optionally filtered by state and type. */
 export const ListGroups = api({
   key: 16,
   name: 'ListGroups',

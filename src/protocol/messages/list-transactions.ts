@@ -2,7 +2,10 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int16, int32, int64, string, struct } from '../schema.ts';
 
-/** The highest value of `limits.transactionsListedMax`. */
+/**
+ * The maximum number of transactions in a response, equal to the largest allowed value of
+ * `limits.transactionsListedMax`.
+ */
 const LISTED_MAX = 10_000_000;
 
 /** Lists transactional ids with their producer ids and states (KIP-664). An empty filter matches everything. */

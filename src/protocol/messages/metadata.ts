@@ -69,7 +69,7 @@ export const Metadata = api({
         nodeId: int32(),
         brokerEpoch: int64(),
         incarnationId: uuid(),
-        /** True for the registration of the process that responds. */
+        /** True if this registration belongs to the broker process that sent the response. */
         isResponder: bool(),
       }),
     )

@@ -19,11 +19,14 @@ export const OffsetCommit = api({
   distinct: { response: ['topics.partitions'] },
   request: struct({
     groupId: string(),
-    /** -1 for a consumer with manually assigned partitions. */
+    /** The group generation or member epoch, or -1 for a consumer with manually assigned partitions. */
     generationIdOrMemberEpoch: int32().default(-1),
     memberId: string(),
     groupInstanceId: string().since(7).nullable(),
-    /** Ignored. The cluster's offset retention applies, as in Kafka since version 5 of this API. */
+    /**
+     * The broker ignores this field and applies the cluster's offset retention, as Kafka does since version 5
+     * of this API.
+     */
     retentionTimeMs: int64().since(2).until(4).default(-1).sinceProtocol(4, { ignorable: true }).optional(),
     topics: array(
       struct({

@@ -5,7 +5,7 @@ import { array, bool, int16, int32, int64, string, struct, uuid } from '../schem
 const fetchedPartition = () =>
   struct({
     partitionIndex: int32(),
-    /** -1: nothing committed. */
+    /** The committed offset, or -1 if the group has not committed an offset for this partition. */
     committedOffset: int64().default(-1),
     committedLeaderEpoch: int32().since(5).default(-1),
     metadata: string().nullable(),

@@ -22,7 +22,7 @@ export const Produce = api({
   ],
   request: struct({
     transactionalId: string().since(3).nullable(),
-    /** 0: none, 1: the leader wrote it, -1: every in-sync replica has it. */
+    /** The required acknowledgements: 0 for none, 1 for the leader only, -1 for all in-sync replicas. */
     acks: int16(),
     timeoutMs: int32(),
     topicData: array(

@@ -33,7 +33,7 @@ export const QuorumHello = api({
     errorCode: int16(),
     nodeId: int32(),
     directoryId: uuid(),
-    /** Null if the node has not joined a cluster yet. */
+    /** The responding node's cluster id, or null if the node has not joined a cluster yet. */
     clusterId: string().nullable(),
     voters: array(
       struct({

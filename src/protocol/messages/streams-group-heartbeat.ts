@@ -7,9 +7,9 @@ const internalTopics = () =>
   array(
     struct({
       name: string(),
-      /** 0 lets the coordinator choose the partition count. */
+      /** The partition count of the internal topic, or 0 to let the coordinator choose. */
       partitions: int32(),
-      /** 0 selects the cluster default. */
+      /** The replication factor of the internal topic, or 0 for the cluster default. */
       replicationFactor: int16(),
       topicConfigs: array(struct({ key: string(), value: string() })),
     }),
@@ -26,7 +26,10 @@ export const topology = struct({
       stateChangelogTopics: internalTopics(),
       repartitionSinkTopics: array(string()),
       repartitionSourceTopics: internalTopics(),
-      /** Sets of topics that must have equal partition counts, as indexes into the lists above. */
+      /**
+       * Sets of topics that must have equal partition counts. Each topic is given as an index into the
+       * subtopology's list of the same name.
+       */
       copartitionGroups: array(
         struct({
           sourceTopics: array(int16()),
@@ -38,7 +41,7 @@ export const topology = struct({
   ),
 });
 
-/** A subtopology has one task for each partition of its topics. */
+/** The schema of a list of Kafka Streams tasks. A task is identified by its subtopology and partition. */
 const tasks = () => array(struct({ subtopologyId: string(), partitions: array(int32()) }));
 const taskOffsets = () => array(struct({ subtopologyId: string(), partition: int32(), offset: int64() }));
 const endpoint = () => struct({ host: string(), port: uint16() });
@@ -75,9 +78,9 @@ export const StreamsGroupHeartbeat = api({
     instanceId: string().nullable(),
     rackId: string().nullable(),
     rebalanceTimeoutMs: int32().default(-1),
-    /** Sent only when joining. */
+    /** The application's topology, which a member sends only when it joins. */
     topology: topology.nullable(),
-    /** null: unchanged since the last heartbeat. */
+    /** The active tasks that the member owns, or null if they have not changed since the last heartbeat. */
     activeTasks: tasks().nullable(),
     standbyTasks: tasks().nullable(),
     warmupTasks: tasks().nullable(),
@@ -98,7 +101,7 @@ export const StreamsGroupHeartbeat = api({
     acceptableRecoveryLag: int32(),
     taskOffsetIntervalMs: int32(),
     status: array(struct({ statusCode: int8(), statusDetail: string() })).nullable(),
-    /** null: unchanged. */
+    /** The active tasks assigned to the member, or null if the assignment has not changed. */
     activeTasks: tasks().nullable(),
     standbyTasks: tasks().nullable(),
     warmupTasks: tasks().nullable(),

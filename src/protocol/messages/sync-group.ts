@@ -21,7 +21,7 @@ export const SyncGroup = api({
     groupInstanceId: string().since(3).nullable(),
     protocolType: string().since(5).nullable(),
     protocolName: string().since(5).nullable(),
-    /** Empty unless the member is the leader. */
+    /** The assignments of all members. Empty unless the sender is the group leader. */
     assignments: array(struct({ memberId: string(), assignment: bytes() })),
   }),
   response: struct({

@@ -18,7 +18,7 @@ export const UpdateFeatures = api({
         feature: string(),
         maxVersionLevel: int16(),
         allowDowngrade: bool().until(0),
-        /** 1 upgrade, 2 safe downgrade, 3 unsafe downgrade. */
+        /** The kind of change: 1 for an upgrade, 2 for a safe downgrade, 3 for an unsafe downgrade. */
         upgradeType: int8().since(1).default(1),
       }),
     ),
