@@ -270,8 +270,8 @@ addKafkaJsStubs('consumer', Consumer);
 addKafkaJsStubs('admin', Admin);
 
 /**
- * Disables the dialer's connect timeout. The link enforces its own, which excludes time when the event loop
- * is blocked.
+ * Disables the WebSocket dialer's connect timeout. `RpcLink` enforces its own timeout, which excludes time
+ * when the event loop is blocked.
  */
 function withoutTimeout(dialer: Dialer): Dialer {
   const { silenceMsMax } = dialer;

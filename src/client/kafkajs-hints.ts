@@ -7,7 +7,10 @@ import { ClientError } from './errors.ts';
 
 const RETRY = 'retryBackoffMs of the client';
 
-/** Options whose equivalent has a very different name. `unknownOptions` finds similar names by itself. */
+/**
+ * Maps other clients' option names to their Odradek equivalents. Similar names are omitted, because
+ * `unknownOptions` suggests those automatically.
+ */
 export const OTHER_OPTIONS = {
   client: {
     brokers: 'bootstrap',

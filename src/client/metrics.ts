@@ -24,7 +24,7 @@ export interface Distribution {
 /** The ratio between consecutive bucket bounds. It keeps every value within 10 % of its bucket's midpoint. */
 const GROWTH = 1.2;
 const LOG_GROWTH = Math.log(GROWTH);
-/** Values up to this one count as zero in the quantiles. */
+/** Observed values at or below this threshold count as zero in the percentiles. */
 const VALUE_MIN = 0.01;
 
 export class Histogram {

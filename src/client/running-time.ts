@@ -7,7 +7,10 @@ import type { Clock, Timer, Timers } from '../platform/ports.ts';
 import type { Time } from './cluster/rpc.ts';
 
 const TICK_MS = 200;
-/** Any time between two ticks beyond this limit is treated as blocked time. */
+/**
+ * If the periodic timer's ticks are further apart than this, the excess counts as time when the event loop
+ * was blocked.
+ */
 const GAP_MS_MAX = 2 * TICK_MS;
 
 export class RunningTime implements Time {
@@ -63,7 +66,8 @@ export class RunningTime implements Time {
     const dueMs = this.#nowMs() + delayMs;
     const fire = () => {
       const leftMs = dueMs - this.#nowMs();
-      // Node.js fires timers up to a millisecond early anyway.
+      // Reschedule the timer only if more than 1 ms remains, because Node.js timers can fire up to 1 ms
+      // early.
       if (leftMs > 1) {
         this.#pending.set(timer, timers.set(leftMs, fire));
         return;

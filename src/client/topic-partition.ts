@@ -8,7 +8,7 @@ export interface TopicPartition {
 
 export const keyOf = (topic: string, partition: number): string => `${topic}:${partition}`;
 
-/** Reduces a partition to the two fields that the application sees. */
+/** Copies only `topic` and `partition`, so that internal state is not exposed to the application. */
 export const toTopicPartition = ({ topic, partition }: TopicPartition): TopicPartition => ({
   topic,
   partition,

@@ -11,7 +11,7 @@ import type { ProducerOptions } from './producer/options.ts';
 import { producerSettings } from './producer/options.ts';
 import type { ProducerRecord } from './producer/record.ts';
 
-/** Every option of `T` is a key, so that the compiler reports one that is missing in a list below. */
+/** Requires a key for every option of `T`, so that the compiler reports options missing from the lists below. */
 type Names<T> = { readonly [Name in keyof Required<T>]: unknown };
 
 const client: Names<OdradekOptions> = {
@@ -57,7 +57,10 @@ const topic: Names<NewTopic> = {
   configs: 0,
   ifNotExists: 0,
 };
-/** Includes the fields of a consumed record, so that one can be passed directly to `send`. */
+/**
+ * The field names that `send` accepts. They include those of a consumed record, so that it can be resent
+ * unchanged.
+ */
 const record: Names<ProducerRecord<never, never> & ConsumerRecord<never, never>> = {
   topic: 0,
   key: 0,

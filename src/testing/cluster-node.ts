@@ -52,7 +52,7 @@ export class ClusterNode {
   /** @internal The node's configuration. Changes take effect at the next start. */
   config: NodeConfig;
   readonly #options: ClusterNodeOptions;
-  /** The ports reserved for the first start. Empty afterwards. */
+  /** The ports reserved for the node's first start. The list is empty once the node has started. */
   #held: readonly HeldPort[];
   #state: NodeState = 'stopped';
   #nodeProcess: VirtualProcess | undefined;

@@ -14,7 +14,7 @@ const DRAWS_MAX = 100;
 const PORT_TIMEOUT_MS = 2000;
 const PORT_RETRY_MS = 20;
 
-/** A server that is bound to a port, and that no listener has taken over yet. */
+/** A port that a placeholder server keeps reserved until the node starts listening on it. */
 export interface HeldPort {
   readonly port: number;
   readonly server: Server;
@@ -82,11 +82,14 @@ export class NodeSockets implements Sockets {
   readonly #held = new Map<number, Server>();
   readonly #sockets = new Set<Socket>();
   readonly #frozen = new Map<Socket, { wasReading: boolean; readonly onResume: () => void }>();
-  /** The connections that arrived while the node was frozen. They wait here, as in the kernel's queue. */
+  /**
+   * Callbacks that accept the connections that arrived while the node was paused. They emulate the listen
+   * backlog.
+   */
   readonly #accepts: (() => void)[] = [];
   #state: 'running' | 'frozen' | 'gone' = 'running';
 
-  /** Takes over ports for later calls of `listen`. */
+  /** Stores the reserved ports, so that later calls to `listen` reuse their bound sockets. */
   take(held: readonly HeldPort[]): void {
     for (const { port, server } of held) {
       if (this.#state === 'gone') server.close();
@@ -136,7 +139,10 @@ export class NodeSockets implements Sockets {
     this.#held.clear();
   }
 
-  /** Accepts connections only while the node is not frozen: a frozen node must not even see them. */
+  /**
+   * Wraps the server's connection listeners, so that a paused node does not see new connections until it
+   * resumes.
+   */
   #acceptThrough(server: Server): void {
     const listeners = server.listeners('connection');
     server.removeAllListeners('connection');
@@ -165,7 +171,7 @@ export class NodeSockets implements Sockets {
   #freeze(socket: Socket): void {
     const state = {
       wasReading: socket.readableFlowing !== false,
-      // An operation that was in flight when the socket was frozen may resume it.
+      // Pause the socket again if an operation that was in flight resumes it while the node is paused.
       onResume: () => {
         state.wasReading = true;
         socket.pause();

@@ -45,7 +45,7 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
     if (topics.length > 0) await createTopics(cluster, topics);
     return cluster;
   } catch (error) {
-    // If a node failed, this error already has that failure as its cause.
+    // Ignore errors from `stop`: if a node failed, the startup error already has that failure as its cause.
     await cluster?.stop().catch(() => {});
     await storage.remove();
     throw error;

@@ -12,7 +12,10 @@ export class TrackedTimers implements Timers {
   readonly #pending = new Set<PendingTimer>();
   #isClosed = false;
 
-  /** `enter` runs the callback of a timer that fired. By default it does so at once. */
+  /**
+   * `enter` runs each timer callback, and may defer it while a node is paused. By default it runs it
+   * immediately.
+   */
   constructor(enter: (fn: () => void) => void = (fn) => fn()) {
     this.#enter = enter;
   }
@@ -23,7 +26,7 @@ export class TrackedTimers implements Timers {
     pending.handle = nodeTimers.set(delayMs, () => {
       this.#pending.delete(pending);
       this.#enter(() => {
-        // The timer may be cleared after it fired, while its callback is held back.
+        // The timer may have been cleared after it fired, while its callback was deferred for a paused node.
         if (!pending.isCleared) fn();
       });
     });

@@ -36,8 +36,8 @@ export interface Delivery {
 type BatchState = 'waiting' | 'sent' | 'retry' | 'done' | 'split';
 
 /**
- * The input for repartitioning a record: `named` if its partition was explicit, or the original record for a
- * custom partitioner.
+ * The information needed to repartition a record if its topic is recreated: `named` if the application chose
+ * the partition, or the original record if a custom partitioner did.
  */
 export type Origin = 'named' | ProducerRecord<unknown, unknown>;
 
@@ -62,8 +62,8 @@ export class ProducerBatch {
   readonly deliveries: Delivery[] = [];
   readonly tags: number[] = [];
   /**
-   * The input for repartitioning each record, by index. Records that used the default partitioner have no
-   * entry.
+   * The information needed to repartition each record, indexed by its position in the batch. Records that
+   * used the default partitioner have no entry.
    */
   origins: (Origin | undefined)[] = [];
   /** The bytes that this batch's records occupy in the producer's buffer. */
@@ -73,15 +73,15 @@ export class ProducerBatch {
   /** The log end offset that a conditional write requires, or -1 for an unconditional write. */
   expectedEndOffset = -1;
   attempts = 0;
-  /** The number of consecutive attempts sent to the node `sentTo`. */
+  /** The number of consecutive attempts to send this batch to the same broker (`sentTo`). */
   attemptsOnNode = 0;
   /** True if an attempt may have been written without being acknowledged. */
   maybeWritten = false;
   /** True if delivery timed out but the batch keeps its sequence numbers (rule 4 in `sender.ts`). */
   expired = false;
   /**
-   * True if no earlier batch was in flight when this one was last sent, so a sequence error cannot be due to
-   * one.
+   * True if this batch was the partition's oldest in-flight batch when it was last sent. An earlier batch
+   * then cannot be the cause of a sequence error.
    */
   sentAsFirst = false;
   sentTo = -1;
@@ -121,7 +121,7 @@ export class ProducerBatch {
     return this.#bytes?.length ?? this.#builder.sizeBytes;
   }
 
-  /** The size before compression. */
+  /** The size of the batch before compression, in bytes. */
   get uncompressedBytes(): number {
     return this.#builder.sizeBytes;
   }
@@ -174,7 +174,8 @@ export function halvesOf(batch: ProducerBatch, format?: BatchFormat): [ProducerB
       partition,
       createdAtMs,
       Number.MAX_SAFE_INTEGER,
-      // For the second half this is a lower bound: `flush` may wait for it a little longer than it needs to.
+      // Both halves keep the original first record number, so `flush` may wait for the second half
+      // unnecessarily.
       firstRecordNumber,
       format,
     );
@@ -190,7 +191,7 @@ export function halvesOf(batch: ProducerBatch, format?: BatchFormat): [ProducerB
     return made;
   };
   const halves: [ProducerBatch, ProducerBatch] = [half(0, middle), half(middle, records.length)];
-  // The second half takes the remainder, so that the sum is exact in spite of rounding.
+  // Charge the remaining buffer bytes to the second half, so that rounding does not change the total.
   halves[1].bufferBytes = bufferBytes - halves[0].bufferBytes;
   return halves;
 }
@@ -203,7 +204,10 @@ export class PartitionQueue {
   readonly waiting: ProducerBatch[] = [];
   /** The batches that were sent and are not yet acknowledged or failed, in sequence order. */
   readonly inFlight: ProducerBatch[] = [];
-  /** After a failure, nothing is sent to `blockedNode` before this time. */
+  /**
+   * The end of the retry backoff. Until then, none of this partition's batches are sent to the broker
+   * `blockedNode`.
+   */
   blockedUntilMs = 0;
   /** The uncompressed size of the previous batch, used as the size hint for the next one. */
   lastUncompressedBytes = 0;
@@ -220,7 +224,10 @@ export class PartitionQueue {
   producerEpoch = -1;
   nextSequence = 0;
   nextOrdinal = 0;
-  /** The highest ordinal that was acknowledged. */
+  /**
+   * The index in sequence order (`ordinal`) of the partition's newest acknowledged batch, or -1 if there is
+   * none.
+   */
   ackedOrdinal = -1;
   /** True if the sequence has a gap. The epoch is bumped once no request for the partition is in flight. */
   mustBumpEpoch = false;
@@ -241,7 +248,7 @@ export class Accumulator {
   readonly #format: BatchFormat;
   readonly #ratio: CompressionRatio | undefined;
   readonly #queues = new Map<string, PartitionQueue[]>();
-  /** The partitions that hold any batch. */
+  /** The queues of the partitions that have unsent or unacknowledged batches. */
   readonly active = new Set<PartitionQueue>();
 
   constructor(batchBytes: number, format: BatchFormat = {}) {
@@ -298,7 +305,7 @@ export class Accumulator {
     this.active.add(queue);
   }
 
-  /** Notes the origin of the record that was last added to this partition. */
+  /** Stores the information needed to repartition the record that was last appended to this partition. */
   setOrigin(topic: string, partition: number, origin: Origin): void {
     const batch = this.queue(topic, partition).waiting.at(-1) as ProducerBatch;
     batch.origins[batch.count - 1] = origin;
@@ -344,7 +351,7 @@ export class Accumulator {
       : this.#ratio.uncompressedBytes(topic, this.#batchBytes);
   }
 
-  /** Returns the number of batches of a partition that are not settled. */
+  /** Returns the number of unsent and in-flight batches of a partition. */
   backlog(topic: string, partition: number): number {
     const queue = this.#queues.get(topic)?.[partition];
     return queue === undefined ? 0 : queue.waiting.length + queue.inFlight.length;

@@ -27,7 +27,10 @@ export function delayCauseOf(batch: ProducerBatch, leaders: LeaderView, nowMs: n
   return new KafkaError('REQUEST_TIMED_OUT', message);
 }
 
-/** Returns the partitions whose oldest batch has waited long enough for a report. */
+/**
+ * Returns a `waiting` event for each partition whose oldest batch has been delayed long enough to be
+ * reported.
+ */
 function delaysToReport(queues: Iterable<PartitionQueue>, leaders: LeaderView, nowMs: number): Wait[] {
   const waits: Wait[] = [];
   for (const queue of queues) {
@@ -65,7 +68,10 @@ export class DelayReporter {
     this.#alarm = new Alarm(runtime, () => this.#check());
   }
 
-  /** Schedules the next check unless one is already scheduled. Call it after sending. */
+  /**
+   * Schedules the next check for delayed batches, unless one is already scheduled. Called after batches are
+   * sent.
+   */
   watch(): void {
     if (this.#isWatching || this.#queues.size === 0) return;
     this.#isWatching = true;

@@ -66,7 +66,7 @@ export class ManyDelivery implements Delivery {
   #resolve: (results: RecordMetadata[]) => void = () => {};
   #reject: (error: Error) => void = () => {};
 
-  /** One timestamp for each record. */
+  /** `timestamps` holds the timestamp of each record in the `sendMany` call, in order. */
   constructor(timestamps: readonly number[]) {
     this.#timestamps = timestamps;
     this.#left = timestamps.length;
@@ -121,7 +121,7 @@ class AbortableDelivery implements Delivery {
   readonly #pending = new Set<number>();
   readonly #begun = new Set<number>();
 
-  /** `topics` holds the topic of each record, indexed by tag. */
+  /** `topics` holds the topic of each record, in the order in which the application passed the records. */
   constructor(inner: Delivery, topics: readonly string[], signal: AbortSignal) {
     this.#inner = inner;
     this.#signal = signal;

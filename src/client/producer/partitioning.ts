@@ -81,7 +81,7 @@ export interface StickyView {
   readonly random: Random;
   /** The size of a batch. After this many bytes, another partition is chosen. */
   readonly batchBytes: number;
-  /** Returns the number of batches of a partition that are not settled. */
+  /** Returns the number of unsent and in-flight batches of a partition. */
   backlog(partition: number): number;
 }
 

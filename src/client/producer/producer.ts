@@ -55,7 +55,10 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   readonly #buffer: RecordBuffer<K, V>;
   #recordCount = 0;
   #flushWaiters: { readonly upTo: number; readonly resolve: () => void }[] = [];
-  /** Settles when the last record that waits for its serializer is accepted or has failed. */
+  /**
+   * Resolves once every record that is waiting for its serializer to load, for example a schema, has been
+   * buffered or has failed.
+   */
   #preparing: Promise<void> | undefined;
   #state: 'open' | 'closing' | 'closed' = 'open';
   #closing: Promise<void> | undefined;
@@ -227,7 +230,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     this.discard(closedError('producer'));
   }
 
-  /** @internal Fails every record that is not settled. */
+  /** @internal Fails every buffered or in-flight record with `error`. */
   protected discard(error: Error): void {
     this.#drop(this.#router.clear(), error);
     for (const { delivery, tag } of this.#buffer.clear()) delivery.failed(tag, error);

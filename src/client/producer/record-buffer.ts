@@ -21,7 +21,7 @@ const RECORD_OVERHEAD_BYTES = 64;
  */
 export class Entry<K, V> {
   readonly topic: string;
-  /** When this is undefined, the partitioner chooses. */
+  /** The partition that the application specified, or undefined to let the partitioner choose. */
   readonly partition: number | undefined;
   /** The record as passed to `send`. */
   source: ProducerRecord<K, V>;
@@ -56,7 +56,10 @@ export class Entry<K, V> {
   }
 }
 
-/** Turns a batch back into entries, which keep its share of the buffer. */
+/**
+ * Decodes a batch into individual records for repartitioning, and divides its reserved buffer space among
+ * them.
+ */
 export function entriesOf<K, V>(batch: ProducerBatch): Entry<K, V>[] {
   const { topic, partition, origins, deliveries, tags, expectedEndOffset, firstRecordNumber } = batch;
   const share = Math.floor(batch.bufferBytes / batch.count);
@@ -118,14 +121,17 @@ export class RecordBuffer<K, V> {
     return this.#waitQueue.length === 0 && this.#usedBytes < this.#bytesMax;
   }
 
-  /** Resolves as soon as there is room. */
+  /** Resolves as soon as the buffer has free space and no record is queued for it. */
   ready(): Promise<void> {
     return new Promise((resolve) => {
       this.#readyWaiters.push(resolve);
     });
   }
 
-  /** The `number` of the first queued record, or infinity if the queue is empty. */
+  /**
+   * The producer-wide record number of the first record waiting for buffer space, or infinity if there is
+   * none.
+   */
   get firstNumber(): number {
     return this.#waitQueue[0]?.number ?? Number.POSITIVE_INFINITY;
   }

@@ -21,9 +21,12 @@ export interface RouterSink<K, V> {
   drop(entries: readonly Entry<K, V>[], error: Error): void;
   /** Removes a topic's pending records from their batches, so that they can be repartitioned. */
   takeBack(topic: string): readonly Entry<K, V>[];
-  /** Called when a record begins to wait for its topic. */
+  /**
+   * Called when a record starts waiting for topic metadata, so that the producer id can be requested in
+   * parallel.
+   */
   prepare(): void;
-  /** The size of a batch, for the sticky partition. */
+  /** Returns the uncompressed size of a full batch, after which the sticky partitioner switches partitions. */
   batchBytes(topic: string): number;
   backlog(topic: string, partition: number): number;
   report(waiting: ClientEvents['waiting']): void;
@@ -32,16 +35,16 @@ export interface RouterSink<K, V> {
 /** A new topic reaches every node within this time, so a topic that is still unknown is reported as missing. */
 const MISSING_AFTER_MS = 700;
 
-/** Records that wait for their topic or their partition. */
+/** Records that are waiting for their topic or partition to appear in the metadata. */
 interface Wait<K, V> {
   readonly entries: Entry<K, V>[];
-  /** Set once the cluster has reported that the topic or partition does not exist. */
+  /** The lookup error, set once the cluster has reported that the topic or partition does not exist. */
   missing?: Error;
 }
 
 interface Route<K, V> {
   readonly topic: string;
-  /** The records that wait for the topic. */
+  /** The records that are waiting for the topic's metadata. */
   readonly pending: Wait<K, V>;
   /** The records that wait for a partition that is not in the metadata yet. */
   readonly byPartition: Map<number, Wait<K, V>>;
@@ -108,7 +111,10 @@ export class RecordRouter<K, V> {
     }
   }
 
-  /** A restored topic has the same id, but may have fewer partitions. */
+  /**
+   * Forgets the topic ids, so that the next metadata update rechecks the partition counts. A topic restored
+   * from a backup keeps its id but may have fewer partitions.
+   */
   onClusterReset(): void {
     for (const route of this.#routes.values())
       if (route.layout) route.layout = { topicId: undefined, partitions: route.layout.partitions };
@@ -130,12 +136,15 @@ export class RecordRouter<K, V> {
     for (const wait of this.#waits()) this.#failIfMissing(wait);
   }
 
-  /** The reason why records wait here, if their topic or partition is known to be missing. */
+  /**
+   * The error that explains why records are waiting for metadata, if their topic or partition is known to be
+   * missing.
+   */
   get delayCause(): Error | undefined {
     return this.#waits().find(({ missing }) => missing !== undefined)?.missing;
   }
 
-  /** Removes the records that wait here and returns them. */
+  /** Removes and returns all records that are waiting for metadata. */
   clear(): Entry<K, V>[] {
     return this.#waits().flatMap(({ entries }) => entries.splice(0));
   }
@@ -260,7 +269,10 @@ export class RecordRouter<K, V> {
     return sticky.choose(topic, bufferBytes, view);
   }
 
-  /** Waits for a partition that is not known: it may have been added a moment ago. */
+  /**
+   * Queues a record until its partition appears in the metadata, because the partition may have just been
+   * added.
+   */
   #await(route: Route<K, V>, partition: number, entry: Entry<K, V>): void {
     copyRecord(entry);
     const waiting = route.byPartition.get(partition);

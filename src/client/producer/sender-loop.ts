@@ -1,6 +1,6 @@
 /**
  * Performs the I/O for `sender.ts`, like the sender thread of Kafka's Java producer. It obtains producer ids,
- * sends the Produce requests that the core plans, passes the responses back, and settles the records'
+ * sends the Produce requests that `SenderCore` plans, passes the responses back, and settles the records'
  * promises.
  */
 
@@ -162,7 +162,7 @@ export class SenderLoop {
     this.#run();
   }
 
-  /** Sends one Produce request and reports the outcome to the core. */
+  /** Sends one Produce request and passes its response or error to `SenderCore`. */
   async #send(work: ProduceWork): Promise<void> {
     const { acks, limits } = this.#settings;
     const topicIdOf = (topic: string) => this.#cluster.metadata.topic(topic)?.topicId ?? ZERO_UUID;

@@ -20,23 +20,23 @@ export interface SenderLimits {
   readonly format?: BatchFormat;
 }
 
-/** The present leaders of partitions. */
+/** Looks up the current leader of each partition. */
 export interface LeaderView {
   leaderOf(topic: string, partition: number): number | undefined;
-  /** Returns the reason why there is no leader. */
+  /** Returns an error that explains why the partition has no leader. */
   whyNone(topic: string, partition: number): Error;
 }
 
 export interface ProduceWork {
   readonly requestId: number;
   readonly nodeId: number;
-  /** At most one batch per partition. */
+  /** The batches to send in this Produce request, at most one per partition. */
   readonly batches: readonly ProducerBatch[];
 }
 
 export interface SendPlan {
   readonly requests: readonly ProduceWork[];
-  /** Some partition has no known leader, or one that cannot be reached. */
+  /** True if a metadata refresh is needed, because a partition's leader is unknown or may have changed. */
   readonly needsMetadata: boolean;
   readonly needsProducerId: boolean;
   /** The time (monotonic) of the next linger, backoff or delivery deadline, or infinity if there is none. */

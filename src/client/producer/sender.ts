@@ -44,9 +44,9 @@ import {
 } from './sender-types.ts';
 
 /**
- * The number of attempts on one node after which its sequence error is trusted (rule 3). With backoff, they
- * take longer than a broker keeps serving without a controller: its session timeout plus two election
- * timeouts, 3.8 s by default.
+ * The number of attempts on one broker after which a sequence error is treated as a real gap, not as the
+ * response of a stale leader. With backoff, these attempts take longer than a broker keeps serving without a
+ * controller: its session timeout plus two election timeouts, 3.8 s by default.
  */
 const STALE_LEADER_ATTEMPTS_MAX = 14;
 
@@ -63,8 +63,8 @@ export class SenderCore {
   /** Records up to this record number are being flushed and ignore `lingerMs`. */
   #flushUpTo = -1;
   /**
-   * True if the producer bumps epochs locally (rules 3 and 4), as it does when idempotent but not
-   * transactional.
+   * True if the producer bumps its own epoch to recover from a sequence gap, as it does when it is idempotent
+   * but not transactional.
    */
   readonly #bumpsEpochs: boolean;
   readonly #sequences: Sequences;
@@ -117,7 +117,7 @@ export class SenderCore {
       if (producerId < 0 && oldest !== undefined) oldest.lastError = error;
   }
 
-  /** Returns the batches that were settled since the last call. */
+  /** Returns the batches that were acknowledged or failed since the last call. */
   takeSettled(): readonly Settled[] {
     const settled = this.#settled;
     this.#settled = [];
@@ -184,7 +184,7 @@ export class SenderCore {
     }
   }
 
-  /** Called once at the end of every request, whatever its outcome. */
+  /** Decrements the broker's in-flight request count. Called once per Produce request, whatever its outcome. */
   onRequestDone(work: ProduceWork): void {
     const left = (this.#inFlightByNode.get(work.nodeId) ?? 1) - 1;
     if (left > 0) this.#inFlightByNode.set(work.nodeId, left);
@@ -240,7 +240,9 @@ export class SenderCore {
     if (inFlight > 0) this.#inFlightByNode.set(nodeId, inFlight);
   }
 
-  /** Returns the batch of a partition that may go to `nodeId` now, if there is one (rule 1 above). */
+  /**
+   * Returns the partition's next batch that can be sent to `nodeId` now, if any. Retries precede new batches.
+   */
   #nextBatch(queue: PartitionQueue, nodeId: number, nowMs: number): ProducerBatch | undefined {
     const { inFlight } = queue;
     let retry: ProducerBatch | undefined;
@@ -290,8 +292,8 @@ export class SenderCore {
   }
 
   /**
-   * Bumps the partition's producer epoch and renumbers its batches (rule 3). No request for the partition may
-   * be in flight. Returns false if a new producer id is needed first.
+   * Bumps the partition's producer epoch after a sequence gap, and renumbers its batches from sequence 0. No
+   * request for the partition may be in flight. Returns false if a new producer id is needed first.
    */
   #bumpEpoch(queue: PartitionQueue): boolean {
     if (!this.#sequences.beginEpoch(queue)) return false;
@@ -310,8 +312,8 @@ export class SenderCore {
     batch.state = 'retry';
     if (this.#limits.idempotent && code !== undefined && SEQUENCE_ERRORS.has(code)) {
       if (queue.inFlight[0] !== batch || !batch.sentAsFirst) {
-        // Retry immediately, because the earlier batch may have been written by now. Back off from the third
-        // rejection on, because the earlier batch may take a full request timeout.
+        // The sequence error may only mean that an earlier batch was not written yet, so retry immediately.
+        // Back off from the third rejection on, because the earlier batch may take a full request timeout.
         if (batch.attemptsOnNode > 2) this.#block(queue, batch, retryAtMs, false);
         return;
       }
@@ -454,7 +456,10 @@ class Sequences {
     return this.#producerId >= 0;
   }
 
-  /** False when the partition has to wait for a producer id. */
+  /**
+   * Returns true if a producer id is available, so that the partition's batches can be given sequence
+   * numbers.
+   */
   canNumber({ producerId }: PartitionQueue): boolean {
     return producerId >= 0 || this.hasProducerId;
   }

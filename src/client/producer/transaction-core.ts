@@ -31,14 +31,14 @@ type Phase =
   | 'abortUnknown'
   | 'fenced';
 
-/** The phases in which each call is legal. */
+/** The transaction states in which each producer method may be called. */
 const LEGAL = {
   begin: ['idle', 'abortUnknown'],
   send: ['open'],
   commit: ['open', 'commitUnknown'],
   abort: ['open', 'failed', 'abortUnknown'],
 } as const satisfies Record<string, readonly Phase[]>;
-/** The calls that lead to another phase. */
+/** The producer methods that change the transaction state. */
 const CALLS = ['begin', 'commit', 'abort'] as const;
 
 /** Errors that mean that this producer has been fenced. */
@@ -62,7 +62,7 @@ export class TransactionCore {
     this.#transactionalId = transactionalId;
   }
 
-  /** The identity of the open transaction. */
+  /** The producer id and epoch of the open transaction. */
   get producer(): ProducerIdentity {
     if (this.#producer === undefined) throw this.#illegal();
     return this.#producer;

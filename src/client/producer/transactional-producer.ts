@@ -205,8 +205,8 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
         if (producer !== undefined) this.setProducerId(producer);
         this.#core.done(step, producer);
       } catch (error) {
-        // The cluster was restored or replaced during this step, and the core has already chosen the next
-        // state.
+        // The cluster was restored or replaced during this step. Ignore the error, because the transaction
+        // state machine has already handled the reset.
         if (this.#core.isStale && step !== 'initialize') continue;
         const transactionalId = this.#transactionalId;
         this.#cluster.runtime.logger.warn({ transactionalId, step, err: error }, 'A transaction step failed');
@@ -215,7 +215,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     }
   }
 
-  /** Executes one step. Returns the new producer id and epoch if the coordinator issued them. */
+  /** Executes one transaction step. Returns the new producer id and epoch if the coordinator issued them. */
   async #runStep(step: TransactionStep): Promise<ProducerIdentity | undefined> {
     if (step === 'initialize') return this.#requests.initialize();
     if (step === 'abort') this.discard(new ClientError('ABORTED', 'the transaction was aborted'));
