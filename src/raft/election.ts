@@ -16,7 +16,10 @@ export function awaitFirstElection(s: RaftState, isCreator: boolean, nowMs: numb
   if (s.isVoter && (isCreator || s.quorumSize === 1)) s.electionDeadlineMs = nowMs;
 }
 
-/** Starts a pre-vote, which checks whether an election could be won without raising the epoch (thesis 9.6). */
+/**
+ * Starts a pre-vote, which checks whether an election could be won without raising the epoch (Raft thesis
+ * 9.6).
+ */
 export function startPreVote(s: RaftState, nowMs: number): void {
   s.note('No contact with a leader; starting a pre-vote', {
     lastIndex: s.log.lastIndex,
@@ -103,9 +106,10 @@ export function onVoteRequest(
     return;
   }
   // A vote may be granted even if this node or the candidate is not in the local voter set. Either log may
-  // lack the newest set, and this vote may be needed (thesis 4.2.2, KIP-853). This is safe because the
+  // lack the newest set, and this vote may be needed (Raft thesis 4.2.2, KIP-853). This is safe because the
   // candidate counts only votes from its own set and addresses voters by directory id. While a leader is
-  // alive, however, a non-voter must not raise the epoch, because it may have been removed (thesis 4.2.3).
+  // alive, however, a non-voter must not raise the epoch, because it may have been removed (Raft thesis
+  // 4.2.3).
   const involvesNonVoter = !s.isVoter || !s.isVoterKey(from);
   const eligible = !involvesNonVoter || request.transfer || !hasLiveLeader(s, from, nowMs);
   if (eligible) adoptEpoch(s, request.epoch, nowMs);

@@ -57,7 +57,8 @@ function onMatch(s: RaftState, progress: Progress, request: AppendRequest, match
     throw new Error(`${keyOf(progress.key)} matches ${matchIndex}, beyond the log`);
   progress.matchIndex = Math.max(progress.matchIndex, matchIndex);
   progress.nextIndex = Math.max(progress.nextIndex, progress.matchIndex + 1);
-  // Both logs agree at least up to here, durable or not, so appends may be pipelined from now on.
+  // The replica's log matches the leader's up to the request's last entry, durable or not, so later appends
+  // may be pipelined.
   const agreed = request.prevIndex + request.entries.length;
   if (progress.mode === 'probe' && agreed >= progress.nextIndex - 1) {
     progress.mode = 'replicate';
@@ -104,8 +105,8 @@ export function leaderDeadlineMs(s: RaftState): number {
 }
 
 /**
- * Check-quorum (thesis 6.2): the time at which the leader resigns unless it hears from a majority, counting
- * itself.
+ * Check-quorum (Raft thesis 6.2): the time at which the leader resigns unless it hears from a majority,
+ * counting itself.
  */
 function quorumDeadlineMs(s: RaftState): number {
   const contacts = s.voters.map((voter) =>
@@ -126,7 +127,10 @@ export function onRequestFailed(progress: Progress, request: Request): void {
     becomeProbe(progress, progress.matchIndex + 1);
 }
 
-/** Starts replicating to an observer that sent a hello. Voters need no registration. */
+/**
+ * Starts replicating to an observer that registered with a `QuorumHello` request. Voters need no
+ * registration.
+ */
 export function registerObserver(s: RaftState, from: ReplicaKey, request: HelloRequest, nowMs: number): void {
   const key = keyOf(from);
   if (s.isVoterKey(from)) return;

@@ -28,7 +28,7 @@ export class LogView {
   #generation = 0;
   #voterSets: VoterSets;
 
-  /** Starts with a recovered log: everything in it is on disk. */
+  /** Creates the in-memory log from recovered entries, all of which are already on disk. */
   constructor(base: LogBase, entries: readonly Entry[]) {
     this.#baseIndex = base.index;
     this.#baseEpoch = base.epoch;

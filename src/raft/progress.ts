@@ -19,12 +19,15 @@ export interface Progress {
   matchIndex: number;
   /** The next entry to send. */
   nextIndex: number;
-  /** In-flight requests, each with the time, `matchIndex` and ReadIndex round at which it was sent. */
+  /**
+   * The unacknowledged requests to this replica, each with its send time and with the `matchIndex` and
+   * leadership confirmation (ReadIndex) round at that time.
+   */
   readonly inFlight: Map<
     Request,
     { readonly sentMs: number; readonly matchIndex: number; readonly round: number }
   >;
-  /** The latest ReadIndex round in which the replica has responded. */
+  /** The latest round of leadership confirmation (Raft's ReadIndex) in which the replica has responded. */
   respondedRound: number;
   /** The time of the last response. Any response shows that the replica is alive and in this epoch. */
   lastContactMs: number;

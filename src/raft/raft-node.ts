@@ -73,7 +73,10 @@ export interface RaftNodeOptions {
   readonly dir: string;
   readonly stateMachine: StateMachine;
   readonly limits?: Partial<RaftNodeLimits>;
-  /** Creates a cluster with this node as its only voter, without contacting any peer. */
+  /**
+   * If true, a node with an empty directory creates a cluster with itself as the only voter, without
+   * contacting any peer.
+   */
   readonly bootstrapAlone?: boolean;
   /**
    * The expected cluster id, if known. Startup then fails if the directory is empty or belongs to another
@@ -85,8 +88,8 @@ export interface RaftNodeOptions {
   /** Called when a node of this cluster announces its address while looking for the leader. */
   readonly onAnnounced?: (id: number, endpoint: Endpoint) => void;
   /**
-   * Called with the voters and addresses from a peer's hello response, which may include a leader unknown to
-   * this node.
+   * Called with the voters and addresses from a peer's `QuorumHello` (leader discovery) response, which may
+   * include a leader unknown to this node.
    */
   readonly onVotersReported?: (voters: readonly Voter[]) => void;
   /** Called with the log that was found on disk. The node applies and sends nothing before the promise resolves. */
@@ -125,7 +128,7 @@ export class RaftNode {
   #isStopping = false;
   /** True once this node belongs to a cluster, even if that is not on disk yet. */
   #hasCluster = false;
-  /** This node has just created the cluster. */
+  /** True if this node created the cluster during the current startup. */
   #isCreator = false;
   #onSteppedDown: (() => void) | undefined;
 
@@ -174,7 +177,10 @@ export class RaftNode {
   get isVoter(): boolean {
     return this.#core?.state.isVoter ?? false;
   }
-  /** True while this node has a voter slot, but its current directory id is not in the committed voter set. */
+  /**
+   * True while this node is waiting to become a voter, for example after its disk was wiped: the voter set
+   * lists or reserves its node id, but its current directory id is not in the committed set.
+   */
   get awaitsVote(): boolean {
     return this.#core?.state.awaitsVote ?? false;
   }
@@ -267,7 +273,8 @@ export class RaftNode {
     stateMachine.check(entries);
     const start = {
       self: this.#self,
-      // The directory id is empty, because a hello is addressed by node id only.
+      // The directory id can be empty, because leader discovery (`QuorumHello`) addresses peers by node id
+      // only.
       seeds: this.#options.voters.map(({ id }) => ({ id, directoryId: '' })),
       hardState,
       snapshot: header,

@@ -1,7 +1,7 @@
 /**
- * ReadIndex (thesis 6.4). A deposed leader may not know that it was replaced, so it cannot serve reads from
- * memory alone. Once a majority has responded to a round of requests sent after the read arrived, the node is
- * known to have been leader at that time. This needs no log write and does not rely on clocks.
+ * ReadIndex (Raft thesis 6.4). A deposed leader may not know that it was replaced, so it cannot serve reads
+ * from memory alone. Once a majority has responded to a round of requests sent after the read arrived, the
+ * node is known to have been leader at that time. This needs no log write and does not rely on clocks.
  */
 
 import { reachedByMajority } from './progress.ts';
@@ -10,8 +10,8 @@ import type { RaftState } from './state.ts';
 import { keyOf } from './types.ts';
 
 /**
- * Queues a read, which later produces a `confirmed` effect. Reads that arrive during a round share the next
- * round.
+ * Queues a leadership check for a linearizable read. The result is emitted later as a `confirmed` effect.
+ * Reads that arrive during one round of heartbeats share the next round.
  */
 export function requestRead(s: RaftState, token: number, nowMs: number): void {
   if (s.role !== 'leader') {

@@ -28,8 +28,9 @@ function awaitSuccessor(s: RaftState, nowMs: number): void {
 }
 
 /**
- * Sets the timer for the next pre-vote, election or hello. Candidates back off exponentially. Observers do
- * not, because their requests are harmless and they should find a new controller quickly.
+ * Sets the timer for the next pre-vote, election or leader discovery request. Candidates back off
+ * exponentially. Observers do not, because their requests are harmless and they should find a new controller
+ * quickly.
  */
 export function armRetryTimer(s: RaftState, nowMs: number): void {
   if (s.hintedAttempts > 0) {
@@ -71,7 +72,7 @@ export function followLeader(s: RaftState, leaderId: number, nowMs: number): voi
 
 /**
  * Follows a leader that another node reported. That leader may already be down, so this node keeps sending
- * hellos until the leader contacts it.
+ * leader discovery requests (`QuorumHello`) until the leader contacts it.
  */
 export function followReportedLeader(s: RaftState, leaderId: number, nowMs: number): void {
   acceptLeader(s, leaderId);
@@ -104,8 +105,8 @@ export function becomeLeader(s: RaftState, nowMs: number): void {
     s.replicas.set(keyOf(voter), newProgress(voter, true, s.log.lastIndex + 1, nowMs));
   }
   s.epochStartIndex = s.log.lastIndex + 1;
-  // The no-op repeats the voter set. This corrects the initial snapshot of a new node, whose voters were only
-  // reported by a peer.
+  // The new leader's no-op entry repeats the voter set. This corrects the initial snapshot of a new node,
+  // whose voters were only reported by a peer.
   const voterSet = s.supportsVoterSets ? s.log.voterSet : undefined;
   s.log.append([{ index: s.epochStartIndex, epoch: s.epoch, payload: NO_OP, voterSet }]);
   s.note('Elected leader of the metadata quorum', { epochStartIndex: s.epochStartIndex });

@@ -88,7 +88,10 @@ export function sendChunk(s: RaftState, progress: Progress, nowMs: number): void
   sendTracked(s, progress, request, nowMs);
 }
 
-/** Replication needs no sync first: the leader writes to its own disk in parallel (thesis 10.2.1). */
+/**
+ * Sends a request to a replica and records it as in flight. The request does not wait for the leader's own
+ * fsync, which runs in parallel (Raft thesis 10.2.1).
+ */
 function sendTracked(s: RaftState, progress: Progress, request: Request, nowMs: number): void {
   progress.inFlight.set(request, { sentMs: nowMs, matchIndex: progress.matchIndex, round: s.round });
   progress.lastSentMs = nowMs;

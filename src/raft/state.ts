@@ -17,7 +17,7 @@ import type {
 import { isSame, keyOf } from './types.ts';
 import { isIn } from './voter-set.ts';
 
-/** The initial state of a core: the data recovered from disk, and the settings. */
+/** The initial state of a `RaftCore`: the data recovered from disk, and the settings. */
 export interface RaftStart {
   readonly self: ReplicaKey;
   /** The configured voters. They are queried for the leader in addition to the voters in the log. */
@@ -66,24 +66,27 @@ export class RaftState {
   leaderContactMs = Number.NEGATIVE_INFINITY;
   /** The last leader other than this node, in any epoch, and the time of the last contact with it. */
   lastLeader: { readonly id: number; readonly contactMs: number } | undefined;
-  /** The time at which a non-leader sends its next pre-vote or hello. */
+  /** The time at which a non-leader sends its next pre-vote or leader discovery request (`QuorumHello`). */
   electionDeadlineMs = Number.POSITIVE_INFINITY;
-  /** Failed elections in a row. */
+  /** The number of consecutive failed attempts to elect or find a leader. It determines the election backoff. */
   electionAttempts = 0;
   /** The remaining number of fast pre-vote attempts after a hint that the leader is down. */
   hintedAttempts = 0;
   /** The votes received in the current pre-vote or election, by replica key. */
   votes = new Map<string, boolean>();
 
-  /** The other replicas, by key. From here to `wipedCheckedMs`, all fields are for a leader only. */
+  /**
+   * The replication progress of the other replicas, keyed by node id and directory id. Only a leader uses the
+   * fields from here to `wipedCheckedMs`.
+   */
   replicas = new Map<string, Progress>();
   epochStartIndex = 0;
   /** True once an entry of this epoch is committed. Only then is the leader's commit index up to date. */
   noOpCommitted = false;
   needsFlush = false;
-  /** The number of the current ReadIndex round (see `read-index.ts`). */
+  /** The number of the current round of heartbeats that confirm leadership for reads (see `read-index.ts`). */
   round = 0;
-  /** The reads that are waiting for a ReadIndex round, oldest first. */
+  /** The reads that are waiting for a majority to confirm this node's leadership (ReadIndex), oldest first. */
   pendingReads: { readonly token: number; readonly round: number }[] = [];
   /** The deadline of the leadership transfer in progress, or Infinity. */
   resignDeadlineMs = Number.POSITIVE_INFINITY;
@@ -136,7 +139,7 @@ export class RaftState {
   }
 
   /**
-   * The newest voter set in the log. It takes effect when it is appended, before it is committed (thesis
+   * The newest voter set in the log. It takes effect when it is appended, before it is committed (Raft thesis
    * 4.1).
    */
   get voters(): readonly Voter[] {
@@ -149,16 +152,17 @@ export class RaftState {
 
   /**
    * True if this node may become a candidate. That includes a voter whose removal is not known to be
-   * committed, because it may have the only log that can win an election (thesis 4.2.2). Such a node does not
-   * count its own vote.
+   * committed, because it may have the only log that can win an election (Raft thesis 4.2.2). Such a node
+   * does not count its own vote.
    */
   get mayCampaign(): boolean {
     return this.isVoter || this.log.voterSetsSince(this.commitIndex).some((set) => isIn(set, this.self));
   }
 
   /**
-   * True while this node has a voter slot, but its current directory id is not in the committed voter set. An
-   * uncommitted set is not enough, because the next leader may truncate it.
+   * True while this node is waiting to become a voter: the voter set lists or reserves its node id, but its
+   * current directory id is not in the committed set. An uncommitted set is not enough, because the next
+   * leader may truncate it.
    */
   get awaitsVote(): boolean {
     if (isIn(this.log.voterSetAt(this.commitIndex), this.self)) return false;

@@ -68,7 +68,8 @@ export class RaftStorage {
   #current: DiskFile | undefined;
   #hardState: HardState = { epoch: 0, votedFor: undefined };
   /**
-   * Set while the WAL does not connect to the snapshot. The next entries are then preceded by a reset record.
+   * The snapshot's position, if the recovered WAL does not continue from the snapshot. The next entries are
+   * then preceded by a record that resets the log to this position.
    */
   #resetTo: LogPosition | undefined;
   #queue: QueueItem[] = [];
@@ -239,8 +240,8 @@ export class RaftStorage {
   async #writeFrame(records: readonly WalRecord[], hardStateChanged: boolean): Promise<void> {
     const { file, meta } = await this.#fileToAppendTo();
     const isNew = meta.sizeBytes === 0;
-    // A frame is atomic, so only the newest hard state is needed. Every new file starts with it, because
-    // earlier files may be deleted.
+    // A WAL frame is written atomically, so it needs only the newest hard state (epoch and vote). Every new
+    // file starts with the hard state, because earlier files may be deleted.
     const hardState: WalRecord = { kind: 'hardState', hardState: this.#hardState };
     const all = isNew || hardStateChanged ? [hardState, ...records] : records;
     const frame = encodeFrame(all, meta.sequence, meta.sizeBytes);

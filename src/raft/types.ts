@@ -9,7 +9,7 @@ export interface ReplicaKey {
 export const isSame = (one: ReplicaKey, other: ReplicaKey): boolean =>
   one.id === other.id && one.directoryId === other.directoryId;
 
-/** A replica key as a map key. */
+/** Returns the string `<node id>:<directory id>`, which identifies a replica in maps. */
 export const keyOf = (replica: ReplicaKey): string => `${replica.id}:${replica.directoryId}`;
 
 /** A replica that votes, and the address at which the others reach it (KIP-853). */
@@ -22,7 +22,9 @@ export interface Endpoint {
   readonly port: number;
 }
 
-/** The voters of the quorum. The newest voter set in the log is in effect, committed or not (thesis 4.1). */
+/**
+ * The voters of the quorum. The newest voter set in the log is in effect, committed or not (Raft thesis 4.1).
+ */
 export interface VoterSet {
   readonly voters: readonly Voter[];
   /**
@@ -86,7 +88,7 @@ export interface SnapshotMeta {
 // --- Messages between cores --------------------------------------------------------------------------------
 
 /**
- * Requests a vote (Raft 5.2) or, with `preVote`, a pre-vote (thesis 9.6). In a pre-vote, `epoch` is the
+ * Requests a vote (Raft 5.2) or, with `preVote`, a pre-vote (Raft thesis 9.6). In a pre-vote, `epoch` is the
  * sender's current epoch, not the next one.
  */
 export interface VoteRequest {
@@ -95,7 +97,7 @@ export interface VoteRequest {
   readonly epoch: number;
   readonly lastIndex: number;
   readonly lastEpoch: number;
-  /** True if the election is a leadership transfer (thesis 3.10). */
+  /** True if the election is a leadership transfer (Raft thesis 3.10). */
   readonly transfer: boolean;
 }
 export interface VoteResponse {
@@ -119,7 +121,10 @@ export interface AppendResponse {
   readonly success: boolean;
   /** On success: the last index that matches the leader's log and is durable on the follower. */
   readonly matchIndex: number;
-  /** On a mismatch: the sender's last entry that may match, see `LogView.lastAtOrBefore`. */
+  /**
+   * If the append was rejected: the index of the follower's last entry that may match the leader's log (see
+   * `LogView.lastAtOrBefore`).
+   */
   readonly conflictIndex: number;
   readonly conflictEpoch: number;
 }
@@ -134,7 +139,10 @@ export interface SnapshotRequest {
   readonly snapshot: SnapshotMeta;
   readonly position: number;
   readonly lengthBytes: number;
-  /** Absent in an effect (the driver fills it in), present in an input. */
+  /**
+   * The bytes of the snapshot chunk. The Raft core omits them from outgoing requests, and the driver reads
+   * them from disk before sending. Incoming requests always have them.
+   */
   readonly chunk?: Uint8Array;
 }
 export interface SnapshotResponse {
@@ -156,7 +164,10 @@ export interface HelloResponse {
   readonly leaderId: number | undefined;
 }
 
-/** Sent by a resigning leader to make a caught-up voter start an election immediately (thesis 3.10, KIP-595). */
+/**
+ * Sent by a resigning leader to make a caught-up voter start an election immediately (Raft thesis 3.10,
+ * KIP-595).
+ */
 export interface EndEpochRequest {
   readonly type: 'endEpoch';
   readonly epoch: number;
@@ -205,7 +216,10 @@ export type Input =
   | { readonly kind: 'featureLevel'; readonly level: number }
   /** Requests a leadership confirmation. The result is a `confirmed` effect with the same token. */
   | { readonly kind: 'confirm'; readonly token: number }
-  /** Replicates the pending proposals. Those from one event loop iteration are batched. */
+  /**
+   * Makes the leader replicate its pending proposals. All proposals from one event loop iteration are sent
+   * together.
+   */
   | { readonly kind: 'flush' }
   /** The driver made a snapshot of the applied state durable. */
   | { readonly kind: 'snapshotSaved'; readonly snapshot: SnapshotMeta }
@@ -232,7 +246,10 @@ export interface PersistEffect {
 
 export type Effect =
   | PersistEffect
-  /** With `afterSync`, the request is sent only once every persist effect emitted so far is durable. */
+  /**
+   * Sends a request to another replica. With `afterSync`, the request waits until all earlier writes
+   * (`persist` effects) are durable.
+   */
   | { readonly kind: 'send'; readonly to: ReplicaKey; readonly request: Request; readonly afterSync: boolean }
   | {
       readonly kind: 'reply';
@@ -240,9 +257,9 @@ export type Effect =
       readonly response: Response;
       readonly afterSync: boolean;
     }
-  /** Replace the state machine's state. */
+  /** Replaces the state machine's state with the contents of a snapshot. */
   | { readonly kind: 'restore'; readonly snapshot: SnapshotMeta; readonly bytes: Uint8Array }
-  /** Apply these committed entries, in order. */
+  /** Applies the committed `entries` to the state machine, in order. */
   | { readonly kind: 'apply'; readonly entries: readonly Entry[] }
   /** The no-op of this epoch is committed and applied, so the state machine may now act as leader. */
   | { readonly kind: 'leading'; readonly epoch: number; readonly index: number }
@@ -268,7 +285,7 @@ export interface RaftLimits {
   readonly electionTimeoutMs: number;
   readonly electionTimeoutMsMax: number;
   readonly heartbeatMs: number;
-  /** A leader resigns after this long without responses from a majority (check-quorum, thesis 6.2). */
+  /** A leader resigns after this long without responses from a majority (check-quorum, Raft thesis 6.2). */
   readonly checkQuorumMs: number;
   /** The initial backoff after a failed election. It doubles up to the election timeout. */
   readonly electionRetryMs: number;

@@ -10,10 +10,12 @@ export interface VoterAdminOptions {
 }
 
 const POLL_MS = 20;
-/** Within this time a new leader learns which observers there are, and which voters are alive. */
+/** The time that a new leader is given to learn which observers exist and which voters are alive. */
 const REPLICAS_KNOWN_MS = 5000;
 
-/** Transient rejections. The change is retried until they clear or it times out. */
+/**
+ * The transient reasons for rejecting a voter change. The change is retried until they clear or it times out.
+ */
 const TRANSIENT = new Set<VoterRejection>([
   'epochOpen',
   'changePending',
@@ -21,7 +23,10 @@ const TRANSIENT = new Set<VoterRejection>([
   'notCaughtUp',
   'majoritySilent',
 ]);
-/** Rejections that a new leader may report wrongly. They are retried for at most `REPLICAS_KNOWN_MS`. */
+/**
+ * The reasons for rejecting a voter change that may be wrong on a new leader, which has not heard from all
+ * replicas yet. The change is retried for at most `REPLICAS_KNOWN_MS`.
+ */
 const NEW_LEADER_REJECTIONS = new Set<VoterRejection>(['notObserving', 'majoritySilent']);
 
 /** Changes the voters for operators: waits until the change is possible, and then until it is committed. */

@@ -9,9 +9,9 @@ import { isSame, keyOf } from './types.ts';
 /**
  * Returns the voter set that results from a change, or the reason for rejecting the change.
  *
- * Voters change one at a time (thesis 4.1). A change is rejected until both the previous change and an entry
- * of this epoch are committed. Without the second rule, two leaders could each append a change that the other
- * never saw, and be elected by disjoint majorities (Ongaro, raft-dev, July 2015).
+ * Voters change one at a time (Raft thesis 4.1). A change is rejected until both the previous change and an
+ * entry of this epoch are committed. Without the second rule, two leaders could each append a change that the
+ * other never saw, and be elected by disjoint majorities (Ongaro, raft-dev, July 2015).
  */
 export function nextVoterSet(s: RaftState, change: VoterChange, nowMs: number): VoterSet | VoterRejection {
   if (s.role !== 'leader') return 'notLeader';
@@ -96,7 +96,10 @@ function appendVoterSet(s: RaftState, voterSet: VoterSet, nowMs: number): void {
   broadcast(s, nowMs);
 }
 
-/** True once this leader's removal from the voter set is committed. It must then step down (thesis 4.2.2). */
+/**
+ * True once this leader's removal from the voter set is committed. It must then step down (Raft thesis
+ * 4.2.2).
+ */
 export function isRemovalCommitted(s: RaftState): boolean {
   return s.role === 'leader' && s.noOpCommitted && s.log.voterSetIndex <= s.commitIndex && !s.isVoter;
 }
@@ -109,7 +112,8 @@ export function isRemovalCommitted(s: RaftState): boolean {
  */
 export function maybeReplaceWiped(s: RaftState, nowMs: number): void {
   if (s.role !== 'leader' || s.limits.wipedVoterTimeoutMs === Number.POSITIVE_INFINITY) return;
-  // Check once per heartbeat interval, on any input, because a busy leader receives no ticks.
+  // Check for wiped voters once per heartbeat interval. Any input can trigger the check, because a busy
+  // leader receives no timer ticks.
   if (nowMs < s.wipedCheckedMs + s.limits.heartbeatMs) return;
   s.wipedCheckedMs = nowMs;
   for (const progress of s.replicas.values()) {

@@ -11,8 +11,8 @@ interface IndexedVoterSet {
 }
 
 /**
- * The voter sets in a log, oldest first. The newest is in effect, committed or not (thesis 4.1). This is safe
- * because only one change is pending at a time, and the majorities of two sets that differ by one voter
+ * The voter sets in a log, oldest first. The newest is in effect, committed or not (Raft thesis 4.1). This is
+ * safe because only one change is pending at a time, and the majorities of two sets that differ by one voter
  * always overlap. Truncating the log reverts uncommitted sets.
  */
 export class VoterSets {

@@ -15,7 +15,7 @@ export interface WalFile {
 export interface RecoveredWal {
   readonly files: WalFile[];
   readonly hardState: HardState;
-  /** The entries above the snapshot, contiguous. */
+  /** The log entries that follow the snapshot, in order and without gaps. */
   readonly entries: Entry[];
   /** True if the WAL does not connect to the snapshot, in which case its entries are discarded. */
   readonly isDetached: boolean;
@@ -144,8 +144,8 @@ class Replay {
   /** Returns the entries after a snapshot, or undefined if the log does not connect to it. */
   entriesAbove(snapshot: LogPosition): Entry[] | undefined {
     const newest = Math.max(snapshot.epoch ?? 0, this.#entries.at(-1)?.epoch ?? 0);
-    // The hard state is written before any entry of its epoch, so a crash cannot cause this. With a lost hard
-    // state, the node could vote twice in one epoch.
+    // The hard state (epoch and vote) is written before any entry of its epoch, so an entry with a higher
+    // epoch means corruption, not a crash. With a lost hard state, the node could vote twice in one epoch.
     if (newest > this.hardState.epoch)
       this.#fail(`it contains epoch ${newest}, but its hard state has epoch ${this.hardState.epoch}`);
     const base = this.#base;

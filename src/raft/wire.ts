@@ -262,6 +262,6 @@ export const voterToWire = ({ id, directoryId, endpoint }: Voter): WireVoter => 
 export const voterFromWire = ({ id, directoryId, host, port }: WireVoter): Voter =>
   host === '' ? { id, directoryId } : { id, directoryId, endpoint: { host, port } };
 
-/** Returns the voters listed in a hello response. */
+/** Returns the voters listed in a `QuorumHello` (leader discovery) response. */
 export const reportedVoters = (wire: unknown): Voter[] =>
   (wire as ResponseOf<typeof QuorumHello>).voters.map(voterFromWire);

@@ -1,6 +1,6 @@
 /**
- * The maximum number of partitions copied concurrently. Each completed move frees disk space before later
- * moves need it.
+ * The maximum number of reassigned partitions that this broker copies concurrently. Each completed move frees
+ * disk space before later moves need it.
  */
 export const COPIES_MAX = 10;
 /**

@@ -50,7 +50,10 @@ export function truncationOffset(log: EpochLog, leaderEnd: EpochEnd): number {
   return Math.min(endOfEpoch(log, leaderEnd.epoch).endOffset, leaderEnd.endOffset);
 }
 
-/** The offset at which `epoch` and those before it end in this log; its log start if it has none of them. */
+/**
+ * Returns the offset at which the leader epochs up to `epoch` end in the log, or the log start offset if the
+ * log has no such epoch.
+ */
 export function endOfEpoch(log: EpochLog, epoch: number): EpochEnd {
   const known = log.endOffsetForEpoch(Math.min(epoch, log.latestEpoch));
   return known.epoch >= 0 ? known : { epoch, endOffset: log.logStartOffset };

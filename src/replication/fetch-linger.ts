@@ -11,30 +11,33 @@
 import type { Clock, Timer, Timers } from '../platform/ports.ts';
 
 /**
- * A fetch waits for this fraction of the batches in the last response. It is rounded down, so a producer that
- * sends one batch at a time is not delayed.
+ * A delayed follower fetch waits for a number of new batches: this fraction of the batches in the previous
+ * response. The number is rounded down, so a producer that sends one batch at a time is not delayed.
  */
 const AWAITED_SHARE = 0.9;
 /**
- * If this many batches are queued after a single-batch response, wait for one more: the producer may be at
- * its in-flight limit and send a large batch next.
+ * If the previous response had a single batch and this many have been appended since, the follower's fetch
+ * waits for one more: the producer may be at its in-flight limit and send a large batch next.
  */
 const BACKLOG_BATCHES = 3;
-/** Delays are multiples of the last fetch cycle's duration, which is capped at this value. */
+/**
+ * The cap on the measured fetch cycle, which is the time from a response to the follower's next fetch.
+ * Fetches are delayed by multiples of that time.
+ */
 const CYCLE_MS_MAX = 20;
 /**
- * The time, in fetch cycles, to wait for the slowest replica. Producers are not acknowledged before it has
- * the batches.
+ * How long a delayed follower fetch waits for the slowest replica, in fetch cycles (the time from a response
+ * to the next fetch). Producers are not acknowledged until that replica has the batches.
  */
 const COMMIT_CYCLES = 1;
 /**
- * The time, in fetch cycles, to wait for new batches. It is short because it adds latency for producers that
- * do not pipeline.
+ * How long a delayed follower fetch waits for new batches, in fetch cycles (the time from a response to the
+ * next fetch). The wait is short because it adds latency for producers that do not pipeline.
  */
 const PAUSE_CYCLES = 0.5;
 /**
- * A large response followed by few appends suggests that producers are blocked on acknowledgements, so wait
- * longer for their next burst.
+ * The thresholds for expecting a burst of appends. A large fetch response followed by few appends suggests
+ * that producers are blocked on acknowledgements, so the follower's next fetch waits longer.
  */
 const BURST = { bytesMin: 96 * 1024, lateShareMax: 0.25, cycles: 2 };
 
@@ -45,7 +48,7 @@ export class FetchLinger {
   #sent = { batches: 0, bytes: 0, atMs: 0 };
   /** The number of batches appended since the last response. */
   #batches = 0;
-  /** The wait ends when `#batches` reaches this number. */
+  /** The number of appended batches (`#batches`) at which the delayed fetch stops waiting. */
   #enoughBatches = 0;
   #isCommitted = false;
   #cycleMs = 0;
@@ -63,7 +66,7 @@ export class FetchLinger {
     return this.#timer !== undefined;
   }
 
-  /** Call this for each response sent to the follower. */
+  /** Records the size and time of a fetch response. Call it for each response sent to the follower. */
   sent(batches: number, bytes: number): void {
     this.cancel();
     this.#sent = { batches, bytes, atMs: this.#clock.monotonicMs() };
@@ -72,8 +75,8 @@ export class FetchLinger {
   }
 
   /**
-   * Call this when a fetch arrives. Returns true if it should wait for `onOver`. Very short fetch cycles
-   * never wait.
+   * Decides whether to delay a follower's fetch that has just arrived. Returns true if the fetch must wait
+   * for the `onOver` callback. A fetch that follows the previous response very quickly is never delayed.
    */
   begin(): boolean {
     const { batches, bytes, atMs } = this.#sent;
@@ -86,7 +89,7 @@ export class FetchLinger {
     return true;
   }
 
-  /** Call this when producers are acknowledged. */
+  /** Records that producers were acknowledged, so a delayed fetch now waits only for their next batches. */
   committed(): void {
     if (this.#isCommitted) return;
     this.#isCommitted = true;
@@ -113,8 +116,8 @@ export class FetchLinger {
   }
 
   /**
-   * Sets the timer. Once batches are ready, it waits only briefly for each further one, because this burst
-   * may be smaller than the last.
+   * Sets the timer that ends the fetch's delay. Once some batches are ready, the fetch waits only briefly for
+   * each further batch, because this burst may be smaller than the last.
    */
   #setTimer(): void {
     const canRespond = this.#isCommitted && this.#batches > 0;

@@ -70,11 +70,14 @@ class Fetch implements ParkedFetch {
   readonly respond: (response: FetchResponse) => void;
   readonly #onWoken: (fetch: Fetch) => void;
   timer: Timer | undefined;
-  /** Only `parked` fetches can be woken. */
+  /**
+   * The stage of the fetch. Only a `parked` fetch, which is waiting in the purgatory for records, can be
+   * woken.
+   */
   state: 'new' | 'reading' | 'parked' | 'done' = 'new';
   /** True if the fetch was woken and has not been retried yet. */
   isWoken = false;
-  /** The time at which the fetch was parked, on the meter's clock. */
+  /** The time at which the fetch started waiting in the purgatory, on the clock used for metrics. */
   parkedAt = 0;
   /** True once the wait has expired. The fetch then returns whatever records are available. */
   isExpired: boolean;
@@ -220,14 +223,17 @@ export class FetchPurgatory {
 
   #read(fetch: Fetch, waitMs = 0): void {
     const bytesMax = fetch.reserve(fetch.bytesMax);
-    // If nothing was granted, the client has too many unread responses, so respond without waiting for
-    // records.
+    // If no memory could be reserved for the response, the client has too many unread responses, so respond
+    // without waiting for records.
     const isFinal = bytesMax <= 0 && fetch.bytesMax > 0;
     const wanted = fetch.session ? [...fetch.named, ...fetch.session.due] : fetch.named;
     this.#continue(fetch, { wanted, responses: [], bytesMax, bytes: 0, isFinal, waited: false }, waitMs);
   }
 
-  /** Reads the remaining partitions of the pass, synchronously unless records come from the disk. */
+  /**
+   * Reads the partitions of a fetch that `pass` has not read yet, synchronously unless records come from the
+   * disk.
+   */
   #continue(fetch: Fetch, pass: Pass, waitMs: number): void {
     const wasParked = fetch.state === 'parked';
     for (
@@ -261,7 +267,8 @@ export class FetchPurgatory {
   ): FetchedPartition | Promise<FetchedPartition> {
     if (result) pass.isFinal = true;
     if (typeof result === 'object') return result;
-    // The role may have ended since the fetch arrived.
+    // Check again that this broker serves the partition, because leadership may have changed since the fetch
+    // arrived.
     const served = partition?.servedTo(entry.currentLeaderEpoch, fetcher);
     if (typeof served !== 'object') {
       pass.isFinal = true;
@@ -278,7 +285,8 @@ export class FetchPurgatory {
     if (!(read instanceof Promise)) return read;
     return read.then((late) => {
       const now = partition?.servedTo(entry.currentLeaderEpoch, fetcher);
-      // The log may have been truncated while it was read.
+      // Discard the records if the replica's role changed during the read, because the log may have been
+      // truncated.
       return now === served
         ? late
         : fetchRejection(partition, entry, typeof now === 'object' ? undefined : now);

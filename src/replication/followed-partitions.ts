@@ -22,13 +22,13 @@ type Topic = FetchRequest['topics'][number];
  */
 const PARTITIONS_PER_RETRY_MS = 100;
 /**
- * The maximum number of idle partitions refreshed per fetch. Thousands at once would delay the active
- * partitions.
+ * The maximum number of idle partitions whose position is resent to the leader in one fetch. Thousands at
+ * once would delay the active partitions.
  */
 const RENEWED_MAX = 250;
 /**
- * A refresh that is overdue by this fraction of its interval ignores `RENEWED_MAX`, or the replica would
- * appear to lag.
+ * If resending an idle partition's position is overdue by this fraction of the interval, the position is sent
+ * regardless of `RENEWED_MAX`. Otherwise the leader would consider the replica to be lagging.
  */
 const RENEWAL_DELAY_MAX = 1 / 3;
 
@@ -37,7 +37,7 @@ export class FollowedPartitions {
   readonly #byId = new Map<string, Map<number, PartitionFollower>>();
   /** The partitions to include in the next request, in order. */
   readonly #due = new Set<PartitionFollower>();
-  /** The positions that the leader watches, the oldest first. */
+  /** The fetch positions that were sent to the leader and remain in its fetch session, oldest first. */
   readonly #sent = new Map<PartitionFollower, SentPosition>();
   /** Partitions omitted from requests while their log is being truncated, which can be slow. */
   readonly busy = new Set<PartitionFollower>();
@@ -129,8 +129,8 @@ export class FollowedPartitions {
   }
 
   /**
-   * Returns how long a fetch may wait while still leaving time to refresh idle partitions in small groups.
-   * The wait extends halfway into the allowed delay, so that more refreshes share a fetch.
+   * Returns how long a fetch may wait while still leaving time to resend the positions of idle partitions in
+   * small groups. The wait uses half of `RENEWAL_DELAY_MAX`, so that more positions share a fetch.
    */
   untilRenewalMs(nowMs: number, renewalMs: number): number {
     const [oldest] = this.#sent.values();
