@@ -48,7 +48,7 @@ export function consoleRoutes(directory: string, image: () => Pick<MetadataImage
   ];
 }
 
-/** The hosts that a Content Security Policy can list, which excludes IPv6 addresses. */
+/** Matches the hosts that a Content Security Policy can list, which excludes IPv6 addresses. */
 const NAMEABLE = /^[\w.-]+$/;
 
 /**

@@ -6,7 +6,7 @@ import type { Channel, Peers } from './peers.ts';
 export interface ControllerLinkOptions {
   readonly nodeId: number;
   readonly peers: Peers;
-  /** The active controller, as far as this node knows. */
+  /** Returns the node id of the active controller, as far as this node knows. */
   controllerId(): number | undefined;
   /** Handles a request on this node, which is the active controller. */
   handle<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
@@ -32,7 +32,10 @@ export class ControllerLink {
     this.#options = options;
   }
 
-  /** @throws KafkaError NOT_CONTROLLER if no controller is known; RpcError if it is unreachable */
+  /**
+   * Sends a request to the active controller, without retrying.
+   * @throws KafkaError NOT_CONTROLLER if no controller is known; RpcError if the controller is unreachable
+   */
   send<Request, Response>(
     api: Api<Request, Response>,
     request: Request,

@@ -8,11 +8,11 @@ interface Topic {
 
 export interface Health {
   readonly nodeId: number;
-  /** The condition that the node waits for before it can serve; undefined once it serves. */
+  /** Describes what the node is waiting for before it can serve requests. Undefined once the node is ready. */
   readonly waitingFor: string | undefined;
   /**
-   * Set while this node's voter slot still belongs to its previous disk. The value says how the vote is
-   * restored.
+   * Set if this node cannot vote because the quorum still lists the directory id of its previous disk. The
+   * value says how the vote will be restored.
    */
   readonly awaitsVote?: 'automatically' | 'from an operator' | undefined;
   readonly image: { readonly topics: { values(): Iterable<Topic> } };

@@ -8,11 +8,14 @@ export interface Identity {
   readonly nodeId: number;
   readonly directoryId: string;
   /**
-   * Set once the node has joined a cluster. From then on, a missing metadata log means corruption, not a new
-   * directory.
+   * The id of the cluster that the node has joined. Once it is set, a missing metadata log means corruption,
+   * not a new data directory.
    */
   readonly clusterId?: string;
-  /** Set with `clusterId`; missing in directories of older releases. */
+  /**
+   * The cluster's addresses, used to detect a moved or copied data directory. They are stored with
+   * `clusterId`, but older releases did not write them.
+   */
   readonly location?: ClusterLocation;
 }
 
@@ -49,7 +52,7 @@ export async function loadIdentity(
   return identity;
 }
 
-/** Replaces `node.json`; durable when it resolves. */
+/** Atomically replaces `node.json`. The new file is durable when the promise resolves. */
 export async function saveIdentity(disk: Disk, dir: string, identity: Identity): Promise<void> {
   const path = `${dir}/node.json`;
   const file = await disk.open(`${path}.tmp`, { create: true });

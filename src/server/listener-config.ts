@@ -10,10 +10,10 @@ export const port = z.int().min(0).max(65_535);
 export const advertisedPort = port.min(1);
 export const text = z.string().min(1).max(1000);
 
-/** Accepts an IPv6 address in brackets, as URLs write it. */
+/** Strips the brackets that URLs put around an IPv6 address. */
 export const withoutBrackets = (host: string): string => host.replace(/^\[(.*)\]$/, '$1');
 
-/** A host name or an IP address. The scheme and the port of an address do not belong here. */
+/** The schema of a host name or IP address, without a scheme or port. */
 export const host = text
   .overwrite(withoutBrackets)
   .refine((written) => /^([^\s/:@[\]]+|[\da-f]*:[\da-f]*:[\da-f:.%\w]*)$/i.test(written), {
@@ -135,12 +135,12 @@ export interface ListenerConfig {
   readonly host: string;
   readonly port: number;
   readonly advertisedHost: string;
-  /** If undefined, the bound port is advertised. */
+  /** The port to advertise to clients. If undefined, the bound port is advertised. */
   readonly advertisedPort: number | undefined;
-  /** Undefined without TLS. */
+  /** The listener's TLS settings, or undefined if it accepts only plaintext. */
   readonly tls: ListenerTls | undefined;
   readonly loginRequired: boolean;
-  /** The config key of its port. */
+  /** The config key that sets this listener's port, such as `kafka.port`. */
   readonly portKey: string;
 }
 

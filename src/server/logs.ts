@@ -49,8 +49,8 @@ export function openLogs({ dataDir, limits }: NodeConfig, platform: Platform): P
 }
 
 /**
- * Bounds for the cleaner backoff, which Kafka does not limit. Less would keep the event loop busy; more
- * overflows a timer.
+ * The bounds for the log cleaner's backoff, which Kafka does not limit. A shorter backoff would keep the
+ * event loop busy, and a longer one would overflow a timer.
  */
 const CLEANER_BACKOFF_MS = { min: 100, max: 2 ** 31 - 1 };
 /**

@@ -3,7 +3,7 @@ import { decodeRecords, featureLevelIn } from '../metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot, snapshotLevel } from '../metadata/snapshot.ts';
 import { tooOld } from '../raft/errors.ts';
 
-/** Called after each change; both images are immutable. */
+/** A callback that receives the old and the new metadata image after each change. Both images are immutable. */
 export type ImageListener = (before: MetadataImage, after: MetadataImage) => void;
 
 interface Entry {
@@ -36,7 +36,10 @@ export class MetadataStore {
     this.#listeners.push(listener);
   }
 
-  /** Applies committed entries in order; an empty payload is the no-op that opens an epoch. */
+  /**
+   * Applies committed metadata log entries in order. An empty payload is the no-op entry with which a Raft
+   * leader starts its epoch.
+   */
   apply(entries: readonly Entry[]): void {
     let image = this.#image;
     for (const { index, payload } of entries) {

@@ -36,7 +36,10 @@ export const oauthBearer = z.strictObject({
     ),
 });
 
-/** Validates constraints that span several of these keys, and reports each violation with the key to change. */
+/**
+ * Validates constraints that span several `security.oauthBearer` keys, and reports each violation with the
+ * key to change.
+ */
 export function checkOauthBearer(
   { jwksEndpointUrl, expectedAudience, requiredScope }: z.output<typeof oauthBearer>,
   reject: (key: string, message: string) => void,

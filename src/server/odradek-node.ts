@@ -89,7 +89,7 @@ export class OdradekNode {
   readonly #hangingTransactions: HangingTransactions;
   readonly #server: RpcServer;
   readonly #listeners: Listeners;
-  /** The routes of `healthPort`. */
+  /** The router for the health checks that are served on `healthPort`. */
   readonly #probes = new HttpRouter();
 
   /**
@@ -215,7 +215,7 @@ export class OdradekNode {
     return this.#identity.directoryId;
   }
 
-  /** The condition that the node waits for before it can serve; undefined once it serves. */
+  /** Describes what the node is waiting for before it can serve requests. Undefined once the node is ready. */
   get waitingFor(): string | undefined {
     const blocked = this.raft.bootstrapBlocked();
     if (blocked !== undefined) return blocked;
@@ -237,7 +237,8 @@ export class OdradekNode {
       clusterAddresses: () => addressesIn(this.store.image),
     });
     const { host, healthPort: port } = this.config;
-    // An orchestrator's probes have no client certificate, and should not have to change when TLS is turned on.
+    // The health port always uses plain HTTP: an orchestrator's probes have no client certificate, and should
+    // not have to change when TLS is enabled.
     if (port !== undefined)
       await this.listenForHttp({
         name: 'health',
@@ -314,7 +315,8 @@ export class OdradekNode {
 
   #createPeers(): Peers {
     const { tls } = this.config.security;
-    // Shared by all connections, so that the secret is not hashed again for each.
+    // All peer connections share one SASL client, so that the cluster secret is not hashed again for each
+    // connection.
     const login = nodeAuthentication(this.config, this.#platform.random);
     return new Peers({
       clientId: `node-${this.config.nodeId}`,

@@ -1,13 +1,16 @@
 /** The sources of a peer's address. Each returns undefined when it has none. */
 export interface AddressSources {
   /**
-   * The address in this node's config. It is needed before any metadata is loaded, and after a whole cluster
-   * moves.
+   * Returns the peer's address in this node's config. It is needed before any metadata is loaded, and after a
+   * whole cluster moves.
    */
   configured(id: number): string | undefined;
-  /** The address in the log's latest voter set, which is available before any metadata is applied. */
+  /**
+   * Returns the peer's address in the latest Raft voter set, which is available before any metadata is
+   * applied.
+   */
   voting(id: number): string | undefined;
-  /** The address in the metadata, which the peer registered when it last started. */
+  /** Returns the address that the peer registered in the cluster metadata when it last started. */
   registered(id: number): string | undefined;
 }
 
@@ -22,8 +25,8 @@ interface Peer {
 interface Announcement {
   readonly url: string;
   /**
-   * The peer's registered address at the time of the announcement. If that changes, the registration is
-   * newer.
+   * The peer's registered address at the time it announced `url`. If the registered address changes later, it
+   * supersedes `url`.
    */
   readonly registered: string | undefined;
 }
@@ -59,7 +62,10 @@ export class PeerAddresses {
     this.#announced.set(id, { url, registered: this.#sources.registered(id) });
   }
 
-  /** Records an address from another peer's log, which may be newer or older than this node's. */
+  /**
+   * Records a peer's address as found in another node's metadata log, which may be newer or older than this
+   * node's log.
+   */
   reported(id: number, url: string): void {
     this.#reported.set(id, url);
   }

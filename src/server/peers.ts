@@ -26,7 +26,7 @@ import { addressOf } from './voter-addresses.ts';
 export type Channel = 'control' | 'fetch' | 'forward';
 
 export interface PeersOptions {
-  /** The client id by which other nodes recognise a node. */
+  /** The client id that this node sends to other nodes, such as `node-3`. */
   readonly clientId: string;
   readonly catalogueVersion: number;
   /** `wss` if connections to other nodes use TLS. */
@@ -40,7 +40,10 @@ export interface PeersOptions {
   readonly platform: Pick<Platform, 'network' | 'clock' | 'timers' | 'logger'>;
   readonly limits: Pick<NodeConfig['limits'], 'electionTimeoutMs' | 'fetchBytesMax' | 'requestBytesMax'>;
   image(): MetadataImage;
-  /** False for an address from the metadata log that may belong to the cluster that this one was copied from. */
+  /**
+   * Returns whether this node may connect to an address from the metadata log. If the data directory is a
+   * copy, the address may belong to the original cluster.
+   */
   mayDial(id: number, endpoint: Endpoint): boolean;
   /** Called when a peer's process is known to be dead, because its host refuses connections. */
   onDead(id: number): void;
@@ -71,8 +74,8 @@ export class Peers {
     this.#logger = options.platform.logger;
     this.#addresses = new PeerAddresses(addressSourcesOf(options));
     const { electionTimeoutMs, fetchBytesMax, requestBytesMax } = options.limits;
-    // Connecting takes several round trips. Clusters with high latency raise the election timeout, so use it
-    // here too.
+    // Connecting takes several round trips. Operators raise the election timeout on high-latency networks, so
+    // the connect timeout follows it.
     this.#connectTimeoutMs = Math.max(CONNECT_TIMEOUT_MS_MIN, electionTimeoutMs);
     // A fetch returns at least one batch regardless of its size limit, and a batch is at most
     // `requestBytesMax`.

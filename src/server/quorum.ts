@@ -63,9 +63,12 @@ export function quorumLimits({ limits, replaceWipedVoters }: NodeConfig): Partia
   };
 }
 
-/** The time to wait when the request does not set one. */
+/** The timeout of a voter change whose request does not specify a timeout. */
 const TIMEOUT_MS = 10_000;
-/** Subtracted from the request's timeout, so that the response arrives before the forwarding node times out. */
+/**
+ * A margin subtracted from a voter change's timeout, so that the response arrives before the forwarding node
+ * times out.
+ */
 const RESPONSE_MARGIN_MS = 250;
 
 /** Handles AddRaftVoter and RemoveRaftVoter (KIP-853) on the quorum leader. */
@@ -84,6 +87,7 @@ export class VoterChanges {
   }
 
   /**
+   * Adds or removes a voter.
    * @throws KafkaError NOT_CONTROLLER if another node is the leader. Other errors are returned in the
    * response.
    */

@@ -13,16 +13,22 @@ import { addressOf } from './voter-addresses.ts';
 
 /** The cluster's addresses as persisted in `node.json`. */
 export interface ClusterLocation {
-  /** The addresses in `voters` at the last start. */
+  /** The addresses in the `voters` config when the node last started. */
   readonly configured: readonly string[];
-  /** The last relocation. It outlives restarts, because the metadata log keeps the old addresses. */
+  /**
+   * The cluster's most recent move to new addresses. It is kept across restarts, because the metadata log
+   * still holds the old addresses.
+   */
   readonly relocation?: Relocation;
 }
 
 interface Relocation {
-  /** The last index of the metadata log at the time. Registrations up to it are from the old location. */
+  /**
+   * The last index of the metadata log when the cluster moved. Broker registrations up to this index have the
+   * old addresses.
+   */
   readonly index: number;
-  /** The addresses of the voters at the old locations. */
+  /** The addresses that the voters had before the cluster moved. */
   readonly formerVoters: readonly string[];
 }
 
@@ -34,7 +40,10 @@ export interface StoredLog {
 
 const textOf = ({ host, port }: Endpoint): string => addressText(host, port);
 
-/** Returns the location after a start with these `voters`, or `before` itself if they are unchanged. */
+/**
+ * Compares the configured `voters` with the stored addresses to detect that the cluster has moved. Returns
+ * the location to persist, or `before` itself if `voters` is unchanged.
+ */
 export function locate(
   before: ClusterLocation | undefined,
   voters: readonly Endpoint[],
@@ -45,7 +54,7 @@ export function locate(
   // aliases, or the voters may have moved one by one.
   if (before && `${before.configured}` === `${configured}`) return before;
   const stored = log?.voters.flatMap(({ endpoint }) => (endpoint ? [textOf(endpoint)] : [])) ?? [];
-  // Voter sets of feature level 2 have no addresses.
+  // At feature level 2, voter sets have no addresses, so fall back to the previously configured ones.
   const known = stored.length > 0 ? stored : (before?.configured ?? []);
   const former = before?.relocation?.formerVoters ?? [];
   const isSameLocation = known.length === 0 || known.some((address) => configured.includes(address));
@@ -71,7 +80,10 @@ export class StoredAddresses {
     this.#options = options;
   }
 
-  /** Must be called before the metadata log is applied. */
+  /**
+   * Sets the cluster's location, and warns if the cluster has just moved. Call it before the metadata log is
+   * applied.
+   */
   moveTo(location: ClusterLocation, before: ClusterLocation | undefined): void {
     const { configured, relocation } = location;
     this.#relocation = relocation;
@@ -82,7 +94,7 @@ export class StoredAddresses {
     );
   }
 
-  /** The applied metadata, without the listeners of brokers that may be at the old location. */
+  /** The metadata image, without broker listeners that may date from before the cluster was moved or copied. */
   get image(): MetadataImage {
     const image = this.#options.image();
     if (!this.#relocation) return image;
@@ -92,8 +104,8 @@ export class StoredAddresses {
   }
 
   /**
-   * False for a voter's address at the old location, unless the node is registered there and unfenced in this
-   * cluster.
+   * Returns whether this node may connect to a stored address. A voter address from before the cluster moved
+   * is allowed only if that node is registered at it and unfenced in this cluster.
    */
   mayDial(id: number, endpoint: Endpoint): boolean {
     const address = textOf(endpoint);

@@ -19,7 +19,7 @@ import type { Scalar, Value } from './value.ts';
 
 export type ScalarType = Exclude<Type, { readonly kind: 'array' | 'map' | 'record' | 'union' }>;
 
-/** The value does not fit the type. */
+/** The result of a conversion in which a scalar does not fit its declared type. */
 export class Mismatch {
   /** The cause or the remedy. Empty if the value and the type explain the mismatch. */
   readonly detail: string;
@@ -33,7 +33,10 @@ const WRONG_KIND = new Mismatch('');
 const UUID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 const NOT_FINITE = ['NaN', 'Infinity', '-Infinity'];
 
-/** @param isText the value comes from a format in which everything is a string, such as CSV */
+/**
+ * Converts a scalar to a declared type without loss, or returns a `Mismatch`.
+ * @param isText true if the value comes from a format in which everything is a string, such as CSV
+ */
 export function conformScalar(value: Value, type: ScalarType, isText: boolean): Value | Mismatch {
   switch (type.kind) {
     case 'any':
@@ -170,8 +173,8 @@ function timeOf(
   if (value instanceof TimeValue) return value;
   if (typeof value === 'string') {
     if (!/^-?[1-9]\d{0,18}$|^0$/.test(value)) return TimeValue.parse(value);
-    // JSON quotes only epoch times beyond 2^53. In CSV only timestamps may be numeric, because spreadsheets
-    // count days from 1900.
+    // Decide whether a string of digits is an epoch time. JSON quotes only epoch times beyond 2^53. In CSV
+    // only timestamps may be numeric, because spreadsheets count days from 1900.
     const isCount = isText ? kind.endsWith('timestamp') : !Number.isSafeInteger(Number(value));
     return isCount && !COMPACT_DATE.test(value) ? new TimeValue(kind, BigInt(value), unit) : undefined;
   }

@@ -18,11 +18,12 @@ import {
 import { Branch, type Fields, isFields, isList, type Value } from './value.ts';
 
 export interface ConformOptions {
-  /** Fields that a record does not declare are rejected by default. */
+  /** If true, fields that the record type does not declare are dropped. By default they are rejected. */
   readonly ignoreUnknownFields?: boolean;
   /**
-   * The value is a row of a format in which everything is a string, such as CSV. Cells are read as their field's type,
-   * nested ones as JSON. An empty cell is absent, unless its field is a string. Pass a cell that is absent as null.
+   * True if the value is a row of a format in which everything is a string, such as CSV. Each cell is parsed
+   * as its field's type, and nested values as JSON. An empty cell counts as missing, unless its field is a
+   * string. Pass a missing cell as null.
    */
   readonly isText?: boolean;
 }
@@ -68,8 +69,8 @@ type Result = Value | Failure;
 class Conversion {
   readonly #ignoresUnknown: boolean;
   /**
-   * Memoizes branch attempts. Otherwise unions of recursive records take time exponential in the depth of the
-   * value.
+   * Caches the result of trying a value against each union branch. Otherwise unions of recursive records take
+   * time exponential in the depth of the value.
    */
   #tried: Map<Fields, Map<RecordType, Result>> | undefined;
   #strict: Conversion | undefined;

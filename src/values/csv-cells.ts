@@ -1,9 +1,12 @@
 /** Escapes CSV cells with apostrophes, so that spreadsheets treat them as text. Runs in browsers too. */
 
-/** The characters that begin a formula, with their full-width forms. */
+/** The characters that begin a spreadsheet formula, including their full-width Unicode forms. */
 const FORMULA = '[=+\\-@\uff1d\uff0b\uff0d\uff20]';
 const STARTS_FORMULA = new RegExp(`^[\\s"]*${FORMULA}`);
-/** A spreadsheet that expects another separator ignores our quotes, and begins a cell at its own separator. */
+/**
+ * Matches a formula after a separator inside a cell. A spreadsheet that expects a different separator ignores
+ * the cell's quotes and would start a new cell there.
+ */
 const INNER_FORMULA = new RegExp(`([,;\\t\\r\\n])('*[ "]*${FORMULA})`, 'g');
 const ESCAPED_INNER_FORMULA = new RegExp(`([,;\\t\\r\\n])'('*[ "]*${FORMULA})`, 'g');
 const DIGITS_KEPT = 15;

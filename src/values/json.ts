@@ -111,7 +111,10 @@ class Parser {
 }
 
 export interface PrintOptions {
-  /** `epoch` prints dates and times as the count of their unit. The default is ISO 8601. */
+  /**
+   * The format of dates and times: ISO 8601 by default, or `epoch` for the underlying number, such as
+   * milliseconds since 1970.
+   */
   readonly times?: 'iso' | 'epoch';
   /** Decimals and bigints are strings by default, because many readers round JSON numbers. `bare` prints numbers. */
   readonly numbers?: 'quoted' | 'bare';
@@ -146,7 +149,7 @@ const numberText = (value: number): string => (Object.is(value, -0) ? '-0.0' : S
 
 const EXCERPT_LENGTH_MAX = 80;
 
-/** The beginning of a value's JSON, for messages. */
+/** Returns a value's JSON, truncated for use in an error message. */
 export function excerpt(value: Value): string {
   const text = printJson(value, { numbers: 'bare' });
   return text.length > EXCERPT_LENGTH_MAX ? `${text.slice(0, EXCERPT_LENGTH_MAX)}...` : text;

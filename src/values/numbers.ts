@@ -13,7 +13,10 @@ export class NumberLiteral {
   }
 }
 
-/** Bounds the cost of a short text such as `1e1000000000`. Doubles need 1,074 digits; PostgreSQL declares up to 1,000. */
+/**
+ * The maximum number of digits in a decimal, which bounds the cost of parsing a short text such as
+ * `1e1000000000`. Doubles need up to 1,074 digits, and PostgreSQL columns declare up to 1,000.
+ */
 export const DIGITS_MAX = 10_000;
 
 const NUMBER = /^(-?)(0|[1-9]\d*)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/;
@@ -101,14 +104,17 @@ export const isNumeric = (value: unknown): value is Numeric =>
   value instanceof NumberLiteral ||
   value instanceof Decimal;
 
-/** The value of a JSON number: a JavaScript number if that prints as the same text. */
+/**
+ * Parses a JSON number. Returns a JavaScript number if it reproduces the text exactly, and a `NumberLiteral`
+ * otherwise.
+ */
 export function numberOfText(text: string): number | NumberLiteral {
   const number = Number(text);
   const isSame = String(number) === text && (Math.abs(number) <= Number.MAX_SAFE_INTEGER || /e/.test(text));
   return isSame ? number : new NumberLiteral(text);
 }
 
-/** Undefined for NaN and the infinities. */
+/** Converts a number to a `Decimal`. Returns undefined for NaN and the infinities. */
 export function decimalOf(value: Numeric): Decimal | undefined {
   if (value instanceof Decimal) return value;
   return typeof value === 'bigint' ? new Decimal(value, 0) : Decimal.parse(String(value));
@@ -120,7 +126,7 @@ export function compactInteger(value: bigint): number | bigint {
   return Number.isSafeInteger(number) ? number : value;
 }
 
-/** Undefined for a number with a fraction. */
+/** Converts a number to an integer. Returns undefined if it is not a whole number. */
 export function integerOf(value: Numeric): number | bigint | undefined {
   // Adding zero turns -0 into 0.
   if (typeof value === 'number' && Number.isSafeInteger(value)) return value + 0;
@@ -157,7 +163,8 @@ export function floatOf(value: Numeric, bits: 32 | 64): number | undefined {
   if (!exact || !Number.isFinite(stored)) return undefined;
   const equals = (text: string) => Decimal.parse(text)?.withScale(exact.scale)?.unscaled === exact.unscaled;
   const digits = Math.min(PRECISION_MAX, significantDigits(exact));
-  // JavaScript rounds a tie up, and Python and Java to even: they print the float 3940122.25 as 3940122.2.
+  // Also accept the digits that Python and Java print. They round ties to even (the float 3940122.25 prints
+  // as 3940122.2), while JavaScript rounds ties up.
   const tie = stored
     .toExponential(digits)
     .replace(/([02468]\.?)5e/, '$1e')

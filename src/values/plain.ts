@@ -20,8 +20,9 @@ export function isOrdinary(value: unknown, depth = 0): boolean {
 }
 
 /**
- * The value as `JSON.stringify` sees it, except that bigints and decimals keep their digits, a `Map` is an object and a
- * `Set` is a list. Undefined where JSON leaves the value out.
+ * Converts a JavaScript value to a `Value` by the rules of `JSON.stringify`, except that bigints and decimals
+ * keep their digits, a `Map` becomes an object and a `Set` a list. Returns undefined for a value that JSON
+ * omits.
  * @throws ValueError for NaN and the infinities, which `JSON.stringify` turns into null
  */
 export function fromPlain(given: unknown, path = '', depth = 0): Value | undefined {

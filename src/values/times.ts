@@ -132,7 +132,10 @@ const ZONE = String.raw`([Zz]|([+-])(\d\d)(?::?(\d\d))?)`;
 const TIME_ONLY = new RegExp(`^${TIME}$`);
 const DATE_TIME = new RegExp(String.raw`^(\d{4}|[+-]\d{4,9})-(\d\d)-(\d\d)(?:[Tt ]${TIME}${ZONE}?)?$`);
 
-/** The Gregorian calendar repeats after 400 years, so `Date` can do the work for any year. */
+/**
+ * The Gregorian calendar repeats every 400 years, so any year can be shifted into the range that `Date`
+ * supports.
+ */
 const CYCLE_YEARS = 400;
 const CYCLE_DAYS = 146_097;
 const DAY_MS = 86_400_000;

@@ -6,7 +6,7 @@ import type { Value } from './value.ts';
 export type Type =
   /** `any` is a value without a declared type. `number` is any JSON number. */
   | { readonly kind: 'any' | 'null' | 'boolean' | 'number' | 'uuid' | 'date' | 'interval' }
-  /** `format` is JSON Schema's, such as `date-time`. The value remains a string. */
+  /** A string type. `format` is the JSON Schema format, such as `date-time`; the value remains a string. */
   | { readonly kind: 'string'; readonly format?: string }
   /** For Protobuf, `numbers` holds the number of each symbol. */
   | { readonly kind: 'enum'; readonly symbols: readonly string[]; readonly numbers?: readonly number[] }
@@ -38,16 +38,22 @@ export interface RecordType {
   readonly kind: 'record';
   readonly name: string;
   readonly fields: readonly Field[];
-  /** Absent fields stay absent, as in JSON Schema and Protobuf. Otherwise they get their default, or null. */
+  /**
+   * True if missing fields are left out, as in JSON Schema and Protobuf. Otherwise they get their default, or
+   * null.
+   */
   readonly isSparse?: boolean;
-  /** Values may have fields that are not declared. */
+  /** True if a record may have fields that this type does not declare. */
   readonly isOpen?: boolean;
 }
 
 export interface Field {
-  /** The name in values and in JSON text. */
+  /** The field's name in decoded records and in JSON text. */
   readonly name: string;
-  /** Other names that input may use. In Protobuf, the first is the name in the `.proto` file. */
+  /**
+   * Other names under which the field is accepted in input. In Protobuf, the first is the name in the
+   * `.proto` file.
+   */
   readonly aliases: readonly string[];
   readonly type: Type;
   readonly default?: Value;
@@ -58,12 +64,12 @@ export interface Field {
 export interface UnionType {
   readonly kind: 'union';
   readonly branches: readonly UnionBranch[];
-  /** Input may name its branch as in Avro's JSON encoding: `{"string":"Ada"}`. */
+  /** True if input may name the union branch, as in Avro's JSON encoding: `{"string":"Ada"}`. */
   readonly isTagged?: boolean;
 }
 
 export interface UnionBranch {
-  /** As in Avro's JSON encoding: `string`, `array`, or the full name of a record. */
+  /** The branch's name in Avro's JSON encoding, such as `string`, `array`, or the full name of a record. */
   readonly name: string;
   readonly type: Type;
 }
@@ -88,7 +94,7 @@ export function isNullable(type: Type): boolean {
   return type.kind === 'null' || type.kind === 'any';
 }
 
-/** The type of an optional value. A union with several branches besides null is returned unchanged. */
+/** Returns `T` for a union of null and `T`. A union with several branches besides null is returned unchanged. */
 export function withoutNull(type: Type): Type {
   if (type.kind !== 'union') return type;
   const [first, second] = type.branches.filter((branch) => branch.type.kind !== 'null');

@@ -11,16 +11,19 @@ export type Scalar =
   | boolean
   | string
   | Uint8Array
-  /** Interpreted as its shortest decimal representation. It may be NaN or infinite. */
+  /** A JavaScript number is interpreted as its shortest decimal representation. It may be NaN or infinite. */
   | number
-  /** An integer of a binary format: every 64-bit integer of Protobuf, and those of other formats beyond 2^53. */
+  /**
+   * A bigint holds an integer from a binary format: any 64-bit Protobuf integer, or an integer beyond 2^53 in
+   * other formats.
+   */
   | bigint
   | NumberLiteral
   | Decimal
   | TimeValue
   | Interval;
 
-/** A record, a map or a JSON object. */
+/** The named values of a record, a map or a JSON object. */
 export type Fields = ReadonlyMap<string, Value>;
 
 export type Value = Scalar | readonly Value[] | Fields | Branch;
@@ -36,12 +39,12 @@ export class Branch {
   }
 }
 
-/** Deeper values are rejected, long before the stack overflows. */
+/** The maximum nesting depth of a value. Deeper values are rejected long before the stack would overflow. */
 export const DEPTH_MAX = 500;
 
 export const isFields = (value: Value | undefined): value is Fields => value instanceof Map;
 export const isList = (value: Value | undefined): value is readonly Value[] => Array.isArray(value);
 
-/** The value without the name of its branch. */
+/** Unwraps a union value from its `Branch`. Other values are returned unchanged. */
 export const bare = (value: Value): Exclude<Value, Branch> =>
   value instanceof Branch ? bare(value.value) : value;
