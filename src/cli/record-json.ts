@@ -55,7 +55,10 @@ export const headersAsJson = (headers: RecordData['headers']): Value =>
       ]),
   );
 
-/** A record's key, value and headers as members of the JSON object that `consume` and `log dump` print. */
+/**
+ * Formats a record's key, value and headers as members of the JSON object that `consume` and `log dump`
+ * print.
+ */
 export function contentMembers(
   { key, value, headers }: Pick<RecordData, 'key' | 'value' | 'headers'>,
   formats?: { readonly key: BytesFormat; readonly value: BytesFormat },
@@ -64,7 +67,7 @@ export function contentMembers(
   return `"key":${printJson(keyJson)},"value":${printJson(valueJson)},"headers":${printJson(headersAsJson(headers))}`;
 }
 
-/** Whether a value has one of the forms that `bytesFromJson` reads. */
+/** Returns true if a JSON value represents bytes: null, a string, `{"base64": ...}` or `{"hex": ...}`. */
 export const isBytesJson = (value: Value): boolean =>
   value === null ||
   typeof value === 'string' ||
@@ -104,7 +107,7 @@ export function bytesFormat(name: string): (value: unknown) => BytesFormat {
   };
 }
 
-/** Returns undefined unless the bytes are JSON. */
+/** Parses bytes as JSON, or returns undefined if they are not valid JSON. */
 export function jsonIn(bytes: Uint8Array): Value | undefined {
   try {
     return parseJson(utf8.decode(bytes));

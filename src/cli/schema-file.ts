@@ -9,7 +9,10 @@ import type { SchemaType } from '../registry/formats/format.ts';
 import { UsageError } from './run.ts';
 import { textOf } from './text-encoding.ts';
 
-/** @throws UsageError naming the file and the cause */
+/**
+ * Reads the text of a schema from a file.
+ * @throws UsageError naming the file and the cause
+ */
 export function readSchemaFile(path: string, schemaType: SchemaType): string {
   let text: string;
   try {
@@ -19,7 +22,7 @@ export function readSchemaFile(path: string, schemaType: SchemaType): string {
     if (code === undefined) throw new UsageError(`${path}: ${message}`, 'Save the file as UTF-8.');
     throw new UsageError(`${path}: ${code === 'ENOENT' ? 'there is no such file' : message}`);
   }
-  // A Protobuf comment ends only at a line feed.
+  // Convert lone carriage returns to line feeds, because a Protobuf line comment ends only at a line feed.
   const lines = text.replace(/\r(?!\n)/g, '\n');
   // Strip comments, which Avro's Java parser accepts but other clients reject.
   return schemaType === 'PROTOBUF' ? lines : stripComments(lines, ' ');

@@ -15,7 +15,10 @@ export function registryUrl(bootstrap: string): string {
   return urls.map((url) => `${url}/registry`).join(',');
 }
 
-/** Loads the codecs on demand, because they take longer to load than most commands take to run. */
+/**
+ * Returns a registry client that encodes and decodes values. It is imported on demand, because the schema
+ * codecs take longer to load than most commands take to run.
+ */
 export async function typedSchemas(bootstrap: string, context: string | undefined): Promise<TypedSchemas> {
   const typed = await import('../schema/typed.ts');
   return new typed.TypedSchemas(registryUrl(bootstrap), context);

@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
-// The YAML library is CommonJS, so the bundler resolves its named exports only through a static import.
+// This module imports the YAML library statically: the library is CommonJS, so the bundler would not resolve
+// its named exports through a dynamic import.
 import { parse } from 'yaml';
 import { asError } from '../platform/as-error.ts';
 import { expandHome } from './options.ts';

@@ -3,8 +3,8 @@
 import { TextDecoder } from 'node:util';
 
 /**
- * `latin1` is read as Windows-1252, as browsers do, because files that are called Latin-1 contain the euro
- * sign and curly quotes.
+ * The supported character sets. `latin1` is read as Windows-1252, as browsers do, because files labelled
+ * Latin-1 often contain the euro sign and curly quotes.
  */
 export const TEXT_ENCODINGS = [
   'utf-8',
@@ -74,11 +74,11 @@ function recoding(encoding: TextEncoding): Recoding {
   return (bytes, isLast) => Buffer.from(reader.read(bytes, isLast));
 }
 
-/** Decodes text piece by piece. */
+/** Decodes a text stream chunk by chunk, and reports the line number of any invalid bytes. */
 class TextReader {
   readonly #encoding: TextEncoding;
   readonly #strict: TextDecoder;
-  /** Emits U+FFFD where the strict decoder throws, which locates the invalid line. */
+  /** A second decoder, used to locate the invalid line: it emits U+FFFD where the strict decoder throws. */
   readonly #lenient: TextDecoder;
   #line = 1;
 

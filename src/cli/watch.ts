@@ -25,7 +25,10 @@ const HOME = '\x1b[H';
 const CLEAR_SCREEN = '\x1b[2J';
 const CLEAR_LINE = '\x1b[K';
 const CLEAR_BELOW = '\x1b[J';
-/** Hides the cursor and disables line wrapping, which would push rows off the screen. */
+/**
+ * The escape sequences that start watch mode: hide the cursor, disable line wrapping (which would push rows
+ * off the screen), and clear the screen.
+ */
 const BEGIN_IN_PLACE = `\x1b[?25l\x1b[?7l${CLEAR_SCREEN}`;
 const END_IN_PLACE = '\x1b[?7h\x1b[?25h';
 

@@ -43,7 +43,7 @@ export class Feed<T> {
       this.error.value = undefined;
     } catch (error) {
       if (this.#loading !== loading) return;
-      // A login replaced the client, so retry immediately with the new one.
+      // The user logged in, which closed the old client. Retry immediately with the new client.
       if ((error as { code?: string }).code === 'CLOSED') return this.#schedule(0);
       this.error.value = error as Error;
     }
@@ -58,12 +58,12 @@ export class Feed<T> {
 }
 
 /**
- * Returns the poll interval for a response of this size. Each item costs a node about 4 µs, so the interval
- * keeps the load under 2% of a core.
+ * Returns the poll interval in ms for a response with `items` entries, such as partitions. Each entry costs a
+ * node about 4 µs, so the interval keeps the load under 2% of a core.
  */
 export const pollIntervalFor = (items: number): number => Math.min(Math.max(1_000, items / 5), 30_000);
 
-/** Keeps feeds fresh while a view is shown. */
+/** A hook that keeps the given `Feed` objects polling while the calling component is mounted. */
 export function useFeeds(...feeds: readonly Pick<Feed<unknown>, 'watch'>[]): void {
   useEffect(() => {
     const ends = feeds.map((feed) => feed.watch());

@@ -1,10 +1,10 @@
-/** Feeds of cluster state that several pages share. */
+/** The periodically polled cluster state that several console pages share. */
 import { fetchBrokerLogs } from '../client/admin/health/cluster-health.ts';
 import type { TopicDescription } from '../client/index.ts';
 import { Feed, pollIntervalFor } from './feed.ts';
 import { admin } from './session.ts';
 
-/** The nodes, polled often enough to show a failure within a second. */
+/** Polls the list of nodes, often enough to show a node failure within a second. */
 export const nodes = new Feed(() => admin().describeCluster({ includeAuthorizedOperations: true }), 400);
 export const quorum = new Feed(() => admin().describeQuorum(), 2_000);
 export const topics = new Feed(

@@ -10,8 +10,9 @@ interface Described {
 }
 
 /**
- * Returns false until the description has loaded. Older nodes do not report authorized operations, so this
- * assumes true and leaves enforcement to the node.
+ * Returns whether the user may perform `operation` on the described resource, and false until the description
+ * has loaded. Older nodes do not report authorized operations, so the result is then true and enforcement is
+ * left to the node.
  */
 export const allows = (described: Described | undefined, operation: Operation): boolean =>
   described !== undefined && (described.authorizedOperations?.includes(operation) ?? true);
@@ -31,7 +32,10 @@ export const onSomeTopic = new Feed(async (): Promise<ReadonlySet<Operation>> =>
   return new Set(topics.flatMap(({ authorizedOperations }) => authorizedOperations ?? []));
 }, 30_000);
 
-/** Callers of the next two functions must watch the `onSomeTopic` feed. */
+/**
+ * Returns whether the user may create topics. A component that calls this function or `mayWriteToSomeTopic`
+ * must keep the permissions loaded with `useFeeds(onSomeTopic)`.
+ */
 export const mayCreateTopics = (): boolean =>
   may('create') || onSomeTopic.value.value?.has('create') === true;
 export const mayWriteToSomeTopic = (): boolean =>

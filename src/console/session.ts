@@ -4,7 +4,7 @@ import { Odradek, type SaslOptions, type SaslTokenOptions } from '../client/brow
 import { originsOf } from './origins.ts';
 
 const CLIENT_ID = 'odradek-console';
-/** The timeout is short so that errors appear quickly. Views retry on their next poll. */
+/** The timeout of admin requests. It is short so that errors appear quickly; pages retry on their next poll. */
 const TIMEOUT_MS = 4_000;
 
 /** The base URL of the console, including any path prefix added by a proxy. */
@@ -31,7 +31,10 @@ export const theClient = (): Odradek => client;
 
 export const admin = () => client.admin({ timeoutMs: TIMEOUT_MS });
 
-/** @throws KafkaError if authentication fails */
+/**
+ * Authenticates with the given credentials, and replaces the shared client on success.
+ * @throws KafkaError if authentication fails
+ */
 export async function logIn(name: string, sasl: Credentials): Promise<void> {
   const next = connect(sasl);
   try {

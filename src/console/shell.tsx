@@ -58,7 +58,8 @@ const SECTIONS: readonly [Section, ...Section[]] = [
     name: 'moves',
     icon: 'moves',
     page: lazyPage(async () => {
-      // Preload the admin operations, so that plans and consumer lag still work if this node goes down.
+      // Preload the admin client's code for reassignment plans and consumer lag, so that both still work if
+      // the node that serves the console goes down.
       const [{ MovesPage }] = await Promise.all([
         import('./moves/moves-page.tsx'),
         import('../client/admin/operations.ts'),
@@ -132,7 +133,9 @@ function Frame() {
   );
 }
 
-/** Shows the connection status. The feeds keep polling, so the console reconnects automatically. */
+/**
+ * Shows the connection status. Polling continues while disconnected, so the console reconnects automatically.
+ */
 function Connection() {
   const isLost = nodes.error.value !== undefined;
   const isKnown = nodes.value.value !== undefined;

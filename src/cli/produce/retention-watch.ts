@@ -22,7 +22,7 @@ export class RetentionWatch {
     this.#nowMs = nowMs;
   }
 
-  /** Forwards records, and watches their timestamps. */
+  /** Yields the input unchanged, while counting the records that are older than the retention period. */
   async *watching(input: Batches<LineRecord>): Batches<LineRecord> {
     for await (const batch of input) {
       for (const { record } of batch) this.#see(record.timestamp);

@@ -4,10 +4,16 @@ import type { ConfigDescription } from '../../client/node.ts';
 import { RECORD_BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts';
 import type { LineRecord } from './line-record.ts';
 
-/** @throws Error with the cause */
+/**
+ * Checks a record before it is sent.
+ * @throws Error with the reason why the brokers would reject the record
+ */
 export type RecordCheck = (record: LineRecord) => void;
 
-/** @param isCompressed disables the size check, because the limit applies to the unknown compressed size */
+/**
+ * Returns a function that checks a record's key, partition and size against the topic.
+ * @param isCompressed disables the size check, because the limit applies to the unknown compressed size
+ */
 export function topicCheck(
   partitions: number,
   configs: readonly Pick<ConfigDescription, 'name' | 'value'>[],
@@ -28,7 +34,7 @@ export function topicCheck(
   };
 }
 
-/** The size of an uncompressed batch with only this record. */
+/** Returns the size in bytes of an uncompressed record batch that holds only the given record. */
 function batchBytes({ key, value, headers = [] }: LineRecord): number {
   // The attributes, the timestamp delta and the offset delta take one byte each.
   let bytes = 3 + withLength(key?.length) + withLength(value?.length) + varintBytes(headers.length);
@@ -39,5 +45,5 @@ function batchBytes({ key, value, headers = [] }: LineRecord): number {
 
 const withLength = (length = 0): number => varintBytes(length) + length;
 
-/** Zig-zag encoding adds one bit. */
+/** Returns the size in bytes of `count` as a varint, including the extra bit of zig-zag encoding. */
 const varintBytes = (count: number): number => Math.ceil((33 - Math.clz32(count)) / 7);

@@ -11,7 +11,7 @@ export interface NodeRow {
   readonly address: string;
   readonly rack: string | null;
   readonly isDown: boolean;
-  /** Undefined if the quorum has not been described. */
+  /** The node's role in the metadata quorum, or undefined if the quorum's state has not loaded. */
   readonly role: 'controller' | 'voter' | 'observer' | undefined;
   /** The number of partitions that the node leads. */
   readonly leads: number;

@@ -28,7 +28,10 @@ export interface Findings {
   readonly disks: ReadonlyMap<number, readonly LogDirDescription[]> | undefined;
 }
 
-/** A voter beyond either of these limits could not help to elect a new leader. */
+/**
+ * A quorum voter is flagged if it is silent for longer, or lags by more log entries, than these limits. Such
+ * a voter could not help to elect a new leader.
+ */
 const SILENT_MS_MAX = 5_000;
 const BEHIND_ENTRIES_MAX = 10_000;
 const FREE_SHARE_MIN = 0.1;

@@ -1,7 +1,10 @@
 /** Computes write throughput from two successive samples of the nodes' log sizes and end offsets. */
 import type { BrokerLogs } from '../../client/admin/health/partition-health.ts';
 
-/** The longest replica of each partition, by topic and partition number. */
+/**
+ * The offset range and size of each partition at time `atMs`, taken from the replica with the highest end
+ * offset.
+ */
 export interface LogEnds {
   readonly atMs: number;
   readonly topics: ReadonlyMap<string, readonly LogEnd[]>;
@@ -13,7 +16,7 @@ interface LogEnd {
   readonly sizeBytes: number;
 }
 
-/** Records and bytes per second. */
+/** A write rate, in records per second and bytes per second. */
 export interface Rate {
   readonly records: number;
   readonly bytes: number;
@@ -21,7 +24,7 @@ export interface Rate {
 
 export interface Rates {
   readonly byTopic: ReadonlyMap<string, Rate>;
-  /** Rates by the node id of the partition leader. */
+  /** The write rates, keyed by the id of the node that leads the partitions. */
   readonly byNode: ReadonlyMap<number, Rate>;
 }
 
@@ -56,7 +59,7 @@ export function ratesBetween(
       if (!end || !start || end.endOffset <= start.endOffset) continue;
       const rate = {
         records: (end.endOffset - start.endOffset) / seconds,
-        // Retention may have deleted more than was written.
+        // Clamp the byte rate at zero, because retention may have deleted more bytes than were written.
         bytes: Math.max(0, end.sizeBytes - start.sizeBytes) / seconds,
       };
       byTopic.set(topic, sum(byTopic.get(topic) ?? NOTHING, rate));

@@ -10,7 +10,7 @@ export interface GroupRow {
   readonly type: string;
   readonly topics: readonly string[];
   readonly lag: number;
-  /** The lag since the page was opened. */
+  /** Recent samples of the group's total lag, collected since the page was opened. */
   readonly samples: readonly LagSample[];
 }
 
@@ -20,7 +20,7 @@ const CONCURRENCY = 20;
 
 const history = new Map<string, readonly LagSample[]>();
 
-/** All groups with their lag. */
+/** Polls all consumer groups and their lag. */
 export const groups = new Feed(
   async () => {
     const listed = await admin().listGroups();
@@ -29,14 +29,15 @@ export const groups = new Feed(
       rows.push(...(await Promise.all(listed.slice(at, at + CONCURRENCY).map(withLag))));
     return rows;
   },
-  // Each group needs its own request, so it counts as 20 items.
+  // Each group needs its own offset fetch, so for the poll interval a group weighs as much as 20 partitions.
   (known = []) => pollIntervalFor(20 * known.length),
 );
 
 async function withLag(group: Pick<GroupRow, 'groupId' | 'state' | 'type'>): Promise<GroupRow> {
   const committed = await admin().fetchOffsets(group.groupId);
   const known = ends.peek();
-  // Fall back to ListOffsets if the log directories have not loaded yet or the user may not describe them.
+  // End offsets normally come from DescribeLogDirs. Fall back to ListOffsets if that response has not arrived
+  // yet or the user is not authorized for it.
   const lag = known ? lagOf(committed, known) : (await groupLag(admin(), { ...group, members: [] })).totalLag;
   const topics = [...new Set(committed.map(({ topic }) => topic))];
   return { ...group, topics, lag, samples: remember(group.groupId, lag) };

@@ -14,9 +14,9 @@ export interface Trend {
   readonly leftMs: number | undefined;
 }
 
-/** The trend is computed over the last minute. */
+/** The consumer lag trend is computed over the last minute of samples. */
 const WINDOW_MS = 60_000;
-/** A shorter window would be too noisy to show a trend. */
+/** The minimum time that the lag samples must span. A trend over a shorter time would be too noisy. */
 const WINDOW_MS_MIN = 3_000;
 
 export function trendOf(samples: readonly LagSample[]): Trend | undefined {

@@ -10,7 +10,7 @@ import { parseJson, printJson } from '../../values/json.ts';
 import { NANOS_PER, TimeValue } from '../../values/times.ts';
 import type { Value } from '../../values/value.ts';
 
-/** `auto` detects the format. */
+/** The display formats for keys and values. `auto` detects the format from the bytes. */
 export const FORMATS = ['auto', 'json', 'text', 'msgpack', 'hex'] as const;
 export type Format = (typeof FORMATS)[number];
 
@@ -18,7 +18,7 @@ export interface Decoded {
   /** The detected format, or `null` or `empty` if there are no bytes. */
   readonly format: Exclude<Format, 'auto'> | 'schema' | 'null' | 'empty';
   readonly text: string;
-  /** Set for JSON, MessagePack and schemas. */
+  /** The parsed value, set if the bytes were decoded as JSON, as MessagePack or with a schema. */
   readonly value?: Value;
   readonly schema?: BySchema;
   /** The reason why decoding with a schema failed, if a schema was expected. */
@@ -85,7 +85,10 @@ function messagePackOf(bytes: Uint8Array, as: Format): Decoded | undefined {
   }
 }
 
-/** Decodes timestamps at full precision. The library's default is a `Date`, which drops nanoseconds. */
+/**
+ * Decodes MessagePack timestamps at full precision. By default, the library returns a `Date`, which drops
+ * nanoseconds.
+ */
 const extensionCodec = new ExtensionCodec();
 extensionCodec.register({
   type: EXT_TIMESTAMP,
@@ -111,7 +114,7 @@ function valueOfObject(object: unknown): Value {
 export const hexOf = (bytes: Uint8Array): string =>
   Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
 
-/** Rows of offset, hex and characters, as `hexdump -C` writes them. */
+/** Formats bytes as rows of offset, hex and characters, like `hexdump -C`. */
 export function hexRows(bytes: Uint8Array): string {
   const rows: string[] = [];
   for (let at = 0; at < bytes.length; at += HEX_ROW_BYTES) {

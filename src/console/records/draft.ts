@@ -18,7 +18,7 @@ import {
 export interface PartDraft {
   readonly kind: Kind;
   readonly text: string;
-  /** The full name of a Protobuf message; empty for the first of the file. */
+  /** The full name of the Protobuf message type. An empty string selects the first message in the schema. */
   readonly message: string;
 }
 
@@ -70,7 +70,8 @@ export async function encodePart(
       ? await schemas.encoderById(original.schemaId, originOf(like, part), message || undefined)
       : await schemas.encoder(subjectOf(topic, part), { isKey, message: message || undefined });
   const bytes = encoder.encode(value);
-  // A schema id stays in the header if the original has it there. Otherwise such a header would override the new id.
+  // If the original record carried its schema id in a header, write the id there again. Otherwise remove any
+  // schema id header, which would override the id in the payload's prefix.
   const isInHeader = original && like && tagIn(new Uint8Array(0), like.headers, isKey) !== undefined;
   const added = isInHeader
     ? [...encoder.headers, { key: headerName(isKey), value: encoder.tag }]

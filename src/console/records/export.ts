@@ -12,7 +12,7 @@ export interface ExportedRecord {
   readonly timestamp: number;
   readonly key: Text;
   readonly value: Text;
-  /** A name that occurs several times has a list of values. */
+  /** The record's headers, keyed by name. A repeated header name maps to a list of values. */
   readonly headers: Readonly<Record<string, Text | readonly Text[]>>;
   /**
    * The fields that hold hex-encoded binary data, such as `value` or `headers.trace`. Omitted if there are

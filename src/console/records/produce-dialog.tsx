@@ -33,7 +33,8 @@ export function ProduceDialog({ topic: from, close, like }: Props) {
   const editors = { key: useEditor('key', topic, like), value: useEditor('value', topic, like) };
   const [headers, setHeaders] = useState(headersText(like?.headers ?? []));
   const [partition, setPartition] = useState('');
-  // The subjects decide whether the record needs a schema, so sending waits for them.
+  // Disable sending until the registry's subjects have loaded, because they show whether the topic has a
+  // schema.
   const [isReady, setReady] = useState(false);
   useEffect(() => void subjectNames.refresh().then(() => setReady(true)), []);
   const send = async () => {
@@ -134,7 +135,7 @@ interface Editor {
   readonly part: Part;
   readonly draft: PartDraft;
   readonly original: PartDraft | undefined;
-  /** The subject of the topic, if it exists. */
+  /** The registry subject for the topic's keys or values, or undefined if that subject does not exist. */
   readonly subject: string | undefined;
   change(edit: Partial<PartDraft>): void;
 }
@@ -152,7 +153,7 @@ function useEditor(part: Part, topic: string, like: RecordBytes | undefined): Ed
 function KindFields({ editor: { part, draft, original, subject, change } }: { readonly editor: Editor }) {
   const [latest, setLatest] = useState<SchemaVersion>();
   useEffect(() => {
-    // Ignore errors here. They are reported when the record is sent.
+    // Ignore a failure to load the latest schema. The error is reported when the record is sent.
     if (subject)
       void schemas()
         .then((registry) => registry.version(subject))

@@ -9,7 +9,10 @@ import { hexOf, textOf } from './decode.ts';
  */
 export type Kind = 'same' | 'schema' | 'text' | 'hex' | 'null';
 
-/** @throws Error for invalid hex */
+/**
+ * Converts the text that the user typed to bytes.
+ * @throws Error for invalid hex
+ */
 export function bytesOf(text: string, kind: 'text' | 'hex' | 'null'): Uint8Array | null {
   if (kind === 'null') return null;
   if (kind === 'text') return new TextEncoder().encode(text);
@@ -22,8 +25,8 @@ export function bytesOf(text: string, kind: 'text' | 'hex' | 'null'): Uint8Array
 const HEADER = /^(?:\s*("(?:[^"\\]|\\.)*")|([^:]*?))(?: \((hex|json)\))?(?::\s?(.*))?$/s;
 
 /**
- * Reads lines of `name: value`; a name alone has no value. `name (hex): 00ff` is binary, and `name (json): "a\nb"` is a JSON
- * string. A name may be a JSON string too.
+ * Parses record headers from lines of `name: value`. A name alone has a null value, `name (hex): 00ff` has a
+ * binary value, and `name (json): "a\nb"` gives the value as a JSON string. A name may be a JSON string too.
  * @throws Error for invalid hex or JSON
  */
 export function headersIn(text: string): RecordHeader[] {

@@ -20,7 +20,7 @@ type Fetched = ConsumerRecord<Uint8Array, Uint8Array>;
 
 interface Props {
   readonly position: { readonly topic: string; readonly partition: number; readonly offset: number };
-  /** The user may write to the topic of the record. */
+  /** True if the user is authorized to write to the record's topic. */
   readonly mayWrite: boolean;
   readonly close: () => void;
 }
@@ -77,7 +77,10 @@ function IfWriter({ children }: { readonly children: VNode }) {
   return mayWriteToSomeTopic() ? children : null;
 }
 
-/** Longer values are truncated for display, because layout would be too slow. They can still be downloaded. */
+/**
+ * The maximum number of characters shown of a key or value, because rendering more is too slow. The full
+ * content can still be downloaded.
+ */
 const SHOWN_MAX = 200_000;
 
 function Content({ record, part }: { readonly record: Fetched; readonly part: Part }) {

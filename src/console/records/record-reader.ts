@@ -10,7 +10,7 @@ import type { Matches } from './search-expression.ts';
 export interface ReadOptions {
   readonly partitions: readonly TopicPartition[];
   readonly start: LogPosition;
-  /** Keeps following new records after reaching the end. */
+  /** If true, the reader keeps following new records after it reaches the end of the log. */
   readonly isLive: boolean;
   readonly matches: Matches | undefined;
   /**
@@ -40,8 +40,8 @@ const RETRY_MS = 1_000;
 /** Keeps fetch responses small, because decoding one blocks the main thread. */
 const FETCH_BYTES_MAX = 2 * 1024 * 1024;
 /**
- * A search yields to the browser after this time. It checks the clock every `RECORDS_PER_CLOCK_CHECK`
- * records.
+ * The time that a record search may run before it yields to the browser's event loop. The search checks the
+ * clock every `RECORDS_PER_CLOCK_CHECK` records.
  */
 const WORK_MS_MAX = 10;
 const RECORDS_PER_CLOCK_CHECK = 100;

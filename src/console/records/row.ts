@@ -14,12 +14,21 @@ export interface Row
   readonly valueBytes: number;
 }
 
-/** The table shows only a preview, and keeping hundreds of 1 MB values would use too much memory. */
+/**
+ * The maximum bytes of a key or value that a table row keeps for its preview. Keeping hundreds of 1 MB values
+ * would use too much memory.
+ */
 const KEPT_BYTES_MAX = 4_096;
-/** Values with a schema have a higher limit, because a truncated value cannot be decoded. */
+/**
+ * The maximum bytes that a table row keeps of a schema-encoded value. The limit is high because a truncated
+ * value cannot be decoded.
+ */
 const KEPT_WITH_SCHEMA_BYTES_MAX = 65_536;
 
-/** Copies the displayed bytes, because the originals would keep the whole fetch response in memory. */
+/**
+ * Builds a table row from a record. The bytes are copied, because the originals would keep the whole fetch
+ * response in memory.
+ */
 export function rowOf(record: Fetched): Row {
   const { topic, partition, offset, timestamp, key, value, headers } = record;
   const bytesMax = schemaIdOf(record, 'value') === undefined ? KEPT_BYTES_MAX : KEPT_WITH_SCHEMA_BYTES_MAX;
@@ -85,7 +94,8 @@ export class SearchedRecord implements Searchable {
   }
 
   /**
-   * True unless the bytes have a schema id or begin with a non-ASCII byte, as MessagePack maps and arrays do.
+   * Returns true if the key or value can be searched as plain text: it has no schema id, and begins with an
+   * ASCII byte, unlike a MessagePack map or array.
    */
   #isText(part: Part): boolean {
     return (this.#record[part]?.[0] ?? 0) < 0x80 && schemaIdOf(this.#record, part) === undefined;

@@ -53,7 +53,10 @@ export function typedSchemas(): Promise<TypedSchemas> {
 
 export const subjectOf = (topic: string, part: Part): string => `${topic}-${part}`;
 
-/** False until `subjectNames` has loaded. */
+/**
+ * Returns true if the registry has a subject for the topic's keys or values. Returns false until the subject
+ * names have loaded.
+ */
 export const hasSubject = (topic: string, part: Part): boolean =>
   subjectNames.value.value?.has(subjectOf(topic, part)) === true;
 
@@ -104,7 +107,10 @@ export function decodePart(record: RecordBytes, part: Part, as: Format = 'auto')
   return result === undefined ? decode(bytes, as) : { ...decode(bytes, as), problem: result };
 }
 
-/** Returns the problem as a string, and undefined for bytes that are not meant to have a schema. */
+/**
+ * Decodes a key or value with its schema. Returns an error message if that fails, or undefined if no schema
+ * is expected.
+ */
 function bySchema(record: RecordBytes, part: Part, bytes: Uint8Array): Decoded | string | undefined {
   const { topic } = record;
   const id = schemaIdOf(record, part);

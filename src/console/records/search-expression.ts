@@ -21,7 +21,7 @@ export interface Searchable {
   /** Returns the key or value parsed as JSON, as MessagePack or with its schema. */
   readonly parsed: (part: 'key' | 'value') => Value | undefined;
   readonly headers: () => readonly (readonly [name: string, value: string])[];
-  /** Returns whether a text is in the key or the value. */
+  /** Returns true if the record's key or value, as selected by `part`, contains the search string. */
   readonly has: (part: 'key' | 'value', needle: Needle) => boolean;
 }
 

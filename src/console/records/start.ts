@@ -1,6 +1,6 @@
 import type { LogPosition } from '../../client/admin/log-position.ts';
 
-/** The start positions, as they appear in the URL. */
+/** The positions from which the records tab can start reading, as named in the URL's `from` parameter. */
 export const STARTS = ['live', 'last', 'earliest', 'offset', 'time'] as const;
 export type Start = (typeof STARTS)[number];
 
@@ -16,7 +16,10 @@ interface ReadRange {
   readonly newestMax: number | undefined;
 }
 
-/** `number` is the record count for `last`, the offset for `offset`, and epoch milliseconds for `time`. */
+/**
+ * Returns the range of records to read for a start position. `number` is the record count for `last`, the
+ * offset for `offset`, and epoch milliseconds for `time`.
+ */
 export function readingFrom(start: Start, number: number | undefined): ReadRange {
   if (start === 'live') return { start: { last: LIVE_BEFORE }, isLive: true, newestMax: LIVE_ROWS_MAX };
   if (start === 'last') {

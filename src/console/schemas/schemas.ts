@@ -36,7 +36,7 @@ const DETAILED_MAX = 200;
 
 export interface SubjectRow {
   readonly subject: string;
-  /** Undefined for subjects beyond the first `DETAILED_MAX`. */
+  /** The subject's latest schema version. It is loaded only for the first `DETAILED_MAX` subjects. */
   readonly latest: SchemaVersion | undefined;
 }
 

@@ -4,18 +4,18 @@ const whole = new Intl.NumberFormat('en', { maximumFractionDigits: 0 });
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumSignificantDigits: 3 });
 const UNITS = ['B', 'kB', 'MB', 'GB', 'TB', 'PB'];
 
-/** `1,234,567` */
+/** Formats an integer with thousands separators, such as `1,234,567`. */
 export const count = (number: number): string => whole.format(number);
 
-/** `1.23M` */
+/** Formats a count, abbreviating values of 10,000 or more, such as `1.23M`. */
 export const shortCount = (number: number): string =>
   Math.abs(number) < 10_000 ? whole.format(number) : short.format(number);
 
-/** `1 topic`, `2 topics` */
+/** Formats a count with a singular or plural noun, such as `1 topic` or `2 topics`. */
 export const counted = (number: number, noun: string, plural = `${noun}s`): string =>
   `${count(number)} ${number === 1 ? noun : plural}`;
 
-/** `512 B`, `1.5 MB` */
+/** Formats a size in decimal units, such as `512 B` or `1.5 MB`. */
 export function bytes(number: number): string {
   let [size, unit] = [number, 0];
   while (size >= 999.5 && unit < UNITS.length - 1) [size, unit] = [size / 1000, unit + 1];
@@ -28,7 +28,7 @@ const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
-/** `850 ms`, `12 s`, `3 min`, `5 h`, `2 days` */
+/** Formats a duration in a suitable unit, such as `850 ms`, `3 min` or `2 days`. */
 export function duration(ms: number): string {
   if (ms < SECOND_MS) return `${Math.round(ms)} ms`;
   if (ms < 1.5 * MINUTE_MS) return `${Math.round(ms / SECOND_MS)} s`;
@@ -37,7 +37,7 @@ export function duration(ms: number): string {
   return `${Math.round(ms / DAY_MS)} days`;
 }
 
-/** `2026-12-24 05:06:07.089`, in the time zone of the browser. */
+/** Formats a timestamp in the browser's time zone, such as `2026-12-24 05:06:07.089`. */
 export function time(ms: number): string {
   const date = new Date(ms);
   // A record's timestamp can be outside the range of `Date`.

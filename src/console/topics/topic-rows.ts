@@ -11,7 +11,10 @@ export interface TopicRow {
   readonly leaders: readonly (number | undefined)[];
   readonly replicas: number;
   readonly state: TopicState;
-  /** Undefined until the nodes' log directories have been described. */
+  /**
+   * The number of records in the topic, estimated from its offsets. Undefined until the nodes have responded
+   * to DescribeLogDirs.
+   */
   readonly records: number | undefined;
   readonly bytes: number | undefined;
   readonly recordsPerSecond: number;

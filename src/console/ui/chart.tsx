@@ -14,7 +14,10 @@ interface Line {
 interface Props {
   readonly label: string;
   readonly lines: readonly Line[];
-  /** Seconds since the epoch, then the values of each line. */
+  /**
+   * The chart's data: an array of times in seconds since the Unix epoch, followed by an array of values for
+   * each line.
+   */
   readonly data: readonly (readonly (number | null)[])[];
   readonly format: (value: number) => string;
   readonly height: number;
@@ -43,7 +46,8 @@ export function Chart({ label, lines, data, format, height }: Props) {
         legend: { show: false },
         cursor: { points: { size: 6 }, drag: { x: false, y: false } },
         scales: {
-          // `min` is not set while there is only one sample.
+          // The time axis falls back to `max`, because uPlot does not set `min` while there is only one
+          // sample.
           x: { range: (_, min, max) => [Math.min(min || max, max - SECONDS_MIN), max] },
           y: { range: (_, __, max) => [0, Math.max(max * 1.1, 10)] },
         },

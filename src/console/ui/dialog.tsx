@@ -7,7 +7,7 @@ interface DialogProps {
   readonly title: string;
   readonly close: () => void;
   readonly children: ComponentChildren;
-  /** Uses a wider layout, for large content. */
+  /** If true, the dialog is wider, to fit large content. */
   readonly isWide?: boolean;
 }
 

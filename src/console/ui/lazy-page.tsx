@@ -3,7 +3,7 @@ import type { ComponentType } from 'preact';
 import { useEffect } from 'preact/hooks';
 import { Failure } from './failure.tsx';
 
-/** Delays preloading until the first page has rendered. */
+/** The delay before a page's code is preloaded, which lets the first page render first. */
 const SOON_MS = 3_000;
 
 /**

@@ -4,7 +4,10 @@ interface Props {
   readonly type: 'number' | 'datetime-local';
   readonly value: string;
   readonly change: (value: string) => void;
-  /** For inputs without a `Field` around them, which sets the id. */
+  /**
+   * The label for screen readers. It is needed only if the input is not inside a `Field`, which has its own
+   * label.
+   */
   readonly label?: string;
   readonly id?: string;
   readonly step?: number;

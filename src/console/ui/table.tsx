@@ -152,7 +152,7 @@ function showWhole({ target }: PointerEvent): void {
   cell.title = isTruncated ? (cell.textContent ?? '') : '';
 }
 
-/** The arrow keys move from row to row. */
+/** Moves the keyboard focus to the previous or next table row on the up and down arrow keys. */
 function onArrow(event: KeyboardEvent & { readonly currentTarget: HTMLElement }): void {
   const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
   if (step === undefined) return;
