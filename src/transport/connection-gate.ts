@@ -6,30 +6,42 @@ import {
   type ConnectionLimits,
 } from './connection-limiter.ts';
 
-/** The maximum number of over-limit sockets that a listener keeps on probation (see `ConnectionGate`). */
+/**
+ * The maximum number of sockets "on probation" per listener. Such a socket exceeds a connection limit, but
+ * stays open briefly in case it comes from another node (see `ConnectionGate`).
+ */
 export const PROBATION_SOCKETS_MAX = 64;
-/** The probation limit per IP address. It lets several nodes on one machine reconnect simultaneously. */
+/**
+ * The maximum number of over-limit sockets kept open per IP address until they identify themselves. It is
+ * large enough for several nodes on one machine to reconnect simultaneously.
+ */
 const PROBATION_SOCKETS_PER_ADDRESS_MAX = 16;
 
-/** A socket's entry in the connection counts. */
+/** A handle that tracks how one socket counts against the connection limits. */
 export interface Slot {
-  /** The limit that the socket exceeds. While this is set, the socket is on probation. */
+  /**
+   * The connection limit that the socket exceeds, if any. Such a socket is closed soon unless it identifies
+   * itself as a node.
+   */
   readonly exceeded: ConnectionLimit | undefined;
   /**
-   * Admits the socket as an inter-node connection, which ends any probation and exempts it from the
-   * per-address limit.
+   * Admits the socket as an inter-node connection, even if it exceeded a limit. The socket no longer counts
+   * against the per-address limit.
    */
   admitAsPeer(): void;
   /** Logs and counts the socket as refused. Repeated calls have no effect. */
   reportRefusal(): void;
-  /** Stops counting the socket. It may be called more than once. */
+  /** Removes the socket from the connection counts. Repeated calls have no effect. */
   release(): void;
 }
 
 export interface ConnectionGateOptions {
   readonly clock: Clock;
   readonly timers: Timers;
-  /** Shared by the listeners of a node, because the limits of an address apply to all of them together. */
+  /**
+   * The per-address connection counts. A node's listeners share them, because per-address limits apply across
+   * all listeners.
+   */
   readonly limiter: ConnectionLimiter;
   readonly limitsOf: (remote: string) => ConnectionLimits;
   /** The time that an over-limit socket has to identify itself as a node. With 0 it is closed immediately. */
@@ -56,7 +68,7 @@ interface Entry {
 export class ConnectionGate {
   readonly #options: ConnectionGateOptions;
   readonly #slots = new Map<string, Slot>();
-  /** Sockets on probation by IP address, oldest first. */
+  /** The over-limit sockets that may still identify themselves as nodes, keyed by IP address, oldest first. */
   readonly #onProbation = new Map<string, Set<Entry>>();
   #admitted = 0;
 
@@ -64,7 +76,7 @@ export class ConnectionGate {
     this.#options = options;
   }
 
-  /** Returns the slot of an open socket. */
+  /** Returns the connection-limit state of the open socket with the given remote address. */
   slotOf(remote: string): Slot | undefined {
     return this.#slots.get(remote);
   }

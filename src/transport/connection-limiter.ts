@@ -3,29 +3,29 @@ import { ANONYMOUS, type Principal, principalText, USER } from '../security/prin
 
 /** Limits on the number and rate of a server's connections, and on request sizes. */
 export interface ConnectionLimits {
-  /** Open connections of one listener. */
+  /** The maximum number of open connections per listener. */
   readonly connectionsMax: number;
-  /** Open connections from one IP address, on all listeners together. */
+  /** The maximum number of open connections from one IP address, across all listeners. */
   readonly connectionsPerAddressMax: number;
-  /** New connections per second. */
+  /** The maximum number of new connections per second. */
   readonly connectionRateMax: number;
-  /** New connections per second from one IP address. */
+  /** The maximum number of new connections per second from one IP address. */
   readonly connectionRatePerAddressMax: number;
-  /** Open connections per principal. */
+  /** The maximum number of open connections per principal. */
   readonly connectionsPerPrincipalMax: number;
-  /** Authentications per second per principal. */
+  /** The maximum number of authentications per second per principal. */
   readonly connectionRatePerPrincipalMax: number;
   /** The time allowed for authentication, on listeners that require it. */
   readonly loginTimeoutMs: number;
   /** The total bytes that a client may send before it authenticates. */
   readonly bytesBeforeLoginMax: number;
-  /** The size of one request. */
+  /** The maximum size of one request. */
   readonly requestBytesMax: number;
 }
 
 export type ConnectionLimit = keyof ConnectionLimits;
 
-/** When a tally has this many entries, those without open connections are evicted. */
+/** Once this many IP addresses or principals are tracked, those without open connections are evicted. */
 const NAMES_KEPT = 10_000;
 
 /** Tracks the count and rate of connections per key (an IP address or a principal). */

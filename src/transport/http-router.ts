@@ -5,7 +5,7 @@ export interface HttpCall extends Pick<HttpRequest, 'headers' | 'remote' | 'isEn
   /** The decoded path parameters. */
   readonly params: Readonly<Record<string, string>>;
   readonly query: URLSearchParams;
-  /** Empty unless the route has `bodyBytesMax`. */
+  /** The request body. It is empty unless the route sets `bodyBytesMax`. */
   readonly body: Uint8Array;
 }
 

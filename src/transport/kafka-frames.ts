@@ -162,7 +162,7 @@ function guessProtocol(start: Uint8Array): string | undefined {
   const text = String.fromCharCode(...start);
   if (/^(GET|POST|PUT|HEAD|OPTIONS|DELETE|PATCH|CONNECT) ?\/?/.test(text)) return 'HTTP (or a WebSocket)';
   if (text.startsWith('SSH-')) return 'SSH';
-  // RFC 8446 section 5.1: a handshake record, of a version 3.x.
+  // A TLS stream starts with record type 0x16 (handshake) and major version 3 (RFC 8446 section 5.1).
   if (start[0] === 0x16 && start[1] === 0x03) return 'TLS';
   return undefined;
 }

@@ -13,7 +13,7 @@ export interface KafkaNetworkOptions {
   readonly logger: Logger;
   /** Connections with no traffic for this long are closed. Defaults to 10 minutes, as in Kafka. */
   readonly idleTimeoutMs?: number;
-  /** The source of sockets; the operating system by default. */
+  /** Hooks that let tests control the sockets. By default, ordinary system sockets are used. */
   readonly sockets?: Sockets;
   /** Limits the total buffer memory of all connections. Unlimited by default. */
   readonly budget?: BufferBudget;

@@ -6,7 +6,7 @@
 import { Produce } from '../protocol/messages/produce.ts';
 import { ProtocolError } from '../protocol/protocol-error.ts';
 
-/** Room for tens of thousands of partitions. */
+/** The maximum size of a Produce request without its records, enough for tens of thousands of partitions. */
 const OUTLINE_BYTES_MAX = 256 * 1024;
 const FLEXIBLE_SINCE = 9;
 const TOPIC_IDS_SINCE = 13;
@@ -45,7 +45,10 @@ export class ProduceOutline {
     this.#isParsed ||= this.#parser.next().done === true;
   }
 
-  /** Returns the request without its records, after the frame's last byte. @throws ProtocolError */
+  /**
+   * Returns the request without its records. Call this method after pushing the frame's last byte.
+   * @throws ProtocolError if the request is incomplete
+   */
   finish(): Uint8Array {
     if (!this.#isParsed) throw new ProtocolError('the Produce request ends early');
     return Uint8Array.from(this.#kept);

@@ -17,7 +17,8 @@ export function originalOf(
   { remote, isEncrypted, subject }: OriginalCaller,
 ): Connection {
   return {
-    // The proxy's loopback address is not local to this node, so use the proxy's own address instead.
+    // A client on the proxying node's loopback interface is not local to this node, so report the proxying
+    // node's address instead.
     remote: isLoopback(remote.replace(/:\d+$/, '')) ? connection.remote : remote,
     // The connection counts as encrypted only if both hops use TLS.
     tls: isEncrypted && connection.tls ? { subject: subject ?? undefined } : undefined,
@@ -64,7 +65,7 @@ export function limitedProxy(
     try {
       if (sizes.awaitsAuthentication) watcher(parts);
     } catch (error) {
-      // The receiver of a malformed message reports it.
+      // Forward a malformed message anyway. The client or node that receives it reports the error.
       if (!(error instanceof ProtocolError)) throw error;
     }
   };

@@ -1,6 +1,9 @@
 import type { Metric } from '../platform/ports.ts';
 
-/** Declared in this layer so that both the schema registry and the server's metric list can import it. */
+/**
+ * The schema registry's metrics. They are declared in the transport layer so that both the registry and the
+ * server's metric list can import them.
+ */
 export const REGISTRY_METRICS = {
   rejections: {
     name: 'odradek_registry_rejections_total',

@@ -12,7 +12,7 @@ export interface RpcClientOptions extends RpcSessionOptions {
   /** The maximum number of requests awaiting a response. Further calls are queued. */
   readonly inFlightRequestsMax?: number;
   readonly queuedRequestsMax?: number;
-  /** Nothing is sent while the connection buffers more than this. */
+  /** The send buffer limit. Calls stay queued while the connection has more unsent bytes than this. */
   readonly bufferedBytesMax?: number;
   /** Called when a connection closes or fails to open. The next call reconnects. */
   readonly onClose?: (reason: CloseReason, wasOpen: boolean) => void;

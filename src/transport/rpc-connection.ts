@@ -50,11 +50,11 @@ export interface RpcConnectionOptions {
   /** The name of the listener that accepted the connection. */
   readonly listener: string;
   readonly wire: Wire;
-  /** The routes that are served on this wire, by API key. */
+  /** The APIs and handlers available in this connection's encoding, keyed by API key. */
   readonly routes: ReadonlyMap<number, Route>;
   /** The server's protocol version. */
   readonly catalogueVersion: number;
-  /** Undefined on client-only listeners. */
+  /** The rules for recognizing other nodes, or undefined on a client-only listener. */
   readonly peers: PeerRules | undefined;
   /**
    * The connection's entry in the connection counts. An over-limit connection is refused unless it comes from
@@ -70,7 +70,10 @@ export interface RpcConnectionOptions {
   readonly metrics: RpcMetrics;
   readonly logger: Logger;
   readonly scheduler: FairScheduler;
-  /** Starts serving this connection as that of a proxied client, and returns the new handlers. */
+  /**
+   * Called after a ProxyConnection request. Serves all later messages as coming from the proxied client, and
+   * returns the handlers for them.
+   */
   readonly takeOver: (original: OriginalCaller) => ConnectionHandlers;
   readonly onClose: () => void;
 }
@@ -78,7 +81,7 @@ export interface RpcConnectionOptions {
 interface QueuedRequest {
   readonly request: WireRequest;
   readonly bytes: number;
-  /** The time of arrival on the meter's clock. */
+  /** The time at which the request arrived, in seconds from `Meter.now`. */
   readonly receivedAt: number;
   /** The error to respond with, instead of calling the handler. */
   readonly rejection: KafkaError | undefined;
@@ -87,12 +90,12 @@ interface QueuedRequest {
 /** The encoded response, `nothing` if there is none (`acks=0`), or `close` if the connection must be closed. */
 type Outcome = Uint8Array[] | 'nothing' | 'close';
 
-/** A request that was started. */
+/** The state of a request from the start of its handler until its response is sent. */
 interface InFlightRequest {
   outcome: Outcome | undefined;
-  /** Undefined if the API is not supported. */
+  /** The metrics of the request's API, or undefined if the API is not supported. */
   metrics: ApiMetrics | undefined;
-  /** The time on the meter's clock at which the handler was done. */
+  /** The time at which the handler finished, in seconds from `Meter.now`. */
   handledAt: number;
   reservedBytes: number;
   onSent: (() => void) | undefined;

@@ -18,7 +18,7 @@ export class RpcError extends Error {
   readonly code: RpcErrorCode;
   /** True if the server may have executed the request. */
   readonly maybeExecuted: boolean;
-  /** The reason why the connection ended, for `disconnected`. */
+  /** The reason why the connection closed, if `code` is `disconnected`. */
   readonly reason: CloseReason | undefined;
 
   constructor(code: RpcErrorCode, message: string, maybeExecuted = false, reason?: CloseReason) {

@@ -47,7 +47,7 @@ export interface RpcServerOptions {
   readonly timers: Timers;
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
-  /** APIs that are newer than the server's protocol version are ignored. */
+  /** The APIs to serve and their handlers. APIs newer than the server's protocol version are ignored. */
   readonly routes: Iterable<Route>;
   /** The protocol version to use. Defaults to the newest. */
   readonly catalogueVersion?: number;
@@ -64,8 +64,8 @@ export interface RpcServerOptions {
   /** Whether a peer must authenticate as a node, in addition to using a node's client id. */
   readonly mustPeersAuthenticate?: boolean;
   /**
-   * The time that an over-limit peer has from connecting to its first request. At least two seconds are
-   * allowed.
+   * The time that another node has to send its first request if its connection exceeds a connection limit.
+   * Values below two seconds are raised to two seconds.
    */
   readonly peerHandshakeMs?: number;
   /** Maps the subject of a client certificate to a principal (mTLS). */
@@ -109,7 +109,10 @@ type Load = Pick<RpcConnection, 'listener' | 'waitingRequests' | 'inFlightReques
 /** The listener that other nodes connect to. */
 const NODE_LISTENER = 'ws';
 
-/** Headroom above `connectionsMax` for nodes and for sockets on probation. */
+/**
+ * Headroom above `connectionsMax` for other nodes and for sockets that may still identify themselves as
+ * nodes.
+ */
 const CONNECTIONS_EXTRA = 100 + PROBATION_SOCKETS_MAX;
 
 const PROBATION_MS_MIN = 2000;
@@ -132,7 +135,8 @@ const LIMITS = {
   loginTimeoutMs: 10_000,
   bytesBeforeLoginMax: 2 ** 20,
   inFlightRequestsMax: 64,
-  // Small enough that followers can quickly replicate one producer's in-flight data and stay in the ISR.
+  // This limit is small enough that followers can quickly replicate one producer's in-flight data and stay in
+  // the ISR.
   inFlightBytesMax: 16 * 2 ** 20,
   bufferedBytesMax: 16 * 2 ** 20,
 };
@@ -246,7 +250,10 @@ export class RpcServer {
     });
   }
 
-  /** Serves a connection. If it has no socket of its own, `socketSlot` is undefined and it is counted here. */
+  /**
+   * Serves requests on a connection. `socketSlot` is set if the socket was counted against the connection
+   * limits when it was accepted. Otherwise, as for a proxied client, this method counts the connection.
+   */
   #serve(
     connection: Connection,
     listenerState: ListenerState,

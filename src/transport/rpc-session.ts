@@ -24,7 +24,7 @@ export interface RpcSessionOptions {
   /** The clock for the SASL session lifetime. Set it if `clock` can be paused. */
   readonly authenticationClock?: Clock;
   readonly timers: Timers;
-  /** `ws://host:port` */
+  /** The server's URL, such as `ws://host:port`. */
   readonly url: string;
   readonly clientId: string | null;
   /** Declares to the server that this is a client, even if its client id looks like a node's. */
@@ -59,7 +59,7 @@ export interface SessionHandlers {
   /** Called when queued calls may have become sendable. */
   onReady(): void;
   onAuthenticationFailed(error: Error): void;
-  /** Called once, unless the client itself closes the session. */
+  /** Called once when the connection closes, unless the client itself closed the session. */
   onEnd(reason: CloseReason): void;
 }
 
@@ -69,8 +69,8 @@ export const CLIENT_SOFTWARE_NAME = 'odradek-client';
 /** The correlation id of ApiVersions, which serves as both handshake and liveness probe. */
 const HELLO_CORRELATION_ID = 0;
 /**
- * The number of silent intervals after which a connection is considered half-open. A liveness probe is sent
- * after the first.
+ * The number of consecutive liveness checks without received data after which a connection is considered
+ * half-open. The first such check sends a probe.
  */
 const SILENT_INTERVALS_MAX = 3;
 
@@ -98,15 +98,18 @@ export class RpcSession {
   #reauthenticateAtMs = Number.POSITIVE_INFINITY;
   /** The negotiated protocol version. The oldest is used until the ApiVersions response arrives. */
   #protocolVersion = OLDEST_PROTOCOL_VERSION;
-  /** Something was received since the last check. */
+  /** True if a message has arrived since the last liveness check. */
   #hasReceived = false;
-  /** The bytes that the connection buffered at the last check. */
+  /** The size of the send buffer at the last liveness check. */
   #bufferedBytes = 0;
   #silentIntervals = 0;
   #largestBytes = 0;
   #largestCorrelationId = HELLO_CORRELATION_ID;
 
-  /** Connects. @throws Error when the URL is not valid */
+  /**
+   * Opens the connection and sends ApiVersions.
+   * @throws Error if the URL is not valid
+   */
   constructor(options: RpcSessionOptions & typeof SESSION_DEFAULTS, handlers: SessionHandlers) {
     this.#options = options;
     this.#handlers = handlers;
@@ -146,7 +149,10 @@ export class RpcSession {
     return this.#largestCorrelationId;
   }
 
-  /** Encodes a request in the newest version that both ends know. @throws RpcError when there is none */
+  /**
+   * Encodes a request in the newest API version that both sides support.
+   * @throws RpcError if they have no version in common
+   */
   encode(api: AnyApi, correlationId: number, request: unknown): Uint8Array[] {
     const { url, clientId } = this.#options;
     const range = this.#served?.get(api.key);

@@ -3,8 +3,8 @@ import { closeText, reasonOfCode } from './close-reason.ts';
 import { concatenate, totalBytes } from './ws-fragments.ts';
 
 /**
- * The silence after which a waiting client sends a liveness probe. The browser API can neither send nor
- * observe WebSocket pings.
+ * How long a client waits for a response without receiving anything before it sends a liveness probe. The
+ * browser API can neither send nor observe WebSocket pings.
  */
 const SILENCE_MS_MAX = 3000;
 /** Browsers have no drain event, so `bufferedAmount` is polled at this interval. */
@@ -57,7 +57,7 @@ class WebSocketConnection implements Connection {
     ws.binaryType = 'arraybuffer';
     ws.addEventListener('open', () => this.#open());
     ws.addEventListener('message', ({ data }) => this.#receive(data));
-    // The `close` event that follows carries all available information.
+    // Ignore `error` events, since the `close` event that follows carries all available information.
     ws.addEventListener('error', () => {});
     ws.addEventListener('close', ({ code, reason }) => this.#closed(code, reason));
     const { connectTimeoutMs } = options;

@@ -27,7 +27,10 @@ export interface WireRequest {
   readonly apiVersion: number;
   readonly correlationId: number;
   readonly clientId: string | null;
-  /** @throws ProtocolError, MessageLimitError */
+  /**
+   * Decodes the request body.
+   * @throws ProtocolError, MessageLimitError
+   */
   decode(api: AnyApi, budget?: EntryBudget): unknown;
   /**
    * Encodes the response. Only msgpack uses the negotiated protocol version; Kafka's encoding uses

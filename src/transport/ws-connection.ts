@@ -15,7 +15,7 @@ import type { Heartbeat, MonitoredConnection } from './ws-heartbeat.ts';
 
 /** The minimum overhead of a client frame: a 2-byte header and a 4-byte mask. */
 const FRAME_HEADER_BYTES = 6;
-/** RFC 6455 section 7.4.1. */
+/** The WebSocket close code for a message that exceeds the size limit (RFC 6455 section 7.4.1). */
 const MESSAGE_TOO_BIG = 1009;
 
 /** A `Connection` over an incoming or outgoing WebSocket of the `ws` package. */
@@ -178,7 +178,10 @@ export class WsConnection implements Connection, MonitoredConnection {
     if (this.#ws.readyState === this.#ws.OPEN) this.#ws.ping();
   }
 
-  /** Counts bytes to detect progress within a large message, and frames for runtimes without byte counters. */
+  /**
+   * Returns a counter that grows whenever data arrives. It counts bytes, to detect progress within a large
+   * message, and frames, for runtimes whose sockets have no byte counters.
+   */
   receiveProgress(): number {
     return this.#receivedBytes() + this.#framesReceived;
   }
@@ -212,7 +215,8 @@ export class WsConnection implements Connection, MonitoredConnection {
     if (this.#closing) return;
     this.#messages += 1;
     this.#framesReceived += 1;
-    // This includes any later bytes in the same chunk, so the budget undercounts by at most one chunk.
+    // Treat all bytes read so far as parsed. They may include the start of the next message, so the buffer
+    // budget undercounts by at most one socket read.
     this.#wholeBytes = this.#receivedBytes();
     if (!isBinary) {
       this.#cause = {
@@ -293,7 +297,7 @@ export class LimitedWebSocket extends WebSocket {
 
   limitMessages(limit: MessageLimit): void {
     this.#limit = limit;
-    // To `ws`, 0 means no limit.
+    // Use a limit of at least 1, because the `ws` package treats 0 as unlimited.
     if (this._receiver) this._receiver._maxPayload = Math.max(1, limit.bytesMax);
   }
 

@@ -21,9 +21,9 @@ export const webSocketOptions = (messageBytesMax: number) => ({
 });
 
 export interface WsDialerOptions {
-  /** The source of sockets; the operating system by default. */
+  /** Hooks that let tests control the sockets. By default, ordinary system sockets are used. */
   readonly sockets?: Sockets;
-  /** Used only for pings. */
+  /** The timers that schedule WebSocket pings. */
   readonly timers?: Timers;
   /** The client certificate and trusted CAs for `wss:`. By default the system's CAs are trusted. */
   readonly identity?: { readonly pem: Pem } | undefined;

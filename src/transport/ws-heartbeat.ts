@@ -5,9 +5,9 @@ const PING_INTERVAL_MS = 2000;
 /** A connection to a node is considered half-open after this much silence. */
 const NODE_SILENCE_MS_MAX = 6000;
 /**
- * The silence limit for accepted connections. An application that blocks its event loop cannot respond to
- * pings. The limit exceeds a consumer's default session timeout, so the connection stays open and the server
- * can still detect that the process exits.
+ * An accepted connection is closed after this long without received data. The limit is generous because an
+ * application that blocks its event loop cannot respond to pings. It exceeds a consumer's default session
+ * timeout, so the connection stays open and the server can still detect that the process exits.
  */
 export const CALLER_SILENCE_MS_MAX = 60_000;
 /**

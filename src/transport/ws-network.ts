@@ -41,7 +41,7 @@ const LISTEN_BACKLOG = 1024;
 const IDLE_TIMEOUT_MS = 10 * 60 * 1000;
 /** The time that a caller has to send the body of a request. */
 const BODY_TIMEOUT_MS = 10_000;
-/** Requests that one connection may send ahead of their responses. Real clients hardly pipeline at all. */
+/** The maximum number of pipelined HTTP requests per connection. Real clients rarely pipeline at all. */
 const PIPELINED_REQUESTS_MAX = 100;
 const PREFLIGHT_MAX_AGE_S = 600;
 
@@ -220,7 +220,7 @@ class WsListener implements Listener {
     if (code === 'timeout') this.#logger.info({ remote, reason: message }, 'A connection timed out');
   }
 
-  /** Resolves to whether the connection stays open. */
+  /** Handles an HTTP request and sends the response. Resolves to true if the connection stays open. */
   async #serveHttp(request: IncomingMessage, response: ServerResponse): Promise<boolean> {
     try {
       const result = await this.#httpResponse(request);
@@ -287,7 +287,10 @@ interface Pipeline {
 class HttpPipelines {
   readonly #pipelines = new WeakMap<Socket, Pipeline>();
 
-  /** `serve` never rejects, and resolves to whether the connection stays open. */
+  /**
+   * Queues a request after the socket's earlier requests. `serve` must never reject, and resolves to true if
+   * the connection stays open.
+   */
   add(socket: Socket, serve: () => Promise<boolean>): void {
     const pipeline = this.#pipelines.get(socket) ?? { last: Promise.resolve(true), length: 0 };
     this.#pipelines.set(socket, pipeline);
