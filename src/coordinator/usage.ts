@@ -11,8 +11,8 @@ import { TRANSACTION_METRICS } from './transactions/metrics.ts';
 const { limitUsage } = COORDINATOR_METRICS;
 
 /**
- * Bounds metric cardinality: each series adds microseconds to a scrape and much more to the monitoring
- * system.
+ * The maximum number of empty groups that get per-group metrics. Each series adds microseconds to a scrape
+ * and costs the monitoring system much more.
  */
 const EMPTY_GROUPS_SAMPLED_MAX = 10_000;
 
@@ -52,7 +52,7 @@ export function sampleTransactions(
   );
 }
 
-/** Samples each principal's usage and returns the highest. */
+/** Reports how many groups or transactional ids each principal owns, and returns the highest count. */
 function sampleShares({ byOwner }: Shares, metric: Metric, sample: Sample): number {
   let largest = 0;
   for (const { owner, count } of byOwner.values()) {

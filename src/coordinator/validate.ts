@@ -20,8 +20,8 @@ export const STATIC_LEAVE_EPOCH = -2;
 
 export function checkGroupId(groupId: string, limits: GroupLimits): void {
   if (groupId === '') throw new KafkaError('INVALID_GROUP_ID', 'the group id is empty');
-  // This counts UTF-16 units, of which each takes at most three bytes in UTF-8. That is accurate enough for a
-  // limit.
+  // `length` counts UTF-16 code units, not bytes. Each unit needs at most three bytes in UTF-8, so the size
+  // of the group id is still bounded.
   if (groupId.length > limits.groupIdBytesMax)
     throw new LimitError(
       'INVALID_GROUP_ID',
@@ -31,9 +31,10 @@ export function checkGroupId(groupId: string, limits: GroupLimits): void {
 }
 
 /**
- * Checks the group limits and returns the CreateGroup record for a new group. At feature levels without that
- * record, it returns none, and the group's first record creates it implicitly.
- * @throws LimitError if the cluster or the owner has reached its group limit
+ * Checks the limits on the number of groups and returns the CreateGroup record for a new group. If the
+ * feature level predates CreateGroup, no record is returned, and the group's first record creates the group
+ * implicitly.
+ * @throws LimitError if the cluster or the creating principal has reached its group limit
  */
 export function admitGroup(
   { groups, groupShares, featureLevel }: MetadataImage,

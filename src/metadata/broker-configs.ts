@@ -11,7 +11,7 @@ export { ALL_BROKERS } from './sections/broker-configs.ts';
 export const COPY_RATE = 'follower.replication.throttled.rate';
 export const CLEANER_BACKOFF = 'log.cleaner.backoff.ms';
 export const CLEANER_RATE = 'log.cleaner.io.max.bytes.per.second';
-/** Set to `*` to keep new replicas off a broker (KIP-1066). */
+/** The broker config that keeps new replicas off a broker when it is set to `*` (KIP-1066). */
 const CORDONED = 'cordoned.log.dirs';
 
 interface BrokerConfigDefinition {
@@ -68,7 +68,10 @@ const decimal = (min: number, max: number, fallback: string, doc: string): Broke
     /^\d{1,20}(\.\d{0,20})?(e[+-]?\d{1,3})?$/i.test(value) && Number(value) >= min && Number(value) <= max,
 });
 
-/** Kafka's sizes of thread pools and buffers are accepted, so that scripts that tune a Kafka broker keep working. */
+/**
+ * The descriptions of Kafka's thread pool and buffer size configs. These configs have no effect, but are
+ * accepted so that scripts that tune a Kafka broker keep working.
+ */
 const NO_POOL = 'Has no effect: a node has no such thread pool.';
 const NO_BUFFER = 'Has no effect: the cleaner sizes its buffers itself.';
 

@@ -4,12 +4,12 @@ import { inOrder } from './in-order.ts';
 import type { PersistentMap } from './persistent-map.ts';
 
 export interface Delta<V> {
-  /** New and changed values, by ascending key. */
+  /** The values that were added or changed, sorted by their map keys. */
   readonly changed: readonly V[];
   readonly removed: readonly V[];
 }
 
-/** Compares two versions of the same image map. */
+/** Returns the differences between two versions of a map in the metadata image, such as `image.topics`. */
 export function deltaOf<K extends string | number, V>(
   before: PersistentMap<K, V>,
   after: PersistentMap<K, V>,

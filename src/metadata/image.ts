@@ -33,11 +33,11 @@ export {
 } from './sections/topics.ts';
 
 interface ImageFields extends MetadataState {
-  /** The index of the last entry that this image contains, or 0 when there is none. */
+  /** The index of the last metadata log entry applied to this image, or 0 if none has been applied. */
   readonly index: number;
 }
 
-/** A base class that exposes each section's state as properties of the image, such as `image.brokers`. */
+/** A base class that copies the metadata state onto the image as properties, such as `image.brokers`. */
 const WithFields = class {
   constructor(fields: ImageFields) {
     Object.assign(this, fields);
@@ -46,7 +46,10 @@ const WithFields = class {
   fields: ImageFields,
 ) => ImageFields;
 
-/** The state of the cluster after the entry `index`. */
+/**
+ * An immutable view of the cluster metadata after applying the metadata log up to and including entry
+ * `index`.
+ */
 export class MetadataImage extends WithFields {
   static readonly EMPTY = new MetadataImage(
     Object.assign({ index: 0 }, ...SECTIONS.map(({ empty }) => empty)),
@@ -97,7 +100,7 @@ export class MetadataImage extends WithFields {
     return index === this.index ? this : new MetadataImage({ ...this, index });
   }
 
-  /** Brokers by ascending id. */
+  /** Returns the registered brokers, sorted by id. */
   sortedBrokers(): BrokerImage[] {
     return inOrder(this.brokers).map(([, broker]) => broker);
   }
@@ -124,7 +127,7 @@ export class MetadataImage extends WithFields {
 
 type Apply = (state: MetadataState, record: MetadataRecord, entry: Entry) => Partial<MetadataState>;
 
-/** The sections' apply functions, by record type. */
+/** The functions that apply a metadata record to the image, keyed by record type. */
 const APPLY = applyByType();
 
 function applyByType(): ReadonlyMap<string, readonly Apply[]> {

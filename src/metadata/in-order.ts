@@ -1,7 +1,10 @@
 import { hash } from 'immutable';
 import type { PersistentMap } from './persistent-map.ts';
 
-/** The largest map that is sorted in one go, which takes about a millisecond. */
+/**
+ * The size of the largest map that `inStableOrder` sorts. Sorting this many entries takes about a
+ * millisecond.
+ */
 const SORTED_AT_ONCE_MAX = 1024;
 
 const byKey = <K extends string | number>([a]: [K, unknown], [b]: [K, unknown]): number => (a < b ? -1 : 1);
@@ -12,8 +15,9 @@ export function inOrder<K extends string | number, V>(map: PersistentMap<K, V>):
 }
 
 /**
- * Yields the entries in an order that depends on the keys alone, without sorting a large map, which would block
- * the event loop for seconds. A large map is a hash trie: only keys with equal hashes are in insertion order.
+ * Yields a map's entries in an order that depends only on the keys. Sorting a large map would block the event
+ * loop for seconds. A large map is a hash trie that already iterates in an order fixed by the key hashes, so
+ * only keys with equal hashes need sorting.
  */
 export function* inStableOrder<V>(map: PersistentMap<string, V>): Generator<[string, V]> {
   if (map.size <= SORTED_AT_ONCE_MAX) return yield* inOrder(map);

@@ -10,14 +10,17 @@ import { rejectionFor } from '../protocol/rejection.ts';
 
 interface LeadershipOptions<Term> {
   readonly timers: Timers;
-  /** The error that sends clients to the current leader. */
+  /** The error code returned while this node is not the leader. It makes clients look up the current leader. */
   readonly notLeaderError: 'NOT_CONTROLLER' | 'NOT_COORDINATOR';
   readonly tickMs: number;
   /** Runs the service's periodic work. */
   readonly onTick: (term: Term) => void;
   /** Receives errors thrown by `onTick`. The next tick is already scheduled. */
   readonly onTickError: (error: unknown) => void;
-  /** Releases the requests that still wait on a term. The term is no longer current when this runs. */
+  /**
+   * Called after this node's term as leader has ended, so that the service can release the term's pending
+   * requests.
+   */
   readonly onStop: (term: Term) => void;
 }
 

@@ -9,7 +9,7 @@ import { NO_LEADER, type PartitionImage, type TopicImage } from './sections/topi
 import { topicConfigOf } from './topic-config.ts';
 
 export const OFFSETS_TOPIC_NAME = '__consumer_offsets';
-/** The 16 bytes of the text `consumer_offsets`. */
+/** The fixed topic id of `__consumer_offsets`: the 16 bytes of the text `consumer_offsets`, in base64url. */
 export const OFFSETS_TOPIC_ID = 'Y29uc3VtZXJfb2Zmc2V0cw';
 
 const REPLICAS_SHOWN = 3;

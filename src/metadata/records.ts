@@ -8,16 +8,16 @@ import { RecordCodec } from './record-codec.ts';
 import type { RecordDeclarations, RecordIn } from './section.ts';
 import { SECTIONS, type SectionRecord } from './sections/index.ts';
 
-/** The first record of a snapshot. It belongs to no section, and changes nothing. */
+/** Declares the header record that starts every metadata snapshot. Applying the header changes no metadata. */
 const HEADER = {
   SnapshotHeader: { id: 15, fields: struct({ version: int16(), recordCount: int32() }) },
 };
 
-/** One record: its type and its fields. */
+/** A record in the metadata log or in a snapshot. Its `type` property determines its other fields. */
 export type MetadataRecord = SectionRecord | RecordIn<typeof HEADER>;
 export type RecordOf<K extends MetadataRecord['type']> = Extract<MetadataRecord, { type: K }>;
 
-/** Every type of record. */
+/** The declarations of all metadata record types, keyed by type name. */
 export const RECORDS: RecordDeclarations = Object.assign(
   {},
   HEADER,

@@ -15,7 +15,9 @@ export function allTopics(image: MetadataImage): TopicImage[] {
   return offsetsTopic ? [offsetsTopic, ...image.sortedTopics()] : image.sortedTopics();
 }
 
-/** The error when the topic does not exist: it depends on whether the request named it by id or by name. */
+/**
+ * Returns the error code for a missing topic, which depends on whether the request used a topic id or a name.
+ */
 export function unknownTopic(topicId: string): 'UNKNOWN_TOPIC_ID' | 'UNKNOWN_TOPIC_OR_PARTITION' {
   return topicId === ZERO_UUID ? 'UNKNOWN_TOPIC_OR_PARTITION' : 'UNKNOWN_TOPIC_ID';
 }

@@ -6,7 +6,7 @@
 
 import type { Infer, Schema } from '../protocol/schema.ts';
 
-/** A record type. New fields must be appended and marked with `sinceProtocol`. */
+/** Declares a metadata record type. New fields must be added at the end and marked with `sinceProtocol`. */
 interface RecordDeclaration {
   /** The type's id in the encoded record. Ids are never reused. */
   readonly id: number;
@@ -15,7 +15,7 @@ interface RecordDeclaration {
   readonly fields: Schema<object>;
 }
 
-/** Record declarations by type name. */
+/** The declarations of metadata record types, keyed by type name. */
 export type RecordDeclarations = Readonly<Record<string, RecordDeclaration>>;
 
 /** The read-only fields of one record type. */
@@ -42,10 +42,16 @@ export type RecordIn<R extends RecordDeclarations> = {
 type Apply<State, Record> = (state: State, record: Record, entry: Entry) => Partial<State>;
 
 export interface Section<State, Own extends RecordDeclarations, Others extends RecordDeclarations> {
-  /** The initial state. Each of its properties becomes a property of the image. */
+  /**
+   * The state of this part of the metadata in an empty cluster. Each property becomes a property of
+   * `MetadataImage`.
+   */
   readonly empty: State;
   readonly records: Own;
-  /** Records of other sections that change this one too. */
+  /**
+   * Record types that are declared elsewhere but also change this part of the metadata. For example,
+   * RemoveTopic also removes the committed offsets of groups.
+   */
   readonly otherRecords?: Others;
   readonly apply: {
     readonly [K in keyof (Own & Others)]: Apply<State, { readonly type: K } & FieldsOf<Own & Others, K>>;
@@ -57,7 +63,10 @@ export interface Section<State, Own extends RecordDeclarations, Others extends R
   readonly recordsOf: (state: State) => Iterable<RecordIn<Own>>;
 }
 
-/** Declares a section. The types of its state and records are inferred. */
+/**
+ * Declares one part of the cluster metadata, such as the topics. The function returns its argument, and
+ * exists only so that TypeScript infers the state and record types.
+ */
 export function section<
   State extends object,
   Own extends RecordDeclarations,

@@ -3,7 +3,10 @@
 import { type PersistentMap, persistentMap } from './persistent-map.ts';
 
 interface Share {
-  /** The interned principal name, so that a million ids do not each hold a copy. */
+  /**
+   * The principal's name. Its groups or transactional ids all reference this string instead of holding
+   * copies.
+   */
   readonly owner: string;
   readonly count: number;
 }
@@ -15,7 +18,10 @@ export interface Shares {
 
 export const NO_SHARES: Shares = { total: 0, byOwner: persistentMap() };
 
-/** Adds to the total, and to the share of the owner if there is one. `delta` may be negative. */
+/**
+ * Adds `delta`, which may be negative, to the total usage count and to the count of the principal `owner`, if
+ * any.
+ */
 export function addShare({ total, byOwner }: Shares, owner: string | null, delta: number): Shares {
   if (owner === null) return { total: total + delta, byOwner };
   const share = byOwner.get(owner) ?? { owner, count: 0 };
@@ -28,6 +34,6 @@ export function addShare({ total, byOwner }: Shares, owner: string | null, delta
 
 export const shareOf = ({ byOwner }: Shares, owner: string): number => byOwner.get(owner)?.count ?? 0;
 
-/** Returns the shared copy of an owner's name. */
+/** Returns the interned copy of a principal's name, so that equal names share one string in memory. */
 export const internedOwner = ({ byOwner }: Shares, owner: string | null): string | null =>
   owner === null ? null : (byOwner.get(owner)?.owner ?? owner);

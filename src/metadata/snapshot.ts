@@ -10,7 +10,7 @@ import { decodeRecords, encodeRecords, featureLevelIn, type MetadataRecord } fro
 import { SECTIONS } from './sections/index.ts';
 
 const SNAPSHOT_VERSION = 1;
-/** The number of records in a chunk, where each committed offset counts as one. */
+/** The number of records at which a snapshot chunk is full. Each committed offset counts as one record. */
 const CHUNK_RECORDS_MAX = 512;
 const LENGTH_BYTES = 4;
 const NOTHING = new Uint8Array(0);
@@ -64,8 +64,9 @@ function framed(records: readonly MetadataRecord[], level: number): Uint8Array[]
 }
 
 /**
- * Decodes the image from all bytes of a snapshot that was taken at `index`. It is built chunk by chunk, since all
- * records together would take more memory than the image itself. Throws `ProtocolError`.
+ * Decodes a complete snapshot, taken at log index `index`, into a metadata image. Records are applied one
+ * chunk at a time, because holding them all would need more memory than the image itself. Throws
+ * `ProtocolError`.
  */
 export function decodeSnapshot(bytes: Uint8Array, index: number): MetadataImage {
   const [head = NOTHING, ...chunks] = chunksOf(bytes);

@@ -2,22 +2,24 @@ interface ConfigCommon {
   readonly name: string;
   readonly default: string;
   readonly doc: string;
-  /** Kafka's name of the broker config that sets the default of all topics. */
+  /** The name of the Kafka broker config that sets the default for this topic config. */
   readonly brokerConfig?: string;
 }
 
 /** The valid values of a config. `type` determines how the string is parsed. */
 type ConfigValues =
   | { readonly type: 'long' | 'int' | 'double'; readonly min: number; readonly max: number | bigint }
-  /** One of a fixed set of values. */
+  /** A config whose value must be one of `values`. */
   | { readonly type: 'enum' | 'boolean' | 'int'; readonly values: readonly string[] }
-  /** A comma-separated list. `form` describes an item in messages and docs. */
+  /**
+   * A config whose value is a comma-separated list. `form` describes a valid item in error messages and docs.
+   */
   | { readonly type: 'list'; readonly item: RegExp; readonly form: string };
 
-/** One topic config. */
+/** The definition of a topic config: its name, default, description, type and valid values. */
 export type TopicConfigDefinition = ConfigCommon & ConfigValues;
 
-/** A definition without its name, which is its key in a table. */
+/** A topic config definition without the `name` field, for tables that are keyed by config name. */
 export type TopicConfigRow = Omit<ConfigCommon, 'name'> & ConfigValues;
 
 /** Java's `Long.MAX_VALUE`. Kafka's users write it for "no limit". */

@@ -17,7 +17,7 @@ import {
 /** The strategy for deriving the schema registry subject of a topic's keys or values. */
 export type SubjectStrategy = 'topic' | 'record' | 'topicRecord';
 
-/** The subject strategy for keys and for values. Undefined for a part that is not validated. */
+/** The subject name strategies used to validate record keys and values. Undefined disables that validation. */
 export type SchemaValidation = Readonly<Record<'key' | 'value', SubjectStrategy | undefined>>;
 
 /**
@@ -215,7 +215,10 @@ export const TOPIC_DEFAULTS: ReadonlyMap<string, TopicConfigDefinition> = new Ma
   ),
 );
 
-/** The typed configs of one topic, with defaults for those that it does not set. */
+/**
+ * A topic's effective configs as parsed values, with defaults for the configs that the topic does not
+ * override.
+ */
 export interface TopicConfig {
   readonly retentionMs: number;
   readonly retentionBytes: number;
@@ -234,7 +237,7 @@ export interface TopicConfig {
   readonly minCleanableDirtyRatio: number;
   readonly minCompactionLagMs: number;
   readonly maxCompactionLagMs: number;
-  /** Absent if neither keys nor values are validated. */
+  /** The topic's schema validation settings. The field is absent if neither keys nor values are validated. */
   readonly schemaValidation?: SchemaValidation;
 }
 
@@ -251,16 +254,19 @@ export const CONFIG_SOURCE = {
 export interface EffectiveTopicConfig {
   readonly definition: TopicConfigDefinition;
   readonly value: string;
-  /** `topic` when the topic sets the config itself, `dynamicDefault` when the cluster does. */
+  /** The origin of the value: a topic override, a dynamic cluster-wide default, or the built-in default. */
   readonly source: (typeof CONFIG_SOURCE)['topic' | 'dynamicDefault' | 'default'];
 }
 
-/** Configs by name. */
+/** A read-only lookup of config values by config name. */
 interface Configs {
   get(name: string): string | undefined;
 }
 
-/** Returns every config of a topic, including those that it does not set. `defaults` are those of the cluster. */
+/**
+ * Returns the effective value and source of every topic config, given a topic's overrides (`configs`) and the
+ * cluster-wide `defaults`.
+ */
 export function effectiveTopicConfigs(configs: Configs, defaults: Configs): EffectiveTopicConfig[] {
   return Array.from(TOPIC_CONFIGS.values(), (definition) => {
     const own = configs.get(definition.name);
@@ -283,7 +289,10 @@ export function topicConfigProblem(name: string, value: string | null): string |
   return problem && `the topic config ${name} must be ${problem}`;
 }
 
-/** Returns the "X, not Y" part of an error message if `value` is invalid. */
+/**
+ * Validates a config value. If it is invalid, returns the end of an error message, such as `true or false,
+ * not "yes"`.
+ */
 function valueProblem(definition: TopicConfigDefinition, value: string): string | undefined {
   const given = JSON.stringify(value);
   if ('values' in definition) {
@@ -307,7 +316,7 @@ function valueProblem(definition: TopicConfigDefinition, value: string): string 
   return `a ${isInteger ? 'whole ' : ''}number ${range}, not ${given}${suggestion}`;
 }
 
-/** Returns the typed configs of a topic, from those that it sets and the defaults of the cluster. */
+/** Parses a topic's effective configs from its overrides (`configs`) and the cluster-wide `defaults`. */
 export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig {
   const text = (name: TopicConfigName) => configs.get(name) ?? defaults?.get(name) ?? TABLE[name].default;
   const number = (name: TopicConfigName) => Number(text(name));

@@ -1,10 +1,10 @@
 /**
- * Finds idle transactional ids, both to expire them and to evict the oldest when a new id needs room.
- * Scanning or sorting a million ids at once would block the controller, so each pass runs in many short
- * steps.
+ * Finds idle transactional ids, both to expire them and to evict the least recently used when a new id would
+ * exceed a limit. Scanning or sorting a million ids at once would block the controller, so each scan runs in
+ * many short steps.
  *
- * Using an id only makes it more recent. The oldest ids found by a pass therefore remain the oldest, except
- * for those used since.
+ * The result of a scan stays valid: apart from ids that have been used since, the least recently used ids
+ * that it found are still the least recently used.
  */
 
 import type { MetadataImage } from '../../metadata/image.ts';
@@ -15,13 +15,19 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { LimitError } from '../limit-errors.ts';
 import type { TransactionLimits } from './limits.ts';
 
-/** The ids scanned per step. A step takes a few milliseconds, and its removals fit in one metadata log entry. */
+/**
+ * The number of transactional ids that one step of the scan for idle ids checks. A step takes a few
+ * milliseconds, and its removals fit in one metadata log entry.
+ */
 const IDS_PER_STEP = 5_000;
-/** The number of eviction candidates that a pass keeps, for the cluster and for each principal. */
+/**
+ * The number of least recently used transactional ids that a scan keeps as eviction candidates, for the
+ * cluster and for each principal.
+ */
 const CANDIDATES_MAX = 10_000;
 
 type Removal = RecordOf<'RemoveTransaction'>;
-/** A principal, or null for the whole cluster. */
+/** The scope of a limit on transactional ids: a principal's name, or null for the whole cluster. */
 type Scope = string | null;
 
 interface Pass {
@@ -32,7 +38,10 @@ interface Pass {
 export class IdleIds {
   readonly #limits: TransactionLimits;
   #pass: Pass | undefined;
-  /** The result of the last complete pass. */
+  /**
+   * The least recently used transactional ids found by the last complete scan, per principal and
+   * cluster-wide.
+   */
   #oldest: ReadonlyMap<Scope, EvictionCandidates> = new Map();
 
   constructor(limits: TransactionLimits) {
@@ -43,7 +52,10 @@ export class IdleIds {
     return this.#pass !== undefined;
   }
 
-  /** Continues the pass, or starts one. Returns the removals of the expired ids that this step came across. */
+  /**
+   * Scans the next batch of transactional ids, and returns the records that remove the expired ones among
+   * them.
+   */
   step(image: MetadataImage, wallMs: number): Removal[] {
     const expiredBeforeMs = wallMs - this.#limits.transactionalIdExpirationMs;
     return this.#scan(image)
@@ -52,9 +64,10 @@ export class IdleIds {
   }
 
   /**
-   * Returns the removals that make room for a new id; none while it fits. A principal at its own limit only
-   * evicts its own ids.
-   * @throws LimitError when open transactions leave no room; a retriable KafkaError until a pass finds the oldest ids
+   * Returns the records that evict idle transactional ids to make room for a new id, or an empty list if no
+   * limit is reached. A principal at its own limit evicts only its own ids.
+   * @throws LimitError if open transactions leave no room, or a retriable KafkaError while the scan for idle
+   * ids is still running
    */
   makeRoom(image: MetadataImage, transactionalId: string, owner: string | null): Removal[] {
     const { transactionalIdShares: all, openTransactionShares: open } = image;
@@ -70,7 +83,7 @@ export class IdleIds {
       const problem = `the cluster has reached its limit of ${transactionalIdsMax} transactional ids, and they have open transactions`;
       throw new LimitError('POLICY_VIOLATION', 'transactionalIdsMax', problem);
     }
-    // Evict only enough for this id, even if the limit was lowered far below the current count.
+    // Evict only enough ids to fit the new one, even if the limit was lowered far below the current count.
     const needed = Math.min(
       weight,
       Math.max(
@@ -81,14 +94,18 @@ export class IdleIds {
     const evict = () => this.#oldest.get(isOverShare ? owner : null)?.evict(image, needed);
     const known = evict();
     if (known) return known;
-    // No candidates are left, so scan now. One step completes a pass unless there are thousands of ids.
+    // No eviction candidates are left, so scan for idle ids now. One call completes the scan unless there are
+    // thousands of ids.
     this.#scan(image);
     const found = evict();
     if (found) return found;
     throw new KafkaError('COORDINATOR_LOAD_IN_PROGRESS', 'looking for the longest-idle transactional id');
   }
 
-  /** Takes one step of a pass. Returns the idle ids in it, as they were when the pass started. */
+  /**
+   * Scans the next batch of transactional ids, starting a new scan if none is running. Returns the ids in the
+   * batch that were idle when the scan started.
+   */
   #scan(image: MetadataImage): TransactionImage[] {
     this.#pass ??= { remaining: image.transactions.values(), oldest: new Map() };
     const { remaining, oldest } = this.#pass;
@@ -116,7 +133,7 @@ export class IdleIds {
 
 /** A bounded collection of the least recently used transactional ids. */
 class EvictionCandidates {
-  /** When sorted, the least recently used id is last. */
+  /** The transactional ids that may be evicted. After sorting, the least recently used id is last. */
   #candidates: TransactionImage[] = [];
   #isSorted = true;
   #changedMsMax = Number.POSITIVE_INFINITY;
@@ -130,7 +147,10 @@ class EvictionCandidates {
     this.#changedMsMax = this.#candidates[0]?.changedMs ?? this.#changedMsMax;
   }
 
-  /** Returns the removals of the oldest ids that add up to `weight`; undefined when too few are left. */
+  /**
+   * Returns the records that remove the least recently used ids, enough to free `weight` units of the limit
+   * on transactional ids (see `weightOf`). Returns undefined if too few candidates are left.
+   */
   evict(image: MetadataImage, weight: number): Removal[] | undefined {
     const candidates = this.#sorted();
     const removals: Removal[] = [];

@@ -22,7 +22,7 @@ export interface TransactionLimits {
   /** The maximum number of transactional ids that one principal may create. */
   readonly transactionalIdsPerPrincipalMax: number;
   readonly transactionalIdLengthMax: number;
-  /** The maximum number of ids in a ListTransactions response, which is encoded without yielding. */
+  /** The maximum number of ids in a ListTransactions response. Encoding the response blocks the event loop. */
   readonly transactionsListedMax: number;
 }
 

@@ -18,7 +18,7 @@ export type WriteTxnMarkersResponse = ResponseOf<typeof WriteTxnMarkers>;
 /** The number of coordinator epochs reserved for each Raft term. */
 const EPOCHS_PER_TERM = 4096;
 
-/** Partitions of one leader that lack the marker of a transaction. */
+/** The partitions led by one broker that still need a transaction's commit or abort marker. */
 interface MarkerBatch {
   readonly transaction: TransactionImage;
   readonly keys: PartitionKey[];

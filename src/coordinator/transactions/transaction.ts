@@ -25,7 +25,7 @@ export const producerOf = ({ producerId, producerEpoch }: Producer): Producer =>
 export const isSame = (a: Producer, b: Producer | null): boolean =>
   a.producerId === b?.producerId && a.producerEpoch === b.producerEpoch;
 
-/** True when the outcome is decided, but some partitions still lack its marker. */
+/** True if the transaction is being committed or aborted, but some of its markers are not yet written. */
 export const isPrepared = ({ state }: TransactionImage): boolean =>
   state === 'PrepareCommit' || state === 'PrepareAbort';
 
@@ -44,7 +44,9 @@ export const changed = (
   wallMs: number,
 ): RecordOf<'Transaction'> => ({ type: 'Transaction', ...transaction, ...changes, changedMs: wallMs });
 
-/** The highest epoch issued to a producer. The last int16 value is reserved for fencing it. */
+/**
+ * The highest epoch issued to a producer. Epoch 32767 is reserved for fencing a producer that has reached it.
+ */
 const EPOCH_MAX = 32_766;
 
 /**

@@ -9,9 +9,9 @@ const fields = struct({
   resourceType: int8(),
   resourceName: string(),
   patternType: int8(),
-  /** For example `User:alice`. `User:*` matches all users. */
+  /** The principal that the ACL applies to, such as `User:alice`. `User:*` matches all users. */
   principal: string(),
-  /** An IP address, or `*`. */
+  /** The client IP address that the ACL applies to, or `*` for all hosts. */
   host: string(),
   operation: int8(),
   permissionType: int8(),

@@ -11,11 +11,11 @@ export const ALL_BROKERS = -1;
 
 /** Dynamic broker configs. They are kept when a broker registers again. */
 export const brokerConfigs = section({
-  /** By broker id (or `ALL_BROKERS`), then by name. */
+  /** The dynamic config values, keyed by broker id (or `ALL_BROKERS`) and then by config name. */
   empty: { brokerConfigs: persistentMap() as PersistentMap<number, PersistentMap<string, string>> },
 
   records: {
-    /** A null value resets the config to its default. */
+    /** Sets one dynamic broker config. A null value resets the config to its default. */
     BrokerConfig: {
       id: 24,
       since: FEATURE_LEVEL.brokerConfigs,

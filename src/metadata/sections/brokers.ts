@@ -1,4 +1,4 @@
-/** The registered brokers, alive or fenced. */
+/** The part of the cluster metadata that holds the registered brokers, including fenced ones. */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { array, bool, int32, int64, string, struct, uuid } from '../../protocol/schema.ts';
@@ -16,7 +16,10 @@ const records = {
       listeners: array(struct({ name: string(), host: string(), port: int32() })),
       rack: string().nullable(),
       cleanShutdown: bool(),
-      /** In the log this is -1, and the epoch is the index of the entry. Snapshots store the actual epoch. */
+      /**
+       * The broker epoch, which is the index of the log entry that registered the broker. Records in the log
+       * store -1 here, and snapshots store the actual epoch.
+       */
       brokerEpoch: int64().default(-1),
     }),
   },
@@ -49,7 +52,7 @@ const records = {
     fields: struct({
       brokerId: int32(),
       brokerEpoch: int64(),
-      /** The machine's name within the rack, or null if the broker has a machine to itself. */
+      /** The name of the broker's machine within its rack, or null if the broker does not share a machine. */
       machine: string().nullable(),
     }),
   },
@@ -61,7 +64,7 @@ export interface BrokerImage
   extends Omit<FieldsOf<typeof records, 'RegisterBroker'>, Key>,
     Omit<FieldsOf<typeof records, 'BrokerChange'>, Key> {
   readonly id: number;
-  /** The index of the entry that registered this incarnation. */
+  /** The broker epoch: the index of the metadata log entry that registered the broker's current process. */
   readonly epoch: number;
   /** The replicas that this broker reports as corrupt (compare KIP-858). Usually empty. */
   readonly offlineReplicas: FieldsOf<typeof records, 'OfflineReplicas'>['replicas'];

@@ -10,7 +10,7 @@ export interface QuotaEntityPart {
   readonly entityName: string | null;
 }
 
-/** An entity, such as a user together with a client id, and its quotas by their keys. */
+/** The quotas of one entity, such as a user and client id pair. `values` is keyed by quota name. */
 export interface ClientQuotaImage {
   readonly entity: readonly QuotaEntityPart[];
   readonly values: PersistentMap<string, number>;
@@ -22,7 +22,7 @@ export const quotaEntityKey = (entity: readonly QuotaEntityPart[]): string =>
 
 /** The quotas of clients (KIP-13, KIP-124). */
 export const clientQuotas = section({
-  /** Keyed by `quotaEntityKey`. */
+  /** The quotas of each entity (user, client id or IP address), keyed by `quotaEntityKey(entity)`. */
   empty: { clientQuotas: persistentMap() as PersistentMap<string, ClientQuotaImage> },
 
   records: {

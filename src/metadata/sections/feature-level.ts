@@ -6,7 +6,7 @@ import { recordConflict, section } from '../section.ts';
  * The cluster's feature level: the newest protocol version that every node can read, and that may be written.
  */
 export const featureLevel = section({
-  /** The level starts at the oldest protocol version and never decreases. */
+  /** The feature level starts at the oldest protocol version and never decreases. */
   empty: { featureLevel: OLDEST_PROTOCOL_VERSION },
 
   records: { CatalogueLevel: { id: 16, since: 3, fields: struct({ level: int16() }) } },
@@ -18,7 +18,7 @@ export const featureLevel = section({
     },
   },
 
-  /** The oldest level is implicit and needs no snapshot record. */
+  /** A snapshot stores the feature level only if it is above the oldest level, which is the default. */
   recordsOf: ({ featureLevel: level }) =>
     level > OLDEST_PROTOCOL_VERSION ? [{ type: 'CatalogueLevel', level }] : [],
 });

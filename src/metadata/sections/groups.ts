@@ -16,7 +16,10 @@ import { addShare, internedOwner, NO_SHARES, type Shares } from '../shares.ts';
 import { featureLevel } from './feature-level.ts';
 import { topics } from './topics.ts';
 
-/** `offsets.topic.num.partitions`: tools compute the partition of a group from Kafka's default. */
+/**
+ * The partition count of `__consumer_offsets`. It equals Kafka's default for `offsets.topic.num.partitions`,
+ * because tools assume that default when they compute a group's partition.
+ */
 const OFFSETS_PARTITIONS = 50;
 const COMMITS_PER_RECORD_MAX = 512;
 
@@ -41,11 +44,11 @@ const records = {
       groupEpoch: int32(),
       assignmentEpoch: int32(),
       assignorName: string(),
-      /** The time (wall clock) when the last member left; -1 while there are members, or never were any. */
+      /** The wall-clock time at which the last member left, or -1 if the group has members or never had any. */
       emptySinceMs: int64().default(-1),
       /**
-       * Set for a classic group. Its generation is stored as `assignmentEpoch`, and a higher `groupEpoch`
-       * means that the members must rejoin.
+       * The protocol and leader of a classic group, or null for other groups. A classic group's generation is
+       * stored as `assignmentEpoch`, and a higher `groupEpoch` means that the members must rejoin.
        */
       classic: struct({
         protocolType: string(),
@@ -75,7 +78,7 @@ const records = {
       serverAssignor: string().nullable(),
       /** The member's session timeout. -1 means the default for Odradek's client, `groupSessionTimeoutMs`. */
       sessionTimeoutMs: int32().default(-1).sinceProtocol(FEATURE_LEVEL.classicGroups),
-      /** Set if the member uses the classic protocol. */
+      /** The member's classic-protocol state, or null if the member does not use the classic protocol. */
       classic: struct({
         protocols: array(struct({ name: string(), metadata: bytes() })),
         /** The assignment from the group leader. Used only in classic groups. */
@@ -83,11 +86,11 @@ const records = {
       })
         .nullable()
         .sinceProtocol(FEATURE_LEVEL.classicGroups),
-      /** An RE2 pattern that matches additional topic names. */
+      /** An RE2 pattern for the topics that the member subscribes to in addition to `subscribedTopicNames`. */
       subscribedTopicRegex: string().nullable().sinceProtocol(FEATURE_LEVEL.patternSubscriptions),
       /**
-       * The principal whose ACLs filter the pattern's matches, such as `User:alice`. Null without
-       * authorization.
+       * The member's principal, such as `User:alice`, or null if authorization is disabled. A pattern
+       * subscription matches only the topics that this principal may describe.
        */
       principal: string()
         .nullable()
@@ -142,10 +145,13 @@ const records = {
 
 type Commit = FieldsOf<typeof records, 'GroupOffsets'>['commits'][number];
 type LoggedCommit = FieldsOf<typeof records, 'LoggedGroupOffsets'>['commits'][number];
-/** `logOffset` is -1 until the feature level supports `__consumer_offsets`. */
+/**
+ * A group's committed offset for one partition. `logOffset` is the commit's position in `__consumer_offsets`,
+ * or -1 until the feature level supports that topic.
+ */
 export type CommittedOffset = Omit<LoggedCommit, 'topicId' | 'partition'>;
 
-/** Partitions by topic, as groups assign them. */
+/** A list of topic ids, each with its partition numbers, as used in the assignments of group members. */
 export type TopicPartitions = FieldsOf<typeof records, 'GroupTarget'>['partitions'];
 
 export type StreamsTopology = NonNullable<FieldsOf<typeof records, 'GroupTopology'>['topology']>;
@@ -157,17 +163,17 @@ export type GroupKind = 'classic' | 'consumer' | 'streams';
 
 export interface GroupImage extends Omit<FieldsOf<typeof records, 'Group'>, 'groupId'> {
   readonly id: string;
-  /** Derived from the other fields by `withKind`, and not stored. */
+  /** The group's protocol: classic, consumer or streams. It is not stored, but derived by `withKind`. */
   readonly kind: GroupKind;
   /** The principal that created the group; null if it counts against no principal's limit. */
   readonly owner: string | null;
-  /** Set for a streams group. */
+  /** The Kafka Streams topology of a streams group, or null for other groups. */
   readonly topology: StreamsTopology | null;
-  /** By member id. */
+  /** The members of the group, keyed by member id. */
   readonly members: PersistentMap<string, GroupMemberImage>;
   /** The target assignment, by member id. */
   readonly targets: PersistentMap<string, TopicPartitions>;
-  /** By topic id, then partition. */
+  /** The group's committed offsets, keyed by topic id and then by partition number. */
   readonly offsets: PersistentMap<string, PersistentMap<number, CommittedOffset>>;
   /** Offsets that take effect when their transaction commits, by transactional id. */
   readonly pendingOffsets: PersistentMap<string, GroupImage['offsets']>;
@@ -177,7 +183,7 @@ type Groups = PersistentMap<string, GroupImage>;
 type Offsets = GroupImage['offsets'];
 
 export interface GroupsState {
-  /** By group id. */
+  /** All groups in the cluster, keyed by group id. */
   readonly groups: Groups;
   /**
    * The groups with committed or pending offsets for each topic id, so that deleting a topic need not scan
@@ -324,8 +330,8 @@ function replaceGroup(
   const { id } = before;
   const groups = after ? state.groups.set(id, after) : state.groups.delete(id);
   let { groupIdsByTopic } = state;
-  // No record both adds and removes topics, so an unchanged topic count means that the index is still
-  // correct.
+  // No record both adds and removes topics in a group's offsets, so an unchanged topic count means that
+  // `groupIdsByTopic` is still correct.
   if (after?.offsets.size === before.offsets.size && after.pendingOffsets === before.pendingOffsets)
     return { groups, groupIdsByTopic };
   const [had, has] = [topicIdsOf(before), topicIdsOf(after)];
@@ -415,7 +421,7 @@ function withoutPending(
   return { ...state, groups: state.groups.set(groupId, { ...group, pendingOffsets }) };
 }
 
-/** Adds commits. The newest one of each partition wins. */
+/** Applies offset commits to a group's committed offsets. The last commit for each partition wins. */
 function withCommits<C extends Commit>(
   before: Offsets,
   commits: readonly C[],

@@ -10,7 +10,7 @@ import { scramCredentials } from './scram-credentials.ts';
 import { topics } from './topics.ts';
 import { transactions } from './transactions.ts';
 
-/** All metadata sections, in snapshot order. */
+/** The parts that make up the cluster metadata, in the order in which they are written to a snapshot. */
 export const SECTIONS = [
   featureLevel,
   brokers,
@@ -32,7 +32,7 @@ type Intersection<T> = (T extends unknown ? (each: T) => void : never) extends (
   ? All
   : never;
 
-/** Any record of any section. */
+/** The union of all record types in the metadata log. */
 export type SectionRecord = RecordOfEach<AnySection>;
-/** The state of all sections together. */
+/** The complete cluster metadata: the combined state of the brokers, topics, groups and all other `SECTIONS`. */
 export type MetadataState = Readonly<Intersection<AnySection['empty']>>;

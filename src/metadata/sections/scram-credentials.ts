@@ -18,7 +18,7 @@ const records = {
 
 type ScramCredentialImage = FieldsOf<typeof records, 'ScramCredential'>;
 
-/** The key of a credential in the image. */
+/** Returns the key under which a SCRAM credential is stored in `image.scramCredentials`. */
 export const credentialKey = ({ user, mechanism }: { readonly user: string; readonly mechanism: number }) =>
   `${mechanism} ${user}`;
 

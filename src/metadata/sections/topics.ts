@@ -1,4 +1,4 @@
-/** The topics with their partitions and configs. */
+/** The part of the cluster metadata that holds the topics, with their partitions and configs. */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { array, int32, string, struct, uuid } from '../../protocol/schema.ts';
@@ -8,7 +8,7 @@ import { type FieldsOf, recordConflict, section } from '../section.ts';
 import { TOPIC_DEFAULTS, type TopicConfig, topicConfigOf } from '../topic-config.ts';
 import { ALL_BROKERS, brokerConfigs } from './broker-configs.ts';
 
-/** The `leader` of a partition while it has none. */
+/** The value of a partition's `leader` field while the partition has no leader. */
 export const NO_LEADER = -1;
 
 const records = {
@@ -40,7 +40,7 @@ const records = {
         .sinceProtocol(FEATURE_LEVEL.reassignment),
     }),
   },
-  /** A null value resets the config to its default. */
+  /** Sets one topic config. A null value resets the config to its default. */
   Config: { id: 6, fields: struct({ topicId: uuid(), name: string(), value: string().nullable() }) },
 };
 
@@ -48,11 +48,11 @@ export type PartitionImage = FieldsOf<typeof records, 'Partition'>;
 
 export interface TopicImage extends Omit<FieldsOf<typeof records, 'Topic'>, 'topicId'> {
   readonly id: string;
-  /** Indexed by partition number, without gaps. */
+  /** The topic's partitions, indexed by partition number. The array has no gaps. */
   readonly partitions: readonly PartitionImage[];
   /** The topic's config overrides. */
   readonly configs: PersistentMap<string, string>;
-  /** All configs of the topic, typed, with the cluster's defaults for those that it does not set. */
+  /** The topic's effective configs as parsed values: its overrides applied on top of the cluster's defaults. */
   readonly config: TopicConfig;
 }
 
@@ -60,9 +60,9 @@ type Topics = PersistentMap<string, TopicImage>;
 
 export const topics = section({
   empty: {
-    /** By id. */
+    /** The topics, keyed by topic id. */
     topics: persistentMap() as Topics,
-    /** Topic ids by name. */
+    /** The id of each topic, keyed by topic name. */
     topicIds: persistentMap<string, string>(),
     /** Cluster-wide defaults for topic configs, keyed by topic config name. */
     topicDefaults: persistentMap<string, string>(),

@@ -25,7 +25,10 @@ const STATES = [
 ] as const;
 type TransactionState = (typeof STATES)[number];
 
-/** An id counts towards the limits once per this many characters, so that the limits also bound memory use. */
+/**
+ * For the limits on the number of transactional ids, a long id counts once for every 128 characters, rounded
+ * up. The limits therefore also bound memory use.
+ */
 const CHARACTERS_PER_WEIGHT = 128;
 
 const producer = { producerId: int64(), producerEpoch: int16() };
@@ -45,14 +48,20 @@ const records = {
       previous: struct(producer).nullable(),
       timeoutMs: int32(),
       state: string(),
-      /** The wall-clock time at which the first partition or group was added, or -1 before that. */
+      /**
+       * The wall-clock time at which the transaction got its first partition or group, or -1 if it has not
+       * started.
+       */
       startedMs: int64().default(-1),
       changedMs: int64(),
       /** The partitions that have records of the transaction, or still lack its marker. */
       partitions: array(struct({ topicId: uuid(), partitions: array(int32()) })),
       /** The groups with offsets that the transaction will commit. */
       groupIds: array(string()),
-      /** 2 if the last commit or abort bumped the producer epoch (KIP-890), otherwise 0. */
+      /**
+       * The transaction version: 2 if the last commit or abort bumped the producer epoch (KIP-890), otherwise
+       * 0.
+       */
       transactionVersion: int8(),
       /** The producer id and epoch to write in the markers. Null once all markers are written. */
       marker: struct(producer).nullable(),
@@ -73,9 +82,12 @@ export interface TransactionImage extends Required<Omit<TransactionFields, 'stat
   readonly state: TransactionState;
 }
 
-/** All other fields are derived from `transactions`, so that periodic work need not scan a million idle ids. */
+/**
+ * The metadata of all transactional ids. The fields other than `transactions` are indexes and counts derived
+ * from it, so that periodic work need not scan a million idle ids.
+ */
 export interface TransactionsState {
-  /** By transactional id. */
+  /** The producer and transaction state, keyed by transactional id. */
   readonly transactions: PersistentMap<string, TransactionImage>;
   /** Transactions that are ongoing or still have markers to write. */
   readonly openTransactions: PersistentMap<string, TransactionImage>;
@@ -87,7 +99,10 @@ export interface TransactionsState {
 export const isOpen = ({ state }: { readonly state: string }): boolean =>
   state === 'Ongoing' || state === 'PrepareCommit' || state === 'PrepareAbort';
 
-/** Returns how many ids a transactional id counts as towards the limits. */
+/**
+ * Returns how much a transactional id counts towards the limits on the number of ids. A long id counts as
+ * several.
+ */
 export const weightOf = (transactionalId: string): number =>
   Math.ceil(transactionalId.length / CHARACTERS_PER_WEIGHT);
 
@@ -125,8 +140,8 @@ export const transactions = section({
 const NONE: readonly never[] = [];
 
 /**
- * Builds the in-memory state with shared strings and empty arrays, which almost halves the size of an idle
- * id.
+ * Converts a Transaction record to its in-memory form. Sharing strings and empty arrays almost halves the
+ * memory used by an idle transactional id.
  */
 function imageOf(
   { transactions, transactionalIdShares }: TransactionsState,
@@ -151,7 +166,7 @@ function imageOf(
   };
 }
 
-/** Sets or removes a transactional id, and updates all that is derived from it. */
+/** Sets or removes the state of a transactional id, and updates the derived indexes and counts. */
 function replace(
   state: TransactionsState,
   transactionalId: string,
