@@ -46,7 +46,10 @@ export class Watch implements FollowerFetch {
   readonly topicId: string;
   readonly partition: Partition;
   entry: FetchEntry;
-  /** `quiet`: waiting for records. `due`: included in the next response. `spent`: waiting for a new position. */
+  /**
+   * The partition's state in the fetch session: waiting for records (`quiet`), to be included in the next
+   * response (`due`), or waiting for the follower to send a new position (`spent`).
+   */
   state: 'quiet' | 'due' | 'spent' = 'spent';
   readonly #session: FollowerSession;
   #led: PartitionLeader | undefined;
@@ -111,8 +114,8 @@ export class FollowerSession {
   }
 
   /**
-   * The partitions for the next response: those requested or woken since the last one. Partitions that did
-   * not fit into the last response come first, so that none starves.
+   * The partitions to include in the next response: those that were requested or have changed since the last
+   * response. Partitions that did not fit into the last response come first, so that none starves.
    */
   get due(): readonly Watch[] {
     return this.#due.filter(isDue);
@@ -138,7 +141,7 @@ export class FollowerSession {
     } else if (watch.isEpochOver) this.forget(watch.partition);
   }
 
-  /** Updates the watches after a response was sent to the follower. */
+  /** Updates the state of each partition in the fetch session after a response was sent to the follower. */
   onResponseSent(read: readonly object[], responses: readonly FetchedPartition[]): void {
     let batches = 0;
     let bytes = 0;

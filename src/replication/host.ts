@@ -20,7 +20,7 @@ export interface PartitionHost extends FollowerHost {
   rackOf(brokerId: number): string | null;
   /** Checks with the controller whether this broker is still the partition's leader in that epoch. */
   isLeader(partition: PartitionId, leaderEpoch: number): Promise<boolean>;
-  /** Called when the partition's leader core has an ISR change to send. */
+  /** Called when a partition that this broker leads has an ISR change to send to the controller. */
   isrChangeDue(partition: ChangingPartition): void;
   startFollowing(followed: PartitionFollower): void;
   stopFollowing(followed: PartitionFollower): void;

@@ -112,7 +112,10 @@ export class IsrState {
     return pending !== undefined && !pending.inFlight && nowMs >= pending.retryAtMs;
   }
 
-  /** The attempt to send now, if one is due. At most one is in flight; its outcome goes to `settle`. */
+  /**
+   * Returns the ISR proposal to send to the controller now, if one is due. At most one proposal is in flight,
+   * and its outcome must be passed to `settle`.
+   */
   takeProposal(nowMs: number): IsrProposal | undefined {
     const pending = this.#pending;
     if (!pending || !this.hasDueProposal(nowMs)) return undefined;
@@ -140,8 +143,8 @@ export class IsrState {
       this.#commit(outcome.isr, outcome.partitionEpoch);
       return 'committed';
     }
-    // After any other error the ISR may have changed, because an earlier attempt may have succeeded and lost
-    // its response.
+    // An error that is not in `REJECTIONS` leaves the ISR uncertain, because an earlier attempt may have
+    // succeeded and lost its response.
     if (!REJECTIONS.has(outcome.errorCode)) return this.#retry(pending, nowMs);
     if (pending.uncertain && pending.added.length > 0) {
       // A delayed expansion request could still be accepted. Proposing the committed ISR again bumps the

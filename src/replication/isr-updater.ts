@@ -12,12 +12,15 @@ import type { AlterOutcome } from './isr-state.ts';
 import type { LeaderProposal, PartitionLeaderCore } from './partition-leader-core.ts';
 import type { PartitionId } from './types.ts';
 
-/** A partition with a change to send. */
+/** A partition that has an ISR change to send to the controller. */
 export interface ChangingPartition {
   readonly topicId: string;
   readonly partition: number;
   readonly core: PartitionLeaderCore;
-  /** Applies the core's decisions after it has handled the outcome. */
+  /**
+   * Applies the leader's new state, such as a higher high watermark, after `core` has handled the
+   * AlterPartition outcome.
+   */
   afterStep(): void;
 }
 
@@ -126,7 +129,10 @@ export class IsrUpdater {
   }
 }
 
-/** The outcome is `unknown` if the request failed as a whole or the response omits this partition. */
+/**
+ * Returns one partition's result from an AlterPartition response, or `unknown` if the whole request failed or
+ * the response omits the partition.
+ */
 function outcomeFor(
   response: AlterPartitionResponse | undefined,
   { topicId, partition }: ChangingPartition,

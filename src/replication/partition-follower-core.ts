@@ -24,7 +24,7 @@ export interface FetchPosition {
 }
 
 export type FollowerAction =
-  /** The fetch or its leader epoch is out of date. */
+  /** Ignore the response, because the fetch position or its leader epoch is out of date. */
   | { readonly kind: 'drop' }
   /** The logs diverge: truncate, then fetch again. The response's high watermark is ignored. */
   | { readonly kind: 'truncate'; readonly offset: number }
@@ -38,7 +38,10 @@ export type FollowerAction =
       readonly epochBefore: number;
       readonly producerSnapshot: Uint8Array | undefined;
     }
-  /** Append the records, if any, then apply the result of `progressAfterAppend`. */
+  /**
+   * Append the fetched records, if any, then advance the high watermark and log start offset
+   * (`progressAfterAppend`).
+   */
   | { readonly kind: 'append'; readonly records: readonly Uint8Array[] }
   /** Retry the fetch after a backoff. */
   | { readonly kind: 'backOff'; readonly errorCode: number };
@@ -98,9 +101,9 @@ export class PartitionFollowerCore {
   }
 
   /**
-   * A reset deletes the local log, so it is allowed only if that log is empty or ends at or before the
-   * leader's log start. A log that extends past the leader's end is handled through the diverging epoch
-   * instead.
+   * Handles `OFFSET_OUT_OF_RANGE` from the leader. Resetting deletes the local log, so it is allowed only if
+   * that log is empty or ends at or before the leader's log start. A log that extends past the leader's end
+   * is handled through the diverging epoch instead.
    */
   #onOutOfRange(response: FetchedPartition): FollowerAction {
     const { logStartOffset, logEndOffset } = this.#log;

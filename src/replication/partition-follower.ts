@@ -67,7 +67,10 @@ export class PartitionFollower {
   #failures = 0;
   #isOver = false;
   #isCopying: boolean;
-  /** True once the replica has caught up. It is then exempt from the limit on concurrent copies. */
+  /**
+   * True once the replica has reached the leader's high watermark. It then no longer counts toward the limit
+   * on reassigned partitions that are copied concurrently.
+   */
   #hasCaughtUp = false;
   #waiters: (() => void)[] = [];
 
@@ -113,7 +116,10 @@ export class PartitionFollower {
     return this.#log.logStartOffset;
   }
 
-  /** Returns the position for the next fetch. The first fetch of a reassigned replica occupies a copy slot. */
+  /**
+   * Returns the position for the next fetch. From its first fetch, a reassigned replica counts toward the
+   * limit on partitions that are copied concurrently.
+   */
   position(): FetchPosition {
     if (this.#isCopying && !this.#hasCaughtUp) this.#host.copies.begin(this);
     return this.core.position();

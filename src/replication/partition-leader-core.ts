@@ -27,7 +27,10 @@ export interface FollowerFetch {
   readonly logStartOffset: number;
 }
 
-/** An ISR change to send. Each replica has the broker epoch it was proposed for; -1 for earlier members. */
+/**
+ * An ISR change to send to the controller. Each replica is listed with the broker epoch at which it caught
+ * up, or -1 if it was in the ISR before this leader epoch.
+ */
 export interface LeaderProposal {
   readonly id: number;
   readonly leaderEpoch: number;
@@ -51,9 +54,12 @@ interface FollowerState {
   /** The follower's log start offset, or -1 until it fetches in this leader epoch. */
   logStartOffset: number;
   lastFetchMs: number;
-  /** The end of the leader's log at an earlier fetch, which the follower has yet to reach. */
+  /**
+   * The follower's catch-up target: the leader's log end offset at an earlier fetch, and the time of that
+   * fetch. Reaching that offset counts as having been caught up at that time.
+   */
   goal: { readonly leaderEnd: number; readonly setMs: number };
-  /** The follower has every record that the leader had at this time. */
+  /** The last time at which the follower was caught up: it has every record that the leader had then. */
   lastCaughtUpMs: number;
   /**
    * The follower is not proposed for the ISR before this time, because the controller rejected it (fenced,
@@ -68,7 +74,7 @@ type LeaderLimits = Pick<
 >;
 
 const NEVER = Number.NEGATIVE_INFINITY;
-/** The unreachable goal of a follower that has not fetched yet. */
+/** The placeholder catch-up target of a follower that has not fetched yet. No fetch offset can reach it. */
 const NO_GOAL: FollowerState['goal'] = { leaderEnd: Number.POSITIVE_INFINITY, setMs: NEVER };
 
 export class PartitionLeaderCore {
@@ -247,7 +253,10 @@ export class PartitionLeaderCore {
     return settled;
   }
 
-  /** The followers' positions and the broker epochs they were proposed for, for logs and status pages. */
+  /**
+   * Returns each follower's fetch offset and the broker epoch with which it was proposed for the ISR, for
+   * logs and status pages.
+   */
   describeFollowers(): readonly Pick<FollowerState, 'brokerId' | 'caughtUpEpoch' | 'fetchOffset'>[] {
     return this.#followers.map(({ brokerId, caughtUpEpoch, fetchOffset }) => ({
       brokerId,
@@ -315,8 +324,8 @@ export class PartitionLeaderCore {
     // Below the start of this epoch, the follower's log may still hold or lack records that an earlier leader
     // acknowledged.
     if (follower.fetchOffset < Math.max(this.#highWatermark, this.epochStartOffset)) return;
-    // Reaching the high watermark is not enough: below `min.insync.replicas` it stalls, and the log end may
-    // be far ahead.
+    // Reaching the high watermark is not enough to join the ISR. The high watermark stalls while the ISR is
+    // below `min.insync.replicas`, so the log end may be far ahead.
     if (this.#isLagging(follower, nowMs)) return;
     follower.caughtUpEpoch = follower.brokerEpoch;
     this.#isr.propose([...this.#isr.committed, follower.brokerId].sort(ascending), nowMs);

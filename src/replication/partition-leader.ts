@@ -43,7 +43,10 @@ export type CurrentLeader = FetchedPartition['currentLeader'];
 interface Written {
   readonly baseOffset: number;
   readonly endOffset: number;
-  /** The number of batches written. Unset for a transaction marker, which ends the fetch linger immediately. */
+  /**
+   * The number of batches appended. It is unset for a transaction marker, so that follower fetches return the
+   * marker at once instead of waiting for more batches.
+   */
   readonly batches?: number;
 }
 
@@ -80,12 +83,13 @@ export class PartitionLeader implements ChangingPartition {
   }
 
   /**
-   * Applies the core's latest state: advances the high watermark, completes waiting requests and queues ISR
-   * changes.
+   * Applies the latest state of `PartitionLeaderCore`: advances the high watermark, completes waiting
+   * requests and queues ISR changes.
    */
   afterStep(): void {
     const { core } = this;
-    // An AlterPartition response may arrive after this role has ended, when another role owns the log.
+    // An AlterPartition response may arrive after this leader epoch has ended, and must then not affect the
+    // log.
     if (this.#isOver) return;
     if (core.highWatermark > this.#log.highWatermark) {
       this.#log.setHighWatermark(core.highWatermark);
@@ -105,7 +109,8 @@ export class PartitionLeader implements ChangingPartition {
 
   /** Applies new metadata within the same leader epoch. */
   update(assignment: PartitionAssignment): void {
-    // Deferred writes wait for a follower fetch. Flush them now, because the followers may have left the ISR.
+    // Batches produced with `acks=all` are not written to disk until a follower fetches them. Flush them now,
+    // because the followers may have left the ISR.
     this.#log.writeDeferred();
     this.core.update(assignment, this.#host.clock.monotonicMs());
     this.afterStep();
@@ -117,7 +122,8 @@ export class PartitionLeader implements ChangingPartition {
   }
 
   tick(nowMs: number): void {
-    // Flush deferred writes in case the followers have stopped fetching.
+    // Flush the batches whose disk write is waiting for a follower's fetch, in case the followers have
+    // stopped fetching.
     this.#log.writeDeferred();
     this.core.tick(nowMs);
     this.afterStep();

@@ -25,7 +25,7 @@ export type EpochEndOffset = OffsetForLeaderEpochResponse['topics'][number]['par
 /** The kind of reader, which determines the offset up to which it may read. */
 export type Reader = 'follower' | 'read_uncommitted' | 'read_committed';
 
-/** Kafka's isolation level 1. */
+/** The value of a request's isolation level field that means `read_committed`. */
 const READ_COMMITTED = 1;
 
 export function consumerWith(isolationLevel: number): Reader {
@@ -65,12 +65,18 @@ export class PartitionReader {
     this.#log = log;
   }
 
-  /** Ends the leader epoch. */
+  /**
+   * Marks this reader's leader epoch as over, so that timestamp lookups in progress fail with
+   * `NOT_LEADER_OR_FOLLOWER`.
+   */
   end(): void {
     this.#isOver = true;
   }
 
-  /** Reads the records for an admitted fetch. The result is synchronous when they are still in memory. */
+  /**
+   * Reads the records for a fetch that `admitFetch` has validated. Returns synchronously if the records are
+   * still in memory.
+   */
   read(entry: FetchEntry, reader: Reader, bytesMax: number): FetchedPartition | Promise<FetchedPartition> {
     const { fetchOffset } = entry;
     const endOffset = this.#endFor(reader);

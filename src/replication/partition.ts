@@ -37,7 +37,10 @@ export class Partition implements PartitionOwner {
   #followed: PartitionFollower | undefined;
   /** Serves consumer fetches while this replica is a follower. */
   #followerReader: FollowerReader | undefined;
-  /** Set while the log is being opened, truncated or rebuilt. No new role begins before it settles. */
+  /**
+   * The running operation that opens, truncates or rebuilds the log, if any. The replica does not become
+   * leader or follower until that operation finishes.
+   */
   #busy: Promise<void> | undefined;
   #retryAtMs = 0;
 
@@ -67,7 +70,7 @@ export class Partition implements PartitionOwner {
     return this.#retryAtMs > 0;
   }
 
-  /** Set while this broker leads the partition and can serve it. */
+  /** The partition's leader role, or `undefined` unless this broker leads the partition and can serve it. */
   get led(): PartitionLeader | undefined {
     return this.#led;
   }
@@ -116,7 +119,7 @@ export class Partition implements PartitionOwner {
     return { leaderId: isUnsure ? -1 : leader, leaderEpoch };
   }
 
-  /** Set while this replica is a follower. */
+  /** The partition's follower role, or `undefined` if this replica is not a follower. */
   get followed(): PartitionFollower | undefined {
     return this.#followed;
   }
@@ -138,7 +141,7 @@ export class Partition implements PartitionOwner {
     this.converge();
   }
 
-  /** Starts the role of the newest assignment, if that is possible now. */
+  /** Makes this replica a leader or follower according to the newest assignment, if that is possible now. */
   converge(): void {
     if (this.#busy || this.#state === 'closed' || this.#led || this.#followed) return;
     if (this.isRetrying && this.#host.clock.monotonicMs() < this.#retryAtMs) return;
@@ -157,7 +160,10 @@ export class Partition implements PartitionOwner {
     else if (this.#state !== 'idle') this.#becomeIdle();
   }
 
-  /** Called once every `interval` ticks of the replica manager. */
+  /**
+   * Runs the replica's periodic checks, such as for corruption and lagging followers. The replica manager
+   * calls it once every `interval` ticks of its timer.
+   */
   tick(nowMs: number, interval: number): void {
     if (this.#log?.failed && !this.#busy) this.#goOffline();
     this.#led?.tick(nowMs);

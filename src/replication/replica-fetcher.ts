@@ -34,8 +34,8 @@ const BYTES_MIN = 64 * 1024;
 const TIMEOUT_MS_MIN = 5_000;
 const TIMEOUT_MS_MAX = 60_000;
 /**
- * Above this number of partitions, the refresh interval of idle partitions grows proportionally, up to
- * `RENEWAL_MS_MAX`.
+ * Above this number of followed partitions, the interval at which the positions of idle partitions are resent
+ * to the leader grows proportionally, up to `RENEWAL_MS_MAX`.
  */
 const PARTITIONS_PER_WAIT = 500;
 const RENEWAL_MS_MAX = 4_000;
@@ -49,7 +49,10 @@ export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions;
   readonly #followed: FollowedPartitions;
   #sessionId = NEW_SESSION;
-  /** `fetching`: a request is in flight. `applying`: its response is being appended and synced. */
+  /**
+   * The fetcher's state. It is `fetching` while a request is in flight, and `applying` while the response is
+   * being appended and synced.
+   */
   #state: 'idle' | 'fetching' | 'applying' | 'stopped' = 'idle';
   /** The number of the current fetch cycle. Incrementing it abandons the in-flight request. */
   #cycle = 0;
@@ -80,8 +83,9 @@ export class ReplicaFetcher {
   }
 
   /**
-   * Adds a partition. A fetch that is only waiting at the leader is replaced immediately. A catch-up fetch is
-   * not, or a lagging follower would make no progress while partitions are being created.
+   * Adds a partition to the fetcher. An in-flight fetch that is only waiting for new records is replaced
+   * immediately. A catch-up fetch is left to finish, or a lagging follower would make no progress while
+   * partitions are being created.
    */
   add(followed: PartitionFollower): void {
     this.#followed.add(followed);
@@ -173,7 +177,8 @@ export class ReplicaFetcher {
     for (const { topicId, partitions } of responses) {
       for (const result of partitions) {
         const isLast = endsWatch(result);
-        // Records or an error justify an early response, even if they are discarded below.
+        // A response with records or an error counts as progress even if it is discarded below, so the next
+        // fetch is not delayed.
         progressed ||= isLast;
         const sentPosition = this.#followed.sentPosition(topicId, result.partitionIndex);
         if (!sentPosition) continue;
@@ -206,7 +211,8 @@ export class ReplicaFetcher {
 
   #request(topics: FetchRequest['topics'], nowMs: number): FetchRequest {
     const { nodeId, brokerEpoch, limits } = this.#options;
-    // The wait ends when the first partition that backs off is due again, even if the others have no new records.
+    // Limit the fetch's wait at the leader to the earliest end of a partition's backoff, so that the
+    // partition is retried on time.
     const untilRetryMs = this.#followed.earliestRetryMs(nowMs) - nowMs;
     const untilDueMs = Math.ceil(
       Math.min(untilRetryMs, this.#followed.untilRenewalMs(nowMs, this.#renewalMs)),

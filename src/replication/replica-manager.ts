@@ -42,7 +42,10 @@ import {
   type ReplicationPeers,
 } from './types.ts';
 
-/** The maximum number of partitions processed per tick. With more partitions, ticks rotate through them. */
+/**
+ * The maximum number of partitions whose periodic checks run in one timer tick. With more partitions, ticks
+ * rotate through them.
+ */
 const TICKED_MAX = 500;
 /** A fetch waits at most this long for the log of a new partition, since its other partitions wait with it. */
 const OPENING_WAIT_MS_MAX = 1000;
@@ -249,7 +252,8 @@ export class ReplicaManager {
       }
       return act(led);
     };
-    // Requests that wait here continue in the order of their arrival, and before any later request.
+    // Requests that wait for a new partition's log to be created continue in order of arrival, and before any
+    // later request.
     return found?.opening?.then(produce) ?? produce();
   }
 

@@ -6,7 +6,10 @@
 import type { PartitionHost } from './host.ts';
 import type { PartitionAssignment, PartitionId, PartitionState, ReplicaLog } from './types.ts';
 
-/** A live view of the replica. */
+/**
+ * The current state of the local replica, which `Resignation` reads to decide whether this broker must hand
+ * the partition over.
+ */
 interface ServingReplica extends PartitionId {
   readonly assignment: PartitionAssignment;
   readonly state: PartitionState;

@@ -20,7 +20,7 @@ export interface PartitionAssignment {
   readonly isr: readonly number[];
   /** Eligible leader replicas (KIP-966): out of the ISR, yet they may be elected. */
   readonly elr: readonly number[];
-  /** -1 when the partition has no leader. */
+  /** The broker id of the leader, or -1 if the partition has no leader. */
   readonly leader: number;
   readonly leaderEpoch: number;
   readonly partitionEpoch: number;
@@ -102,7 +102,10 @@ export interface ReplicaLog extends LogView {
     options: CheckOptions,
     flush: 'next' | 'deferred',
   ): { readonly baseOffset: number; readonly lastOffset: number; readonly duplicate: boolean };
-  /** Schedules a flush of the batches appended as `deferred`. */
+  /**
+   * Schedules a flush of the batches that `appendAsLeader` appended without requesting one (`flush =
+   * 'deferred'`).
+   */
   writeDeferred(): void;
   /** Appends a transaction marker, unless it is a duplicate. Returns the log end offset. */
   appendMarker(marker: SentMarker, leaderEpoch: number, nowWallMs: number): number;
@@ -172,8 +175,9 @@ export interface ReplicationLimits {
   /** `replica.fetch.response.max.bytes`: the size limit of a follower's fetch response. */
   readonly fetchBytesMax: number;
   /**
-   * `replica.fetch.max.bytes`. The default is twice Kafka's, because a follower that receives half this
-   * amount considers itself behind, which disables the fetch linger.
+   * `replica.fetch.max.bytes`: the size limit per partition in a follower's fetch. The default is twice
+   * Kafka's, because a follower that receives half this amount considers itself behind, and the leader then
+   * no longer delays its fetches to batch records.
    */
   readonly fetchPartitionBytesMax: number;
   readonly fetchBackoffMsMin: number;

@@ -15,7 +15,10 @@ export interface ParkedFetch {
 }
 
 export interface FollowerFetch extends ParkedFetch {
-  /** The high watermark has moved, so producers may send more. */
+  /**
+   * Notifies a follower's fetch that the high watermark has advanced, so acknowledged producers may soon send
+   * more batches.
+   */
   committed(): void;
 }
 
@@ -45,7 +48,8 @@ export class PartitionWaiters {
   }
 
   /**
-   * Wakes the followers' fetches. If `producedBatches` is given, a lingering fetch may keep waiting for more.
+   * Wakes the followers' waiting fetches. If `producedBatches` is given, a fetch that is being delayed to
+   * collect batches (`FetchLinger`) may keep waiting for more.
    */
   wakeFollowers(producedBatches?: number): void {
     for (const fetch of this.followerFetches) fetch.wake(producedBatches);
@@ -88,7 +92,10 @@ export class AckQueue {
   readonly #clock: Clock;
   readonly #timers: Timers;
   #waiters: Waiter[] = [];
-  /** Waiters before this index are done. They are removed from time to time, all at once. */
+  /**
+   * The index of the first pending entry in `#waiters`. The completed entries before it are removed in bulk
+   * from time to time.
+   */
   #head = 0;
   #timer: Timer | undefined;
   #timerAtMs = Number.POSITIVE_INFINITY;
@@ -140,7 +147,10 @@ export class AckQueue {
     for (const waiter of waiters) waiter.resolve('abandoned');
   }
 
-  /** Inserts in offset order, searching from the end. Only a retry of an older batch belongs anywhere else. */
+  /**
+   * Inserts a waiting request in offset order. The search starts at the end of the queue, because only a
+   * retry of an older batch belongs earlier.
+   */
   #insert(waiter: Waiter): void {
     let index = this.#waiters.length;
     while (index > this.#head && (this.#waiters[index - 1]?.offset ?? 0) > waiter.offset) index--;
