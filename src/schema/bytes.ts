@@ -8,7 +8,10 @@ import { writeVarlong } from '../protocol/varint.ts';
 
 const INITIAL_BYTES = 1024;
 const LONG_BYTES_MAX = 10;
-/** Views shorter than this are cached, because creating a view takes longer than encoding such a small value. */
+/**
+ * `Output` caches its buffer views (subarrays) that are shorter than this many bytes, because creating a view
+ * takes longer than encoding such a small value.
+ */
 const VIEWS_MAX = 512;
 const FREE_VALUES_MAX = 100_000;
 const VALUES_PER_BYTE_MAX = 8;
@@ -38,7 +41,7 @@ export class Output {
     return at + 1;
   }
 
-  /** A zig-zag varint. */
+  /** Writes an Avro `int` or `long` as a zig-zag varint. */
   long(at: number, value: number | bigint): number {
     const bytes = this.reserve(at, LONG_BYTES_MAX);
     if (typeof value === 'number') return writeVarlong(bytes, at, value);
@@ -166,7 +169,10 @@ export class Input {
     return new DataView(this.#bytes.buffer, this.#bytes.byteOffset + this.#position - length, length);
   }
 
-  /** Returns a copy, because the buffer belongs to the fetched batch. */
+  /**
+   * Reads `length` bytes and returns a copy of them, because the underlying buffer belongs to the fetched
+   * batch.
+   */
   raw(length: number): Uint8Array {
     if (length > this.left) throw new RangeError('the value ends too soon');
     this.#position += length;
@@ -199,8 +205,8 @@ export class Input {
   }
 
   /**
-   * Bounds the cost of decoding. Nulls and empty records occupy no bytes, so a tiny input can declare
-   * billions of values.
+   * Counts decoded values, and throws if there are too many for the size of the input. Nulls and empty
+   * records occupy no bytes, so a tiny input can declare billions of values.
    */
   countValues(count: number): void {
     this.#values += count;

@@ -64,7 +64,10 @@ export class Cache<K, V> {
   }
 }
 
-/** Caches by schema id and subject, because the subject decides in which context an id is looked up. */
+/**
+ * A cache keyed by schema id and subject. Ids are unique only within a schema context, and the subject
+ * determines the context.
+ */
 export class SchemaCache<V> {
   readonly #cache: Cache<string, V>;
   #id: SchemaId | undefined;

@@ -14,7 +14,10 @@ export interface Codec {
    * @throws Error if the bytes are not a value of the schema
    */
   decode(payload: Input, indexes: Input, origin: Origin): Typed;
-  /** @param message the full name of a Protobuf message; the first in the file by default */
+  /**
+   * Returns an encoder for this schema.
+   * @param message the full name of a Protobuf message; defaults to the first message in the file
+   */
   encoder(message?: string): Encoder;
 }
 
@@ -24,6 +27,9 @@ interface Encoder {
   readonly indexes: Uint8Array;
   /** Headers that every record of this schema needs. */
   headers?(isKey: boolean): readonly RecordHeader[];
-  /** Returns the payload. @throws ValueError unless the schema holds the value exactly */
+  /**
+   * Encodes a value, without the schema id prefix.
+   * @throws ValueError if the schema cannot represent the value exactly
+   */
   encode(value: Value, options: ConformOptions): Uint8Array;
 }

@@ -9,7 +9,7 @@ export interface SchemaReference {
   readonly name: string;
   /** The subject under which the referenced schema is registered. */
   readonly subject: string;
-  /** The version of that subject. */
+  /** The version of the referenced schema within its subject. */
   readonly version: number;
 }
 
@@ -57,14 +57,17 @@ export interface SchemaVersion extends SchemaText {
 
 /** Thrown when the schema registry rejects a request or cannot be reached. */
 export class SchemaRegistryError extends Error {
-  /** Always `SchemaRegistryError`. */
+  /** The error name, which is always `SchemaRegistryError`. */
   override readonly name = 'SchemaRegistryError';
   /**
    * The registry's error code, such as 40401 for an unknown subject. It is the HTTP status if the response
    * has no error code, and 0 if no registry responded.
    */
   readonly errorCode: number;
-  /** False for a schema id that does not exist (40403). A consumer may skip a record with such an id. */
+  /**
+   * Whether a retry may succeed. It is false only if the schema does not exist (error 40403), in which case a
+   * consumer may skip the record.
+   */
   readonly retriable: boolean;
 
   /** Creates an error with the given registry error code. */
@@ -188,7 +191,8 @@ export class SchemaRegistry {
       schema: string;
     }[]
   > {
-    // Each name is fetched once: references that form diamonds have exponentially many paths.
+    // Fetch each referenced schema only once. With shared dependencies, the number of paths to a schema can
+    // grow exponentially.
     const visited = new Set<string>();
     const found: { name: string; schema: string }[] = [];
     const visit = async (each: readonly SchemaReference[], from: string): Promise<void> => {
@@ -336,8 +340,8 @@ function urlOf(text: string): URL {
 }
 
 /**
- * A registry includes a message in every error response. Without one, the URL probably points to something
- * else.
+ * Describes an error response that has no `message` field. A schema registry always includes that field, so
+ * the URL probably points to another service.
  */
 const noRegistry = (url: string, { status }: Response): string =>
   `${url} returned HTTP ${status} and does not appear to be a schema registry. A node serves its registry at /registry, or on registry.port`;
@@ -348,7 +352,10 @@ const basic = (user: string, password: string): string => `Basic ${toBase64(byte
 /** Returns the query string that requests the binary form of a Protobuf schema. */
 const formatQuery = (form: 'serialized' | undefined) => (form ? `?format=${form}` : '');
 
-/** `:.team:` for the subject `:.team:orders-value`; empty for a subject that names no context. */
+/**
+ * Returns the context prefix of a subject, such as `:.team:` for `:.team:orders-value`, or an empty string if
+ * it has none.
+ */
 const contextPrefix = (subject: string): string => /^:\.[^:]*:/.exec(subject)?.[0] ?? '';
 
 /** Returns the suffix of a `/config` or `/mode` path. Empty for the global settings. */

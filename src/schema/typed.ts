@@ -20,16 +20,19 @@ export interface Decoded extends Typed {
   readonly schemaType: SchemaType;
 }
 
-/** Encodes with one version of a subject. */
+/** Encodes keys or values with one registered schema version. */
 export interface SubjectEncoder<Id extends SchemaId = number> {
   readonly type: Type;
   readonly schemaId: Id;
   readonly schemaType: SchemaType;
   /** The schema id prefix that `encode` writes before the payload. */
   readonly tag: Uint8Array;
-  /** Add these to every record. */
+  /** The headers that the caller must add to every record written with this encoder. */
   readonly headers: readonly RecordHeader[];
-  /** Returns the schema id and the payload. @throws ValueError unless the schema holds the value exactly */
+  /**
+   * Encodes a value, including the schema id prefix.
+   * @throws ValueError if the schema cannot represent the value exactly
+   */
   encode(value: Value, options?: ConformOptions): Uint8Array;
 }
 
@@ -48,7 +51,10 @@ const CODECS: Readonly<Record<SchemaType, (schema: ResolvedSchema) => Codec>> = 
 interface Loaded {
   readonly schemaType: SchemaType;
   readonly size: number;
-  /** An error if the schema cannot be used. It is cached, because loading the schema again would not help. */
+  /**
+   * The schema's codec, or an error if the schema cannot be used. The error is cached too, because loading
+   * the schema again would not help.
+   */
   readonly codec: Codec | Error;
 }
 
@@ -57,7 +63,7 @@ export class TypedSchemas {
   readonly #prefix: string;
   readonly #schemas: SchemaCache<Loaded>;
 
-  /** @param context the context in which the ids of records are looked up, such as `.team` */
+  /** @param context the schema context, such as `.team`, in which schema ids are looked up */
   constructor(registry: SchemaOptions['registry'], context?: string) {
     this.#registry = registryOf(registry);
     this.#prefix = context ? `:${context.startsWith('.') ? '' : '.'}${context}:` : '';
@@ -68,15 +74,19 @@ export class TypedSchemas {
   }
 
   /**
-   * Loads the schema that a key or value names. Returns undefined if it is loaded, or if the bytes name none.
-   * The promise rejects with a `SchemaRegistryError`: 40403 for an unknown id.
+   * Loads the schema whose id a key or value carries. Returns undefined if the schema is already cached, or
+   * if there is no schema id. The promise rejects with a `SchemaRegistryError`, which has code 40403 for an
+   * unknown id.
    */
   prepareFor(bytes: Uint8Array, origin: Origin): Promise<void> | undefined {
     const tag = tagIn(bytes, origin.headers, origin.isKey);
     return tag && this.#schemas.load(idIn(tag), this.#subjectOf(origin));
   }
 
-  /** Requires `prepareFor`. @throws Error if the bytes name no schema, or are not a value of it */
+  /**
+   * Decodes a key or value. `prepareFor` must have loaded its schema first.
+   * @throws Error if there is no schema id, or if the bytes do not match the schema
+   */
   decode(bytes: Uint8Array, origin: Origin): Decoded {
     const tag = tagIn(bytes, origin.headers, origin.isKey);
     if (!tag) throw new TypeError(NO_TAG);
@@ -88,13 +98,16 @@ export class TypedSchemas {
     return { value, type, schemaId, schemaType };
   }
 
-  /** Encodes with the latest version of a subject. */
+  /** Returns an encoder for the latest schema version of a subject. */
   async encoder(subject: string, { isKey = false, message }: EncoderOptions = {}): Promise<SubjectEncoder> {
     const { id } = await this.#registry.version(subject);
     return encoderOf(id, await this.#load(id, subject), isKey, message);
   }
 
-  /** Encodes with the schema that a decoded record named. */
+  /**
+   * Returns an encoder for the schema with the given id or GUID, such as the id of a previously decoded
+   * record.
+   */
   async encoderById(id: SchemaId, origin: Origin, message?: string): Promise<SubjectEncoder<SchemaId>> {
     return encoderOf(id, await this.#load(id, this.#subjectOf(origin)), origin.isKey, message);
   }

@@ -24,7 +24,10 @@ export interface Origin {
   readonly isKey: boolean;
 }
 
-/** @param indexes the encoded Protobuf message indexes that follow the id */
+/**
+ * Builds the bytes that identify a record's schema: the magic byte, the id or GUID, and `indexes`.
+ * @param indexes the encoded Protobuf message indexes that follow the id
+ */
 export function tagOf(id: SchemaId, indexes: Uint8Array): Uint8Array {
   const length = typeof id === 'number' ? ID_BYTES : GUID_BYTES;
   const tag = new Uint8Array(length + indexes.length);
@@ -36,7 +39,10 @@ export function tagOf(id: SchemaId, indexes: Uint8Array): Uint8Array {
 
 export const headerName = (isKey: boolean): string => (isKey ? '__key_schema_id' : '__value_schema_id');
 
-/** Returns the bytes that begin with the id of a schema: a header, or else the value itself; undefined if neither does. */
+/**
+ * Returns the buffer that starts with the schema id: the schema id header if there is one, and otherwise the
+ * value itself. Returns undefined if there is no valid id.
+ */
 export function tagIn(
   value: Uint8Array,
   headers: readonly RecordHeader[],
@@ -53,7 +59,10 @@ export function tagIn(
 export const idIn = (tag: Uint8Array): SchemaId =>
   tag[0] === ID ? readUint32(tag, 1) : guidFromBytes(tag.subarray(1, GUID_BYTES));
 
-/** Returns the length of a tag's magic byte and id, or 0 if the tag is invalid. */
+/**
+ * Returns the length of the magic byte plus the schema id or GUID at the start of `tag`, or 0 if they are
+ * invalid.
+ */
 export function idBytes(tag: Uint8Array): number {
   if (tag[0] === ID && tag.length >= ID_BYTES) return ID_BYTES;
   return tag[0] === GUID && tag.length >= GUID_BYTES ? GUID_BYTES : 0;

@@ -39,10 +39,16 @@ const LOGICAL: ReadonlyMap<Value | undefined, Type> = new Map<string, Type>([
 ]);
 
 const SCHEMAS_MAX = 1_000;
-/** Every record repeats its schema. Equal schemas yield the same object, because stores cache what they derive from a type. */
+/**
+ * Caches types by the text of their Connect schema, which every record repeats. Equal schemas must yield the
+ * same object, because sinks key their own caches by type object.
+ */
 const types = new Map<string, Type>();
 
-/** The payload, still in its JSON encoding, and its type. Undefined for a value without a schema. */
+/**
+ * Splits a Kafka Connect `{ schema, payload }` envelope into the undecoded JSON payload and its type. Returns
+ * undefined if the value is not such an envelope.
+ */
 export function withConnectSchema(
   value: Value,
 ): { readonly payload: Value; readonly type: Type } | undefined {
@@ -108,7 +114,8 @@ export function connectValueOf(value: Value, declared: Type, path: string): Valu
     if (!decimal) throw new ValueError(path, `${excerpt(value)} is not a decimal in base64`);
     return decimal;
   }
-  // Unlike `conform`, this accepts 24:00:00 and keeps `infinity`, which PostgreSQL has.
+  // PostgreSQL allows the time 24:00:00 and infinite timestamps. Handle them here, because `conform` below
+  // would reject them.
   const count = isNumeric(value) ? integerOf(value) : undefined;
   if (type.kind === 'time' && count !== undefined) return new TimeValue('time', BigInt(count), type.unit);
   if (type.kind === 'timestamp' && (value === 'infinity' || value === '-infinity')) return value;
@@ -119,7 +126,10 @@ export function connectValueOf(value: Value, declared: Type, path: string): Valu
   }
 }
 
-/** Debezium writes a decimal without a declared scale as `{"scale":2,"value":"B88="}`. */
+/**
+ * Parses Debezium's encoding of a decimal without a declared scale, such as `{"scale":2,"value":"B88="}`.
+ * Returns undefined for any other value.
+ */
 export function variableScaleDecimalOf(value: Value): Decimal | undefined {
   const scale = isFields(value) && value.size === 2 && value.get('scale');
   return isFields(value) && typeof scale === 'number' ? decimalOf(value.get('value'), scale) : undefined;
@@ -128,6 +138,6 @@ export function variableScaleDecimalOf(value: Value): Decimal | undefined {
 function decimalOf(unscaled: Value | undefined, scale: number | undefined): Decimal | undefined {
   const bytes = typeof unscaled === 'string' ? bytesOfBase64(unscaled) : unscaled;
   if (!(bytes instanceof Uint8Array) || scale === undefined) return undefined;
-  // Java's scale may be negative.
+  // Apply the scale as an exponent, because the scale of a Java BigDecimal may be negative.
   return Decimal.parse(`${Decimal.fromBytes(bytes, 0)}e${-scale}`);
 }

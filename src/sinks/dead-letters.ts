@@ -41,8 +41,9 @@ export class DeadLetters {
   readonly #consumer: BytesConsumer;
   readonly #topic: string;
   /**
-   * Random per process, because the consumer group fences zombies (KIP-447). The process reuses it, so that a
-   * new producer resolves any transaction whose outcome is unknown.
+   * The transactional id can be random per process, because the consumer group fences zombies (KIP-447). All
+   * producers of the process reuse it, so that a new producer resolves any transaction whose outcome is
+   * unknown.
    */
   readonly #transactionalId: string;
   #producer: Promise<TransactionalProducer<TextOrBytes, TextOrBytes>> | undefined;
@@ -86,7 +87,8 @@ export class DeadLetters {
         if (!isRejection(error) || form === 'reference') throw error;
       }
       if (rejected.length === 1) continue;
-      // Bisect the batch, so that only the offending record falls back to a reduced form.
+      // Split the batch in half and retry, so that only the record that the dead-letter topic rejects loses
+      // its timestamp or content.
       const later = rejected.slice(rejected.length >> 1);
       await this.#send(partition, rejected.slice(0, -later.length), later[0]?.source.offset ?? next, mark);
       return this.#send(partition, later, next, mark);
@@ -178,9 +180,9 @@ const isRejection = (error: unknown): boolean =>
   (('code' in error && REJECTIONS.includes(error.code)) || isRejection(error.cause));
 
 /**
- * Returns the offset metadata to commit with dead letters. Dead letters advance the group's offset but not a
- * position kept in the store. The metadata records the store's position, and the group's offset takes
- * precedence as long as that position is unchanged.
+ * Returns the offset metadata to commit with dead letters. Dead letters advance the consumer group's offset,
+ * but not an offset kept in the destination system (`position`). The metadata records `position`, and the
+ * group's offset takes precedence as long as `position` is unchanged.
  */
 export const markOf = (position: number | undefined): string | null =>
   position === undefined ? null : `dead letters since ${position}`;

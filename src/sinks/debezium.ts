@@ -12,13 +12,19 @@ import type { SinkValue } from './store.ts';
 export const UNAVAILABLE =
   'Debezium omitted this unchanged (TOASTed) value; give the source table REPLICA IDENTITY FULL';
 
-/** The default of `unavailable.value.placeholder`, and its forms in bytes and in arrays of UUIDs. */
+/**
+ * The placeholder that Debezium writes for an unchanged TOAST value (the default of
+ * `unavailable.value.placeholder`), and its forms in binary and UUID array columns.
+ */
 const PLACEHOLDER = '__debezium_unavailable_value';
 const PLACEHOLDER_BYTES = new TextEncoder().encode(PLACEHOLDER);
 const PLACEHOLDER_BASE64 = base64Of(PLACEHOLDER_BYTES);
 const PLACEHOLDER_UUID = 'b68a35a7-17ad-35b3-af2a-ae46edb4545a';
 
-/** Returns null for a delete. @throws ValueError for anything but the change of one row */
+/**
+ * Returns the `after` row of a Debezium change event, or null for a delete.
+ * @throws ValueError if the event is not a change to a single row
+ */
 export function rowAfter(event: SinkValue): SinkValue | null {
   const envelope = envelopeOf(event);
   const operation = envelope.fields.get('op');
@@ -37,7 +43,10 @@ export function rowAfter(event: SinkValue): SinkValue | null {
   return unavailable.length > 0 ? { ...row, unavailable } : row;
 }
 
-/** The row before a delete, which identifies it if the source table has no primary key. */
+/**
+ * Returns the `before` row of a Debezium delete event, or null for other events. It identifies the deleted
+ * row if the source table has no primary key.
+ */
 export function deletedRow(event: SinkValue): SinkValue | null {
   const { fields, type, isEncoded } = envelopeOf(event);
   const before = bare(fields.get('before') ?? null);
@@ -54,7 +63,7 @@ export function unwrappedKey(key: SinkValue): SinkValue {
 interface Envelope {
   readonly fields: Fields;
   readonly type: Type;
-  /** The fields are in Connect's JSON encoding of the type. */
+  /** True if `fields` is still in Kafka Connect's JSON encoding, and must be decoded according to `type`. */
   readonly isEncoded: boolean;
 }
 

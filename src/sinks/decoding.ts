@@ -29,7 +29,10 @@ export const READERS: Readonly<Record<Exclude<Form, 'schema'>, Reader>> = {
   json: { read: (given) => jsonValueOf(text(given)) },
 };
 
-/** Checking the syntax natively, instead of building the value, saves a third of the CPU time of a JSON lines sink. */
+/**
+ * A JSON value whose syntax is checked with `JSON.parse`, but which is converted to a typed value only on
+ * demand. This saves a third of the CPU time of a JSON Lines sink.
+ */
 class ForwardedJson implements SinkValue {
   readonly type = ANY;
   readonly jsonBytes: Uint8Array;
@@ -40,7 +43,10 @@ class ForwardedJson implements SinkValue {
     this.jsonBytes = source;
   }
 
-  /** The text is not cached, because the garbage collector would have to copy the strings of a whole batch. */
+  /**
+   * Decodes the JSON text on every access. If the text were cached, the garbage collector would have to copy
+   * the strings of a whole batch.
+   */
   get json(): string {
     return text(this.jsonBytes);
   }
@@ -84,7 +90,8 @@ export class Decoder {
   async decode(sources: readonly Source[]): Promise<(SinkRecord | RejectedRecord)[]> {
     const decoded: (SinkRecord | RejectedRecord)[] = [];
     for (const source of sources) {
-      // Waits only for a schema that is seen for the first time.
+      // `prepareFor` returns a promise only if the schema is not cached, so most records are decoded without
+      // an `await`.
       const ofKey = source.key && this.#keys.prepareFor?.(source.key, source);
       const keyFailure = ofKey ? await permanentFailureOf(ofKey) : undefined;
       const ofValue = source.value && this.#values.prepareFor?.(source.value, source);

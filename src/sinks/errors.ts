@@ -22,7 +22,7 @@ export const SINK_ADVICE: Readonly<Record<SinkErrorCode, string>> = {
 
 /** A fatal error that stops a sink. `cause` holds the underlying error, if there is one. */
 export class SinkError extends Error {
-  /** Always `SinkError`. */
+  /** The error name, which is always `SinkError`. */
   override readonly name = 'SinkError';
   /** A stable identifier of the failure. Match on this, not on the message. */
   readonly code: SinkErrorCode;

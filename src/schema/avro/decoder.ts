@@ -1,4 +1,4 @@
-/** Decodes Avro's binary encoding into the value model. */
+/** Decodes Avro's binary encoding into the format-independent values defined in `src/values`. */
 
 import { asError } from '../../platform/as-error.ts';
 import type { AvroType, RecordType, UnionType } from '../../registry/formats/avro/types.ts';
@@ -144,9 +144,9 @@ function branchDecoder(union: UnionType, branch: AvroType, decode: Decode): Deco
 
 interface UnionSummary {
   readonly names: ReadonlySet<string>;
-  /** The number of record branches for each set of field names. */
+  /** The number of record branches in the union that have the same field names, keyed by the sorted names. */
   readonly shapes: ReadonlyMap<string, number>;
-  /** The number of branches that are printed as a string or a number. */
+  /** The number of union branches whose values appear in JSON as a string or a number. */
   readonly scalars: number;
 }
 

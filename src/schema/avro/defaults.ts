@@ -6,7 +6,10 @@ import { compactInteger } from '../../values/numbers.ts';
 import { rememberBranch } from './branches.ts';
 import { richValue } from './rich-values.ts';
 
-/** The default of a union belongs to the first branch that it matches. */
+/**
+ * Returns the union branch that a field's default value belongs to, which is the first branch that the value
+ * matches.
+ */
 export const branchOfDefault = ({ branches }: UnionType, json: Json): AvroType | undefined =>
   branches.find((branch) => matches(branch, json)) ?? branches[0];
 
@@ -41,7 +44,7 @@ export function scalarDefault(
       ? compactInteger(BigInt(json.digits))
       : Number(json.digits);
   if (typeof json !== 'string') return json;
-  // JSON has no number for NaN and the infinities.
+  // A float or double default may be a string, because JSON numbers cannot express NaN or the infinities.
   if (type.type === 'float' || type.type === 'double') return Number(json);
   // In a default for `bytes` or `fixed`, each character encodes one byte.
   const isBytes = type.type === 'bytes' || type.type === 'fixed';

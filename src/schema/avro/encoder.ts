@@ -1,4 +1,7 @@
-/** Encodes values of the value model in Avro's binary encoding. They conform to the type, so nothing is checked here. */
+/**
+ * Encodes the format-independent values of `src/values` as binary Avro. The caller has already validated each
+ * value against its type, so nothing is checked here.
+ */
 
 import type { AvroType } from '../../registry/formats/avro/types.ts';
 import { Branch, type Fields, type Scalar, type Value } from '../../values/value.ts';

@@ -18,7 +18,10 @@ export interface LogicalType {
   toStored(value: Scalar): Stored;
 }
 
-/** Undefined for a logical type that is unknown or invalid: the specification says to ignore it. */
+/**
+ * Returns the converter for an Avro type's logical type. Returns undefined if the logical type is absent,
+ * unknown or invalid, because the specification says to ignore it then.
+ */
 export function logicalTypeOf(avro: AvroType): LogicalType | undefined {
   if (avro.type === 'union') return undefined;
   const name = avro.extra.get('logicalType');
@@ -46,7 +49,10 @@ function decimal(precision: number, scale: number, size: number | undefined): Lo
   };
 }
 
-/** Holds the unscaled value as `bytes`, then the scale as an `int`. */
+/**
+ * Avro's `big-decimal` logical type. It is encoded as the unscaled value (`bytes`) followed by the scale
+ * (`int`).
+ */
 const BIG_DECIMAL: LogicalType = {
   type: { kind: 'decimal' },
   fromStored(stored) {

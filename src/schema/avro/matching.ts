@@ -9,7 +9,7 @@ import { logicalTypeOf } from './logical-types.ts';
 import { branchName } from './model.ts';
 import { storedValue } from './rich-values.ts';
 
-/** The index of a branch, and the value to write with it. */
+/** The index of a union branch, and the value to encode with that branch. */
 type Choice = readonly [number, unknown];
 
 /**
@@ -29,7 +29,8 @@ export function branchesFor(
     let index = branches.findIndex((branch) => fits(branch, value));
     if (index < 0)
       index = logicals.findIndex((each) => each && !(storedValue(each, value) instanceof Mismatch));
-    // Nothing matches, so pick a branch with a logical type: its writer gives a more specific error.
+    // If no union branch matches the value, pick a branch with a logical type, because its writer gives a
+    // more specific error.
     if (index < 0 && value !== null && value !== undefined) index = logicals.findIndex((each) => each);
     if (names[index] === 'float' && double >= 0 && Math.fround(value as number) !== value) index = double;
     return index < 0 ? [] : [[index, value]];

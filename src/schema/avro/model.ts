@@ -1,4 +1,4 @@
-/** Maps Avro's types to those of the value model. */
+/** Maps Avro types to the format-independent types defined in `src/values`. */
 
 import type { Field as AvroField, AvroType } from '../../registry/formats/avro/types.ts';
 import { isArray, isObject, type Json } from '../../registry/formats/json.ts';
@@ -57,7 +57,10 @@ function fieldOf({ name, aliases, type, default: json }: AvroField): Field {
   return json === undefined ? field : { ...field, default: defaultOf(type, json) };
 }
 
-/** A default that does not match its type is rejected when it is used, like any other value. */
+/**
+ * Converts the JSON default of an Avro field to a value. A default that does not match its type is not
+ * rejected here, but when a record uses it.
+ */
 function defaultOf(avro: AvroType, json: Json): Value {
   if (json === null) return null;
   if (avro.type === 'union') {

@@ -16,7 +16,7 @@ export const rawMarker = (isKey: boolean): RecordHeader => ({ key: markerName(is
 export const isMarkedRaw = (headers: readonly RecordHeader[], isKey: boolean): boolean =>
   headers.some(({ key }) => key === markerName(isKey));
 
-/** Makes a writer of Avro's `bytes` leave out the length. */
+/** Wraps a writer of Avro `bytes` so that it omits the length prefix. */
 export function withoutLength<T>(write: Writer<T>): Writer<T> {
   return (value, output, at) => {
     const framed = new Input(output.upTo(write(value, output, at)), at);
@@ -24,7 +24,7 @@ export function withoutLength<T>(write: Writer<T>): Writer<T> {
   };
 }
 
-/** Returns the payload as Avro's `bytes`, with a length. */
+/** Returns the payload in the standard encoding of Avro `bytes`, adding the length prefix if it is missing. */
 export function withLength(payload: Input, isRaw: boolean): Input {
   const bytes = payload.rest();
   if (!isRaw && beginsWithLength(bytes)) return payload;

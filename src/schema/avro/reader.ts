@@ -19,7 +19,11 @@ interface Context {
   readonly logicalTypes: boolean;
 }
 
-/** @throws TypeError if no value of the writer's type can be read as the reader's type */
+/**
+ * Builds a function that decodes data of the writer schema `written` into values of the reader schema
+ * `wanted`.
+ * @throws TypeError if no value of the writer's type can be read as the reader's type
+ */
 export function readerOf(
   written: AvroType,
   wanted: AvroType,
@@ -43,7 +47,10 @@ function resolve(written: AvroType, wanted: AvroType, context: Context): Reader 
   return reader;
 }
 
-/** Converts logical types. The writer schema's unit or scale takes precedence over the reader schema's. */
+/**
+ * Wraps a reader so that it returns logical types as objects such as `Date` and `Decimal`. The writer
+ * schema's unit or scale takes precedence over the reader schema's.
+ */
 function enriched(read: Reader, written: AvroType, wanted: AvroType): Reader {
   const asWanted = richValue(wanted);
   if (!asWanted) return read;

@@ -21,14 +21,14 @@ export function richValue(type: AvroType): ((stored: unknown) => unknown) | unde
   return (stored) => {
     const value = logical.fromStored(stored as Stored);
     const date = isDate ? (value as TimeValue).toDate() : undefined;
-    // Beyond the year 275760 there is no `Date`.
+    // A JavaScript `Date` cannot represent years beyond 275760, so such a value stays a `TimeValue`.
     return date && !Number.isNaN(date.getTime()) ? date : value;
   };
 }
 
 /**
- * Converts a value to the underlying Avro type. Bytes pass through. A number is the value of a decimal, or a
- * time in the type's unit.
+ * Converts a value of a logical type to the underlying Avro type. Bytes are returned unchanged. A plain
+ * number is interpreted as the decimal's value, or as a time in the type's unit.
  */
 export function storedValue({ type, toStored }: LogicalType, value: unknown): Stored | Mismatch {
   if (value instanceof Uint8Array) return value;

@@ -8,7 +8,7 @@ export class AvroTypeError extends TypeError {
   readonly #reason: string;
   #path = '';
 
-  /** @param detail the cause or the remedy */
+  /** @param detail the cause of the mismatch or its remedy, which is appended to the error message */
   constructor(type: AvroType, value: unknown, detail = '') {
     const wanted = type.type === 'union' ? 'value of its union' : 'name' in type ? nameOf(type) : type.type;
     const given = value === undefined ? 'missing' : `${JSON.stringify(value, bigints)?.slice(0, 80)}`;

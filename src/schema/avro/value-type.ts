@@ -2,7 +2,7 @@ interface Primitives {
   readonly null: null;
   readonly boolean: boolean;
   readonly int: number;
-  /** A bigint beyond 2^53. */
+  /** An Avro `long` is a number, or a bigint if it is outside the safe integer range. */
   readonly long: number | bigint;
   readonly float: number;
   readonly double: number;

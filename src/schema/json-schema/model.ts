@@ -1,6 +1,6 @@
 /**
- * Derives a type of the value model from a JSON Schema. The type may be more permissive than the schema
- * (`any` if nothing closer exists), so values must still be validated.
+ * Derives a format-independent type (see `src/values`) from a JSON Schema. The type may be more permissive
+ * than the schema (`any` if nothing closer exists), so values must still be validated.
  */
 
 import { ANY, type Field, nullable, type Type } from '../../values/type.ts';
@@ -29,12 +29,16 @@ class Derivation {
     this.#documents = documents;
   }
 
-  /** @param document the root to which references within the schema are relative */
+  /**
+   * Derives the type of a subschema.
+   * @param document the root schema against which each `$ref` in `schema` is resolved
+   */
   of(schema: unknown, document: unknown): Type {
     if (!isKeywords(schema)) return ANY;
     const existing = this.#known.get(schema);
     if (existing) return existing;
-    // This placeholder breaks reference cycles. A record replaces it before deriving its fields.
+    // Cache `ANY` as a placeholder, so that `$ref` cycles terminate. For an object schema, the real type
+    // replaces it before the field types are derived.
     this.#known.set(schema, ANY);
     const type = this.#derive(
       schema,

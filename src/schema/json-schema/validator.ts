@@ -7,7 +7,7 @@ import type { ResolvedSchema } from '../serde.ts';
 const DRAFTS: readonly SchemaDraft[] = ['2020-12', '2019-09', '4'];
 
 export interface Violation {
-  /** A JSON pointer in a URI fragment, such as `#/items/2`. */
+  /** The location of the invalid value, as a JSON pointer in a URI fragment, such as `#/items/2`. */
   readonly location: string;
   readonly reason: string;
 }

@@ -1,4 +1,7 @@
-/** Protobuf as typed values, in the form of Protobuf's JSON mapping. Fields without presence keep their zero values. */
+/**
+ * Converts between Protobuf messages and typed values that follow Protobuf's JSON mapping. Fields without
+ * presence tracking appear with their zero values instead of being omitted.
+ */
 
 import type { Codec } from '../codec.ts';
 import type { ResolvedSchema } from '../serde.ts';

@@ -20,8 +20,9 @@ import {
 } from './layout.ts';
 
 /**
- * A decoded value, or the encoded occurrences of a message field. Protobuf merges repeated occurrences, which
- * equals concatenating them.
+ * The state of a field while its message is decoded: a decoded value or, for a message-typed field, the bytes
+ * of each occurrence. Protobuf merges the occurrences of a singular field, which equals concatenating their
+ * bytes.
  */
 type Pending = Value | Uint8Array[];
 
@@ -44,7 +45,10 @@ export class Decoder {
     throw new ValueError('', `the ${desc.typeName} ${excerpt(fields)} has no JSON form`);
   }
 
-  /** An `Any` of a type that the schema does not define remains `{ typeUrl, value }`. */
+  /**
+   * Decodes the message inside a `google.protobuf.Any`. If its type is unknown, the value remains `{ typeUrl,
+   * value }`.
+   */
   #unpacked(any: Fields, depth: number): Value {
     const url = any.get('typeUrl') as string;
     const bytes = any.get('value') as Uint8Array;
@@ -153,7 +157,7 @@ const merged = (parts: readonly Uint8Array[]): Uint8Array =>
 const concatenated = (parts: readonly Uint8Array[]): Uint8Array =>
   parts.reduce((writer, part) => writer.raw(part), new BinaryWriter()).finish();
 
-/** The last member of a oneof on the wire wins. */
+/** Clears the other members of a field's oneof, because the last member on the wire wins. */
 function clearOthers({ byNumber }: Layout, { desc }: Slot, found: (Pending | undefined)[]): void {
   for (const other of desc.oneof?.fields ?? [])
     if (other !== desc) found[(byNumber.get(other.number) as Slot).index] = undefined;
@@ -166,7 +170,7 @@ function named({ symbols }: Slot, value: Scalar): Scalar {
   return symbols.value[value as number]?.name ?? value;
 }
 
-/** The fields of a group, without its end tag. */
+/** Reads a proto2 group and returns its encoded fields, without the end tag. */
 function groupIn(reader: BinaryReader, bytes: Uint8Array, { desc }: Slot): Uint8Array {
   for (const start = reader.pos; ; ) {
     const end = reader.pos;

@@ -1,4 +1,7 @@
-/** Encodes typed values as Protobuf. It accepts Protobuf's JSON mapping, and rejects what that would round or drop. */
+/**
+ * Encodes typed values as Protobuf. The input follows Protobuf's JSON mapping, but a value that would be
+ * rounded or dropped is rejected.
+ */
 
 import { type DescEnum, type DescOneof, ScalarType } from '@bufbuild/protobuf';
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
@@ -22,7 +25,10 @@ import {
 } from './layout.ts';
 import { isZero, SCALARS, type ScalarCodec } from './scalars.ts';
 
-/** @throws ValueError unless the message holds the value exactly */
+/**
+ * Encodes a value as a Protobuf message.
+ * @throws ValueError if the message type cannot represent the value exactly
+ */
 export function encodeMessage(
   layouts: Layouts,
   layout: Layout,
@@ -43,7 +49,10 @@ interface Given {
   readonly value: Value;
 }
 
-/** Allocating a writer's buffer takes longer than writing a small message. A writer that failed is not reused. */
+/**
+ * A pool of reusable writers, because allocating a writer's buffer takes longer than encoding a small
+ * message. A writer is not returned to the pool after an error.
+ */
 const spareWriters: BinaryWriter[] = [];
 const SPARE_BYTES_MAX = 65_536;
 
@@ -211,7 +220,10 @@ class Encoding {
 const typeMismatch = (value: Value, type: string, detail = ''): ValueError =>
   new ValueError('', `${excerpt(value)} does not fit ${type}${detail && `: ${detail}`}`);
 
-/** True if the input leaves the field unset. Null does, except for `google.protobuf.Value` and `NullValue`. */
+/**
+ * Returns true if the input value leaves the field unset. Null means unset, except in fields of type
+ * `google.protobuf.Value` or `NullValue`.
+ */
 function isAbsent({ shape, message, symbols, scalar }: Slot, value: Value, isText: boolean): boolean {
   const isSingle = shape === 'single';
   if (value === null) {
@@ -245,7 +257,10 @@ function scalarOf({ scalar, symbols }: Slot, value: Value): Scalar {
   return scalar.holds(value) ? (value as Scalar) : conformed(bare(value), scalar);
 }
 
-/** The JSON mapping also accepts numbers in quotes, and base64 that is URL-safe or has no padding. */
+/**
+ * Converts a value to a Protobuf scalar type. As in Protobuf's JSON mapping, numbers may be quoted, and
+ * base64 may be URL-safe or unpadded.
+ */
 function conformed(value: Value, { type }: ScalarCodec): Scalar {
   const standard = type.kind === 'bytes' && typeof value === 'string' ? standardBase64(value) : value;
   const result = conformScalar(standard, type, type.kind !== 'boolean');
@@ -276,14 +291,18 @@ function numberOf(symbols: DescEnum, value: Value): number {
   if (found) return found.number;
   if (isNumeric(value) || (typeof value === 'string' && isNumberText(value))) {
     const number = conformed(value, SCALARS[ScalarType.INT32]) as number;
-    // Readers of a closed enum, as in proto2, treat any other number as an unknown field.
+    // Accept an undeclared number only for an open enum. Readers of a closed enum, as in proto2, would treat
+    // it as an unknown field.
     if (symbols.open || symbols.value[number]) return number;
   }
   const names = listed(symbols.values.map(({ name }) => name));
   throw typeMismatch(value, `enum ${symbols.typeName}`, `the symbols are ${names}`);
 }
 
-/** Checks encoded fields before they are appended, because invalid ones would make the whole record unreadable. */
+/**
+ * Validates the encoded fields in `$unknown` before they are appended to a message, because malformed bytes
+ * would make the whole record unreadable.
+ */
 function unknownFields(value: Value): Uint8Array {
   try {
     const bytes = conformed(value, SCALARS[ScalarType.BYTES]) as Uint8Array;

@@ -29,7 +29,10 @@ export class SchemaFile {
     this.layouts = new Layouts(this.#registry);
   }
 
-  /** @param name the full name; the first message of the file by default */
+  /**
+   * Looks up a message type that this file defines.
+   * @param name the full name of the message; defaults to the first message in the file
+   */
   message(name: string | undefined): Layout {
     const found = name === undefined ? this.#file.messages[0] : this.#registry.getMessage(name);
     if (found?.file === this.#file) return this.layouts.of(found);

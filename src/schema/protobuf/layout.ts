@@ -17,11 +17,14 @@ import { linked } from './link.ts';
 import { SCALARS, type ScalarCodec } from './scalars.ts';
 import { type Mapping, mappingOf } from './well-known.ts';
 
-/** The key of the encoded fields that the schema does not declare. No field can have this name. */
+/**
+ * The key under which a decoded message keeps the raw bytes of fields that the schema does not declare. No
+ * Protobuf field can have this name.
+ */
 export const UNKNOWN = '$unknown';
 export const ANY_MESSAGE = 'google.protobuf.Any';
 export const NULL_VALUE = 'google.protobuf.NullValue';
-/** The limit of Protobuf's own parsers. */
+/** The maximum nesting depth of messages, which is the same as in the official Protobuf parsers. */
 const NESTING_MAX = 100;
 
 export function checkNesting(depth: number): void {
@@ -31,22 +34,34 @@ export function checkNesting(depth: number): void {
 export interface Layout {
   readonly desc: DescMessage;
   readonly type: Type;
-  /** Set for well-known types that map to a single value, such as `Timestamp`. */
+  /**
+   * The converter for a well-known type that is represented as a single value, such as `Timestamp`. It is
+   * undefined for other messages.
+   */
   readonly mapping: Mapping | undefined;
   /** The fields in declaration order, followed by the extensions. */
   readonly slots: readonly Slot[];
-  /** Fields by number, in ascending order, which is the order on the wire. */
+  /**
+   * The message's fields, keyed by field number. They iterate in ascending order, which is the order in which
+   * they are encoded.
+   */
   readonly byNumber: ReadonlyMap<number, Slot>;
-  /** Fields by JSON name and by their name in the .proto file. */
+  /** The message's fields, keyed both by JSON name and by their name in the .proto file. */
   readonly byName: ReadonlyMap<string, Slot>;
-  /** Like `byName`, but the camelCase property names of `@bufbuild/protobuf` take precedence. */
+  /**
+   * The message's fields, keyed by every accepted name. If names collide, the camelCase property names of
+   * `@bufbuild/protobuf` take precedence.
+   */
   readonly byProperty: ReadonlyMap<string, Slot>;
 }
 
-/** A field or an extension. `scalar`, `symbols` and `message` describe the items of a list and the values of a map. */
+/**
+ * Describes one field or extension of a Protobuf message. For a list or map, `scalar`, `symbols` and
+ * `message` describe the list items or the map values.
+ */
 export interface Slot {
   readonly desc: DescField | DescExtension;
-  /** The position among `slots`. */
+  /** The index of this field in its message's field list, `Layout.slots`. */
   readonly index: number;
   /** The field's key in decoded values. */
   readonly name: string;
@@ -57,7 +72,9 @@ export interface Slot {
   readonly isPacked: boolean;
   /** The wire type of one value, list item or map entry. */
   readonly wireType: WireType;
-  /** An enum is an int32. Unused for messages. */
+  /**
+   * The codec for the field's scalar type. Enum fields use the int32 codec, and message fields do not use it.
+   */
   readonly scalar: ScalarCodec;
   readonly symbols: DescEnum | undefined;
   readonly message: Layout | undefined;
@@ -163,7 +180,10 @@ export class Layouts {
   }
 }
 
-/** In proto2, `user_id` and `userId` may share a JSON name. Such fields keep the names of the .proto file. */
+/**
+ * Returns the key of a field in decoded values, normally its JSON name. In proto2, fields such as `user_id`
+ * and `userId` can share a JSON name, and then use their .proto names instead.
+ */
 function nameOf(field: DescField | DescExtension): string {
   if (field.kind === 'extension' || field.name === field.jsonName) return field.jsonName;
   const isShared = field.parent.fields.some((other) => other !== field && other.jsonName === field.jsonName);

@@ -14,7 +14,8 @@ export function linked(
   const visit = (proto: FileDescriptorProto): void => {
     if (visited.has(proto.name)) return;
     visited.add(proto.name);
-    // A missing import does no harm if it only defines options. A missing type is reported by its name.
+    // Skip imports that cannot be resolved, which is harmless if they only define options. If a needed type
+    // is missing, linking fails with an error that names the type.
     const imports = proto.dependency.flatMap((path) => resolve(path) ?? []);
     imports.forEach(visit);
     const isComplete = imports.length === proto.dependency.length;

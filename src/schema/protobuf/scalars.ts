@@ -16,7 +16,7 @@ export interface ScalarCodec {
    */
   holds(value: Value): boolean;
   read(reader: BinaryReader): Scalar;
-  /** The value must conform to `type`. */
+  /** Encodes a value, which the caller must already have validated against `type`. */
   write(writer: BinaryWriter, value: Scalar): void;
 }
 
@@ -83,7 +83,7 @@ export const SCALARS: Readonly<Record<ScalarType, ScalarCodec>> = {
     wireType: WireType.LengthDelimited,
     zero: '',
     holds: (value) => typeof value === 'string' && !/[\ud800-\udfff]/.test(value),
-    // Strict in proto2 as well, where invalid UTF-8 would otherwise become U+FFFD.
+    // Reject invalid UTF-8, even in proto2, instead of replacing it with U+FFFD.
     read: (reader) => reader.string(true),
     write: (writer, value) => writer.string(value as string),
   },
@@ -92,7 +92,7 @@ export const SCALARS: Readonly<Record<ScalarType, ScalarCodec>> = {
     wireType: WireType.LengthDelimited,
     zero: new Uint8Array(0),
     holds: (value) => value instanceof Uint8Array,
-    // A copy, because the bytes belong to the batch that was fetched.
+    // Copy the bytes, because the underlying buffer belongs to the fetched batch.
     read: (reader) => new Uint8Array(reader.bytes()),
     write: (writer, value) => writer.bytes(value as Uint8Array),
   },

@@ -82,7 +82,10 @@ const timestamp: Mapping = {
 const padded = (fields: Fields, name: string, length: number): string =>
   String(fields.get(name)).padStart(length, '0');
 
-/** A date without a year or without a day, such as a birthday, remains an object. */
+/**
+ * Maps `google.type.Date` to a date value. A partial date without a year or a day, such as a birthday,
+ * remains an object.
+ */
 const date: Mapping = {
   type: { kind: 'date' },
   toValue(fields) {
@@ -119,7 +122,10 @@ const timeOfDay: Mapping = {
   },
 };
 
-/** The library's JSON mapping throws for values that have no text form. */
+/**
+ * Runs a conversion, and returns undefined if it throws. The JSON functions of `@bufbuild/protobuf` throw for
+ * values that they cannot convert.
+ */
 function attempt<T>(convert: () => T): T | undefined {
   try {
     return convert();
@@ -166,8 +172,9 @@ const fieldMask: Mapping = {
 };
 
 /**
- * Confluent's serializers set `precision` to the number of digits. Any other precision is preserved in a
- * `Branch` named `precision=N`.
+ * Matches the label `precision=N`. Confluent's serializers set a decimal's `precision` to its number of
+ * digits. A decimal with any other precision is wrapped in a `Branch` with this label, so that re-encoding
+ * preserves the precision.
  */
 const PRECISION = /^precision=(\d+)$/;
 
@@ -176,7 +183,8 @@ const decimal: Mapping = {
   toValue(fields) {
     const bytes = fields.get('value') as Uint8Array;
     const [precision, scale] = [fields.get('precision') as number, fields.get('scale') as number];
-    // A byte has fewer than 3 digits, so the text stays within what `Decimal.parse` accepts.
+    // Leave the message unconverted if its text could exceed the digit limit of `Decimal.parse`. Each byte
+    // adds fewer than 3 decimal digits.
     if (scale < 0 || Math.max(scale + 3, 3 * bytes.length) > DIGITS_MAX) return undefined;
     const number = Decimal.fromBytes(bytes, scale);
     // Keep the raw fields if `precision` is too small for the value: Java rounds such a value, and other

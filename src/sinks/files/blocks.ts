@@ -8,7 +8,7 @@ const free: Buffer[] = [];
 const waiting: ((block: Buffer) => void)[] = [];
 let made = 0;
 
-/** Text, or its UTF-8. */
+/** One line of a file, as a string or as UTF-8 bytes. */
 export type Line = string | Uint8Array;
 
 /**

@@ -1,4 +1,7 @@
-/** Converts values to the cells of declared Parquet columns: exactly, or with an error that names the field. */
+/**
+ * Converts values for Parquet columns whose type a schema declares. A value that cannot be converted exactly
+ * causes an error that names the field.
+ */
 
 import { conformScalar, Mismatch } from '../../values/conform-scalar.ts';
 import { ValueError } from '../../values/errors.ts';
@@ -24,7 +27,10 @@ export type Cell =
   | readonly Cell[]
   | ReadonlyMap<string, Cell>;
 
-/** @throws ValueError */
+/**
+ * Converts a value to the type of a Parquet column.
+ * @throws ValueError if the column cannot hold the value exactly
+ */
 export function cellOf(given: Value, type: ColumnType, path: string): Cell {
   if (given === null) return null;
   if (type.kind === 'json') return printJson(given);
@@ -93,13 +99,16 @@ function leafOf(
 
 const INT64_MAX = 2n ** 63n - 1n;
 
-/** DuckDB converts milliseconds to microseconds, and one overflow fails the query. It reads the maximum as infinity. */
+/**
+ * Returns false for a millisecond timestamp that overflows 64 bits when DuckDB converts it to microseconds,
+ * which fails the whole query. The largest int64 is allowed, because DuckDB reads it as infinity.
+ */
 const isReadable = ({ unit, count }: TimeValue): boolean =>
   unit !== 'millis' || count === INT64_MAX || BigInt.asIntN(64, count * 1_000n) === count * 1_000n;
 
 /**
- * Like `floatOf`, but an integer must be exactly representable: 12345678901234567000 would be read back as
- * 12345678901234567168.
+ * Converts a number to a double, or returns undefined if it would be rounded. An integer must be exactly
+ * representable: 12345678901234567000 would be read back as 12345678901234567168.
  */
 export function doubleOf(value: Numeric): number | undefined {
   const double = floatOf(value, 64);

@@ -1,4 +1,4 @@
-/** The types of Parquet columns, and the column that each declared type gets. */
+/** Defines the Parquet column types, and maps schema types to them. */
 
 import type { SchemaElement } from 'hyparquet';
 import type { TimeUnit } from '../../values/times.ts';
@@ -25,7 +25,10 @@ export type ColumnType =
 export interface StructType {
   readonly kind: 'struct';
   readonly fields: ReadonlyMap<string, ColumnType>;
-  /** The field `UNDECLARED` holds the properties that the schema does not declare. */
+  /**
+   * True if the schema allows undeclared properties. They are stored as JSON in an extra field,
+   * `additionalProperties`.
+   */
   readonly isOpen: boolean;
 }
 
@@ -39,12 +42,21 @@ export const JSON_TEXT: LeafType = { kind: 'json' };
 export const BYTES: LeafType = { kind: 'bytes' };
 export const TIMESTAMP_MILLIS: LeafType = { kind: 'timestamp', unit: 'millis' };
 
-/** DuckDB reads wider decimals as doubles, and Spark rejects them. */
+/**
+ * The maximum precision of a Parquet decimal column. DuckDB reads wider decimals as doubles, and Spark
+ * rejects them.
+ */
 export const PRECISION_MAX = 38;
-/** Named types that use each other expand exponentially. A larger column is written as JSON. */
+/**
+ * The maximum number of nested types in one column. A column with more is written as JSON text, because named
+ * types that reference each other can expand exponentially.
+ */
 const NODES_MAX = 1_000;
 
-/** @param root the record that contains the column, used to detect recursion */
+/**
+ * Maps a schema type to a Parquet column type.
+ * @param root the record type that contains the column, used to detect recursion
+ */
 export function columnTypeOf(declared: Type, nanosAs: 'nanos' | 'micros', root?: RecordType): ColumnType {
   let nodes = 0;
   const enclosing = new Set(root && [root]);
@@ -56,7 +68,7 @@ export function columnTypeOf(declared: Type, nanosAs: 'nanos' | 'micros', root?:
     if (type.kind !== 'record') return leafTypeOf(type, nanosAs);
     const isOpen = type.isOpen ?? false;
     const isTaken = isOpen && type.fields.some(({ name }) => name === UNDECLARED);
-    // Parquet has neither recursive nor empty groups.
+    // Fall back to JSON text, because Parquet supports neither recursive nor empty structs.
     if (enclosing.has(type) || type.fields.length === 0 || isTaken) return JSON_TEXT;
     enclosing.add(type);
     const fields = new Map(type.fields.map((field) => [field.name, visit(field.type)]));
@@ -123,7 +135,10 @@ export function merged(one: ColumnType, other: ColumnType): ColumnType | undefin
   return { kind: 'struct', fields, isOpen: one.isOpen || other.isOpen };
 }
 
-/** A column and its descendants in Parquet's schema. All are optional, so that a schema can add and drop fields. */
+/**
+ * Returns the Parquet schema elements of a column and its nested fields. Fields are optional, so that later
+ * schema versions can add and drop them.
+ */
 export function elementsOf(name: string, type: ColumnType): SchemaElement[] {
   const element = { name, repetition_type: 'OPTIONAL' } as const;
   switch (type.kind) {
@@ -194,7 +209,8 @@ function annotationOf(type: LeafType): Omit<SchemaElement, 'name'> {
       const isAdjustedToUTC = type.kind === 'timestamp';
       const unit = UNITS[type.unit];
       const logical = { type: 'INT64', logical_type: { type: 'TIMESTAMP', isAdjustedToUTC, unit } } as const;
-      // Older readers know only the converted types, which imply UTC.
+      // Older Parquet readers understand only `converted_type`. It implies UTC and has no nanosecond variant,
+      // so it is set only where it applies.
       return isAdjustedToUTC && unit !== 'NANOS'
         ? { ...logical, converted_type: `TIMESTAMP_${unit}` }
         : logical;

@@ -17,7 +17,10 @@ export async function compressorOf(compression: Compression): Promise<(bytes: Ui
 export interface CompressedFile {
   /** The compressed size so far, excluding data that the compressor still buffers. */
   readonly bytes: number;
-  /** The caller may reuse `bytes` once the promise resolves. */
+  /**
+   * Compresses `bytes` and appends the result to the file. The caller may reuse `bytes` once the promise
+   * resolves.
+   */
   append(bytes: Uint8Array): Promise<void>;
   end(): Promise<ScratchFile>;
   drop(): Promise<void>;
@@ -47,7 +50,7 @@ function gzipped(file: ScratchFile): CompressedFile {
   const written = (async () => {
     for await (const chunk of gzip) await file.append(chunk);
   })();
-  // The next `append` or `end` reports the error.
+  // Prevent an unhandled rejection. The next call of `append` or `end` reports the write error.
   written.catch(() => {});
   return {
     get bytes() {

@@ -23,10 +23,16 @@ export const metadataOf = (
   'odradek-value-types': valueTypes,
 });
 
-/** Files from releases that did not write this metadata key have legacy value types. */
+/**
+ * Returns true if a file was written with `valueTypes: logical`. Files from earlier releases lack this
+ * metadata key, and count as `valueTypes: legacy`.
+ */
 export const hasLogicalTypes = (metadata: Metadata): boolean => metadata['odradek-value-types'] === 'logical';
 
-/** @throws SinkError `STORE_REFUSES` for a file that no sink of this group has written */
+/**
+ * Reads the consumer group, topic id and end offset from a file's object metadata.
+ * @throws SinkError `STORE_REFUSES` if the file was not written by a sink of this consumer group
+ */
 export function contentsOf(name: string, metadata: Metadata, group: string): Contents {
   const [owner = '', topicId = '', next = ''] = ['group', 'topic-id', 'next-offset'].map(
     (key) => metadata[`odradek-${key}`],

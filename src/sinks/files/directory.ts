@@ -1,4 +1,7 @@
-/** Chooses how the files of a topic are written. A directory keeps the value types that it started with, so it stays readable as a whole. */
+/**
+ * Chooses the file format for a topic's directory. By default, new files use the same `valueTypes` (logical
+ * or legacy) as the directory's first file, so that query engines can read all files together.
+ */
 
 import type { Logger } from '../../platform/ports.ts';
 import { loadPeerDependency } from '../kind.ts';
@@ -17,7 +20,10 @@ const JSON_TYPES = { none: 'application/x-ndjson', gzip: 'application/gzip', zst
 export const contentTypeOf = ({ format, compression }: FileSinkSettings): string =>
   format === 'json' ? JSON_TYPES[compression] : 'application/vnd.apache.parquet';
 
-/** @throws SinkError `MISSING_PACKAGE` */
+/**
+ * Loads the optional `hyparquet-writer` package.
+ * @throws SinkError `MISSING_PACKAGE` if it is not installed
+ */
 export const parquetLibrary = () => loadPeerDependency('hyparquet-writer', () => import('hyparquet-writer'));
 
 export async function directoryOf(
@@ -27,7 +33,8 @@ export async function directoryOf(
   logger: Logger,
 ): Promise<Directory> {
   const { format, compression } = settings;
-  // Legacy values are decoded from the raw record, so they cannot be combined with `unwrap`.
+  // `unwrap` implies `valueTypes: logical`, because `valueTypes: legacy` decodes the raw record and would
+  // bypass the unwrapping.
   const isLogical = settings.valueTypes === 'logical' || settings.unwrap !== undefined;
   const first = isLogical ? undefined : await firstFile(objectStore, topic, settings);
   const isLegacy = !isLogical && (settings.valueTypes === 'legacy' || first?.isLogical === false);
@@ -90,7 +97,10 @@ async function doubleColumnsOf(objectStore: ObjectStore, name: string, logger: L
   }
 }
 
-/** Wraps a format so that it receives Avro and Protobuf keys and values in their legacy representation. */
+/**
+ * Wraps a file format for `valueTypes: legacy`, so that it receives Avro and Protobuf data as earlier
+ * releases decoded it: times as numbers, and decimals as bytes.
+ */
 async function withLegacyValues<Row>(
   format: Format<Row>,
   { keys, values, content, registry = '' }: Content & { readonly registry?: string | undefined },

@@ -1,4 +1,7 @@
-/** Exactly-once delivery requires a store that never overwrites a file and that keeps its metadata. Some ignore both silently. */
+/**
+ * Checks at startup that the object store rejects overwrites and preserves object metadata. Exactly-once
+ * delivery requires both, and some stores silently provide neither.
+ */
 
 import type { Logger } from '../../platform/ports.ts';
 import { SinkError } from '../errors.ts';
@@ -6,10 +9,16 @@ import { pathIn } from './names.ts';
 import { AccessDenied, type Metadata, type ObjectStore } from './object-store.ts';
 import { ScratchFile } from './scratch-file.ts';
 
-/** Hive, Spark and pyarrow skip names with a leading underscore. Other readers do not, so the file is removed again. */
+/**
+ * The name of the probe file that tests the object store. Hive, Spark and pyarrow skip names with a leading
+ * underscore. Other readers do not, so the file is removed after the test.
+ */
 const PROBE = '_odradek-write-check';
 const KEY = 'odradek-check';
-/** Another sink that starts at the same time may remove the file between two attempts. */
+/**
+ * The maximum number of attempts to create the probe file. Two may not be enough, because another sink that
+ * starts at the same time may remove the file in between.
+ */
 const ATTEMPTS_MAX = 8;
 
 /**
@@ -26,7 +35,8 @@ export async function checkExclusiveCreate(
   try {
     metadata = await metadataOnceRejected(objectStore, name);
   } catch (error) {
-    // A policy may allow writes to the directories of the topics only.
+    // Skip the check if access is denied, because an access policy may allow writes only inside the topics'
+    // directories.
     if (!(error instanceof AccessDenied)) throw error;
     logger.warn(
       { name, error },

@@ -12,20 +12,23 @@ export interface Content {
 }
 
 export interface Format<Row = unknown> {
-  /** Loads what `rowOf` needs for these records. */
+  /** Loads any schemas that `rowOf` needs to convert these records. */
   prepare?(records: readonly SinkRecord[]): Promise<void>;
-  /** @throws ValueError if the format cannot hold the record exactly */
+  /**
+   * Converts a record to a row of the file.
+   * @throws ValueError if the format cannot hold the record exactly
+   */
   rowOf(record: SinkRecord): Row;
   begin(): Promise<FileWriter<Row>>;
 }
 
-/** A file that is being filled. Calls do not overlap. */
+/** Writes rows to one unfinished file. The caller must await each call before making the next. */
 export interface FileWriter<Row = unknown> {
-  /** The size so far, roughly. */
+  /** The approximate size of the data appended so far, in bytes. */
   readonly bytes: number;
   /**
-   * Returns the number of rows accepted; the rest belong in the next file. An empty file accepts at least
-   * one.
+   * Appends rows and returns how many were accepted. The remaining rows belong in the next file. An empty
+   * file accepts at least one row.
    */
   append(rows: readonly Row[]): Promise<number>;
   /** Finishes the file and returns it, or returns undefined if it is empty. */

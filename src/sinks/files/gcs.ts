@@ -16,7 +16,7 @@ const keys = {
   ...fileKeys,
 };
 
-/** Files in a bucket of Google Cloud Storage. */
+/** The sink that writes files to a Google Cloud Storage bucket. */
 export const gcs = kindOf({
   keys,
   async open(settings, logger) {

@@ -66,7 +66,7 @@ export class HdfsObjectStore implements ObjectStore {
       flag: 'CREATE',
     });
     const renamed = await this.#callNameNode('PUT', temporary, { op: 'RENAME', destination: `/${name}` });
-    // This also removes partial uploads left by crashed processes.
+    // Deleting the staging directory also removes partial uploads left by crashed processes.
     await this.#callNameNode('DELETE', stagingDirectory, { op: 'DELETE', recursive: 'true' });
     return (JSON.parse(renamed.body.toString()) as { readonly boolean: boolean }).boolean;
   }
@@ -89,7 +89,7 @@ export class HdfsObjectStore implements ObjectStore {
       readonly FileStatus: { readonly length: number };
     };
     const offset = String(Math.max(0, FileStatus.length - length));
-    // A name node redirects to a data node, and HttpFS responds itself.
+    // A name node redirects the read to a data node, whereas an HttpFS gateway returns the data directly.
     const opened = await this.#callNameNode('GET', name, { op: 'OPEN', offset }, 307);
     if (!opened.location) return opened.body;
     const response = await fetch(opened.location, { signal: AbortSignal.timeout(UPLOAD_MS_MAX) });
@@ -157,7 +157,10 @@ export class HdfsObjectStore implements ObjectStore {
     throw new Error(`/${name}: no name node is available (${failures.join('; ')})`);
   }
 
-  /** Returns the cause if this name node is unavailable or in standby. */
+  /**
+   * Sends a request to one name node. If that node is unavailable or in standby, returns the reason as a
+   * string instead of a response.
+   */
   async #request(method: string, url: string): Promise<NameNodeResponse | string> {
     const { nameNodeTimeoutMs } = this.#options;
     const signal = AbortSignal.timeout(nameNodeTimeoutMs);
@@ -167,7 +170,8 @@ export class HdfsObjectStore implements ObjectStore {
       const body = Buffer.from(await response.arrayBuffer());
       const exception = ok ? undefined : exceptionIn(body.toString());
       if (exception?.exception === 'StandbyException') return 'it is in standby';
-      // A proxy in front of the name node responds without an exception.
+      // A 5xx response without a Hadoop `RemoteException` comes from a proxy in front of the name node, so
+      // treat the name node as unavailable.
       if (status >= 500 && !exception) return `HTTP status ${status}`;
       return { status, location: headers.get('location'), body };
     } catch (error) {

@@ -16,7 +16,7 @@ const keys = {
   ...fileKeys,
 };
 
-/** Files in HDFS, by WebHDFS. */
+/** The sink that writes files to HDFS through the WebHDFS REST API. */
 export const hdfs = kindOf({
   keys,
   async open(settings, logger) {

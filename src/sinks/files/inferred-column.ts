@@ -1,4 +1,7 @@
-/** A Parquet column that no schema declares. It gets the first type that holds all values of its file exactly. */
+/**
+ * Infers the type of a Parquet column that no schema declares. The column gets the narrowest type that holds
+ * all of its values in the file exactly.
+ */
 
 import { printJson } from '../../values/json.ts';
 import { Decimal, NumberLiteral } from '../../values/numbers.ts';
@@ -34,10 +37,16 @@ export class InferredColumn {
   readonly #hints = new Set<Hint>();
   #isInt64 = true;
   #isDouble = true;
-  /** The most digits before and after the decimal point. */
+  /**
+   * The largest numbers of digits seen in this column before (`#wholeDigits`) and after (`#scale`) the
+   * decimal point.
+   */
   #wholeDigits = 0;
   #scale = 0;
-  /** Safe integers are the common case, so their digits are counted only at the end. */
+  /**
+   * The largest absolute value among the column's safe integers. They are the common case, so only this
+   * maximum is tracked, and its digits are counted when the column type is chosen.
+   */
   #largestInteger = 0;
 
   expect(hint: Hint): void {

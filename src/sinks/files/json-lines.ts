@@ -52,7 +52,10 @@ function lineOf(record: SinkRecord, { keys, content }: Content): Line | undefine
   return `${printJson(envelopeOf(record, keys)).slice(0, -1)},"value":${value}}`;
 }
 
-/** JSON stays as it was written unless it has line breaks. Hadoop and Spark also end a line at a carriage return. */
+/**
+ * Returns a value as a single line of JSON. The original text is kept unless it contains a line feed or a
+ * carriage return, which Hadoop and Spark also treat as a line break.
+ */
 function oneLineOf(typed: SinkValue): string {
   const { json } = typed;
   return json === undefined || json.includes('\n') || json.includes('\r') ? printJson(typed.value) : json;

@@ -14,8 +14,8 @@ export class LegacyColumns {
   readonly #ofSchema: Cache<SchemaId, Hints>;
   readonly #doubles: Hints;
   /**
-   * Keeps the columns of each prepared record, because loads for other partitions may evict its schema from
-   * the cache.
+   * The column types of each record passed to `prepare`. They are kept per record, because loads for other
+   * partitions may evict the record's schema from the cache.
    */
   readonly #ofRecord = new WeakMap<SinkRecord['source'], Hints>();
 
@@ -49,7 +49,7 @@ export class LegacyColumns {
     }
   }
 
-  /** Requires `prepare`. */
+  /** Returns the expected column types for a record, which must have been passed to `prepare` first. */
   of({ source }: SinkRecord): Hints {
     return this.#ofRecord.get(source) ?? this.#doubles;
   }

@@ -41,13 +41,18 @@ export class LegacyValues {
         // A new schema may need two loads: one to find its format, and one to build its reader.
         for (let loading = load(); loading; loading = load()) await loading;
       } catch (error) {
-        // After any other failure, the record is rejected when it is decoded.
+        // Rethrow only if the registry is unavailable. For other errors, the record is rejected later, when
+        // it is decoded.
         if (isOutage(asError(error))) throw error;
       }
     }
   }
 
-  /** Requires `prepare`. JSON has only one form, and is returned unchanged. @throws ValueError */
+  /**
+   * Decodes an Avro or Protobuf key or value again, in the representation of `valueTypes: legacy`. Other
+   * formats are returned unchanged. Call `prepare` first.
+   * @throws ValueError
+   */
   of(typed: SinkValue | null, { source }: SinkRecord): SinkValue | null {
     const bytes = source[this.#part];
     if (!bytes || (typed?.schemaType !== 'AVRO' && typed?.schemaType !== 'PROTOBUF')) return typed;

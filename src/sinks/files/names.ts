@@ -11,7 +11,7 @@ const SPAN_MS: Readonly<Record<Span, number>> = {
   day: 24 * HOUR_MS,
   none: Number.POSITIVE_INFINITY,
 };
-/** The end of the year 9999. */
+/** The largest record timestamp that can appear in a file path: the last millisecond of the year 9999. */
 const TIME_MS_MAX = 253_402_300_799_999;
 /** Offsets are zero-padded to this width, so that file names sort by offset. */
 const OFFSET_DIGITS = 20;
@@ -39,20 +39,25 @@ export function nameOf(folder: string, span: Span, { topic, partition, offset, t
   return topicDirectory(folder, topic) + [...directories, name].join('/');
 }
 
-/** The columns that readers take from the path of a file. */
+/**
+ * Returns the Hive partition columns, such as `day` and `hour`, that query engines derive from a file's path.
+ */
 export function partitionKeysOf(folder: string, span: Span): string[] {
   const configured = folder.split('/').flatMap((part) => /^[^=]+(?==)/.exec(part) ?? []);
   const timeKeys = { none: [], day: ['day'], hour: ['day', 'hour'] }[span];
   return [...configured, ...timeKeys];
 }
 
-/** A path below the configured `folder`. */
+/** Returns the path of `name` inside the directory given by the `folder` setting. */
 export const pathIn = (folder: string, name: string): string =>
   [...folder.split('/').filter(Boolean), name].join('/');
 
 /** Returns the directory of a topic, with a trailing slash. */
 export const topicDirectory = (folder: string, topic: string): string => pathIn(folder, `${topic}/`);
 
-/** Maps a missing or out-of-range timestamp to 0, so that the record is treated as late. */
+/**
+ * Maps a missing or out-of-range timestamp to 0, so that the record is treated like a late-arriving record
+ * and joins the current file.
+ */
 export const timeOf = (timestamp: number): number =>
   timestamp >= 0 && timestamp <= TIME_MS_MAX ? timestamp : 0;

@@ -10,7 +10,7 @@ export interface ObjectStore {
   create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean>;
   /** Returns the metadata of a file, or undefined if the file does not exist. */
   metadata(name: string): Promise<Metadata | undefined>;
-  /** The last bytes of a file. */
+  /** Reads the last `length` bytes of a file. */
   tail(name: string, length: number): Promise<Buffer>;
   /** Lists the files under a directory, recursively and lazily. `directory` must end with a slash. */
   list(directory: string): AsyncIterable<string>;
@@ -19,7 +19,7 @@ export interface ObjectStore {
   close(): Promise<void>;
 }
 
-/** The principal lacks the permission for this path. */
+/** Thrown when the object store denies the sink access to a path. */
 export class AccessDenied extends SinkError {
   constructor(message: string, options?: ErrorOptions) {
     super('STORE_REFUSES', message, options);

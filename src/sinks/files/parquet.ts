@@ -24,7 +24,7 @@ interface Settings {
   readonly inferredColumnsMax: number;
 }
 
-/** The size of a record, and its cells in the order of the columns. */
+/** A row as it is buffered in the temporary file: the size of its record, and its values in column order. */
 type Spooled = readonly [bytes: number, cells: readonly (Cell | undefined)[]];
 
 /**
