@@ -12,13 +12,19 @@ import type { SinkValue } from './store.ts';
 
 type Plain = null | boolean | number | string | Plain[] | { [name: string]: Plain };
 
-/** @throws ValueError for what `parseJson` rejects */
+/**
+ * Decodes the text of a JSON key or value that has no schema.
+ * @throws ValueError if `parseJson` rejects the text
+ */
 export function jsonValueOf(json: string): SinkValue {
   const plain = losslessPlainOf(json);
   return plain === undefined ? { value: parseJson(json), type: ANY, json } : new PlainJson(plain, json);
 }
 
-/** If the value prints as the same text, then no digit, duplicate key or order of keys was lost. */
+/**
+ * Parses JSON with `JSON.parse`, or returns undefined if that may lose information. If the result serializes
+ * back to the same text, no digits, duplicate keys or key order were lost.
+ */
 function losslessPlainOf(json: string): Plain | undefined {
   // Skip pretty-printed JSON, which `JSON.stringify` would not reproduce.
   if (json[json.indexOf('":') + 2] === ' ') return undefined;

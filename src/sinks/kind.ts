@@ -7,9 +7,15 @@ import type { SinkRecord, Store } from './store.ts';
 /** A sink type, such as `postgres` or `s3`: its configuration keys and its store factory. */
 export interface SinkKind<Keys extends KindKeys = KindKeys> {
   readonly keys: Keys;
-  /** True if the store can update a row while leaving the `unavailable` fields unchanged. */
+  /**
+   * True if the sink can update a row from a Debezium event that omits unchanged fields
+   * (`SinkValue.unavailable`), leaving those columns as they are.
+   */
   readonly acceptsPartialRows?: boolean;
-  /** @throws SinkError for an invalid configuration or an unusable store. Other errors are retried. */
+  /**
+   * Connects to the sink's destination.
+   * @throws SinkError for an invalid configuration or an unusable destination. Other errors are retried.
+   */
   open(settings: CommonSettings & z.infer<z.ZodObject<Keys>>, logger: Logger, meter?: Meter): Promise<Store>;
   /** The text of what would be written for these records, for `--dry-run`. */
   preview(

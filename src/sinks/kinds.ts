@@ -4,7 +4,7 @@ import type { commonKeys } from './settings.ts';
 
 const openSearch = async () => (await import('./opensearch/index.ts')).openSearch;
 
-/** Every kind of sink, loaded when it is used. */
+/** A lazy loader for each sink type, keyed by the value of the `kind` setting. */
 export const kinds = {
   elasticsearch: openSearch,
   opensearch: openSearch,

@@ -60,8 +60,8 @@ async function partitionsOf(
 }
 
 /**
- * Each end offset is fixed at the partition's first fetch, so that the preview finishes even while producers
- * write.
+ * Returns true once the consumer has reached the end of every partition. Each end offset is fixed at the
+ * partition's first fetch, so that the preview finishes even while producers write.
  */
 async function isAtEnd(
   consumer: Consumer,

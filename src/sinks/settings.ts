@@ -20,7 +20,10 @@ const topics = z.union([name, z.array(name).min(1)]).transform((given, context):
   }
 });
 
-/** The `describe` texts generate the table in docs/reference/sinks.md. */
+/**
+ * The configuration keys common to all sinks. The table in docs/reference/sinks.md is generated from their
+ * `describe` texts.
+ */
 export const commonKeys = {
   topics: topics.describe('A topic, a list of topics, or `/PATTERN/` for all topics whose name matches'),
   group: name.describe('The consumer group; processes in the same group share the partitions'),
@@ -78,7 +81,10 @@ export type CommonSettings = z.infer<typeof commonSchema>;
 /** The configuration keys specific to one sink type. */
 export type KindKeys = Readonly<Record<string, z.ZodType>>;
 
-/** @throws SinkError `INVALID_CONFIG` that names every key that is wrong */
+/**
+ * Validates a sink's configuration and applies its defaults.
+ * @throws SinkError `INVALID_CONFIG`, with a message that names every invalid key
+ */
 export function checkedSettings<Keys extends KindKeys>(
   keys: Keys,
   input: unknown,
@@ -106,7 +112,10 @@ function checkCombination(
     add('unwrap', 'it requires values: json or values: schema');
 }
 
-/** Reads quoted numbers and booleans, as `${PORT}` yields them, and applies the defaults that depend on other keys. */
+/**
+ * Prepares a raw config for validation. It converts numbers and booleans given as strings, which
+ * substitutions such as `${PORT}` produce, and applies the defaults that depend on other keys.
+ */
 function prepared(input: unknown, keys: KindKeys): unknown {
   if (typeof input !== 'object' || input === null || Array.isArray(input)) return input;
   const config: Record<string, unknown> = { ...input };

@@ -23,8 +23,8 @@ const COMMIT_INTERVAL_MS = 1_000;
 /** Limits the consumer's prefetch buffer. One or two batches are enough to keep the store busy. */
 const PREFETCH_BYTES_MAX = 4_194_304;
 /**
- * Added to `retryMs` to get the maximum poll interval, so that a retrying sink stays in its group. Also the
- * close timeout.
+ * The margin added to `retryMs` to get the maximum poll interval, so that a retrying sink stays in its group.
+ * It is also the timeout for closing the consumer.
  */
 const GRACE_MS = 60_000;
 /**
@@ -42,7 +42,10 @@ interface AssignedPartition extends SinkPartition {
   /** Every record before this offset is durably stored or rejected. */
   stored: number;
   committed: number;
-  /** The offset metadata to commit after dead letters. See `markOf`. */
+  /**
+   * The offset metadata to commit after records went to the dead-letter topic. It signals that the group's
+   * offset is ahead of the offset kept in the destination (see `markOf`).
+   */
   mark: string | null;
 }
 
@@ -156,7 +159,8 @@ export class Sink {
 
   async #onAssigned(assigned: readonly TopicPartition[]): Promise<void> {
     const { logger, store } = this.#ports;
-    // A pattern may match the dead-letter topic, and RE2 cannot exclude a name.
+    // Pause the dead-letter topic's partitions. A subscription pattern may match that topic, and RE2 has no
+    // negative lookahead with which to exclude it.
     const isDeadLetters = ({ topic }: TopicPartition): boolean => topic === this.#settings.deadLetterTopic;
     this.#consumer.pause(assigned.filter(isDeadLetters));
     const partitions = assigned.filter((partition) => !isDeadLetters(partition));
@@ -318,8 +322,8 @@ export class Sink {
   }
 
   /**
-   * Commits the group's offsets. They show the sink's progress, and are the resume point for stores that keep
-   * no position.
+   * Commits the consumer group's offsets. They show the sink's progress, and are the resume point for
+   * destinations that do not store offsets themselves.
    */
   async #commit(): Promise<void> {
     this.#committedAtMs = nodeClock.monotonicMs();
@@ -337,7 +341,8 @@ export class Sink {
       if (advanced.length > 0) await this.#consumer.commitSync(advanced);
       for (const { owned, offset } of advanced) owned.committed = offset;
     } catch (error) {
-      // A later commit, by this process or the partition's new owner, covers these offsets.
+      // A rebalance or a retriable error is not fatal here, because a later commit, by this process or the
+      // partition's new owner, covers these offsets.
       if (!hasLostMembership(error) && !isRetriable(error)) throw error;
       this.#warn(error, 'The offsets of the group were not committed');
     }

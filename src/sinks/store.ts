@@ -25,9 +25,12 @@ export interface SinkValue extends Typed {
   readonly schemaType?: Decoded['schemaType'];
   /** The JSON text that `value` was parsed from, for stores that write it unchanged. */
   readonly json?: string;
-  /** The same text in UTF-8, for a store that forwards it. */
+  /** The original JSON text as UTF-8 bytes, for destinations that write it unchanged. */
   readonly jsonBytes?: Uint8Array;
-  /** Fields that a change event omits because they are unchanged. Only kinds with `acceptsPartialRows` get such values. */
+  /**
+   * The names of fields that a Debezium change event omits because they are unchanged. Only sink types that
+   * set `acceptsPartialRows` receive such values.
+   */
   readonly unavailable?: readonly string[];
 }
 
@@ -36,9 +39,9 @@ export interface SinkRecord {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;
-  /** In milliseconds since the epoch. */
+  /** The record's timestamp, in milliseconds since the epoch. */
   readonly timestamp: number;
-  /** Null is a tombstone. */
+  /** The decoded record value, or null for a tombstone. */
   readonly typedValue: SinkValue | null;
   /**
    * Decodes the key on demand, so that an invalid key rejects its record only if the store uses it.
@@ -62,8 +65,8 @@ export interface Written {
    */
   readonly stored: number;
   /**
-   * If any records are rejected, the records from `stored` onward were not accepted, and the sink passes them
-   * again.
+   * The records that the destination rejected permanently. If there are any, the records from offset `stored`
+   * onward were not accepted, and the sink passes them to `write` again.
    */
   readonly rejected?: readonly RejectedRecord[];
   /**

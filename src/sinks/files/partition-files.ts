@@ -18,7 +18,7 @@ interface FileSettings {
 }
 
 interface OpenFile {
-  /** The path without its extension. */
+  /** The file's path in the object store, without its extension. */
   readonly name: string;
   readonly first: number;
   readonly writer: FileWriter;
@@ -34,8 +34,8 @@ interface Upload {
   readonly next: number;
   readonly content: ScratchFile;
   /**
-   * Resolves with the end offset of the stored file, which another process may have written. Undefined after
-   * a failure.
+   * The current upload attempt, or undefined after it has failed. It resolves with the end offset of the
+   * stored file, which another process may have written.
    */
   attempt: Promise<number> | undefined;
   isSettled: boolean;
@@ -68,9 +68,9 @@ export class PartitionFiles {
   }
 
   /**
-   * Recovers the position from the file that the previous owner announced in its offset commit. If the file
-   * exists, the sink resumes after it. Otherwise the next file reuses that name, so that only one upload
-   * succeeds if the old one is still in flight.
+   * Determines the offset to resume at. The partition's previous owner committed the name of its next file as
+   * offset metadata. If that file exists, the sink resumes after it. Otherwise the next file reuses the name,
+   * so that only one upload succeeds if the old one is still in flight.
    */
   async position(): Promise<number | undefined> {
     const name = announcedIn(this.#partition);
@@ -97,7 +97,8 @@ export class PartitionFiles {
     const written = await this.#unlessOvertaken(async () => {
       if (this.#upload?.isSettled) await this.#awaitUpload();
       await this.#append(fresh.slice(0, rows.length), rows);
-      // A file must not reach past a rejected record: after a crash, the sink would continue without its dead letter.
+      // End the file before a rejected record. If the file also held later records, recovery after a crash
+      // would resume after the file, and the rejected record would never reach the dead-letter topic.
       if (last || (this.#open && this.#isDue(this.#open))) await this.#end();
       if (last) await this.#awaitUpload();
     });
@@ -117,7 +118,7 @@ export class PartitionFiles {
     }
   }
 
-  /** Resolves once everything is stored. */
+  /** Finishes and uploads the open file, and resolves once all buffered records are stored. */
   finish(): Promise<Written> {
     return this.#unlessOvertaken(async () => {
       await this.#end();
@@ -221,7 +222,10 @@ export class PartitionFiles {
   }
 }
 
-/** The rows up to the first record that is rejected, and the run of rejected records that starts there. */
+/**
+ * Converts records to rows until one is rejected. Returns the rows, and the consecutive rejected records that
+ * follow them.
+ */
 function rowsOf(format: Format, records: readonly SinkRecord[]) {
   const rows: unknown[] = [];
   const rejected: RejectedRecord[] = [];

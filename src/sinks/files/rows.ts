@@ -34,7 +34,7 @@ type Columns = ReadonlyMap<string, ColumnType>;
 
 const CACHED_NAMES_MAX = 10_000;
 const CACHED_NAME_LENGTH_MAX = 200;
-/** pyarrow adds these to every dataset, and fails if a file has one. */
+/** Column names that pyarrow adds to every dataset. It fails if a file has a column with one of these names. */
 const ARROW_COLUMNS = ['__filename', '__fragment_index', '__batch_index', '__last_in_fragment'];
 const NO_COLUMNS: Columns = new Map();
 
@@ -71,7 +71,10 @@ export function logicalRows(settings: RowSettings): Rows {
   };
 }
 
-/** @throws ValueError if this record alone exceeds `inferredColumnsMax` */
+/**
+ * Builds a Parquet row from a record's column values.
+ * @throws ValueError if the record has more undeclared fields than `inferredColumnsMax`
+ */
 export function checkedRow(
   { source }: SinkRecord,
   declared: Declared,

@@ -41,7 +41,7 @@ export class ScratchFile {
     return this.#md5;
   }
 
-  /** Calls must not overlap. */
+  /** Appends bytes to the file. The caller must await each call before making the next. */
   async append(chunk: Uint8Array): Promise<void> {
     this.#digest.update(chunk);
     await attempt(async () => {
@@ -80,8 +80,8 @@ export class ScratchFile {
 const READ_BYTES = 262_144;
 
 /**
- * Makes I/O errors fatal. The buffered records are lost to this process, so retrying the current batch would
- * not be enough.
+ * Runs an operation on the temporary file, and makes any I/O error fatal. The file also holds records of
+ * earlier batches, so retrying the current batch would not recover them.
  */
 async function attempt<T>(work: () => Promise<T>): Promise<T> {
   try {

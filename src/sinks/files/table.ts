@@ -1,17 +1,20 @@
-/** The columns of one Parquet file, which grow with its rows. */
+/** Tracks the columns of one Parquet file. Columns are added as rows with new fields arrive. */
 
 import { type Cell, writable } from './cells.ts';
 import { type ColumnType, merged } from './column-types.ts';
 import { fitted, type Hint, InferredColumn } from './inferred-column.ts';
 
-/** The columns that a schema declares, also where a row has no cell. Rows of one schema share the object. */
+/**
+ * The types of all columns that a schema declares, keyed by column name, whether or not a row has a value for
+ * them. Rows with the same schema share one map.
+ */
 export type Declared = ReadonlyMap<string, ColumnType | Hint>;
 
 export interface Row {
   readonly declared: Declared;
-  /** Cells by column name. */
+  /** The row's values, keyed by column name. */
   readonly cells: ReadonlyMap<string, Cell>;
-  /** The size of the record. */
+  /** The approximate size of the source record's key and value, in bytes. */
   readonly bytes: number;
 }
 

@@ -2,11 +2,17 @@ import type { Client } from '@opensearch-project/opensearch';
 import type { Operation } from './operations.ts';
 import { failureOf, type ItemResult, statusOf } from './responses.ts';
 
-/** Larger requests are no faster, and cost the store memory. */
+/** The maximum size of a bulk request. Larger requests are no faster, and use more memory in OpenSearch. */
 const REQUEST_BYTES = 5_000_000;
-/** The store processes a request on one core, so a batch is split into several concurrent requests. */
+/**
+ * The maximum number of operations per bulk request. OpenSearch processes a request on one core, so a batch
+ * is split into several concurrent requests.
+ */
 const REQUEST_OPERATIONS = 1_000;
-/** More concurrent requests would overflow the queues of a small cluster. */
+/**
+ * The maximum number of bulk requests in flight. More would overflow the queues of a small OpenSearch
+ * cluster.
+ */
 const REQUESTS_MAX = 5;
 
 /** Receives the result of an operation, or the error of its request. */
@@ -29,7 +35,7 @@ export class Bulk {
     this.#client = client;
   }
 
-  /** Resolves once each operation is settled. */
+  /** Queues operations for bulk requests, and resolves once `settle` has been called with the result of each. */
   send(operations: readonly Operation[], settle: Settle): Promise<void> {
     if (operations.length === 0) return Promise.resolve();
     return new Promise((resolve) => {

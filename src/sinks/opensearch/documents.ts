@@ -13,7 +13,7 @@ export interface DocumentSettings extends Pick<CommonSettings, 'keys' | 'values'
   readonly valueTypes: 'logical' | 'legacy';
 }
 
-/** A longer id would fail the whole request. */
+/** The maximum length of a document id in OpenSearch. A longer id would fail the whole bulk request. */
 const ID_BYTES_MAX = 512;
 const PROTOBUF_INTERNALS = ['$typeName', '$unknown'];
 
@@ -29,7 +29,8 @@ export class Documents {
   }
 
   static async create(given: DocumentSettings): Promise<Documents> {
-    // Legacy values are decoded from the raw record, so they cannot be combined with `unwrap`.
+    // `unwrap` implies `valueTypes: logical`, because `valueTypes: legacy` decodes the raw record and would
+    // bypass the unwrapping.
     const settings: DocumentSettings = given.unwrap ? { ...given, valueTypes: 'logical' } : given;
     const { keys, values, registry = '', mode, valueTypes } = settings;
     const legacy = (part: 'key' | 'value', isSchema: boolean) =>
@@ -51,7 +52,10 @@ export class Documents {
     );
   }
 
-  /** @throws ValueError */
+  /**
+   * Derives the document id from the record key.
+   * @throws ValueError if the key is missing or is not a valid id
+   */
   idOf(record: SinkRecord): string {
     const typed = record.typedKey();
     const key = (this.#legacyKeys ? this.#legacyKeys.of(typed, record) : typed)?.value ?? null;
@@ -63,7 +67,8 @@ export class Documents {
         '',
         `the key is the document id, and must have 1 to ${ID_BYTES_MAX} bytes, not ${bytes}`,
       );
-    // The store would replace a lone surrogate, so different keys could get the same id.
+    // OpenSearch would replace an unpaired UTF-16 surrogate, so different keys could get the same document
+    // id.
     if (/\p{Surrogate}/u.test(id)) throw new ValueError('', `its key ${excerpt(id)} has a lone surrogate`);
     return id;
   }
@@ -76,7 +81,8 @@ export class Documents {
   sourceOf(record: SinkRecord, time?: string): string | undefined {
     const typed = record.typedValue;
     if (!typed) return undefined;
-    // JSON is forwarded unchanged. Its line breaks can only be white space.
+    // The bulk API needs each document on one line. In valid JSON a line feed can only be white space, so
+    // replacing it is safe.
     const json = typed.json?.trim().replaceAll('\n', ' ') ?? this.#printed(typed, record);
     if (json === 'null') return undefined;
     if (!json.startsWith('{')) throw new ValueError('', 'the value is not an object');
@@ -92,8 +98,8 @@ export class Documents {
     const { values, valueTypes } = this.#settings;
     if (values === 'text') return printJson(new Map([['message', typed.value]]));
     if (valueTypes === 'logical') return printJson(typed.value);
-    // Legacy index mappings expect numbers for times and Protobuf enums, and union values without a wrapper
-    // object.
+    // With `valueTypes: legacy`, match the index mappings of earlier releases: times and Protobuf enums are
+    // numbers, and union values have no wrapper object.
     if (typed.schemaType === 'PROTOBUF')
       return printJson(this.#legacyValues?.of(typed, record)?.value ?? null);
     return printJson(withoutBranches(typed.value), { times: 'epoch' });

@@ -9,7 +9,7 @@ import { HAS_TIME, INDEX_NAME, operationOf } from './operations.ts';
 import { failureOf, statusOf } from './responses.ts';
 import { OpenSearchStore } from './store.ts';
 
-/** Longer than the minute that OpenSearch itself waits for an unavailable shard. */
+/** The request timeout. It is longer than the minute that OpenSearch itself waits for an unavailable shard. */
 const REQUEST_TIMEOUT_MS = 90_000;
 
 const keys = {
@@ -119,7 +119,10 @@ export const openSearch = kindOf({
   },
 });
 
-/** Serverless collections have hosts such as `ID.eu-west-1.aoss.amazonaws.com` and `ID.aoss.eu-west-1.on.aws`. */
+/**
+ * Returns the AWS service name for request signing. OpenSearch Serverless (`aoss`) is recognized by hosts
+ * such as `ID.eu-west-1.aoss.amazonaws.com` and `ID.aoss.eu-west-1.on.aws`.
+ */
 export const awsServiceOf = (urls: readonly string[]): 'es' | 'aoss' =>
   urls.some((url) => new URL(url).hostname.includes('.aoss.')) ? 'aoss' : 'es';
 

@@ -5,7 +5,7 @@ import type { RejectedRecord, SinkRecord } from '../store.ts';
 import type { DocumentSettings, Documents } from './documents.ts';
 
 export interface Target {
-  /** The index name, which may contain `PLACEHOLDERS`. */
+  /** The index name, which may contain the placeholders `{topic}`, `{date}`, `{month}` and `{year}`. */
   readonly index: string;
   readonly mode: DocumentSettings['mode'];
   readonly documents: Documents;
@@ -22,10 +22,16 @@ export interface Operation {
 const PLACEHOLDERS = ['topic', 'date', 'month', 'year'];
 export const INDEX_NAME = new RegExp(`^([^{}]|\\{(${PLACEHOLDERS.join('|')})\\})+$`);
 export const HAS_TIME = /\{(date|month|year)\}/;
-/** After the year 9999, `toISOString` uses a different format. */
+/**
+ * The largest record timestamp that can be formatted as a date. After the year 9999, `toISOString` uses a
+ * different format.
+ */
 const LAST_MS = Date.UTC(9999, 11, 31);
 
-/** Returns undefined for a tombstone outside upsert mode. Call `Documents.prepare` first. */
+/**
+ * Converts a record to a bulk operation, or rejects it. Returns undefined for a tombstone outside upsert
+ * mode. Call `Documents.prepare` first.
+ */
 export function operationOf(
   record: SinkRecord,
   topicId: string,
@@ -40,7 +46,8 @@ export function operationOf(
     const document = documents.sourceOf(record, mode === 'stream' ? time : undefined);
     if (mode !== 'upsert') {
       if (document === undefined) return undefined;
-      // A re-created topic reuses the same offsets, but has another id.
+      // The document id uses the topic id rather than its name, because a recreated topic reuses the same
+      // name and offsets.
       const id = `${topicId}-${partition}-${offset}`;
       return { record, index, id, lines: linesOf({ create: { _index: index, _id: id } }, document) };
     }

@@ -28,7 +28,10 @@ const WRONG_INDEX =
 const UNAVAILABLE_INDEX =
   /^(index_closed_exception|cluster_block_exception|(validation|illegal_argument)_exception: (\[\w+\] Reason: )?Validation Failed: .*(maximum( \w+)? shards open|total shards))/;
 
-/** The document has the same version already, or a higher one. */
+/**
+ * Returns true for a version conflict, which means that the stored document already has the same version or a
+ * higher one.
+ */
 export const isConflict = ({ status }: ItemResult): boolean => status === 409;
 
 /**

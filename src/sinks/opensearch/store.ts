@@ -28,7 +28,10 @@ export class OpenSearchStore implements Store {
   readonly #batchRecords: number;
   /** For each partition, the offsets in the current batch that are already written. A retry skips them. */
   readonly #written = new Map<string, Set<number>>();
-  /** For each partition, the number of consecutive records that were not yet in the data stream. */
+  /**
+   * For each partition, the number of consecutive records that the duplicate search did not find in the data
+   * stream. The search stops once this reaches `batchRecords`.
+   */
   readonly #new = new Map<string, number>();
 
   constructor(ports: Ports, { batchRecords, ...target }: Target & { readonly batchRecords: number }) {
@@ -72,7 +75,8 @@ export class OpenSearchStore implements Store {
       failed.delete(operation);
       conflicts.delete(operation);
     }
-    // In the other modes, a conflict only means that the same record was already written.
+    // Report version conflicts only in upsert mode. In insert and stream mode, a conflict just means that the
+    // same record was already written.
     if (this.#target.mode === 'upsert') this.#report(conflicts);
     const failures = [...failed.values()];
     const [failure] = failures;

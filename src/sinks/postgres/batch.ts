@@ -1,4 +1,4 @@
-/** The records of one transaction, and the JSON that carries their rows. */
+/** Groups records into the batch for one PostgreSQL transaction, and serializes their rows as JSON. */
 
 import { asError } from '../../platform/as-error.ts';
 import type { RejectedRecord, SinkRecord } from '../store.ts';
@@ -8,9 +8,15 @@ import type { Column, Table } from './table.ts';
 
 /** Limits the JSON of a batch to save memory in the sink. PostgreSQL would accept up to 1 GB. */
 const CHARACTERS_MAX = 4_194_304;
-/** Each shape is a statement that PostgreSQL has to plan. */
+/**
+ * The maximum number of distinct row shapes (an action and a set of columns) in a batch. Each shape needs its
+ * own SQL statement, which PostgreSQL has to plan.
+ */
 const SHAPES_MAX = 64;
-/** Within a transaction, each update of a row walks through all its earlier versions, so the time for one key is quadratic. */
+/**
+ * The maximum number of upserts per transaction. Within a transaction, each update of a row scans all its
+ * earlier versions, so repeated updates of one key take quadratic time.
+ */
 const UPSERTS_MAX = 1_000;
 
 // biome-ignore lint/suspicious/noControlCharactersInRegex: JSON escapes them
@@ -23,9 +29,9 @@ export interface Batch {
   readonly shapes: readonly Shape[];
   /** The first row, used to diagnose an error once the batch has been narrowed to one record. */
   readonly first: Row | undefined;
-  /** Set if the record after the batch cannot be converted to a row. */
+  /** The first record after the batch, if the batch ended because that record cannot be converted to a row. */
   readonly rejected?: RejectedRecord;
-  /** Set if the record after the batch requires new columns or a new table. */
+  /** The columns to create, if the batch ended because the next record requires new columns or a new table. */
   readonly newColumns?: readonly Column[];
 }
 
@@ -63,7 +69,10 @@ export function batchOf(records: readonly SinkRecord[], table: Table, settings: 
   return batch();
 }
 
-/** Joining makes one flat string. A concatenation would keep all its parts alive, which doubles the time of garbage collection. */
+/**
+ * Serializes a row as JSON. The final `join` makes V8 flatten the string. Concatenation alone would keep all
+ * its parts alive, which doubles the garbage collection time.
+ */
 function jsonOf({ literals }: Row, shape: number, labels: readonly string[]): string {
   let text = `{"${SHAPE}":${shape}`;
   for (let index = 0; index < literals.length; index++) {
@@ -85,7 +94,10 @@ class Shapes {
     this.#withDefault = columns.filter(({ hasDefault }) => hasDefault);
   }
 
-  /** A column with a default is omitted if the record lacks it, so that the default applies. */
+  /**
+   * Returns the index of the row's shape (its action and set of columns), adding the shape if it is new. A
+   * column with a default is omitted if the record lacks it, so that the default applies.
+   */
   numberOf({ action, literals, unchanged }: Row): number {
     let key: string = action;
     for (const { index } of this.#withDefault) if (literals[index] === undefined) key += `,${index}`;

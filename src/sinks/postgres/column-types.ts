@@ -9,9 +9,12 @@ import { bare } from '../../values/value.ts';
 export interface ColumnType {
   /** The name in `pg_type` of a built-in type, such as `int4`; otherwise `array`, `range`, `multirange`, `composite` or `other`. */
   readonly kind: string;
-  /** The name in SQL, without the modifier. */
+  /** The SQL name of the type, without a length, precision or scale. */
   readonly sql: string;
-  /** PostgreSQL's encoding of a length, precision or scale; -1 without one. */
+  /**
+   * PostgreSQL's type modifier (typmod), which encodes a length, precision or scale. It is -1 if the type has
+   * none.
+   */
   readonly modifier: number;
   /** The element type of an array, range or multirange. */
   readonly element?: ColumnType;
@@ -23,9 +26,12 @@ export interface ColumnType {
 export interface CatalogType {
   readonly name: string;
   readonly sql: string;
-  /** `typtype`, or `a` for an array. */
+  /** The category of the type: the value of `pg_type.typtype`, or `a` for an array. */
   readonly class: string;
-  /** The base of a domain, the element of an array, the subtype of a range, or the range of a multirange. */
+  /**
+   * The OID of the underlying type: a domain's base type, an array's element type, a range's subtype, or a
+   * multirange's range type.
+   */
   readonly inner: string | null;
   /** The type modifier of a domain. */
   readonly modifier: number;
@@ -34,7 +40,10 @@ export interface CatalogType {
 
 const CONTAINERS: Readonly<Record<string, string>> = { a: 'array', r: 'range', m: 'multirange' };
 
-/** @param catalog has this type and every type within it, by OID */
+/**
+ * Resolves a PostgreSQL type OID to a column type.
+ * @param catalog the `pg_type` rows of this type and of every type nested in it, keyed by OID
+ */
 export function columnTypeOf(
   catalog: ReadonlyMap<string, CatalogType>,
   oid: string,
@@ -53,7 +62,10 @@ export function columnTypeOf(
   return { kind: 'composite', sql, modifier, attributes: new Map(types) };
 }
 
-/** The widest type of each kind, so that a schema may evolve from int to long, or to a larger scale. */
+/**
+ * The PostgreSQL type of a new column, for each schema type. The widest type is used, so that a schema can
+ * evolve, for example from float to double or to a larger decimal scale.
+ */
 const DECLARED: Readonly<Partial<Record<Type['kind'], string>>> = {
   boolean: 'bool',
   number: 'numeric',
@@ -70,7 +82,10 @@ const DECLARED: Readonly<Partial<Record<Type['kind'], string>>> = {
   interval: 'interval',
 };
 
-/** The type of a new column: what the schema declares, or else that of the value. Undefined for a null without a type. */
+/**
+ * Chooses the PostgreSQL type of a new column from the field's schema type, or from its value if there is no
+ * schema. Returns undefined for a null without a declared type.
+ */
 export function newColumnType({ value, type }: Typed): ColumnType | undefined {
   const kind = declaredKind(withoutNull(type)) ?? guessedKind(bare(value));
   return kind === undefined ? undefined : { kind, sql: kind, modifier: -1 };

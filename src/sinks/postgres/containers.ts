@@ -41,7 +41,7 @@ export function parseArray(text: string): Value[] | undefined {
 
 interface Range {
   readonly opening: string;
-  /** Null is unbounded. */
+  /** The lower and upper bounds of the range. Null means that the range is unbounded on that side. */
   readonly bounds: readonly (string | null)[];
   readonly closing: string;
 }

@@ -27,7 +27,7 @@ export class RecordFields {
     this.#isProtobuf = given.schemaType === 'PROTOBUF';
   }
 
-  /** The fields of the schema, present or not. */
+  /** The names of all fields that the schema declares, whether or not this record has them. */
   get declared(): string[] {
     return this.#type.kind === 'record' ? this.#type.fields.map(({ name }) => name) : [];
   }
@@ -69,8 +69,9 @@ export class RecordFields {
   }
 
   /**
-   * The names that the column of a field may have, in order of precedence; a new column gets the last. For Protobuf these are the
-   * JSON name, the name in camel case that earlier releases used, and the name in the `.proto` file.
+   * Returns the column names that a field can match, in order of precedence. A new column gets the last name.
+   * A Protobuf field has three: its JSON name, the camelCase name that earlier releases used, and its name in
+   * the .proto file.
    */
   columnNames(name: string): string[] {
     const field = this.#isProtobuf && this.#type.kind === 'record' && fieldsByName(this.#type).get(name);
@@ -80,7 +81,10 @@ export class RecordFields {
   }
 }
 
-/** The type of an object, which may be a branch of a union. */
+/**
+ * Returns the schema type of an object value. For a union, returns the type of the matching branch, or `ANY`
+ * if that is ambiguous.
+ */
 function branchTypeOf({ value, type: given }: Typed): Type {
   const type = withoutNull(given);
   if (type.kind !== 'union') return type;

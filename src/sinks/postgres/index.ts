@@ -14,7 +14,10 @@ import { PostgresStore } from './store.ts';
 import type { TableSettings } from './table.ts';
 import { identifierFault } from './table.ts';
 
-/** Kept low because hosted databases allow few connections. Each partition uses only one at a time. */
+/**
+ * The size of the connection pool. It is small because hosted databases allow few connections, and each
+ * partition uses only one at a time.
+ */
 const CONNECTIONS_MAX = 3;
 const CONNECT_TIMEOUT_MS = 10_000;
 /** This timeout detects connections that were dropped silently. */

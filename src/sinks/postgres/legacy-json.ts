@@ -10,7 +10,8 @@ import type { SinkRecord } from '../store.ts';
 import { VALUE_COLUMN } from './fields.ts';
 
 /**
- * Returns the legacy values by column name. Undefined for JSON records, which have no legacy form.
+ * Returns a record's fields in the representation of `valueTypes: legacy`, keyed by column name. Returns
+ * undefined for JSON records, which that setting does not affect.
  * @throws ValueError
  */
 export function legacyFieldsOf(record: SinkRecord, legacy: LegacyValues): Fields | undefined {
@@ -20,7 +21,10 @@ export function legacyFieldsOf(record: SinkRecord, legacy: LegacyValues): Fields
   return isFields(value) ? value : new Map([[VALUE_COLUMN, value]]);
 }
 
-/** Removes `$typeName` and `$unknown`. A Timestamp becomes text, except inside a list. */
+/**
+ * Removes the internal properties `$typeName` and `$unknown` from a decoded Protobuf message. A
+ * `google.protobuf.Timestamp` becomes ISO 8601 text, except inside a list.
+ */
 function withoutInternals(value: Value, isInList = false): Value {
   if (isList(value)) return value.map((item) => withoutInternals(item, true));
   if (!isFields(value)) return value;

@@ -15,17 +15,23 @@ import { parseArray, parseRange, quotedElement, splitMultirange } from './contai
 import { instantLiteral, timeOfDayLiteral } from './time-literals.ts';
 
 type Bare = Exclude<Value, Branch | null>;
-/** `isDebezium`: strings and numbers may be Debezium's encodings of bytes, JSON and times. */
+/**
+ * Converts a value to a PostgreSQL literal of a column type. If `isDebezium` is true, strings and numbers may
+ * be Debezium's encodings of bytes, JSON and times.
+ */
 type Converter = (value: Bare, type: ColumnType, isDebezium: boolean) => string | Mismatch;
 
 const WRONG_KIND = new Mismatch('');
-/** PostgreSQL adds the length of a header to the modifiers of numbers and strings. */
+/**
+ * PostgreSQL adds this header size (VARHDRSZ) to the type modifier of numeric and string types, so
+ * `varchar(20)` has the modifier 24.
+ */
 const MODIFIER_OFFSET = 4;
 export const NAME_BYTES_MAX = 63;
 const NOT_TEXT = /[\0\p{Surrogate}]/u;
 const NOT_FINITE = new Map([
   ...['NaN', 'Infinity', '-Infinity'].map((name) => [name, name] as const),
-  // Debezium's `decimal.handling.mode=string`
+  // Debezium uses the following spellings with `decimal.handling.mode=string`.
   ['NAN', 'NaN'],
   ['POSITIVE_INFINITY', 'Infinity'],
   ['NEGATIVE_INFINITY', '-Infinity'],
@@ -64,7 +70,10 @@ export const isJson = ({ kind }: ColumnType): boolean => kind === 'json' || kind
 const hexOf = (bytes: Uint8Array): string =>
   `\\x${Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('hex')}`;
 
-/** Numbers are bare, because jsonb keeps every digit. Bytes are in PostgreSQL's hex format, so they can be cast to bytea. */
+/**
+ * Serializes a value for a JSON column. Numbers are not quoted, because jsonb keeps every digit. Bytes use
+ * PostgreSQL's hex format, so that they can be cast to bytea.
+ */
 const jsonText = (value: Value): string => printJson(withHexBytes(value), { numbers: 'bare' });
 
 function withHexBytes(value: Value): Value {
@@ -93,7 +102,10 @@ const textLiteral: Converter = (value, { kind, modifier }) => {
   return fits ? text : new Mismatch(`the limit is ${lengthMax} characters`);
 };
 
-/** Other types are passed as text, which PostgreSQL validates. */
+/**
+ * The fallback for column types without their own converter. It passes the value as text, which PostgreSQL
+ * validates.
+ */
 const otherLiteral: Converter = plainText;
 
 function numberLiteral(value: Bare, type: ScalarType, isDebezium: boolean): string | Mismatch {
@@ -129,10 +141,11 @@ function floatLiteral(bits: 32 | 64): Converter {
 const numericLiteral: Converter = (value, { kind, modifier }, isDebezium) => {
   const special = notFinite(value);
   if (special) return special;
-  // The low 11 bits are a signed scale.
+  // The low 11 bits of a `numeric` type modifier hold the scale as a signed integer.
   const scale = kind === 'money' ? 2 : (((modifier - MODIFIER_OFFSET) & 0x7ff) ^ 0x400) - 0x400;
   const hasScale = kind === 'money' || modifier >= 0;
-  // Debezium prints every decimal place, so digits without a point are base64.
+  // Debezium's decimal strings always include the decimal places, so a string without a decimal point is its
+  // base64 encoding, even if it is all digits.
   if (isDebezium && hasScale && scale > 0 && typeof value === 'string' && /^(\w{4})+$/.test(value))
     return DEBEZIUM_DECIMAL;
   const text = isNumeric(value) ? String(value) : numberLiteral(value, { kind: 'decimal' }, isDebezium);

@@ -15,14 +15,19 @@ import { type Column, columnNameFault, quoted, type Table, type TableSettings } 
 
 export type RowSettings = TableSettings &
   Pick<CommonSettings, 'keys' | 'unwrap'> & {
-    /** Decodes the values of legacy columns. */
+    /**
+     * Decodes values for JSON columns that use the representation of earlier releases (`valueTypes: legacy`).
+     */
     readonly legacy?: LegacyValues | undefined;
   };
 
 export interface Row {
   /** `write` inserts or upserts. `update` and `delete-existing` reject the record if there is no such row. */
   readonly action: 'write' | 'update' | 'delete' | 'delete-existing';
-  /** Literals by column index. Null is SQL NULL; undefined means that the record lacks the field. */
+  /**
+   * The row's values as PostgreSQL literals, indexed by column. Null is SQL NULL, and undefined means that
+   * the record lacks the field.
+   */
   readonly literals: readonly (string | null | undefined)[];
   /** Columns that an `update` leaves as they are. */
   readonly unchanged: readonly Column[];
@@ -31,7 +36,10 @@ export interface Row {
 }
 
 const NONE: readonly never[] = [];
-/** The start of a JSON object or string, or the magic byte of a schema id. */
+/**
+ * Matches a text key that is probably serialized data: it starts like a JSON object or string, or with the
+ * magic byte of a schema id.
+ */
 const ENCODED_KEY = /^\s*[{"]|^\0/;
 
 /**
@@ -41,7 +49,11 @@ const ENCODED_KEY = /^\s*[{"]|^\0/;
 export const isTombstone = ({ typedValue: given }: SinkRecord): boolean =>
   !given || (given.json === undefined ? given.value === null : given.json.trim() === 'null');
 
-/** Undefined for a tombstone that has nothing to delete. @throws ValueError unless the table holds the record exactly */
+/**
+ * Converts a record to a row. Returns undefined for a tombstone in insert mode, or for a tombstone whose
+ * table does not exist yet.
+ * @throws ValueError if the table cannot store the record exactly
+ */
 export function rowOf(record: SinkRecord, table: Table, settings: RowSettings): Row | undefined {
   const value = isTombstone(record) ? null : record.typedValue;
   if (!value && (settings.mode === 'insert' || table.origin === 'planned')) return undefined;
@@ -135,14 +147,18 @@ class RowBuilder implements Row {
     return this.#table.byName.get(name) ?? this.newColumns.find((column) => column.name === name);
   }
 
-  /** Finds or plans the column of a field. Undefined for a field that is not written, or is null and needs none. */
+  /**
+   * Returns the column of a field, and adds it to `newColumns` if the table lacks it. Returns undefined if
+   * the `columns` setting excludes the field, or if the value is null and no column can be added.
+   */
   #columnFor(fields: RecordFields, field: string, value: Value): Column | undefined {
     const names = fields.columnNames(field);
     for (const name of names) {
       const found = this.#find(name);
       if (found) return found;
     }
-    // Earlier releases gave a whole oneof one column.
+    // Earlier releases stored all members of a Protobuf oneof in one column, named after the oneof. Use that
+    // column if it exists.
     const ofOneof = this.#find(fields.oneofOf(field) ?? '');
     if (ofOneof) return ofOneof;
     const { columns: listed } = this.#settings;

@@ -3,7 +3,10 @@
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 
-/** `again`: transient, so retry. `record`: the row can never be stored. `config`: an operator must intervene. */
+/**
+ * The category of a PostgreSQL error. `again` is transient and is retried, `record` means that the row can
+ * never be stored, and `config` requires an operator to intervene.
+ */
 export type Fault = 'again' | 'record' | 'config';
 
 const BY_STATE: Readonly<Record<string, Fault>> = {
@@ -50,11 +53,14 @@ export function faultOf(error: unknown): Fault {
     return PERMANENT_CONNECTION_ERROR.test(code) || PERMANENT_CONNECTION_ERROR.test(message)
       ? 'config'
       : 'again';
-  // A trigger may raise a state of its own.
+  // A trigger can `RAISE` a custom SQLSTATE, which counts as a rejection of the record.
   return BY_STATE[state.slice(0, 2)] ?? (routine === RAISE ? 'record' : 'config');
 }
 
-/** Some types report an invalid literal as a syntax error (tsvector) or as an internal error (PostGIS). */
+/**
+ * Returns true if a record's data may have caused the error. This includes syntax errors and internal errors,
+ * which tsvector and PostGIS respectively report for an invalid literal.
+ */
 export function mayBeCausedByRecord(error: unknown): boolean {
   const state = stateOf(error);
   return state !== undefined && (faultOf(error) !== 'again' || state === 'XX000');

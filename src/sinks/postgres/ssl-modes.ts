@@ -8,7 +8,7 @@ import type { PoolConfig } from 'pg';
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 
-/** Whether each attempt uses TLS. */
+/** The connection attempts to make for each `sslmode`, in order: true for TLS, and false for plaintext. */
 const ATTEMPTS: ReadonlyMap<string, readonly boolean[]> = new Map([
   ['disable', [false]],
   ['allow', [false, true]],
@@ -18,7 +18,11 @@ const ATTEMPTS: ReadonlyMap<string, readonly boolean[]> = new Map([
   ['verify-full', [true]],
 ]);
 
-/** The ways to connect, in the order in which they are tried. @throws SinkError `INVALID_CONFIG` */
+/**
+ * Returns the connection configs (TLS, plaintext or both) that the URL allows, in the order in which to try
+ * them.
+ * @throws SinkError `INVALID_CONFIG`
+ */
 export function connectionsFor(url: string, env: NodeJS.ProcessEnv): PoolConfig[] {
   const [address = '', ...query] = url.split('?');
   const parameters = new URLSearchParams(query.join('?'));

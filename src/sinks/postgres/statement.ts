@@ -8,19 +8,22 @@ import { checksModifier } from './literals.ts';
 import type { Row } from './rows.ts';
 import { type Column, quoted, type Table } from './table.ts';
 
-/** Rows with the same action that set the same columns share a statement. */
+/** The action of a row and the columns that it sets. Rows with the same shape share one SQL statement. */
 export interface Shape {
   readonly action: Row['action'];
   readonly columns: readonly Column[];
 }
 
 export interface PositionUpdate {
-  /** The quoted name of the table of positions. */
+  /** The quoted name of the `odradek_positions` table, which stores the next offset of each partition. */
   readonly table: string;
   readonly sink: string;
   readonly topicId: string;
   readonly partition: number;
-  /** The position that this process expects to be stored, or undefined if it expects none. */
+  /**
+   * The offset that this process expects to find in `odradek_positions`, or undefined if it expects no row
+   * for the partition.
+   */
   readonly from: number | undefined;
   readonly to: number;
 }
@@ -29,7 +32,10 @@ export interface PositionUpdate {
 export const SHAPE = 's';
 /** A `DO` block cannot have parameters, so the rows are passed in this transaction-local setting. */
 export const ROWS_SETTING = 'odradek.rows';
-/** The SQLSTATE raised if the stored position differs from the expected one. */
+/**
+ * The SQLSTATE raised if the partition's offset in `odradek_positions` is not the one that this process
+ * expects.
+ */
 export const OVERTAKEN = 'OD001';
 /** The SQLSTATE raised if the table's columns have changed since this process read them. */
 export const TABLE_CHANGED = 'OD002';
@@ -38,7 +44,10 @@ const ROW = 'odradek_row';
 
 const stringOf = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`;
 
-/** @param table an SQL expression for the table's name */
+/**
+ * Returns an SQL expression that hashes a table's column definitions, to detect changes to the table.
+ * @param table an SQL expression for the table's name
+ */
 export const fingerprintOf = (table: string): string => `
   (SELECT md5(string_agg(
       ROW(attrelid, attname, atttypid, atttypmod, atthasdef, attidentity, attgenerated)::text, '' ORDER BY attnum))
@@ -63,7 +72,10 @@ function positionUpdateSql({ table, sink, topicId, partition, from, to }: Positi
     : `UPDATE ${table} SET next_offset = ${to} WHERE (sink, topic_id, partition, next_offset) = (${key}, ${from})`;
 }
 
-/** The fingerprint is compared last, because from the first write on, the table's lock keeps it from changing. */
+/**
+ * Returns the PL/pgSQL that writes the rows and then checks that the table's columns are unchanged. The check
+ * comes last, because the first write takes a lock that blocks further changes to the columns.
+ */
 function rowWritesSql(table: Table, shapes: readonly Shape[]): string {
   const used = table.columns.filter((column) => shapes.some(({ columns }) => columns.includes(column)));
   const fields = [`${SHAPE} integer`, ...used.map(({ index }) => `c${index} text`)].join(', ');
@@ -127,7 +139,11 @@ function insertOf({ name }: Table, columns: readonly Column[], row: string): str
   return `INSERT INTO ${name} AS t ${names && `(${names}) OVERRIDING SYSTEM VALUE`} SELECT ${values}`;
 }
 
-/** The cast has no modifier, because an explicit cast to `varchar(20)` truncates. Money is read as a number, in any locale. */
+/**
+ * Returns the SQL cast from text to a column's type. It omits any length or precision, because an explicit
+ * cast to `varchar(20)` truncates silently. Money is cast through `numeric`, so that the locale does not
+ * matter.
+ */
 export const castTo = ({ type }: Column): string =>
   `${type.kind === 'money' ? '::numeric' : ''}::${type.sql}`;
 

@@ -113,7 +113,8 @@ export class PostgresStore implements Store {
     } catch (error) {
       if (!mayBeCausedByRecord(error)) throw error;
       if (await this.#hasChanged(topic, table)) return undefined;
-      // Retry: the change was reverted, or the cached definition was read while it was in progress.
+      // PostgreSQL reported changed columns, but the reloaded definition equals the cached one. The change
+      // was reverted, or was in progress when the definition was read, so retry.
       if (stateOf(error) === TABLE_CHANGED) return undefined;
       const [first] = records;
       if (count > 1 || !first) {
@@ -128,8 +129,8 @@ export class PostgresStore implements Store {
   }
 
   /**
-   * Prepares legacy decoding, which decodes each record a second time, if the table has legacy columns. It
-   * does not apply with `unwrap`.
+   * Returns a decoder for JSON columns that use `valueTypes: legacy`, which requires decoding each record a
+   * second time. Returns undefined if the table has no such columns, or if `unwrap` is set.
    */
   async #legacyFor({ columns }: Table, records: readonly SinkRecord[]): Promise<LegacyValues | undefined> {
     const { values, unwrap, registry = '' } = this.#settings;
@@ -145,7 +146,10 @@ export class PostgresStore implements Store {
     return fingerprint !== known.fingerprint || origin !== known.origin;
   }
 
-  /** Commits a batch. Returns a result only if another process has moved the position. */
+  /**
+   * Commits a batch together with its end offset. Returns undefined on success, or the offset to resume at if
+   * another process has changed the partition's stored offset.
+   */
   async #commit(
     partition: SinkPartition,
     table: Table,
@@ -153,7 +157,8 @@ export class PostgresStore implements Store {
     to: number,
   ): Promise<Written | undefined> {
     const key = keyOf(partition);
-    // Another process may have created the table, with rows that these tombstones delete.
+    // If the table did not exist, the batch holds only skipped tombstones. Check again before committing,
+    // because another process may have created the table with rows that they must delete.
     if (table.origin === 'planned' && (await this.#hasChanged(partition.topic, table))) return undefined;
     const move = {
       table: this.#positionsTable,
@@ -168,7 +173,8 @@ export class PostgresStore implements Store {
     } catch (error) {
       if (stateOf(error) !== OVERTAKEN) throw error;
       const position = (await this.position(partition)) ?? 0;
-      // If the position is already `to`, an earlier attempt may have committed and lost its response.
+      // If the stored offset already equals this batch's end offset, treat the batch as written: an earlier
+      // attempt may have committed and lost its response.
       if (position !== to) return { stored: position, isOvertaken: true };
     }
     this.#positions.set(key, to);

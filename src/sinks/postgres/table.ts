@@ -14,16 +14,19 @@ export interface TableSettings {
 
 export interface Column {
   readonly name: string;
-  /** The index in `Table.columns`. */
+  /** The index of this column in `Table.columns`. */
   readonly index: number;
   readonly type: ColumnType;
   /** The type in SQL, with its modifier or domain: `character varying(20)`. */
   readonly declared: string;
-  /** PostgreSQL supplies a value if a record has none. */
+  /**
+   * True if the column has a default or is an identity column, so that PostgreSQL supplies a value if a
+   * record has none.
+   */
   readonly hasDefault: boolean;
   /** True for a JSON column that stores nested values in the representation of earlier releases. */
   readonly isLegacy?: boolean;
-  /** `GENERATED ALWAYS`, as an identity or from an expression. */
+  /** For a `GENERATED ALWAYS` column, whether it is an identity column or is computed from an expression. */
   readonly generated?: 'identity' | 'expression' | undefined;
 }
 
@@ -33,11 +36,11 @@ export interface Table {
   /** The columns to write. If the `columns` setting is present, only those and the primary key. */
   readonly columns: readonly Column[];
   readonly byName: ReadonlyMap<string, Column>;
-  /** Empty in `mode: insert`. */
+  /** The names of the columns that identify a row for upserts. The list is empty in `mode: insert`. */
   readonly primaryKey: readonly string[];
   /**
-   * `planned`: not created yet. `sink`: created by the sink, which may add columns. `foreign`: created by the
-   * user, and never altered.
+   * The origin of the table. A `planned` table does not exist yet. A `sink` table was created by the sink,
+   * which may add columns. A `foreign` table was created by the user, and the sink never alters it.
    */
   readonly origin: 'planned' | 'sink' | 'foreign';
   /** True if the table has triggers, including the internal ones of foreign keys. */
@@ -50,7 +53,7 @@ export const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"
 
 const SYSTEM_COLUMNS = ['tableoid', 'xmin', 'cmin', 'xmax', 'cmax', 'ctid'];
 
-/** Says why PostgreSQL would reject or change this identifier. */
+/** Returns the reason why PostgreSQL would reject or truncate an identifier, or undefined if it is valid. */
 export function identifierFault(name: string): string | undefined {
   if (name === '' || !isStorable(name)) return 'PostgreSQL does not allow this name';
   if (Buffer.byteLength(name) > NAME_BYTES_MAX)

@@ -13,7 +13,10 @@ const SINK_TABLE_COMMENT = 'Made by odradek sink';
 /** The comment on JSON columns that use logical value types. Columns created by earlier releases lack it. */
 const LOGICAL = 'valueTypes: logical';
 
-/** Reads the columns and their fingerprint in one query, so that they are consistent. */
+/**
+ * The query for a table's columns and the hash of their definitions. One query reads both, so that they are
+ * consistent.
+ */
 const TABLE = `
   SELECT c.relhastriggers AS "hasTriggers", obj_description(c.oid, 'pg_class') AS comment,
     ${fingerprintOf('$1')} AS fingerprint,
@@ -26,7 +29,10 @@ const TABLE = `
       FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) a) AS columns
   FROM pg_class c WHERE c.oid = to_regclass($1)`;
 
-/** `rngmultitypid` is read through JSON because it is new in PostgreSQL 14. */
+/**
+ * The query for type definitions by OID. It reads `rngmultitypid` through JSON, because that column does not
+ * exist before PostgreSQL 14.
+ */
 const TYPES = `
   SELECT t.oid::text, format_type(t.oid, -1) AS sql, t.typtypmod AS modifier,
     CASE WHEN t.typnamespace = 'pg_catalog'::regnamespace THEN t.typname ELSE 'other' END AS name,
@@ -63,12 +69,18 @@ export class Tables {
     this.#settings = settings;
   }
 
-  /** The table as it was last read. @throws SinkError if it does not fit the settings */
+  /**
+   * Returns the cached definition of a topic's table, and reads it on first use.
+   * @throws SinkError if the table does not match the sink's settings
+   */
   async of(topic: string): Promise<Table> {
     return this.#known.get(this.#settings.table ?? topic) ?? this.reload(topic);
   }
 
-  /** @throws SinkError if the table does not fit the settings */
+  /**
+   * Reads the definition of a topic's table from PostgreSQL, and caches it.
+   * @throws SinkError if the table does not match the sink's settings
+   */
   async reload(topic: string): Promise<Table> {
     const bareName = this.#settings.table ?? topic;
     const fault = identifierFault(bareName);
@@ -103,7 +115,8 @@ export class Tables {
     if (this.#settings.mode === 'upsert' && primaryKey.length === 0)
       throw fatalError(`there is no table ${name}: create it, or name the columns of its key in primaryKey`);
     if (primaryKey.length > 0) definitions.push(`PRIMARY KEY (${primaryKey.map(quoted).join(', ')})`);
-    // One transaction, so that no process sees the table without its comment.
+    // Create the table and its comment in one transaction, because other processes use the comment to
+    // recognize a table that the sink created.
     const creation = `CREATE TABLE ${name} (${definitions.join(', ')}); COMMENT ON TABLE ${name} IS '${SINK_TABLE_COMMENT}'${comments}`;
     let duplicate: unknown;
     await this.#database.query(creation).catch((error: unknown) => {

@@ -17,17 +17,20 @@ const TIME_WITH_ZONE = /^(\d\d:[\d:.]+)(Z|[+-]\d\d(?::?\d\d)?)?$/i;
 const YEAR_1_NANOS = -62_135_596_800n * NANOS_PER.seconds;
 const YEAR_10000_NANOS = 253_402_300_800n * NANOS_PER.seconds;
 
-/** Debezium writes `infinity` as a time at the end of Java's range. */
+/**
+ * The thresholds from which a Debezium date or timestamp means `infinity`. Debezium encodes infinity as a
+ * value near the limit of Java's integer range.
+ */
 const INFINITE_DATE_NANOS = 2_146_000_000n * NANOS_PER.days;
 const INFINITE_TIMESTAMP_NANOS = 9_223_372_000_000n * NANOS_PER.seconds;
 /**
- * Below these limits a number could be either microseconds or milliseconds (up to the year 2286, or within
- * one day).
+ * Below these limits, a Debezium time value could be in either microseconds or milliseconds. In milliseconds,
+ * they are the year 2286 for a timestamp, and 24 hours for a time of day.
  */
 const AMBIGUOUS_TIMESTAMP_MAX = 10n ** 13n;
 const AMBIGUOUS_TIME_MAX = 86_400_000n;
 
-/** For `date`, `timestamp` and `timestamptz`. */
+/** Converts a value to a literal for a `date`, `timestamp` or `timestamptz` column. */
 export function instantLiteral(value: Value, type: ColumnType, isDebezium: boolean): string | Mismatch {
   const isDate = type.kind === 'date';
   if (typeof value === 'string') {
@@ -44,7 +47,7 @@ export function instantLiteral(value: Value, type: ColumnType, isDebezium: boole
   );
 }
 
-/** For `time` and `timetz`. */
+/** Converts a value to a literal for a `time` or `timetz` column. */
 export function timeOfDayLiteral(value: Value, type: ColumnType, isDebezium: boolean): string | Mismatch {
   const [, clock = '', zone = 'Z'] = (typeof value === 'string' && TIME_WITH_ZONE.exec(value)) || [];
   if (type.kind === 'time' && /[1-9]/.test(zone)) return new Mismatch('its time zone would be lost');
@@ -56,7 +59,7 @@ export function timeOfDayLiteral(value: Value, type: ColumnType, isDebezium: boo
 }
 
 function nanosOfInstant(value: Value): bigint | Mismatch {
-  // Debezium and XML Schema write a zone after a date.
+  // Remove the `Z` that Debezium and XML Schema append to a plain date, as in `2024-12-31Z`.
   const time = typeof value === 'string' ? TimeValue.parse(value.replace(/(?<=-\d\d-\d\d)Z$/, '')) : value;
   if (time instanceof TimeValue && time.kind !== 'time') return time.nanos;
   return new Mismatch('write ISO 8601 such as 2024-12-31T23:59:59Z, or milliseconds since 1970 as a number');
