@@ -5,9 +5,9 @@ import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 import { Verdict } from './test/verdict.ts';
 
-/** Calls that replace modules or globals, or that measure the whole process. */
+/** Matches tests that replace modules or globals, measure the process, or depend on its codecs or disk queues. */
 const USES_PROCESS_STATE =
-  /vi\.(mock|doMock|stub|spyOn|useFake|resetModules)|\b(set|has)Codec|setCrc32c|process\.(env\.\w+ =|chdir|memoryUsage|cpuUsage|getActive|on)|\/proc\/self|globalThis|largestAllocation|node:v8/;
+  /vi\.(mock|doMock|stub|spyOn|useFake|resetModules)|\b(set|has)Codec|setCrc32c|process\.(env\.\w+ =|chdir|memoryUsage|cpuUsage|getActive|on)|\/proc\/self|globalThis|largestAllocation|zstd|no codec|platform\/disk\/(disk-calls|removal|direct-appends)|node:v8/;
 
 const files = readdirSync(join(import.meta.dirname, 'test'), { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.test.ts'))
