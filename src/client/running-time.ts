@@ -66,8 +66,9 @@ export class RunningTime implements Time {
     const dueMs = this.#nowMs() + delayMs;
     const fire = () => {
       const leftMs = dueMs - this.#nowMs();
-      // Reschedule the timer only if more than 1 ms remains, because Node.js timers can fire up to 1 ms
-      // early.
+      // This clock pauses while the event loop is blocked, so the real timer may fire before the deadline.
+      // Wait again for the remainder. Ignore a remainder of up to 1 ms, because Node.js timers can fire that
+      // much early.
       if (leftMs > 1) {
         this.#pending.set(timer, timers.set(leftMs, fire));
         return;

@@ -35,15 +35,18 @@ export interface Deserializer<T> {
 export interface Serde<T> extends Serializer<T>, Deserializer<T> {}
 
 /**
- * Maps a `serialize` function to a factory for a variant that reuses one output buffer. The producer can use
- * that variant because it copies each value before serializing the next. The key is the function because an
- * application may copy a serializer object and override `serialize`.
+ * Maps a `serialize` function to a factory for an equivalent that writes every value into one reusable
+ * buffer. That is safe in the producer, which copies each value before serializing the next. The map is keyed
+ * by function, so that a copied serializer whose `serialize` was overridden does not match.
  */
 export const bufferReusingVariants = new WeakMap<object, () => Serializer<never>['serialize']>();
 
 const encoder = new TextEncoder();
 
-/** Short strings share buffers of this size, because a separate allocation would cost more than the encoding. */
+/**
+ * The size in bytes of a shared buffer into which many short strings are encoded one after another.
+ * Allocating a buffer for each string would take longer than encoding it.
+ */
 const SLAB_BYTES = 16_384;
 const SHARED_BYTES_MAX = 1_024;
 let slab = new Uint8Array(SLAB_BYTES);
@@ -80,7 +83,8 @@ export function text(bytes: Uint8Array): string;
 /** Decodes bytes as UTF-8, and returns null and undefined unchanged. */
 export function text<Missing extends null | undefined>(bytes: Uint8Array | Missing): string | Missing;
 export function text(bytes: Uint8Array | null | undefined): string | null | undefined {
-  // `decoder.decode(undefined)` would return an empty string.
+  // Return null and undefined unchanged. The decoder would turn undefined into an empty string, which would
+  // hide that the value is missing.
   return bytes === null || bytes === undefined ? bytes : decoder.decode(bytes);
 }
 

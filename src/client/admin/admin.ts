@@ -294,7 +294,8 @@ export class Admin {
    */
   async deleteRecords(before: readonly PartitionOffset[]): Promise<PartitionOffset[]> {
     const wanted = listOf(before, '{ topic, partition, offset }');
-    // Reject -1: `listOffsets` returns it for "not found", but in this request it would delete the whole log.
+    // Reject negative offsets. `listOffsets` returns -1 for "not found", but DeleteRecords treats -1 as the
+    // end of the log, so passing that result here would delete every record.
     const wrong = wanted.find(({ offset }) => !Number.isSafeInteger(offset) || offset < 0);
     if (wrong) {
       const message = `deleteRecords: the offset must be a non-negative integer, not ${wrong.offset}`;
@@ -389,8 +390,9 @@ export class Admin {
   ): Promise<ElectionResult[]> {
     const attempt = (number: number) =>
       electLeaders(this.#cluster, partitions, { unclean, timeoutMs: this.#calls.timeoutMs }, number);
-    // Never retry an unclean election blindly. If the newly elected leader is briefly down, a second election
-    // would lose the records written to it.
+    // Do not retry an unclean election that may already have succeeded. If the leader that it elected is
+    // briefly down, the retry would elect another replica and lose the records written since the first
+    // election.
     return unclean ? this.#calls.changeOnce(attempt) : this.#calls.retry(attempt);
   }
 

@@ -43,7 +43,10 @@ export class AdminCalls {
     return { deadlineMs, signal: this.signal };
   }
 
-  /** Waits briefly for an optional result. A timer is needed because one attempt can outlast the retry deadline. */
+  /**
+   * Returns the result of an optional request, or undefined if it fails or exceeds `BEST_EFFORT_TIMEOUT_MS`.
+   * This needs its own timer, because the retry deadline does not interrupt an attempt that is in flight.
+   */
   async bestEffort<T>(request: Promise<T>): Promise<T | undefined> {
     const { runtime } = this.cluster;
     let result: T | undefined;

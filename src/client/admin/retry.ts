@@ -9,13 +9,17 @@ import type { Cluster } from '../cluster/cluster.ts';
 /** After these errors, it is unknown whether the request took effect. */
 const AMBIGUOUS = new Set(['NETWORK_EXCEPTION', 'REQUEST_TIMED_OUT']);
 
-/** These errors are not retried, because they come from the controller, whose metadata is authoritative. */
+/**
+ * The errors that mean that a topic does not exist. They are normally retriable, because a broker's metadata
+ * may be stale. For an admin change they come from the controller, whose metadata is current, so they are
+ * final.
+ */
 const FINAL = new Set(['UNKNOWN_TOPIC_OR_PARTITION', 'UNKNOWN_TOPIC_ID']);
 
 /**
- * Retries `attempt` until the monotonic deadline. If an earlier response was lost (`maybeDone`), the error
- * `doneCode` means that the change succeeded. The result is then undefined, unless `attempt` handles the
- * error.
+ * Retries an admin change until the monotonic deadline. `attempt` receives `maybeDone`, which is true if an
+ * earlier attempt may have succeeded without a response. If it then throws `doneCode`, such as
+ * `TOPIC_ALREADY_EXISTS`, the change counts as successful and the result is undefined.
  */
 export function retryChange<T>(
   cluster: Cluster,
@@ -32,7 +36,8 @@ export function retryChange<T>(
       if (error instanceof KafkaError) {
         if (maybeDone && error.code === doneCode) return undefined as T;
         maybeDone ||= AMBIGUOUS.has(error.code);
-        // These errors can be retriable for other requests, but here a retry would fail in the same way.
+        // Stop retrying on `doneCode` or an unknown topic, even if Kafka classifies the error as retriable.
+        // The controller would reject the retry in the same way.
         if (error.code === doneCode || FINAL.has(error.code)) throw new FinalError(error);
       }
       throw error;

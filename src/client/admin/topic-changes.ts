@@ -45,16 +45,17 @@ function create(
   const request = { topics: [topic], timeoutMs: calls.timeoutMs, validateOnly: false };
   return calls.change('TOPIC_ALREADY_EXISTS', async (attempt, maybeDone) => {
     const result = only((await calls.cluster.sendAny(CreateTopics, request, attempt)).topics);
-    // An earlier attempt may have created the topic.
+    // If an earlier attempt got no response, it may have created the topic. TOPIC_ALREADY_EXISTS then counts
+    // as success.
     if (!maybeDone || result.errorCode !== ERROR_CODE.TOPIC_ALREADY_EXISTS) check(result);
     return result.topicId;
   });
 }
 
 /**
- * Deletes a topic by id, so that a delayed request cannot delete a new topic with the same name. If the
- * brokers do not know the topic yet, the controller still may, so this falls back to deleting by name, at
- * most once.
+ * Deletes a topic by id, so that a delayed request cannot delete a new topic with the same name. The id
+ * lookup can fail for a topic so new that only the controller knows it. The topic is then deleted by name,
+ * and that request is not retried if it may have taken effect.
  */
 export async function deleteTopic(calls: AdminCalls, name: string): Promise<void> {
   const attempted = async (topic: { readonly name?: string; readonly topicId?: string }, attempt: number) => {

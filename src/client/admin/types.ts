@@ -286,7 +286,10 @@ export interface ClientQuotas {
   readonly request_percentage?: number;
   /** The maximum number of partitions created or deleted per second through one node. */
   readonly controller_mutation_rate?: number;
-  /** The maximum number of new connections per second and node. This is the only quota for an IP address. */
+  /**
+   * The maximum number of new connections per second on each node. No other quota can be set for an IP
+   * address.
+   */
   readonly connection_creation_rate?: number;
 }
 

@@ -46,6 +46,7 @@ export async function deleteUser(cluster: Cluster, user: string, attempt: number
   const deletions = found.credentialInfos.map(({ mechanism }) => ({ name: user, mechanism }));
   const request = { deletions, upsertions: [] };
   const response = only((await cluster.sendAny(AlterUserScramCredentials, request, attempt)).results);
-  // RESOURCE_NOT_FOUND means that another client has just deleted the user.
+  // Treat RESOURCE_NOT_FOUND as success. The user existed in the lookup above, so it has been deleted since
+  // then.
   if (response.errorCode !== ERROR_CODE.RESOURCE_NOT_FOUND) check(response);
 }

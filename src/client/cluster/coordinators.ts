@@ -71,8 +71,8 @@ export class Coordinators {
     const { metadata } = this.#nodes;
     const response = await this.#nodes.sendHedged(FindCoordinator, {
       keyType: GROUP_KEY_TYPE,
-      // One node coordinates all groups and transactions, so use a placeholder key. A real group id or
-      // transactional id would require authorization.
+      // One node coordinates all groups and transactions, so any key finds it. Use a placeholder, because
+      // with a real id the broker would require the client to be authorized for that id.
       coordinatorKeys: [ANY_COORDINATOR],
     });
     const [found] = response.coordinators;
@@ -105,7 +105,8 @@ export class Coordinators {
       };
       timer = timers.set(slowRequestMs, () => void check());
     });
-    // `moved` may reject after the race is over, and would then count as an unhandled rejection.
+    // `moved` may reject after the request has completed, when nothing awaits it any more. This empty handler
+    // prevents an unhandled rejection.
     moved.catch(() => {});
     const stop = () => {
       stopped = true;

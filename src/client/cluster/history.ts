@@ -44,8 +44,10 @@ export function compareHistory(
     const seen = known.registrations.find((each) => each.nodeId === nodeId);
     if (seen === undefined || seen.incarnationId === incarnationId || brokerEpoch > known.offset)
       return false;
-    // A lagging node may list an earlier process of a broker. That indicates a restore only if the listed
-    // process sent this response, or if the node is past the offset of the newer registration.
+    // The response lists an older process of this broker than the client has already seen. Either the
+    // responding node lags, or the cluster was restored. Lag is ruled out if the listed process itself sent
+    // the response, or if the node's metadata log has reached the offset at which the newer process
+    // registered.
     return isResponder || metadataOffset >= seen.brokerEpoch;
   };
   if (registrations.some(contradicts)) return 'restored';

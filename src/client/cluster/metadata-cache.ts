@@ -51,8 +51,8 @@ export class MetadataCache {
   #brokers = new Map<number, BrokerAddress>();
   readonly #topics = new Map<string, TopicMetadata>();
   /**
-   * Error codes of topics whose last metadata lookup failed. Their old metadata stays in `#topics`, because
-   * its leader epochs are still needed.
+   * The error code of each topic whose last metadata lookup failed. The topic's previous metadata stays in
+   * `#topics`, because its leader epochs are needed to recognize stale responses later.
    */
   readonly #errors = new Map<string, number>();
   readonly #namesById = new Map<string, string>();
@@ -150,8 +150,9 @@ export class MetadataCache {
   }
 
   /**
-   * Leader epochs never decrease within one metadata log, so a decrease reveals a restore even if the broker
-   * registrations do not.
+   * Returns true if a response that is at least as recent as the cache reports a lower leader epoch for a
+   * partition. Leader epochs never decrease in normal operation, so the cluster must have been restored from
+   * a backup.
    */
   #hasOlderEpochs({ topics, metadataOffset = -1 }: MetadataResponse): boolean {
     return topics.some(({ name, topicId, partitions }) => {
@@ -174,7 +175,8 @@ export class MetadataCache {
     const { metadataOffset = -1 } = response;
     for (const topic of response.topics) {
       const { name } = topic;
-      // Older brokers do not report their metadata offset, so their responses are always applied.
+      // Skip the topic if this broker is further behind in the metadata log than the broker that last
+      // reported it. Brokers of older releases report no offset (-1), so this check does not apply to them.
       if (name === null || (metadataOffset >= 0 && metadataOffset < (this.#reported.get(name)?.offset ?? -1)))
         continue;
       this.#reported.set(name, { offset: metadataOffset, topic });

@@ -29,17 +29,21 @@ interface RefreshedCluster {
 }
 
 /**
- * The number of consecutive refreshes that use the minimum backoff, about 5 s in total. A failover completes
- * within that time, so a topic or leader that is still missing may be gone permanently.
+ * The number of consecutive metadata refreshes that use the minimum backoff, about 5 s in total, which is
+ * enough for a failover. The backoff grows after that, because a topic or leader that is still missing may
+ * never appear.
  */
 const QUICK_REFRESHES = 100;
 /**
- * The backoff grows by 1 ms for each multiple of this many partitions. Describing thousands of partitions is
- * expensive for a node, and frequent refreshes would delay the leader election that the clients are waiting
- * for.
+ * The pause between metadata refreshes grows by 1 ms per 100 cached partitions. Describing thousands of
+ * partitions is expensive for a node, so frequent refreshes during a failover would delay the leader
+ * election.
  */
 const PARTITIONS_PER_PAUSE_MS = 100;
-/** An event loop stall shorter than this never causes a node to close the connection. */
+/**
+ * The shortest stall of the client's event loop, in milliseconds, that can make a node close the connection.
+ * After such a stall, a failed metadata refresh is not logged as a node failure.
+ */
 const BLOCKED_MS_MIN = 1_000;
 
 export class MetadataRefresh {
@@ -91,7 +95,8 @@ export class MetadataRefresh {
   }
 
   /**
-   * Resets the backoff, so that a long-missing topic or leader does not slow the detection of a new failover.
+   * Returns to the minimum pause between metadata refreshes. The pause grows while a topic or leader stays
+   * missing, and would otherwise delay finding the new leader after an unrelated failover.
    */
   resetBackoff(): void {
     const wasSlow = this.#consecutiveRefreshes > QUICK_REFRESHES;
@@ -100,8 +105,8 @@ export class MetadataRefresh {
   }
 
   /**
-   * Notifies listeners of leader hints in a single microtask, because one response may contain thousands of
-   * hints.
+   * Schedules one notification of the metadata listeners after leader hints (KIP-951) were applied. A
+   * response may contain thousands of hints, so all calls before the next microtask share that notification.
    */
   announceSoon(): void {
     if (this.#hasHints) return;
@@ -146,8 +151,9 @@ export class MetadataRefresh {
     } catch (error) {
       this.#failures++;
       if (!this.#cluster.closed) this.#cluster.noteRetry('metadata', error, this.#failures);
-      // Nodes disconnect a client whose event loop is blocked, so warn only after two failures with no stall
-      // between them.
+      // The failure may be the client's own fault, because nodes disconnect a client whose event loop is
+      // blocked. Warn about the nodes only after two consecutive failures between which the event loop was
+      // not blocked.
       const blockedMs = runtime.realTime.clock.monotonicMs() - clock.monotonicMs();
       const isNodesFault = this.#failures > 1 && blockedMs - this.#blockedMsAtFailure < BLOCKED_MS_MIN;
       this.#blockedMsAtFailure = blockedMs;

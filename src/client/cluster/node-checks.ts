@@ -32,9 +32,9 @@ export class NodeChecks {
   }
 
   /**
-   * Starts or joins the check for a cluster restore that must precede a request to `url`. Returns undefined
-   * if no check is needed. The promise rejects if the request must not be sent. Requests that await it
-   * directly keep their order.
+   * Checks that the cluster was not restored from a backup, before a request is sent to `url`. Returns
+   * undefined if no check is needed, or a promise that rejects if the request must not be sent. Concurrent
+   * callers get the same promise, so their requests stay in order if they await it without wrapping it.
    */
   before(url: string, send: () => Promise<MetadataResponse>): Promise<void> | undefined {
     const pending = this.#pending.get(url);
@@ -54,7 +54,9 @@ export class NodeChecks {
     const { metadata } = this.#cluster;
     const known = metadata.history;
     const response = await send().catch((cause: Error) => {
-      // Use BROKER_NOT_AVAILABLE, so that the caller knows that its own request was never sent.
+      // Only the preliminary Metadata request failed, and the caller's request was never sent. Report
+      // BROKER_NOT_AVAILABLE, because a timeout or network error would suggest that the caller's request may
+      // have taken effect.
       throw isRetriable(cause) ? new KafkaError('BROKER_NOT_AVAILABLE', cause.message, { cause }) : cause;
     });
     const isDecided = metadata.observe(response, known);

@@ -49,8 +49,9 @@ export class NodeLinks {
   /** The monotonic time of each address's last failure. `candidates` lists addresses without a failure first. */
   readonly #failedAtMs = new Map<string, number>();
   /**
-   * True if the bootstrap address belongs to a node. With `oneAddress`, the client then connects directly to
-   * the other nodes while that address is down.
+   * True if the bootstrap address is a node's own address and not that of a load balancer. With the
+   * `oneAddress` option, all connections go through that node, so the client falls back to direct connections
+   * while it is down.
    */
   #isBootstrapANode = false;
   #closed = false;

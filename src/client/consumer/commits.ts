@@ -60,8 +60,8 @@ export class ConsumerCommits {
       offsets === undefined
         ? this.#currentPositions()
         : commitsOf(this.#cluster, offsets, deadlineMs, this.#positions);
-    // Mark the returned records as processed, or the next automatic commit would move the offsets back to the
-    // start of the last poll.
+    // Automatic commits cover only records that are marked as processed. Mark the records of this manual
+    // commit too, or the next automatic commit would move the offsets back to the start of the last poll.
     if (offsets === undefined) this.#positions.markProcessed();
     for (const state of this.#positions.all()) state.committed = -1;
     await this.#committer.commit(commits, deadlineMs, offsets !== undefined);
@@ -96,8 +96,8 @@ export class ConsumerCommits {
       () => undefined,
       (error: Error) => error,
     );
-    // Chain the callbacks to keep them in order: a superseded commit settles after the commit that replaced
-    // it.
+    // Commits can complete out of order, because a queued commit that a newer one replaces completes after
+    // that newer one. Chain the callbacks, so that they still run in the order of the `commitAsync` calls.
     this.#called = this.#called.then(async () => this.#call(callback, await outcome));
   }
 
@@ -132,15 +132,16 @@ export class ConsumerCommits {
       metadata: null,
     }));
     if (this.#committer === undefined || commits.length === 0) return;
-    // Treat the committed offset as unknown until the response arrives. The application may seek back to the
-    // previously committed offset, which would then have to be committed again.
+    // Mark the cached committed offset as unknown while this commit is in flight. Otherwise, if the
+    // application seeks back to the cached offset, the next automatic commit would skip the partition as
+    // unchanged.
     for (const state of changed) state.committed = -1;
     try {
       const committed = this.#committer.commit(commits, deadlineMs, false);
       const { settled } = this.#committer;
       await committed;
-      // If another commit was queued in the meantime, it may change these offsets, so leave them marked as
-      // unknown.
+      // Cache the offsets that were just committed, unless another commit was queued in the meantime. That
+      // commit may overwrite them on the coordinator, so they stay marked as unknown.
       if (this.#committer.settled !== settled) return;
       changed.forEach((state, i) => {
         state.committed = (commits[i] as Commit).offset;

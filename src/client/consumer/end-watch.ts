@@ -30,8 +30,9 @@ export class EndWatch {
   }
 
   /**
-   * Returns true once all partitions are done. Committed offsets are checked only after an empty poll
-   * (`isIdle`), because the consumer may not have its assignment before then.
+   * Returns true once all partitions have been read to their end offsets. Partitions of other members are
+   * judged by their committed offsets. Those are checked only after an empty poll (`isIdle`), because this
+   * consumer may not have its assignment before then.
    */
   async reached(isIdle: boolean): Promise<boolean> {
     if (isIdle) await this.#goal.check();

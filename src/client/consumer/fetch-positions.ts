@@ -99,7 +99,8 @@ export class FetchPositions {
   }
 
   remove(state: PartitionState): void {
-    // This state may already have been removed and replaced by a new assignment of the same partition.
+    // Do nothing if this state object was already removed. The partition may have been assigned again since
+    // then, and its new state must stay.
     if (this.get(state) !== state) return;
     this.#restart(state);
     this.#touched.delete(state);
@@ -153,8 +154,8 @@ export class FetchPositions {
   }
 
   /**
-   * Revalidates every position, because the same offset and epoch may refer to a different record after a
-   * restore.
+   * Revalidates every position after the cluster was restored from a backup or replaced. The same offset and
+   * leader epoch may now refer to a different record.
    */
   onClusterReset(): void {
     for (const state of this.all()) {
@@ -203,7 +204,8 @@ export class FetchPositions {
    */
   onLeaderEpoch(state: PartitionState, leaderEpoch: number): void {
     if (leaderEpoch <= state.validatedEpoch) return;
-    // The retry backoff applied only to the previous leader.
+    // Clear the retry backoff. It was caused by failures of the previous leader, so the new leader can be
+    // tried immediately.
     state.retryAtMs = 0;
     state.failures = 0;
     if (state.phase === 'fetching' && state.fetch.leaderEpoch >= 0 && state.validatedEpoch >= 0) {
@@ -250,8 +252,8 @@ export class FetchPositions {
   /** Buffers fetched batches and advances the fetch position. */
   onFetched(state: PartitionState, runs: readonly Uint8Array[], aborted = new AbortedBatches([])): void {
     state.failures = 0;
-    // A partition that received no records, perhaps because the response was full, keeps its priority for the
-    // next fetch.
+    // Fetch requests list the least recently served partitions first. Count this partition as served only if
+    // it received records, so that it stays at the front if the response had no room for it.
     if (runs.length > 0) state.fetchedAt = ++this.#clock;
     for (const run of runs) {
       for (const batch of splitBatches(run)) {
@@ -377,7 +379,8 @@ export class FetchPositions {
       const records = this.#decode(state, batch, header);
       state.recordsEpoch = header.partitionLeaderEpoch;
       state.newestTimestamp = Math.max(state.newestTimestamp, header.maxTimestamp);
-      // A fetch from the middle of a batch returns the whole batch.
+      // Skip the records before the consumer's position. The broker returns whole batches, even if the fetch
+      // offset is in the middle of one.
       const first = records.findIndex(({ offset }) => offset >= state.next.offset);
       state.records = first < 0 ? [] : records;
       state.recordsAt = Math.max(first, 0);
@@ -393,8 +396,8 @@ export class FetchPositions {
     try {
       const header = verifyBatch(batch);
       const compression = header.attributes & ATTRIBUTE.compressionMask;
-      // Throw here if the codec failed to load. The batch itself is valid, and refetching it retries the
-      // load.
+      // `codecOf` throws if the batch's compression codec failed to load. Check that here, so that the
+      // `catch` below refetches the batch, which also retries loading the codec.
       if (compression !== COMPRESSION.none && compression <= COMPRESSION.zstd) codecOf(compression);
       return header;
     } catch (cause) {
@@ -486,8 +489,8 @@ export class FetchPositions {
     state.failures = 0;
     state.retryAtMs = 0;
     state.phase = 'fetching';
-    // If the current leader epoch is newer than the position's epoch, the position is validated before the
-    // first fetch.
+    // The position is known to be valid only in its own leader epoch. If the partition has a newer epoch, the
+    // consumer checks for log truncation before the first fetch (KIP-320).
     state.validatedEpoch = at.leaderEpoch;
   }
 

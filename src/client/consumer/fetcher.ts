@@ -132,8 +132,8 @@ export class Fetcher {
     if (inFlight >= FETCHES_PER_NODE_MAX) return;
     if (this.#freeBytes <= 0) this.#positions.dropPaused();
     if (this.#freeBytes <= 0) return;
-    // Reserve at most half of the free buffer, so that long polls to idle brokers leave room for fetches from
-    // others.
+    // A fetch reserves `maxBytes` of the prefetch buffer until its response arrives. Use at most half of the
+    // free space, so that a long poll to an idle broker does not block fetches from other brokers.
     const maxBytes = Math.min(this.#limits.fetchBytesMax, Math.ceil(this.#freeBytes / 2));
     // List the least recently served partition first, because a broker fills its response in request order.
     states.sort((a, b) => a.fetchedAt - b.fetchedAt);
@@ -174,7 +174,8 @@ export class Fetcher {
         for (const result of partitions) results.set(`${topicId}:${result.partitionIndex}`, result);
       }
       const missing = missingCodecs([...results.values()]);
-      // A codec that fails to load is reported when the application reaches a batch that needs it.
+      // Load the compression codecs that the fetched batches need. A failure is ignored here, because `poll`
+      // reports it when it reaches a batch that uses the codec.
       if (missing.length > 0) await Promise.allSettled(missing.map(loadCodec));
       for (const { state, generation } of requested) {
         if (state.generation !== generation) continue;
@@ -183,8 +184,9 @@ export class Fetcher {
         if (result !== undefined) this.#onResponse(state, result);
       }
     } catch (error) {
-      // The oversized response may belong to another consumer, so the fetch is retried. Report the error too,
-      // because the retries may never succeed.
+      // A response above `responseBytesMax` fails every fetch on the connection, which all consumers of this
+      // client share. This fetch may not be the cause, so it is retried. If it is the cause, the retries may
+      // never succeed, so the application gets the error too.
       if (error instanceof ResponseLimitError) this.#positions.report(error);
       for (const { state, generation } of requested) {
         if (state.generation === generation) this.#onFailure(state, error as Error);
@@ -208,8 +210,9 @@ export class Fetcher {
     }
     if (errorCode !== ERROR_CODE.NONE) {
       this.#onFailure(state, errorFor(errorCode));
-      // Apply the leader hint (KIP-951) after recording the failure. The hint may start a fetch from the new
-      // leader, which must not inherit that failure.
+      // The error response may name the new leader (KIP-951). Apply that hint only after `#onFailure`: the
+      // hint may start a fetch from the new leader, and `#onFailure` would then treat that fetch as the
+      // failed one.
       const { leaderId, leaderEpoch } = currentLeader;
       if (leaderId >= 0) this.#cluster.leaderHint(state.topicId, state.partition, leaderId, leaderEpoch);
       return;

@@ -67,7 +67,8 @@ export class HeartbeatSender {
     this.#alarm.clear();
     const request = this.#member.leave();
     if (request === undefined) return;
-    // Wait for an in-flight join, which could otherwise arrive after the leave request.
+    // Wait for the in-flight heartbeat. If it is a join and arrived after the leave request, it would add the
+    // member to the group again.
     await this.#inFlight;
     const { logger } = this.#cluster.runtime;
     await this.#cluster

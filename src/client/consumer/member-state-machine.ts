@@ -52,7 +52,10 @@ const LEAVE_STATIC_EPOCH = -2;
 const FIRST_INTERVAL_MS = 1_000;
 /** The minimum session timeout that a coordinator allows. */
 export const SESSION_TIMEOUT_MS_MIN = 6_000;
-/** The number of heartbeat attempts that must fit into the minimum session timeout. */
+/**
+ * The minimum session timeout is divided by this number to give the request timeout of a heartbeat. That
+ * leaves time to retry a lost heartbeat before the session expires.
+ */
 const HEARTBEATS_PER_SESSION = 3;
 /**
  * A crashed static member holds its instance id until the coordinator detects the crash. Its successor
@@ -99,13 +102,14 @@ export class MemberStateMachine {
   #lastSuccessSentMs = 0;
   #sentMs = 0;
   /**
-   * True if the last heartbeat failed. The connection may then have closed at any time since the last
-   * successful one.
+   * True if the last heartbeat failed, so the connection to the coordinator may be closed. The coordinator
+   * removes a disconnected member before its session timeout, so the member must stop returning records
+   * sooner.
    */
   #mayBeDisconnected = false;
   /**
-   * The coordinator's timeouts for removing a member that stops sending heartbeats and a member that
-   * disconnects.
+   * The times in milliseconds after which the coordinator removes a member. The session timeout applies if
+   * its heartbeats stop, and the grace period applies if its connection closes.
    */
   #sessionTimeoutMs = Number.POSITIVE_INFINITY;
   #disconnectGraceMs = Number.POSITIVE_INFINITY;
@@ -139,8 +143,9 @@ export class MemberStateMachine {
   }
 
   /**
-   * The request timeout for a heartbeat, kept short to detect half-open connections. It does not apply to a
-   * join, which has no session to lose and would trigger another rebalance on each retry.
+   * The request timeout of a heartbeat, in milliseconds. It is short, so that a half-open connection is
+   * detected before the session expires. A joining member is exempt, because it has no session yet and each
+   * retried join would trigger another rebalance.
    */
   get heartbeatTimeoutMs(): number {
     return this.#phase === 'member'
@@ -184,8 +189,8 @@ export class MemberStateMachine {
   }
 
   subscribe({ names, pattern }: Subscription, nowMs: number): void {
-    // An empty pattern clears the previous one. It is sent only when needed, because older brokers do not
-    // support patterns.
+    // To cancel a pattern subscription, the member must send an empty pattern. Omit the field if there was no
+    // previous pattern, because brokers of older releases do not support it.
     const none = this.#subscription.pattern === undefined ? {} : { pattern: '' };
     this.#subscription = { names, ...(pattern === undefined ? none : { pattern }) };
     this.#sendSubscription = true;
@@ -261,15 +266,17 @@ export class MemberStateMachine {
     if (response.disconnectGraceMs > 0) this.#disconnectGraceMs = response.disconnectGraceMs;
     this.#intervalMs = response.heartbeatIntervalMs > 0 ? response.heartbeatIntervalMs : this.#intervalMs;
     const hasChanges = this.#sendOwned || this.#sendSubscription || this.#sendAll;
-    // Send the next heartbeat immediately if this response was read late, because `ownsUntilMs` counts from
-    // the send time.
+    // The consumer may return records only for a limited time after it sent its last successful heartbeat
+    // (`ownsUntilMs`). If this response took a whole heartbeat interval, part of that time has already
+    // passed, so send the next heartbeat immediately.
     const isLate = nowMs - this.#sentMs >= this.#intervalMs;
     this.#nextHeartbeatMs = hasChanges || isLate ? nowMs : nowMs + this.#intervalMs;
     if (response.assignment === null) return;
     this.#target = new Map();
     this.#maybeStep = true;
-    // Report the owned partitions even if they are unchanged. If an earlier response that assigned a
-    // partition was lost, the coordinator frees that partition only after seeing a list without it.
+    // Report the owned partitions in the next heartbeat, even if they are unchanged. The coordinator may have
+    // assigned a partition in a response that never arrived. It cannot give that partition to another member
+    // until this member reports that it does not own it.
     this.#sendOwned = true;
     for (const { topicId, partitions } of response.assignment.topicPartitions) {
       for (const partition of partitions) this.#target.set(keyOf(topicId, partition), { topicId, partition });

@@ -73,7 +73,8 @@ export class NewPartitions {
     for (const { name, errorCode, topicId, partitions } of topics) {
       const isKnown = errorCode === ERROR_CODE.NONE || errorCode === ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION;
       if (name === null || !isKnown || this.#layouts.has(name)) continue;
-      // The responding node may lag, so prefer the cached metadata if it shows the topic or more partitions.
+      // The responding node may have stale metadata, which would make existing partitions look newly created
+      // later. Prefer the client's cache if it knows a topic or partitions that the response lacks.
       const cached = this.#cluster.metadata.topic(name);
       const isAhead = cached !== undefined && (errorCode !== ERROR_CODE.NONE || cached.topicId === topicId);
       this.#layouts.set(name, {

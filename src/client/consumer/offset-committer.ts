@@ -40,10 +40,16 @@ export interface Consumed {
 /** A queued commit. */
 interface QueuedCommit {
   readonly queuedMembership: object | undefined;
-  /** The number of cluster restores and replacements detected when the commit was queued. */
+  /**
+   * The number of cluster restores and replacements detected when the commit was queued. If it has changed
+   * since then, the offsets refer to the old logs and the commit fails.
+   */
   readonly resets: number;
   readonly isExplicit: boolean;
-  /** A key that lists the commit's partitions, set once their topic ids are known. */
+  /**
+   * The commit's partitions as one string, used to find a newer queued commit for the same partitions. It is
+   * set once their topic ids are known.
+   */
   partitions?: string;
   outcome?: Promise<void>;
 }
@@ -148,8 +154,8 @@ export class OffsetCommitter {
       );
     // Read the identity on every attempt, because the member epoch may have changed (STALE_MEMBER_EPOCH).
     const identity = this.#identity();
-    // If the member has rejoined since the commit was queued, another member may have owned these partitions
-    // and committed later offsets.
+    // Fail the commit if the member has left or rejoined the group since it was queued. Another member may
+    // have committed later offsets in between, and this commit would overwrite them.
     if (identity === undefined || identity.membership !== queuedMembership) {
       throw notMemberError(this.#group);
     }

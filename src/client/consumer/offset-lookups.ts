@@ -43,7 +43,8 @@ export class OffsetLookups {
     const ids: { readonly topicId: string; readonly partition: number }[] = [];
     const attempt = async () => {
       for (const each of partitions.slice(ids.length)) {
-        // Prefer the assigned topic id, because the topic may have been recreated under the same name.
+        // For an assigned partition, use the id of the topic that is being consumed. A lookup by name would
+        // return a different id if the topic has been deleted and recreated.
         const known = this.#positions.get(each) ?? (await this.#cluster.topic(each.topic, deadlineMs));
         ids.push({ topicId: known.topicId, partition: each.partition });
       }

@@ -121,9 +121,9 @@ export class OffsetResolver {
   }
 
   /**
-   * Returns the offset at which the restored records end. The log may have grown past the consumer's position
-   * again with the same leader epochs, so new records are identified by timestamps later than any already
-   * consumed.
+   * Returns the offset at which a partition's records from a restored backup end. The log end offset is not
+   * enough, because producers may have appended records since the restore, even with the same leader epochs.
+   * Those records are recognized by timestamps later than any that this consumer has read.
    */
   async #restoredEnd(state: PartitionState, partition: PartitionMetadata): Promise<number> {
     const { topic, newestTimestamp, fetchedWallMs } = state;

@@ -334,7 +334,8 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
  */
 export function subscriptionTo(topics: unknown): Subscription {
   if (topics instanceof RegExp) {
-    // The coordinator compares whole names, whereas a RegExp finds its match anywhere.
+    // Wrap the pattern in `.*`. The coordinator requires it to match the whole topic name, whereas a
+    // JavaScript RegExp matches any part of the name.
     const pattern = `${topics.ignoreCase ? '(?i)' : ''}.*(?:${topics.source}).*`;
     return { names: [], pattern };
   }

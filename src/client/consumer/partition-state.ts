@@ -38,8 +38,8 @@ const EPOCHS_MAX = 100;
  */
 export class ConsumedEpochs {
   /**
-   * The start offset of each epoch, in ascending order. The offset is -1 if consumption began within that
-   * epoch.
+   * The start offset of each leader epoch, in ascending order. It is -1 (unknown) if the consumer started
+   * reading in the middle of that epoch.
    */
   readonly #starts: OffsetAndEpoch[] = [];
 
@@ -88,8 +88,9 @@ export class PartitionState implements TopicPartition {
    */
   isRecreated = false;
   /**
-   * Overrides `latest` where it would skip records written after the consumer subscribed. The value is
-   * `earliest` for a new partition, or the subscription's wall-clock time after a cluster restore.
+   * The start position to use in place of `latest`, when `latest` would skip records written after the
+   * consumer subscribed. It is `earliest` for a partition created since then. After a cluster restore, it is
+   * the time of the subscription, in milliseconds since the epoch.
    */
   insteadOfLatest: 'earliest' | number | undefined;
   /** The largest timestamp of the records that were read since the last seek; -1 if there are none. */

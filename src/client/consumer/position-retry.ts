@@ -16,8 +16,8 @@ export function retryOrFail(
 ): void {
   const { clock, random, logger } = cluster.runtime;
   state.busy = false;
-  // Fencing errors are not reported to the application, because the member loses the partition on its next
-  // heartbeat.
+  // An error that means that the member was removed from its group (`mustRejoin`) is not fatal. The next
+  // heartbeat gets the same error, and the member then releases the partition and rejoins.
   if (!isRetriable(error) && !mustRejoin(error)) {
     positions.fail(state, error);
     return;

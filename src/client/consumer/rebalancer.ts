@@ -104,8 +104,9 @@ export class Rebalancer {
   async #addPartitions(partitions: readonly NamedPartition[]): Promise<void> {
     for (const named of partitions) {
       const { topic, topicId, partition } = named;
-      // After a cluster restore, the group may have no committed offset. In that case, `latest` resumes from
-      // the time at which the consumer subscribed.
+      // A cluster restored from a backup may have lost the group's committed offset, and resetting to
+      // `latest` would then skip unread records. Start such a partition at the time at which the consumer
+      // subscribed.
       const sinceMs = this.#lostInReset.delete(keyOf(topicId, partition))
         ? this.#subscribedWallMs
         : undefined;

@@ -32,8 +32,8 @@ interface LoopHost {
 /** The maximum time spent returning buffered records before yielding to the event loop. */
 const YIELD_INTERVAL_MS = 50;
 /**
- * The target limit on how long processing one `poll` result blocks the event loop, estimated from the
- * previous poll.
+ * The longest time, in milliseconds, for which the application should block the event loop with the records
+ * of one `poll`. The consumer measures the time per record and returns fewer records to stay within it.
  */
 const BUSY_MS_MAX = 250;
 
@@ -134,7 +134,8 @@ export class RecordLoop<K, V> {
           return { done: false, value };
         }
       } catch (error) {
-        // The slow path retries the same record and applies `onDeserializationError`.
+        // Ignore a deserialization error here. The code below reads the same record again and handles the
+        // error according to `onDeserializationError`.
         if (!(error instanceof DeserializationError)) throw error;
       }
     }
@@ -230,8 +231,8 @@ export class RecordLoop<K, V> {
       );
     } else await policy(error);
     if (!this.#positions.skip(error)) return;
-    // The skipped record can be committed, because this poll has already marked all earlier records as
-    // processed.
+    // Mark the skipped record as processed, so that automatic commits move past it. This also covers all
+    // earlier records, which is safe because the current poll marked them when it began.
     this.#positions.markProcessed();
     this.#stats.recordsSkipped += nextOffset - offset;
   }

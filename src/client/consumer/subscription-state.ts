@@ -139,8 +139,8 @@ export class SubscriptionState {
   /** Applies pending assignment changes and detects recreated topics. */
   async reconcile(): Promise<void> {
     const { cluster, positions } = this.#parts;
-    // Manual assignment is by topic name, so it must follow recreated topics. Group assignment is by topic
-    // id.
+    // After `assign`, the consumer itself must switch to the new topic id if a topic is deleted and
+    // recreated. In a group, the coordinator does that by assigning the partitions of the new topic.
     if (this.#mode === 'assigned')
       positions.followRecreatedTopics((topic) => cluster.metadata.topic(topic)?.topicId);
     await this.#membership?.reconcile();
@@ -194,7 +194,8 @@ async function releaseAssignment(
 ): Promise<void> {
   const inTime = (step: Promise<void>) => atMostUntil(runtime, deadlineMs, step);
   const owned = [...positions.all()];
-  // Stop a concurrent `poll` from returning more records, which the next owner would consume again.
+  // Stop a concurrent `poll` from returning more records. The final commit below would not include them, so
+  // the partition's next owner would consume them again.
   for (const state of owned) positions.suspend(state);
   try {
     await inTime(commits.commitProcessed(owned, deadlineMs));

@@ -55,8 +55,8 @@ export class ProducerBatch {
   readonly partition: number;
   readonly createdAtMs: number;
   /**
-   * The producer-wide number of the batch's first record. `flush` uses it to decide which batches to wait
-   * for.
+   * The producer numbers its records in `send` order across all partitions, and this is the number of the
+   * batch's first record. `flush` uses it to wait only for records that were sent before the call.
    */
   readonly firstRecordNumber: number;
   readonly deliveries: Delivery[] = [];
@@ -77,7 +77,10 @@ export class ProducerBatch {
   attemptsOnNode = 0;
   /** True if an attempt may have been written without being acknowledged. */
   maybeWritten = false;
-  /** True if delivery timed out but the batch keeps its sequence numbers (rule 4 in `sender.ts`). */
+  /**
+   * True if the batch exceeded `deliveryTimeoutMs` but may have been written. Its records have failed, but it
+   * is still retried so that later batches see no sequence gap (rule 4 in `sender.ts`).
+   */
   expired = false;
   /**
    * True if this batch was the partition's oldest in-flight batch when it was last sent. An earlier batch
@@ -151,8 +154,8 @@ export class ProducerBatch {
   }
 
   /**
-   * Writes the producer's identity and the sequence number into the batch. A batch that was sent before is
-   * copied first, because a dying connection may still hold its bytes.
+   * Writes the producer id, epoch and base sequence into the batch header. A batch that was sent before is
+   * copied first, because its bytes may still be queued on the previous connection and must not change there.
    */
   stamp(producerId: number, producerEpoch: number, baseSequence: number): void {
     const bytes = this.attempts > 0 ? this.bytes().slice() : this.bytes();
@@ -174,8 +177,9 @@ export function halvesOf(batch: ProducerBatch, format?: BatchFormat): [ProducerB
       partition,
       createdAtMs,
       Number.MAX_SAFE_INTEGER,
-      // Both halves keep the original first record number, so `flush` may wait for the second half
-      // unnecessarily.
+      // `flush` waits for every batch whose first record was sent before the call. Both halves inherit the
+      // original batch's first record number, so `flush` may wait longer than necessary but never returns
+      // early.
       firstRecordNumber,
       format,
     );
@@ -212,11 +216,14 @@ export class PartitionQueue {
   /** The uncompressed size of the previous batch, used as the size hint for the next one. */
   lastUncompressedBytes = 0;
   blockedNode = -1;
-  /** The age of the oldest batch at which the next `waiting` event is emitted, or 0 before the first check. */
+  /**
+   * The next `waiting` event is emitted when the partition's oldest batch has been pending for this many
+   * milliseconds. It is 0 until the partition is first checked for delays.
+   */
   reportAfterMs = 0;
   /**
-   * True if the error from `blockedNode` suggests a leader change, so metadata is refreshed during the
-   * backoff.
+   * True if the error that started the retry backoff suggests that the leader has moved. The producer then
+   * refreshes its metadata during the backoff.
    */
   seeksLeader = false;
   /** The producer id, or -1 until the first batch gets a sequence number. */
@@ -374,7 +381,10 @@ export class Accumulator {
 
 const RATIO_IMPROVING_STEP = 0.005;
 const RATIO_WORSENING_STEP = 0.05;
-/** A safety factor that fills batches slightly less than the estimate allows. */
+/**
+ * A 5 % margin on the estimated compression ratio, so that a batch that compresses slightly worse than
+ * expected still fits in `batchBytes`.
+ */
 const RATIO_MARGIN = 1.05;
 /**
  * Limits the uncompressed size to this multiple of `batchBytes`, because readers must decompress the whole
@@ -384,7 +394,8 @@ const FILL_MAX = 16;
 
 /**
  * Estimates the compression ratio of each topic from previous batches, as Kafka's producer does. The estimate
- * worsens quickly and improves slowly, because an oversized batch costs more than a small one.
+ * adapts quickly to worse compression and slowly to better compression, because an oversized batch may be
+ * rejected and have to be split.
  */
 export class CompressionRatio {
   readonly #ratios = new Map<string, number>();

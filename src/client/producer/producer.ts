@@ -256,7 +256,9 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       return;
     }
     if (record.expectedEndOffset !== undefined && !this.#settings.idempotent) {
-      // Without idempotence, a retry after a lost response would conflict with its own first write.
+      // If a conditional write succeeds but its response is lost, the retry finds a changed end offset.
+      // Without idempotence, the broker cannot recognize the retry as a duplicate and would report a
+      // conflict.
       const message = 'a record with an expectedEndOffset needs an idempotent producer';
       delivery.failed(tag, new ClientError('INVALID_RECORD', message));
       return;
@@ -333,8 +335,8 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
   }
 
   #takeBack(topic: string): Entry<K, V>[] {
-    // Batches cannot be decoded until the codec has loaded, which happens within milliseconds of the
-    // producer's creation.
+    // Extracting records from their batches requires the compression codec, so leave them in place if it has
+    // not loaded yet. That is rare, because it loads within milliseconds of the producer's creation.
     if (!hasCompressor(this.#settings.compression)) return [];
     return this.#accumulator.takeTopic(topic).flatMap((batch) => entriesOf<K, V>(batch));
   }
@@ -346,7 +348,9 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       this.#stats.recordsFailed++;
       delivery.failed(tag, error);
     }
-    // Only schedule the sender: this may run inside `RecordBuffer.advance`, which is not reentrant.
+    // Let the sender give the freed space to queued records later, in a microtask. Calling
+    // `RecordBuffer.advance` here is unsafe, because it may be the caller of this method and is not
+    // reentrant.
     this.#sender.wake();
   }
 

@@ -15,9 +15,11 @@ import type { ProducerRecord } from './record.ts';
 const RECORD_OVERHEAD_BYTES = 64;
 
 /**
- * A serialized record that is not yet in a batch. Most entries are short-lived. This is a class because V8
- * would pretenure an object literal once many entries had waited, which would keep their records alive
- * through minor garbage collections.
+ * A serialized record that is not yet in a batch.
+ *
+ * This is a class to keep garbage collection cheap. With an object literal, once many entries had been
+ * long-lived, V8 would allocate all later ones in the old generation (pretenuring). Most entries are
+ * short-lived, but their records would then stay in memory until a major collection.
  */
 export class Entry<K, V> {
   readonly topic: string;
@@ -129,8 +131,8 @@ export class RecordBuffer<K, V> {
   }
 
   /**
-   * The producer-wide record number of the first record waiting for buffer space, or infinity if there is
-   * none.
+   * The position in `send` order (`Entry.number`) of the first record that is waiting for buffer space, or
+   * infinity if there is none.
    */
   get firstNumber(): number {
     return this.#waitQueue[0]?.number ?? Number.POSITIVE_INFINITY;
@@ -190,7 +192,10 @@ export class RecordBuffer<K, V> {
     return this.#waitQueue.splice(0);
   }
 
-  /** An empty buffer admits a record of any size, because the broker enforces the record size limit. */
+  /**
+   * Returns true if the buffer has room for the record. An empty buffer accepts any size, because a record
+   * larger than the buffer could otherwise never be sent. The broker enforces the record size limit.
+   */
   #fits({ bufferBytes }: Entry<K, V>): boolean {
     return this.#usedBytes === 0 || this.#usedBytes + bufferBytes <= this.#bytesMax;
   }

@@ -32,7 +32,10 @@ export interface RouterSink<K, V> {
   report(waiting: ClientEvents['waiting']): void;
 }
 
-/** A new topic reaches every node within this time, so a topic that is still unknown is reported as missing. */
+/**
+ * The time in milliseconds after which the producer first reports an unknown topic as missing. It allows the
+ * metadata of a newly created topic to reach every node.
+ */
 const MISSING_AFTER_MS = 700;
 
 /** Records that are waiting for their topic or partition to appear in the metadata. */
@@ -51,8 +54,8 @@ interface Route<K, V> {
   readonly sticky: StickyPartition;
   readonly view: StickyView;
   /**
-   * The topic id and partition count used to partition the batched records. The id is cleared after a cluster
-   * restore.
+   * The topic id and partition count at the time when the pending records were partitioned, used to detect
+   * that they must be repartitioned. A cluster restore clears the id to force that check.
    */
   layout?: { readonly topicId: string | undefined; readonly partitions: number };
 }
@@ -177,8 +180,8 @@ export class RecordRouter<K, V> {
       const pending = { entries: [] };
       route = { topic, pending, byPartition: new Map(), sticky: new StickyPartition(), view };
       this.#routes.set(topic, route);
-      // Copy the record before logging: a logger may itself produce records and overwrite the serializer's
-      // buffer.
+      // Copy the record out of the serializer's reusable buffer before the warnings below are logged. The
+      // application's logger may itself call `send`, which would overwrite that buffer.
       copyRecord(entry);
       this.#cluster.addInterest(topic);
       // Check only the first record of each topic for unknown fields, because later ones usually come from
@@ -218,9 +221,11 @@ export class RecordRouter<K, V> {
       } catch (thrown) {
         const error = asClientError(thrown);
         if (wait.entries.length === 0 || untilMs === deadlineMs || !isRetriable(error)) throw error;
-        // A timeout does not show that the topic or partition is missing.
+        // Mark the topic or partition as missing, unless the lookup merely timed out and so gave no
+        // information.
         if (error.code !== 'TIMED_OUT') wait.missing = error;
-        // Do not report the first, short timeout, which a busy application can cause by itself.
+        // Do not emit a `waiting` event if the first lookup timed out. Its deadline is so short that a busy
+        // event loop can miss it even when the cluster is healthy.
         else if (reportAfterMs === MISSING_AFTER_MS) continue;
         const waitedMs = Math.round(clock.monotonicMs() - sinceMs);
         this.#sink.report({ ...at, records: wait.entries.length, waitedMs, error });

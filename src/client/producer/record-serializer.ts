@@ -55,8 +55,9 @@ export class RecordSerializer<K, V> {
     // The casts are safe: the options may only lack a serializer where text or bytes are sent.
     this.#key = key ?? (textOrBytes as Serializer<unknown> as Serializer<K>);
     this.#value = value ?? (textOrBytes as Serializer<unknown> as Serializer<V>);
-    // Do not reuse the buffer with a custom partitioner, which could call `send` before this record is copied
-    // into a batch.
+    // Some serializers can write every value into one reusable buffer. That is unsafe with a custom
+    // partitioner, which could call `send` and overwrite the buffer before the current value is copied into a
+    // batch.
     const reuse = partitioner === undefined ? bufferReusingVariants.get(this.#value.serialize) : undefined;
     this.#valueWriter = reuse === undefined ? this.#value : { serialize: reuse() };
   }
@@ -86,8 +87,8 @@ export class RecordSerializer<K, V> {
         ? { timestamp, key: keyBytes, value: valueBytes }
         : { timestamp, key: keyBytes, value: valueBytes, headers: written };
     if (this.#key === textOrBytes || !overlap(keyBytes, valueBytes)) return record;
-    // Both serializers write to one buffer, and the value has overwritten the key. So the value is copied,
-    // and the key serialized again.
+    // The key and value overlap in memory, so the serializers share an output buffer and the value has
+    // overwritten the key. Copy the value out of that buffer, then serialize the key again.
     return { ...record, value: valueBytes && new Uint8Array(valueBytes), key: this.#keyBytes(key, topic) };
   }
 

@@ -29,7 +29,10 @@ type PartitionResponse = ProduceResponse['responses'][number]['partitionResponse
 
 interface ProduceExchange {
   readonly request: ProduceRequest;
-  /** The topic ids used in the request, by name. A topic may be recreated before the response arrives. */
+  /**
+   * The topic ids used in the request, by topic name. The response is matched against these ids and not the
+   * metadata cache, because a topic may be recreated with a new id while the request is in flight.
+   */
   readonly topicIds: ReadonlyMap<string, string>;
 }
 

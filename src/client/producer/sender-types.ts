@@ -9,8 +9,8 @@ export interface SenderLimits {
   readonly lingerMs: number;
   readonly requestBytesMax: number;
   /**
-   * Limits in-flight requests per node and in-flight batches per partition. Brokers deduplicate the last five
-   * (KIP-98).
+   * The maximum number of in-flight requests per node and of in-flight batches per partition. It is at most
+   * 5, because a broker detects duplicates only among a producer's last five batches in a partition (KIP-98).
    */
   readonly requestsInFlightMax: number;
   readonly deliveryTimeoutMs: number;

@@ -143,7 +143,8 @@ export class SenderCore {
         needsMetadata = true;
       } else if (queue.blockedNode === nodeId && nowMs < queue.blockedUntilMs) {
         wakeAtMs = Math.min(wakeAtMs, queue.blockedUntilMs);
-        // The backoff applies only to this node, so keep refreshing metadata to find a new leader.
+        // If the last error suggested a leader change, keep refreshing the metadata during the backoff. The
+        // backoff applies only to the node that failed, so a new leader can be tried immediately.
         if (queue.seeksLeader) needsMetadata = true;
       } else if (this.#limits.idempotent && !this.#sequences.canNumber(queue)) {
         needsProducerId = true;
@@ -253,7 +254,9 @@ export class SenderCore {
     if (queue.mustBumpEpoch)
       return this.#bumpEpoch(queue) ? this.#nextBatch(queue, nodeId, nowMs) : undefined;
     if (retry !== undefined) {
-      // Splitting a batch may have put more batches in flight than the broker can deduplicate.
+      // Delay the retry if it is too far ahead of the oldest unacknowledged batch, because the broker detects
+      // duplicates only among the last five batches. This can happen after an oversized batch was split in
+      // two.
       const isTooFar =
         this.#limits.idempotent &&
         inFlight[0] !== undefined &&
@@ -312,13 +315,15 @@ export class SenderCore {
     batch.state = 'retry';
     if (this.#limits.idempotent && code !== undefined && SEQUENCE_ERRORS.has(code)) {
       if (queue.inFlight[0] !== batch || !batch.sentAsFirst) {
-        // The sequence error may only mean that an earlier batch was not written yet, so retry immediately.
-        // Back off from the third rejection on, because the earlier batch may take a full request timeout.
+        // An earlier batch was still unacknowledged, so the sequence error may only mean that the broker has
+        // not written that batch yet. Retry immediately twice, then back off, because the earlier batch may
+        // not be resent until its request times out.
         if (batch.attemptsOnNode > 2) this.#block(queue, batch, retryAtMs, false);
         return;
       }
       if (batch.ordinal < queue.ackedOrdinal) {
-        // A later batch was acknowledged, so this one is in the log, although its offset is unknown.
+        // The broker accepts batches only in sequence order and has acknowledged a later one, so this batch
+        // must be in the log. Report it as delivered, with an unknown offset.
         this.#settle(batch, -1, -1, undefined);
         return;
       }
@@ -334,7 +339,8 @@ export class SenderCore {
         return;
       }
       queue.mustBumpEpoch = true;
-      // Retry immediately at first, but back off if the broker keeps rejecting new epochs.
+      // Resend the batch with the bumped producer epoch immediately. Back off after three failed attempts, so
+      // that a broker that keeps rejecting it does not cause a busy loop.
       this.#block(queue, batch, batch.attempts > 2 ? retryAtMs : 0, false);
     } else if (isRetriable(error)) {
       this.#block(
@@ -369,8 +375,9 @@ export class SenderCore {
     const { deliveryTimeoutMs } = this.#limits;
     while (true) {
       const { oldest } = queue;
-      // Use the same expression as `plan` does for the wake-up time. A subtraction could round differently,
-      // and the timer would then fire in an endless loop.
+      // Compute the deadline as `createdAtMs + deliveryTimeoutMs`, exactly as `plan` does for the wake-up
+      // timer. With different floating-point rounding, the timer could be due while the batch has not
+      // expired, and would fire in an endless loop.
       if (oldest === undefined || nowMs < oldest.createdAtMs + deliveryTimeoutMs) break;
       const delayCause = delayCauseOf(oldest, leaders, nowMs);
       const reason = `not acknowledged within ${deliveryTimeoutMs} ms${delayCause ? `: ${delayCause.message}` : ''}`;

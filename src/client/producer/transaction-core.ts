@@ -112,7 +112,8 @@ export class TransactionCore {
         return 'flush';
       case 'committing':
       case 'aborting':
-        // InitProducerId aborts any transaction that is open in the restored cluster.
+        // If the cluster was restored or replaced, the producer id is no longer valid for EndTxn. Send
+        // InitProducerId instead, which obtains a new one and aborts any open transaction.
         if (this.#isStale) return 'initialize';
         if (this.#hasContent) return this.#phase === 'committing' ? 'commit' : 'abort';
         this.#phase = 'idle';

@@ -87,7 +87,8 @@ export class TransactionRequests {
     const deadlineMs = runtime.clock.monotonicMs() + maxBlockMs;
     const { resets } = metadata.history;
     return retryChange(this.#cluster, deadlineMs, undefined, async () => {
-      // Every request except InitProducerId carries a producer id, which a cluster restore invalidates.
+      // Stop retrying if the cluster was restored or replaced since the first attempt, because the producer
+      // id in the request is no longer valid. InitProducerId is exempt, because it requests a new id.
       if (api.key !== InitProducerId.key && metadata.history.resets !== resets) throw clusterResetError();
       const leftMs = Math.max(1, deadlineMs - runtime.clock.monotonicMs());
       const timeoutMs = Math.min(requestTimeoutMs, leftMs);

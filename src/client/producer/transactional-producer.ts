@@ -185,7 +185,8 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
       return rejected;
     }
     const sent = send();
-    // This handler runs before `flush` resolves, so `commit` always sees the failure.
+    // Fail the transaction if this send fails. `commit` first waits for `flush`, and this handler runs before
+    // `flush` resolves, so a transaction with a failed send is never committed.
     sent.catch((error: unknown) => {
       if (this.#core.fail(error)) this.discard(asError(error));
     });

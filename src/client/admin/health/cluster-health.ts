@@ -28,7 +28,8 @@ export async function describeHealth(admin: AdminRequests): Promise<ClusterHealt
   const byTopic = await Promise.all(
     topics.map(async (topic) => {
       const health = topicHealth(topic, replicaLogs, 1, moving);
-      // Reading `min.insync.replicas` costs one request per topic, so skip it if all partitions are healthy.
+      // `min.insync.replicas` is needed only to classify unhealthy partitions. Reading it costs one request
+      // per topic, so skip it if all partitions are healthy.
       if (health.every(({ state }) => state === 'ok')) return health;
       return topicHealth(topic, replicaLogs, await minInSyncReplicas(admin, topic.name), moving);
     }),

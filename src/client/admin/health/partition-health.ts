@@ -79,7 +79,8 @@ function partitionHealth(
         inSync: isr.includes(broker),
         sizeBytes: log?.sizeBytes ?? null,
         endOffset: log?.endOffset ?? null,
-        // Brokers respond at different times, so a follower may appear to be ahead of its leader.
+        // Clamp the lag to 0. Each broker reports its end offset at a different moment, so a follower may
+        // appear to be ahead of its leader.
         lag: led && log ? Math.max(0, led.endOffset - log.endOffset) : null,
       };
     }),
@@ -108,8 +109,8 @@ export function countStates(partitions: readonly PartitionHealth[]): Record<Part
 }
 
 /**
- * The offsets topic is a view of the metadata log. It stores no data of its own, so it is never reported as
- * lost.
+ * The internal topic of committed offsets. Its records are derived from the metadata log, so it has no data
+ * of its own to lose, and `isLost` excludes it.
  */
 const OFFSETS_TOPIC = '__consumer_offsets';
 

@@ -41,7 +41,10 @@ export class Layout {
   readonly planned: readonly Planned[];
   readonly #hosts: readonly Host[];
   readonly #domains: ReadonlyMap<number, FailureDomain>;
-  /** Partitions indexed by node and then by topic, because a cluster may have tens of thousands of them. */
+  /**
+   * The partitions with a planned replica on each node, by node id and then by topic. This index saves
+   * scanning all partitions, possibly tens of thousands, for every move.
+   */
   readonly #held = new Map<number, Map<string, Set<Planned>>>();
   readonly #loads = new Map<number, number>();
 
