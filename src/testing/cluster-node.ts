@@ -52,7 +52,10 @@ export class ClusterNode {
   /** @internal The node's configuration. Changes take effect at the next start. */
   config: NodeConfig;
   readonly #options: ClusterNodeOptions;
-  /** The ports reserved for the node's first start. The list is empty once the node has started. */
+  /**
+   * The ports that are kept bound until the node first starts, so that no other process can take them. The
+   * list is empty afterwards.
+   */
   #held: readonly HeldPort[];
   #state: NodeState = 'stopped';
   #nodeProcess: VirtualProcess | undefined;

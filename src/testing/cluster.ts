@@ -7,8 +7,8 @@ import { TrackedTimers } from './tracked-timers.ts';
 import { atMost, waitUntil } from './wait.ts';
 
 /**
- * The time that `stop` allows the cluster's clients to close. It does not wait if a node is down, because
- * they may be unable to finish.
+ * The time in milliseconds that `stop` gives the cluster's clients to close gracefully. If a node is down,
+ * `stop` skips this wait, because the clients may be unable to flush records or commit offsets.
  */
 const CLIENTS_TIMEOUT_MS = 1000;
 const HEALTHY_TIMEOUT_MS = 30_000;
@@ -126,7 +126,8 @@ export class TestCluster {
     const isUp = this.nodes.every(({ waitingFor }) => waitingFor === undefined);
     const timeoutMs = isUp ? CLIENTS_TIMEOUT_MS : 0;
     const closing = Promise.allSettled([...this.#clients].map((client) => client.close({ timeoutMs })));
-    // Limit the wait, because a request to an unresponsive node stays pending until that node is killed.
+    // Wait only briefly for the clients to close. A client with a request to an unresponsive node cannot
+    // finish closing until that node is killed below.
     await atMost(timeoutMs, closing);
     const failures = this.nodes.flatMap(({ failure }) => failure ?? []);
     await Promise.all(this.nodes.map((node) => node.dispose()));

@@ -10,7 +10,10 @@ import { pause } from './wait.ts';
 const PORT_MIN = 10_000;
 const PORT_MAX = 32_000;
 const DRAWS_MAX = 100;
-/** The time to wait for a node's old port, in case another process has taken it meanwhile. */
+/**
+ * The time in milliseconds that a restarting node waits for its previous port to become free. Another process
+ * may have bound the port while the node was down.
+ */
 const PORT_TIMEOUT_MS = 2000;
 const PORT_RETRY_MS = 20;
 

@@ -95,8 +95,8 @@ function configOf(
   dataDir: string,
   { config, storage }: ClusterOptions,
 ): NodeConfig {
-  // An in-memory disk reports the machine's free memory as its free space, which is often below the default
-  // minimum.
+  // Disable the free disk space check for in-memory storage. Such a disk reports the machine's free memory as
+  // its free space, which is often below the default minimum, so the node would reject writes.
   const limits = storage === 'folder' ? {} : { diskFreeBytesMin: 0 };
   return nodeConfig({
     ...config,

@@ -272,7 +272,8 @@ class ProcessDisk implements Disk {
   }
 
   #run<T>(operation: () => Promise<T>): Promise<T> {
-    // The node has been killed, so the promise never settles.
+    // A killed node must not run any more code. Return a promise that never settles, because a rejection
+    // would run the node's error handlers.
     if (this.#isClosed) return new Promise(() => {});
     const done = operation();
     this.#inFlight.add(done);
