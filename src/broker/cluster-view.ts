@@ -17,9 +17,9 @@ export interface ClusterView {
 }
 
 /**
- * Kafka's clients are also shown a fenced node that was the coordinator a moment ago. librdkafka and
- * @platformatic/kafka look for a new coordinator when they fail to connect to the old one, but wait forever once
- * it is missing from the metadata.
+ * Builds the caller's view of the cluster. Fenced brokers are omitted, except that Kafka clients still see a
+ * broker that was recently the coordinator. librdkafka and `@platformatic/kafka` look for a new coordinator
+ * when they fail to connect to the old one, but wait forever if it is missing from the metadata.
  */
 export function viewOf(context: BrokerContext, from: RequestContext): ClusterView {
   const image = context.image();

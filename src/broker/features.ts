@@ -34,6 +34,7 @@ export const FEATURES: Pick<
     minVersionLevel: level,
     maxVersionLevel: level,
   })),
-  // Clients use the features with the highest epoch, so the epoch must increase with each release.
+  // When brokers report different features, clients use those with the highest epoch. Using the protocol
+  // version as the epoch gives precedence to the newer release.
   finalizedFeaturesEpoch: PROTOCOL_VERSION,
 };

@@ -9,7 +9,10 @@ import { type ServedApi, serves } from './serves.ts';
 interface SendOptions<Response> {
   /** True if the request is idempotent, so that it can be retried after a lost response. */
   readonly isIdempotent?: boolean;
-  /** The timeout of one attempt. It can be short, because a hung controller is soon replaced. */
+  /**
+   * The timeout of one attempt. It can be short: the quorum soon replaces a hung controller, and a retry then
+   * goes to the new controller.
+   */
   readonly attemptTimeoutMs?: number;
   /** Returns true if the response shows that its sender is not the active controller. */
   readonly isMoved?: (response: Response) => boolean;

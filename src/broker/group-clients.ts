@@ -22,15 +22,16 @@ export function watchMember(
   if (memberEpoch < 0) closeCallbacks(caller).delete(key);
   else
     closeCallbacks(caller).set(key, () => {
-      // A client with a blocked event loop misses pings, so a ping timeout is left to the session timeout to
-      // handle.
+      // Do not report a connection that was closed for missed pings, because the client may be alive with a
+      // blocked event loop. If it is dead, the group's session timeout removes the member.
       if (!caller.timedOut) coordinator.memberDisconnected(groupId, memberId, caller.connectionId);
     });
 }
 
 /**
- * Returns the principal whose limits a new group or transactional id counts against. Without ACLs, usually
- * all clients are anonymous, so this returns null for them and only the cluster-wide limits apply.
+ * Returns the principal whose limits a new group or transactional id counts against. Returns null for an
+ * anonymous client if ACLs are disabled, because usually all clients would then share one principal's limit.
+ * Only the cluster-wide limits apply in that case.
  */
 export function ownerOf({ access }: BrokerContext, { caller }: RequestContext): string | null {
   const principal = principalText(caller.principal);

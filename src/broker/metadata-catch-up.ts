@@ -1,7 +1,8 @@
 /**
- * A client may hear of a new partition from a node that has applied more of the metadata log than the partition's leader.
- * Some clients do not retry their first request. So before this node reports a partition as unknown, it applies everything
- * that was committed when the request arrived.
+ * Delays requests for unknown partitions until this node's metadata is current. A client can learn of a new
+ * partition from another node before the partition's leader does, and some clients do not retry the resulting
+ * error. So before this node reports a partition as unknown, it applies all metadata that was committed when
+ * the request arrived.
  */
 
 import type { MetadataImage } from '../metadata/image.ts';
@@ -31,7 +32,8 @@ export function hasPartition(
   name: string,
   partition: number,
 ): boolean {
-  // `__consumer_offsets` never gains partitions, and looking it up would build an image of each one.
+  // `__consumer_offsets` never gains partitions, so newer metadata cannot change the result. Skip the lookup,
+  // which would generate the metadata of all its partitions.
   if (topicId === OFFSETS_TOPIC_ID || name === OFFSETS_TOPIC_NAME) return true;
   return partition < (resolveTopic(image, topicId, name)?.partitions.length ?? 0);
 }
@@ -83,10 +85,11 @@ export class MetadataCatchUp {
     const { image, commitIndex } = this.#options;
     this.#isRunning = true;
     while (this.#waiters.size > 0) {
-      // This iteration covers only the requests that are already waiting. Later requests need a newer commit
-      // index.
+      // Handle only the requests that are already waiting. A request that arrives later may depend on
+      // metadata beyond the commit index fetched below, so it waits for the next iteration.
       const covered = [...this.#waiters];
-      // Without a controller, the client gets the retriable error that this node's metadata implies.
+      // If the controller does not respond, use index 0 to end the wait. The requests then run against the
+      // current metadata, and unknown partitions get a retriable error.
       this.#targetIndex = await commitIndex(WAIT_MS_MAX).catch(() => 0);
       if (image().index < this.#targetIndex) this.#applying.extend(WAIT_MS_MAX);
       await this.#applying.over;

@@ -1,6 +1,6 @@
 /**
- * Deduplicates the resources named in a request. Otherwise each three bytes of a request could add another
- * copy of a whole topic or group to the response.
+ * Deduplicates the resources named in a request. Repeating a name costs a client as little as three bytes,
+ * but would add another full description of the topic or group to the response.
  */
 
 import type { AnyApi } from '../protocol/api.ts';
@@ -81,7 +81,8 @@ function identityOf(item: unknown): unknown {
   if (partition !== undefined) return partition;
   if (fields.resourceType !== undefined) return `${fields.resourceType} ${fields.resourceName}`;
   if (fields.entity !== undefined) return JSON.stringify(fields.entity);
-  // As in `resolveTopic`, an id takes precedence over a name. The space prevents collisions with topic names.
+  // As in `resolveTopic`, a topic id takes precedence over a name. Topic names cannot contain a space, so the
+  // key `id ...` never equals a name.
   if (typeof fields.topicId === 'string' && fields.topicId !== ZERO_UUID) return `id ${fields.topicId}`;
   return fields.name ?? fields.topic ?? fields.topicName ?? fields.groupId ?? fields.user ?? fields.feature;
 }

@@ -38,7 +38,10 @@ export interface RequestContext {
     readonly isClient?: boolean;
     /** Sets the principal after successful authentication. */
     identify(principal: Principal): void;
-    /** Attributes all further messages on this connection to the client that is being proxied. */
+    /**
+     * Called when another node proxies a client over this connection. All later requests are treated as
+     * coming from that client (`to`) instead of from the node.
+     */
     handOver(to: OriginalCaller): void;
     readonly closed: boolean;
     readonly timedOut?: boolean;

@@ -73,7 +73,10 @@ function audited(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler
   };
 }
 
-/** True for a user's SASL handshake. Nodes must be able to authenticate before they have loaded any users. */
+/**
+ * True for the SASL handshake of a user, as opposed to a node. A user cannot be authenticated until this node
+ * has loaded the credentials from the metadata, whereas a node needs only the cluster secret.
+ */
 const isUserHandshake = (api: AnyApi, request: unknown): boolean =>
   api.key === SaslHandshake.key && (request as SaslHandshakeRequest).mechanism !== CLUSTER_SECRET;
 

@@ -6,8 +6,8 @@ import type { ServedApi } from '../serves.ts';
 const forwarded = forwardedToController(CreateTopics);
 
 /**
- * Creates topics. The response omits configs and sizes that the caller is not authorized to describe
- * (KIP-525).
+ * Creates topics. The response omits a topic's configs unless the caller is authorized to describe them
+ * (KIP-525). If creation failed, the partition count and replication factor may be hidden too.
  */
 export const createTopics: ServedApi = {
   ...forwarded,

@@ -87,7 +87,8 @@ function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults'
       readOnly: false,
       configSource: source,
       isSensitive: false,
-      // As in Kafka, a default is listed under the name of the broker config that sets it.
+      // Synonyms list the config's value from each source, highest precedence first. As in Kafka, a default
+      // is listed under the name of the broker config that sets it.
       synonyms: [
         ...(source === CONFIG_SOURCE.topic ? [{ name, value, source }] : []),
         ...(common === undefined

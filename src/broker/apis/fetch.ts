@@ -107,8 +107,8 @@ async function read(
 }
 
 /**
- * Returns a fetch's read buffers (slabs) to the pool. A partition's batches from disk share one buffer,
- * except possibly the first batch.
+ * Returns a fetch's read buffers (slabs) to the pool. The batches that were read from disk for one partition
+ * share a buffer, except possibly the first batch, so the buffer is released through the last batch.
  */
 function release(slabs: Slabs, { responses }: FetchResponse): void {
   for (const { partitions } of responses) {

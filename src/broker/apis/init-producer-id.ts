@@ -41,7 +41,8 @@ class ProducerIdBlock {
 
   async #allocate(context: BrokerContext): Promise<void> {
     const request = { brokerId: context.nodeId, brokerEpoch: context.brokerEpoch() };
-    // A block that was allocated but never arrived only leaves a gap in the ids.
+    // Retrying after a lost response is safe: the block from the first attempt is never used, which only
+    // leaves a gap in the producer ids.
     const options = { isIdempotent: true, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS };
     const block = await sendToController(
       context,
@@ -57,10 +58,13 @@ class ProducerIdBlock {
   }
 }
 
-/** The producer id block of each broker. In tests, many brokers share a process. */
+/** The producer id block of each broker. It is keyed by broker because tests run many brokers in one process. */
 const blocks = new WeakMap<BrokerContext, ProducerIdBlock>();
 
-/** Gives a new producer its id; a producer that lost its sequence gets its next epoch (KIP-360). */
+/**
+ * Assigns an id to a new producer. A producer that sends its existing id gets the next epoch instead, which
+ * lets it restart its sequence numbers (KIP-360).
+ */
 export const initProducerId = serves(InitProducerId, async (context, request, from) => {
   const { transactionalId, producerId, producerEpoch } = request;
   if (transactionalId !== null) {

@@ -10,7 +10,10 @@ import { serves } from '../serves.ts';
 
 type Requested = ListOffsetsRequest['topics'][number]['partitions'][number];
 
-/** The positions that Kafka encodes as negative timestamps, with the version that introduced each. */
+/**
+ * Maps each special ListOffsets timestamp, such as -1 (latest) and -2 (earliest), to the API version that
+ * introduced it.
+ */
 const POSITION_SINCE: ReadonlyMap<number, number> = new Map([
   [-1, 0],
   [-2, 0],

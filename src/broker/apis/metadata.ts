@@ -19,7 +19,10 @@ import { serves } from '../serves.ts';
 type Requested = NonNullable<MetadataRequest['topics']>[number];
 type TopicResponse = MetadataResponse['topics'][number];
 
-/** The maximum wait for an auto-created topic. It is below kcat's metadata timeout of 5 s. */
+/**
+ * How long a Metadata request waits for a topic to be auto-created. The response must arrive before the
+ * client gives up, which kcat does after 5 s.
+ */
 const AUTO_CREATE_TIMEOUT_MS = 3_000;
 /** The first version of Metadata that supports LISTENER_NOT_FOUND. */
 const LISTENER_NOT_FOUND_SINCE = 6;

@@ -10,7 +10,10 @@ import { sendToController } from '../forward.ts';
 import type { RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
-/** The forwarding timeout. It is below the session timeout, because heartbeats queue on the same connection. */
+/**
+ * The timeout for forwarding OffsetFetch to the coordinator. The consumer's heartbeats wait behind this
+ * request on the same connection, so a wait as long as its session timeout would remove it from the group.
+ */
 const FORWARD_TIMEOUT_MS = 3_000;
 
 /** Fetches committed offsets. Older versions query a single group and return its offsets in top-level fields. */
@@ -25,8 +28,9 @@ export const offsetFetch = serves(OffsetFetch, async (context, request, from) =>
 });
 
 /**
- * Fetches offsets, and forwards a Kafka client's request if the coordinator has moved. After a
- * NOT_COORDINATOR response, librdkafka would never start consuming the requested partitions.
+ * Fetches committed offsets. If the coordinator has moved, a Kafka client's request is forwarded to it
+ * instead of failing with NOT_COORDINATOR, because after that error librdkafka never starts consuming the
+ * requested partitions.
  */
 async function fetchOffsets(
   context: BrokerContext,

@@ -56,12 +56,13 @@ export const produce = serves(Produce, async (context, request, from) => {
         return append(context, request, topic, data, from, allowAnySequence, validation);
       };
       const inSequence = (data: PartitionData, validation: ValidationResult) => {
-        // Odradek clients restart at sequence 0 when the partition has no state for their producer id, so the
-        // sequence check is never relaxed for them.
+        // If a partition has no state for a producer id, a Kafka client may start at any sequence number.
+        // Odradek clients do not need this exception, because they restart at sequence 0.
         if (from.caller.encoding === 'websocket') return producePartition(data, validation, () => false);
         const first = new FirstSequence(from.caller, `${name} ${topicId} ${data.index}`, data.records[0]);
-        // Record the rejection now: a transactional batch is appended asynchronously, together with the next
-        // batch, whose sequence check depends on it.
+        // Record a failed validation now, without waiting for the append. A transactional batch is appended
+        // asynchronously, so the producer's next batch could otherwise pass its sequence check before this
+        // rejection is recorded.
         if (validation.rejection) first.recordResult(true);
         const produced = producePartition(data, validation, () => first.isAcceptable);
         if (!(produced instanceof Promise)) first.recordResult(produced.errorCode !== ERROR_CODE.NONE);
@@ -75,8 +76,9 @@ export const produce = serves(Produce, async (context, request, from) => {
         const batch = { topic, partition: data.index, bytes: data.records[0], caller, decompressor };
         return schemaValidator.admit(batch, (validation) => inSequence(data, validation));
       };
-      // Each partition waits separately for this broker's metadata to include it. Otherwise a later request
-      // could overtake this request on a partition that is already known.
+      // A partition that is not yet in this broker's metadata waits for it, while the others are appended at
+      // once. If the whole request waited, a later request could append to one of those other partitions
+      // first.
       const partitionResponses = await Promise.all(
         partitionData.map((data) => {
           const catchingUp = context.catchUp.until((image) => hasPartition(image, topicId, name, data.index));

@@ -21,7 +21,8 @@ export async function writeMarkers(
   context: Pick<BrokerContext, 'image' | 'replicas'>,
   request: RequestOf<typeof WriteTxnMarkers>,
 ): Promise<ResponseOf<typeof WriteTxnMarkers>> {
-  // A replica that runs an older release could not read the stored transaction state.
+  // Reject markers until every node supports transactions. A replica that runs an older release could not
+  // read the stored transaction state.
   if (context.image().featureLevel < FEATURE_LEVEL.transactions)
     throw new KafkaError('UNSUPPORTED_VERSION', 'transactions require all nodes to be upgraded');
   const markers = request.markers.map(async ({ topics, transactionResult, ...ids }) => {

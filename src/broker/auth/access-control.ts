@@ -31,8 +31,8 @@ export interface AccessControlOptions extends PermissionOptions {
   /** Overrides `loginRequired` by listener name. */
   readonly loginRequiredAt?: ReadonlyMap<string, boolean>;
   /**
-   * True if nodes authenticate with the cluster secret or certificates. Otherwise their client ids identify
-   * them.
+   * True if nodes authenticate to each other with the cluster secret or certificates. If false, a node is
+   * recognized only by its client id, such as `node-3`.
    */
   readonly hasNodeCredentials: boolean;
   /**
@@ -181,8 +181,9 @@ export function guarded<Context extends GuardContext, Request, Response>(
 }
 
 /**
- * Rejects unauthenticated callers on listeners that require authentication. Access rules alone are not
- * enough: some only filter the response, and a request that names no resource violates none.
+ * Rejects unauthenticated callers on listeners that require authentication. Denying them every permission
+ * would not be enough: some APIs only filter their response, and a request that names no resource needs no
+ * permission.
  */
 export function authenticated<Context extends GuardContext, Request, Response>(
   { name, access }: Api<Request, Response>,

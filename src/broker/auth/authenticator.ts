@@ -134,7 +134,8 @@ export class Authenticator {
   async next(from: RequestContext, message: Uint8Array): Promise<SaslStep> {
     const { caller } = from;
     const attempt = this.#attempts.get(caller);
-    // Remove the attempt during the check, so that a concurrent message on the connection is rejected.
+    // Remove the connection's SASL exchange while this message is verified. A second message that arrives
+    // meanwhile then finds no exchange and is rejected.
     this.#attempts.delete(caller);
     if (!attempt)
       throw new KafkaError('ILLEGAL_SASL_STATE', 'send SaslHandshake first to select a mechanism');
@@ -158,8 +159,8 @@ export class Authenticator {
     message: Uint8Array,
   ): Promise<IteratorResult<Uint8Array, Authenticated>> {
     const { bytesBeforeLoginMax } = this.#options.limits ?? DEFAULT_LIMITS;
-    // Node failures are counted separately, so that a client with a wrong password cannot lock out a node on
-    // its host.
+    // Failed authentications are rate-limited per IP address, separately for nodes and users. Otherwise a
+    // client with a wrong password could lock out a node that runs on the same host.
     const kind = mechanism === CLUSTER_SECRET ? NODE : USER;
     return this.#limiter.check(`${kind} ${caller.remote.replace(/:\d+$/, '')}`, () => {
       if (message.length > bytesBeforeLoginMax)

@@ -26,7 +26,10 @@ const UNAUTHORIZED: HttpResponse = {
 
 interface CachedCredentials {
   readonly authorization: string;
-  /** The stored credentials at the time of the check. Any change to them invalidates this entry. */
+  /**
+   * The cluster's SCRAM credentials at the time the caller was authenticated. Any change to them invalidates
+   * this cache entry.
+   */
   readonly credentials: MetadataImage['scramCredentials'];
   readonly principal: Principal;
   readonly untilMs: number;
@@ -42,8 +45,8 @@ export class HttpAccess {
   readonly #context: Context;
   readonly #clock: Clock;
   /**
-   * Verified credentials by connection. A cache by IP address would let other clients at that address guess
-   * passwords without their failures being counted.
+   * Caches verified credentials per connection. If the cache were per IP address, other clients at that
+   * address could test passwords against it and bypass the limit on failed authentications.
    */
   readonly #known = new Map<string, CachedCredentials>();
 
@@ -77,7 +80,8 @@ export class HttpAccess {
     if (rejection) return reword(rejection);
     const response = await execute();
     const { status, body } = response;
-    // After an error of the server, such as a timeout, the change may still have been made.
+    // Log 5xx responses as well as successes. After a server error, such as a timeout, the change may still
+    // have been made.
     if (status < 300 || status >= 500) {
       const detail = { method: request.method, path: request.url, status, response: body };
       this.#context.audit.changed(API, from, {

@@ -31,7 +31,10 @@ interface Limit {
 interface Bucket {
   readonly tokens: TokenBucket;
   throttledAtMs: number;
-  /** The time at which the bucket's debt is repaid or, if it has no debt, the time of its last use. */
+  /**
+   * The time at which the quota will have covered all usage charged so far. If the client is within its
+   * quota, this is the time of the last charge.
+   */
   paidAtMs: number;
 }
 
@@ -40,7 +43,10 @@ export interface Client {
   readonly clientId: string;
 }
 
-/** Returns the time until the bucket is out of debt. */
+/**
+ * Charges `amount` to a token bucket. Returns the milliseconds until the client is back within its quota, or
+ * 0 if it has not exceeded it.
+ */
 function take(bucket: Bucket, amount: number, quota: number, nowMs: number): number {
   const waitMs = bucket.tokens.take(amount, quota, nowMs);
   bucket.paidAtMs = nowMs + waitMs;
@@ -54,11 +60,14 @@ function noteThrottle(bucket: Bucket, nowMs: number): boolean {
   return isFirst;
 }
 
-/** When the cache reaches this many clients, it is cleared and idle buckets are evicted. */
+/**
+ * The maximum number of clients whose quotas are cached. At this size the cache is cleared, and idle token
+ * buckets are evicted.
+ */
 const CLIENTS_MAX = 10_000;
 /**
- * A throttle is logged only after this long without one. A bucket idle for this long is full and can be
- * evicted.
+ * Throttling is logged only if the same token bucket has not caused any for this long. A bucket that is
+ * unused for this long has also refilled completely, so it can be evicted.
  */
 const QUIET_MS = 60_000;
 
@@ -76,8 +85,8 @@ export class ClientQuotaLimiter {
   /** Caches the limits by user and client id until the quotas change. */
   readonly #clients = new Map<string, readonly Limit[]>();
   /**
-   * The number of quota lookups whose user and client id were too long to cache. Each may still have created
-   * a token bucket.
+   * The number of quota lookups whose user and client id were too long to cache. They count toward
+   * `CLIENTS_MAX`, because each may still have created a token bucket that must eventually be evicted.
    */
   #uncached = 0;
   /** Token buckets by quota key and by the entity that shares the quota. They survive quota changes. */
@@ -117,7 +126,10 @@ export class ClientQuotaLimiter {
     return undefined;
   }
 
-  /** Returns a client's quota and the time until its debt is paid; undefined if it has no such quota. */
+  /**
+   * Returns a client's quota and the milliseconds until its usage is back within that quota. Returns
+   * undefined if the client has no such quota.
+   */
   balance(
     quotas: Quotas,
     { user, clientId }: Client,

@@ -24,15 +24,15 @@ import { type Client, ClientQuotaLimiter, type Throttle, type Usage } from './li
 import { mutationsOf } from './mutations.ts';
 
 /**
- * The maximum throttle time. A larger debt is repaid in several waits, or clients would consider the node
- * dead.
+ * The maximum throttle time per request. A client that is further over its quota is throttled several times,
+ * because one long pause would make it consider the node dead.
  */
 const WAIT_MS_MAX = 10_000;
 /** The maximum time that a throttled produce request is held in memory. */
 const HOLD_MS_MAX = 60_000;
 /**
- * Throttled consumers that share a quota resume at staggered times, up to this many steps of `STAGGER_MS`
- * late. The quota keeps accruing meanwhile.
+ * A throttled consumer waits up to this many extra steps of `STAGGER_MS`, so that consumers that share a
+ * quota do not all resume at once. Their token bucket keeps refilling during the extra wait.
  */
 const STAGGER_STEPS = 10;
 const STAGGER_MS = 10;
@@ -74,7 +74,8 @@ export class ClientThrottle {
     return {
       api,
       handler: (request, from) => {
-        // After the last quota is removed, new requests must still not overtake those that are paused.
+        // A connection may still be paused after the last quota is removed. Its new requests must then wait
+        // too, or they would overtake its paused requests.
         const isLimited = this.#options.image().clientQuotas.size > 0 || this.#pauseOf(api, from.caller);
         return isLimited && !isPeer(from) ? this.#serve(api, handler, request, from) : handler(request, from);
       },
@@ -105,7 +106,8 @@ export class ClientThrottle {
         return from.caller.close(exhaustedMessage(turn));
       if ('key' in turn) return rejection(api, request, 'REQUEST_TIMED_OUT', turn);
       if (turn.over) await turn.over;
-      // The client disconnected while the request was held, and may already have resent it.
+      // Drop the request if the client disconnected while it was throttled. The client may already have
+      // resent the records, so appending them could create duplicates.
       if (turn.over && from.caller.closed && (request as ProduceRequest).acks !== 0) return undefined;
       producedMs = turn.throttleTimeMs;
     }
@@ -120,7 +122,8 @@ export class ClientThrottle {
     const response = await pending;
     const fetchedMs =
       api.key === Fetch.key && response ? this.#chargeFetch(from, response as FetchResponse) : 0;
-    // A `request_percentage` of 100 equals 1,000 ms of handler time per second.
+    // A `request_percentage` of 100 allows 1,000 ms of handler time per second, so 10 ms are charged as one
+    // unit.
     const mutated = mutations && !isRejectable ? { controller_mutation_rate: mutations.count } : {};
     const requestMs = this.#charge(from, { request_percentage: busyMs / 10, ...mutated });
     const throttleTimeMs = Math.max(producedMs, fetchedMs, requestMs);
@@ -142,7 +145,7 @@ export class ClientThrottle {
       return { key, quota, waitMs: this.#charge(from, { [key]: 0 }), isFirst: false };
     const over =
       holdMs > 0 ? new Promise<void>((resolve) => this.#options.timers.set(holdMs, resolve)) : undefined;
-    // The next request of the connection must not overtake this one.
+    // Pause the connection 1 ms longer than this request is held, so that its next request cannot run first.
     if (over) this.#pause(from.caller, holdMs + 1);
     const throttleTimeMs = this.#charge(from, written(request));
     if (!over) return { over, throttleTimeMs };
@@ -150,21 +153,29 @@ export class ClientThrottle {
     return { over, throttleTimeMs: Math.ceil(Math.min(Math.max(0, leftMs), WAIT_MS_MAX)) };
   }
 
-  /** Limits a fetch to one quota window of bytes (but at least one batch). A client in debt gets no records. */
+  /**
+   * Limits a fetch to the bytes that the client's quota allows in `BURST_MS`, but at least one batch. A
+   * client that is already over its quota gets no records.
+   */
   #fetch(handler: BrokerRoute['handler'], request: FetchRequest, from: RequestContext): unknown {
-    // A waiting fetch calls `reserveResponse` on every read, because other connections may have used the
-    // shared quota meanwhile.
+    // Check the quota each time a waiting fetch reads the log, not only on arrival. Other connections that
+    // share the quota may have used it up during the wait.
     const reserveResponse = (bytesMax: number): number => {
       const balance = this.#balance(from, 'consumer_byte_rate');
       if (!balance) return from.reserveResponse(bytesMax);
       const windowBytes = Math.ceil((balance.quota * BURST_MS) / 1000);
       return from.reserveResponse(balance.debtMs > 0 ? 0 : Math.min(bytesMax, windowBytes));
     };
-    // With `maxBytes` 0, a fetch would return its first batch regardless of the reservation.
+    // Raise `maxBytes` to at least 1. With 0, the fetch would return its first batch even if the quota allows
+    // no bytes.
     return handler({ ...request, maxBytes: Math.max(1, request.maxBytes) }, { ...from, reserveResponse });
   }
 
-  /** Charges the fetched bytes. Among connections that share a quota, the one starved longest resumes first. */
+  /**
+   * Charges the fetched bytes to the quota, and returns the throttle time in milliseconds. Each consecutive
+   * empty fetch shortens that time, so among connections that share a quota, the one that has gone longest
+   * without records resumes first.
+   */
   #chargeFetch(from: RequestContext, response: FetchResponse): number {
     const bytes = bytesIn(response);
     const misses = bytes > 0 ? 0 : (this.#emptyFetches.get(from.caller) ?? 0) + 1;
@@ -185,8 +196,8 @@ export class ClientThrottle {
   }
 
   /**
-   * Charges partition mutations (KIP-599), or returns a throttle if the client is still in debt for earlier
-   * ones.
+   * Charges created or deleted partitions to the mutation quota (KIP-599). Returns a throttle instead if the
+   * client is still over that quota from earlier requests.
    */
   #admitMutations(from: RequestContext, count: number): Throttle | undefined {
     const { clock, image } = this.#options;
@@ -207,7 +218,10 @@ export class ClientThrottle {
     return this.#limiter.balance(image().clientQuotas, clientOf(from), key, clock.monotonicMs());
   }
 
-  /** Charges a client's usage and pauses its connection if needed. Returns the pause, including `extraMs`. */
+  /**
+   * Charges a client's usage, and pauses its connection if it exceeds a quota. Returns the length of the
+   * pause in milliseconds, including `extraMs`, or 0 if there is no pause.
+   */
   #charge(from: RequestContext, usage: Usage, extraMs = 0): number {
     const { clock, image } = this.#options;
     const { user, clientId } = clientOf(from);

@@ -161,7 +161,8 @@ export class FetchSessionCache {
 function incrementalFetch(session: FetchSession, isKept: boolean): FetchPlan {
   const { id, epoch } = session;
   const toResponse = (fetched: FetchResponse): FetchResponse => {
-    // The client abandoned this fetch and has sent the next one on another connection.
+    // If the session epoch changed while this fetch waited, the client has abandoned it and sent the next
+    // fetch on another connection. The abandoned fetch must not mark any partition as reported.
     if (session.epoch !== epoch)
       return {
         throttleTimeMs: 0,

@@ -116,8 +116,8 @@ export function mustReport(fetched: FetchedPartition): boolean {
 }
 
 /**
- * Returns a partition's key in the session. The topic name is preferred to the id: if the request used a
- * name, the response has both.
+ * Returns a partition's key in the session, which must be the same for a request and its response. The topic
+ * name is preferred to the id, because a request that has only the name gets a response with both.
  */
 function keyOf(topic: string | undefined, topicId: string, partition: number): string {
   return `${topic || topicId} ${partition}`;

@@ -12,7 +12,10 @@ import type { Change } from './audit.ts';
 
 const CHANGING: ReadonlySet<Operation> = new Set(['create', 'delete', 'alter', 'alterConfigs']);
 
-/** Returns the access rule that makes an API administrative, or undefined if it has none. */
+/**
+ * Returns the API's access rule for a create, delete or alter operation, if it has one. APIs with such a rule
+ * are recorded in the audit log.
+ */
 export const administrativeRuleOf = ({ access }: AnyApi): Rule | undefined =>
   access === 'everybody' ? undefined : access.find(({ operation }) => CHANGING.has(operation));
 
@@ -26,7 +29,8 @@ export function changesIn(rule: Rule, request: Fields, response: Fields): Change
   const reported = new Set<string>();
   return (items.length > 0 ? items : [request]).flatMap((item, index): Change[] => {
     const [key] = keysOf(item);
-    // ACLs have no names: their results are in the order of the request.
+    // Find the item's result by name. Items without a name, such as ACLs, are matched by their position in
+    // the request.
     const result =
       items.length === 0 ? response : ((key === undefined ? undefined : byName.get(key)) ?? results[index]);
     const outcome = response.errorCode

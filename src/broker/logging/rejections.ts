@@ -79,8 +79,8 @@ export class Rejections {
     const { clientId, caller } = from;
     const principal = principalText(caller.principal);
     const ids = loggable({ ...requested, ...idsOf(rejected()), principal, clientId, remote: caller.remote });
-    // Nodes find the controller and the leaders by trial, so every start and election causes transient
-    // rejections. The requesting node logs those that persist.
+    // After a restart or an election, nodes briefly send requests to the wrong controller or leader. These
+    // rejections are expected, so they are logged at `debug`. The requesting node logs those that persist.
     const isDiscovery = isPeer(from) && (action === 'refresh-metadata' || action === 'retry');
     this.#options.logger[isDiscovery || REBALANCE_ERRORS.has(error) ? 'debug' : 'info'](
       { api, error, ...ids, ...(suppressed > 0 && { suppressed }) },

@@ -1,8 +1,8 @@
 /**
- * Assigns offsets in `__consumer_offsets` to group metadata records. The cluster metadata stores a log offset
- * only for commits, so a group's record reuses the offset of a superseded commit. The coordinator leaves such
- * a gap before the first commit after each membership change, so that a consumer at the end of the log also
- * sees the change.
+ * Assigns offsets in `__consumer_offsets` to group metadata records. Only offset commits have a stored
+ * position in that log, so a group's record is placed in a gap between them, such as one left by a superseded
+ * commit. After each membership change, the coordinator leaves a gap before the next commit, so that a
+ * consumer at the end of the log also receives the updated group record.
  */
 
 import type { Commit } from './records.ts';
@@ -15,9 +15,9 @@ export interface GroupRecordOffset {
 }
 
 /**
- * Finds an unused offset for each group below its newest commit. `commits` must hold all commits from offset
- * `from` onwards, in order. The chosen offsets do not depend on `from`, so a consumer that reads in several
- * fetches misses none.
+ * Chooses the log offset of each group's metadata record: an unused offset below the group's newest commit.
+ * `commits` must hold all commits from offset `from` onwards, in order. The choice does not depend on `from`,
+ * so a consumer that reads the log in several fetches misses no group record.
  */
 export function groupRecordOffsets(
   commits: readonly Commit[],

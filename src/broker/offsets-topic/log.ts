@@ -45,7 +45,10 @@ export class OffsetsLog implements VirtualTopic {
   #refreshedAtMs = 0;
   /** The consumer groups in each partition of `__consumer_offsets`, computed on the first read. */
   #groups: readonly (readonly GroupImage[])[] | undefined;
-  /** Caches the highest log offset of a group's commits. Each commit replaces the map that serves as the key. */
+  /**
+   * Caches the highest log offset of a group's commits, keyed by the group's map of committed offsets. Each
+   * commit creates a new map, so a cache entry never becomes stale.
+   */
   readonly #lastOffsets = new WeakMap<Offsets, number>();
 
   constructor(newestImage: () => MetadataImage, clock: Clock) {
@@ -65,7 +68,8 @@ export class OffsetsLog implements VirtualTopic {
     if (offset >= endOffset || bytesMax <= 0) return { endOffset, records: [] };
     const entries = withGroups(image, this.#commitsFrom(image, partition, offset), offset);
     const { count, records } = batchOf(entries, bytesMax);
-    // A consumer must be able to reach the end offset even if the last commits were superseded or deleted.
+    // If the last commits were superseded or deleted, the records stop short of the end offset. Add a control
+    // batch in that case, so that the consumer's position still reaches the end.
     const isShort = count === entries.length && entries.at(-1)?.logOffset !== endOffset - 1;
     return { endOffset, records: isShort ? [...records, markerAt(endOffset - 1)] : records };
   }

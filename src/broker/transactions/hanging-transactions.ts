@@ -100,8 +100,8 @@ export class HangingTransactions {
   }
 
   #abort({ partition, entry }: OpenTransaction): void {
-    // If the entry was replaced, the producer has written again or a marker has arrived since the check
-    // began.
+    // Do not abort if the producer's state changed while the coordinator was queried. The producer has then
+    // written again or a marker has arrived, so the transaction may no longer be hanging.
     if (!partition.led?.describeProducers().includes(entry)) return;
     const { topicId, partition: index } = partition;
     const { producerId, epoch: producerEpoch, txnStartOffset, coordinatorEpoch } = entry;

@@ -14,8 +14,8 @@ import { closeCallbacks, type RequestContext } from '../request-context.ts';
 const OFFSETS_WAIT_MS = 2_000;
 
 /**
- * The functions that cancel a wait for TxnOffsetCommit, keyed by node and transactional id. In tests, many
- * nodes share a process.
+ * The functions that cancel a wait for TxnOffsetCommit, by transactional id. Each node has its own map,
+ * because tests run many nodes in one process.
  */
 const waits = new WeakMap<BrokerContext, Map<string, () => void>>();
 

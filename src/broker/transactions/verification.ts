@@ -59,8 +59,8 @@ export function verifyTransaction(
   };
   const { producerId, producerEpoch } = producer;
   const unverified = context.replicas.unverified(topic.id, index, producerId, producerEpoch);
-  // Without this check, a partition already in the transaction would accept any caller that knows the
-  // producer id.
+  // Skip verification only if the producer id belongs to the request's transactional id. Otherwise any caller
+  // that knows the producer id could write into another producer's open transaction.
   const isOwner = context.image().transactions.get(transactionalId)?.producerId === producerId;
   if (unverified === undefined && isOwner) return undefined;
   const verifyOnly = !isAtLeast(from, IMPLICIT_ADD_SINCE) || unverified === undefined;
@@ -81,7 +81,10 @@ function forVersion(from: RequestContext, error: ErrorName): ErrorName {
   return error;
 }
 
-/** The queue of transaction verifications for each broker. In tests, many brokers share a process. */
+/**
+ * The queue of transaction verifications of each broker. It is keyed by broker because tests run many brokers
+ * in one process.
+ */
 const checksOf = new WeakMap<BrokerContext, TransactionChecks>();
 
 /** Batches all verifications from one event loop iteration into one request. */
@@ -95,7 +98,10 @@ class TransactionChecks {
     this.#context = context;
   }
 
-  /** Queues a verification. Identical ones share a promise, which keeps a producer's batches in order. */
+  /**
+   * Queues a verification. Batches that need the same verification wait on one promise, so they resume in the
+   * order in which they arrived.
+   */
   verify(check: Check): Promise<ErrorName> {
     const key = JSON.stringify(check);
     const pending = this.#pending.get(key);

@@ -57,7 +57,7 @@ export class DecompressionLimiter {
       }
     }
     if (missing.size === 0) return this.#loading;
-    // The log rejects a batch whose codec could not be loaded.
+    // Ignore a codec that fails to load here. The log later rejects the batches that need it.
     const loading = Promise.allSettled([this.#loading, ...[...missing].map(loadCodec)]).then(() => {
       if (this.#loading === loading) this.#loading = undefined;
     });
@@ -92,8 +92,8 @@ export class DecompressionLimiter {
   }
 
   /**
-   * Charges bytes to the node's decompression budget, and returns the milliseconds until the budget is out of
-   * debt.
+   * Charges bytes to the node's decompression budget. Returns the milliseconds until an exceeded budget has
+   * recovered, or 0 if it is not exceeded.
    */
   #chargeNode(bytes: number): number {
     return this.#nodeBudget.take(bytes, this.#bytesMax, this.#clock.monotonicMs());

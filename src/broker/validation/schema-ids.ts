@@ -100,7 +100,10 @@ class PartCheck {
     this.#headerEnd = valueEnd;
   }
 
-  /** Returns the first fault of the current record. A null key or value has no schema, and passes. */
+  /**
+   * Checks the schema id of the current record's key or value, and returns the fault, if any. A fault already
+   * found in this record (`earlier`) takes precedence. A null key or value has no schema, and passes.
+   */
   finishRecord(earlier: Fault | undefined): Fault | undefined {
     const cursor = this.#cursor;
     const isKey = this.#rule.part === 'key';

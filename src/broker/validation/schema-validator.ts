@@ -124,7 +124,8 @@ export class SchemaValidator {
     batch: ProducedBatch,
     ahead: Promise<Outage> | undefined,
   ): Promise<{ verdict: Verdict; outage?: Outage }> {
-    // If the preceding batch must be retried, this one must be too, to preserve their order.
+    // Wait for the connection's previous batch for this partition. If it was rejected because the registry is
+    // unavailable, reject this batch too, or it would be appended before the producer's retry of that batch.
     let outage = await ahead;
     if (ahead && outage === undefined) {
       const verdict = this.#validate(batch, batch.decompressor);
@@ -169,8 +170,8 @@ export class SchemaValidator {
   }
 
   /**
-   * Refreshes the registry. A refresh in progress may predate the schema's registration, so callers share the
-   * next one.
+   * Loads the latest schemas from the registry. A refresh that is already running could miss a schema that
+   * was registered after it began, so callers wait for the next refresh, which they all share.
    */
   #refresh(): Promise<Outage> {
     const { timers } = this.#options;
@@ -208,7 +209,10 @@ const unavailable = (outage: string, decompressor: Decompressor): Verdict => ({
   ),
 });
 
-/** Caches the first call's result for the second call, so that the log does not decompress the batch again. */
+/**
+ * Wraps a decompressor so that a batch is decompressed only once. Schema validation makes the first call, and
+ * the log's second call gets the same result or error.
+ */
 function sharedOnce(decompressor: Decompressor): Decompressor {
   let kept: { readonly records: Uint8Array } | { readonly error: unknown } | undefined;
   return (compression, body) => {
