@@ -111,7 +111,8 @@ export function withoutHidden(rules: readonly Rule[], response: Fields, authoriz
     const value = shown[field];
     if (!Array.isArray(value)) continue;
     const isHidden = (item: unknown) => {
-      // Authorize by name if there is one. A topic without a name does not exist, so it need not be hidden.
+      // Authorize a response item by its name, and ignore its topic id. An item that has only an unknown id
+      // refers to no existing topic, so it reveals nothing and stays in the response.
       const named = isFields(item) && item.name ? { ...item, topicId: ZERO_UUID } : item;
       const problem = problemOf(rule, named, authorizer);
       return problem === 'UNKNOWN_TOPIC_ID' ? undefined : problem;

@@ -30,7 +30,10 @@ export interface PermissionOptions {
 
 const EVERYBODY = `User:${WILDCARD}`;
 
-/** A character that occurs in no ACL's resource name. */
+/**
+ * A character that occurs in no ACL's resource name. It is used to build sample names that only wildcard or
+ * prefixed ACLs can match.
+ */
 const UNUSED_CHARACTER = '\u0000';
 
 /** For each operation, the operations whose ALLOW entries imply it. DENY entries imply nothing. */
@@ -55,8 +58,8 @@ class Entries {
   readonly #literal = new Map<string, Grants>();
   readonly #prefixed: PrefixIndex<Grants>;
   /**
-   * For each grantee (principal and host), a sample resource name for each pattern on which it has an ALLOW
-   * entry.
+   * For each grantee (principal and host), one resource name that matches each of its ALLOW patterns.
+   * `mayOnAny` tests these names to find a permission that no DENY entry overrides.
    */
   readonly allowedTo = new Map<string, { readonly name: string; readonly grant: Grant }[]>();
 
@@ -139,8 +142,8 @@ export class Permissions {
    * type.
    */
   mayOnAny(sender: Sender, operation: Operation, resource: Resource): boolean {
-    // Only wildcard ACLs match this name. Any other permission must come from one of the sender's ALLOW
-    // entries.
+    // First try a name that only wildcard ACLs match. If that is denied, access can come only from one of the
+    // sender's more specific ALLOW entries, so try a sample name for each of them.
     if (this.may(sender, operation, resource, UNUSED_CHARACTER)) return true;
     const { allowedTo } = this.#entriesOf(resource);
     const wanted = allowing(operation);

@@ -24,7 +24,10 @@ const NONCE_BYTES = 18;
 const GS2_HEADER = 'n,,';
 /** Caps the iteration count, so that a malicious server cannot keep the client busy hashing. */
 const ITERATIONS_MAX = 10 * SCRAM_ITERATIONS.max;
-/** The size of the salted password cache. Each node uses a different salt for the cluster secret. */
+/**
+ * The maximum number of cached salted passwords. One entry is needed per peer, because each node salts the
+ * cluster secret differently.
+ */
 const SALTS_KEPT = 64;
 
 /** The client side of SCRAM-SHA-256. One instance can authenticate many connections. */

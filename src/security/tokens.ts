@@ -54,7 +54,8 @@ async function verified(token: string, { rules, keys, clock }: TokenCheck) {
       requiredClaims: ['exp', subClaimName],
     });
     const untilMs = Number(payload.exp) * 1000;
-    // The clock tolerance applies only to tokens that are not yet valid, not to expired ones.
+    // The verification above accepts a token that expired within the clock tolerance. Reject it here, because
+    // the tolerance is meant only for tokens that are not yet valid.
     if (untilMs <= nowMs) throw new Error('it has expired');
     const scopes = [payload[scopeClaimName]].flat().flatMap((scope) => String(scope).split(' '));
     if (requiredScope !== undefined && !scopes.includes(requiredScope))
