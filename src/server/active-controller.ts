@@ -112,7 +112,8 @@ export class ActiveController {
     this.controller.onLeader(epoch, image(), predecessor && raft.lastLeader);
     this.coordinator.onLeader(predecessor?.isDead ? 'dead' : 'unknown');
     this.transactions.onLeader(epoch);
-    // The previous leader was detected as dead while there was no controller to fence it.
+    // If the previous quorum leader is known to be dead, report it now so that its broker is fenced. When it
+    // died, there was no active controller to report it to.
     if (predecessor?.isDead) this.controller.brokerUnreachable(predecessor.id);
   }
 

@@ -15,8 +15,8 @@ import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { AssignmentDelta, PartitionAssignment, PartitionId } from '../replication/types.ts';
 
 /**
- * Computes what one change of the metadata means for the replicas of one broker. A log is removed with its
- * topic, or once its partition has moved to other brokers.
+ * Compares two metadata images, and returns the broker's replicas that changed or must be removed. A replica
+ * is removed when its topic is deleted or its partition has moved to other brokers.
  */
 export function assignmentDelta(
   before: MetadataImage,

@@ -93,8 +93,8 @@ export class BrokerLifecycle {
   }
 
   /**
-   * Sends the next request now, because a heartbeat would report or learn something new (metadata caught up,
-   * a new controller).
+   * Sends the next registration or heartbeat without waiting for the timer. Call it when this broker has
+   * caught up with the metadata or the controller has changed.
    */
   poke(): void {
     if (this.#stopped) return;
@@ -193,7 +193,8 @@ export class BrokerLifecycle {
     this.#setFenced(response.isFenced);
     if (response.isFenced) this.#wantFence = false;
     if (response.shouldShutDown) this.#completeShutdown();
-    // Each step of startup and shutdown requires a heartbeat, so send them more often during both.
+    // The broker learns only from a heartbeat response that it is unfenced or may shut down. While it waits
+    // for either, it sends heartbeats at a shorter interval.
     if (this.#wantShutDown) return RETRY_MS;
     if (response.isFenced) return this.#options.metadataIndex() > reported ? 0 : RETRY_MS;
     return this.#options.heartbeatMs;

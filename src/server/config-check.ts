@@ -25,7 +25,8 @@ export function nodeConfig(input: unknown): NodeConfig {
 
 /** Checks a configuration like `nodeConfig`, but returns the problems by key instead of throwing. */
 export function checkConfig(input: unknown): { config: NodeConfig } | { problems: ConfigProblem[] } {
-  // A config is parsed only once, so compiling the schema would cost more than it saves.
+  // `jitless` stops Zod from compiling the schema into a faster parser. A config is parsed only once, so
+  // compiling would cost more time than it saves.
   const result = configSchema.safeParse(input, { jitless: true });
   if (result.success) return { config: result.data };
   return { problems: result.error.issues.flatMap((issue) => problems(issue, input)) };

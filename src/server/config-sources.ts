@@ -141,7 +141,10 @@ function envSettings(env: Readonly<Record<string, string | undefined>>, problems
   });
 }
 
-/** Kubernetes gives a pod `NAME_PORT=tcp://...` for each service, and a service may well be named odradek. */
+/**
+ * True for a value such as `tcp://...`, which Kubernetes puts in a pod's environment for each service. A
+ * service named odradek produces `ODRADEK_PORT`, which must not be read as a config key.
+ */
 function isServiceLink(text: string): boolean {
   return /^(tcp|udp):\/\//.test(text);
 }

@@ -50,7 +50,8 @@ const origin = z.string().refine(isOrigin, {
 function isOrigin(written: string): boolean {
   if (written.includes('*')) return written === '*';
   const url = URL.canParse(written) ? new URL(written) : undefined;
-  // Schemes that only browsers know, such as that of an extension, have no origin in the URL standard.
+  // For a browser-specific scheme, such as `chrome-extension:`, `URL.origin` is the string "null". In that
+  // case, check only that the text has the form `scheme://host`.
   return url?.origin === 'null' ? /^[^:/]+:\/\/[^/?#]+$/.test(written) : url?.origin === written;
 }
 

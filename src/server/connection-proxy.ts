@@ -7,7 +7,10 @@
 import type { Connection, ConnectionHandlers, Logger } from '../platform/ports.ts';
 import type { Peers } from './peers.ts';
 
-/** Backpressure limit: reading from one side pauses while more than this is buffered for the other. */
+/**
+ * The proxy stops reading from one connection while more than this many bytes wait to be sent on the other
+ * (backpressure).
+ */
 const BUFFERED_BYTES_MAX = 1024 * 1024;
 
 export class ConnectionProxy {

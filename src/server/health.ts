@@ -43,7 +43,8 @@ function catchingUp({ nodeId, image }: Health): string | undefined {
   let behind = 0;
   for (const { partitions } of image.topics.values()) {
     for (const partition of partitions) {
-      // A lost partition has no replica to catch up with, so waiting would never end.
+      // Skip a partition whose ISR is empty. It has no leader to catch up with until an unclean election, so
+      // the health check could fail indefinitely.
       if (isLost(partition)) continue;
       const { replicas, isr, reassignment } = partition;
       // Ignore replicas that a reassignment is still adding: the original replicas hold all the data.

@@ -3,7 +3,10 @@ import type { Disk, Random } from '../platform/ports.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
 import type { ClusterLocation } from './relocation.ts';
 
-/** The identity of a data directory. A new directory gets a new directory id, so a wiped disk is a new voter. */
+/**
+ * The identity of a data directory. The quorum identifies a voter by node id and directory id, so it does not
+ * mistake a node with a wiped disk for the voter that it was before.
+ */
 export interface Identity {
   readonly nodeId: number;
   readonly directoryId: string;

@@ -7,8 +7,9 @@ import type { Platform } from '../platform/ports.ts';
 import type { NodeConfig } from './config.ts';
 
 /**
- * The maximum number of concurrent disk operations for partition logs. It keeps the I/O threads busy until
- * the next event loop iteration, without making the metadata log queue for long.
+ * The maximum number of concurrent disk operations for partition logs. It is high enough to keep the I/O
+ * threads busy between event loop iterations, and low enough that writes to the metadata log do not wait long
+ * for those threads.
  */
 const PARTITION_DISK_CALLS_MAX = 256;
 
@@ -54,8 +55,8 @@ export function openLogs({ dataDir, limits }: NodeConfig, platform: Platform): P
  */
 const CLEANER_BACKOFF_MS = { min: 100, max: 2 ** 31 - 1 };
 /**
- * The minimum cleaner rate. Lower rates mean longer throttle pauses, which shutdown and topic deletion wait
- * for.
+ * The lower bound for the log cleaner's rate limit. The cleaner pauses to stay within its limit, and shutdown
+ * and topic deletion must wait for a pause to end, so a very low limit would delay them.
  */
 const CLEANER_BYTES_PER_SECOND_MIN = 2 ** 20;
 

@@ -54,8 +54,8 @@ export class MetadataStore {
   }
 
   /**
-   * Checks entries that may be committed later. @throws RaftError CATALOGUE_TOO_OLD when they hold records
-   * that this node cannot read
+   * Checks that this node supports the feature level of metadata log entries that are not yet committed.
+   * @throws RaftError CATALOGUE_TOO_OLD if they hold records that this node cannot read
    */
   check(entries: readonly Entry[]): void {
     for (const { payload } of entries) this.#mustRead(featureLevelIn(decodeRecords(payload)));

@@ -372,8 +372,9 @@ export class OdradekNode {
       catalogueVersion,
       controller: this.#link,
       heartbeatMs: limits.brokerHeartbeatMs,
-      // No broker is fenced while there is no controller, so allow a session timeout plus two elections, in
-      // case the first ends in a split vote.
+      // A broker that cannot reach a controller for this long assumes that it has been fenced. No broker is
+      // fenced during a controller election, so the session timeout is extended by two elections, in case the
+      // first ends in a split vote.
       isolationTimeoutMs: limits.brokerSessionTimeoutMs + 2 * limits.electionTimeoutMs,
       metadataIndex: () => this.store.image.index,
       corruptReplicas: () => this.replicas.corruptReplicas(),
@@ -390,7 +391,9 @@ export class OdradekNode {
           directoryId: this.#identity.directoryId,
           listeners: this.#listeners.advertised(),
           rack: rack ?? null,
-          // An unclean shutdown is reported only in this process's first registration.
+          // Report an unclean shutdown only in this process's first registration. If the broker already has
+          // an epoch, it is re-registering without a restart, and the controller already knows of that
+          // shutdown.
           cleanShutdown: this.logs.cleanShutdown || this.replicas.brokerEpoch >= 0,
           catalogueVersion,
         };

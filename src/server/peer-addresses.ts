@@ -48,7 +48,8 @@ export class PeerAddresses {
   /** The address at which to call the peer now; undefined when no source has one. */
   urlOf(id: number): string | undefined {
     const peer = this.#peers.get(id);
-    // Fast path for the usual case, because this runs for every request to a peer.
+    // Usually the peer is still at its configured address. Skip building the candidate list in that case,
+    // because this method runs for every request to a peer.
     if (peer && this.#sources.configured(id) === peer.url) return peer.url;
     const candidates = this.#candidates(id);
     if (peer && candidates.includes(peer.url)) return peer.url;

@@ -77,8 +77,8 @@ export class Peers {
     // Connecting takes several round trips. Operators raise the election timeout on high-latency networks, so
     // the connect timeout follows it.
     this.#connectTimeoutMs = Math.max(CONNECT_TIMEOUT_MS_MIN, electionTimeoutMs);
-    // A fetch returns at least one batch regardless of its size limit, and a batch is at most
-    // `requestBytesMax`.
+    // A fetch response can exceed `fetchBytesMax`, because it always includes at least one whole batch. Leave
+    // room for the largest batch that a producer can send, which is `requestBytesMax`.
     this.#responseBytesMax = 2 * fetchBytesMax + requestBytesMax;
   }
 
@@ -212,8 +212,8 @@ export class Peers {
         onOpen: () => connection.close(),
         onMessage: () => {},
         onClose: ({ code: outcome }) => {
-          // A dying process may still accept connections for a moment, so a connection that it resets proves
-          // nothing yet.
+          // Only a refused connection shows that the peer is dead. A process that is exiting may still accept
+          // the probe and then reset it, so probe again after a reset.
           if (outcome === 'reset' && attempt < PROBES_MAX && !this.#closed) {
             timers.set(PROBE_RETRY_MS, () => this.#probe(id, url, lost, attempt + 1));
             return;

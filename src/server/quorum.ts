@@ -43,8 +43,8 @@ function replica({ id, directoryId, matchIndex, lastContactMsAgo }: ReplicaDescr
 
 /** The limits of the quorum that follow from a node's config. */
 export function quorumLimits({ limits, replaceWipedVoters }: NodeConfig): Partial<RaftNodeLimits> {
-  // Peers close the connection on an oversized request, which would then be retried forever. A quarter of the
-  // limit is reserved for encoding overhead.
+  // Keep Raft payloads within three quarters of the request size limit, which leaves room for encoding
+  // overhead. A peer closes the connection on an oversized request, and the leader would resend it forever.
   const bytesMax = Math.floor(0.75 * limits.requestBytesMax);
   const { appendBytesMax, snapshotChunkBytes, proposalBytesMax, observerTimeoutMs } =
     DEFAULT_RAFT_NODE_LIMITS;
@@ -53,7 +53,8 @@ export function quorumLimits({ limits, replaceWipedVoters }: NodeConfig): Partia
     electionTimeoutMsMax: limits.electionTimeoutMs * 2,
     checkQuorumMs: limits.electionTimeoutMs,
     heartbeatMs: limits.raftHeartbeatMs,
-    // Observers only respond to the leader's requests, so their timeout scales with the election timeout.
+    // The leader hears from an observer only when the observer responds to a request. A longer election
+    // timeout allows longer gaps between heartbeats, so the observer timeout must grow with it.
     observerTimeoutMs: Math.max(observerTimeoutMs, 3 * limits.electionTimeoutMs),
     snapshotEntries: limits.raftSnapshotEntries,
     wipedVoterTimeoutMs: replaceWipedVoters ? limits.wipedVoterTimeoutMs : Number.POSITIVE_INFINITY,

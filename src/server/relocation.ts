@@ -50,8 +50,9 @@ export function locate(
   log: StoredLog | undefined,
 ): ClusterLocation {
   const configured = voters.map(textOf).sort();
-  // Unchanged `voters` never mean a relocation, even if they differ from the stored addresses: they may be
-  // aliases, or the voters may have moved one by one.
+  // If the `voters` config is the same as at the last start, the cluster has not been relocated. The config
+  // may still differ from the addresses in the metadata log, because it uses host aliases or the voters moved
+  // one by one.
   if (before && `${before.configured}` === `${configured}`) return before;
   const stored = log?.voters.flatMap(({ endpoint }) => (endpoint ? [textOf(endpoint)] : [])) ?? [];
   // At feature level 2, voter sets have no addresses, so fall back to the previously configured ones.
@@ -116,9 +117,10 @@ export class StoredAddresses {
   }
 
   /**
-   * Removes the listeners of brokers that may belong to the original cluster. A controller registers a
-   * restarted broker only after every other broker has sent a heartbeat or been fenced. So unfenced brokers
-   * are known to be in this cluster once this process is registered, but not before.
+   * Removes broker listeners that may point to the cluster from which this data directory was copied. Until
+   * this process is registered, that applies to every broker. The controller registers it only after all
+   * other brokers have sent a heartbeat or been fenced, so from then on the unfenced brokers are known to be
+   * in this cluster.
    */
   #withoutOldListeners(image: MetadataImage, { index }: Relocation): MetadataImage {
     const { nodeId, incarnationId } = this.#options;
