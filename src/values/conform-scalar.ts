@@ -111,7 +111,8 @@ function toInteger(value: Numeric, { bits, isUnsigned }: IntegerType): Scalar | 
   const integer = integerOf(value);
   if (integer === undefined) return new Mismatch('it is not a whole number');
   if (bits === undefined) return toJsonNumber(value);
-  // Powers of two are exact as doubles, and JavaScript compares them with bigints exactly.
+  // The range check is exact even for 64-bit integers: both bounds fit a double without rounding, and
+  // JavaScript compares a double with a bigint exactly.
   const end = 2 ** (isUnsigned ? bits : bits - 1);
   const start = isUnsigned ? 0 : -end;
   if (integer >= start && integer < end) return integer;
@@ -173,8 +174,9 @@ function timeOf(
   if (value instanceof TimeValue) return value;
   if (typeof value === 'string') {
     if (!/^-?[1-9]\d{0,18}$|^0$/.test(value)) return TimeValue.parse(value);
-    // Decide whether a string of digits is an epoch time. JSON quotes only epoch times beyond 2^53. In CSV
-    // only timestamps may be numeric, because spreadsheets count days from 1900.
+    // Decide whether a string of digits is a time since the Unix epoch. In JSON it is only beyond 2^53,
+    // because smaller values are written as numbers. In CSV it is only for timestamps, because a numeric date
+    // may come from a spreadsheet, which counts days from 1900 instead of 1970.
     const isCount = isText ? kind.endsWith('timestamp') : !Number.isSafeInteger(Number(value));
     return isCount && !COMPACT_DATE.test(value) ? new TimeValue(kind, BigInt(value), unit) : undefined;
   }
