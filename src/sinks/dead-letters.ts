@@ -6,9 +6,15 @@ import type { Logger, Meter } from '../platform/ports.ts';
 import { SINK_METRICS } from './metrics.ts';
 import type { RejectedRecord, SinkPartition } from './store.ts';
 
-/** The timeout for closing the producer. Uncommitted dead letters are sent again later. */
+/**
+ * The timeout for closing the dead-letter producer. A timeout loses nothing: if a transaction has not
+ * committed, neither has its source offset, so the rejected records are read again.
+ */
 const CLOSE_MS = 5_000;
-/** Reasons are truncated to this length, because they may quote a value of any size. */
+/**
+ * The maximum length, in characters, of the error message attached to a dead letter. A message may quote a
+ * record value of any size, so longer ones are truncated.
+ */
 const REASON_LENGTH_MAX = 1_000;
 /**
  * `max.message.bytes` of a new dead-letter topic. It equals the default request size limit, so records of any
@@ -23,7 +29,10 @@ const REJECTIONS: readonly unknown[] = [
   'INVALID_TIMESTAMP',
 ];
 
-/** The forms of a dead letter, from most to least complete. If the topic rejects one, the next is tried. */
+/**
+ * The forms in which a record can be sent to the dead-letter topic: complete, without its original timestamp,
+ * or as only a reference to the source record. If the topic rejects one form, the sink tries the next.
+ */
 const FORMS = ['whole', 'without-timestamp', 'reference'] as const;
 type Form = (typeof FORMS)[number];
 
@@ -41,9 +50,10 @@ export class DeadLetters {
   readonly #consumer: BytesConsumer;
   readonly #topic: string;
   /**
-   * The transactional id can be random per process, because the consumer group fences zombies (KIP-447). All
-   * producers of the process reuse it, so that a new producer resolves any transaction whose outcome is
-   * unknown.
+   * The transactional id of the dead-letter producer, chosen at random once per process. It need not survive
+   * a restart, because the consumer group fences zombies (KIP-447). A replacement producer within the process
+   * reuses the id, which makes the coordinator complete or abort the transaction that its predecessor left
+   * unfinished.
    */
   readonly #transactionalId: string;
   #producer: Promise<TransactionalProducer<TextOrBytes, TextOrBytes>> | undefined;
@@ -87,8 +97,8 @@ export class DeadLetters {
         if (!isRejection(error) || form === 'reference') throw error;
       }
       if (rejected.length === 1) continue;
-      // Split the batch in half and retry, so that only the record that the dead-letter topic rejects loses
-      // its timestamp or content.
+      // The dead-letter topic rejected the batch, but the error does not identify the record. Send each half
+      // separately to isolate it, so that only that record has to be sent without its timestamp or content.
       const later = rejected.slice(rejected.length >> 1);
       await this.#send(partition, rejected.slice(0, -later.length), later[0]?.source.offset ?? next, mark);
       return this.#send(partition, later, next, mark);
@@ -116,10 +126,12 @@ export class DeadLetters {
     try {
       const producer = await this.#producer;
       await producer.transaction(async (tx) => {
-        // An earlier attempt may have committed even though its response was lost.
+        // An earlier attempt may have committed its transaction even though the response was lost. Check the
+        // group's committed offset, so that the dead letters are not sent twice.
         const [committed] = await this.#consumer.committed([partition]);
         if (committed && committed.offset >= next) return;
-        // An earlier attempt may also have committed only the first half of a bisected batch.
+        // A rejected batch is split in half, so an earlier attempt may have committed only part of it. Send
+        // only the records from the committed offset onward.
         const unsent = rejected.filter(({ source }) => source.offset >= (committed?.offset ?? 0));
         await tx.sendMany(unsent.map((record) => this.#letter(record, form)));
         const consumed = this.#consumer.consumed();
@@ -180,9 +192,10 @@ const isRejection = (error: unknown): boolean =>
   (('code' in error && REJECTIONS.includes(error.code)) || isRejection(error.cause));
 
 /**
- * Returns the offset metadata to commit with dead letters. Dead letters advance the consumer group's offset,
- * but not an offset kept in the destination system (`position`). The metadata records `position`, and the
- * group's offset takes precedence as long as `position` is unchanged.
+ * Returns the offset metadata to commit with dead letters. Some destinations store their own resume offset
+ * (`position`), which dead letters do not advance, so resuming there would send them again. The metadata
+ * therefore records `position`. If it is still the same when the partition is next assigned, the sink resumes
+ * at the group's offset instead.
  */
 export const markOf = (position: number | undefined): string | null =>
   position === undefined ? null : `dead letters since ${position}`;

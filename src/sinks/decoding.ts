@@ -15,7 +15,10 @@ type Source = SinkRecord['source'];
 
 /** Decodes keys or values of one format: text, bytes, JSON or schema. */
 export interface Reader {
-  /** Loads the schema of these bytes. Returns undefined if there is nothing to wait for. */
+  /**
+   * Loads the schema needed to decode these bytes. Returns undefined instead of a promise if no schema has to
+   * be fetched.
+   */
   prepareFor?(bytes: Uint8Array, source: Source): Promise<void> | undefined;
   read(bytes: Uint8Array, source: Source): SinkValue;
 }
@@ -141,7 +144,8 @@ async function readerOf(form: Form, registry: string, isKey: boolean): Promise<R
 }
 
 /**
- * Waits for a schema to load. Returns a permanent error, such as an unknown id.
+ * Waits for a schema to load, and returns undefined on success. A permanent error, such as an unknown schema
+ * id, is returned instead of thrown, because it concerns only this record.
  * @throws SchemaRegistryError for a registry outage, which is retried
  */
 async function permanentFailureOf(loading: Promise<void>): Promise<Error | undefined> {

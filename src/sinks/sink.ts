@@ -28,8 +28,8 @@ const PREFETCH_BYTES_MAX = 4_194_304;
  */
 const GRACE_MS = 60_000;
 /**
- * A short timeout reassigns a frozen sink's partitions quickly. It is safe because a sink runs no user code
- * that could block heartbeats.
+ * The consumer's session timeout. It is short, so that the partitions of a frozen sink are reassigned
+ * quickly. A healthy sink meets it, because it runs no user code that could block heartbeats.
  */
 const SESSION_TIMEOUT_MS = 6_000;
 
@@ -251,7 +251,8 @@ export class Sink {
       let written = await this.#timed(() => this.#ports.store.write(owned, good));
       if (!written.isOvertaken) this.#count(owned, good, written);
       if (unreadable >= 0 && !written.isOvertaken && !written.rejected?.length) {
-        // Flush buffered records first, because the dead-letter transaction commits an offset after them.
+        // A record could not be decoded, and sending it to the dead-letter topic commits an offset beyond it.
+        // Flush the earlier records that the destination still buffers first, or a crash would lose them.
         written = (await this.#finish(owned)) ?? written;
         if (!written.isOvertaken) written = rejectedFrom(rest.slice(unreadable));
       }
@@ -316,7 +317,8 @@ export class Sink {
 
   #commitFor(at: TopicPartition, offset: number, metadata: string): Promise<void> {
     const owned = this.#owned.get(keyOf(at));
-    // Record the commit, so that the periodic commit does not overwrite its metadata.
+    // Mark the offset as committed. Otherwise the periodic commit would commit the same offset again and
+    // overwrite the metadata set here.
     if (owned) owned.committed = offset;
     return this.#consumer.commitSync([{ ...at, offset, metadata }]);
   }
@@ -380,7 +382,7 @@ async function all(works: readonly Promise<unknown>[]): Promise<void> {
 
 const isRejected = (record: SinkRecord | RejectedRecord): record is RejectedRecord => 'reason' in record;
 
-/** Returns a write result for the leading run of rejected records. */
+/** Builds a write result that reports the consecutive rejected records at the start of `records`. */
 function rejectedFrom(records: readonly (SinkRecord | RejectedRecord)[]): Written {
   const end = records.findIndex((record) => !isRejected(record));
   const rejected = (end < 0 ? records : records.slice(0, end)).filter(isRejected);

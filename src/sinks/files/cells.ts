@@ -93,7 +93,8 @@ function leafOf(
     return isInt32 ? Number(result.count) : result.count;
   }
   if (type.kind === 'integer' && type.bits === 64) return BigInt(result as number | bigint);
-  // Column statistics compare UUIDs as text. In lower case, that order equals the byte order.
+  // Convert UUIDs to lower case. The column's min/max statistics are computed by comparing the UUIDs as text,
+  // and with mixed case that order would differ from the order of the stored bytes.
   return type.kind === 'uuid' ? String(result).toLowerCase() : (result as Cell);
 }
 

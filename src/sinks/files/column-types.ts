@@ -7,7 +7,10 @@ import { type RecordType, type Type, withoutNull } from '../../values/type.ts';
 export type LeafType =
   /** A string column whose cells are JSON text. */
   | { readonly kind: 'json' }
-  /** A string column with the text of any scalar: the number of an unknown enum symbol, or a wide decimal. */
+  /**
+   * A string column for scalars that no other Parquet type can hold, such as decimals with too many digits,
+   * or enums whose unknown symbols appear as numbers.
+   */
   | { readonly kind: 'text' }
   | { readonly kind: 'string' }
   | { readonly kind: 'bytes' }
@@ -68,7 +71,8 @@ export function columnTypeOf(declared: Type, nanosAs: 'nanos' | 'micros', root?:
     if (type.kind !== 'record') return leafTypeOf(type, nanosAs);
     const isOpen = type.isOpen ?? false;
     const isTaken = isOpen && type.fields.some(({ name }) => name === UNDECLARED);
-    // Fall back to JSON text, because Parquet supports neither recursive nor empty structs.
+    // Store the record as JSON text if it is recursive or empty, because Parquet has no such structs. Do the
+    // same if one of its fields has the name that is reserved for undeclared properties.
     if (enclosing.has(type) || type.fields.length === 0 || isTaken) return JSON_TEXT;
     enclosing.add(type);
     const fields = new Map(type.fields.map((field) => [field.name, visit(field.type)]));
@@ -91,7 +95,8 @@ function leafTypeOf(type: Type, nanosAs: TimeUnit): LeafType {
     case 'enum':
     case 'interval':
       return TEXT;
-    // Every signed integer is an INT64, so that a schema can evolve from int to long within one directory.
+    // Store every signed integer as INT64. If a schema evolves from int to long, the old and new files then
+    // have the same column type and can be queried together.
     case 'integer':
       return type.isUnsigned
         ? { kind: 'integer', bits: type.bits === 64 ? 64 : 32, isUnsigned: true }

@@ -5,7 +5,7 @@ import { ScratchFile } from './scratch-file.ts';
 export const COMPRESSIONS = ['gzip', 'zstd', 'none'] as const;
 export type Compression = (typeof COMPRESSIONS)[number];
 
-/** Compresses a whole block of bytes. */
+/** Returns a function that compresses one block of bytes with the given codec. */
 export async function compressorOf(compression: Compression): Promise<(bytes: Uint8Array) => Uint8Array> {
   if (compression === 'none') return (bytes) => bytes;
   const id = COMPRESSION[compression];
@@ -34,7 +34,7 @@ export async function compressedFile(compression: Compression): Promise<Compress
     get bytes() {
       return file.bytes;
     },
-    // Concatenated zstd frames form a valid stream.
+    // Each block can be compressed separately, because concatenated zstd frames form a valid zstd file.
     append: (bytes) => file.append(compress(bytes)),
     end: async () => file,
     drop: () => file.close(),
@@ -42,7 +42,8 @@ export async function compressedFile(compression: Compression): Promise<Compress
 }
 
 /**
- * Writes a single gzip member, because some readers stop after the first. Compression runs on Node's thread
+ * Compresses the whole file as one gzip stream. Compressing each block separately would produce a
+ * multi-member gzip file, of which some readers read only the first member. Compression runs on Node's thread
  * pool.
  */
 function gzipped(file: ScratchFile): CompressedFile {

@@ -1,4 +1,7 @@
-/** The object metadata of a sink file: its consumer group, topic and end offset. Recovery depends on it. */
+/**
+ * The object metadata of a sink file: its consumer group, topic and end offset. After a crash or rebalance,
+ * the sink reads this metadata to find the offset at which to resume.
+ */
 
 import { SinkError } from '../errors.ts';
 import type { SinkPartition } from '../store.ts';
@@ -16,7 +19,7 @@ export const metadataOf = (
   { group, topicId, next }: Contents,
   valueTypes: Directory['valueTypes'],
 ): Metadata => ({
-  // S3 metadata must be ASCII.
+  // Percent-encode the group name, because S3 metadata must be ASCII.
   'odradek-group': encodeURIComponent(group),
   'odradek-topic-id': topicId,
   'odradek-next-offset': String(next),

@@ -16,8 +16,9 @@ import { ScratchFile } from './scratch-file.ts';
 const PROBE = '_odradek-write-check';
 const KEY = 'odradek-check';
 /**
- * The maximum number of attempts to create the probe file. Two may not be enough, because another sink that
- * starts at the same time may remove the file in between.
+ * The maximum number of attempts to create the probe file. A store that prevents overwrites normally rejects
+ * the second attempt. More may be needed, because another sink that runs the same check may delete the file
+ * between attempts.
  */
 const ATTEMPTS_MAX = 8;
 

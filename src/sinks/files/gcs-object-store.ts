@@ -18,8 +18,8 @@ export class GcsObjectStore implements ObjectStore {
 
   /** @throws SinkError if the bucket cannot be used */
   async check(): Promise<void> {
-    // List objects, because a principal that can write them may lack permission to read the bucket's
-    // metadata.
+    // Test access by listing objects rather than by reading the bucket's metadata, because a principal that
+    // may write objects may lack permission to read that metadata.
     await this.#request(() => this.#bucket.getFiles({ maxResults: 1, autoPaginate: false }));
   }
 
@@ -42,7 +42,8 @@ export class GcsObjectStore implements ObjectStore {
   }
 
   async tail(name: string, length: number): Promise<Buffer> {
-    // A range request for an empty object fails with 416.
+    // A range request for an empty object fails with HTTP 416 (Range Not Satisfiable), so treat that status
+    // as empty content.
     const found = await this.#request(() => this.#bucket.file(name).download({ end: -length }), 416);
     return found === 416 ? Buffer.alloc(0) : found[0].subarray(-length);
   }

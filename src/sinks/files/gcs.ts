@@ -28,7 +28,8 @@ export const gcs = kindOf({
     const { endpoint } = settings;
     const storage = new Storage({
       ...(endpoint === undefined ? {} : { apiEndpoint: endpoint }),
-      // The sink does its own retries, and logs them.
+      // Disable the client library's retries, because the sink retries failed requests itself and logs each
+      // retry.
       retryOptions: { autoRetry: false },
       timeout: REQUEST_TIMEOUT_MS,
     });

@@ -116,7 +116,8 @@ export class HdfsObjectStore implements ObjectStore {
   async #upload(name: string, content: ScratchFile): Promise<void> {
     const { location } = await this.#callNameNode('PUT', name, { op: 'CREATE', overwrite: 'false' }, 307);
     const url = new URL(location ?? '');
-    // Data nodes send an unsolicited 100 Continue, which `fetch` treats as an error.
+    // Use Node's HTTP client instead of `fetch`. HDFS data nodes send an unsolicited `100 Continue` response,
+    // which `fetch` treats as an error.
     const upload = (url.protocol === 'https:' ? https : http).request(url, {
       method: 'PUT',
       headers: { 'content-type': 'application/octet-stream', 'content-length': content.bytes },

@@ -44,8 +44,8 @@ export class InferredColumn {
   #wholeDigits = 0;
   #scale = 0;
   /**
-   * The largest absolute value among the column's safe integers. They are the common case, so only this
-   * maximum is tracked, and its digits are counted when the column type is chosen.
+   * The largest absolute value among the column's safe integers. A DECIMAL column needs the maximum number of
+   * digits, and tracking the largest integer avoids counting the digits of each one.
    */
   #largestInteger = 0;
 

@@ -62,7 +62,8 @@ function oneLineOf(typed: SinkValue): string {
 }
 
 function isObjectOnOneLine({ buffer, byteOffset, length }: Uint8Array): boolean {
-  // Buffer's search is several times as fast as that of Uint8Array.
+  // Wrap the bytes in a Buffer without copying them, because `Buffer.includes` is several times as fast as
+  // `Uint8Array.includes`.
   const bytes = Buffer.from(buffer, byteOffset, length);
   return bytes[0] === OPENING_BRACE && !bytes.includes(LINE_FEED) && !bytes.includes(CARRIAGE_RETURN);
 }

@@ -74,7 +74,10 @@ export function legacyRows(
   };
 }
 
-/** With legacy value types, `2.0` counts as an integer. */
+/**
+ * Converts a number with a zero fraction, such as `2.0`, to an integer, because `valueTypes: legacy` treats
+ * it as one.
+ */
 function withoutZeroFraction(value: Value): Value {
   const integer = value instanceof NumberLiteral ? integerOf(value) : undefined;
   return typeof integer === 'number' ? integer : value;

@@ -74,7 +74,8 @@ export class PartitionFiles {
    */
   async position(): Promise<number | undefined> {
     const name = announcedIn(this.#partition);
-    // After this process has started writing, the group's committed offset is authoritative.
+    // The file named in the offset metadata was the previous owner's last upload. Once this process has
+    // started writing, that name is outdated, so return undefined to resume at the group's committed offset.
     if (name === undefined || this.#hasBegun) return undefined;
     const metadata = await this.#objectStore.metadata(name);
     const { group, folder } = this.#settings;
@@ -132,7 +133,9 @@ export class PartitionFiles {
     this.#upload = undefined;
     this.#next = 0;
     await open?.writer.drop();
-    // Do not wait for the upload. The partition's next owner either finds the file or creates it first.
+    // Let an upload in flight finish in the background, and then close its temporary file. This cannot
+    // duplicate records: the partition's next owner uses the same file name, and the object store lets only
+    // one of the two uploads create it.
     const attempt = upload?.attempt ?? Promise.resolve();
     void attempt.catch(() => {}).then(() => upload?.content.close());
   }
@@ -168,8 +171,8 @@ export class PartitionFiles {
   }
 
   /**
-   * Finishes the open file and starts its upload. The previous upload must complete first, because recovery
-   * assumes that files have no gaps.
+   * Finishes the open file and starts its upload. The previous upload must complete first: after a crash the
+   * sink resumes after the newest file, so the records of a missing earlier file would be lost.
    */
   async #end(): Promise<void> {
     if (!this.#open) return;
@@ -209,7 +212,9 @@ export class PartitionFiles {
     const { extension, valueTypes } = this.#directory;
     // A deleted topic of the same name may have left a file at this path. If so, append the topic id.
     for (const each of [name, `${name}+${topicId}`].map((without) => without + extension)) {
-      // The commit fails if the partition has been reassigned, which fences this process.
+      // Before uploading, commit the file's name as offset metadata, so that the partition's next owner can
+      // find the file. If the partition has already been reassigned, the commit fails and this process
+      // uploads nothing.
       await this.#partition.commit(first, announcementOf(each));
       if (await this.#objectStore.create(each, content, metadataOf({ group, topicId, next }, valueTypes)))
         return next;

@@ -40,8 +40,8 @@ export class S3ObjectStore implements ObjectStore {
   }
 
   async create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean> {
-    // Directory buckets reject Content-MD5, but it is the only checksum that many S3-compatible stores
-    // support.
+    // Send a CRC32 checksum to S3 Express directory buckets, which reject Content-MD5. Send Content-MD5 to
+    // all other buckets, because many S3-compatible stores support no other checksum.
     const checksum = DIRECTORY_BUCKET.test(this.#bucket)
       ? { ChecksumCRC32: await crc32Of(content) }
       : { ContentMD5: content.md5 };
@@ -72,7 +72,8 @@ export class S3ObjectStore implements ObjectStore {
 
   async tail(name: string, length: number): Promise<Buffer> {
     const get = new GetObjectCommand({ Bucket: this.#bucket, Key: name, Range: `bytes=-${length}` });
-    // A range request for an empty object fails with 416.
+    // A range request for an empty object fails with HTTP 416 (Range Not Satisfiable), so treat that status
+    // as empty content.
     const found = await this.#request(() => this.#client.send(get), 416);
     const bytes = found === 416 ? undefined : await found.Body?.transformToByteArray();
     return Buffer.from(bytes ?? []).subarray(-length);

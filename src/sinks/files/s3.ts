@@ -35,12 +35,14 @@ export const s3 = kindOf({
       ...(region === undefined ? {} : { region }),
       ...(endpoint === undefined ? {} : { endpoint }),
       forcePathStyle,
-      // The sink does its own retries, and logs them.
+      // Disable the SDK's retries, because the sink retries failed requests itself and logs each retry.
       maxAttempts: 1,
-      // Uploads already carry a checksum, and many S3-compatible stores do not support the SDK's newer ones.
+      // Disable the SDK's automatic checksums, which many S3-compatible stores do not support. The sink adds
+      // its own checksum to each upload.
       requestChecksumCalculation: 'WHEN_REQUIRED',
       responseChecksumValidation: 'WHEN_REQUIRED',
-      // Without a logger, the SDK prints a warning for every failed upload, also for the expected 412.
+      // Give the SDK a silent logger. By default it prints a warning for every failed upload, including the
+      // expected HTTP 412 when a file already exists.
       logger: { debug() {}, info() {}, warn() {}, error() {} },
       requestHandler: { connectionTimeout: CONNECT_MS_MAX, socketTimeout: IDLE_TIMEOUT_MS },
     });

@@ -64,7 +64,8 @@ export class FileStore implements Store {
   async #filesOf(partition: SinkPartition): Promise<PartitionFiles> {
     const directory = await this.#directoryOf(partition.topic);
     const key = keyOf(partition);
-    // Create the entry on demand: after `drop`, the sink may write again without calling `position`.
+    // Create the partition's file writer if it is missing. It is normally created by `position` when the
+    // partition is assigned, but `drop` removes it, and the sink may then write to the partition again.
     const files =
       this.#files.get(key) ?? new PartitionFiles(partition, this.#objectStore, directory, this.#settings);
     this.#files.set(key, files);

@@ -42,7 +42,7 @@ export class Table {
 
   /**
    * Adds a row and returns its cells in column order. Returns undefined, leaving the table unchanged, if the
-   * row needs a new file.
+   * row's columns do not fit this file, so that the row has to start a new one.
    */
   add({ declared, cells }: Row): (Cell | undefined)[] | undefined {
     let added = 0;

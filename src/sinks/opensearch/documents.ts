@@ -87,8 +87,8 @@ export class Documents {
     if (json === 'null') return undefined;
     if (!json.startsWith('{')) throw new ValueError('', 'the value is not an object');
     if (time === undefined) return json;
-    // The regular expression avoids parsing most documents. It also matches Unicode escapes, which could
-    // spell `@timestamp`.
+    // Keep the document's own `@timestamp` if it has one. Reading `typed.value` parses the JSON, so first
+    // search the text for that name, or for a Unicode escape that could be part of it.
     if (/@timestamp|\\u/.test(json) && isFields(typed.value) && typed.value.has('@timestamp')) return json;
     const rest = json.slice(1).trimStart();
     return `{"@timestamp":"${time}"${rest === '}' ? '' : ','}${rest}`;
@@ -122,8 +122,8 @@ function logicalIdOf(key: Value): string {
 }
 
 /**
- * Normalizes a key as `JSON.parse` would, to match existing document ids: `1.0` becomes `1`, and integer
- * property names come first.
+ * Normalizes a JSON record key as `JSON.parse` would: `1.0` becomes `1`, and integer property names come
+ * first. Existing documents have ids in this form, and an upsert must produce the same id to replace them.
  */
 function normalized(key: Value): Value {
   if (isList(key)) return key.map(normalized);

@@ -85,7 +85,8 @@ export const openSearch = kindOf({
     const client = new Client({
       nodes: url,
       ...signer,
-      // The sink does its own retries, and logs them.
+      // Disable the client library's retries, because the sink retries failed requests itself and logs each
+      // retry.
       maxRetries: 0,
       requestTimeout: REQUEST_TIMEOUT_MS,
       ...(username !== undefined && password !== undefined ? { auth: { username, password } } : {}),

@@ -16,8 +16,9 @@ interface Reason {
 }
 
 /**
- * Errors that have status 400 but concern the whole index. The pattern is anchored, because a document's
- * error may quote arbitrary values.
+ * Matches HTTP 400 errors that are caused by the target index rather than by one document. Only the start of
+ * the message is matched, because the error for a single document may quote field values that contain the
+ * same words.
  */
 const WRONG_INDEX =
   /^(invalid_index_name_exception|illegal_argument_exception: (only write ops with an op_type of create|no write index|Document ID is not supported))/;

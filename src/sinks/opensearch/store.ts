@@ -29,8 +29,9 @@ export class OpenSearchStore implements Store {
   /** For each partition, the offsets in the current batch that are already written. A retry skips them. */
   readonly #written = new Map<string, Set<number>>();
   /**
-   * For each partition, the number of consecutive records that the duplicate search did not find in the data
-   * stream. The search stops once this reaches `batchRecords`.
+   * For each partition, the number of consecutive records that `#findWritten` searched for in the data stream
+   * and did not find. Once this reaches `batchRecords`, the sink is past any redelivered records and stops
+   * searching.
    */
   readonly #new = new Map<string, number>();
 
@@ -114,9 +115,9 @@ export class OpenSearchStore implements Store {
   }
 
   /**
-   * Searches a data stream for records that are already written. A data stream detects duplicate ids only in
-   * its newest backing index, so a rollover could cause duplicates. The search runs after a start or a
-   * failure, until a full batch of records is new.
+   * Searches a data stream for records that are already written. A data stream rejects a duplicate id only
+   * within its newest backing index, so a record redelivered after a rollover would be stored twice. The sink
+   * searches after a start or a failure, and stops once a full batch of consecutive records is not found.
    */
   async #findWritten(key: string, operations: readonly Operation[], written: Set<number>): Promise<void> {
     const known = this.#new.get(key) ?? 0;
@@ -149,9 +150,9 @@ export class OpenSearchStore implements Store {
 }
 
 /**
- * Returns the operations whose document was replaced or deleted by a later record of the batch. Their
- * conflicts are expected, because requests run in parallel. They must not be retried: after
- * `index.gc_deletes`, a retry could restore a deleted document.
+ * Returns the operations whose document was already replaced or deleted by a later record of the batch, which
+ * can happen because bulk requests run in parallel. They must not be retried: OpenSearch forgets a deleted
+ * document's version after `index.gc_deletes`, so a late retry could restore the document.
  */
 function supersededAmong(operations: readonly Operation[], applied: readonly Operation[]): Operation[] {
   if (operations.length === 0) return [];

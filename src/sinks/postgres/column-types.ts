@@ -107,8 +107,9 @@ function guessedKind(value: Typed['value']): string | undefined {
 }
 
 /**
- * True for types that the sink may have inferred from a value, and to which PostgreSQL would silently convert
- * a string.
+ * True for `bool` and unconstrained `numeric`, which the sink may have chosen for a column from an earlier
+ * schemaless value. The caller rejects strings for such a column, because PostgreSQL would silently convert
+ * them, for example "007" to 7.
  */
 export const isGuessable = ({ kind, modifier }: ColumnType): boolean =>
   kind === 'bool' || (kind === 'numeric' && modifier < 0);

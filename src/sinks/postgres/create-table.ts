@@ -7,7 +7,8 @@ export const isDuplicate = (error: unknown): boolean =>
 
 /**
  * Creates a table unless it exists. `IF NOT EXISTS` can still fail with a duplicate error if another process
- * creates the table concurrently. One retry distinguishes that race from a real name conflict.
+ * creates the table concurrently, so the statement is retried once. A second failure means that some other
+ * object has the name.
  */
 export async function createTable(database: Database, table: string, columns: string): Promise<void> {
   const statement = `CREATE TABLE IF NOT EXISTS ${table} (${columns})`;

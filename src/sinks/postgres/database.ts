@@ -28,7 +28,8 @@ export class Database {
       await client.query('BEGIN ISOLATION LEVEL READ COMMITTED');
       try {
         await client.query('SELECT set_config($1, $2, true) IS NULL', [setting, value]);
-        // Send the block and COMMIT in one message, so that a frozen sink process cannot hold locks.
+        // Send the `DO` block and COMMIT in one message. If they were separate and the sink process froze
+        // between them, the open transaction would keep its locks and block other writers.
         await client.query(`${block}; COMMIT`);
       } catch (error) {
         if (isUsableAfter(error)) await client.query('ROLLBACK');
@@ -66,7 +67,8 @@ export class Database {
         this.#pools = [pool, ...this.#pools.filter((other) => other !== pool)];
         return client;
       } catch (error) {
-        // A transient failure is no reason to switch between TLS and plaintext.
+        // Rethrow a transient error, so that the sink retries later. Only a permanent error makes this loop
+        // fall back to the next transport (TLS or plaintext) that `sslmode` allows.
         if (faultOf(error) === 'again') throw error;
         failures.push(error);
       }

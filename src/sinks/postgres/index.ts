@@ -20,7 +20,10 @@ import { identifierFault } from './table.ts';
  */
 const CONNECTIONS_MAX = 3;
 const CONNECT_TIMEOUT_MS = 10_000;
-/** This timeout detects connections that were dropped silently. */
+/**
+ * How long the sink waits for the result of a query. Without a timeout, a query on a silently dropped
+ * connection would hang.
+ */
 const STATEMENT_TIMEOUT_MS = 60_000;
 
 const name = z.string().superRefine((given, context) => {

@@ -144,8 +144,9 @@ const numericLiteral: Converter = (value, { kind, modifier }, isDebezium) => {
   // The low 11 bits of a `numeric` type modifier hold the scale as a signed integer.
   const scale = kind === 'money' ? 2 : (((modifier - MODIFIER_OFFSET) & 0x7ff) ^ 0x400) - 0x400;
   const hasScale = kind === 'money' || modifier >= 0;
-  // Debezium's decimal strings always include the decimal places, so a string without a decimal point is its
-  // base64 encoding, even if it is all digits.
+  // Reject a decimal that Debezium encoded as base64, which could be mistaken for a number if it is all
+  // digits. This column has decimal places, and Debezium's plain decimal strings always include them, so a
+  // string without a decimal point must be base64.
   if (isDebezium && hasScale && scale > 0 && typeof value === 'string' && /^(\w{4})+$/.test(value))
     return DEBEZIUM_DECIMAL;
   const text = isNumeric(value) ? String(value) : numberLiteral(value, { kind: 'decimal' }, isDebezium);

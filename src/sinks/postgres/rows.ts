@@ -22,7 +22,10 @@ export type RowSettings = TableSettings &
   };
 
 export interface Row {
-  /** `write` inserts or upserts. `update` and `delete-existing` reject the record if there is no such row. */
+  /**
+   * The operation to apply. `write` inserts or upserts the row. If the table has no row with this key,
+   * `delete` does nothing, whereas `update` and `delete-existing` reject the record.
+   */
   readonly action: 'write' | 'update' | 'delete' | 'delete-existing';
   /**
    * The row's values as PostgreSQL literals, indexed by column. Null is SQL NULL, and undefined means that
@@ -43,8 +46,8 @@ const NONE: readonly never[] = [];
 const ENCODED_KEY = /^\s*[{"]|^\0/;
 
 /**
- * A JSON `null` also counts as a tombstone. The text is checked first, because reading `value` may trigger a
- * conversion.
+ * Returns true if the record's value is null or is the JSON text `null`. The JSON text is used if available,
+ * because reading `value` may convert the whole document.
  */
 export const isTombstone = ({ typedValue: given }: SinkRecord): boolean =>
   !given || (given.json === undefined ? given.value === null : given.json.trim() === 'null');
@@ -95,8 +98,8 @@ class RowBuilder implements Row {
   }
 
   /**
-   * Fills the columns that the value lacks from the record key. A text or bytes key is decoded only if the
-   * primary key is incomplete.
+   * Copies fields of the record key into the columns that the record value did not set. A text or bytes key
+   * is decoded only if a primary key column is still missing.
    */
   addKey(record: SinkRecord): void {
     const { keys } = this.#settings;
@@ -118,8 +121,9 @@ class RowBuilder implements Row {
       if (!(error instanceof ValueError)) throw error;
       throw new ValueError(error.path, `${error.reason} (the key is read with keys: ${keys})`);
     }
-    // The key looks like JSON or schema data but was read as text. Require a matching row, or the delete
-    // would silently do nothing.
+    // The key looks like JSON or schema-encoded data but was read as text, so the `keys` setting is probably
+    // wrong and the key may match no row. Make the delete fail in that case instead of silently doing
+    // nothing.
     if (this.action === 'delete' && keys === 'text' && ENCODED_KEY.test(String(key?.value)))
       this.action = 'delete-existing';
   }
@@ -191,7 +195,8 @@ class RowBuilder implements Row {
   #set(column: Column, name: string, value: Value): void {
     if (column.generated) {
       if (bare(value) === null) return;
-      // An INSERT can override a GENERATED ALWAYS identity column, but an UPDATE cannot.
+      // An INSERT can set a GENERATED ALWAYS identity column, but an UPDATE cannot. The column is therefore
+      // writable only in insert mode, or as part of the primary key, which an upsert never changes.
       const { primaryKey } = this.#table;
       const isWritable = primaryKey.length === 0 || primaryKey.includes(column.name);
       if (column.generated === 'expression' || !isWritable)

@@ -33,7 +33,10 @@ const BY_STATE: Readonly<Record<string, Fault>> = {
 const PERMANENT_CONNECTION_ERROR =
   /^(ERR_TLS|ERR_SSL|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|CERT_|ERR_INVALID)|SSL|SASL|certificate/i;
 
-/** The routine that reports the errors of PL/pgSQL's `RAISE`. */
+/**
+ * The name of the PostgreSQL source function that appears in an error's `routine` field if the error came
+ * from a PL/pgSQL `RAISE` statement.
+ */
 const RAISE = 'exec_stmt_raise';
 
 /** The SQLSTATE of an error that PostgreSQL reported. */

@@ -65,7 +65,8 @@ function tlsOptions(
   } catch (error) {
     throw invalid(asError(error).message);
   }
-  // Without `host`, the certificate of an IP address would be checked against `localhost`.
+  // Pass `host` to TLS explicitly. Otherwise, when the URL contains an IP address, Node.js would verify the
+  // server's certificate against the name `localhost`.
   if (mode === 'verify-full') return host ? { ...options, host } : options;
   return { ...options, rejectUnauthorized: files.ca !== undefined, checkServerIdentity: () => undefined };
 }

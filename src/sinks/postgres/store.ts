@@ -123,7 +123,8 @@ export class PostgresStore implements Store {
       }
       return rejection({ source: first.source, reason: await this.#reasonFor(error, table, batch.first) });
     }
-    // Reload the table before rejecting the record, because it may have been altered to accept it.
+    // The record was checked against a cached table definition. If the table has been altered since then, the
+    // record may now fit, so try it again instead of rejecting it.
     if (rejected && (await this.#hasChanged(topic, table))) rejected = undefined;
     return rejected && rejection(rejected);
   }
@@ -157,8 +158,9 @@ export class PostgresStore implements Store {
     to: number,
   ): Promise<Written | undefined> {
     const key = keyOf(partition);
-    // If the table did not exist, the batch holds only skipped tombstones. Check again before committing,
-    // because another process may have created the table with rows that they must delete.
+    // If the table did not exist when the batch was built, the batch holds only tombstones, which were
+    // skipped. Another process may since have created the table and inserted rows that these tombstones must
+    // delete, so check before committing the offset.
     if (table.origin === 'planned' && (await this.#hasChanged(partition.topic, table))) return undefined;
     const move = {
       table: this.#positionsTable,

@@ -106,8 +106,8 @@ export class Tables {
     if (origin !== 'planned') {
       const additions = definitions.map((definition) => `ADD COLUMN IF NOT EXISTS ${definition}`);
       await this.#database.query(`ALTER TABLE ${name} ${additions.join(', ')}${comments}`);
-      // Check that the table changed: a name may have been truncated if it is longer in the server's encoding
-      // than in UTF-8.
+      // Fail if no column was added. PostgreSQL truncates a name that is too long in the server's encoding,
+      // and `IF NOT EXISTS` then does nothing if a column has the truncated name.
       if ((await this.reload(topic)).fingerprint === table.fingerprint)
         throw fatalError(`the table ${name} did not get the columns ${definitions.join(', ')}`);
       return;

@@ -80,8 +80,9 @@ function nanosOfCount(value: Numeric, type: ColumnType, isDebezium: boolean): bi
 }
 
 /**
- * Debezium's time unit depends on the type of the source column. The target column is assumed to have the
- * same type.
+ * Converts a numeric Debezium date or time to nanoseconds. The number's unit (days, milliseconds or
+ * microseconds) depends on the type of the source column. That type is unknown here, so it is assumed to
+ * equal the type of the target column.
  */
 function nanosOfDebeziumCount(value: Numeric, { kind, modifier }: ColumnType): bigint | Mismatch {
   const count = decimalOf(value)?.withScale(0)?.unscaled;
