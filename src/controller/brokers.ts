@@ -1,4 +1,4 @@
-/** The broker lifecycle: registration, heartbeats, unfencing, controlled shutdown and fencing. */
+/** Manages the lifecycle of brokers: registration, heartbeats, unfencing, controlled shutdown and fencing. */
 
 import { type BrokerImage, type MetadataImage, namesOf } from '../metadata/image.ts';
 import { KafkaError } from '../protocol/errors.ts';
@@ -54,17 +54,23 @@ export class Brokers {
    * unfenced. In a controlled shutdown, all other brokers must apply the entry before the broker may exit.
    */
   readonly #requiredIndexes = new Map<number, number>();
-  /** The last applied index when this controller became active. It covers all changes by earlier controllers. */
+  /**
+   * The last applied metadata log index when this controller became active. A broker that has applied this
+   * index has seen every change made by earlier controllers.
+   */
   readonly #activationIndex: number;
   /** The ids of the registered brokers that have not yet sent this controller a heartbeat. */
   readonly #awaitingHeartbeat: Set<number>;
   /** The machine name that each broker reports in its heartbeats, by broker id. */
   readonly #machines = new Map<number, string | null>();
-  /** True while a leaderless partition might have a replica on an active broker that could be elected. */
+  /**
+   * True if some leaderless partition may have an electable replica. While it is false, the periodic tick
+   * skips the search for such partitions.
+   */
   #mayLackLeaders = true;
   /**
-   * Brokers in `#awaitingHeartbeat` whose old process must be dead, because a new process is trying to
-   * register.
+   * The ids of the brokers that tried to register again before sending this controller any heartbeat. The
+   * attempt shows that the broker has restarted, so no heartbeat will come from its old process.
    */
   readonly #restarting = new Set<number>();
 
@@ -148,8 +154,9 @@ export class Brokers {
     const shouldShutDown = request.wantShutDown && this.#stop(draft, broker);
     if (request.wantFence && !broker.fenced && !shouldShutDown)
       this.#fence(draft, [broker], 'requested by the broker');
-    // Record corrupt replicas before unfencing the broker. If a corrupt replica were elected leader, the
-    // replicas that were in sync with it would lose their eligibility.
+    // Record the broker's corrupt replicas first, because unfencing it triggers leader elections. Otherwise a
+    // corrupt replica could be elected, and the intact replicas that were in sync with it would no longer be
+    // eligible to lead.
     recordCorruptReplicas(draft, broker, request.offlineReplicas);
     if (isCaughtUp && mayUnfence(broker, request)) this.#unfence(draft, broker);
     this.#machines.set(broker.id, request.machine ?? null);
@@ -157,8 +164,8 @@ export class Brokers {
     this.#recordMachines(draft);
     const isFenced = draft.image.brokers.get(broker.id)?.fenced ?? true;
     const response = { throttleTimeMs: 0, errorCode: 0, isCaughtUp, isFenced, shouldShutDown };
-    // Respond immediately if nothing changed, so that a slow quorum does not delay the broker's next
-    // heartbeat.
+    // If the heartbeat changed no metadata, respond without waiting for a Raft commit. The broker sends its
+    // next heartbeat only after this response, so a slow quorum would otherwise delay it.
     if (draft.records.length === 0 && !shouldShutDown)
       return { draft, reply: () => response, immediate: true };
     let release = (): void => undefined;
@@ -242,14 +249,14 @@ export class Brokers {
    * would block this node and its Raft followers long enough to miss quorum heartbeats.
    */
   #electMissing(draft: Draft): void {
-    // The election records may never reach the metadata log, so `#mayLackLeaders` is cleared only when a pass
-    // finds no leader to elect.
+    // Keep the flag set if any leader was elected: more partitions may be waiting, or appending these
+    // elections to the metadata log may fail. The next tick then searches again.
     this.#mayLackLeaders = electMissingLeaders(draft, ELECTIONS_MAX) > 0;
   }
 
   /**
-   * Elects leaders for partitions that are still leaderless because one Raft entry holds at most
-   * `ELECTIONS_MAX` elections.
+   * Elects leaders for the next batch of leaderless partitions. Unfencing a broker elects at most
+   * `ELECTIONS_MAX` leaders, so the periodic tick calls this method to elect the rest.
    */
   electMissing(image: MetadataImage): Draft {
     const draft = new Draft(image);
@@ -306,8 +313,9 @@ function recordCorruptReplicas(draft: Draft, broker: BrokerImage, replicas: Offl
   const isSame = replaced.length === 0 && without(replicas, before).length === 0;
   if (isSame || draft.image.featureLevel < FEATURE_LEVEL.offlineReplicas) return;
   draft.push({ type: 'OfflineReplicas', brokerId, brokerEpoch, replicas });
-  // Fetches from the corrupt replica may still be in flight. Bump the epochs so that the leader does not
-  // treat them as evidence that the empty replacement is in sync.
+  // The broker has replaced these corrupt replicas with empty ones, but Fetch requests that it sent earlier
+  // may still be in flight. Bump the leader and partition epochs, so that the leader does not conclude from
+  // those requests that an empty replica is in sync.
   const followed = replaced.flatMap(
     ({ topicId, partition }) => draft.image.partition(topicId, partition) ?? [],
   );

@@ -2,8 +2,8 @@
 
 export interface ControllerConfig {
   /**
-   * A broker is fenced after this long without a heartbeat. Time during which the controller stalls is
-   * excluded.
+   * A broker is fenced after this long without a heartbeat. Time during which the controller's own process
+   * was paused or overloaded does not count, because it could not read heartbeats.
    */
   readonly brokerSessionTimeoutMs: number;
   /** The interval at which the controller checks for expired broker sessions. */
@@ -27,8 +27,8 @@ export interface ControllerConfig {
   /** The maximum number of partitions that one request may create. */
   readonly partitionsPerRequestMax: number;
   /**
-   * The maximum number of partitions in the cluster. Fencing a broker may change all of them in one Raft
-   * entry.
+   * The maximum number of partitions in the cluster. It also bounds the size of a Raft entry, because fencing
+   * a broker may write a record for every partition into a single entry.
    */
   readonly partitionsMax: number;
   /** The number of producer ids that a broker gets at once. */

@@ -72,8 +72,8 @@ export class Controller {
   constructor(options: ControllerShellOptions) {
     this.#options = options;
     const config = { ...CONTROLLER_DEFAULTS, ...options.config };
-    // Broker sessions are checked once per tick, so the tick interval is at most a quarter of the session
-    // timeout.
+    // An expired broker session is noticed only at the next timer tick. Cap the tick interval at a quarter of
+    // the session timeout to keep that delay small.
     this.#config = { ...config, tickMs: Math.min(config.tickMs, config.brokerSessionTimeoutMs / 4) };
     this.#events = new ControllerEvents(options.logger, options.meter);
     this.#leadership = new Leadership({
@@ -149,7 +149,10 @@ export class Controller {
     });
   }
 
-  /** Appends records that a coordinator derived from `speculativeImage()`. Resolves once they are applied. */
+  /**
+   * Appends records to the metadata log for the group or transaction coordinator, which must have computed
+   * them from `speculativeImage()`. Resolves once they are committed and applied.
+   */
   propose(records: readonly MetadataRecord[]): Promise<MetadataImage> {
     return this.#attempt((term) => {
       const draft = new Draft(term.speculative);
@@ -184,8 +187,8 @@ export class Controller {
   }
 
   /**
-   * Fences a broker whose port refuses connections, since its process is probably dead. A false report is
-   * harmless.
+   * Fences a broker whose port refuses connections, since its process is probably dead. If the broker is in
+   * fact alive, a later heartbeat unfences it.
    */
   brokerUnreachable(brokerId: number): void {
     this.#act((term) => term.core.brokerUnreachable(term.speculative, brokerId));
@@ -215,7 +218,8 @@ export class Controller {
       if (draft.records.length > 0) this.#append(term, draft);
       return Promise.resolve();
     });
-    // If leadership was lost, the next controller makes its own decision, so a failure is only logged.
+    // The append can fail, for example because this node is no longer the Raft leader. Logging is enough: no
+    // client is waiting, and the next controller makes the change itself if it is still needed.
     done.catch((error: KafkaError) =>
       this.#options.logger.debug({ error: error.message }, 'Dropped a decision'),
     );

@@ -40,7 +40,10 @@ export class Draft {
   }
 }
 
-/** Applies records at a fixed index, because all records of a draft go into the same log entry. */
+/**
+ * Applies records to the image as part of log entry `index`. The image may already be at that index from
+ * earlier records of the same entry, so its index is set back by one first.
+ */
 function withRecords(image: MetadataImage, records: readonly MetadataRecord[], index: number): MetadataImage {
   return image.at(index - 1).apply(records, index);
 }

@@ -54,7 +54,10 @@ export class FeatureLevels {
     return nodes.some(isAhead) ? nodes.filter((id) => !isAhead(id)) : [];
   }
 
-  /** The ids of all brokers and voters, since a voter may not be registered as a broker (yet). */
+  /**
+   * Returns the ids of all nodes that must support a new feature level. These are the registered brokers and
+   * the Raft voters, which may not have registered as brokers.
+   */
   #nodes(image: MetadataImage): number[] {
     return [...new Set([...image.brokers.keys(), ...this.#voterIds()])].sort((a, b) => a - b);
   }

@@ -17,8 +17,9 @@ export function alterPartition(
   request: AlterPartitionRequest,
 ): Decision<AlterPartitionResponse> {
   brokerOfEpoch(image, request.brokerId, request.brokerEpoch);
-  // Collect the changes and add them to the draft in one call. Each call copies the partition arrays of the
-  // affected topics, and a restarted broker joins thousands of ISRs.
+  // Collect the partition changes and apply them with one `draft.pushAll` call, because each call copies the
+  // partition arrays of the affected topics. One request can change thousands of ISRs after a broker
+  // restarts.
   const changes = new Map<PartitionImage, RecordOf<'Partition'>>();
   const topics = request.topics.map(({ topicId, partitions }) => ({
     topicId,
@@ -43,8 +44,9 @@ function alterOne(
   const problem = problemOf(image, brokerId, changes.get(partition) ?? partition, requested);
   if (problem) return errorResponse(requested, problem);
   const isr = requested.newIsrWithEpochs.map((member) => member.brokerId);
-  // An unchanged ISR still bumps the partition epoch. Leaders use this to invalidate an abandoned ISR
-  // expansion that may still be in flight.
+  // Bump the partition epoch even if the ISR is unchanged. A partition leader sends an unchanged ISR to
+  // cancel an earlier AlterPartition request that may still be in flight. That request then fails because its
+  // epoch is stale.
   const change =
     changePartition(partition, { ...goalOf(image, topic, partition), isr }) ?? fenceChanges(partition);
   changes.set(partition, change);
@@ -57,7 +59,8 @@ function problemOf(
   current: PartitionImage,
   requested: PartitionRequest,
 ): ErrorName | undefined {
-  // The leader knows a newer epoch than this node, so another controller is active.
+  // Only a controller increments these epochs. If the request has a higher epoch than this node knows, a
+  // newer controller must have taken over.
   if (requested.leaderEpoch > current.leaderEpoch) return 'NOT_CONTROLLER';
   if (requested.partitionEpoch > current.partitionEpoch) return 'NOT_CONTROLLER';
   if (requested.leaderEpoch < current.leaderEpoch) return 'FENCED_LEADER_EPOCH';

@@ -1,6 +1,9 @@
 import type { Metric } from '../platform/ports.ts';
 
-/** Only the active controller updates these metrics, so sum them over all nodes. */
+/**
+ * The controller's metrics. A node updates them only while it is the active controller, so sum each metric
+ * over all nodes to get the cluster's value.
+ */
 export const CONTROLLER_METRICS = {
   active: {
     name: 'odradek_controller_active',

@@ -29,8 +29,8 @@ export function placeReplicas(image: MetadataImage, requested: NewPartitions): n
 }
 
 /**
- * Validates a manual assignment for one partition. Its current replicas (`present`) may be on cordoned
- * brokers.
+ * Validates a manual replica assignment for one partition. A cordoned broker accepts no new replicas, so it
+ * may be named only if it already hosts the partition (is listed in `present`).
  */
 export function checkManualReplicas(
   image: MetadataImage,

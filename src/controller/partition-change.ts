@@ -118,14 +118,17 @@ export function fenceChanges(before: PartitionImage): PartitionRecord {
   return partitionRecord(before, before);
 }
 
-/** Bumps the leader and partition epochs, so that earlier fetches no longer show a follower to be in sync. */
+/**
+ * Returns a record that only bumps the leader and partition epochs. The leader then cannot add a follower to
+ * the ISR on the basis of a Fetch request sent before the bump.
+ */
 export function fenceFetches(before: PartitionImage): PartitionRecord {
   return { ...partitionRecord(before, before), leaderEpoch: before.leaderEpoch + 1 };
 }
 
 function partitionRecord(before: PartitionImage, after: PartitionImage): PartitionRecord {
-  // A removed replica deletes its log. Bump the leader epoch so that its old fetches cannot make it look in
-  // sync if it is added back.
+  // Removing a replica also bumps the leader epoch. The removed replica deletes its log, so if it is added
+  // back later, the leader must not consider it in sync because of Fetch requests from before the removal.
   const isRemoval = !before.replicas.every((id) => after.replicas.includes(id));
   const isNewEpoch = after.leader !== before.leader || isRemoval;
   const { topicId, partition, replicas, isr, elr, leader, reassignment } = after;
@@ -176,12 +179,16 @@ function elect(before: PartitionImage, goal: PartitionGoal): Election {
 }
 
 /**
- * Returns the ISR of a leaderless partition, that is, the replicas whose return it waits for. The order of
- * preference is the desired ISR, the trusted members of the previous ISR, and one ELR member.
+ * Returns the ISR to store for a leaderless partition. `trusted` lists the replicas known to have every
+ * acknowledged record. The result is the first non-empty set of these: the desired ISR, the trusted members
+ * of the previous ISR, or one member of the ELR (eligible leader replicas).
  *
- * If that set reaches `min.insync.replicas`, the ELR is cleared, so all trusted replicas join the ISR
- * instead. They cannot fall behind while there is no leader. If no replica is trusted, corrupt replicas stay
- * in the ISR because they may be repaired. The ISR is empty when all of its members have lost their data.
+ * If that set reaches `min.insync.replicas`, the caller clears the ELR. All trusted replicas are then
+ * returned, so that they stay electable. This is safe because they cannot fall behind while there is no
+ * leader.
+ *
+ * If no replica is trusted, corrupt replicas stay in the ISR because they may be repaired. The ISR is empty
+ * when all of its members have lost their data.
  */
 function leaderlessIsr(
   before: PartitionImage,

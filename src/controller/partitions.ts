@@ -51,8 +51,9 @@ export function leaveRestarted(draft: Draft, brokerId: number, loss: Loss): void
 }
 
 /**
- * True if the replica may have lost acknowledged records. As in Kafka, a sole replica with `flush=os` is
- * still trusted after an unclean shutdown, because no better copy exists.
+ * True if a restarted broker's replica may have lost acknowledged records. That is the case if its disk is
+ * empty, or if it crashed and the topic acknowledges writes before fsync (`flush=os`). As in Kafka, a
+ * partition's only replica is still trusted after a crash, because no better copy exists.
  */
 function isLost(topic: TopicImage, partition: PartitionImage, loss: Loss): boolean {
   const isSole = replicationFactorOf(partition) === 1 && partition.isr.length <= 1;
@@ -106,9 +107,10 @@ export function applyTopicConfig(draft: Draft, before: TopicImage): void {
   if (!topic) return;
   const records = topic.partitions.map((partition) => {
     const change = changePartition(partition, goalOf(draft.image, topic, partition));
-    // A leader that has not yet seen the higher min.insync.replicas could shrink its ISR and keep
-    // acknowledging writes. The removed replicas would enter the ELR without those writes. Bumping the
-    // partition epoch makes the controller reject such a shrink.
+    // Bump the partition epoch when min.insync.replicas rises, so that ISR changes from a leader that still
+    // uses the old value are rejected. Otherwise that leader could shrink the ISR below the new minimum and
+    // keep acknowledging writes, while the removed replicas stay eligible to lead (ELR) without having those
+    // writes.
     const isHigher = minIsrOf(topic, partition) > minIsrOf(before, partition);
     return change ?? (isHigher ? fenceChanges(partition) : undefined);
   });
@@ -145,8 +147,9 @@ export function changeAll(
 }
 
 /**
- * Fences brokers and elects new leaders. Fencing them together prevents one of them from being elected
- * briefly, and keeps all of them eligible for partitions that have no other replica.
+ * Fences brokers and elects new leaders for their partitions. All of the brokers are fenced before any
+ * election, so leadership cannot pass to one that is about to be fenced. If they are a partition's only
+ * in-sync replicas, each stays eligible to lead when it returns.
  */
 export function fence(draft: Draft, brokers: readonly BrokerImage[], reason: string): void {
   for (const { id: brokerId, epoch: brokerEpoch, inControlledShutdown } of brokers) {

@@ -41,8 +41,9 @@ export class PendingReplies {
   }
 
   /**
-   * Rejects requests that have timed out. They stay queued, so that `run` is still called if their entry
-   * commits.
+   * Rejects requests that have timed out. They stay in the queue so that their `run` callback is still called
+   * if their log entry commits later. A broker heartbeat relies on that callback to restart its session
+   * timeout.
    */
   expire(nowMs: number): void {
     for (const reply of this.#replies) {
@@ -53,7 +54,10 @@ export class PendingReplies {
     }
   }
 
-  /** Rejects all requests: without the leadership, this node cannot know whether their entries commit. */
+  /**
+   * Rejects all waiting requests after this node has lost Raft leadership. A request that changed the
+   * metadata gets an `UnknownOutcomeError`, because the next leader may still commit its log entry.
+   */
   rejectAll(): void {
     for (const { isChange, reject } of this.#replies.splice(0))
       reject(isChange ? new UnknownOutcomeError() : new KafkaError('NOT_CONTROLLER'));

@@ -10,7 +10,10 @@ import { type MetadataImage, targetReplicasOf } from '../metadata/image.ts';
 export interface UsableBroker {
   readonly id: number;
   readonly rack: string | null;
-  /** The name of the broker's machine within its rack, or null if the broker does not share a machine. */
+  /**
+   * The name of the physical machine that the broker shares with other brokers, or null if it shares none.
+   * Names are compared only within a rack.
+   */
   readonly machine: string | null;
 }
 
@@ -38,8 +41,9 @@ interface Candidate extends UsableBroker {
   readonly inTopic: Load;
   readonly inCluster: Load;
   /**
-   * The number of partitions that have this broker as their second replica, keyed by the id of their leader.
-   * Keeping these counts even spreads the load when a leader fails.
+   * For each leader's broker id, the number of its partitions that have this broker as their second replica.
+   * The second replica is the first choice to take over, so balancing these counts spreads a failed leader's
+   * partitions over the other brokers.
    */
   readonly secondReplicaCounts: Map<number, number>;
 }
@@ -84,8 +88,8 @@ function placeOne(candidates: readonly Candidate[], replicationFactor: number): 
   while (chosen.length < replicationFactor) {
     const free = candidates.filter((candidate) => !chosen.includes(candidate));
     const follower = least(free, (c) => [
-      // Comparing machines first does not hurt rack spread, because an unused rack always has an unused
-      // machine.
+      // Prefer the machine, and then the rack, with the fewest replicas of this partition. This order still
+      // spreads replicas over racks, because in a rack without a replica no machine has one either.
       chosen.filter((other) => isSameMachine(other, c)).length,
       chosen.filter((other) => other.rack === c.rack).length,
       c.inTopic.replicas,

@@ -106,8 +106,8 @@ function reassign(
 }
 
 /**
- * Returns the replica set during a reassignment. A pure reordering copies no data and takes effect
- * immediately.
+ * Returns the replicas that a partition has while it is reassigned: the original replicas plus the new ones.
+ * If `target` only reorders the original replicas, no data needs copying and it takes effect immediately.
  */
 function assignmentFor(original: readonly number[], target: readonly number[]): Assignment {
   const added = target.filter((id) => !original.includes(id));

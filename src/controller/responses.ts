@@ -7,7 +7,10 @@ export interface Outcome {
   errorMessage: string | null;
 }
 
-/** Error messages can quote the request, so they are truncated to fit their response field. */
+/**
+ * The maximum number of characters of an error message in a response. A message can quote long strings from
+ * the request, so it is truncated to fit its field.
+ */
 const MESSAGE_LENGTH_MAX = 1000;
 
 /**

@@ -41,7 +41,10 @@ export class BrokerSessions {
     this.#tickedAtMs = options.nowMs;
   }
 
-  /** Advances the session clock. Returns the elapsed time, capped to exclude a stall. */
+  /**
+   * Advances the clock that broker sessions are measured on, and returns the milliseconds added. The amount
+   * is capped, so that a long pause of the controller does not expire the sessions of healthy brokers.
+   */
   tick(nowMs: number): number {
     const elapsedMs = Math.min(Math.max(0, nowMs - this.#tickedAtMs), this.#tickMsMax);
     this.#tickedAtMs = nowMs;
@@ -66,7 +69,8 @@ export class BrokerSessions {
   }
 
   /**
-   * Keeps a session alive while its heartbeat waits for a commit. Call the returned function when responding.
+   * Keeps a broker's session from expiring while the response to its heartbeat waits for a Raft commit, since
+   * the broker sends no other heartbeat meanwhile. Call the returned function when the response is sent.
    */
   hold(brokerId: number): () => void {
     const session = this.#sessions.get(brokerId);

@@ -150,17 +150,19 @@ function alterOne(draft: Draft, topic: TopicImage, changes: readonly ConfigChang
   const records = changes.flatMap((change) => recordOf(draft.image, topic, change) ?? []);
   checkFlush(draft.image, topic, records);
   draft.pushAll(records);
-  // Update the ELR in the same entry: a lower min.insync.replicas lets the high watermark advance past ELR
-  // members.
+  // Update the eligible leader replicas (ELR) in the same log entry as the config. If min.insync.replicas is
+  // lowered, the leader may start committing records that these replicas lack, so they must stop being
+  // eligible at once.
   applyTopicConfig(draft, topic);
   const configs = changes.map(({ name }) => name);
   draft.note({ topic: topic.name, topicId: topic.id, configs }, 'Altered the configs of a topic');
 }
 
 /**
- * Rejects a change of `flush` while an ISR or ELR member is offline. When that broker restarts, the
- * controller uses `flush` to decide whether it may have lost records. With a value other than the one in
- * effect at write time, it could trust an incomplete replica or discard a complete one.
+ * Rejects a change of the topic config `flush`, which controls fsync, while an ISR or ELR member is offline.
+ * When that broker restarts, the controller reads `flush` to decide whether it may have lost acknowledged
+ * records. If the value had changed meanwhile, the controller could trust an incomplete replica or distrust a
+ * complete one.
  */
 function checkFlush(image: MetadataImage, topic: TopicImage, records: readonly RecordOf<'Config'>[]): void {
   const change = records.find(({ name }) => name === 'flush');
@@ -186,8 +188,8 @@ function recordOf(
   { name, configOperation, value }: ConfigChange,
 ): RecordOf<'Config'> | undefined {
   if (configOperation === OPERATION.delete) {
-    // Deleting an unknown config succeeds. Mirroring tools delete every config that has its default on the
-    // source cluster, including configs from other Kafka versions.
+    // Deleting a config succeeds even if its name is unknown. Mirroring tools send a delete for every config
+    // that the source topic does not override, and the source may run a Kafka version with other configs.
     if (!topic.configs.has(name)) return undefined;
     return { type: 'Config', topicId: topic.id, name, value: null };
   }

@@ -36,8 +36,8 @@ interface Budget {
   /** The number of partitions that one request may still create. */
   left: number;
   /**
-   * The load per broker. It is updated incrementally, because recounting it for each new topic would be
-   * quadratic.
+   * The number of preferred leaders and replicas on each broker. It is updated as each topic in the request
+   * is created, because recounting all partitions for every topic would take quadratic time.
    */
   readonly clusterLoad: Map<number, Load>;
 }
@@ -66,8 +66,8 @@ export class Topics {
       return {
         name: topic.name,
         ...outcome,
-        // An existing topic is described too, so that a client that retries after a lost response still gets
-        // its id.
+        // Include the topic's id and settings even if the result is TOPIC_ALREADY_EXISTS, so that a client
+        // that retries after a lost response still gets the id.
         ...created(
           draft.image,
           counts.get(topic.name) === 1 ? draft.image.topicByName(topic.name) : undefined,
