@@ -61,9 +61,10 @@ export function deleteSubject(
 }
 
 /**
- * Returns the records of a permanent delete, ordered so that the request can be retried after a crash between
- * any two. The highest id is saved first. Newer versions are deleted before the older ones that they may
- * reference. The last version is deleted after the subject's config and mode.
+ * Returns the `_schemas` records of a permanent delete, ordered so that the request can be retried after a
+ * crash between any two. The highest schema id is saved first, so that it is never reused. Newer versions are
+ * deleted before the older ones that they may reference. The final version is deleted after the subject's
+ * config and mode, so that a retry still finds the subject.
  */
 function permanentDeletion(
   state: RegistryState,

@@ -36,7 +36,10 @@ function ofRule(rule: unknown): string[] {
   return [...before, ...ofMap(params), ...after, ...(disabled === true ? [MARK] : [])];
 }
 
-/** Sets are hashed in sorted order, and maps in the order of their keys. */
+/**
+ * Returns the strings in `part` in sorted order, so that a schema's GUID does not depend on the order of a
+ * set's elements.
+ */
 const texts = (part: unknown): string[] =>
   [part]
     .flat()

@@ -50,7 +50,8 @@ export function findVersion(
       if (references !== '' && references !== referencesKey(state, subject, each)) return false;
       const stored = storedFingerprints(state, each);
       if (isLoose) return stored?.normalized === normalized;
-      // Some registries store every schema with sorted attributes.
+      // Also compare the stored text with the normalized form of the submitted schema. The stored version may
+      // have been migrated from a registry that sorts the attributes of every schema.
       return stored?.canonical === canonical || stored?.canonical === normalized;
     });
   });

@@ -5,8 +5,9 @@ import { spend } from './formats/work-budget.ts';
 import type { Schema } from './schema.ts';
 
 /**
- * Confluent's registry reads `{"major":2}` as `{"major":"2"}`. Fractions are rejected, because parsing may
- * have changed their digits.
+ * The value of a metadata property. As in Confluent's registry, integers and booleans become strings, so `2`
+ * is stored as `"2"`. Fractions are rejected, because JSON parsing may have changed their digits, as from
+ * `1.10` to `1.1`.
  */
 const propertyValue = z.union([z.string(), z.int(), z.boolean()]).transform(String);
 

@@ -63,14 +63,18 @@ export function readRecord(key: string | null, value: string | null): RegistryRe
   }
 }
 
-/** Compaction compares keys byte by byte, so the fields must be in the same order as in Confluent's keys. */
+/**
+ * Serializes the key of a `_schemas` record. The field order is the same as Confluent's: compaction compares
+ * keys byte by byte, so another order would not replace the records that Confluent's registry wrote.
+ */
 const keyOf = (keytype: string, subject: string | null, magic: number, version?: number): string =>
   JSON.stringify({ keytype, subject, ...(version === undefined ? {} : { version }), magic });
 
 /**
- * Tracks keys that other registries, including early Confluent releases, serialized differently. A tombstone
- * with our key would not compact their record away, so the deleted schema or config would reappear when the
- * tombstone expired.
+ * Tracks `_schemas` keys that other registries, including early Confluent releases, serialized differently
+ * from this one. Compaction removes a record only if the tombstone's key has the same bytes. A delete must
+ * therefore write a tombstone for each variant, or the schema or config would reappear once the tombstone
+ * expired.
  */
 export class KeySpellings {
   /**
@@ -147,8 +151,9 @@ export const settingsRecord = (
 ): Change => ({ key: keyOf(keytype, subject, 0), value: value && JSON.stringify(value) });
 
 /**
- * Saves the highest ids before a permanent delete, so that an id is not reused after compaction has removed
- * its schema. Confluent's registry ignores NOOP records.
+ * Returns a record that saves the highest schema id of each context. It is written before a permanent delete,
+ * so that an id is not reused after compaction has removed its schema. Its key type is NOOP, so that
+ * Confluent's registry ignores it.
  */
 export const lastIdRecord = (lastIds: Readonly<Record<string, number>>): Change => ({
   key: JSON.stringify({ keytype: 'NOOP', magic: 0 }),

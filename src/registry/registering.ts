@@ -151,7 +151,10 @@ function versionFor(state: RegistryState, subject: string, sent: SentSchema, isI
   );
 }
 
-/** The same schema has the same id in every subject of a context. */
+/**
+ * Returns the id that this schema already has in the schema context, if any. All subjects of a context use
+ * the same id for the same schema.
+ */
 const idOf = (state: RegistryState, context: string, wanted: SchemaIdentity): number | undefined =>
   state.withGuid(wanted.guid).find((each) => isSame(each, wanted) && contextOf(each.subject) === context)?.id;
 
@@ -212,7 +215,8 @@ class Draft {
    */
   findRegistered(candidates: readonly RegisteredSchema[]): RegisteredSchema | undefined {
     const { defaultMetadata, overrideMetadata, defaultRuleSet, overrideRuleSet } = this.#config;
-    // If defaults or overrides are configured, a version that was stored without them must not match.
+    // If the config defines default or override metadata or rules, match only versions that already include
+    // them. Otherwise the registration would return an older version, and they would never be applied.
     const mustBeComplete = defaultMetadata ?? overrideMetadata ?? defaultRuleSet ?? overrideRuleSet;
     return this.#find(candidates, mustBeComplete === undefined, this.#isNormalized);
   }

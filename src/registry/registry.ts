@@ -59,7 +59,8 @@ export class Registry {
    * call. The `_schemas` topic must exist.
    */
   async prepareValidation(): Promise<void> {
-    // The node that served the topic list may have older metadata than this node.
+    // The caller knows that `_schemas` exists, but `refresh` may list the topics on another node whose
+    // metadata lags. Fail in that case instead of treating the registry as empty.
     if (!(await this.#topic.refresh())) throw new Error('the topic _schemas is not known to every node yet');
     for (const type of this.#topic.state.types()) await loadFormat(type);
   }

@@ -73,8 +73,9 @@ export function registryRoutes(
     });
 
   /**
-   * Responds with the version that `find` returns. If it belongs to another subject than `name`, catches up
-   * with `_schemas` and searches again.
+   * Responds with the schema version that `find` returns. A version from a subject other than `name` is only
+   * a fallback, because the exact match may just have been registered on another node. In that case, this
+   * node catches up with `_schemas` and searches again.
    */
   const readVersion = async (
     call: HttpCall,
@@ -200,8 +201,9 @@ export function registryRoutes(
     get('/schemas/guids/:guid', (state, call) => {
       const all = state.withGuid(call.params.guid ?? '');
       const local = all.find(({ subject }) => contextOf(subject) === context);
-      // The response has no subject from which to derive the context, so references in another context must
-      // be qualified.
+      // Prefer a version in the request's schema context. For a version from another context, add the context
+      // prefix to its references, because nothing else in the response shows the client where to look them
+      // up.
       const found = local ?? (all[0] && withQualifiedReferences(all[0]));
       if (!found) throw registryErrors.schemaNotFound(call.params.guid);
       return schemaResponse(inRequestedFormat(state, found, call.query), call);
@@ -333,16 +335,17 @@ function listSchemas(state: RegistryState, context: string, call: HttpCall): obj
     );
   return page(versions, query).map((each) => {
     const entry = { ...versionResponse(each, call), aliases: aliases.get(each.subject) };
-    // Charge the work budget, because this is the only response that can be larger than one record of
-    // `_schemas`.
+    // Count each entry's size toward the request's CPU limit. This response can contain every schema in the
+    // registry, so the size limit of a single schema does not bound it.
     spendOnText(JSON.stringify(entry));
     return entry;
   });
 }
 
 /**
- * Lists the versions that share an id. They are sorted so that pagination agrees between nodes, whose read
- * order depends on compaction.
+ * Lists the subject versions that have the same schema id, sorted so that every node paginates them alike.
+ * The in-memory order can differ between nodes, because one may have read `_schemas` before a compaction and
+ * another after it.
  */
 const sharingId = (state: RegistryState, { subject, id }: RegisteredSchema, query: URLSearchParams) =>
   visibleOf(state.withId(contextOf(subject), id), query).toSorted((a, b) =>

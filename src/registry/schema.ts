@@ -36,7 +36,10 @@ export interface RegisteredSchema extends Schema {
 
 export type SchemaIdentity = Pick<RegisteredSchema, 'type' | 'guid'>;
 
-/** Compares the type too, because an Avro schema and a JSON Schema with the same text have the same GUID. */
+/**
+ * Returns true if two schemas are identical. The GUID alone is not enough, because an Avro schema and a JSON
+ * Schema with the same text have the same GUID.
+ */
 export const isSame = (a: SchemaIdentity, b: SchemaIdentity): boolean =>
   a.guid === b.guid && a.type === b.type;
 

@@ -119,11 +119,13 @@ export class SchemasTopic {
    */
   async refresh(): Promise<boolean> {
     try {
-      // An attempt already in flight may have listed the topics before `_schemas` was created, so try again.
+      // Wait for any attempt to open `_schemas` that is already in flight. If it did not find the topic, try
+      // once more, because the topic may have been created after that attempt began.
       if (!(await this.#opening) && !(await this.#open())) return false;
       const [end] = await this.#admin.listOffsets([PARTITION], 'latest');
       const endOffset = end?.offset ?? 0;
-      // The topic was deleted and recreated, or its log was truncated.
+      // If the log ends before the offset that this node has read up to, the topic was recreated or
+      // truncated. The in-memory state is then invalid and must be rebuilt.
       if (endOffset < this.#nextOffset)
         this.#startOver(`the topic ends at ${endOffset}, not at ${this.#nextOffset}`);
       const exists = await this.#open();
@@ -147,8 +149,9 @@ export class SchemasTopic {
 
   async #change<T>(decide: (state: RegistryState) => Decision<T>): Promise<T> {
     /**
-     * The first return value of `decide` whose records were at least partly written. Its result is returned
-     * even if a retry writes the remaining records.
+     * The first decision for which at least one record was written. If another node's write interrupts it,
+     * `decide` runs again and sees a partly applied change, so the caller receives the result of this
+     * original decision instead.
      */
     let begun: Decision<T> | undefined;
     for (;;) {

@@ -152,7 +152,10 @@ async function create({ config, port, platform }: RegistryHost): Promise<Registr
   });
 }
 
-/** The Java client ends some paths with a slash, which Confluent's registry ignores. */
+/**
+ * Removes a trailing slash from the path of a URL. Confluent's Java client sends one on some paths, and
+ * Confluent's registry ignores it.
+ */
 const withoutLastSlash = (url: string): string => url.replace(/(?<=.)\/(?=\?|$)/, '');
 
 /** Schema lookups and compatibility checks are the only read-only POST requests. */

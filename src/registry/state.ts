@@ -29,8 +29,8 @@ const scopesOf = (subject: string): string[] =>
 
 export class RegistryState {
   /**
-   * The versions of each subject, in ascending order. Arrays are used because most subjects have one version,
-   * and a Map would be larger than the schema.
+   * The versions of each subject, in ascending order. They are kept in an array, because most subjects have
+   * only one version, and a Map per subject would use more memory than the schema itself.
    */
   readonly #subjects = new Map<string, RegisteredSchema[]>();
   /** Versions indexed by context and schema id. */
@@ -222,7 +222,8 @@ export class RegistryState {
       removeFrom(this.#byGuid, before.guid, before);
     }
     const index = earlier.findLastIndex((each) => each.version < version) + 1;
-    // Copy the array: growing it in place would make V8 reserve 16 spare slots.
+    // Build a new array of the exact size, to save memory. Growing the existing array would make V8 reserve
+    // 16 spare slots for each subject.
     const versions = earlier.toSpliced(index, before ? 1 : 0, ...(next ? [next] : []));
     if (next) {
       addTo(byId, next.id, next);

@@ -35,8 +35,8 @@ export function isRegistered(
   const isUnder = (name: string): boolean => state.hasSchema(state.resolve(DEFAULT_CONTEXT, name), id);
   if (strategy === 'topic') return isUnder(`${topic}-${part}`);
   const schema = state.anyWith(id);
-  // If the format is not loaded yet, the id counts as unknown. The broker then refreshes the registry, which
-  // loads it.
+  // Finding the schema's record names requires the parser for its format, which is loaded lazily. If it is
+  // not loaded yet, report the id as unknown. The broker then refreshes the registry, which loads the parser.
   const names = schema && hasFormat(schema.type) ? recordNames(state, schema) : [];
   spend(names.length);
   return names.some((name) => isUnder(strategy === 'record' ? name : `${topic}-${name}`));

@@ -38,7 +38,8 @@ export function withLimits<Result>(jobLimits: SchemaLimits, job: () => Result): 
   try {
     return job();
   } catch (cause) {
-    // The nesting depth of each schema is limited, but a chain of references can still overflow the stack.
+    // Report a stack overflow as an exceeded limit. The nesting depth of each schema is limited, but a chain
+    // of referenced schemas can still be deep enough to cause one.
     if (cause instanceof RangeError && cause.message.includes('call stack'))
       throw new TooExpensive('the schema and its references are nested too deeply', { cause });
     throw cause;
@@ -48,8 +49,9 @@ export function withLimits<Result>(jobLimits: SchemaLimits, job: () => Result): 
 }
 
 /**
- * Runs an optional job. The optional jobs of a request share a separate budget of `workMax / 2`. Returns
- * undefined if it runs out.
+ * Runs work that a request can do without, and does not count it toward the request's main CPU budget. All
+ * such work in one request shares a separate budget of `workMax / 2`. Returns undefined instead of throwing
+ * if that budget runs out.
  */
 export function withSpareBudget<Result>(job: () => Result): Result | undefined {
   const outerSpent = spent;
@@ -89,7 +91,10 @@ export function spendOnName(name: string): string {
   return name;
 }
 
-/** Charges the budget for copying or comparing a string, which may be repeated at every nesting level. */
+/**
+ * Counts the cost of copying or comparing a string toward the request's CPU limit, and returns the string.
+ * The cost adds up, because the same text may be processed again at every nesting level of a schema.
+ */
 export function spendOnText(text: string): string {
   spend(text.length / 32);
   return text;

@@ -226,7 +226,8 @@ class TypeReader {
       case 'union':
         return type.branches.some((branch) => this.#accepts(branch, json));
       case 'record': {
-        // A default whose type is the enclosing record would recurse infinitely.
+        // Reject a default whose type is a record that is still being parsed (`#open`). That record would
+        // contain itself, so expanding the default could recurse infinitely.
         if (!isObject(json) || this.#open.has(type)) return false;
         return type.fields.every((field) => {
           const value = json.get(spendOnText(field.name));

@@ -39,8 +39,9 @@ export function avroIncompatibilities(reader: AvroSchema, writer: AvroSchema): r
 
 class Comparison {
   /**
-   * Reader fields that match several writer fields. They are incompatible even if another union branch would
-   * match.
+   * The error messages for reader fields that match several writer fields by name or alias. They are
+   * collected separately, because an ambiguous field makes the schemas incompatible even if another branch of
+   * an enclosing union matches.
    */
   readonly ambiguous: string[] = [];
   /**

@@ -59,7 +59,9 @@ export function compareObjects(
           : removed(from as Shape, restOf(reader, name), compare);
     incompatibilities.push(...at(`.${name}`, found));
     const wasRequired = from !== undefined && writer.required.has(name);
-    // If the writer has an open content model, `added` has already handled the new property.
+    // Report a property that has become required and has no default. Skip a new property if the writer schema
+    // allows arbitrary undeclared properties, because the call to `added` above has already checked that
+    // case.
     if (
       to &&
       reader.required.has(name) &&

@@ -15,8 +15,9 @@ const REPORTED_PER_PAIR_MAX = 20;
 
 export function jsonSchemaIncompatibilities(reader: Shape, writer: Shape): readonly string[] {
   return ComparisonBudget.limit((budget) => {
-    // A pass assumes that a pair is compatible when it reaches that pair recursively. If it then finds new
-    // incompatible pairs, the assumption may be wrong, so the comparison is repeated with those results.
+    // To terminate on recursive schemas, a pass assumes that a pair of subschemas is compatible while it is
+    // still comparing that pair. If the pair turns out to be incompatible, results based on the assumption
+    // may be wrong. The comparison is therefore repeated until it finds no new incompatible pairs.
     let before = new Pairs();
     for (;;) {
       const pass = new Pass(budget, before);
@@ -96,7 +97,8 @@ class Pass {
     }
     if (reader.kind === 'combined' && writer.kind === 'combined') return this.#combined(reader, writer);
     if (reader.kind === 'anything' || writer.kind === 'nothing') return [];
-    // Kafka Connect has written decimals as numbers and as strings.
+    // Allow the JSON type to change if both schemas describe a Kafka Connect `bytes` value. Connect uses that
+    // type for decimals, which it has written both as numbers and as strings.
     if (reader.isConnectBytes && writer.isConnectBytes && reader.kind !== writer.kind) return [];
     if (reader.kind === 'combined') return this.#unmatched(writer, reader.parts);
     if (writer.kind === 'combined') {

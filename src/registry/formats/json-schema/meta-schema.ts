@@ -12,10 +12,16 @@ import { Ajv2020 } from 'ajv/dist/2020.js';
 import AjvDraft4 from 'ajv-draft-04';
 import { InvalidSchema } from '../format.ts';
 
-/** The `format` keyword, such as the URI syntax of `$id`, is not enforced. */
+/**
+ * The options for the Ajv validator. They disable `format` checks, so that, for example, an `$id` need not be
+ * a valid URI.
+ */
 const OPTIONS: Options = { strict: false, validateFormats: false, logger: false };
 
-/** Disables `uniqueItems`. Duplicates are harmless, and the check takes seconds for thousands of values. */
+/**
+ * Disables the validator's `uniqueItems` check. Duplicates in a schema's lists, such as `enum`, are harmless,
+ * and searching thousands of values for them takes seconds.
+ */
 function lenient<Validator extends Ajv>(ajv: Validator): Validator {
   ajv.removeKeyword('uniqueItems');
   return ajv;

@@ -282,8 +282,8 @@ function matcher(pattern: string, stored: boolean): (name: string) => boolean {
     try {
       if (!compiled && size <= sizeMax) spend(500 + 20 * size);
       compiled ??= compilePattern(pattern, { match: 'part', sizeMax });
-      // Charge the work budget for the worst case, in which each character of the name adds a state to the
-      // regex automaton.
+      // Count this regex match toward the request's CPU limit. Assume the worst case, in which each character
+      // of the property name adds a state to the regex automaton.
       spend(name.length * (1 + size / 8));
       return compiled(name);
     } catch (cause) {

@@ -30,7 +30,8 @@ export function normalizeProto(file: ProtoFile, types: Types): ProtoFile {
       oneofs: type.oneofs
         .map((oneof) => ({ ...oneof, options: sortOptions(oneof.options) }))
         .sort((a, b) => firstOf(a.name) - firstOf(b.name)),
-      // Records identify their message type by its index, so messages keep their order.
+      // Do not sort messages. A serialized record identifies its message type by its position in the .proto
+      // file, so reordering would change how records are decoded.
       messages: type.messages.map((each) => message(each, scope)),
       enums: type.enums.map(enumeration),
       extensions: type.extensions.map((each) => extension(each, scope)),

@@ -54,8 +54,8 @@ export function readDescriptor(base64: string): ProtoFile {
 function message(type: MessageDescriptor, syntax: Syntax): Message {
   const isMap = ({ options }: MessageDescriptor): boolean => options?.mapEntry === true;
   const { nestedType = [], oneofDecl = [] } = type;
-  // Charge the work budget on every call: several fields can refer to the same proto2 group, which is then
-  // converted once per field.
+  // Count every conversion toward the request's CPU limit. Several fields can refer to the same proto2 group,
+  // which is converted once per field, so the descriptor's size alone does not bound the work.
   spend(20 + JSON.stringify({ ...type, nestedType: nestedType.map(({ name }) => name) }).length / 4);
   const byName = new Map(nestedType.map((each) => [each.name, each]));
   const groups = new Set(

@@ -30,7 +30,10 @@ const TOKEN =
 /** The maximum nesting depth of messages and of option values. */
 const MAX_DEPTH = 100;
 
-/** Parse time in protobufjs is quadratic in the number of fields of a message. */
+/**
+ * The maximum number of fields in one message. It bounds the parse time of protobufjs, which is quadratic in
+ * the number of fields.
+ */
 const MAX_FIELDS = 3_000;
 
 /** A block such as `message A { ... }`, or a statement that ends with a semicolon. */
@@ -126,7 +129,10 @@ function readStatements(text: string): readonly Statement[] {
   return block(0);
 }
 
-/** Charges the work budget for the full name under which protobufjs indexes each declaration. */
+/**
+ * Counts the length of each declaration's fully qualified name toward the request's CPU limit. protobufjs
+ * builds all these names, so it copies a long package or message name once per nested declaration.
+ */
 function spendOnFullNames(statements: readonly Statement[], scope: string): void {
   for (const { head, body } of statements) {
     spendOnName(scope);
@@ -135,8 +141,9 @@ function spendOnFullNames(statements: readonly Statement[], scope: string): void
 }
 
 /**
- * Charges the work budget for `extend` blocks. Their fields may all join one message, where protobufjs
- * compares them pairwise. It also retries unresolved extensions after each message declaration.
+ * Counts the cost of `extend` blocks toward the request's CPU limit. The cost is quadratic: protobufjs
+ * compares each extension field with the other fields of the extended message, and retries unresolved
+ * extensions after each message declaration.
  */
 function spendOnExtensions(statements: readonly Statement[]): void {
   const flat = (block: readonly Statement[]): Statement[] =>
@@ -147,8 +154,8 @@ function spendOnExtensions(statements: readonly Statement[]): void {
 }
 
 /**
- * Charges the work budget for options: protobufjs copies a repeated option once per value, and stores the
- * full path of each value.
+ * Counts the cost of parsing options toward the request's CPU limit. It grows faster than the text, because
+ * protobufjs copies a repeated option once per value, and stores the full path of each value.
  */
 function spendOnOptions(tokens: readonly string[], depth: number): void {
   const longestName = tokens.reduce(
@@ -159,8 +166,9 @@ function spendOnOptions(tokens: readonly string[], depth: number): void {
 }
 
 /**
- * Charges the work budget for a block: protobufjs compares its options pairwise, and each member with every
- * reserved name and number.
+ * Counts the cost of parsing a block, such as a message body, toward the request's CPU limit. The cost is
+ * quadratic: protobufjs compares the block's options pairwise, and each member with every reserved name and
+ * number.
  */
 function spendOnMembers(statements: readonly Statement[]): void {
   const options = bodies(statements, 'option').length;

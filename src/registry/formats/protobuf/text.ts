@@ -89,9 +89,10 @@ const member = (lines: readonly string[], fields: readonly Field[]): Member => (
 });
 
 /**
- * Reorders members, if necessary, to preserve the index of each nested message. Nested messages normally
- * follow the fields, but that can shift their indexes because maps and groups declare nested types too. Map
- * entries may move, since no record refers to one.
+ * Reorders the statements of a message, if necessary, so that each nested message keeps the index by which
+ * serialized records identify it. The formatter normally prints fields first, which can shift the indexes,
+ * because map and group fields implicitly declare nested types. The entry types of maps may change index,
+ * since no record refers to one.
  */
 function keepingIndexes(
   sections: readonly (readonly Member[])[],
