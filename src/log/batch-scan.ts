@@ -105,7 +105,8 @@ export function isIncomplete(bytes: Uint8Array, offset: number): boolean {
   if (bytes.length < RECORD_BATCH_HEADER_BYTES) return true;
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
   const sizeBytes = LENGTH_END + view.getInt32(LENGTH_END - 4);
-  // An interrupted write still leaves the start of the batch intact.
+  // An interrupted write leaves the start of the batch intact. A wrong base offset or magic byte therefore
+  // means that the batch is corrupt, not merely incomplete.
   if (view.getBigInt64(0) !== BigInt(offset) || bytes[MAGIC_AT] !== RECORD_BATCH_MAGIC) return false;
   return sizeBytes > bytes.length && crc32c(bytes, CRC_FROM, bytes.length) !== view.getUint32(CRC_AT);
 }
@@ -146,8 +147,9 @@ export function classifyCorruption(corruption: Corruption): Verdict {
   if (!corruption.validAfter && corruption.isPadding)
     return { verdict: 'padding', reason: 'it fills the last block' };
   if (!corruption.validAfter && corruption.pageCacheLost) {
-    // Truncating is safe: a replica that lost its page cache must catch up before it rejoins the ISR
-    // (KIP-966).
+    // After a machine restart, invalid bytes at the very end are treated as an interrupted write. Truncating
+    // them is safe even if that guess is wrong, because such a replica must catch up before it rejoins the
+    // ISR (KIP-966).
     return { verdict: 'torn', reason: 'nothing valid follows' };
   }
   if (!corruption.validAfter && corruption.isIncomplete)
@@ -161,7 +163,8 @@ export function classifyCorruption(corruption: Corruption): Verdict {
     // A multi-batch write was interrupted. Its fsync never returned, so none of its batches was acknowledged.
     return { verdict: 'torn', reason: 'a sector of the last write is missing' };
   }
-  // A killed process leaves a prefix of its last write, never different bytes, so this is corruption.
+  // No interrupted write explains the invalid bytes, so they are corruption. Killing a process can only
+  // shorten its last write; it cannot change the bytes that were written.
   const reason = corruption.validAfter
     ? 'a valid batch follows the invalid one'
     : 'the last batch is complete but invalid';

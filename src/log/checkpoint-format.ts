@@ -89,7 +89,10 @@ export interface ProducerSnapshot {
   readonly aborted: readonly AbortedTransaction[];
 }
 
-/** The producer snapshot version that includes transaction state. Version 1 is written when there is none. */
+/**
+ * The format version of a producer snapshot that includes transaction state. A snapshot without transaction
+ * state is written as version 1.
+ */
 const TRANSACTIONS_VERSION = 2;
 
 /**

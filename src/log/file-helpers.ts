@@ -128,7 +128,10 @@ export class Coalesced {
     this.#act = act;
   }
 
-  /** Resolves after a run that began after this call. */
+  /**
+   * Runs the action and resolves when it has finished. If a run is already in progress, it may miss the
+   * caller's latest changes, so the caller waits for the next run.
+   */
   run(): Promise<void> {
     if (this.#running === undefined) return this.#start();
     this.#next ??= this.#running.then(

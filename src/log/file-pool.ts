@@ -9,7 +9,10 @@ interface PooledFile {
   readonly file: Promise<DiskFile>;
   users: number;
   forgotten: boolean;
-  /** True while the file is being opened without `create`, so that it may turn out to be missing. */
+  /**
+   * True while the file is being opened without `create`. That open fails if the file is missing, so a caller
+   * that wants to create the file must not share it.
+   */
   mayBeMissing: boolean;
 }
 

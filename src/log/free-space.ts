@@ -52,7 +52,8 @@ export class FreeSpace {
    */
   async check(): Promise<void> {
     if (this.#freeBytesMin === 0) return;
-    // If the volume does not report its size, it is used until it is full.
+    // If the free space cannot be measured, skip the check. A full disk is then detected only when a write
+    // fails.
     const space = await this.#disk.space(this.#dir).catch(() => undefined);
     if (space === undefined) return;
     const floorBytes = floorOf(space, this.#freeBytesMin, this.#isLow);

@@ -214,7 +214,8 @@ export class LogFlusher implements Flushable {
       return 'done';
     } catch (error) {
       if (error instanceof CorruptSegment) {
-        // The writer found corruption below the truncation point, after the truncation reached the disk.
+        // While handling a truncation, the writer found corruption in the records that remain. End the
+        // truncation, mark the log as corrupt, and fail the callers that were waiting for the truncation.
         this.#state.truncationDone();
         this.#log.onCorruption(error, error.offset);
         this.#settleTruncation(new KafkaError('KAFKA_STORAGE_ERROR', error.message, { cause: error }));

@@ -40,8 +40,8 @@ export class LeaderEpochs {
   }
 
   /**
-   * Records that `epoch` starts at `startOffset`. Returns false, and does nothing, unless the epoch is the
-   * newest.
+   * Records that `epoch` starts at `startOffset`. Returns false and changes nothing if `epoch` is not newer
+   * than all known epochs.
    */
   assign(epoch: number, startOffset: number): boolean {
     if (epoch < 0 || epoch <= this.latest) return false;
@@ -78,9 +78,9 @@ export class LeaderEpochs {
   }
 
   /**
-   * Removes the epochs before that of the record at `startOffset - 1`. That record's epoch is kept, as Raft
-   * keeps the last term of a snapshot, to detect whether a follower whose log ends at `startOffset` has
-   * diverged.
+   * Removes the epochs that are no longer needed once the log starts at `startOffset`. The epoch of the last
+   * deleted record is kept, as Raft keeps the last term of a snapshot. The leader needs it to check whether a
+   * follower whose log ends at `startOffset` has diverged.
    */
   truncateFromStart(startOffset: number): boolean {
     const first = this.#entries.findLastIndex((entry) => entry.startOffset < startOffset);

@@ -36,7 +36,8 @@ export async function loadLogs(
   const names = new Set(found.names.filter((name) => LOG_NAME.test(name)));
   for (const { name, recoveryPoint, logStartOffset } of checkpoints.values()) {
     if (names.has(name) || recoveryPoint <= logStartOffset) continue;
-    // Recreate the missing directory, so that recovery reports the log's segments as missing.
+    // The checkpoint shows that this log had records, but its directory is gone. Create an empty directory,
+    // so that recovery finds the segments missing and marks the log as corrupt.
     await disk.mkdir(`${dir}/${name}`);
     names.add(name);
   }

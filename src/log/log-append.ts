@@ -83,7 +83,8 @@ export function appendFollowerRecords(state: LogState, records: Uint8Array, nowW
         `a batch at offset ${header.baseOffset} does not follow the log's end ${state.logEndOffset}`,
       );
     }
-    // Drop local epochs that wrote no record, because the leader's history takes precedence.
+    // The leader's batch may be from an older epoch than the newest local one. That is valid if the newer
+    // local epochs contain no records, so drop such empty epochs and check again.
     if (header.partitionLeaderEpoch < state.epochs.latest) state.epochs.truncateFromEnd(state.logEndOffset);
     if (header.partitionLeaderEpoch < state.epochs.latest) {
       throw new KafkaError(

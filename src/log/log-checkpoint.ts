@@ -9,25 +9,27 @@ export function checkpointOf(name: string, state: LogState): OffsetsCheckpoint |
   const { durableOffset, syncedOffset, highWatermark, logStartOffset, flush, cleanedOffset } = state;
   const { truncation, failed, validOffset } = state;
   if (truncation?.kind === 'reset') return undefined;
-  // Keep the recovery point of a corrupt log above the corruption, so that recovery cannot mistake it for a
-  // torn tail.
+  // Recovery may truncate invalid bytes at or above the recovery point as an interrupted write. Keep the
+  // recovery point of a corrupt log above the corruption, so that the log is still reported as corrupt after
+  // a restart.
   const isCorrupt = failed !== undefined && truncation === undefined;
   return {
     name,
     recoveryPoint: isCorrupt ? Math.max(durableOffset, validOffset + 1) : durableOffset,
     highWatermark,
     logStartOffset,
-    // Records written with `flush=os` may be lost until they are fsynced, so the checkpoint says `os` until
-    // then.
+    // After a switch from `flush=os` to `sync`, keep recording `os` until the earlier writes are fsynced. A
+    // power loss can leave holes in them, and recovery uses this field to tell such holes from corruption.
     flush: durableOffset < syncedOffset ? 'os' : flush,
     cleanedOffset,
   };
 }
 
 /**
- * Returns the leader epochs if they must be written before the next checkpoint. Crash recovery scans from the
- * first segment that ends at or after the recovery point and reads newer epochs from the batches. A log with
- * a single segment therefore needs no epoch file, unless its first records were deleted.
+ * Returns the leader epochs if the epoch file must be updated before the next offsets checkpoint. Crash
+ * recovery rebuilds epochs from the batches that it scans, starting with the segment at the recovery point,
+ * so the file needs only older epochs. A log with one segment needs no epoch file unless its first records
+ * were deleted.
  */
 export function epochsDue(state: LogState): readonly EpochStart[] | undefined {
   const { truncation, failed, segments, durableOffset, logStartOffset, epochsOnDisk } = state;

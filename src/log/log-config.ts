@@ -62,7 +62,10 @@ export interface LogLimits {
    * appends.
    */
   readonly unwrittenBytesMax: number;
-  /** A follower switches to direct I/O for a segment at this write rate. 0 disables direct I/O. */
+  /**
+   * A follower writes a segment with direct I/O, bypassing the page cache, once the log receives at least
+   * this many bytes per second. 0 disables direct I/O.
+   */
   readonly directBytesPerSecondMin: number;
   /** The minimum size of a disk read for batches that are not cached. */
   readonly coldReadBytes: number;
@@ -77,7 +80,7 @@ export interface LogLimits {
   readonly compactionIntervalMs: number;
   /** The I/O rate limit of compaction, counting both reads and writes. */
   readonly compactionBytesPerSecondMax: number;
-  /** The scrubber verifies each closed segment once per interval. */
+  /** The interval at which the background scrubber checks each closed segment for corruption. */
   readonly scrubIntervalMs: number;
   /** The read rate limit of the scrubber. 0 disables scrubbing. */
   readonly scrubBytesPerSecondMax: number;

@@ -20,13 +20,16 @@ export interface LogContext {
   readonly budget: TailBudget;
   readonly indexCache: IndexCache;
   readonly freeSpace: FreeSpace;
-  /** Returns whether the feature level allows the padding that direct writes leave at the end of a segment. */
+  /**
+   * Returns whether the cluster's feature level allows direct (`O_DIRECT`) writes. They change the file
+   * format slightly, because they pad the segment to a whole disk block.
+   */
   mayPad(): boolean;
   /** Writes the offsets checkpoint for all logs. Calls made during a write share the next write. */
   persistOffsets(): Promise<void>;
   /**
-   * Records a failed fsync on disk, so that recovery does not trust the page cache unless a clean shutdown
-   * follows.
+   * Records on disk that an fsync failed, so some data may exist only in the page cache. Unless a clean
+   * shutdown follows, the next startup writes the unsynced data again.
    */
   recordFailedSync(): Promise<void>;
   /** Durably moves a partition directory to `.trash` for later deletion. */

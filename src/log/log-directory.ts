@@ -60,7 +60,8 @@ export interface LogDirectoryOptions {
   readonly meter?: Meter | undefined;
   readonly limits?: Partial<LogLimits>;
   /**
-   * The config of recovered logs until `setConfig` supplies the topic's. The default has unlimited retention.
+   * The config that recovered logs use until `setConfig` supplies their topic's config. By default retention
+   * is disabled, so that no records are deleted in the meantime.
    */
   readonly config?: LogConfig;
 }
@@ -85,8 +86,9 @@ export type CleanerTuning = Partial<Pick<LogLimits, 'compactionIntervalMs' | 'co
 
 export class LogDirectory {
   /**
-   * True if no acknowledged write can have been lost since the last report to the controller, even with
-   * `flush=os`. This holds if the last shutdown was clean or the machine has not restarted.
+   * True if this broker can report a clean shutdown to the controller, meaning that it lost no acknowledged
+   * write, even with `flush=os`. Either the logs were closed cleanly or the machine kept running and
+   * preserved the page cache. An earlier possible loss that is still unreported makes it false.
    */
   readonly cleanShutdown: boolean;
   /** The pool of reusable buffers for disk reads. */
@@ -130,13 +132,14 @@ export class LogDirectory {
       if (!isDiskFull(error)) throw error;
     };
     await directory.#recover(names).catch(async (error) => {
-      // An fsync may have failed during recovery, so the next startup must not trust the page cache.
+      // An fsync may have failed during recovery, leaving data only in the page cache. Record the failure, so
+      // that the next startup writes that data again.
       if (!isDiskFull(error)) await marks.failed().catch(() => {});
       throw error;
     });
-    // The boot id must be durable before the first append, because recovery uses it to distinguish a torn
-    // tail from corruption. If the disk is too full to write it, the next startup assumes that the page cache
-    // was lost.
+    // Record the machine's boot id before the first append. The next startup compares it to detect a reboot,
+    // which loses the page cache and can explain invalid bytes at the end of a log. If the disk is too full
+    // to record it, the next startup assumes a reboot.
     await marks.opened().catch(unlessFull);
     await directory.#offsetsCheckpoint.run().catch(unlessFull);
     await directory.#trash.resume();
@@ -280,7 +283,8 @@ export class LogDirectory {
     try {
       // Delete the indexes to free the space that the next steps need on a full disk.
       await log.writer.removeIndexes();
-      // Remove the checkpoint entry first. Recovery treats an entry without a directory as lost data.
+      // Rewrite the offsets checkpoint without this log before moving its directory. Otherwise a crash could
+      // leave a checkpoint entry without a directory, which recovery treats as lost data.
       await this.#offsetsCheckpoint.run();
       await this.#moveToTrash(`${this.#options.dir}/${name}`);
       return true;
@@ -296,8 +300,9 @@ export class LogDirectory {
 
   async #moveToTrash(path: string): Promise<void> {
     await this.#trash.take(path);
-    // Drop the pooled files only after the move. Before it, an in-flight read could reopen a file, and a new
-    // log with the same name would then write to that stale descriptor.
+    // Close the directory's cached file descriptors only after the move. If they were closed first, a
+    // concurrent read could reopen an old file, and a new log with the same name would then write to the file
+    // in the trash.
     this.#context.pool.forgetDirectory(path);
   }
 
@@ -326,7 +331,8 @@ export class LogDirectory {
           await log.applyRetention(nowWallMs);
         } catch (error) {
           if (!(error instanceof KafkaError)) throw error;
-          // Continue with the next log, whose retention may free space on a full disk.
+          // Remember the first error and throw it at the end. If the disk is full, applying retention to the
+          // remaining logs may still free space.
           rejection ??= error;
         }
       }
@@ -461,10 +467,11 @@ export class LogDirectory {
     const error = asError(cause);
     logger.error({ err: error, dir }, 'The disk failed; exiting');
     const end = () => crash(new Error(`disk failure in ${dir}: ${error.message}`, { cause: error }));
-    // A failed disk may never respond, and partitions do not fail over until this process exits, so limit the
-    // wait.
+    // Limit the time spent recording the failure on disk. A failed disk may never respond, and this broker's
+    // partitions do not fail over until the process exits.
     const waited = new Promise<void>((resolve) => timers.set(FAILED_MARK_MS_MAX, resolve));
-    // `crash` throws on platforms where it cannot exit the process immediately.
+    // Exit whether or not the failure could be recorded. The final `catch` is needed because `crash` throws
+    // on platforms where it cannot exit the process immediately.
     await Promise.race([this.#marks.failed(), waited])
       .then(end, end)
       .catch(() => {});

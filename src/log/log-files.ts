@@ -82,7 +82,8 @@ export class LogFiles {
       try {
         await file.writeDurably(position, parts, mode === 'direct' ? mode : undefined);
       } catch (error) {
-        // If the file is shorter than expected, the write ran out of space. Otherwise the fsync failed.
+        // `writeDurably` both writes and fsyncs, so work out which step failed. A disk-full error with a file
+        // shorter than expected is a failed write. Any other disk error is treated as a failed fsync.
         const endPosition = parts.reduce((end, part) => end + part.length, position);
         const isShort = isDiskFull(error) && (await file.size()) < endPosition;
         throw error instanceof DiskError && !isShort ? new FailedSync(error) : error;
@@ -106,8 +107,8 @@ export class LogFiles {
   async removeSegment(baseOffset: number): Promise<void> {
     const path = this.#segmentPath(baseOffset);
     await this.#disk.remove(path);
-    // Drop the pooled file only after the deletion. Before it, a read could reopen the file, and a new
-    // segment with the same name would then use that stale descriptor.
+    // Close the cached file descriptor only after the deletion. If it were closed first, a concurrent read
+    // could reopen the old file, and a new segment with the same name would then write to the deleted file.
     this.#pool.forget(path);
     await this.removeIndex(baseOffset);
   }

@@ -81,8 +81,9 @@ export class LogReader {
       valid = found ?? { segment, position: scan.position, baseOffset: scan.nextOffset };
       if (scan.nextOffset >= offset) return valid;
     }
-    // Truncating at the corruption would also remove records below `offset`, which may have been
-    // acknowledged. Report the corruption instead.
+    // The scan hit an invalid batch before it reached `offset`. Truncating there would remove more records
+    // than requested, possibly acknowledged ones, so throw unless the log is already being truncated because
+    // of corruption.
     const { failed, validOffset } = this.#state;
     if (failed === undefined || validOffset < offset) throw new CorruptSegment(segment, valid.baseOffset);
     return valid;
@@ -95,14 +96,14 @@ export class LogReader {
       const intervalBytes = this.#state.config.indexIntervalBytes;
       const index =
         (await this.#files.readIndex(segment, intervalBytes)) ?? (await this.#rebuildIndex(segment));
-      // The segment was truncated while its index loaded, so the stale index must not be kept for later
-      // appends.
+      // If the segment was truncated while its index was loading, the index is stale. Return it for this read
+      // only, and do not store it on the segment, where later appends would extend it.
       if (generation !== segment.generation) return index;
       segment.index ??= index;
       segment.maxTimestamp ??= index.maxTimestamp;
     }
-    // An index may be evicted only once its segment is fully written, because a scan could not rebuild it
-    // earlier.
+    // Add the index to the LRU cache, which may evict it, only if the segment is closed and fully on disk. An
+    // evicted index may have to be rebuilt from the segment file, so that file must be complete.
     const isWritten = segment.endOffset <= this.#state.writtenOffset;
     if (isWritten && segment !== this.#state.active) this.#context.indexCache.touch(segment);
     return segment.index;
@@ -118,7 +119,8 @@ export class LogReader {
       } catch {
         return; // The log has gone offline, or the next retention pass will retry.
       }
-      // The timestamp is still unknown if the segment was truncated during the load.
+      // Retention deletes the oldest segments first, so stop at the first one that has not expired. A segment
+      // that was truncated during the load may still have no timestamp, and counts as not expired.
       const { maxTimestamp = beforeMs } = segment;
       if (maxTimestamp >= beforeMs && isPlausible(maxTimestamp, this.#state.config, nowWallMs)) return;
     }
@@ -144,8 +146,8 @@ export class LogReader {
   }
 
   /**
-   * Loads aborted transactions from disk. They are collected locally, because the cache may be too small to
-   * hold them all.
+   * Continues `abortedBetween` when some segments' transactions must be read from disk. The results are kept
+   * in a local array, because loading one segment's transactions may evict another's from the cache.
    */
   async #loadAborted(
     segments: readonly Segment[],
@@ -188,7 +190,8 @@ export class LogReader {
     }
     for (const each of state.segments.slice(0, state.segments.indexOf(segment) + 1)) {
       const { baseOffset, endOffset, sizeBytes } = each;
-      // A snapshot lists only the aborted transactions of the segment that precedes it.
+      // Only the transactions aborted in the last segment are returned, so start a new list for each segment
+      // after the snapshot. The snapshot's own list belongs to the segment before it.
       if (baseOffset >= fromOffset) transactions = noTransactions();
       if (endOffset <= fromOffset || sizeBytes === 0) continue;
       const from = { position: 0, offset: baseOffset, endPosition: sizeBytes };
@@ -197,8 +200,8 @@ export class LogReader {
         const aborted = producers.update(header, bytes, nowWallMs);
         if (aborted !== undefined) transactions.aborted.push(aborted);
       });
-      // Ignoring the corruption would lose the state of later producers, and their retries would become
-      // duplicates.
+      // A scan that ends early has hit a corrupt batch. Continuing would miss the sequence numbers in the
+      // unread batches, so producers' retries of those batches could be appended twice.
       if (nextOffset < endOffset) throw new CorruptSegment(each, nextOffset);
     }
     transactions.openOffset = openOffsetOf(producers.entries());
@@ -277,15 +280,18 @@ export class LogReader {
   }
 
   /**
-   * Verifies a batch's leader epoch, which no checksum covers. A follower that copied a wrong epoch would get
-   * stuck.
+   * Checks a batch's leader epoch against the log's epoch history, because the batch checksum does not cover
+   * that field. A follower that copied a corrupt epoch could not continue replicating.
    */
   #checkEpoch(segment: Segment, { baseOffset, partitionLeaderEpoch }: RecordBatchHeader): void {
     if (this.#state.epochs.epochAt(baseOffset) !== partitionLeaderEpoch)
       throw new CorruptSegment(segment, baseOffset);
   }
 
-  /** Replaces an index that was loaded from disk and pointed to no valid batch, because it may be wrong. */
+  /**
+   * Discards an index whose entry did not lead to a valid batch, since the index file rather than the segment
+   * may be wrong. A closed segment's index is rebuilt by a scan, and the active segment's index is emptied.
+   */
   async #replaceIndex(segment: Segment): Promise<SegmentIndex> {
     if (segment === this.#state.active && segment.index !== undefined) {
       segment.index.clear();

@@ -82,7 +82,8 @@ class Recovery {
     await this.#listFiles();
     await this.#dropBelowStart();
     const [first] = this.#bases;
-    // If there are no segments, the offset of the newest producer snapshot is the end of the log.
+    // Without a checkpoint, the log starts at its first segment. If there are no segments either, the log is
+    // empty and starts at the offset of the newest producer snapshot.
     if (checkpoint === undefined) state.startAt(first ?? this.#snapshots.at(-1) ?? 0, this.#nowWallMs);
     if (first === undefined && this.#recoveryPoint <= state.logStartOffset) {
       await this.#openEmpty();
@@ -114,8 +115,8 @@ class Recovery {
   }
 
   /**
-   * Reads the leader epoch checkpoint only if the listing has it. Failed opens slow down startup with
-   * thousands of logs.
+   * Reads the leader epoch checkpoint if the directory listing showed that it exists. Trying to open a
+   * missing file for each of thousands of logs would slow down startup.
    */
   async #readEpochs(): Promise<readonly EpochStart[] | undefined> {
     const epochs = this.#hasEpochs ? await this.#files.readEpochs() : [];
@@ -137,17 +138,18 @@ class Recovery {
   }
 
   /**
-   * The offset below which all records must be present. It is 0 if the recovery point is not above the log
-   * start, because a power loss may then have restored any subset of the deleted segments.
+   * The offset that the recovered log must reach, or it is corrupt. Normally this is the recovery point. It
+   * is 0 if all records below the recovery point were deleted: a power loss can undo some of the file
+   * deletions, and gaps between those files are harmless.
    */
   get #requiredOffset(): number {
     return this.#recoveryPoint > this.#state.logStartOffset ? this.#recoveryPoint : 0;
   }
 
   /**
-   * Completes an interrupted deletion of the segments below the log start, provided that a snapshot preserves
-   * their producer states. That snapshot is at the first retained segment, or at the log start if all
-   * segments were deleted. It is missing if the crash happened before it was written.
+   * Deletes the segments below the log start that a crash left behind. They are deleted only if a producer
+   * snapshot exists at the first retained segment or at the log start. If the crash came before that snapshot
+   * was written, the segments are still needed to rebuild the producer states.
    */
   async #dropBelowStart(): Promise<void> {
     const { logStartOffset } = this.#state;
@@ -158,9 +160,9 @@ class Recovery {
   }
 
   /**
-   * Opens a log that legitimately has no segments, for example after retention deleted them all, and loads
-   * its producer states and epochs. If the producer snapshot is missing, the epochs are dropped too, so that
-   * the leader sends both (`mustStartOver` in `replication/`).
+   * Opens a log that has no segments, for example because retention deleted them all, and loads its producer
+   * states and leader epochs. If the producer snapshot is missing, the epochs are discarded too. The leader
+   * then sees a fetch without an epoch and sends both again (`mustStartOver` in `replication/`).
    */
   async #openEmpty(): Promise<void> {
     const state = this.#state;
@@ -220,8 +222,9 @@ class Recovery {
       const nextBase = this.#bases[i + 1];
       const isWhole = segment.sizeBytes === sizeBytes && (nextBase ?? endOffset) === endOffset;
       if (isWhole && nextBase !== undefined) {
-        // Write this segment's snapshot again. The crash may have prevented it, and retention may soon delete
-        // the segment.
+        // Queue this closed segment's producer snapshot to be written again, in case the crash came before it
+        // was written. Once retention deletes the segment, the snapshot is the only copy of its producer
+        // states.
         state.closed(segment);
         continue;
       }
@@ -235,8 +238,9 @@ class Recovery {
     }
     state.restore(segments, endOffset);
     if (state.failed !== undefined) return;
-    // Select the segments to fsync, including empty ones: a file with no record below the recovery point may
-    // not have a durable directory entry.
+    // Fsync the segments that extend past the recovery point, because their data may be only in the page
+    // cache. `baseOffset + 1` includes an empty segment at the recovery point, whose directory entry may not
+    // be durable yet.
     const unsynced = segments.filter(
       ({ baseOffset, endOffset: end }) => Math.max(baseOffset + 1, end) > this.#recoveryPoint,
     );
@@ -258,8 +262,9 @@ class Recovery {
    */
   async #loadStateBefore(): Promise<number> {
     const epochs = await this.#readEpochs();
-    // A segment that starts exactly at the recovery point may be newer than the epoch checkpoint (see
-    // `epochsDue`).
+    // Start with a segment that begins strictly below the recovery point. The epoch file is only guaranteed
+    // to be complete up to the start of that segment (see `epochsDue`), so later epochs must come from the
+    // scan.
     const last = this.#bases.findLastIndex((base) => base < this.#recoveryPoint);
     let from = epochs === undefined ? 0 : Math.max(last, 0);
     for (; from >= 0; from--) {
@@ -298,13 +303,15 @@ class Recovery {
     const corruption = await inspectCorruption(this.#files, baseOffset, at).catch((error) => {
       if (!isUnreadable(error)) throw error;
     });
-    // An interrupted write leaves readable sectors, so a read error cannot be a torn tail.
+    // `corruption` is undefined if the disk returned a read error. An interrupted write leaves its sectors
+    // readable, so a read error is always treated as corruption.
     if (corruption === undefined) return { verdict: 'corrupt', reason: 'the disk cannot read it' };
     const { validAfter, unwrittenSector, isIncomplete, isPadding } = corruption;
     return classifyCorruption({
       offset: endOffset,
       recoveryPoint: this.#requiredOffset,
-      // A segment is created only after the previous one is durable, so a later segment counts as valid data.
+      // A segment is created only after the previous one is durable. If a later segment exists, the invalid
+      // bytes are therefore not from the last write, just as if a valid batch followed them.
       validAfter: validAfter || hasNext,
       unwrittenSector: unwrittenSector && !hasNext,
       isIncomplete,
@@ -338,9 +345,10 @@ class Recovery {
   }
 
   /**
-   * Returns whether all remaining records are below the log start. A log that ends exactly at its start may
-   * consist of a deleted segment that reappeared after a power loss. The snapshot at the log start then has
-   * the more complete producer states.
+   * Returns whether the segments on disk hold only records below the log start and should be discarded. A
+   * power loss can bring back a deleted segment that ends exactly at the log start. It is discarded if a
+   * snapshot exists at that offset, because the snapshot has more complete producer states than a scan of the
+   * segment.
    */
   #isAllDeleted(): boolean {
     const { logStartOffset, logEndOffset, cleanEndOffset } = this.#state;

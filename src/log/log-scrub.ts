@@ -46,7 +46,8 @@ export class LogScrub {
         onCorruption(cause, validOffset);
         return;
       }
-      // The last in-sync replica stays online, because consumers may never need the corrupt part.
+      // No other replica is in sync, so this one cannot be rebuilt. Log the corruption but stay online,
+      // because consumers may never read the corrupt part.
       context.logger.error(
         { ...id, reason: asError(cause).message, soundOffset: validOffset },
         'Part of the log is corrupt, and no other replica is in sync',
@@ -82,8 +83,9 @@ export class LogScrub {
   }
 
   /**
-   * Verifies the checksum and offset of every batch in a segment. Checks that depend on the log's state are
-   * omitted, because they could fail on all replicas at once.
+   * Verifies the checksum and offset of every batch in a segment. Batches are deliberately not compared with
+   * the log's state, such as its epoch history. Such a check could fail on every replica and take them all
+   * offline at once.
    */
   async #check(segment: Segment, walk: Walk): Promise<void> {
     const steps = walk.steps(segment, (from) =>

@@ -42,7 +42,10 @@ export interface PendingTruncation {
   readonly at: { readonly segment: Segment; readonly position: number } | undefined;
   /** Segments to remove, ascending. */
   readonly toRemove: readonly Segment[];
-  /** The epochs before the truncation. They are still checkpointed, because a crash may undo the truncation. */
+  /**
+   * The leader epochs as they were before the truncation. Checkpoints keep writing these until the truncation
+   * is durable, because after a crash the truncated records may still be on disk.
+   */
   readonly epochs: readonly EpochStart[];
 }
 
@@ -72,11 +75,14 @@ export class LogState {
   failed: 'corrupt' | undefined;
   /** If the log has `failed`, the records below this offset are still valid. */
   validOffset = 0;
-  /** Segments that follow corruption found at startup. They are never read. */
+  /**
+   * The segments that come after the point at which recovery found corruption. They are never read, and are
+   * tracked so that the next truncation or reset deletes their files.
+   */
   unreachable: Segment[] = [];
   /**
-   * Incremented by each truncation. Work from an older generation is stale, because its offsets may now hold
-   * other records.
+   * A counter that each truncation increments. Reads and writes compare it before and after waiting for the
+   * disk. If it changed, their result is stale, because the same offsets may now hold other records.
    */
   generation = 0;
   truncation: PendingTruncation | undefined;
@@ -84,7 +90,10 @@ export class LogState {
   rolled: RolledSegment[] = [];
   /** Segments below the log start whose files have not been deleted yet. */
   dropped: readonly Segment[] = [];
-  /** The log end offset after a clean startup. While the log is unchanged, shutdown has nothing to write. */
+  /**
+   * The log end offset at startup, if the log was opened without a recovery scan. If the log is unchanged at
+   * shutdown, its index and snapshot files are still valid and are not written again.
+   */
   cleanEndOffset: number | undefined;
   /** The current contents of `leader-epoch-checkpoint`. */
   epochsOnDisk: readonly EpochStart[] = [];
@@ -97,11 +106,14 @@ export class LogState {
    * layer.
    */
   isOnAnotherReplica = false;
-  /** True if the latest batches were fetched from a leader. */
+  /** True if the latest append was made as a follower. Only followers write with direct I/O. */
   isFollowing = false;
   /** A promise that is pending while compaction swaps segment files. Reads from disk wait for it. */
   replacing: Promise<void> | undefined;
-  /** The number of times that compaction has replaced segments of this log. */
+  /**
+   * The number of times that compaction has replaced segments of this log. A read that fails while this
+   * changes is not treated as corruption, because its files may have been swapped.
+   */
   replacements = 0;
 
   constructor(o: {
@@ -270,8 +282,8 @@ export class LogState {
     const toRemove = this.segments.splice(keep);
     for (const gone of toRemove) gone.removed = true;
     segment.truncate(offset, position);
-    // Keep the pending snapshots of segments below the log start, which will be the only record of their
-    // producers.
+    // Cancel the pending index and snapshot writes of the truncated segments only. A segment that retention
+    // has removed must stay queued, because its snapshot will be the only copy of its producer states.
     this.rolled = this.rolled.filter(
       (entry) => entry.segment !== segment && !toRemove.includes(entry.segment),
     );
@@ -325,7 +337,8 @@ export class LogState {
   /** The offset below which all records are committed and belong to no open transaction. */
   get lastStableOffset(): number {
     const { producers, highWatermark, logStartOffset } = this;
-    // Retention may remove the first records of a transaction that is still open.
+    // Never return less than the log start offset. An open transaction can begin below it if retention has
+    // deleted the transaction's first records.
     return Math.max(Math.min(producers.unstableOffset, highWatermark), logStartOffset);
   }
 

@@ -18,7 +18,10 @@ import type { Segment } from './segment.ts';
 import { scanSegment } from './segment-scan.ts';
 import { WriteModeSelector } from './write-mode.ts';
 
-/** An active segment up to this size is scanned at the next startup, even after a clean shutdown. */
+/**
+ * If the active segment has at most this many bytes, shutdown writes no index or producer snapshot for it.
+ * The next startup scans the segment instead, which is faster at this size.
+ */
 const SCANNED_BYTES_MAX = 64 * 2 ** 10;
 
 export class LogWriter {
@@ -82,8 +85,8 @@ export class LogWriter {
     const durableOffset = await this.#writePending();
     if (truncation !== undefined && generation === state.generation)
       await this.exclusively(() => this.#reload());
-    // The log was truncated during the write, so these offsets may now hold other records. Do not publish
-    // them.
+    // If the log was truncated during the write, the written offsets may now hold other records, so do not
+    // mark them as synced.
     if (generation !== state.generation) return false;
     if (truncation !== undefined) state.truncationDone();
     const moved = state.published(generation, endOffset, Math.min(durableOffset, endOffset));
@@ -111,14 +114,15 @@ export class LogWriter {
       await this.#sync(active);
       state.published(state.generation, state.logEndOffset, state.logEndOffset);
     }
-    // Scanning a small segment at startup is faster than using two index files and a snapshot.
+    // Write no index files or producer snapshot for a small active segment. The next startup rebuilds them by
+    // scanning the segment, which is faster than using the three files.
     if (active.sizeBytes > 0 && active.sizeBytes <= SCANNED_BYTES_MAX) return;
     const { entries } = state.epochs;
     if (!agreeBelow(state.logEndOffset, entries, state.epochsOnDisk)) await this.writeEpochs([...entries]);
     if (active.created && active.index)
       await this.#files.writeIndex(active.baseOffset, active.index.encode());
-    // Do not overwrite the snapshot at the start of an empty segment. It may be the only record of earlier
-    // producers.
+    // If the active segment is empty, the snapshot at the log end offset is the one written for the previous
+    // segment. Do not overwrite it, because it may be the only copy of earlier producer states.
     if (active.sizeBytes > 0) await this.#files.writeSnapshot(state.logEndOffset, state.encodedProducers());
   }
 
@@ -147,8 +151,8 @@ export class LogWriter {
       await this.#context.persistOffsets();
       state.startPersisted(logStartOffset);
       for (const segment of dropped) {
-        // A concurrent reset discarded the pending producer snapshots. Keep the files, because a crash may
-        // undo the reset.
+        // Stop if the log was reset in the meantime. A reset discards unwritten producer snapshots, so if a
+        // crash undoes the reset, recovery needs these segments to rebuild the producer states.
         if (!state.dropped.includes(segment)) return;
         const { baseOffset } = segment;
         await this.#files.removeSegment(baseOffset);
@@ -204,7 +208,9 @@ export class LogWriter {
     const { generation, writtenOffset } = state;
     let { durableOffset } = state;
     const writes = state.pendingWrites();
-    // After a change from `os` to `sync`, earlier writes must be durable before anything that follows.
+    // After the `flush` config changes from `os` to `sync`, earlier writes may still be only in the page
+    // cache. Fsync them first, so that a power loss cannot leave a hole before records that were acknowledged
+    // as durable.
     if (state.flush === 'sync' && durableOffset < writtenOffset) {
       for (const segment of [...state.segments]) {
         if (segment.endOffset > durableOffset && segment.created)
@@ -215,8 +221,9 @@ export class LogWriter {
     for (const write of writes) {
       if (generation !== state.generation) return 0;
       if (await this.#write(write)) durableOffset = write.endOffset;
-      // Advance `writtenOffset` after each write, so that a full disk rolls back and retries only the write
-      // that failed. Rolling back a segment that already has a successor would look like corruption.
+      // Advance `writtenOffset` after each segment's write, so that a retry after a full disk repeats only
+      // the failed write. Repeating an earlier write could fail and truncate a segment that already has a
+      // successor, and recovery would treat that gap as corruption.
       if (generation === state.generation) state.tail.writtenOffset = write.endOffset;
     }
     return durableOffset;
@@ -263,8 +270,9 @@ export class LogWriter {
   }
 
   /**
-   * Rewrites the unsynced part of a segment from the page cache, which holds the only copy. If the page cache
-   * has dropped it too, the process exits and recovery examines the remaining data.
+   * Reads the unsynced part of a segment back from the page cache and writes it again, because after a failed
+   * fsync the kernel no longer flushes those pages. If they were already evicted, the data is lost: this
+   * method throws, the process exits, and recovery examines what remains.
    */
   async #rewrite(segment: Segment): Promise<void> {
     const { baseOffset } = segment;
@@ -291,8 +299,9 @@ export class LogWriter {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     const mode = this.#writeMode.next(this.#state, bytes, this.#padding?.segment === segment);
     const sync = mode !== 'unsynced';
-    // Remove the padding before any other kind of write. If the process were killed during such a write, the
-    // padding would make the partial batch look complete but corrupt.
+    // A direct write pads the file to a whole disk block. Remove that padding unless this is another direct
+    // write to the same segment. If the process were killed while overwriting it, the remaining padding would
+    // make the partial batch look complete but corrupt.
     if (this.#padding && (mode !== 'direct' || this.#padding.segment !== segment))
       await this.exclusively(() => this.#removePadding());
     segment.mayExist = true;
@@ -304,10 +313,12 @@ export class LogWriter {
     } catch (thrown) {
       const error = await this.#classifySyncError(segment, thrown);
       if (isDiskFull(error)) {
-        // NFS reports a write error on a later write, so records that were already acknowledged may be
-        // affected.
+        // Without fsync, NFS may report a failed write only on a later write, so this error may concern
+        // records that were already acknowledged. Treat it as a failed fsync, so that all unsynced data is
+        // written again.
         if (!sync) await this.#markSyncFailed(segment);
-        // Roll back the partial write to free its space, above all for the metadata log.
+        // Truncate the partial write to free its disk space. The metadata log in particular needs space to
+        // keep the node running.
         await this.#awaitSync(segment, this.#files.truncate(segment.baseOffset, position));
       }
       throw error;
@@ -319,7 +330,10 @@ export class LogWriter {
     return sync;
   }
 
-  /** Makes closed segments durable (`flush` = `os`) and writes their indexes and producer snapshots. */
+  /**
+   * Writes the index and producer snapshot of each newly closed segment. A segment that is not durable yet,
+   * as with `flush=os`, is fsynced first.
+   */
   async #finishRolled(): Promise<void> {
     const state = this.#state;
     for (;;) {
@@ -342,7 +356,7 @@ export class LogWriter {
     try {
       if (index !== undefined && !segment.removed) await this.#files.writeIndex(baseOffset, index.encode());
     } catch (error) {
-      // A scan can rebuild the index, so a full disk must not stop more important work.
+      // Skip the index if the disk is full, because a scan of the segment can rebuild it later.
       if (!isDiskFull(error)) throw error;
       this.#context.logger.debug(
         { folder: this.#files.directory, baseOffset },

@@ -39,18 +39,21 @@ export class OffsetsFile {
 
   /** Writes the leader epoch checkpoints that are due, and then the offsets checkpoint. */
   async write(logs: readonly PartitionLog[]): Promise<void> {
-    // Capture offsets and epochs together. Recovery does not scan below the recovery point, so the epoch
-    // files must be complete up to it.
+    // Collect the offsets and the leader epochs without an await in between, so that they describe the same
+    // state. Recovery does not scan the segments below the recovery point, so it depends on the epoch files
+    // for those.
     const entries = logs.map((log) => log.checkpoint()).filter((entry) => entry !== undefined);
     const epochs = logs.flatMap((log) => {
       const due = log.epochsDue();
       return due ? [{ log, due }] : [];
     });
-    // Waits for all writes even if one fails, because the next checkpoint writes the same files.
+    // `forEachConcurrently` waits for all running writes even if one fails. Otherwise a leftover write could
+    // race with the next checkpoint, which writes the same files.
     await forEachConcurrently(epochs, this.#filesAtOnceMax, ({ log, due }) => log.writer.writeEpochs(due));
     const bytes = encodeOffsets(entries);
     if (this.#onDisk !== undefined && equalBytes(bytes, this.#onDisk)) return;
-    // If the write fails, the file may have the old contents or the new ones.
+    // Clear the cached contents first. After a failed write the file may hold either version, so the next
+    // write must not be skipped as unchanged.
     this.#onDisk = undefined;
     await writeAtomically(this.#disk, this.#dir, OFFSETS_FILE, bytes);
     this.#onDisk = bytes;

@@ -171,7 +171,8 @@ export class PartitionLog {
     this.#checkLeader(leaderEpoch);
     const { budget, freeSpace, limits } = this.#context;
     if (freeSpace.isLow) throw new KafkaError('KAFKA_STORAGE_ERROR', 'the disk is almost full');
-    // A producer with `acks=0` never waits, so it would fill the memory without this limit.
+    // Reject the append if too many bytes are waiting for the disk. A producer with `acks=0` does not wait
+    // for its writes, so it could otherwise exhaust the broker's memory.
     if (budget.excessBytes() > limits.unwrittenBytesMax)
       throw new KafkaError(
         'REQUEST_TIMED_OUT',
@@ -179,7 +180,8 @@ export class PartitionLog {
       );
     const result = appendLeaderBatch(this.#state, batch, leaderEpoch, nowWallMs, options);
     if (!result.duplicate) this.flusher.defer();
-    // Also flush for a duplicate, because the original batch may still be deferred.
+    // Request a flush even if the batch is a duplicate. The original may have been appended with its disk
+    // write deferred, and the retry cannot be acknowledged until it is written.
     if (flush === 'next') this.writeDeferred();
     return result;
   }
@@ -274,7 +276,10 @@ export class PartitionLog {
     return this.#state.epochs.epochAt(offset);
   }
 
-  /** Finds the first record at or after `timestamp`. The caller compares it with the high watermark. */
+  /**
+   * Finds the first record whose timestamp is at or after `timestamp`. The record may be uncommitted, so the
+   * caller must check its offset against the high watermark.
+   */
   offsetForTimestamp(timestamp: number): Promise<TimestampedOffset | undefined> {
     this.#checkOpen();
     return this.#search.firstSince(timestamp);
@@ -299,7 +304,8 @@ export class PartitionLog {
     // removed the older records that they superseded, so a compacted log must be fetched again in full.
     if (state.config.isCompacted && offset < state.highWatermark) return this.resetTo(state.logStartOffset);
     if (offset >= state.logEndOffset && state.failed === undefined) {
-      // Also remove any epoch in which this replica was leader but wrote no record (KIP-279).
+      // There are no records to remove. Only drop leader epochs that start at the log end, in which this
+      // replica was leader but wrote nothing (KIP-279).
       state.epochs.truncateFromEnd(state.logEndOffset);
       return state.truncation === undefined ? Promise.resolve() : this.flusher.truncation();
     }
@@ -439,8 +445,8 @@ export class PartitionLog {
 
   #checkLeader(leaderEpoch: number): void {
     const last = this.#state.epochs.entries.at(-1);
-    // The log cannot contain an epoch newer than the current leader's. The epoch field, which no checksum
-    // covers, must be corrupt.
+    // A valid log never contains an epoch newer than the current leader epoch. If this one does, a batch's
+    // epoch field (which the checksum does not cover) is corrupt, so mark the log as failed.
     if (last !== undefined && last.epoch > leaderEpoch)
       this.#fail(
         new Error(

@@ -10,7 +10,10 @@ import { ATTRIBUTE, type RecordBatchHeader } from '../protocol/record-batch.ts';
 import { readMarker, type TransactionMarker } from '../protocol/transaction-marker.ts';
 import { type AbortedTransaction, UnstableTransactions } from './transactions.ts';
 
-/** A producer may have this many batches in flight. */
+/**
+ * The number of recent batches remembered per producer to detect retries. It equals the most batches that an
+ * idempotent producer may have in flight.
+ */
 const BATCHES_PER_PRODUCER = 5;
 const SEQUENCE_MAX = 0x7fffffff;
 const EPOCH_MAX = 0x7fff;
@@ -38,13 +41,14 @@ export interface ProducerEntry {
 /** The coordinator's confirmation that a transaction is open and includes this partition (KIP-890). */
 export interface Verification {
   /**
-   * The producer's state when verification started. If it has been replaced since, a marker may have ended
-   * the transaction.
+   * The producer's state object when the broker began verifying the transaction with the coordinator. If the
+   * log holds a different object at append time, a marker may have ended the transaction in between, and the
+   * batch is rejected.
    */
   readonly entry: ProducerEntry | undefined;
   /**
-   * True if the producer epoch is unique to this transaction. Epoch fencing then rejects late batches, so
-   * `entry` need not be compared.
+   * True if the producer bumps its epoch for every transaction. A batch that arrives after its transaction
+   * ended is then rejected for its old epoch, so there is no need to check whether `entry` has changed.
    */
   readonly hasOwnEpoch?: boolean;
 }
@@ -55,9 +59,15 @@ export interface CheckOptions {
   readonly verification?: Verification | undefined;
   /** Rejects the batch unless the log ends at this offset or the batch is a duplicate. -1 disables the check. */
   readonly expectedEndOffset?: number | undefined;
-  /** Decompresses the batch for validation, within the budget of its request. */
+  /**
+   * Decompresses the batch so that its records can be validated. It enforces the decompression limit that all
+   * batches of one produce request share.
+   */
   readonly decompressor?: Decompressor | undefined;
-  /** The broker's reason to reject the batch. It applies to a well-formed batch that is not in the log already. */
+  /**
+   * An error from the broker's own checks, which the log throws instead of appending the batch. A retry of a
+   * batch that is already in the log still succeeds, and a malformed batch gets its own error.
+   */
   readonly rejection?: KafkaError | undefined;
 }
 
@@ -116,8 +126,9 @@ export class ProducerStates {
   entriesBefore(offset: number): ProducerEntry[] {
     return this.entries().flatMap((entry) => {
       const batches = entry.batches.filter(({ lastOffset }) => lastOffset < offset);
-      // Keep an entry that never had batches. It holds the epoch set by a marker, which fences late batches
-      // and repeats of the marker.
+      // Omit a producer whose batches are all at or after `offset`, but keep one that had no batches to begin
+      // with. Its entry holds the epoch set by a transaction marker, which is needed to reject late batches
+      // and detect repeated markers.
       if (batches.length === 0 && entry.batches.length > 0) return [];
       return [
         { ...entry, batches, txnStartOffset: entry.txnStartOffset < offset ? entry.txnStartOffset : -1 },
@@ -145,9 +156,9 @@ export class ProducerStates {
     if (repeated !== undefined) return repeated;
     checkTransaction(header, entry, verification);
     if (entry === undefined) {
-      // An unknown producer must start at sequence 0. Otherwise its second batch could be accepted before its
-      // first, and the first would appear to have been written. A producer whose state has expired recovers
-      // from this error by bumping its epoch (KIP-360).
+      // An unknown producer must start at sequence 0. Otherwise its second batch could be accepted although
+      // its first was lost, and the producer would assume that both were written. A producer whose state has
+      // expired recovers from this error by bumping its epoch (KIP-360).
       if (baseSequence === 0 || allowAnySequence) return undefined;
       throw new KafkaError(
         'UNKNOWN_PRODUCER_ID',
@@ -175,8 +186,9 @@ export class ProducerStates {
     if (entry === undefined) return true;
     const isOpen = entry.txnStartOffset >= 0;
     const hasOwnEpoch = transactionVersion >= 2;
-    // A late marker must not end the next transaction, which uses the marker's epoch (KIP-1228). The maximum
-    // epoch is exempt, because it cannot be bumped.
+    // From transaction version 2, a marker carries the bumped epoch that the producer's next transaction
+    // uses. If a transaction is already open in that epoch, the marker is a late duplicate and must not end
+    // it (KIP-1228). The maximum epoch is exempt, because it cannot be bumped.
     const isLate = hasOwnEpoch && isOpen && producerEpoch === entry.epoch && producerEpoch < EPOCH_MAX;
     if (producerEpoch < entry.epoch || isLate)
       throw new KafkaError(
@@ -188,14 +200,15 @@ export class ProducerStates {
         'TRANSACTION_COORDINATOR_FENCED',
         `the marker has coordinator epoch ${coordinatorEpoch}, but the partition has seen epoch ${entry.coordinatorEpoch}`,
       );
-    // When transactions share a producer epoch, only the coordinator can distinguish them. The first marker
-    // from a new coordinator is therefore written even if no transaction is open, to fence the old
-    // coordinator.
+    // A marker is a duplicate if no transaction is open and the producer epoch is unchanged. Before
+    // transaction version 2, the coordinator epoch must match too: transactions share a producer epoch, so a
+    // new coordinator's marker must be written to stop the old coordinator from ending a later transaction.
     const isWritten =
       !isOpen &&
       producerEpoch === entry.epoch &&
       (hasOwnEpoch || coordinatorEpoch === entry.coordinatorEpoch);
-    // Replacing the entry object invalidates every `Verification` that started before this marker.
+    // A duplicate marker is not appended, but it must still invalidate transaction verifications that are in
+    // progress. They compare the producer's entry by identity, so replace the entry with a copy.
     if (isWritten) this.#producers.set(producerId, { ...entry });
     return !isWritten;
   }
@@ -324,7 +337,9 @@ function checkTransaction(
       'INVALID_TXN_STATE',
       `producer ${producerId} (epoch ${producerEpoch}) has no open transaction on this partition`,
     );
-  // This error is retriable, and the retry verifies the transaction with the coordinator again.
+  // If the producer's state changed during verification, a marker may have ended the transaction.
+  // `NOT_ENOUGH_REPLICAS` is used because clients retry it, and the retry is verified with the coordinator
+  // again.
   if (!verification.hasOwnEpoch && verification.entry !== entry)
     throw new KafkaError(
       'NOT_ENOUGH_REPLICAS',

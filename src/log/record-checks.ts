@@ -41,7 +41,8 @@ export function checkRecords(
     return checkEach(new RecordCursor(batch, header, decompressor), config, nowWallMs);
   } catch (cause) {
     if (!(cause instanceof RecordBatchError)) throw cause;
-    // The CRC is valid, so the producer wrote these bytes. CORRUPT_MESSAGE would make it retry.
+    // The CRC is valid, so the producer built a malformed batch and resending it cannot help. Fail with
+    // `INVALID_RECORD`, because clients retry `CORRUPT_MESSAGE`.
     throw new KafkaError('INVALID_RECORD', `the batch is malformed: ${cause.message}`, { cause });
   }
 }
@@ -83,7 +84,10 @@ function checkEach(cursor: RecordCursor, config: LogConfig, nowWallMs: number): 
   return largestMs;
 }
 
-/** Builds the error message for a timestamp too far in the future, which retention would never expire. */
+/**
+ * Builds the error message for a timestamp that is too far in the future. The message points out a value that
+ * looks like microseconds or nanoseconds.
+ */
 export function tooFarAhead(
   timestampMs: number,
   { timestampAfterMaxMs }: LogConfig,

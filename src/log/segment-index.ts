@@ -43,7 +43,11 @@ export class SegmentIndex {
    * too large, but never too small.
    */
   maxTimestamp = -1;
-  /** True if the index was built by a scan or by appends, false if it was read from its files. */
+  /**
+   * True if this process built the index, false if it was loaded from disk. When an entry leads to an invalid
+   * batch, a trusted index means that the segment is corrupt, whereas an untrusted index is replaced and the
+   * read retried.
+   */
   isTrusted = true;
   readonly #intervalBytes: number;
   #count = 0;
@@ -91,7 +95,10 @@ export class SegmentIndex {
     return { ...this.#entry(i), timestampBefore: i < 0 ? -1 : (this.#timestampsBefore[i] ?? -1) };
   }
 
-  /** The last indexed batch before which every timestamp is less than `timestamp`. */
+  /**
+   * Returns the entry from which to scan for the first record at or after `timestamp`. It is the last entry
+   * that has only older records before it.
+   */
   floorByTimestamp(timestamp: number): IndexEntry {
     return this.#entry(lastBelow(this.#timestampsBefore, this.#count, timestamp));
   }
@@ -105,8 +112,8 @@ export class SegmentIndex {
   }
 
   /**
-   * Discards all entries after one turned out to be wrong. Reads of those offsets then scan from the
-   * segment's start.
+   * Discards all index entries. The reader calls this when it finds a wrong entry. Reads of the existing
+   * records then scan from the start of the segment.
    */
   clear(): void {
     this.#count = 0;
@@ -154,7 +161,8 @@ export class SegmentIndex {
     const trailer = readIndexTrailer(offsets);
     const timeTrailer = readIndexTrailer(timestamps);
     if (trailer === undefined || timeTrailer === undefined) return undefined;
-    // Older releases indexed -1 for batches whose header has no max timestamp. Rebuild such an index (see
+    // Reject the index of a non-empty segment that has no max timestamp, so that it is rebuilt. Older
+    // releases stored -1 when batch headers lacked the timestamp, instead of reading it from the records (see
     // `largestTimestamp`).
     if (timeTrailer.maxTimestamp < 0 && of.sizeBytes > 0) return undefined;
     for (const { endOffset, sizeBytes } of [trailer, timeTrailer]) {
@@ -199,7 +207,10 @@ export class SegmentIndex {
     this.#timestampsBefore.set(timestamps);
   }
 
-  /** Fills in the trailer, which ties the file to the exact state of the segment that it was written for. */
+  /**
+   * Writes the index file's trailer: the segment's end offset, size and max timestamp, and a checksum.
+   * `decode` uses it to reject an index that is corrupt or whose segment has changed since.
+   */
   #seal(bytes: Uint8Array): Uint8Array {
     const view = viewOf(bytes);
     const at = bytes.length - TRAILER_BYTES;
@@ -219,9 +230,9 @@ export function indexedBatch(header: RecordBatchHeader, batch: Uint8Array, nowWa
 }
 
 /**
- * Returns the largest timestamp of a batch's records; -1 if they have none. Some producers leave it out of
- * the header (Sarama before 1.45.1), and only then are the records read. If they cannot be read, the result
- * is `unknown`.
+ * Returns the largest timestamp of a batch's records, or -1 if they have none. It normally comes from the
+ * batch header. If the producer omitted it there (Sarama before 1.45.1), the records are decoded, and the
+ * `unknown` argument is returned if that fails.
  */
 export function largestTimestamp(header: RecordBatchHeader, batch: Uint8Array, unknown: number): number {
   if (header.maxTimestamp >= 0) return header.maxTimestamp;

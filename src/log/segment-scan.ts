@@ -110,8 +110,9 @@ export async function inspectCorruption(
       incomplete = isIncomplete(bytes, at.offset);
       padding = isPadding(bytes, position);
     }
-    // A sector that an interrupted direct write did not reach still holds the old padding. Treat it as
-    // unwritten.
+    // Padding from a direct write is a marker byte followed by zeros. If the next write was interrupted, that
+    // padding may still be here. Clear the marker in this buffer, so that the sector is recognized as never
+    // written.
     if (position === at.position && bytes[0] === PADDING_MARK) bytes[0] = 0;
     const next = findValidBatch(bytes, position === at.position ? 1 : 0, at.offset);
     unwrittenSector ||= hasUnwrittenSector(next < 0 ? bytes : bytes.subarray(0, next), position);

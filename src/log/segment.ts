@@ -15,8 +15,8 @@ export class Segment {
   /** The wall-clock time at which the first batch was appended; for rolling by time. */
   createdWallMs: number;
   /**
-   * The wall-clock time at which the last batch was appended, or this process found the file. Retention uses
-   * it if the timestamps are not plausible.
+   * The wall-clock time of the last append, or the time at which an existing segment was loaded. Retention
+   * uses it instead of the record timestamps if those are missing or too far in the future.
    */
   appendedWallMs: number;
   /**

@@ -50,7 +50,9 @@ export class ShutdownMarkers {
       bootId,
       lastBoot && new TextDecoder().decode(lastBoot),
     );
-    // Write `.loss` first. Once the other markers change, a later startup could no longer detect the loss.
+    // If unsynced writes may have been lost, record that in `.loss` before updating the other marker files.
+    // Those files are the only evidence of the loss, so another restart would otherwise hide it from the
+    // controller.
     if (!marks.nothingLost && !marks.#isLossUnreported) await writeAtomically(disk, dir, LOSS_FILE, NOTHING);
     if (marks.isClean) {
       // Durably remove `.clean` before any write, or a later crash would look like a clean shutdown.
@@ -60,7 +62,10 @@ export class ShutdownMarkers {
     return marks;
   }
 
-  /** True unless acknowledged but unsynced writes may have been lost without the controller knowing. */
+  /**
+   * True if there is no possible data loss to report to the controller: the last shutdown was clean or the
+   * page cache survived, and no earlier loss is still unreported.
+   */
   get nothingLost(): boolean {
     return !this.#isLossUnreported && (this.isClean || !this.pageCacheLost);
   }
@@ -70,8 +75,8 @@ export class ShutdownMarkers {
   }
 
   /**
-   * True if the boot id is missing, as after a disk failure. The page cache may then hold data that is not on
-   * disk.
+   * True if the last shutdown was unclean and the `.boot` file is missing. A disk failure deletes that file
+   * to signal that the page cache may hold data that never reached the disk.
    */
   get isUnknown(): boolean {
     return this.#lastBootId === undefined && !this.isClean;
@@ -102,7 +107,10 @@ export class ShutdownMarkers {
     await this.#disk.syncDir(this.#dir);
   }
 
-  /** Records a disk failure by deleting `.boot`, so that the next startup does not trust the page cache. */
+  /**
+   * Records a disk failure by deleting the `.boot` file. The next startup then assumes that unsynced data may
+   * exist only in the page cache, and writes it again.
+   */
   failed(): Promise<void> {
     return this.#disk.remove(`${this.#dir}/${BOOT_FILE}`);
   }

@@ -20,8 +20,8 @@ export interface TailBatch {
 interface CachedBatch extends TailBatch {
   readonly costBytes: number;
   /**
-   * The total bytes that all logs had ever added to the cache before this batch. The total's growth since
-   * then measures the batch's age.
+   * The cache's running total of added bytes, across all logs, when this batch was added. Subtracting it from
+   * the current total shows how many bytes a reader of this batch lags behind.
    */
   readonly chargedBytes: number;
 }
@@ -38,8 +38,8 @@ export class Tail {
   writtenOffset = 0;
   readonly #budget: TailBudget;
   /**
-   * The cached batches, oldest first. A `Ring` is used because an array keeps evicted batches alive through
-   * minor GCs, causing a full GC every 60 MB.
+   * The cached batches, oldest first. A plain array would keep evicted batches alive through minor garbage
+   * collections, causing a full collection for every 60 MB appended. `Ring` releases them immediately.
    */
   readonly #batches = new Ring<CachedBatch>();
 
@@ -75,8 +75,8 @@ export class Tail {
    */
   serves(offset: number): boolean {
     const batch = this.find(offset);
-    // The cache is sized by the age of the batches that are read. A missing batch has no known age, so a miss
-    // raises the cache's target size to its limit.
+    // Report how far this reader lags, so that the cache grows enough to serve it. On a cache miss the lag is
+    // unknown, so it is reported as infinite, which raises the target size to the limit.
     this.#budget.reached(batch?.chargedBytes ?? Number.NEGATIVE_INFINITY);
     return batch !== undefined;
   }
@@ -126,10 +126,10 @@ export class Tail {
 }
 
 /**
- * Sizes the tail cache to what readers need. A batch that survives two minor GCs can only be freed by a full
- * GC, which runs after every 64 MB of such batches and pauses the node for about 30 ms. At a few megabytes
- * per second, every batch in a full cache would survive that long, although followers and consumers read it
- * within milliseconds.
+ * Keeps the cache of recent batches only as large as its readers need, to avoid garbage collection pauses.
+ * Readers usually fetch a batch within milliseconds, but at a few megabytes per second a full-size cache
+ * would hold it through two minor GCs. Only a full GC can free it then, and one runs for every 64 MB of such
+ * batches, pausing the node for about 30 ms.
  */
 export class TailBudget {
   readonly #bytesMax: number;
@@ -138,8 +138,8 @@ export class TailBudget {
   /** The target cache size: twice the largest recent lag of a reader, in bytes. */
   #wantedBytes = 0;
   /**
-   * The eviction queue, with one entry per batch, oldest first. Entries of truncated batches remain and are
-   * harmless.
+   * The eviction order, oldest first: for each cached batch, the `Tail` that holds it. Truncation leaves
+   * stale entries here, which at worst evict another written batch of that log early.
    */
   readonly #queue = new Ring<Tail>();
   #newestBuffer: ArrayBufferLike | undefined;
@@ -174,8 +174,9 @@ export class TailBudget {
     this.#newestBuffer = bytes.buffer;
     this.#bytes += costBytes;
     this.#chargedBytes += costBytes;
-    // Shrink the cache's target size slowly, so that a periodic reader still hits the cache even if it lags a
-    // third more next time.
+    // Shrink the cache's target size by half a byte per byte appended. A read sets the target to twice the
+    // reader's lag, so at this rate the reader's next read still hits the cache if its lag has grown by up to
+    // a third.
     this.#wantedBytes -= costBytes / 2;
     this.#queue.push(tail);
     return costBytes;

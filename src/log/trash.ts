@@ -28,8 +28,8 @@ export class Trash {
   }
 
   /**
-   * Immediately deletes whatever earlier processes left in the trash. On a full disk, the process may not
-   * live long enough for a delayed deletion.
+   * Deletes whatever earlier runs left in the trash, without the usual delay. On a full disk the node might
+   * exit again before the delay ends, and the space would never be freed.
    */
   async resume(): Promise<void> {
     for (const name of await this.#disk.readDir(this.#trashDir))

@@ -26,8 +26,8 @@ export class WriteModeSelector {
   }
 
   /**
-   * Returns the mode for the next write. A padded segment keeps using direct I/O while the replica is a
-   * follower.
+   * Returns the mode for the next write. Once a direct write has padded the segment (`isPadded`), a follower
+   * keeps using direct I/O for it at any write rate, because removing the padding costs an fsync.
    */
   next(
     { flush, isFollowing }: Pick<LogState, 'flush' | 'isFollowing'>,

@@ -123,9 +123,9 @@ export class BatchPacker {
   }
 
   /**
-   * Ends the open batch at its last record. Removed offsets after that record belong to the next batch, so a
-   * consumer that fetches from one of them finds a record in the first batch it receives. Some clients stall
-   * otherwise.
+   * Emits the batch being built, with its offset range ending at its last record. Offsets removed after that
+   * record are covered by the next batch. Otherwise a fetch from a removed offset would begin with a batch
+   * that has only older records, which stalls some clients.
    */
   #close(): void {
     if (this.#count > 0) this.#finish(this.#nextOffset, this.#lastOffset, NO_PRODUCER);

@@ -18,11 +18,17 @@ export interface CleanerThrottleOptions {
 
 export class CleanerThrottle {
   readonly #options: CleanerThrottleOptions;
-  /** The number of dirty records in the log being compacted, and an upper bound on the I/O to clean them. */
+  /**
+   * The number of uncompacted records in the log being compacted. `#workBytes` is an upper bound on the bytes
+   * that must be read and written to compact them.
+   */
   #dirtyRecords = 0;
   #workBytes = 0;
   #doneBytes = 0;
-  /** The sum of the end offsets of all compacted logs when compaction of this log started. */
+  /**
+   * The sum of the end offsets of all compacted logs when the current compaction started. The growth of that
+   * sum is the number of records appended since then.
+   */
   #recordsBefore = 0;
 
   constructor(options: CleanerThrottleOptions) {

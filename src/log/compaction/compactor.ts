@@ -21,8 +21,9 @@ import type { OffsetMap } from './offset-map.ts';
 export interface CompactionRules {
   readonly newest: OffsetMap;
   /**
-   * The end of the range that the offset map covers. The batch that ends here and all later batches are
-   * copied unchanged, so a record always follows a run of removed offsets.
+   * The end of the offset range whose keys are in the offset map. The batch that ends here and all later
+   * batches are copied unchanged, so a consumer that fetches from a removed offset always finds a later
+   * record.
    */
   readonly endOffset: number;
   readonly nowWallMs: number;
@@ -37,8 +38,8 @@ export interface CompactionRules {
 }
 
 /**
- * Adds the keys of a batch to the offset map. Returns false if the map fills up. A partly added batch is
- * harmless, because its records exist and are retained.
+ * Adds the keys of a batch to the offset map. Returns false if the map fills up. The keys added up to then
+ * can stay in the map: the batch is retained, so it is safe to remove older records with those keys.
  */
 export function mapKeys(
   map: OffsetMap,
@@ -63,7 +64,10 @@ export class Compactor {
   recordsRead = 0;
   recordsKept = 0;
   keylessRecords = 0;
-  /** Counts changes to batch contents. Repacking the same records is not a change. */
+  /**
+   * Counts changes to batch contents, such as removed records. Regrouping the same records into other batches
+   * does not count. The cleaner uses this to avoid replacing a segment with an equivalent copy.
+   */
   changes = 0;
 
   constructor(rules: CompactionRules) {

@@ -23,8 +23,8 @@ import type { CompactionRun, CompactionWork } from './work.ts';
 /** The memory limit of the offset map. Keys that do not fit are left for the next compaction. */
 const MAP_BYTES_MAX = 16 * 2 ** 20;
 /**
- * The bytes of offset map to allocate per byte of uncompacted log. A key needs 16 bytes in the map but almost
- * none in a well-compressed log.
+ * The bytes of offset map to allocate per byte of uncompacted log. Each key occupies 16 bytes in the map, and
+ * the factor allows for a log that is compressed to about one byte per key.
  */
 const MAP_BYTES_PER_BYTE = 16;
 const PACKED_BYTES_MAX = 64 * 2 ** 10;
@@ -169,8 +169,9 @@ export class LogCleaner {
       isOnAllReplicas: state.isOnAllReplicas,
       producers: state.producers.entriesBefore(endOffset),
     });
-    // Checkpoint the high watermark before removing records. A compacted replica that must truncate below its
-    // high watermark refetches the whole log, because it may have removed records that are needed again.
+    // Checkpoint the high watermark first, so that even after a crash it covers all compacted records.
+    // `truncateTo` relies on it to detect a truncation into the compacted range. The whole log must then be
+    // refetched, because the older values of the truncated keys are gone.
     await this.#context.persistOffsets();
     const sum = { bytesRead: 0, bytesKept: 0, recordsRead: 0, recordsKept: 0, keylessRecords: 0 };
     const cleaned = part.segments.filter(({ baseOffset }) => baseOffset < endOffset);
@@ -191,7 +192,8 @@ export class LogCleaner {
    * reached.
    */
   async #mapKeys({ segments, endOffset }: DirtyPart, work: CompactionWork, walk: Walk): Promise<number> {
-    // Start one batch early, because the previous compaction copied its last batch unchanged.
+    // Start one batch before the end of the previous compaction. That compaction copied its last batch
+    // unchanged, so the batch may still contain superseded records.
     const fromOffset = Math.max(this.#state.cleanedOffset - 1, segments[0]?.baseOffset ?? 0);
     for (const segment of segments) {
       if (segment.endOffset <= fromOffset) continue;

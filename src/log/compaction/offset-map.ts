@@ -8,7 +8,7 @@ const WORDS_PER_SLOT = 4;
 /** The maximum load factor. Above it, linear probing becomes too slow. */
 const LOAD_MAX = 0.75;
 const RELATIVE_MAX = 0xffff_fffe;
-/** The rounds of HalfSipHash-1-3 between two words of its output. */
+/** The number of HalfSipHash-1-3 finalization rounds that run before each 32-bit word of the hash is output. */
 const FINAL_ROUNDS = 3;
 
 export class OffsetMap {

@@ -78,8 +78,8 @@ export class SegmentRewrite {
   }
 
   /**
-   * Writes and fsyncs the pending batches. A single fsync of many megabytes at the end would stall producers'
-   * writes.
+   * Writes and fsyncs the pending batches. The new segment is fsynced in small pieces, because one fsync of
+   * many megabytes at the end would occupy the disk and delay produce requests.
    */
   async #write(): Promise<void> {
     const parts = this.#parts;
