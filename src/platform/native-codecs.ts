@@ -93,5 +93,8 @@ function selfTested(codec: PlainCompressor): PlainCompressor {
 
 const asBuffer = (bytes: Uint8Array): Buffer => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 
-/** Returns a plain Uint8Array, since the `slice` of a Buffer does not copy. */
+/**
+ * Converts a Buffer to a plain Uint8Array over the same memory. Callers expect `slice` to copy, but on a
+ * Buffer it returns a view.
+ */
 const plain = (bytes: Uint8Array): Uint8Array => new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.length);

@@ -125,7 +125,7 @@ export interface HttpRequest {
   readonly url: string;
   /** The address of the caller. */
   readonly remote: string;
-  /** Whether the request is protected against eavesdropping. */
+  /** Whether the request arrived over TLS. */
   readonly isEncrypted: boolean;
   /** The request headers, keyed by lower-case name. */
   readonly headers: Readonly<Record<string, string>>;
@@ -367,8 +367,8 @@ export interface Platform {
   /** The file descriptor limit of the process, if known. */
   readonly openFilesMax?: number | undefined;
   /**
-   * Locks a directory for this process, and rejects if another process holds the lock. Omitted where a node
-   * cannot be started twice.
+   * Locks a directory for this process, and rejects if another process holds the lock. A platform may omit it
+   * if two processes can never share a data directory.
    */
   readonly lockDirectory?: (path: string) => Promise<void>;
   /** The buffer pool for records read from disk for fetch responses. By default each node has its own. */

@@ -5,7 +5,7 @@ type Crc32c = (bytes: Uint8Array, start: number, end: number, before: number) =>
 
 /** Below this size (the measured break-even point), JavaScript is faster than a call into native code. */
 const NATIVE_BYTES_MIN = 256;
-/** The standard check value of CRC-32C is the checksum of this string. */
+/** The input for the self-test of the native addon. A correct CRC-32C of this string is `CHECK_SUM`. */
 const CHECK_TEXT = '123456789';
 const CHECK_SUM = 0xe3069283;
 

@@ -14,7 +14,10 @@ export const nodeDigests: Digests = {
 
 let lastHash: Promise<unknown> = Promise.resolve();
 
-/** Hashes one password at a time, since the disk needs the other threads of libuv's pool. */
+/**
+ * Runs PBKDF2 on libuv's thread pool. Disk I/O uses the same small pool, so passwords are hashed one at a
+ * time to leave the other threads free.
+ */
 export const backgroundPbkdf2: NonNullable<Platform['pbkdf2']> = (hash, password, salt, iterations) => {
   const hashed = lastHash.then(() => promisify(pbkdf2)(password, salt, iterations, HASH_BYTES[hash], hash));
   lastHash = hashed.catch(() => {});

@@ -9,8 +9,9 @@
  */
 export const BLOCK_BYTES = 4096;
 /**
- * The first byte of padding. No batch starts with it, since offsets are never negative. Without a marker,
- * padding would look like a final batch that the disk has lost.
+ * The first byte of the padding that fills a segment's last block. It cannot be the start of a batch, because
+ * it would make the base offset negative. Padding of only zeros would look like a last batch whose data the
+ * disk has lost.
  */
 export const PADDING_MARK = 0xff;
 /** Disks write whole sectors. After a power loss, sectors may be missing from the middle of a write. */

@@ -1,13 +1,14 @@
 /**
- * Appends to a file opened with O_DIRECT. The kernel accepts only whole blocks from page-aligned memory, but
- * saves the cost of allocating, filling and writing back the page cache.
+ * Appends to a file opened with O_DIRECT. Such writes bypass the page cache, which saves the cost of
+ * allocating, filling and writing back its pages. In return, each write must consist of whole blocks in
+ * page-aligned memory.
  */
 
 import type { DiskFile } from '../ports.ts';
 import { Slabs } from '../slabs.ts';
 import { BLOCK_BYTES, blockEnd, blockStart, pad } from './blocks.ts';
 
-/** The cast adds the `maxByteLength` option from ES2024. */
+/** The `ArrayBuffer` constructor, cast so that TypeScript accepts the `maxByteLength` option from ES2024. */
 const ResizableBuffer = ArrayBuffer as new (bytes: number, o: { maxByteLength: number }) => ArrayBuffer;
 /**
  * A pool of page-aligned buffers, as O_DIRECT requires. It relies on V8 page-aligning resizable buffers. If
@@ -16,8 +17,9 @@ const ResizableBuffer = ArrayBuffer as new (bytes: number, o: { maxByteLength: n
 const pages = new Slabs({ allocate: (bytes) => new ResizableBuffer(bytes, { maxByteLength: bytes }) });
 
 /**
- * Before Linux 6.7, ext4 could complete a synchronous direct write before the new file size was durable
- * (commit 91562895f803, "ext4: properly sync file size update after O_SYNC direct IO").
+ * Returns whether O_DIRECT appends are durable on this system, which requires Linux 6.7 or later. In earlier
+ * kernels, ext4 could complete such a write before the new file size was on disk (commit 91562895f803, "ext4:
+ * properly sync file size update after O_SYNC direct IO").
  */
 export function hasSafeDirectWrites(platform: string, release: string): boolean {
   const [major = 0, minor = 0] = release.split('.').map((part) => Number.parseInt(part, 10));
@@ -26,7 +28,10 @@ export function hasSafeDirectWrites(platform: string, release: string): boolean 
 
 export class DirectAppends {
   readonly #file: DiskFile;
-  /** The data in the last, partial block. The next append must rewrite it. */
+  /**
+   * A copy of the file's last, partly filled block. Direct I/O writes only whole blocks, so the next append
+   * must write these bytes again, followed by its own.
+   */
   readonly #lastBlock = new Uint8Array(BLOCK_BYTES);
   #endPosition: number | undefined;
 

@@ -24,7 +24,7 @@ export async function lockDirectory(path: string): Promise<void> {
     await claim(`\0odradek-${dev}-${ino}`, path);
     await rm(file, { force: true });
     await claim(file, path);
-    // The file is missing if the file system does not support sockets.
+    // Ignore errors: on a file system that does not support sockets, `claim` has created no file.
     await chmod(file, FILE_MODE).catch(() => {});
     // Remove the file on exit, since some tools cannot copy a directory that contains a socket.
     process.once('exit', () => rmSync(join(path, '.lock'), { force: true }));
@@ -37,7 +37,8 @@ function claim(name: string, path: string): Promise<void> {
   return new Promise((resolve, reject) => {
     const server = createServer((socket) => socket.destroy()).unref();
     server.once('error', ({ code }: NodeJS.ErrnoException) => {
-      // If the system does not support this kind of socket, continue without the lock.
+      // EADDRINUSE means that another process holds the lock. Any other error is taken to mean that this kind
+      // of socket is unsupported, so continue without it.
       if (code === 'EADDRINUSE') reject(inUse(path));
       else resolve();
     });

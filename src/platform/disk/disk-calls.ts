@@ -5,7 +5,10 @@ interface DiskCall {
   readonly sinceMs: number;
 }
 
-/** A sync on a slow disk can take most of a second. A call that takes longer is considered hung. */
+/**
+ * A disk call that takes longer than this is considered hung. The threshold allows for slow disks, on which
+ * an fsync can take most of a second.
+ */
 const HANGING_AFTER_MS = 1000;
 const POLL_MS = 5;
 

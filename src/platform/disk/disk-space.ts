@@ -5,20 +5,26 @@ interface FileSystemStats {
   readonly type: number;
   readonly blocks: number;
   readonly bavail: number;
-  /** On Linux this is the preferred size of a transfer, which can be 256 times the size of a block (virtiofs). */
+  /**
+   * Nominally the block size in bytes. Linux reports the preferred I/O size here instead, which on virtiofs
+   * can be 256 times the block size.
+   */
   readonly bsize: number;
-  /** The unit of `blocks` and `bavail`. Node.js 24.16 reports it, Node.js 20 does not. */
+  /**
+   * The size in bytes of the blocks that `blocks` and `bavail` count. Node.js 24.16 reports this field, but
+   * Node.js 20 does not.
+   */
   readonly frsize?: number;
 }
 
 /**
- * A `bsize` of at most one page is assumed to be the block size. File systems whose `bsize` is not their
- * block size report a much larger value.
+ * The largest `bsize` from `statfs` that is trusted to be the block size. A larger value may be the file
+ * system's preferred I/O size, so the `stat` command is run to get the real block size.
  */
 const PAGE_BYTES = 4096;
 const STAT_TIMEOUT_MS = 2000;
 
-/** The block sizes that `stat` reported, by type and `bsize` of the file system. */
+/** Caches the block sizes that the `stat` command reported, keyed by the file system's type and `bsize`. */
 const blockSizes = new Map<string, Promise<number | undefined>>();
 
 /** Returns the size and the usable space of the file system that holds `path`. */
@@ -43,7 +49,10 @@ function blockSizeWithoutFrsize(
   return blockSize;
 }
 
-/** Runs `stat` of coreutils or BusyBox. Resolves with undefined if that fails. */
+/**
+ * Gets the file system's block size in bytes from the `stat` command (coreutils or BusyBox). Resolves with
+ * undefined if the command fails.
+ */
 async function blockSizeFromStat(path: string): Promise<number | undefined> {
   const { execFile } = await import('node:child_process');
   return new Promise((resolve) => {

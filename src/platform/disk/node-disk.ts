@@ -13,14 +13,16 @@ import { removeGradually } from './removal.ts';
 
 const BOOT_ID_PATH = '/proc/sys/kernel/random/boot_id';
 /**
- * O_DSYNC combines a write and an fdatasync in one thread pool task. Under load, scheduling a task costs more
- * than the disk I/O. Linux only: on macOS such a write stays in the disk's cache.
+ * Whether durable writes use O_DSYNC. The flag replaces two thread pool tasks (write and fdatasync) with one,
+ * and under load, scheduling a task costs more than the disk I/O. It is used only on Linux, because on macOS
+ * an O_DSYNC write can remain in the drive's volatile cache.
  */
 const HAS_DURABLE_WRITES = platform() === 'linux';
 const HAS_DIRECT_WRITES = hasSafeDirectWrites(platform(), release());
 /**
- * The number of files that may still be opened with O_DIRECT. Each needs an extra descriptor outside the
- * budgets for logs and connections.
+ * The number of files that may still be opened with O_DIRECT. Each such file needs a second descriptor, which
+ * the descriptor budgets for logs and connections do not cover. They may therefore use at most an eighth of
+ * the process's descriptor limit.
  */
 let directFilesLeft = (openFilesMax() ?? 1024) / 8;
 
@@ -46,7 +48,7 @@ export const nodeDisk: Disk = {
   rename: (from, to) => diskCall(from, rename(from, to)),
   remove: (path) => diskCall(path, removeGradually(path)),
   syncDir: async (path) => {
-    // Windows fails the sync of a directory with EPERM, and Node.js has no other way to make a new name durable there.
+    // Skip the sync on Windows, where syncing a directory fails with EPERM and Node.js offers no alternative.
     if (process.platform === 'win32') return;
     const directory = await diskCall(path, open(path, constants.O_RDONLY | constants.O_DIRECTORY));
     try {
@@ -64,7 +66,10 @@ class NodeFile implements DiskFile {
   readonly #handle: FileHandle;
   /** Whether `#handle` was opened with O_DSYNC. */
   readonly #isDurable: boolean;
-  /** A second handle with the opposite O_DSYNC setting, opened on demand if possible. */
+  /**
+   * A second handle to the same file, with O_DSYNC if `#handle` lacks it and vice versa. It is opened on
+   * demand when a file gets both durable and ordinary writes, and resolves to undefined if opening fails.
+   */
   #other: Promise<FileHandle | undefined> | undefined;
   #appends: DirectAppends | undefined;
   /**
@@ -80,8 +85,8 @@ class NodeFile implements DiskFile {
   }
 
   async read(position: number, length: number, into?: Uint8Array): Promise<Uint8Array> {
-    // Avoid Buffer's shared pool: a slice that the caller retains would pin, and could alias, other
-    // allocations.
+    // Allocate a dedicated buffer, not a slice of Node's shared Buffer pool. A caller that kept such a slice
+    // would keep the whole pool block in memory, and could reach unrelated data through it.
     const buffer = into ?? Buffer.allocUnsafeSlow(length);
     let done = 0;
     while (done < length) {
@@ -149,8 +154,8 @@ class NodeFile implements DiskFile {
   }
 
   /**
-   * Uses the callback API because the promise API doubles the CPU time of a small write, which dominates the
-   * cost of a record.
+   * Writes all parts at `position`, retrying short writes. It uses Node's callback API because the promise
+   * API doubles the CPU time of a small write, and that write is the main cost of appending a record.
    */
   #write(handle: FileHandle, position: number, all: readonly Uint8Array[]): Promise<void> {
     const parts = all.filter((part) => part.length > 0);
@@ -252,8 +257,9 @@ function diskError(path: string, error: NodeJS.ErrnoException): DiskError {
 }
 
 /**
- * Reads the Linux boot id. On other systems the id is derived from the boot time, so a clock adjustment can
- * change it. That causes an unnecessary recovery but no data loss.
+ * Returns an id that changes when the machine reboots. Linux provides one. Elsewhere it is derived from the
+ * boot time, so a clock adjustment can look like a reboot, which causes an unnecessary log recovery but no
+ * data loss.
  */
 async function bootId(): Promise<string> {
   try {

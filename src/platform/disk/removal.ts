@@ -17,7 +17,11 @@ const STEP_DELAY_MS = 2;
  * beyond this limit are freed in one step.
  */
 const WAITING_MAX = (openFilesMax() ?? 1024) / 4;
-/** Below this much free space, files are freed in one step, because the logs may already be rejecting writes. */
+/**
+ * Disk space is low when it is below both this many bytes and this share of the volume. Deleted files are
+ * then freed at once instead of gradually, because partitions may already be rejecting writes for lack of
+ * space.
+ */
 const LOW_SPACE = { bytes: 2 ** 32, share: 1 / 16 };
 
 let waiting = 0;
@@ -67,7 +71,8 @@ async function shrink(path: string, file: FileHandle): Promise<void> {
   const removedMs = performance.now();
   for (let left = size - STEP_BYTES; left > 0; ) {
     await new Promise((resolve) => setTimeout(resolve, STEP_DELAY_MS).unref());
-    // Wait for reads that started before the removal.
+    // A read that started before the file was unlinked may still be running. Wait for it, since truncating
+    // now could remove the data that it is reading.
     if (hasCallStartedBy(path, removedMs)) continue;
     if (await trackCall(path, isLowOnSpace(file))) return;
     await trackCall(path, file.truncate(left));

@@ -8,7 +8,8 @@ const READ_BYTES_MAX = 2 ** 17;
 /** A call that takes longer than this is assumed to have missed the page cache. */
 const CACHE_HIT_MS_MAX = 0.5;
 /**
- * The number of calls sent to the thread pool after a cache miss, so that they wait for the disk in parallel.
+ * After a synchronous disk call misses the page cache, this many calls use the thread pool instead. They are
+ * likely to miss too, and in the pool they can wait for the disk in parallel.
  */
 const ASYNC_CALLS_AFTER_MISS = 200;
 let asyncCallsLeft = 0;
@@ -81,7 +82,10 @@ class StartFile implements DiskFile {
   }
 }
 
-/** Runs a synchronous call, and switches to the thread pool if it missed the page cache. */
+/**
+ * Runs and times a synchronous disk call. A slow call indicates a page cache miss, so the following calls are
+ * sent to the thread pool.
+ */
 function runSync<T>(call: () => Promise<T>): Promise<T> {
   const startedMs = performance.now();
   const result = call();

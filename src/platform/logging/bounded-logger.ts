@@ -30,7 +30,8 @@ function shortValue(value: unknown): unknown {
   if (typeof value === 'string') return truncated(value);
   if (!(value instanceof Error) || isShort(value)) return value;
   const { name, message, stack = '' } = value;
-  // The stack trace begins with the message.
+  // The stack trace repeats the full message. Keep only the frames after it, so that the long text is not
+  // logged as part of the stack.
   const frames = stack.slice(stack.indexOf(message) + message.length);
   const short = new Error(truncated(message));
   return Object.assign(short, { name, stack: `${name}: ${short.message}${frames}` });

@@ -2,7 +2,10 @@ import { constants, fstatSync, openSync, writeSync } from 'node:fs';
 import { printableJson } from '../text/printable.ts';
 
 const STANDARD_OUTPUT = 1;
-/** The maximum number of bytes buffered for a slow or stalled reader. Further lines are dropped. */
+/**
+ * The maximum number of log bytes buffered while the program that reads the output is slow or stalled.
+ * Further lines are dropped.
+ */
 const WAITING_BYTES_MAX = 1024 * 1024;
 const RETRY_MS = 20;
 const RETRIES_AT_EXIT = 10;

@@ -33,7 +33,8 @@ export async function prettyStream(fd?: number): Promise<DestinationStream> {
   // Imported lazily to keep startup fast.
   const { prettyFactory } = await import('pino-pretty');
   const pretty = prettyFactory({ singleLine: true, errorLikeObjectKeys: ['err'] });
-  // pino-pretty does not escape all fields, and any field may contain client input.
+  // Escape control characters in every field before formatting. Any field may contain client input, and
+  // pino-pretty would print some fields to the terminal unescaped.
   return new LogOutput((line) => pretty(JSON.parse(line, escapedField)), fd);
 }
 

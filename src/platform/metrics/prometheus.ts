@@ -98,7 +98,8 @@ class Family {
   child<C extends Child>(labels: readonly string[], create: () => C): C {
     const key = labels.join('\0');
     const known = this.#children.get(key);
-    // A metric has a single type, so an existing child has the type that `create` returns.
+    // The cast is safe: all series of a metric have the same type, so the existing series has the type that
+    // `create` returns.
     if (known) return known.child as C;
     const child = create();
     this.#children.set(key, { labels: this.#formatLabels(labels), child });

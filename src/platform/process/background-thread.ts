@@ -1,6 +1,7 @@
 /**
- * Worker threads for long-running jobs. They run at normal priority: Linux compares priorities only within a
- * session (sched_autogroup), so lowering it gains nothing when several nodes share a machine.
+ * Worker threads for long-running jobs, such as log compaction. They run at normal CPU priority. A lower
+ * priority would not help other nodes on the same machine, because Linux compares priorities only among the
+ * threads of one session (sched_autogroup).
  */
 
 import { parentPort, Worker } from 'node:worker_threads';

@@ -55,7 +55,8 @@ export function exitImmediately(status: number): never {
     for (const signal of ['SIGINT', 'SIGTERM']) process.removeAllListeners(signal);
     process.kill(process.pid, status - SIGNALLED);
   }
-  // PID 1 in a container ignores the signals that it sends to itself, so it must abort.
+  // The process survives the signal above if it is PID 1 in a container. If a disk call is hung, abort,
+  // because `process.exit` would wait for that call forever.
   if (hangingCall()) process.abort();
   process.exit(status);
 }

@@ -42,8 +42,9 @@ export interface PatternOptions {
 }
 
 /**
- * Compiles a pattern for one job; do not cache the result. All calls of the returned function share one budget, and
- * throw a `PatternError` when it is spent. Apart from that budget, matching takes one step per character.
+ * Compiles a regular expression into a matching function. All calls of that function share one budget for
+ * building RE2's automaton, and throw a `PatternError` once it is spent, so do not cache the function for
+ * later use. Apart from building the automaton, matching takes one step per character.
  * @throws PatternError
  */
 export function compilePattern(
@@ -57,7 +58,8 @@ export function compilePattern(
     );
   if (pattern.length > sizeMax || expandedSize(pattern) > sizeMax)
     throw tooExpensive('is too large once its repetitions are expanded');
-  // Only `RE2Set` accepts a memory limit for the DFA, which is built lazily during matching.
+  // Use `RE2Set` even for one pattern, because only that class can limit the memory of the automaton (DFA)
+  // that RE2 builds during matching.
   const anchor = match === 'whole' ? RE2Set.ANCHOR_BOTH : RE2Set.UNANCHORED;
   const set = new RE2Set(anchor, 0, sizeMax * AUTOMATON_BYTES_PER_UNIT);
   try {
@@ -69,8 +71,9 @@ export function compilePattern(
       cause,
     });
   }
-  // RE2 normally clears a full DFA cache and continues. Cache size is the only deterministic measure of the
-  // work done, so fail when the cache is full instead.
+  // RE2 normally clears its cache of DFA states when it is full, and continues. Throw instead, to limit the
+  // work of matching. The cache size serves as the limit because it is the only deterministic measure of that
+  // work.
   if (set.dfa)
     set.dfa.clearCache = () => {
       throw tooExpensive('takes too much work to match');
@@ -88,10 +91,10 @@ const TOKEN =
 /** Estimates the number of RE2 instructions that a pattern compiles to. Invalid patterns are accepted. */
 export function expandedSize(pattern: string): number {
   const mayIgnoreCase = /\(\?[a-zU-]*i/.test(pattern);
-  /** The size so far of each enclosing group. */
+  /** A stack with the estimated instruction count so far of each group that is still open. */
   const outer: number[] = [];
   let size = 0;
-  /** The size of the element that a repetition would apply to. */
+  /** The estimated instruction count of the previous element, which a following `{n,m}` would multiply. */
   let last = 0;
   for (const { 0: token, groups: { quoted, set, min, max, flags } = {} } of pattern.matchAll(TOKEN)) {
     if (flags !== undefined || quoted === '') continue;
@@ -102,7 +105,8 @@ export function expandedSize(pattern: string): number {
       last = size + 2;
       size = (outer.pop() ?? 0) + last;
     } else if (min !== undefined || '*+?'.includes(token)) {
-      // Each optional copy needs one more instruction, to skip it.
+      // RE2 expands `x{2,5}` to five copies of `x`. Each of the three optional copies needs one more
+      // instruction, which allows it to be skipped.
       const copies = Math.max(1, Number(min ?? 1), Number(max || 0));
       const repeated = last * copies + (copies - Math.min(copies, Number(min ?? 0))) + 1;
       if (!Number.isFinite(repeated)) return Number.POSITIVE_INFINITY;

@@ -4,8 +4,8 @@ import { unfaked } from './unfaked.ts';
 
 const wallMs = unfaked('Date', Date).now;
 /**
- * Fake timers can shadow `performance.now`, so prefer the prototype's method. Bun defines it only on the
- * instance.
+ * The real `performance.now`. A test's fake timers can override the method on the instance, so it is taken
+ * from the prototype. Bun has none on the prototype, so there the instance's method is used.
  */
 const { now = performance.now } = Object.getPrototypeOf(performance) as Partial<typeof performance>;
 const monotonicMs = now.bind(performance);

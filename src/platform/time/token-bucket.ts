@@ -1,4 +1,7 @@
-/** The bucket's capacity, expressed as refill time. It lets an idle client exceed its rate briefly. */
+/**
+ * A token bucket holds at most the tokens that accumulate in this many milliseconds. A client that has been
+ * idle can spend them at once, and so briefly exceed its rate.
+ */
 export const BURST_MS = 1000;
 
 /**
