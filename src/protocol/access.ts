@@ -62,17 +62,22 @@ export interface Rule<Request = never, RequestPath = string, ResponsePath = stri
    */
   readonly named?: RequestPath;
   /**
-   * Rejects the whole request if any item is unauthorized, for responses without per-item errors. Only such
-   * rules may use a path with more than one dot.
+   * If true, one unauthorized resource causes the whole request to be rejected. This is for APIs whose
+   * response has no per-item error codes. A path with more than one dot is allowed only in such a rule.
    */
   readonly isWhole?: boolean;
   /** Whether an empty list in the request means all resources. */
   readonly isAllIfEmpty?: boolean;
   /** The response field that lists resources. Unauthorized resources are filtered out of it. */
   readonly shown?: ResponsePath;
-  /** An operation on the cluster that also satisfies the rule. */
+  /**
+   * An alternative permission: the caller is also authorized if it may perform this operation on the cluster.
+   */
   readonly orOnCluster?: Operation;
-  /** An operation on any one topic that also satisfies the rule. */
+  /**
+   * An alternative permission: the caller is also authorized if it may perform this operation on at least one
+   * topic.
+   */
   readonly orOnAnyTopic?: Operation;
   /** If set, the rule applies only to requests for which this function returns true. */
   when?(request: Request): boolean;

@@ -56,11 +56,14 @@ interface InKafka<Request, Response> {
  * the innermost array on the path is deduplicated.
  */
 interface Distinct<RequestPath = string, ResponsePath = string> {
-  /** Lists deduplicated in the request, so the handler sees only the first occurrence. */
+  /**
+   * The paths of the request arrays from which duplicate names are removed. The handler sees only the first
+   * occurrence of each name.
+   */
   readonly request?: readonly RequestPath[];
   /**
-   * Lists deduplicated in the response. The handler sees every occurrence, so it can reject duplicates or let
-   * the last one win, as Kafka does.
+   * The paths of the response arrays from which duplicate names are removed. The request keeps its
+   * duplicates, so the handler can reject them or let the last one win, as Kafka does.
    */
   readonly response?: readonly ResponsePath[];
 }

@@ -14,8 +14,9 @@ export type CompressionId = (typeof COMPRESSION)[CompressionName];
 export const DECOMPRESSED_BYTES_MAX = 64 * 1024 * 1024;
 
 /**
- * Charges the fixed cost of a frame or block, expressed as the number of output bytes that take as long to
- * decode. Throws to abort decompression.
+ * A callback through which a codec counts the setup work for a frame or block against the decompression
+ * limit. `bytes` is the amount of output that would take equally long to decode. The callback throws if the
+ * limit is exceeded.
  */
 export type ChargeOverhead = (bytes: number) => void;
 
@@ -65,7 +66,8 @@ export async function loadCodec(id: number): Promise<void> {
   if (pending === undefined) {
     pending = loader(id).then((codec) => setCodec(id, codec));
     loading.set(id, pending);
-    // A codec that failed to load may be tried again, since a browser loads it over the network.
+    // Forget the attempt once it settles, so that a later call can retry after a failure. Browsers download
+    // codecs, so a failure may be temporary.
     void pending.catch(() => {}).finally(() => loading.delete(id));
   }
   try {

@@ -12,7 +12,10 @@ export type Crc32c = (bytes: Uint8Array, start: number, end: number, before: num
 /** The polynomial 0x1EDC6F41, bits reversed. */
 const POLYNOMIAL = 0x82f63b78;
 
-/** One flat array of eight tables, 256 entries each: table k advances a byte by k further zero bytes. */
+/**
+ * The eight 256-entry lookup tables of the slicing-by-8 algorithm, in one array. Entry b of table k is the
+ * CRC of the byte b followed by k zero bytes.
+ */
 const TABLES = buildTables();
 
 function buildTables(): Int32Array {

@@ -25,8 +25,9 @@ export const decompress: Decompressor = (compression, body) =>
   decompressWithin(compression, body, DECOMPRESSED_BYTES_MAX).records;
 
 /**
- * Decompresses a batch, but throws if doing so is unusually expensive. Use it on a broker's event loop where
- * an approximate result is better than a stall.
+ * Decompresses a batch, but throws if the output exceeds both 4 MiB and `ORDINARY_RATIO_MAX` times the input.
+ * This keeps a decompression bomb from blocking the broker's event loop. Use it where the caller can do
+ * without the records, as in a timestamp lookup.
  */
 export const decompressIfCheap: Decompressor = (compression, body) => {
   const bytesMax = Math.max(SMALL_OUTPUT_BYTES, ORDINARY_RATIO_MAX * body.length);
@@ -34,7 +35,8 @@ export const decompressIfCheap: Decompressor = (compression, body) => {
 };
 
 /**
- * Throws `DecompressionLimitError` before the cost exceeds `bytesMax`, `RecordBatchError` for malformed input, and
+ * Decompresses the records of a batch, with `bytesMax` as the limit on `Decompressed.costBytes`. Throws
+ * `DecompressionLimitError` at that limit, `RecordBatchError` for malformed input, and
  * `UNSUPPORTED_COMPRESSION_TYPE` if the codec is not loaded.
  */
 export function decompressWithin(compression: number, body: Uint8Array, bytesMax: number): Decompressed {

@@ -9,7 +9,10 @@ const UUID_BYTES = 16;
 
 /** Reads Kafka's primitive types sequentially. Reading past the end throws a `ProtocolError`. */
 export class KafkaReader {
-  /** Limits the decoding cost of a client request. */
+  /**
+   * Counts decoded array entries and strings against `limits.requestEntriesMax`. Set only for client
+   * requests.
+   */
   readonly budget: EntryBudget | undefined;
   readonly #bytes: Uint8Array;
   #position = 0;
@@ -74,7 +77,8 @@ export class KafkaReader {
   /** Returns a view of the next `length` bytes, without copying. */
   take(length: number): Uint8Array {
     const start = this.#advance(length);
-    // Return a plain Uint8Array even if the frame is a Buffer, because `Buffer.slice` does not copy.
+    // Return a plain Uint8Array even if the frame is a Buffer. Callers expect `slice` on the result to copy,
+    // but on a Buffer it returns a view.
     return new Uint8Array(this.#bytes.buffer, this.#bytes.byteOffset + start, length);
   }
 

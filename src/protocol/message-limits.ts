@@ -1,4 +1,7 @@
-/** Limits on what one message may cost its reader or writer, beyond its size on the wire. */
+/**
+ * Limits on the number of entries in a request and on the size of its response. A limit on request bytes is
+ * not enough, since a small request can be expensive to decode or to respond to.
+ */
 
 import { KafkaError } from './errors.ts';
 
@@ -20,8 +23,8 @@ const BYTES_PER_ENTRY = 100;
 const NAME_BYTES_PER_WEIGHT = 250;
 
 /**
- * Returns whether the field at this schema path is a name, such as a topic name that precedes a partition
- * list.
+ * Returns whether the field at this schema path holds a name, such as a topic name. Very long names count
+ * extra against the request's entry limit (see `EntryBudget.chargeBytes`).
  */
 export const isNameField = (path: string): boolean => /\.(name|topic|topicName)$/.test(path);
 
@@ -62,9 +65,11 @@ export class EntryBudget {
   }
 
   /**
-   * Charges for a string or bytes field; short ones are free. Map keys and error messages repeat a topic name
-   * for each partition, so a name longer than any valid topic name multiplies the cost of the entries that
-   * follow.
+   * Counts a string or bytes field of `count` bytes against the request's entry limit, as one entry per
+   * `BYTES_PER_ENTRY` bytes.
+   *
+   * The broker repeats a topic name for each partition, in map keys and error messages. After a name that is
+   * longer than any valid topic name, each array entry therefore counts several times.
    */
   chargeBytes(count: number, isName = false): void {
     this.#charge(Math.floor(count / BYTES_PER_ENTRY));

@@ -9,7 +9,10 @@ import type { EntryBudget } from './message-limits.ts';
 import { ProtocolError } from './protocol-error.ts';
 
 export class PartsReader {
-  /** Limits the decoding cost of a client request. */
+  /**
+   * Counts decoded array entries and strings against `limits.requestEntriesMax`. Set only for client
+   * requests.
+   */
   budget: EntryBudget | undefined;
   readonly #parts: readonly Uint8Array[];
   #index = 0;
@@ -35,7 +38,8 @@ export class PartsReader {
     const part = this.#parts[this.#index];
     if (length === 0 || part === undefined) return new Uint8Array(0);
     if (part.length - this.#position < length) return this.#join(length);
-    // Return a plain Uint8Array even if the part is a Buffer, because `Buffer.slice` does not copy.
+    // Return a plain Uint8Array even if the part is a Buffer. Callers expect `slice` on the result to copy,
+    // but on a Buffer it returns a view.
     const view = new Uint8Array(part.buffer, part.byteOffset + this.#position, length);
     this.#position += length;
     return view;
@@ -45,8 +49,8 @@ export class PartsReader {
   uint32(): number {
     this.#skipEmptyParts();
     const part = this.#parts[this.#index];
-    // Read in place when possible. Creating a view would dominate the cost of parsing a short message's
-    // prefix.
+    // Call `take` only if the four bytes are not all in the current part. It allocates a view, which would be
+    // the main cost of parsing a short message's prefix.
     if (part === undefined || part.length - this.#position < 4) return readUint32(this.take(4), 0);
     const value = readUint32(part, this.#position);
     this.#position += 4;

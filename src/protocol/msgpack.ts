@@ -12,11 +12,14 @@ import { readUtf8 } from './utf8.ts';
 /** The nesting limit. The deepest schema has about ten levels. */
 export const DEPTH_MAX = 32;
 /**
- * The maximum total number of array elements in a message. Decoded elements can use about 16 times their
- * encoded size.
+ * The maximum total number of array elements in a message. It bounds the decoder's memory use, since a
+ * decoded element can occupy about 16 times its encoded size.
  */
 export const ELEMENTS_MAX = 4_000_000;
-/** A byte array counts as several elements, since an empty one is 2 bytes encoded but about 200 decoded. */
+/**
+ * Each byte array counts as this many elements against `ELEMENTS_MAX`. It needs far more memory than other
+ * elements: an empty one is 2 bytes on the wire, but about 200 bytes on the heap.
+ */
 const ELEMENTS_PER_BYTE_ARRAY = 12;
 
 const FIXED_ARRAY = 0x90;
@@ -25,7 +28,10 @@ const NIL = 0xc0;
 const NEGATIVE = 0xe0;
 
 const PACKR_OPTIONS = { useRecords: false, moreTypes: false } as const;
-/** A Packr never shrinks its buffer, so it is replaced after a message larger than this. */
+/**
+ * The msgpack encoder (`Packr`) never shrinks its internal buffer. After a message larger than this, the
+ * encoder is replaced so that the buffer can be freed.
+ */
 const KEPT_BUFFER_BYTES_MAX = 1024 * 1024;
 
 let packr = new Packr(PACKR_OPTIONS);

@@ -1,7 +1,7 @@
 /**
- * Parses the records in a batch. It exposes only positions and numbers and allocates nothing per record or
- * header, since 58 kB of gzip can hold 30 million headers. The broker uses it directly, and
- * `record-decoder.ts` builds objects from it for clients.
+ * Parses the records in a batch without allocating objects: it exposes only byte positions and numbers.
+ * Objects could exhaust the heap, since a gzip batch of 58 kB can hold 30 million record headers. The broker
+ * uses the cursor directly, and `record-decoder.ts` builds objects from it for clients.
  */
 
 import { COMPRESSION } from './compression.ts';

@@ -18,8 +18,8 @@ export interface RecordData {
 }
 
 /**
- * Limits on the number of records and headers in a batch. Each can be a few bytes on the wire but up to 300
- * bytes as a decoded object.
+ * Limits on the number of records and headers in a batch, which bound the memory needed to decode it. A
+ * record or header can be a few bytes on the wire but up to 300 bytes as an object.
  */
 export interface DecodeLimits {
   readonly batchRecordsMax: number;
@@ -60,8 +60,8 @@ export class BatchLimitError extends KafkaError {
 const NO_HEADERS: readonly RecordHeader[] = [];
 
 /**
- * Decodes all records of one batch; see `iterateRecords`. This is the consumer's hot path, which a generator
- * would slow down.
+ * Decodes all records of one batch into an array. It does not reuse `iterateRecords`, because a generator
+ * would slow down this hot path of the consumer.
  */
 export function decodeRecords(batch: Uint8Array, limits = DEFAULT_DECODE_LIMITS): RecordData[] {
   const decoder = new RecordDecoder(batch, limits);

@@ -152,8 +152,8 @@ function struct(fields: Declared, path: string): Code {
     },
     decode(wire, raw) {
       if (!Array.isArray(wire)) throw wrongValue(path, 'an array of fields', wire);
-      // Build the object field by field. Cloning a template object is faster with a few struct types, but
-      // slower with all of the protocol's types in use.
+      // Build the object field by field. Cloning a template object would be faster only in a process that
+      // decodes few struct types. With all of the protocol's types in use, cloning is slower.
       const value: Record<string, unknown> = {};
       for (let i = 0; i < codes.length; i++) {
         value[names[i] as string] =

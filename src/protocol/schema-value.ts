@@ -96,7 +96,8 @@ export function addRuns(value: unknown, runs: Uint8Array[], path: string): numbe
 /** Reads one byte array from `source` for each of the given lengths. */
 export function takeRuns(lengths: unknown, source: PartsReader, path: string): Uint8Array[] {
   const runs = arrayOf(lengths, RECORD_RUNS_MAX, path);
-  // The first byte array does not count against the request's entry limit, since its partition already did.
+  // Count the byte arrays against `limits.requestEntriesMax`. The first is free, because the partition entry
+  // that contains this field has already been counted.
   source.budget?.chargeEntries(Math.max(0, runs.length - 1));
   return runs.map((length) => {
     if (Number.isInteger(length) && (length as number) >= 1) return source.take(length as number);

@@ -17,7 +17,8 @@ export function utf8Bytes(text: string): number {
     if (unit < 0x800) count += 1;
     else {
       count += 2;
-      // A surrogate pair needs four bytes, which are now all counted, so skip its second unit.
+      // A surrogate pair is two UTF-16 code units and four UTF-8 bytes. `count` already includes all four, so
+      // skip the second code unit.
       if (isSurrogatePair(text, i)) i++;
     }
   }
@@ -53,6 +54,7 @@ export function readUtf8(bytes: Uint8Array, start = 0, end = bytes.length): stri
     if (byte >= 0x80) return decoder.decode(bytes.subarray(start, end));
     units[i] = byte;
   }
-  // Appending characters one by one would build a rope string, which costs three times as much.
+  // Create the string in one call. Appending characters one by one is three times as slow, because V8 builds
+  // a chain of partial strings.
   return String.fromCharCode.apply(undefined, units);
 }

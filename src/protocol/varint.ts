@@ -39,7 +39,8 @@ function writeUnsigned(bytes: Uint8Array, position: number, value: number): numb
 
 export function varlongBytes(value: number): number {
   if (isInt32(value)) return varintBytes(value);
-  // The magnitude decides the length: zigzag(v) is 2|v| or 2|v| - 1, and needs one byte for every 7 bits.
+  // Zigzag encoding doubles the magnitude, and each byte holds 7 bits. Five bytes therefore hold magnitudes
+  // below 2^34, and each further byte multiplies that limit by 128.
   const magnitude = value < 0 ? -value - 1 : value;
   let count = 5;
   for (let limit = 2 ** 34; magnitude >= limit; limit *= 128) count++;

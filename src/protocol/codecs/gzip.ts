@@ -7,8 +7,8 @@ import { corrupt, joined, tooLarge } from './corrupt.ts';
 const LEVEL_DEFAULT = 6;
 type Level = 1 | 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9;
 /**
- * Input is fed to the decoder in small pieces, since a piece can expand a thousandfold before the size limit
- * is checked.
+ * The decoder receives compressed input in pieces of this size. The output limit is checked only after each
+ * piece, and gzip data can expand a thousandfold, so small pieces keep the overshoot small.
  */
 const PIECE_BYTES = 1_024;
 

@@ -23,7 +23,8 @@ export const javascriptCodecs: CodecLoader = async (id): Promise<Codec> => {
       const unable = () => {
         throw new Error('zstd is loaded for decompression only: await loadCompressor first');
       };
-      // Only compression needs the WebAssembly module, which uses 10 MB.
+      // Load the WebAssembly module only when the caller needs to compress. It uses 10 MB of memory, and
+      // decompression works without it.
       const whole = async () => {
         const { Zstd } = await import('@hpcc-js/wasm-zstd');
         const zstd = await Zstd.load();

@@ -97,7 +97,8 @@ export function lz4DecodeBlock(
     }
     match += MATCH_BYTES_MIN;
     if (offset === 0 || filled - offset < historyStart) throw corrupt('an LZ4 match is out of bounds');
-    // A match may overlap its own output, which encodes a repeating run.
+    // If `offset` is less than the match length, the match repeats bytes that it has just written, so it must
+    // be copied byte by byte. Only long matches without such overlap use `copyWithin`.
     if (offset >= match && match > 32) out.copyWithin(filled, filled - offset, filled - offset + match);
     else for (let i = 0; i < match; i++) out[filled + i] = out[filled + i - offset] as number;
     filled += match;

@@ -30,8 +30,8 @@ const BLOCK_BYTES = 65_536;
 const RAW_BLOCK = 0x8000_0000;
 const CHECKSUM_BYTES = 4;
 /**
- * The fixed cost of decoding an LZ4 frame or block, charged in bytes to the decompression budget (see
- * `ChargeOverhead`).
+ * Even an empty LZ4 frame or block takes time to decode. Each therefore counts as this many output bytes
+ * against the decompression limit (see `ChargeOverhead`).
  */
 const OVERHEAD_BYTES = { frame: 8192, block: 64 };
 

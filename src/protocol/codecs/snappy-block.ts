@@ -6,14 +6,20 @@
 import { corrupt } from './corrupt.ts';
 import { read32 } from './read32.ts';
 
-/** Blocks are compressed in fragments of this size, so that every offset fits two bytes. */
+/**
+ * The input is compressed in independent fragments of this size, so that the offset of every back-reference
+ * fits in two bytes.
+ */
 const FRAGMENT_BYTES = 65_536;
 const HASH_BITS = 14;
 const HASH_SHIFT = 32 - HASH_BITS;
 const HASH_MULTIPLIER = 0x1e35a7bd;
 const MATCH_BYTES_MIN = 4;
 const COPY_BYTES_MAX = 64;
-/** The search stride grows after every 32 consecutive misses, as in the reference implementation. */
+/**
+ * After every 32 (2^5) failed attempts to find a match, the compressor advances in larger steps. This gets
+ * through incompressible data quickly, as in the reference implementation.
+ */
 const SKIP_BITS = 5;
 /** The maximum expansion ratio: a three-byte copy element yields at most 64 bytes. */
 const EXPANSION_MAX = 22;

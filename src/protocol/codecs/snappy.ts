@@ -20,8 +20,8 @@ const XERIAL_MAGIC_BYTES = 8;
 const XERIAL_BLOCK_BYTES = 32_768;
 const LENGTH_BYTES = 4;
 /**
- * The fixed cost of decoding a Snappy block, charged in bytes to the decompression budget (see
- * `ChargeOverhead`).
+ * Even an empty Snappy block takes time to decode. Each therefore counts as this many output bytes against
+ * the decompression limit (see `ChargeOverhead`).
  */
 const BLOCK_OVERHEAD_BYTES = 1024;
 

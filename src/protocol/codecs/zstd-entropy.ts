@@ -48,7 +48,10 @@ export class BackwardBits {
 }
 
 export class FseTable {
-  /** The accuracy log (bits per state), or -1 while the table is undefined. */
+  /**
+   * The base-2 logarithm of the number of states in the table ("accuracy log" in RFC 8878), or -1 if the
+   * table has not been built.
+   */
   log = -1;
   readonly symbols = new Uint8Array(1 << FSE_LOG_MAX);
   readonly #bitCounts = new Uint8Array(1 << FSE_LOG_MAX);
@@ -84,7 +87,8 @@ export class FseTable {
       }
       counts.push(value - 1);
       left -= Math.abs(value - 1);
-      // A count of zero is followed by the number of further zeros.
+      // Unused symbols are run-length encoded. A count of zero (stored as 1) is followed by two bits that
+      // give the number of further zero counts. If that number is 3, another two bits follow.
       for (let zeros = value === 1 ? 3 : 0; zeros === 3 && counts.length <= symbolCountMax; position += 2) {
         zeros = bitsAt(view, position, 2);
         for (let i = 0; i < zeros; i++) counts.push(0);
@@ -177,7 +181,8 @@ export class HuffmanTable {
     const table = this.#weightTable;
     const bits = new BackwardBits(view, table.read(view, start, end, WEIGHTS_LOG_MAX, SYMBOLS_MAX), end);
     const weights: number[] = [];
-    // Two interleaved states decode the weights until the stream is exhausted.
+    // The Huffman weights are themselves FSE-compressed. Two decoder states share one bit stream and take
+    // turns to produce a weight, until the stream is exhausted.
     let state = bits.read(table.log);
     let other = bits.read(table.log);
     do {
@@ -195,7 +200,8 @@ export class HuffmanTable {
     if (weights.some((weight) => weight > HUFFMAN_LOG_MAX)) throw malformed('an invalid Huffman weight');
     const total = weights.reduce((sum, weight) => sum + ((1 << weight) >> 1), 0);
     const log = highestBit(total) + 1;
-    // The weight of the last symbol is implied: it completes a power of two.
+    // The last symbol's Huffman weight is not stored. It is derived from `rest`, the amount that raises the
+    // total of the other symbols to the next power of two.
     const rest = (1 << log) - total;
     if (total === 0 || log > HUFFMAN_LOG_MAX || (rest & (rest - 1)) !== 0)
       throw malformed('an invalid Huffman table');

@@ -24,8 +24,9 @@ export const BLOCK = { raw: 0, runLength: 1, compressed: 2 };
 const BLOCK_HEADER_BYTES = 3;
 const CHECKSUM_BYTES = 4;
 /**
- * The fixed costs of decoding, charged in bytes to the decompression budget (see `ChargeOverhead`). Each
- * frame needs decoder setup, and each compressed block can define four entropy tables.
+ * Each zstd frame and block counts as this many output bytes against the decompression limit, because it
+ * takes time to decode even if it is empty (see `ChargeOverhead`). A frame needs decoder setup, and a
+ * compressed block can define four entropy tables.
  */
 const OVERHEAD_BYTES = { frame: 8192, compressedBlock: 2048, otherBlock: 32 };
 

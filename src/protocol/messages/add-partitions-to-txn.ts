@@ -68,8 +68,8 @@ export const AddPartitionsToTxn = api({
     resultsByTransaction: array(struct({ transactionalId: string(), topicResults: results() })).since(4),
     resultsByTopicV3AndBelow: results().until(3).optional(),
   }),
-  // A broker that is also the coordinator calls the handler directly, so the `v3AndBelow` fields may be
-  // missing.
+  // `v3AndBelowTopics` needs a default here. A broker that is itself the coordinator calls the handler
+  // directly, which bypasses the decoder that fills in omitted fields.
   errorResponse: ({ transactions, v3AndBelowTopics = [] }, { code }) => ({
     throttleTimeMs: 0,
     errorCode: code,

@@ -11,7 +11,10 @@ export const AppendEntries = api({
   access: NODES_ONLY,
   request: struct({
     clusterId: string(),
-    /** The intended recipient. A node whose disk was wiped has a new directory id and rejects the request. */
+    /**
+     * The node id and directory id of the intended recipient. A node whose disk was wiped has a new directory
+     * id, so it rejects requests that were addressed to the old one.
+     */
     voterId: int32(),
     voterDirectoryId: uuid(),
     leaderId: int32(),
@@ -26,7 +29,10 @@ export const AppendEntries = api({
     errorCode: int16(),
     epoch: int32(),
     success: bool(),
-    /** The last index that the receiver has synced and that matches this request. */
+    /**
+     * The highest index up to which the follower's log is both synced to disk and known to match the
+     * leader's.
+     */
     matchIndex: int64(),
     /**
      * On a log mismatch, the receiver's last entry that may still match. The leader resumes from there (fast

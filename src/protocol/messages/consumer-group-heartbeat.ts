@@ -32,7 +32,10 @@ export const ConsumerGroupHeartbeat = api({
     /** An RE2 pattern that subscribes to topics in addition to `subscribedTopicNames`. */
     subscribedTopicRegex: string().since(1).nullable().sinceProtocol(4).optional(),
     serverAssignor: string().nullable(),
-    /** The partitions that the member owns now; null: unchanged since the last heartbeat. */
+    /**
+     * The partitions that the member currently owns, or null if they have not changed since the last
+     * heartbeat.
+     */
     topicPartitions: array(struct({ topicId: uuid(), partitions: array(int32()) })).nullable(),
     /**
      * The requested session timeout, or -1 for the shortest allowed. The response carries the effective

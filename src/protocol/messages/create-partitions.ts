@@ -2,7 +2,7 @@ import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int16, int32, string, struct } from '../schema.ts';
 
-/** Adds partitions to topics; count is the new total. */
+/** Adds partitions to topics. `count` is the topic's new total number of partitions. */
 export const CreatePartitions = api({
   key: 37,
   name: 'CreatePartitions',

@@ -30,7 +30,8 @@ export const DeleteTopics = api({
         errorCode: int16(),
         errorMessage: string().since(5).nullable(),
       }),
-      // The response has one result for each item of `topics` and of `topicNames`.
+      // Allow twice the usual array length, because the response has a result for each item of two request
+      // arrays, `topics` and `topicNames`.
       2 * ARRAY_LENGTH_MAX,
     ),
   }),

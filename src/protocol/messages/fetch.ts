@@ -102,8 +102,9 @@ export const Fetch = api({
               .tagged(0),
             currentLeader: currentLeader().since(12).tagged(1),
             /**
-             * The end offset and last epoch of the deleted log prefix, from which a lagging follower restarts
-             * its log. In KRaft this field identifies the snapshot to fetch.
+             * The end offset and last leader epoch of the records that the leader has deleted from the start
+             * of its log. A follower that is behind this offset restarts its log there. (In KRaft, this field
+             * identifies the snapshot to fetch.)
              */
             snapshotId: struct({ endOffset: int64().default(-1), epoch: int32().default(-1) })
               .since(12)
@@ -119,8 +120,8 @@ export const Fetch = api({
             preferredReadReplica: int32().since(11).default(-1),
             records: records(),
             /**
-             * A snapshot of the producer state at the log start offset, for a follower that restarts its log
-             * there.
+             * The leader's producer state as of its log start offset. A follower that has fallen behind that
+             * offset needs it, because the records from which it could rebuild the state have been deleted.
              */
             producerSnapshot: bytes().notInKafka().sinceProtocol(3, { ignorable: true }).optional(),
           }),

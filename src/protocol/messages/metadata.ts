@@ -61,8 +61,9 @@ export const Metadata = api({
      */
     metadataOffset: int64().notInKafka().sinceProtocol(3, { ignorable: true }).default(-1).optional(),
     /**
-     * The latest registration of every broker as of `metadataOffset`. Each has a random id and a metadata log
-     * position, so a client can detect that the log was restored from an older copy.
+     * The latest registration of every broker as of `metadataOffset`. Each has a metadata log position and a
+     * random incarnation id. By comparing them with those of earlier responses, a client can detect that the
+     * metadata log was restored from an older copy.
      */
     registrations: array(
       struct({

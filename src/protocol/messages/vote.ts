@@ -12,7 +12,10 @@ export const Vote = api({
   access: NODES_ONLY,
   request: struct({
     clusterId: string(),
-    /** The intended voter. A node whose disk was wiped has a new directory id and must not vote. */
+    /**
+     * The node id and directory id of the intended voter. A node whose disk was wiped has forgotten its
+     * earlier votes and must not vote. It detects this case because its new directory id does not match.
+     */
     voterId: int32(),
     voterDirectoryId: uuid(),
     candidateId: int32(),
