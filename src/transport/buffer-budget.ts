@@ -4,7 +4,10 @@ import { TRANSPORT_METRICS } from './metrics.ts';
 
 /** One connection's share of the buffer budget. */
 export interface BudgetShare {
-  /** Reports the connection's current total of buffered bytes. This may close this connection or another one. */
+  /**
+   * Reports how many bytes this connection now buffers. If the node's total then exceeds the budget, the
+   * connection that buffers the most is closed, which may be this one.
+   */
   hold(bytes: number): void;
   /** Releases the share when the connection closes. */
   close(): void;
@@ -53,8 +56,8 @@ export class BufferBudget {
   }
 
   /**
-   * Registers a connection. `end` must free its buffers immediately, without a closing handshake that would
-   * queue behind them.
+   * Adds a connection to the budget. The budget calls `end` to close the connection when memory must be
+   * freed. `end` must not attempt a closing handshake, which would have to wait for the unsent data.
    */
   open(remote: string, end: (reason: string) => void): BudgetShare {
     const holder: Holder = { remote, end, bytes: 0 };

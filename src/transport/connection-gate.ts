@@ -12,8 +12,9 @@ import {
  */
 export const PROBATION_SOCKETS_MAX = 64;
 /**
- * The maximum number of over-limit sockets kept open per IP address until they identify themselves. It is
- * large enough for several nodes on one machine to reconnect simultaneously.
+ * The maximum number of sockets from one IP address that stay open despite exceeding a connection limit, in
+ * case they come from other nodes. It is large enough for several nodes on one machine to reconnect
+ * simultaneously.
  */
 const PROBATION_SOCKETS_PER_ADDRESS_MAX = 16;
 
@@ -44,7 +45,10 @@ export interface ConnectionGateOptions {
    */
   readonly limiter: ConnectionLimiter;
   readonly limitsOf: (remote: string) => ConnectionLimits;
-  /** The time that an over-limit socket has to identify itself as a node. With 0 it is closed immediately. */
+  /**
+   * How long a socket that exceeds a connection limit stays open so that it can identify itself as another
+   * node, since nodes are exempt. With 0 it is closed immediately.
+   */
   readonly probationMs: number;
   readonly onRefused: (limit: ConnectionLimit, remote: string) => void;
 }

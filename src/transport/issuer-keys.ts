@@ -2,8 +2,9 @@ import type { JWTVerifyGetKey } from 'jose';
 import type { Clock } from '../platform/ports.ts';
 
 /**
- * The minimum interval between JWKS requests, successful or not, since unauthenticated clients can trigger
- * them.
+ * The minimum interval between requests for the OAuth issuer's signing keys, whether or not they succeed. A
+ * token with an unknown key id triggers such a request, so unauthenticated clients could otherwise flood the
+ * issuer.
  */
 const REFRESH_INTERVAL_MS_MIN = 10_000;
 const KEYS_AGE_MS_MAX = 10 * 60_000;
@@ -19,7 +20,8 @@ export function issuerKeys(url: string, clock: Pick<Clock, 'monotonicMs'>): JWTV
   let last = { atMs: Number.NEGATIVE_INFINITY, outcome: Promise.resolve() };
   return async (header, token) => {
     const { createRemoteJWKSet, errors } = await import('jose');
-    // Disable jose's automatic refresh, because its cooldown does not apply after a failed request.
+    // Disable the `jose` library's automatic key refresh, which is not rate-limited after a failed request.
+    // `refresh` below replaces it and limits every attempt.
     const never = Number.POSITIVE_INFINITY;
     remote ??= createRemoteJWKSet(new URL(url), { cooldownDuration: never, cacheMaxAge: never });
     const keys = remote;

@@ -27,8 +27,9 @@ export class FrameReader {
   /** The frame size limit. A change takes effect at the next size prefix. */
   frameBytesMax: number;
   /**
-   * If set, an oversized Produce request is passed to this callback without its records instead of causing an
-   * error.
+   * If set, a Produce request that exceeds `frameBytesMax` does not cause a `FrameError`. Its records are
+   * discarded and the rest is passed to this callback, so that the server can return an error for each
+   * partition.
    */
   onOutline: ((request: Uint8Array) => void) | undefined;
   #outline: ProduceOutline | undefined;

@@ -65,7 +65,8 @@ class KafkaRequest implements WireRequest {
         ? undefined
         : this.encode(api, response, catalogueVersion, limits.responseBytesMax);
     } catch {
-      // A response with one error per requested item can itself exceed the size limit.
+      // The error response has an entry per requested item, so it can itself exceed `responseBytesMax`.
+      // Return no response, which makes the server close the connection.
       return undefined;
     }
   }
@@ -79,7 +80,8 @@ class KafkaRequest implements WireRequest {
   }
 
   /**
-   * Responds in version 0, which every client can read, and lists only the versions of ApiVersions itself
+   * Builds the error response to an ApiVersions request of an unsupported version. It is encoded in version
+   * 0, which every client can read, and lists the ApiVersions versions with which the client can retry
    * (KIP-511).
    */
   #unsupportedApiVersions(): Uint8Array[] {
@@ -93,8 +95,9 @@ class KafkaRequest implements WireRequest {
   }
 
   /**
-   * Returns the decoded body, if possible. An unsupported version may still be decodable, which allows an
-   * error response.
+   * Returns the request body, which is needed to build an error response, or undefined if it cannot be
+   * decoded. The schema may cover versions that the broker rejects, so such requests can still get an error
+   * response.
    */
   #decodeOnce(api: AnyApi, budget: EntryBudget): unknown {
     const [min, max] = api.kafka?.versions ?? [0, -1];

@@ -58,7 +58,8 @@ export function limitedProxy(
     const frame = decodeResponseHeader([...parts]);
     if (frame.correlationId !== pending) return;
     const { errorCode, authBytes } = decodeResponseBody(SaslAuthenticate, frame);
-    // SCRAM ends with the server's signature (RFC 5802 section 7); PLAIN and OAUTHBEARER with an empty message.
+    // Lift the pre-authentication size limit when the server sends its final SASL message. In SCRAM, that
+    // message is the signature `v=...` (RFC 5802 section 7). In PLAIN and OAUTHBEARER, it is empty.
     if (errorCode === ERROR_CODE.NONE && /^(v=|$)/.test(textOf(authBytes))) sizes.authenticated();
   };
   const watch = (watcher: typeof watchRequest, parts: readonly Uint8Array[]) => {

@@ -220,8 +220,9 @@ export class RpcClient {
   #disconnected(reason: CloseReason): void {
     const { isOpen = false, largestCorrelationId = -1 } = this.#session ?? {};
     this.#session = undefined;
-    // The server does not say which request was too large, but the largest one must be, and it was not
-    // processed. Fail it as non-retriable, since a retry would close the next connection too.
+    // The server may have closed the connection because a request was too large, without saying which. In
+    // that case the largest request sent is certainly over the limit and was not processed. Fail it as
+    // non-retriable, since a retry would close the next connection too.
     const oversized = reason.code === 'oversized' ? this.#take(largestCorrelationId) : undefined;
     if (oversized) this.#fail(oversized, new KafkaError('MESSAGE_TOO_LARGE', reason.message));
     const message = `no connection to ${this.url}: ${reason.message} (${reason.code})`;

@@ -57,8 +57,8 @@ export interface RpcConnectionOptions {
   /** The rules for recognizing other nodes, or undefined on a client-only listener. */
   readonly peers: PeerRules | undefined;
   /**
-   * The connection's entry in the connection counts. An over-limit connection is refused unless it comes from
-   * a node.
+   * Tracks how this connection counts against the connection limits. If it exceeds one, it is refused unless
+   * it comes from another node.
    */
   readonly slot: Slot;
   readonly sizes: RequestSizes;
@@ -114,14 +114,20 @@ export class RpcConnection implements Caller {
   readonly #connection: Connection;
   readonly #logger: Logger;
   readonly #closeListeners: (() => void)[] = [];
-  /** Requests that were received but not started, because of a limit. */
+  /**
+   * Requests that were received but must wait to start, for example because the connection has too many
+   * requests in flight or too many unsent response bytes.
+   */
   readonly #waiting: QueuedRequest[] = [];
   /**
    * Started requests whose responses are not yet sent, in request order. Used only if the encoding requires
    * ordered responses.
    */
   readonly #unsent: InFlightRequest[] = [];
-  /** The size of finished responses that are waiting for earlier ones. */
+  /**
+   * The total size of responses that are ready but held back, because responses must be sent in request order
+   * and an earlier request has not finished.
+   */
   #unsentBytes = 0;
   /** The bytes that in-flight handlers have reserved for their responses. */
   #reservedBytes = 0;
@@ -132,7 +138,10 @@ export class RpcConnection implements Caller {
   #reading = true;
   #isDeclaredClient = false;
   #closed = false;
-  /** The handlers that take over after a ProxyConnection request. */
+  /**
+   * Set once another node has declared, with a ProxyConnection request, that it forwards a client's traffic
+   * on this connection. All later events go to these handlers, which serve that client.
+   */
   #successor: ConnectionHandlers | undefined;
   #protocolVersion: number;
   #principal = ANONYMOUS;
@@ -197,7 +206,7 @@ export class RpcConnection implements Caller {
     this.#protocolVersion = negotiatedVersion(this.#options.catalogueVersion, catalogueVersion);
   }
 
-  /** The number of requests that were received but not started, because of a limit. */
+  /** The number of requests that were received but whose handlers have not started yet. */
   get waitingRequests(): number {
     return this.#waiting.length;
   }
@@ -302,7 +311,8 @@ export class RpcConnection implements Caller {
       this.#inFlightBytes -= bytes;
       if (this.#options.wire.isOrdered) this.#finishInOrder(started, outcome);
       else this.#finish(started, outcome);
-      // Release the reservation, since the response now counts in `bufferedBytes`.
+      // Release the send buffer space that the handler reserved. The response is now included in
+      // `bufferedBytes`, and would otherwise be counted twice.
       this.#reserve(started, 0);
       if (this.#successor) this.#ended();
       else this.#pump();
@@ -348,7 +358,10 @@ export class RpcConnection implements Caller {
     );
   }
 
-  /** Calls the handler synchronously, so that requests start in order. Never rejects. */
+  /**
+   * Decodes a request, runs its handler and encodes the response or error. Nothing is awaited before the
+   * handler is called, so handlers start in request order. The promise never rejects.
+   */
   async #serve(
     { request, receivedAt, rejection }: QueuedRequest,
     started: InFlightRequest,
@@ -370,7 +383,8 @@ export class RpcConnection implements Caller {
         started.onSent = fn;
       };
       const context = { caller: this, clientId, apiVersion, reserveResponse, afterSent };
-      // Nodes are exempt from message limits, since their messages can cover the whole cluster.
+      // Requests from other nodes are exempt from the limits on request entries and response size, since one
+      // such request may list every partition in the cluster.
       const limits = this.#isPeer(request) ? undefined : this.#options.limits;
       const budget = limits && new EntryBudget(limits.requestEntriesMax);
       const response = await handler(request.decode(api, budget), context);

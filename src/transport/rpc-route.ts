@@ -15,16 +15,26 @@ export interface Caller {
   readonly isEncrypted: boolean;
   /** The authenticated principal, or `ANONYMOUS`. */
   readonly principal: Principal;
-  /** True if the caller must be treated as a client even if it uses a node's client id. */
+  /**
+   * True if the caller is known not to be another node of the cluster. It then gets none of a node's
+   * exemptions from limits, even if its client id looks like a node's.
+   */
   readonly isClient: boolean;
   /** Records that the caller identified itself as a client in ApiVersions. */
   declareClient(): void;
   /** Records the principal after successful authentication. */
   identify(principal: Principal): void;
-  /** Attributes all further messages on this connection to a proxied client. */
+  /**
+   * Called when another node declares, with a ProxyConnection request, that it forwards a client's traffic on
+   * this connection. The server treats all later requests as coming from that client (`to`), with the
+   * client's address and TLS identity.
+   */
   handOver(to: OriginalCaller): void;
   readonly closed: boolean;
-  /** True if this server closed the connection because the caller was silent. The caller may still be running. */
+  /**
+   * True if this server closed the connection after a timeout, such as missed pings. That does not mean that
+   * the caller has exited: its event loop may only be blocked.
+   */
   readonly timedOut?: boolean;
   /** The negotiated protocol version. Before ApiVersions it is the server's version. */
   readonly catalogueVersion: number;

@@ -54,11 +54,14 @@ export interface RpcServerOptions {
   /** The Kafka feature levels returned in ApiVersions. */
   readonly features?: Partial<ApiVersionsResponse>;
   readonly limits?: Partial<RpcLimits & ConnectionLimits>;
-  /** Dynamic limits, which override `limits`. */
+  /**
+   * Returns the current connection limits for a client address. They can change at run time, and override
+   * `limits`.
+   */
   readonly connectionLimits?: (address: string) => Partial<ConnectionLimits>;
   /**
-   * Recognizes nodes by client id. Nodes are exempt from connection limits, so that clients cannot partition
-   * the cluster.
+   * Returns whether a client id belongs to another node. Nodes are exempt from connection limits, so that
+   * clients cannot use up all connections and keep the nodes from reaching each other.
    */
   readonly isPeer?: (clientId: string | null) => boolean;
   /** Whether a peer must authenticate as a node, in addition to using a node's client id. */
@@ -110,8 +113,8 @@ type Load = Pick<RpcConnection, 'listener' | 'waitingRequests' | 'inFlightReques
 const NODE_LISTENER = 'ws';
 
 /**
- * Headroom above `connectionsMax` for other nodes and for sockets that may still identify themselves as
- * nodes.
+ * The number of connections that a listener accepts beyond `connectionsMax`. It lets other nodes connect and
+ * identify themselves even when clients have reached the limit.
  */
 const CONNECTIONS_EXTRA = 100 + PROBATION_SOCKETS_MAX;
 
@@ -135,8 +138,8 @@ const LIMITS = {
   loginTimeoutMs: 10_000,
   bytesBeforeLoginMax: 2 ** 20,
   inFlightRequestsMax: 64,
-  // This limit is small enough that followers can quickly replicate one producer's in-flight data and stay in
-  // the ISR.
+  // This limit bounds how far one producer connection can get ahead of replication. It is small enough that
+  // followers catch up quickly and stay in the ISR.
   inFlightBytesMax: 16 * 2 ** 20,
   bufferedBytesMax: 16 * 2 ** 20,
 };
@@ -191,8 +194,9 @@ export class RpcServer {
     const peers =
       isPeerId && wire === msgpackWire && name === NODE_LISTENER ? { isPeerId, mustAuthenticate } : undefined;
     const metrics = new RpcMetrics(this.#options.meter ?? silentMeter, name);
-    // Kafka listeners close over-limit sockets immediately: nodes and health checks do not use them, and the
-    // protocol cannot report a reason.
+    // Only WebSocket listeners briefly keep a socket that exceeds a connection limit, in case it is another
+    // node or a health check. Neither uses a Kafka listener, and Kafka's protocol cannot report why a
+    // connection is refused, so there the socket is closed immediately.
     const gate = this.#gateOf(metrics, wire === msgpackWire);
     this.#names.add(name);
     const connectionsMax = () => this.#connectionLimits('').connectionsMax + CONNECTIONS_EXTRA;
@@ -223,7 +227,8 @@ export class RpcServer {
     const gate = this.#gateOf(new RpcMetrics(this.#options.meter ?? silentMeter, name), true);
     const listener = await this.#options.network.listen({
       ...gated(gate, onHttp),
-      // TLS settings are looked up by listener name, and no configured listener can have this name.
+      // Disable TLS by using a name that no configured listener can have. TLS settings are looked up by
+      // listener name, so none are found.
       ...(isPlain && { name: 'plain-http' }),
       host,
       port,
@@ -438,7 +443,8 @@ async function serveHttp(
 ): Promise<HttpResponse> {
   const exceeded = slot?.exceeded;
   if (exceeded === undefined) return onHttp(request);
-  // A health check must not fail because others have filled the listener, so one request is served.
+  // The socket exceeds a limit that all clients share. The request may be a health check, which must not fail
+  // because of other clients, so serve it and then close the connection.
   if (exceeded === 'connectionsMax' || exceeded === 'connectionRateMax') {
     const response = await onHttp(request);
     return { ...response, headers: { ...response.headers, connection: 'close' } };

@@ -21,7 +21,10 @@ import { totalBytes } from './ws-fragments.ts';
 export interface RpcSessionOptions {
   readonly dialer: Dialer;
   readonly clock: Clock;
-  /** The clock for the SASL session lifetime. Set it if `clock` can be paused. */
+  /**
+   * The clock that determines when to re-authenticate; `clock` by default. Pass a real-time clock if `clock`
+   * can be paused, because the SASL session still expires on the server during a pause.
+   */
   readonly authenticationClock?: Clock;
   readonly timers: Timers;
   /** The server's URL, such as `ws://host:port`. */
@@ -221,8 +224,9 @@ export class RpcSession {
     this.#checkServer(response.nodeId);
     this.#served = new Map(response.apiKeys.map((range) => [range.apiKey, range]));
     this.#protocolVersion = negotiatedVersion(this.#options.catalogueVersion, response.catalogueVersion);
-    // The first request has no checksum. If corruption lowered the version in it, the server would omit
-    // checksums from all its responses.
+    // Check that the response has a checksum exactly if the negotiated version requires one. The ApiVersions
+    // request itself has none, so corruption could have lowered the version in it unnoticed. The server would
+    // then omit checksums for the whole connection.
     if (frame.hasChecksum !== this.#protocolVersion >= FEATURE_LEVEL.messageChecksums)
       throw new Error('the message was corrupted in transit');
     if (this.#options.login === undefined) this.#open();

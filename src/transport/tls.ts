@@ -73,7 +73,8 @@ export class TlsIdentity {
       for (const listener of this.#listeners) listener(pem);
       this.#logger.info({ ...this.#files }, 'The TLS certificate was reloaded');
     } catch (err) {
-      // The files are replaced one at a time, so the key and certificate may briefly not match.
+      // Only warn, since the next reload may succeed. During a rotation the files are replaced one at a time,
+      // so the key and certificate may briefly not match.
       this.#logger.warn(
         { ...this.#files, err },
         'The TLS certificate could not be reloaded; keeping the previous one',
@@ -128,7 +129,8 @@ export function tlsFrontServer(
       socket.off('timeout', silent);
       socket.unshift(first);
       if (first[0] === HANDSHAKE) {
-        // The TLS server resumes reading by itself, starting with the unshifted bytes.
+        // Hand the socket to the TLS server. No `resume` is needed: that server starts reading by itself,
+        // beginning with the bytes that were put back after detecting TLS.
         secure.emit('connection', socket);
       } else if (isRequired) {
         const fields = { remote: remoteOf(socket), configKey: 'security.tls.mode' };
@@ -145,7 +147,7 @@ export function tlsFrontServer(
 /** Returns the peer's TLS identity, or undefined for a plaintext socket. */
 export function tlsOf(socket: Socket): ConnectionTls | undefined {
   const secure = socket as TLSSocket;
-  // Check the value, since some runtimes define this property on plaintext sockets too.
+  // Test the value of `encrypted`, not its presence, since some runtimes define it on plaintext sockets too.
   if (secure.encrypted !== true) return undefined;
   const certificate = secure.authorized ? secure.getPeerX509Certificate() : undefined;
   return { subject: certificate && distinguishedName(certificate.subject) };

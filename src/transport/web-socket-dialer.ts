@@ -154,14 +154,17 @@ class WebSocketConnection implements Connection {
   }
 }
 
-/** Browsers hide the cause of a failed connection, so that pages cannot scan the local network. */
+/**
+ * The close reason for a connection that never opened. It cannot be specific, because browsers hide the cause
+ * to keep pages from scanning the local network.
+ */
 const NEVER_OPENED: CloseReason = {
   code: 'unreachable',
   message:
     "the browser does not say why: the node is down, or does not list this page's origin in allowedOrigins",
 };
 
-/** The browser's WebSocket does not accept views of a SharedArrayBuffer. */
+/** A byte array that is not backed by a SharedArrayBuffer, which the browser's WebSocket cannot send. */
 type OwnBytes = Uint8Array<ArrayBuffer>;
 
 /** Joins the parts of a message, since the browser API cannot send fragments. */

@@ -37,7 +37,10 @@ export class WsConnection implements Connection, MonitoredConnection {
   #cause: CloseReason | undefined;
   /** Messages queued until the connection opens. */
   #unsent: (readonly Uint8Array[])[] = [];
-  /** `ws` delivers everything that it has parsed, even after a pause. Such messages wait here. */
+  /**
+   * Messages that arrived while reading was paused, held until it resumes. The `ws` package still emits the
+   * messages that it had already read when it was paused.
+   */
   readonly #undelivered: Uint8Array[][] = [];
   #stalledBytes = 0;
   #drainedBytes = 0;
@@ -66,10 +69,12 @@ export class WsConnection implements Connection, MonitoredConnection {
     ws.on('ping', received);
     ws.on('pong', received);
     ws.on('error', (error) => {
-      // `MessageLimit.onExceeded` has already logged this error.
+      // If the error is an oversized message, `MessageLimit.onExceeded` has already logged it. Record an
+      // ordinary close in that case, so that it is not logged twice.
       const isReported = ws instanceof LimitedWebSocket && ws.isExceeded;
       this.#cause ??= isReported ? { code: 'closed', message: error.message } : reasonOf(error);
-      // Further input is discarded, so it must not count against the buffer budget.
+      // After an error, `ws` discards further input instead of buffering it. Stop counting this connection
+      // against the node's buffer budget.
       this.#share?.close();
     });
     ws.on('close', (code, reason) => this.#closed(code, reason.toString()));
@@ -81,8 +86,8 @@ export class WsConnection implements Connection, MonitoredConnection {
   }
 
   /**
-   * Call this after the WebSocket handshake. `socket` is the underlying socket; in Bun it is missing or has
-   * no byte counters.
+   * Starts the heartbeat and sends the queued messages. Call it after the WebSocket handshake. `socket` is
+   * the underlying TCP socket, which in Bun is missing or has no byte counters.
    */
   opened(socket: Socket | undefined): void {
     this.#socket = socket;
@@ -104,7 +109,8 @@ export class WsConnection implements Connection, MonitoredConnection {
     };
     this.#ws.on('ping', control);
     this.#ws.on('pong', control);
-    // This listener runs after `ws` has parsed the chunk and emitted any complete messages.
+    // Update the buffer budget after each socket read. By then `ws` has emitted all complete messages in the
+    // chunk, so only the bytes of an incomplete message are counted as buffered input.
     socket.on('data', () => this.#account());
   }
 
@@ -164,7 +170,7 @@ export class WsConnection implements Connection, MonitoredConnection {
     this.#unsent = [];
     this.#undelivered.length = 0;
     this.#ws.close(1000, closeText(reason));
-    // A paused connection would not see the other side's close frame.
+    // Resume reading, because the closing handshake completes only when the peer's close frame is read.
     if (this.#ws.isPaused) this.#ws.resume();
   }
 
@@ -189,8 +195,9 @@ export class WsConnection implements Connection, MonitoredConnection {
   drainedBytes(): number {
     const buffered = this.#ws.bufferedAmount;
     const written = (this.#socket?.bytesWritten ?? 0) - buffered;
-    // The kernel accepts bytes even for a dead peer until its buffer fills, so count progress only if there
-    // was a backlog.
+    // Written bytes show that the peer is reading only if the kernel's send buffer was full, since until then
+    // the kernel accepts data even for a dead peer. So advance the counter only if unsent data was waiting at
+    // the previous check.
     if (this.#stalledBytes > 0) this.#drainedBytes = written;
     this.#stalledBytes = buffered;
     return this.#drainedBytes;
@@ -215,8 +222,8 @@ export class WsConnection implements Connection, MonitoredConnection {
     if (this.#closing) return;
     this.#messages += 1;
     this.#framesReceived += 1;
-    // Treat all bytes read so far as parsed. They may include the start of the next message, so the buffer
-    // budget undercounts by at most one socket read.
+    // A message is complete, so stop counting the bytes read so far against the buffer budget. They may
+    // include the start of the next message, in which case the budget undercounts by at most one socket read.
     this.#wholeBytes = this.#receivedBytes();
     if (!isBinary) {
       this.#cause = {
@@ -302,8 +309,9 @@ export class LimitedWebSocket extends WebSocket {
   }
 
   override close(code?: number, reason?: string | Buffer): void {
-    // `ws` passes a reason only when it echoes the peer's close frame, so no reason means that the local
-    // limit was exceeded.
+    // The `ws` package calls `close` with MESSAGE_TOO_BIG in two cases: with a reason when it echoes the
+    // peer's close frame, and without one when an incoming message exceeds our limit. In the second case, add
+    // a reason that names the limit.
     if (code === MESSAGE_TOO_BIG && reason === undefined && this.#limit) {
       this.#isExceeded = true;
       super.close(code, closeText(this.#limit.onExceeded()));

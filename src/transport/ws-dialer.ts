@@ -53,8 +53,9 @@ export class WsDialer implements Dialer {
       ...webSocketOptions(options.messageBytesMax),
       ...this.#identity?.pem,
       handshakeTimeout: options.connectTimeoutMs,
-      // Masking protects proxies from bytes chosen by browser scripts (RFC 6455 section 10.3), which does not
-      // apply here. An all-zero mask lets both sides avoid copying and XORing record batches.
+      // Leave the WebSocket mask at zero, so that neither side has to copy and XOR record batches. This is
+      // safe because masking only protects proxies from bytes chosen by browser scripts (RFC 6455 section
+      // 10.3), and this client is not a browser.
       generateMask: () => {},
       finishRequest: (request) => {
         request.once('socket', (dialed) => {

@@ -1,18 +1,22 @@
 import type { Timer, Timers } from '../platform/ports.ts';
 
-/** The ping interval. Both sides ping, so a side that has paused reading still shows that it is alive. */
+/**
+ * The interval between WebSocket pings. Both sides send pings: a side that has paused reading cannot respond
+ * to the other's, so its own pings show that it is alive.
+ */
 const PING_INTERVAL_MS = 2000;
-/** A connection to a node is considered half-open after this much silence. */
+/** An outgoing connection is considered dead, and is closed, if nothing arrives from the node for this long. */
 const NODE_SILENCE_MS_MAX = 6000;
 /**
- * An accepted connection is closed after this long without received data. The limit is generous because an
- * application that blocks its event loop cannot respond to pings. It exceeds a consumer's default session
- * timeout, so the connection stays open and the server can still detect that the process exits.
+ * An accepted connection is closed after this long without received data. The limit is generous because a
+ * client that blocks its event loop cannot respond to pings. It exceeds a consumer's default session timeout,
+ * so a blocked consumer stays connected for its whole session. If its process exits meanwhile, the
+ * coordinator sees the connection close.
  */
 export const CALLER_SILENCE_MS_MAX = 60_000;
 /**
- * A connection is closed if its send backlog makes no progress for this many ping intervals. Kernel buffers
- * absorb several megabytes before a backlog forms.
+ * A connection is closed if it has unsent data and the peer reads none of it for this many ping intervals.
+ * The count starts only once the kernel's socket buffers, which hold several megabytes, are full.
  */
 const STALLED_INTERVALS_MAX = 15;
 
@@ -87,8 +91,8 @@ export class Heartbeat {
       observe(connection, state);
       const cause = this.#causeToEnd(connection, state);
       if (cause !== undefined) connection.timedOut(cause);
-      // Ping only silent peers, except while reading is paused. This side then cannot respond to the peer's
-      // pings, so it must send its own.
+      // Ping a peer that was silent during the last interval. Also ping while this side has paused reading:
+      // it cannot respond to the peer's pings then, so the peer would otherwise consider it dead.
       else if (state.silentIntervals > 0 || !connection.reading) connection.ping();
     }
   }

@@ -129,7 +129,8 @@ class WsListener implements Listener {
     const { tls, logger } = parts;
     this.#front = tls ? tlsFrontServer(this.#http, tls, logger) : this.#http;
     limitSockets(this.#front, options);
-    // Node.js enforces the timeouts of an HTTP server only once it listens, which it never does behind TLS.
+    // Node.js starts enforcing an HTTP server's timeouts on its `listening` event. With TLS, only the front
+    // server listens on the port, so emit that event on the HTTP server explicitly.
     if (tls) this.#front.once('listening', () => this.#http.emit('listening'));
     this.#http.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head));
   }
@@ -238,12 +239,13 @@ class WsListener implements Listener {
     const { method = '', url = '' } = request;
     const { onHttp } = this.#options;
     if (!onHttp) return { status: 404, body: 'not found\n' };
-    // Node.js joins repeated headers into one string. The exception, set-cookie, belongs only in responses.
+    // The cast is safe because Node.js joins repeated headers into one string. Only `set-cookie` becomes an
+    // array, and that header belongs in responses.
     const headers = request.headers as Readonly<Record<string, string>>;
     const { origin } = headers;
     const isAllowedOrigin = this.#mayConnect(request);
-    // Browsers hide cross-origin responses but still send the request, so reject methods that can change
-    // state (CSRF).
+    // Prevent cross-site request forgery (CSRF). A page from a disallowed origin cannot read the response,
+    // but the browser still sends its request, so reject methods that can change state.
     if (!isAllowedOrigin && !/^(GET|HEAD)$/.test(method))
       return { status: 403, body: 'the origin of the page is not among the allowedOrigins of the config\n' };
     const result =
@@ -281,8 +283,9 @@ interface Pipeline {
 }
 
 /**
- * Serves the requests of each HTTP connection one at a time, and none after a response that closes it. Node.js
- * starts pipelined requests together, so one connection could have any number of passwords checked at once.
+ * Serves the requests of each HTTP connection one at a time, and stops after a response that closes the
+ * connection. By default Node.js starts all pipelined requests at once, which would let one connection try
+ * any number of passwords in parallel.
  */
 class HttpPipelines {
   readonly #pipelines = new WeakMap<Socket, Pipeline>();
