@@ -17,8 +17,8 @@ const FREE_VALUES_MAX = 100_000;
 const VALUES_PER_BYTE_MAX = 8;
 
 /**
- * A growable output buffer. Each write method takes a position and returns the next one, because V8 can keep
- * a local variable in a register, but not a field.
+ * A growable output buffer. For speed, the caller tracks the write position: each method takes a position and
+ * returns the next one. V8 can keep such a local variable in a register, but not a field of this object.
  */
 export class Output {
   #bytes = new Uint8Array(INITIAL_BYTES);
@@ -77,7 +77,7 @@ export class Output {
   }
 
   utf8(at: number, text: string): number {
-    // A UTF-16 unit takes at most three bytes in UTF-8.
+    // Reserve space for the worst case, which is three bytes of UTF-8 per UTF-16 code unit.
     return writeUtf8(this.reserve(at, 3 * text.length), at, text);
   }
 
@@ -170,8 +170,8 @@ export class Input {
   }
 
   /**
-   * Reads `length` bytes and returns a copy of them, because the underlying buffer belongs to the fetched
-   * batch.
+   * Reads `length` bytes and returns a copy, so that the decoded value does not share memory with the
+   * consumer's fetched batch.
    */
   raw(length: number): Uint8Array {
     if (length > this.left) throw new RangeError('the value ends too soon');

@@ -3,8 +3,8 @@
 import type { SchemaId } from './wire-format.ts';
 
 /**
- * The cache size in characters of schema text. It is bounded because producers control which schemas a
- * consumer loads.
+ * The maximum size of a cache, in characters of schema text. A consumer loads every schema whose id appears
+ * in a record, so without a limit producers could exhaust its memory.
  */
 const CACHE_SIZE_MAX = 32_000_000;
 const ENTRY_SIZE_MIN = 2_000;
@@ -31,7 +31,10 @@ export class Cache<K, V> {
     return this.#latest?.key === key || this.#values.has(key);
   }
 
-  /** Loads a value. Returns undefined if it is already cached. */
+  /**
+   * Loads the value of a key into the cache. Returns undefined instead of a promise if it is already cached,
+   * so that the caller need not wait.
+   */
   load(key: K): Promise<void> | undefined {
     if (this.has(key)) return undefined;
     let loading = this.#loading.get(key);
@@ -78,7 +81,10 @@ export class SchemaCache<V> {
     this.#cache = new Cache((key) => load(...(JSON.parse(key) as [SchemaId, string])), sizeOf);
   }
 
-  /** Loads a value. Returns undefined if it is already cached. */
+  /**
+   * Loads the value for a schema into the cache. Returns undefined instead of a promise if it is already
+   * cached, so that the caller need not wait.
+   */
   load(id: SchemaId, subject: string): Promise<void> | undefined {
     return this.#cache.load(this.#keyOf(id, subject));
   }

@@ -9,8 +9,9 @@ import type { Origin } from './wire-format.ts';
 
 export interface Codec {
   /**
-   * @param indexes the Protobuf message indexes that follow the schema id; the same object as `payload`
-   * unless the id is in a header
+   * Decodes a record key or value.
+   * @param indexes the input from which to read the Protobuf message indexes. They follow the schema id, so
+   * this is the same object as `payload` unless the id is in a record header.
    * @throws Error if the bytes are not a value of the schema
    */
   decode(payload: Input, indexes: Input, origin: Origin): Typed;
@@ -25,7 +26,10 @@ interface Encoder {
   readonly type: Type;
   /** The encoded Protobuf message indexes that follow the schema id. Empty for other formats. */
   readonly indexes: Uint8Array;
-  /** Headers that every record of this schema needs. */
+  /**
+   * Returns the headers to add to every record written with this schema. Avro uses one to mark a top-level
+   * `bytes` value as having no length prefix.
+   */
   headers?(isKey: boolean): readonly RecordHeader[];
   /**
    * Encodes a value, without the schema id prefix.

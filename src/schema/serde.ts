@@ -82,7 +82,10 @@ export interface SerdeFormat<T> {
   writer(schema: ResolvedSchema): Writer<T>;
   /** Returns the encoded Protobuf message indexes that follow the schema id. */
   indexes?(schema: ResolvedSchema): Uint8Array;
-  /** A header that every record of the schema needs. */
+  /**
+   * Returns a header to add to every record written with this schema, if one is needed. Avro uses it to mark
+   * a top-level `bytes` value as having no length prefix.
+   */
   marker?(schema: ResolvedSchema): RecordHeader | undefined;
   /**
    * Builds a decoder for the writer schema `schema`. `own` is the reader schema, if the application supplied
@@ -154,7 +157,8 @@ export function schemaSerde<T>(format: SerdeFormat<T>, options: SchemaOptions): 
         written = undefined;
       }
       if (isInHeader) return output.upTo(write(value, output, 0));
-      // Consecutive values usually have the same schema id prefix, which is then already in the buffer.
+      // The output buffer is reused, and still starts with the previous value's schema id prefix. Write the
+      // prefix only if it has changed.
       if (written !== tag) output.raw(0, tag);
       written = tag;
       return output.upTo(write(value, output, tag.length));

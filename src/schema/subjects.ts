@@ -37,8 +37,9 @@ function named(record: string): string {
 }
 
 /**
- * Returns a function that gives the subject to send with a schema id lookup, which selects the context. The
- * subject is empty if the strategy needs a record name that the consumer does not know.
+ * Returns a function that maps a topic to the subject to send when looking up a schema id. The registry uses
+ * that subject to choose the schema context. The subject is empty if the naming strategy needs a record name
+ * that the consumer does not know.
  */
 export function subjectHints(
   strategy: SubjectStrategy,

@@ -109,7 +109,11 @@ function within(name: string, error: unknown): ValueError {
   return error.path.length > PATH_LENGTH_MAX ? error : new ValueError(`${name}.${error.path}`, error.reason);
 }
 
-/** Wraps a decoded value in a `Branch` if its JSON text alone would be read back as a different union branch. */
+/**
+ * Returns the decoder for one branch of an Avro union. If a decoded value, printed as JSON, could be mistaken
+ * for another branch, the decoder wraps it in a `Branch` that names the right one. Encoding the value again
+ * then selects the same branch.
+ */
 function branchDecoder(union: UnionType, branch: AvroType, decode: Decode): Decode {
   const name = branchName(branch);
   const named =

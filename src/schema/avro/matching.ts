@@ -29,8 +29,8 @@ export function branchesFor(
     let index = branches.findIndex((branch) => fits(branch, value));
     if (index < 0)
       index = logicals.findIndex((each) => each && !(storedValue(each, value) instanceof Mismatch));
-    // If no union branch matches the value, pick a branch with a logical type, because its writer gives a
-    // more specific error.
+    // If no union branch matches the value, try the first branch with a logical type. If its writer rejects
+    // the value, the error is more specific than a general union mismatch.
     if (index < 0 && value !== null && value !== undefined) index = logicals.findIndex((each) => each);
     if (names[index] === 'float' && double >= 0 && Math.fround(value as number) !== value) index = double;
     return index < 0 ? [] : [[index, value]];
@@ -65,7 +65,8 @@ function distance(type: AvroType, value: Record<string, unknown>): { dropped: nu
 }
 
 export function unknownFields({ fields }: RecordType, value: Record<string, unknown>): string[] {
-  // Record fields are read as properties, so every entry of a `Map` would be dropped.
+  // Report every key of a `Map` as unknown. The Avro writer reads a record's fields as object properties, so
+  // it would see none of the `Map`'s entries.
   if (value instanceof Map) return [...value.keys()].map(String);
   const isKnown = (key: string, index: number) =>
     fields[index]?.name === key || fields.some(({ name }) => name === key);

@@ -145,7 +145,8 @@ function resolvedReader(written: RecordType, wanted: RecordType, context: Contex
     written.fields.some(({ type }) => type.type !== 'null' && type.type !== 'record' && type.type !== 'fixed')
   )
     return read;
-  // This record may be encoded in zero bytes, so count its fields to bound the cost of decoding.
+  // An Avro record with only null, record or fixed fields may occupy zero bytes, so a tiny input could expand
+  // into a huge number of objects. Count the fields toward the input's limit on decoded values.
   return (input) => {
     input.countValues(names.length);
     return read(input);

@@ -10,7 +10,10 @@ import * as inBrowsers from './records.browser.ts';
 import { within } from './type-error.ts';
 
 const INT_BYTES_MAX = 5;
-/** V8 does not optimize functions above 60 kB of bytecode, a size that about 400 integer fields reach. */
+/**
+ * The maximum number of fields in an Avro record for which code is generated. With about 400 integer fields,
+ * the generated function would exceed 60 kB of bytecode, above which V8 does not optimize it.
+ */
 const FIELDS_MAX = 200;
 
 /** Generates a record writer. It encodes 32-bit integers inline, and calls `writers` for all other values. */

@@ -125,7 +125,8 @@ function create(type: AvroType, context: Context): Writer {
 
 function fieldWriter({ name, type, default: defaultValue }: Field, context: Context): Writer {
   const write = build(type, context);
-  // An inherited property such as `constructor` must count as an absent field.
+  // If a field has a name such as `constructor`, an object that omits it still inherits a value from
+  // `Object.prototype`. Look up that value, so that the writer can treat it as an absent field.
   const inherited = ({} as Record<string, unknown>)[name];
   if (defaultValue === undefined && inherited === undefined) return write;
   let writeDefault: Writer | undefined;

@@ -87,8 +87,9 @@ class Encoding {
       try {
         this.#field(slot, field.value, isText, depth);
       } catch (error) {
-        // A well-known type given as a single value has no field names in the input, so omit them from the
-        // error path.
+        // Add the field's name to the error path, unless the input gave a well-known type as a single value,
+        // such as a `Timestamp` as a string. A name such as `seconds` would then refer to nothing in the
+        // input.
         throw mapping && fields !== value ? error : within(field.name, error);
       }
     }
@@ -274,7 +275,10 @@ const standardBase64 = (text: string): string =>
     .replaceAll('_', '/')
     .padEnd(4 * Math.ceil(text.length / 4), '=');
 
-/** Parses a map key. Only the canonical spelling is accepted, so that two different keys cannot collide. */
+/**
+ * Parses a string as a key of a Protobuf map. Only the canonical spelling is accepted, because otherwise two
+ * input keys such as "1" and "01" would become the same integer key.
+ */
 function keyOf(name: string, { type }: ScalarCodec): Scalar {
   const key = conformScalar(name, type, true);
   if (!(key instanceof Mismatch) && String(key) === name) return key as Scalar;

@@ -46,9 +46,10 @@ export class SchemaFile {
   }
 
   /**
-   * Reads the message indexes and returns the message type that they select. The indexes count map entry
-   * types, as protoc does. Confluent's Java serializer (with a normalized schema) and earlier Odradek
-   * releases skip those types, so their numbering is used if it alone matches the payload.
+   * Reads the message indexes of Confluent's wire format, and returns the message type that they select.
+   * Producers number nested types in two ways: protoc counts the implicit entry types of map fields, whereas
+   * Confluent's Java serializer (with a normalized schema) and earlier Odradek releases skip them. The protoc
+   * numbering is used unless only the other one matches the payload.
    */
   messageAt(input: Input, payload: Input): Layout {
     const length = input.length();
@@ -95,7 +96,8 @@ export function messageIndexes(message: DescMessage): Uint8Array {
 function descriptorOf(serialized: string, name: string): FileDescriptorProto {
   const file = fromBinary(FileDescriptorProtoSchema, base64Decode(serialized));
   file.name = name;
-  // Descriptors that were taken from generated code omit the default JSON names.
+  // Fill in each field's default JSON name, which is missing if a client took the descriptor from generated
+  // code.
   const addJsonNames = ({ field, nestedType }: DescriptorProto): void => {
     for (const each of field) each.jsonName ||= protoCamelCase(each.name);
     nestedType.forEach(addJsonNames);

@@ -2,8 +2,9 @@ import { create, createFileRegistry, type FileRegistry } from '@bufbuild/protobu
 import { type FileDescriptorProto, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 
 /**
- * Links files with their transitive imports. The resolver of `@bufbuild/protobuf` misorders files that are
- * imported along two paths.
+ * Builds a type registry from .proto file descriptors and their transitive imports. The files are sorted into
+ * dependency order here, because `@bufbuild/protobuf` gets the order wrong if a file is imported along two
+ * paths.
  */
 export function linked(
   roots: Iterable<FileDescriptorProto>,

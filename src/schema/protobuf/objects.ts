@@ -99,8 +99,9 @@ const isObject = (value: unknown): value is Plain =>
 const plain = (object: Plain): Plain => (object instanceof Map ? Object.fromEntries(object) : object);
 
 /**
- * Lists the keys to encode. Class instances may expose fields through inherited getters. `@bufbuild/protobuf`
- * messages inherit only the defaults of unset fields, which are skipped.
+ * Lists the properties of an object to encode. For a class instance, this includes all field names of the
+ * schema, because its values may come from inherited getters. For a `@bufbuild/protobuf` message, only own
+ * properties count, because the inherited ones are the defaults of unset fields.
  */
 function keysOf({ desc }: Layout, object: Plain): readonly string[] {
   const own = Object.keys(object);

@@ -92,7 +92,7 @@ export const SCALARS: Readonly<Record<ScalarType, ScalarCodec>> = {
     wireType: WireType.LengthDelimited,
     zero: new Uint8Array(0),
     holds: (value) => value instanceof Uint8Array,
-    // Copy the bytes, because the underlying buffer belongs to the fetched batch.
+    // Copy the bytes, so that the decoded value does not share memory with the consumer's fetched batch.
     read: (reader) => new Uint8Array(reader.bytes()),
     write: (writer, value) => writer.bytes(value as Uint8Array),
   },

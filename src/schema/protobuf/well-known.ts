@@ -54,7 +54,8 @@ const TIME_EXAMPLES = { timestamp: '2024-12-31T23:59:59Z', date: '2024-12-31', t
 function timeOf(value: Value, kind: TimeKind & keyof typeof TIME_EXAMPLES): TimeValue {
   const time = typeof value === 'string' ? TimeValue.parse(value) : value;
   if (time instanceof TimeValue && time.kind === kind) return time;
-  // Let `conform` throw if it can, because it reports specific causes such as a missing time zone.
+  // The value is invalid. Call `conform` first only for its error, which names a specific cause such as a
+  // missing time zone. Otherwise throw a general error.
   if (!isNumeric(value)) conform(value, kind === 'date' ? { kind } : { kind, unit: 'nanos' });
   throw typeMismatch(value, kind, `write it as ${TIME_EXAMPLES[kind]}`);
 }
@@ -187,8 +188,8 @@ const decimal: Mapping = {
     // adds fewer than 3 decimal digits.
     if (scale < 0 || Math.max(scale + 3, 3 * bytes.length) > DIGITS_MAX) return undefined;
     const number = Decimal.fromBytes(bytes, scale);
-    // Keep the raw fields if `precision` is too small for the value: Java rounds such a value, and other
-    // clients do not.
+    // Do not convert the message to a `Decimal` if the value has more digits than its `precision` field
+    // allows. Such a value is ambiguous: Java clients round it, and other clients do not.
     if (number.toBytes().length !== bytes.length || (precision > 0 && precision < number.precision))
       return undefined;
     return precision === number.precision ? number : new Branch(`precision=${precision}`, number);
