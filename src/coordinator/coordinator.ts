@@ -250,8 +250,8 @@ export class GroupCoordinator {
       this.#reportLongMetadata(groupId, response);
       if (commits.length === 0) return response;
       const offsets = { type: 'GroupOffsets', groupId, commits } as const;
-      // A commit that creates a group bypasses batching, so that the next limit check already counts the
-      // group.
+      // Offset commits are normally queued and written in batches. One that creates a group is appended at
+      // once, so that the next request's check of the maximum number of groups already counts this group.
       await (created.length > 0
         ? term.log.append([groupId], [...created, offsets])
         : term.log.commit(offsets));
@@ -351,7 +351,8 @@ export class GroupCoordinator {
    */
   #newMemberId(name = ''): string {
     const uuid = uuidFrom(this.#random.bytes(UUID_BYTES));
-    // Drop a split surrogate pair, which would not survive UTF-8 encoding.
+    // Truncating the name can split a UTF-16 surrogate pair. Remove the leftover half, because UTF-8 cannot
+    // encode it and the client would receive a different member id.
     const prefix = name
       .slice(0, this.#limits.memberIdBytesMax - uuid.length - 1)
       .replace(/[\uD800-\uDBFF]$/, '');

@@ -84,8 +84,9 @@ export class GroupCoordinatorCore {
   }
 
   /**
-   * Handles ConsumerGroupHeartbeat. If it upgrades a classic group, `responses` makes the waiting classic
-   * members rejoin.
+   * Handles ConsumerGroupHeartbeat. A member that joins a classic group this way upgrades it to a consumer
+   * group. `responses` then holds REBALANCE_IN_PROGRESS errors for the pending JoinGroup and SyncGroup
+   * requests, which make the classic members rejoin.
    */
   heartbeat(
     image: MetadataImage,
@@ -150,8 +151,8 @@ export class GroupCoordinatorCore {
     if (this.#isServerAssigned(image, groupId)) return this.#joinAssigned(image, joining, now);
     const created = this.#admit(image, groupId, joining.client.owner);
     const outcome = this.#classic.act(image, groupId, now, (group) => group.join(joining, now.monotonicMs));
-    // Store the group at its first join, so that the limits also count groups that never complete a
-    // rebalance.
+    // Write a new group to the metadata log at its first JoinGroup. Otherwise a group that never completes a
+    // rebalance would use memory without counting towards the maximum number of groups.
     const isKept = this.#classic.get(groupId) !== undefined;
     return isKept ? { ...outcome, records: [...created, ...outcome.records] } : outcome;
   }
@@ -293,7 +294,8 @@ export class GroupCoordinatorCore {
       const records = this.#withDowngrade(image, removal.groupId, removal.records, now);
       due.push({ ...removal, records, responses: NO_RESPONSES });
     }
-    // After a stall of this node, visit every group to extend its deadlines.
+    // Normally only classic groups with an expired deadline are visited. If this node was paused or
+    // overloaded, visit all of them and extend their deadlines by the length of the pause.
     for (const groupId of this.#classic.due(stalledMs > 0 ? Number.POSITIVE_INFINITY : now.monotonicMs)) {
       let silent: string[] = [];
       const outcome = this.#classic.act(image, groupId, now, (group) => {
@@ -331,7 +333,10 @@ export class GroupCoordinatorCore {
     return !this.#classic.get(groupId) && hasServerAssignedMembers(image.groups.get(groupId));
   }
 
-  /** Appends a downgrade to a classic group if `records` remove the last consumer-protocol member. */
+  /**
+   * Returns `records`. If they remove the last consumer-protocol member and classic members remain, adds the
+   * records that convert the group to a classic group.
+   */
   #withDowngrade(
     image: MetadataImage,
     groupId: string,

@@ -14,8 +14,8 @@ export interface ClientInfo {
   /** The id of the request's connection. Newer connections have higher ids. */
   readonly connectionId: number;
   /**
-   * True for Odradek's client, which applies the timeouts in heartbeat responses. Kafka's clients do not know
-   * those fields and assume Apache Kafka's defaults.
+   * True for Odradek's client, which reads its session timeout and disconnect grace period from extra fields
+   * in the heartbeat response. Kafka's clients do not know those fields and assume Apache Kafka's defaults.
    */
   readonly usesServerTimeouts: boolean;
 }

@@ -34,8 +34,8 @@ interface Waiting {
 }
 
 /**
- * The target size of a metadata log entry that batches offset commits. An oversized entry would be rejected
- * along with all of its commits.
+ * The size at which a batch of offset commits is split into another metadata log entry. Without splitting, a
+ * batch could exceed the log's maximum entry size, and every commit in it would fail.
  */
 const ENTRY_BYTES = 32 * 1024;
 /** The estimated encoded size of one offset commit, excluding its metadata string. */
@@ -48,8 +48,9 @@ export class GroupLog {
   #waitingCommits = 0;
   #batchesInFlight = 0;
   /**
-   * The group memberships for which `#proposeCommits` has already reserved an offset in `__consumer_offsets`.
-   * A group's `members` map is immutable, so each map identifies one version of its membership.
+   * After each membership change, `#proposeCommits` reserves one offset in `__consumer_offsets` for the
+   * group's metadata record. This set holds the `members` maps for which it has done so. The maps are
+   * immutable, so a membership change produces a map that is not in the set.
    */
   readonly #membersWithReservedOffset = new WeakSet<GroupImage['members']>();
   /** The promise of each group's latest uncommitted append to the metadata log, keyed by group id. */
@@ -69,9 +70,9 @@ export class GroupLog {
   }
 
   /**
-   * Appends records for the given groups. With no records, it still waits for those groups' earlier appends
-   * to commit and for confirmation of leadership. Otherwise a member that has already talked to a newer
-   * coordinator could receive stale state.
+   * Appends records for the given groups and waits for them to commit. If there are no records, waits for the
+   * groups' earlier appends and for the quorum to confirm that this node is still the leader. This keeps a
+   * deposed coordinator from sending stale state to a member.
    */
   async append(groupIds: readonly string[], records: readonly MetadataRecord[]): Promise<void> {
     if (records.length === 0) {
@@ -139,9 +140,11 @@ export class GroupLog {
   }
 
   /**
-   * Appends offset commits to the metadata log. A group's first commit after a membership change is written
-   * twice. The second copy supersedes the first, which leaves an unused offset in the emulated
-   * `__consumer_offsets` topic. Readers of that topic receive the group's new metadata record at that offset.
+   * Appends offset commits to the metadata log.
+   *
+   * After a membership change, readers of the emulated `__consumer_offsets` topic must receive a group
+   * metadata record, but only commits are given offsets in that topic. The group's next commit is therefore
+   * written twice. The second copy supersedes the first, whose offset becomes free for the metadata record.
    */
   async #proposeCommits(records: readonly Offsets[]): Promise<MetadataImage> {
     const { groups } = this.image();

@@ -43,7 +43,10 @@ export class FailureReporter {
     else logger.error({ ...ids, error }, message);
   }
 
-  /** Logs and counts a limit violation. Most Kafka responses have no error message that could name the limit. */
+  /**
+   * Logs and counts a request that exceeded a configured limit. The log is often the only place where an
+   * operator can see which limit it was, because most Kafka responses carry only an error code.
+   */
   reportLimit({ limit, code, message }: LimitError, ids: object): void {
     const { clock, logger, meter = silentMeter } = this.#ports;
     meter.counter(COORDINATOR_METRICS.limitRejections, limit).add();

@@ -30,7 +30,10 @@ export interface GroupLimits {
   readonly groupDisconnectGraceMs: number;
   /** The heartbeat interval for Odradek's client in a stable group. */
   readonly groupHeartbeatIntervalMs: number;
-  /** The shorter heartbeat interval during a rebalance, which takes several heartbeats. */
+  /**
+   * The heartbeat interval during a rebalance. It is shorter than usual, because moving a partition between
+   * members takes several heartbeats.
+   */
   readonly groupRebalanceHeartbeatIntervalMs: number;
   /** The maximum rebalance timeout (the time allowed for revoking partitions) that a member may request. */
   readonly groupRebalanceTimeoutMsMax: number;

@@ -68,9 +68,10 @@ export const shouldDowngrade = (group: GroupImage | undefined): group is GroupIm
   group.members.every((member) => member.classic !== null);
 
 /**
- * Returns the records that downgrade a consumer group to a classic group. The generation stays at the
- * members' last assignment epoch, so they can commit before rejoining. The group epoch is higher, which
- * signals to any coordinator that a rebalance is needed.
+ * Returns the records that downgrade a consumer group to a classic group. The generation id is set to the
+ * last assignment epoch, which the members already use, so their offset commits stay valid until they rejoin.
+ * The stored group epoch is higher than the generation, which makes the coordinator start a rebalance when it
+ * loads the group.
  */
 export function toClassicGroup(
   image: MetadataImage,
@@ -109,7 +110,8 @@ export function toClassicGroup(
     const assignment = writeAssignment({ assignedPartitions, userData: null }, subscribedBy);
     const unassigned = { assignedPartitions: [], partitionsPendingRevocation: [] };
     records.push(
-      // Removing the member first also clears its target assignment.
+      // Remove the member and add it again. The removal deletes its target assignment, which a classic group
+      // does not use.
       { type: 'RemoveGroupMember', groupId, memberId },
       { type: 'GroupMember', groupId, ...member, ...unassigned, classic: { protocols, assignment } },
     );

@@ -71,9 +71,10 @@ export function checkCommitter(image: MetadataImage, request: OffsetCommitReques
 }
 
 /**
- * True for a commit with the member's previous epoch, if the member still owns all of its partitions
- * (KIP-1251). Every revocation bumps the epoch, so no other member can have consumed them in between. Older
- * epochs are not accepted, because the image does not record their assignments.
+ * True if an offset commit carries the member's previous epoch and the member still owns every partition in
+ * the commit (KIP-1251). Such a commit is safe: losing a partition and regaining it takes more than one
+ * epoch, so no other member can have consumed it in between. Older epochs are rejected, because their
+ * assignments are not stored.
  */
 function isValidInPreviousEpoch(
   image: MetadataImage,

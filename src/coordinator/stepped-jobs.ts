@@ -5,7 +5,10 @@ import type { Timers } from '../platform/ports.ts';
 /** A long-running job, written as a generator that yields whenever other work on the event loop should run. */
 export type Steps<Result> = Generator<void, Result>;
 
-/** The number of items to visit before yielding, which takes a few milliseconds. */
+/**
+ * The number of groups or transactional ids to visit before yielding to the event loop. Visiting this many
+ * takes a few milliseconds.
+ */
 const ITEMS_PER_STEP = 5_000;
 
 export function* visitInSteps<Item>(items: Iterable<Item>, visit: (item: Item) => void): Steps<void> {
@@ -38,8 +41,8 @@ export class SteppedJobs {
     for (let stepCount = 0; ; stepCount++) {
       const { done, value } = steps.next();
       if (done && stepCount === 0) return value;
-      // Yield after the last step too, so that sorting a large result and encoding it run in separate event
-      // loop turns.
+      // Yield to the event loop even after the job's last step. That step may have sorted a large result,
+      // which the caller will encode next, and doing both in one turn would block other work for longer.
       await new Promise<void>((resolve) => this.#timers.soon(resolve));
       if (done) return value;
     }

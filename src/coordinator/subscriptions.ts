@@ -8,7 +8,10 @@ import type { Phase } from './classic/classic-group.ts';
 import { TopicPatterns } from './consumer/topic-patterns.ts';
 import { rulesOf } from './group-kinds.ts';
 
-/** Returns the in-memory state of a classic group. The image contains only completed generations. */
+/**
+ * Returns a classic group's current state, such as PreparingRebalance, from the coordinator's memory. The
+ * metadata image cannot provide it, because a rebalance is stored only once it completes.
+ */
 export type PhaseOf = (groupId: string) => Phase | undefined;
 
 /** True if the group has neither stored members nor classic members that are still joining. */

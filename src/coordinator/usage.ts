@@ -11,8 +11,8 @@ import { TRANSACTION_METRICS } from './transactions/metrics.ts';
 const { limitUsage } = COORDINATOR_METRICS;
 
 /**
- * The maximum number of empty groups that get per-group metrics. Each series adds microseconds to a scrape
- * and costs the monitoring system much more.
+ * The maximum number of empty groups that get per-group metrics. Each group adds time series, which slow down
+ * every scrape and which the monitoring system must store.
  */
 const EMPTY_GROUPS_SAMPLED_MAX = 10_000;
 

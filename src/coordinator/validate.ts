@@ -20,8 +20,8 @@ export const STATIC_LEAVE_EPOCH = -2;
 
 export function checkGroupId(groupId: string, limits: GroupLimits): void {
   if (groupId === '') throw new KafkaError('INVALID_GROUP_ID', 'the group id is empty');
-  // `length` counts UTF-16 code units, not bytes. Each unit needs at most three bytes in UTF-8, so the size
-  // of the group id is still bounded.
+  // The limit is named in bytes but compared with `length`, which counts UTF-16 code units. A non-ASCII group
+  // id can therefore take up to three times the limit in UTF-8, which still bounds its size.
   if (groupId.length > limits.groupIdBytesMax)
     throw new LimitError(
       'INVALID_GROUP_ID',

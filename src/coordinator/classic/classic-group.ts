@@ -43,7 +43,10 @@ export class ClassicGroup {
   readonly #pendingMemberIds = new Map<string, number>();
   #phase: Phase;
   #generation: number;
-  /** The lower bound for the next generation id. */
+  /**
+   * The lower bound for the next generation id. It is the stored group epoch, which is ahead of the
+   * generation after the group is downgraded from the consumer protocol.
+   */
   readonly #epochMin: number;
   #protocolType: string;
   #protocolName: string | null;
@@ -92,8 +95,8 @@ export class ClassicGroup {
   }
 
   /**
-   * The earliest time at which one of the group's timeouts can expire. Heartbeats only postpone deadlines, so
-   * they need not update this value.
+   * The time at which the group must next be checked for expired timeouts. Heartbeats do not update it: they
+   * only postpone deadlines, so at worst the check runs early.
    */
   get dueMs(): number {
     return this.#dueMs;
@@ -204,8 +207,9 @@ export class ClassicGroup {
   }
 
   /**
-   * Copies each member's `lastCommitConnectionId` from the group's previous in-memory state, because offset
-   * commits sent during this node's earlier term as coordinator may still be in flight.
+   * Copies from the group's previous in-memory state the id of the connection on which each member last
+   * committed offsets. A delayed commit from an older connection is then still rejected after the group is
+   * reloaded.
    */
   inheritCommitOrder(earlier: ClassicGroup): void {
     for (const member of this.#members)
@@ -240,7 +244,10 @@ export class ClassicGroup {
     this.#rebalance('the last member of the consumer protocol left', nowMs);
   }
 
-  /** Extends all deadlines to compensate for a stall of this node. */
+  /**
+   * Postpones all of the group's deadlines by `ms`, the time for which this node was paused or overloaded and
+   * could not read the members' requests.
+   */
   extend(ms: number): void {
     for (const member of this.#members) member.expiresAtMs += ms;
     for (const [memberId, untilMs] of this.#pendingMemberIds)
@@ -255,8 +262,9 @@ export class ClassicGroup {
   }
 
   /**
-   * Registers a pending member id. At the limit the oldest is dropped, so clients that never join cannot
-   * exhaust memory.
+   * Remembers a member id issued with MEMBER_ID_REQUIRED until the client joins with it. Once
+   * `groupMembersMax` ids are pending, the oldest is dropped, so that clients that never join cannot exhaust
+   * memory.
    */
   #addPendingMember(memberId: string, untilMs: number): void {
     const [oldest] = this.#pendingMemberIds.keys();
@@ -278,7 +286,8 @@ export class ClassicGroup {
     const members = [...this.#members];
     const others = members.filter((each) => each.memberId !== memberId);
     checkProtocols(request, others, others.length === 0 ? request.protocolType : this.#protocolType);
-    // During a rebalance only members that have rejoined count, so a lowered size limit shrinks the group.
+    // During a rebalance, only members that have already rejoined count towards `groupMembersMax`. If the
+    // group is larger because that limit was lowered, the last members to rejoin are rejected.
     const taken = this.#phase === 'PreparingRebalance' ? members.filter(({ joining }) => joining) : members;
     const isIn = taken.some((each) => each.memberId === memberId);
     if (!isIn && taken.length >= this.#limits.groupMembersMax)

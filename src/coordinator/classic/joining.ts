@@ -12,8 +12,9 @@ export interface JoinContext {
   /** The member id to assign if the JoinGroup request has an empty member id. */
   readonly newMemberId: string;
   /**
-   * True if the client handles MEMBER_ID_REQUIRED by rejoining with the issued id, so that a lost response
-   * leaves no orphaned member.
+   * True if the client can handle MEMBER_ID_REQUIRED by repeating its JoinGroup with the issued member id.
+   * The member is added only on that second request, so a lost first response leaves no unused member in the
+   * group.
    */
   readonly requiresKnownMemberId: boolean;
   /** True if the client supports `skipAssignment` in the JoinGroup response (KIP-814). */

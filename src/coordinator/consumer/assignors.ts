@@ -140,7 +140,8 @@ function assignMixed(
     target.get(member.memberId)?.add(key);
     owners.set(key, member.memberId);
   }
-  // Each move lowers the sum of the squared loads, so the loop terminates.
+  // Move partitions to subscribers that have at least two fewer than the current owner. Each move lowers the
+  // sum of the squares of the members' partition counts, so the loop terminates.
   for (let moved = true; moved; ) {
     moved = false;
     for (const [key, topicId] of partitions) {

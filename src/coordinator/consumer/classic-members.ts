@@ -45,8 +45,8 @@ export class ClassicMembers {
     const subscription = subscriptionOf(request, members.values());
     if (request.memberId === '' && groupInstanceId === null && requiresKnownMemberId)
       throw new JoinRejection('MEMBER_ID_REQUIRED', newMemberId);
-    // A static member that rejoins with a member id must still own its instance id. Otherwise this throws
-    // (KIP-345).
+    // If a static member rejoins with a member id, check that no other member has taken over its instance id
+    // (KIP-345). `memberOf` is called only because it throws in that case.
     if (request.memberId !== '' && groupInstanceId !== null) memberOf(image, request);
     const memberId = request.memberId || newMemberId;
     const known = members.get(memberId);
@@ -84,8 +84,8 @@ export class ClassicMembers {
   sync(image: MetadataImage, request: SyncGroupRequest): SyncGroupResponse {
     const group = image.groups.get(request.groupId);
     const member = memberOf(image, request, request.generationId);
-    // A member with partitions to revoke must receive its reduced assignment, after which it rejoins by
-    // itself.
+    // Make a member rejoin if its epoch is behind the group's, unless it has partitions to revoke. Such a
+    // member needs this SyncGroup response to learn which partitions to give up, and then rejoins by itself.
     if (member.memberEpoch !== group?.groupEpoch && member.pendingRevocation.size === 0)
       throw new KafkaError('REBALANCE_IN_PROGRESS');
     const [preferred] = member.classic.protocols;

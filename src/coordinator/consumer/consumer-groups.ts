@@ -62,9 +62,9 @@ export class ConsumerGroups {
   readonly #patterns: TopicPatterns;
   readonly #canDescribeTopic: CanDescribe | undefined;
   /**
-   * Caches the last successful check that a group's target assignment matches the existing topics. The key is
-   * the group's immutable `members` map, and the value holds the topics and the target assignment that were
-   * checked.
+   * Remembers the topics against which each group's target assignment was last found to be up to date.
+   * Heartbeats skip that check until the topics, members or target assignment change. The key is the group's
+   * immutable `members` map.
    */
   readonly #fresh = new WeakMap<object, { topics: unknown; targets: unknown }>();
 
@@ -213,7 +213,10 @@ export class ConsumerGroups {
     this.#sessions.checkOrder(groupId, memberId, 'commit', connectionId);
   }
 
-  /** Extends all sessions if this node has stalled. Returns the duration of the stall. */
+  /**
+   * Extends all member sessions by the time for which this node was paused or overloaded and could not read
+   * heartbeats. Returns that time in milliseconds, or 0.
+   */
   extendAfterStall(nowMs: number): number {
     return this.#sessions.extendAfterStall(nowMs);
   }
@@ -233,8 +236,9 @@ export class ConsumerGroups {
       const group = new Group(groupId, image.groups.get(groupId), this.#patterns, this.#canDescribeTopic);
       const evictions: Eviction[] = [];
       for (const member of members) {
-        // Keep the session until the member is gone from the image, so that the removal is retried if its
-        // append fails.
+        // Drop the expired session only on a later tick, when the member is no longer in the stored group. If
+        // writing the removal to the metadata log fails, the session is still there and triggers another
+        // attempt.
         if (group.remove(member.memberId)) evictions.push({ groupId, ...member });
         else this.#sessions.drop(groupId, member.memberId);
       }
@@ -352,9 +356,10 @@ function checkMemberEpoch(member: Member, request: HeartbeatRequest): void {
 }
 
 /**
- * Returns the partitions that the member owns, or null if they are unknown. A null list in the request means
- * "unchanged". That is reliable only if nothing was assigned since the last report (`reported` is set),
- * because the member could be applying a new assignment right now.
+ * Returns the partitions that a member owns according to its heartbeat, or null if they are unknown. A
+ * heartbeat without a partition list means "unchanged", so the member's last report is used. `reported` is
+ * undefined if the member has been assigned more partitions since then, because it may already be taking them
+ * over.
  */
 function ownedPartitions(
   request: HeartbeatRequest,
@@ -366,9 +371,10 @@ function ownedPartitions(
 }
 
 /**
- * Moves a member that rejoins with its old id, after being fenced or losing a response, to a new epoch. A
- * rejoining member owns nothing, but the request could be an old, delayed one. Partitions pending revocation
- * therefore stay reserved until a heartbeat in the new epoch releases them, and older epochs are fenced.
+ * Gives a new epoch to a member that rejoins with its old id after being fenced or losing a response, and
+ * invalidates its older epochs. A join implies that the member owns no partitions, but this request could be
+ * a delayed duplicate from a member that is still consuming. Its partitions are therefore not released to
+ * others until a heartbeat with the new epoch confirms the revocation.
  */
 function rejoined(group: Group, member: Member): Member {
   group.epoch += 1;

@@ -99,9 +99,9 @@ function sessionTimeoutOf(
 }
 
 /**
- * Returns a member's rebalance timeout. A requested value is raised to at least the session timeout. Within
- * that time, the member has either received the request to revoke a partition, or has had no response for a
- * whole session and released all partitions by itself.
+ * Returns the time that a member is allowed for revoking partitions. A requested value is raised to at least
+ * the session timeout, because the member may need that long to learn of a revocation. By then it has either
+ * received a heartbeat response, or has timed out and released all of its partitions.
  */
 function rebalanceTimeoutMs(
   known: Member | undefined,

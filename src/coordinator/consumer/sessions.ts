@@ -13,7 +13,10 @@ export interface Overdue {
   readonly reason: 'session expired' | 'rebalance timeout';
 }
 
-/** The request kinds that are rejected if the member has already sent the same kind on a newer connection. */
+/**
+ * The kinds of request that are protected against reordering. After a member reconnects and sends one, a
+ * delayed request of the same kind from its old connection is rejected.
+ */
 type OrderedRequestKind = 'heartbeat' | 'commit';
 
 export interface Session {
@@ -29,8 +32,8 @@ export interface Session {
   /** True if the member's session expires early when its heartbeat connection closes. */
   endsWithConnection: boolean;
   /**
-   * The newest connection id seen for each kind of request. It is preserved across this node's terms as
-   * coordinator.
+   * The id of the newest connection on which the member has sent each kind of request, used to reject delayed
+   * requests from older connections. The ids are kept if this node loses and regains the coordinator role.
    */
   readonly connectionIds: Record<OrderedRequestKind, number>;
   /** The deadline for revoking partitions, or undefined if no revocation is pending. */
@@ -69,9 +72,10 @@ export class Sessions {
   }
 
   /**
-   * Gives every stored member a full session, because the previous coordinator may have just renewed it. If
-   * that coordinator is dead, its connections are closed, so members with the minimum session timeout get
-   * only a short grace period to reconnect.
+   * Starts a session for every stored member when this node becomes the coordinator. Members get their full
+   * session timeout, because the previous coordinator may have just accepted a heartbeat. If that
+   * coordinator's process is known to be dead, members have lost their connections, and those with the
+   * minimum session timeout get only `groupTakeoverGraceMs` to reconnect.
    */
   reset(groups: Groups, nowMs: number, predecessor: Predecessor): void {
     const before = new Map(this.#groups);
@@ -82,20 +86,24 @@ export class Sessions {
       for (const member of [...members.values()].sort((a, b) => (a.memberId < b.memberId ? -1 : 1))) {
         const { memberId } = member;
         const session = this.#session(id, memberId);
-        // Members with longer sessions may block between heartbeats and not notice that their connection
-        // closed.
+        // If the previous coordinator died, members with the minimum session timeout (stored as -1) must
+        // reconnect within a short grace period. Other members keep their full timeout, because they may be
+        // blocked between heartbeats and not notice the closed connection.
         const isShort = predecessor === 'dead' && member.sessionTimeoutMs < 0;
         session.silentAtMs = nowMs + (isShort ? groupTakeoverGraceMs : this.#silenceMs(member));
         session.expiresAtMs =
           member.instanceId === null ? session.silentAtMs : nowMs + this.#timeoutMs(member);
-        // Keep the connection ids from this node's earlier term, because requests on old connections may
-        // still be in flight.
+        // If this node was the coordinator before, keep the ids of the member's newest connections, so that
+        // delayed requests from its older connections are still rejected.
         Object.assign(session.connectionIds, before.get(id)?.get(memberId)?.connectionIds);
       }
     }
   }
 
-  /** Renews a member's session after a heartbeat. See `ClientInfo` for `usesServerTimeouts`. */
+  /**
+   * Renews a member's session after a heartbeat. `usesServerTimeouts` is true for Odradek's own client, whose
+   * dynamic members are removed soon after their connection closes.
+   */
   touch(
     groupId: string,
     member: SessionMember,
@@ -163,9 +171,10 @@ export class Sessions {
   }
 
   /**
-   * Handles the close of a member's current heartbeat connection. For a dynamic member that uses Odradek's
-   * client, this shortens the session. Kafka's clients keep their full session, but a static member's
-   * instance id can be taken over after the grace period, in which case its next heartbeat is fenced.
+   * Called when a member's heartbeat connection closes. Unless the member sends another heartbeat within
+   * `groupDisconnectGraceMs`, it is assumed to have stopped. A dynamic member that uses Odradek's client is
+   * then removed. Other members keep their full session, but a new process may take over a static member's
+   * instance id and fence it.
    */
   disconnected(groupId: string, memberId: string, connectionId: number, nowMs: number): void {
     const session = this.#groups.get(groupId)?.get(memberId);

@@ -34,8 +34,9 @@ const CACHE_BYTES_MAX = 32 * 2 ** 20;
 const NO_TOPICS: TopicNames = new Set<string>();
 
 /**
- * Recognizes a pattern that Odradek's client built from a RegExp. Like a `Pattern` in the Java consumer
- * (`exclude.internal.topics`), it excludes internal topics. All other patterns include them, as in Kafka.
+ * Recognizes the form `.*(?:...).*`, in which Odradek's client sends a RegExp subscription. Such a
+ * subscription never matches internal topics, like a `Pattern` subscription in the Java consumer
+ * (`exclude.internal.topics`). All other patterns can match them, as in Kafka.
  */
 const FROM_REGEXP = /^(\(\?i\))?\.\*\(\?:.*\)\.\*$/s;
 
@@ -50,8 +51,9 @@ export class TopicPatterns {
   }
 
   /**
-   * Throws if `matches` could not resolve the pattern. A previously accepted pattern can fail too, if the
-   * limit was lowered or the number of topics has grown.
+   * Throws if an earlier call of `matches` found the pattern invalid or too expensive to evaluate. This can
+   * also happen to a pattern that was once accepted, if `regexSizeMax` was lowered or the number of topics
+   * has grown.
    * @throws KafkaError INVALID_REGULAR_EXPRESSION
    */
   check(pattern: string): void {
@@ -79,7 +81,8 @@ export class TopicPatterns {
   }
 
   #resolve(pattern: string, topics: TopicNames, kept: string[], added: string[]): Resolved {
-    // A compiled pattern can take megabytes, so only its matches are kept.
+    // Compile the pattern on each call and cache only the matching topic names, because a compiled pattern
+    // can take megabytes of memory.
     try {
       const isMatch = compilePattern(pattern, { match: 'whole', sizeMax: this.#sizeMax });
       return { topics, matches: [...kept, ...added.filter(isMatch)] };
@@ -116,8 +119,8 @@ export class TopicPatterns {
 }
 
 /**
- * Estimates the size of a cache entry. Topic names are shared with the image, and 1 KiB covers the fixed
- * overhead.
+ * Estimates the bytes used by a cached pattern: 1 KiB of overhead, 2 bytes per character, and an 8-byte
+ * reference per matching topic. The topic names themselves belong to the metadata image and are not counted.
  */
 const bytesOf = (pattern: string, { matches, problem = '' }: Resolved): number =>
   1024 + 2 * (pattern.length + problem.length) + 8 * matches.length;

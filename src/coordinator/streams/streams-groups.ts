@@ -48,7 +48,8 @@ export class StreamsGroups {
       const message = 'the other members run another topology: stop them all, then start the new one';
       throw new KafkaError('STREAMS_INVALID_TOPOLOGY', message);
     }
-    // No release of Kafka Streams sends source topic patterns yet.
+    // Source topic patterns are not supported. The protocol allows them, but no release of Kafka Streams
+    // sends them yet.
     if (topology.subtopologies.some(({ sourceTopicRegex }) => sourceTopicRegex.length > 0))
       throw new KafkaError('STREAMS_INVALID_TOPOLOGY', 'source topics must be named, not given by a pattern');
     const problem = topologyProblem(topology);

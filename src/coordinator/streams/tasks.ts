@@ -13,8 +13,8 @@ export function assignTasks(
   members: readonly AssignorMember[],
   sources: readonly TaskSource[],
 ): Map<string, Set<PartitionKey>> {
-  // Represent each subtopology by its source topic with the most partitions, which has one partition per
-  // task.
+  // Reuse the partition assignor to assign tasks. A subtopology has one task per partition of its source
+  // topic with the most partitions, so assigning that topic's partitions assigns the tasks.
   const widest = new Map(
     sources.flatMap((source) => widestOf(source) ?? []).map(({ id, count }) => [id, count]),
   );
@@ -29,8 +29,9 @@ export function assignTasks(
 }
 
 /**
- * Interleaves subtopologies by sorting on the partition number. The assignor keeps a member's first tasks, so
- * the member retains a mix of cheap and expensive subtopologies.
+ * Sorts a member's partitions by partition number, so that tasks of different subtopologies alternate. When
+ * the member must give up tasks, the assignor keeps those at the start of the list. The member thus keeps a
+ * mix of subtopologies, which may differ in cost.
  */
 const interleaved = (keys: ReadonlySet<PartitionKey>): Set<PartitionKey> =>
   new Set([...keys].sort().sort((a, b) => parseKey(a).partition - parseKey(b).partition));

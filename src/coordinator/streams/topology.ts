@@ -60,8 +60,9 @@ export const topicNamesOf = ({ subtopologies }: StreamsTopology): string[] =>
   ]);
 
 /**
- * Returns why a topology is invalid, if it is. Kafka Streams never builds such topologies. Shared source
- * topics are rejected because a small request could otherwise multiply the tasks of a large topic.
+ * Returns an error message if a topology is invalid. Kafka Streams never builds such topologies. Two
+ * subtopologies may not read the same topic: each gets a task per partition, so a small request could
+ * otherwise create a huge number of tasks.
  */
 export function topologyProblem(topology: StreamsTopology): string | undefined {
   const invalid = topicNamesOf(topology).find((name) => topicNameProblem(name) !== undefined);
@@ -151,7 +152,11 @@ class Partitions {
     );
   }
 
-  /** Gives co-partitioned topics the same partition count. Returns the topics whose fixed counts conflict. */
+  /**
+   * Sets the partition count of each repartition topic to match the topics that it is co-partitioned with.
+   * Returns the names of co-partitioned topics whose counts differ and cannot be adjusted, because they are
+   * external topics or the topology specifies their count.
+   */
   copartition(): string[] {
     this.#decideRepartitionTopics();
     return this.#subtopologies.flatMap((subtopology) =>

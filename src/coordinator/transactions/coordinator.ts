@@ -351,7 +351,9 @@ export class TransactionCoordinator {
     for (const { transactionalId } of term.markers.finished(term.log.image())) {
       const transaction = term.log.image().transactions.get(transactionalId);
       if (!transaction || !isPrepared(transaction)) continue;
-      // Resume the waiting requests first, so that their records share a disk write with the append below.
+      // Wake the requests that were waiting for this transaction to complete, without waiting for the append
+      // below to commit. They run just after that append, so their records can be written to disk together
+      // with it.
       for (const resume of term.waiting.get(transactionalId) ?? []) resume();
       term.log.append([transactionalId], complete(transaction, clock.wallMs())).catch((error: unknown) => {
         logger.debug({ transactionalId, error }, 'The end of a transaction was not committed');
@@ -380,7 +382,8 @@ export class TransactionCoordinator {
     const { clock } = this.#options;
     if (term.markers.size > 0) {
       this.#writeMarkers(term);
-      // A transaction can also complete because the topics with outstanding markers were deleted.
+      // Check for completed transactions even though no WriteTxnMarkers response has arrived. A transaction
+      // is also complete if the topics that still needed its markers have been deleted.
       this.#finish(term);
     }
     const isDue = clock.monotonicMs() >= term.nextCheckMs;

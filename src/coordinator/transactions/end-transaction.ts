@@ -20,11 +20,11 @@ import {
 const RAISES_EPOCH = 2;
 
 /**
- * Handles EndTxn. The reply is the producer id and epoch to use next. A retry gets the same reply as the
- * original request.
+ * Handles EndTxn and returns the producer id and epoch for the producer's next transaction. A retry gets the
+ * same result as the original request.
  *
- * @param raisesEpoch True to bump the epoch, which fences delayed requests. The producer must adopt the
- * reply.
+ * @param raisesEpoch True to bump the producer epoch, so that delayed requests from this transaction are
+ * rejected. The client must then switch to the returned id and epoch (KIP-890).
  */
 export function endTransaction(
   image: MetadataImage,
@@ -43,8 +43,8 @@ export function endTransaction(
     return { records, reply: marker };
   }
   if (isDecided(transaction) && transactionVersion < RAISES_EPOCH) return replyToRetry(transaction, request);
-  // The request has the epoch issued by the last EndTxn, so it is not a retry: it refers to a new, empty
-  // transaction.
+  // No transaction is ongoing, and this is not a retry, which would carry the producer's previous epoch. The
+  // producer is therefore ending a new transaction to which it has added nothing.
   if (isPrepared(transaction)) throw new KafkaError('CONCURRENT_TRANSACTIONS');
   if (raisesEpoch && !request.committed) return decideAndBumpEpoch(image, transaction, false, wallMs);
   throw new KafkaError('INVALID_TXN_STATE', 'no transaction is open');

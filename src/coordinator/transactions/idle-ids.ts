@@ -94,8 +94,8 @@ export class IdleIds {
     const evict = () => this.#oldest.get(isOverShare ? owner : null)?.evict(image, needed);
     const known = evict();
     if (known) return known;
-    // No eviction candidates are left, so scan for idle ids now. One call completes the scan unless there are
-    // thousands of ids.
+    // The last scan's list of idle transactional ids is used up, so run one step of a scan now. That step
+    // finishes the scan unless there are thousands of ids, in which case the client gets a retriable error.
     this.#scan(image);
     const found = evict();
     if (found) return found;

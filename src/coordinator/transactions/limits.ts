@@ -22,7 +22,10 @@ export interface TransactionLimits {
   /** The maximum number of transactional ids that one principal may create. */
   readonly transactionalIdsPerPrincipalMax: number;
   readonly transactionalIdLengthMax: number;
-  /** The maximum number of ids in a ListTransactions response. Encoding the response blocks the event loop. */
+  /**
+   * The maximum number of transactional ids in a ListTransactions response. It bounds how long encoding the
+   * response blocks the event loop.
+   */
   readonly transactionsListedMax: number;
 }
 

@@ -15,7 +15,10 @@ import { producerOf } from './transaction.ts';
 export type WriteTxnMarkersRequest = RequestOf<typeof WriteTxnMarkers>;
 export type WriteTxnMarkersResponse = ResponseOf<typeof WriteTxnMarkers>;
 
-/** The number of coordinator epochs reserved for each Raft term. */
+/**
+ * The number of coordinator epochs reserved for each Raft term. The coordinator bumps its epoch when a
+ * WriteTxnMarkers request gets no response, and must stay below the epochs of the next term's coordinator.
+ */
 const EPOCHS_PER_TERM = 4096;
 
 /** The partitions led by one broker that still need a transaction's commit or abort marker. */
@@ -39,9 +42,9 @@ interface Unfinished {
 
 export class Markers {
   /**
-   * Partitions reject markers with an old coordinator epoch, so the epoch is bumped whenever a request gets
-   * no response. Otherwise a delayed marker could end the next transaction of a producer that keeps its
-   * epoch.
+   * The coordinator epoch sent with transaction markers. It is bumped whenever a WriteTxnMarkers request gets
+   * no response, so that a partition rejects that request if it arrives after the retry. Otherwise the late
+   * marker could end the producer's next transaction, if that transaction has the same producer epoch.
    */
   #coordinatorEpoch: number;
   readonly #lastEpoch: number;

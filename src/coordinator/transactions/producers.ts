@@ -60,8 +60,9 @@ export function initProducer(
     } as const;
     return { records: [...allocation, first], reply: next };
   }
-  // A producer recovering from an error sends its current id and epoch, so that it cannot fence a newer
-  // producer.
+  // A producer that is recovering from an error sends its current id and epoch, and a new producer sends -1.
+  // If the values are outdated, a newer producer has taken over the transactional id, and the request is
+  // rejected so that it cannot fence that producer.
   const self = request.producerId < 0 ? null : producerOf(request);
   const isRetry = self !== null && isSame(self, known.previous);
   if (self && !isRetry && !isSame(self, known)) throw new KafkaError('PRODUCER_FENCED');

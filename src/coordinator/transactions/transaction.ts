@@ -45,7 +45,8 @@ export const changed = (
 ): RecordOf<'Transaction'> => ({ type: 'Transaction', ...transaction, ...changes, changedMs: wallMs });
 
 /**
- * The highest epoch issued to a producer. Epoch 32767 is reserved for fencing a producer that has reached it.
+ * The highest epoch issued to a producer. It is one below the int16 maximum, so that the coordinator can
+ * always bump the epoch once more to fence the producer.
  */
 const EPOCH_MAX = 32_766;
 
