@@ -151,8 +151,8 @@ export class Bootstrap {
     });
     const reason = failures.length === 0 ? decided : `${decided} (${failures.join('; ')})`;
     this.#blockedOn = reason;
-    // Log each reason only once, because reasons can alternate: a machine whose node is stopped refuses the
-    // connection, and a machine that is down times out.
+    // Log each reason for waiting only once. Comparing with the previous reason would not be enough, because
+    // probes of one voter can alternate between a refused connection and a timeout.
     if (this.#logged.has(reason) || this.#logged.size >= LOGGED_MAX) return;
     this.#logged.add(reason);
     this.#options.logger.info({ reason }, 'Not part of a cluster yet');
@@ -164,7 +164,8 @@ export class Bootstrap {
   }
 
   /**
-   * Called when a peer probes this node. If that peer has not responded yet, it is now up, so probe it again.
+   * Called when a peer sends this node a bootstrap probe, which shows that the peer is running. If this node
+   * is still waiting for a response from that peer, it retries its own probes without the usual backoff.
    */
   onProbeFrom(id: number): void {
     if (!this.#responses.has(id)) this.probeNow();
@@ -176,8 +177,8 @@ export class Bootstrap {
   }
 
   /**
-   * Creates the cluster. The first voter set includes addresses, for nodes that join after the configuration
-   * has changed.
+   * Creates the cluster id and the initial voter set. The set stores each voter's configured address, so that
+   * a node that joins later can reach the voters even if its own configuration does not list them.
    */
   #create(founders: readonly ReplicaKey[]): Membership {
     const voters = founders.map((founder): Voter => {

@@ -2,7 +2,10 @@ import { reachedByMajority } from './progress.ts';
 import type { RaftState } from './state.ts';
 import { keyOf } from './types.ts';
 
-/** The leader counts toward the majority only for entries that it has fsynced. */
+/**
+ * Returns the leader's own match index, which is its last fsynced entry. An entry that the leader has only in
+ * memory could be lost in a crash, so that copy must not count toward a majority.
+ */
 function ownMatchIndex(s: RaftState): number {
   return s.log.syncedIndex;
 }

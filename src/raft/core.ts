@@ -138,8 +138,9 @@ export class RaftCore {
     if (nowMs < s.electionDeadlineMs) return;
     if (s.mayCampaign) {
       startPreVote(s, nowMs);
-      // This node may have been removed from the voter set without knowing. A `QuorumHello` request registers
-      // it as an observer, so that it receives the entry that removed it.
+      // If pre-votes keep failing, this node may have been removed from the voter set without knowing it.
+      // Send a `QuorumHello` request to register with the leader as an observer, so that the leader
+      // replicates the entry that removed this node.
       if (s.role === 'prospective' && s.electionAttempts > 1) this.#sayHello();
       return;
     }
@@ -162,7 +163,8 @@ export class RaftCore {
 
   #sayHello(): void {
     const s = this.#s;
-    // Include the configured voters, because all voters in an outdated log may have been replaced.
+    // Query the voters from the configuration (`seeds`) as well as those in the local log. If the log is far
+    // behind, every voter that it lists may have been replaced since.
     const seeds = s.seeds.filter(({ id }) => s.voters.every((voter) => voter.id !== id));
     const others = [...s.voters, ...seeds].filter(({ id }) => id !== s.self.id);
     const peer = others[s.helloTurn++ % Math.max(others.length, 1)];
@@ -182,14 +184,18 @@ export class RaftCore {
     return typeof next === 'string' ? next : undefined;
   }
 
-  /** True while this node is the leader, has committed its epoch's no-op, and is not transferring leadership. */
+  /**
+   * True if new entries may be proposed: this node is the leader, has committed the no-op entry that starts
+   * its epoch, and is not transferring leadership.
+   */
   get canPropose(): boolean {
     return this.#s.noOpCommitted && this.#s.resignDeadlineMs === Number.POSITIVE_INFINITY;
   }
 
   /**
-   * True while a snapshot is being sent to a live replica. Taking new snapshots would delete the snapshot in
-   * transfer and the entries after it, so a slow replica might never catch up.
+   * True while a snapshot is being sent to a live replica. The caller then postpones new snapshots, which
+   * would delete the one being sent and the log entries after it. A slow replica would have to restart its
+   * transfer and might never catch up.
    */
   isSendingSnapshot(nowMs: number): boolean {
     const { replicas, limits } = this.#s;
@@ -257,16 +263,17 @@ export class RaftCore {
   }
 
   /**
-   * Registers this node as an observer with the leader that a peer named. The node follows that leader
-   * without waiting for the first append, because the leader may not know a new node's address until it
-   * registers as a broker.
+   * Handles a leader discovery (`QuorumHello`) response by registering with the leader that it names.
+   *
+   * An observer accepts that leader immediately instead of waiting for its first append. The leader may be
+   * unable to send one, because it may learn a new node's address only when the node registers as a broker.
    */
   #onHelloResponse(from: ReplicaKey, response: HelloResponse, nowMs: number): void {
     const s = this.#s;
     if (s.leaderId !== undefined || response.epoch < s.epoch) return;
     if (response.leaderId === undefined || response.leaderId === s.self.id) return;
-    // The leader may be in a voter set that this log does not have yet. Its directory id can then be left
-    // empty, because a `QuorumHello` request is addressed by node id only.
+    // If the local log is behind, its voter set may not list the leader, so the leader's directory id is
+    // unknown. An empty id is sufficient, because `QuorumHello` requests are addressed by node id only.
     const known = s.voters.find((voter) => voter.id === response.leaderId);
     const leader = known ?? { id: response.leaderId, directoryId: '' };
     if (!s.isVoter) {

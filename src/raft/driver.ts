@@ -18,9 +18,15 @@ export interface StateMachine {
   restore(index: number, bytes: Uint8Array): void;
   /** Returns the cluster's feature level according to the entries applied so far. */
   featureLevel(): number;
-  /** Checks that this node can read entries that may be committed. @throws RaftError CATALOGUE_TOO_OLD */
+  /**
+   * Checks that this release can decode the given log entries, which it may have to apply later.
+   * @throws RaftError CATALOGUE_TOO_OLD if they require a newer release
+   */
   check(entries: readonly Entry[]): void;
-  /** Called when this node is leader and has applied all entries up to its epoch's no-op at `lastIndex`. */
+  /**
+   * Called when this node has become leader and its state is up to date: it has applied all entries through
+   * `lastIndex`, the no-op entry that starts its epoch.
+   */
   onLeader(epoch: number, lastIndex: number): void;
   onNotLeader(): void;
 }
@@ -33,7 +39,10 @@ export interface RaftDriverOptions {
   readonly meter: Meter;
   /** The last entry that the state machine has already applied. */
   readonly applied: { readonly index: number; readonly epoch: number };
-  /** A snapshot is taken after this many applied entries, or this many bytes of them. */
+  /**
+   * A snapshot is due when `snapshotEntries` entries or `snapshotBytes` bytes have been applied since the
+   * last one.
+   */
   readonly snapshotEntries: number;
   readonly snapshotBytes: number;
   /** Called when the role, leader, epoch, voter set or `canPropose` changes. */
@@ -43,14 +52,15 @@ export interface RaftDriverOptions {
 }
 
 /**
- * The minimum interval between leadership confirmations. Each costs a round trip to every voter, so
- * concurrent callers share one.
+ * The minimum interval between checks that this node is still the leader (Raft's ReadIndex). Each check costs
+ * a round trip to every voter, so callers that arrive within the interval share the next check.
  */
 const CONFIRM_INTERVAL_MS = 10;
 
 /**
- * If the entries to apply exceed this many bytes, the leader sends its pending messages first. Such entries
- * can change thousands of partitions and take a large part of a second to apply.
+ * If newly committed entries exceed this many bytes, the leader sends its queued Raft messages before
+ * applying them. Such entries can change thousands of partitions, and applying them would delay the messages
+ * by a large part of a second.
  */
 const APPLIED_AT_ONCE_BYTES_MAX = 2 ** 15;
 
@@ -76,7 +86,10 @@ export class RaftDriver {
   #applied: { readonly index: number; readonly epoch: number };
   #sinceSnapshot = { entries: 0, bytes: 0 };
   #isSavingSnapshot = false;
-  /** True when the newest snapshot could not be read back, so that another one is due. */
+  /**
+   * True if the newest snapshot file could not be read for sending to a replica. A new snapshot is then taken
+   * to replace it.
+   */
   #isSnapshotLost = false;
   #announced: View | undefined;
   readonly #elections: Counter;
@@ -132,7 +145,8 @@ export class RaftDriver {
     this.#nextConfirmation = new Promise((resolve) => {
       timers.set(delayMs, () => {
         this.#nextConfirmation = undefined;
-        // If the epoch has changed, another node may have been leader since `confirm` was called.
+        // Report failure if the epoch changed during the delay. Even if this node is the leader now, another
+        // node may have been the leader when `confirm` was called.
         resolve(epoch === this.#options.core.state.epoch && this.#confirm());
       });
     });
@@ -161,8 +175,9 @@ export class RaftDriver {
   }
 
   /**
-   * Executes effects one at a time. Effects of proposals made during execution are queued after the current
-   * ones.
+   * Executes the Raft core's queued effects (such as writes and sends) in order. An effect can cause a nested
+   * call, for example if the state machine proposes an entry. That call returns immediately, and the outer
+   * loop executes the new effects.
    */
   #drain(): void {
     if (this.#isDraining) return;
@@ -179,9 +194,12 @@ export class RaftDriver {
   }
 
   /**
-   * Sends pending messages before a large apply, so that followers learn the commit index and apply the
-   * entries in parallel. All other effects wait, including messages queued after a write. Only a leader does
-   * this, because a follower's next request may come from a client that has already seen the change.
+   * Defers applying a large batch of committed entries, and sends the queued messages first, so that
+   * followers learn the commit index and apply the batch in parallel with the leader. Messages queued after a
+   * disk write, and all other effects, still run after the batch.
+   *
+   * Only a leader defers. A follower that deferred could serve stale metadata to a client that has already
+   * seen the change on the leader.
    */
   #applyLater(apply: Effect): void {
     const persistAt = this.#effects.findIndex(({ kind }) => kind === 'persist');
@@ -286,7 +304,8 @@ export class RaftDriver {
     try {
       return { ...request, chunk: await storage.readChunk(snapshot.index, position, lengthBytes) };
     } catch (error) {
-      // If the newest snapshot is unreadable, take a new one from memory, or the replica would wait forever.
+      // If the newest snapshot file is unreadable, schedule a new snapshot of the in-memory state. Otherwise
+      // every retry would fail on the same file, and the replica that needs it would never catch up.
       this.#isSnapshotLost ||= snapshot.index === core.state.snapshot.index;
       throw error;
     }
@@ -312,8 +331,8 @@ export class RaftDriver {
   }
 
   /**
-   * Updates the election metrics once per epoch. A leader also counts as having been a candidate in its
-   * epoch.
+   * Counts the elections that this node started and won, each at most once per epoch. Becoming leader also
+   * counts as a started election if the candidate role was not observed first.
    */
   #countElections(role: Role, epoch: number): void {
     if ((role === 'candidate' || role === 'leader') && epoch !== this.#candidateEpoch) {
@@ -347,7 +366,8 @@ export class RaftDriver {
   /** Takes a snapshot once enough entries were applied, but only if this node's disk holds all of them. */
   #maybeSnapshot(): void {
     const { core, stateMachine, platform } = this.#options;
-    // A snapshot costs time in proportion to its size, so a large one is taken less often.
+    // The time to write a snapshot grows with its size. If the last snapshot was larger than `snapshotBytes`,
+    // raise both thresholds for the next one by the same ratio, so that large snapshots are taken less often.
     const factor = Math.max(1, core.state.snapshot.sizeBytes / this.#options.snapshotBytes);
     const snapshotEntries = factor * this.#options.snapshotEntries;
     const snapshotBytes = factor * this.#options.snapshotBytes;

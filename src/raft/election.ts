@@ -6,9 +6,9 @@ import { isSame, keyOf } from './types.ts';
 const HINTED_ATTEMPTS_MAX = 10;
 
 /**
- * Schedules a starting voter's first pre-vote, which is harmless if a leader exists. It starts immediately
- * for a sole voter, and for the cluster's creator, whose requests announce the new cluster to the other
- * voters.
+ * Schedules the first pre-vote after startup. Only a short delay is needed, because a pre-vote cannot disrupt
+ * an existing leader. There is no delay if this node is the only voter, or if it has just created the
+ * cluster, in which case its vote requests notify the other voters that the cluster exists.
  */
 export function awaitFirstElection(s: RaftState, isCreator: boolean, nowMs: number): void {
   if (isCreator) s.hintedAttempts = HINTED_ATTEMPTS_MAX;
@@ -105,11 +105,12 @@ export function onVoteRequest(
     onPreVoteRequest(s, from, request, token, nowMs);
     return;
   }
-  // A vote may be granted even if this node or the candidate is not in the local voter set. Either log may
-  // lack the newest set, and this vote may be needed (Raft thesis 4.2.2, KIP-853). This is safe because the
-  // candidate counts only votes from its own set and addresses voters by directory id. While a leader is
-  // alive, however, a non-voter must not raise the epoch, because it may have been removed (Raft thesis
-  // 4.2.3).
+  // Consider the request even if the local voter set omits this node or the candidate. Either node's log may
+  // lack the newest voter set, and the election may need this vote (Raft thesis 4.2.2, KIP-853). This is safe
+  // because the candidate counts only votes from its own voter set, matched by directory id.
+  //
+  // While a leader is alive, however, reject such a request unless it is a leadership transfer. It may come
+  // from a removed voter, whose higher epoch would depose the leader (Raft thesis 4.2.3).
   const involvesNonVoter = !s.isVoter || !s.isVoterKey(from);
   const eligible = !involvesNonVoter || request.transfer || !hasLiveLeader(s, from, nowMs);
   if (eligible) adoptEpoch(s, request.epoch, nowMs);
@@ -156,7 +157,8 @@ function hasLiveLeader(s: RaftState, sender: ReplicaKey, nowMs: number): boolean
 }
 
 /**
- * Handles a leadership transfer to this voter. It skips the pre-vote, which the other followers might reject.
+ * Handles a resigning leader's request that this voter take over. The voter starts an election without a
+ * pre-vote, which the other followers might reject because they have recently heard from the leader.
  */
 export function onEndEpoch(
   s: RaftState,

@@ -17,8 +17,8 @@ export function onAppendRequest(
   adoptEpoch(s, request.epoch, nowMs);
   followLeader(s, from.id, nowMs);
 
-  // Only uncommitted entries need comparing. Committed ones match the leader's by leader completeness, even
-  // if a snapshot has replaced them here.
+  // Compare only entries above the commit index with the local log. Raft guarantees that a leader has every
+  // committed entry, so the earlier ones match, even those that this node has compacted into a snapshot.
   const uncommitted = request.entries.filter((entry) => entry.index > s.commitIndex);
   if (request.prevIndex > s.commitIndex && s.log.epochAt(request.prevIndex) !== request.prevEpoch) {
     const hint = s.log.lastAtOrBefore(request.prevIndex, request.prevEpoch);

@@ -57,8 +57,9 @@ function onMatch(s: RaftState, progress: Progress, request: AppendRequest, match
     throw new Error(`${keyOf(progress.key)} matches ${matchIndex}, beyond the log`);
   progress.matchIndex = Math.max(progress.matchIndex, matchIndex);
   progress.nextIndex = Math.max(progress.nextIndex, progress.matchIndex + 1);
-  // The replica's log matches the leader's up to the request's last entry, durable or not, so later appends
-  // may be pipelined.
+  // A successful append shows that the replica's log matches the leader's up to the request's last entry,
+  // even if the replica has not fsynced it yet. The leader can therefore stop probing for the matching
+  // position and start pipelining appends.
   const agreed = request.prevIndex + request.entries.length;
   if (progress.mode === 'probe' && agreed >= progress.nextIndex - 1) {
     progress.mode = 'replicate';
@@ -88,8 +89,9 @@ export function tickLeader(s: RaftState, nowMs: number): void {
     const lost = expireInFlight(progress, nowMs - s.limits.requestTimeoutMs);
     if (lost && progress.mode === 'replicate') becomeProbe(progress, progress.matchIndex + 1);
     sendAppends(s, progress, nowMs);
-    // Use the same addition as `leaderDeadlineMs`. A subtraction could round to just below the interval, and
-    // the tick would then stay due forever.
+    // Compute the heartbeat deadline exactly as `leaderDeadlineMs` does. With `nowMs - lastSentMs` instead,
+    // floating-point rounding could make the timer due but not the heartbeat, and the timer would fire in a
+    // loop.
     if (nowMs >= progress.lastSentMs + s.limits.heartbeatMs) sendHeartbeat(s, progress, nowMs);
   }
   maybeTransferLeadership(s, nowMs);
@@ -118,8 +120,8 @@ function quorumDeadlineMs(s: RaftState): number {
 }
 
 /**
- * Handles a failed request: the leader returns to the replica's match index and retries at the next
- * heartbeat.
+ * Handles a failed request to a replica. If it was a pipelined append, the leader rewinds to the first entry
+ * that the replica has not acknowledged, and resends from there at the next heartbeat.
  */
 export function onRequestFailed(progress: Progress, request: Request): void {
   if (progress.inFlight.delete(request)) adapt(progress, request, false);
@@ -136,7 +138,8 @@ export function registerObserver(s: RaftState, from: ReplicaKey, request: HelloR
   if (s.isVoterKey(from)) return;
   const known = s.replicas.get(key);
   if (known) {
-    // The observer restarted or lost contact, so discard its in-flight requests.
+    // A known observer registers again only after a restart or a loss of contact. Stop waiting for responses
+    // to earlier requests, and resume after the last entry that it acknowledged.
     known.inFlight.clear();
     known.lastContactMs = nowMs;
     becomeProbe(known, known.matchIndex + 1);
@@ -149,8 +152,9 @@ export function registerObserver(s: RaftState, from: ReplicaKey, request: HelloR
     return;
   }
   s.note('Registered an observer', { observerId: from.id, lastIndex: request.lastIndex });
-  // Send the last entry even if the observer has it. Its response sets the match index, without which the
-  // observer would not learn the commit index.
+  // Send at least the leader's last entry, even to an observer that already has it. An observer advances its
+  // commit index only over entries that an append has shown to match the leader's log, so it would otherwise
+  // not learn that its entries are committed.
   const progress = newProgress(from, false, Math.min(request.lastIndex + 1, s.log.lastIndex), nowMs);
   s.replicas.set(key, progress);
   sendAppends(s, progress, nowMs);
@@ -176,7 +180,10 @@ export function startResigning(s: RaftState, nowMs: number): void {
   maybeTransferLeadership(s, nowMs);
 }
 
-/** Requests an election from one fully caught-up voter. Two simultaneous candidates would split the vote. */
+/**
+ * During a leadership transfer, requests that a fully caught-up voter start an election. Only one voter is
+ * chosen at a time, because two simultaneous candidates could split the vote.
+ */
 export function maybeTransferLeadership(s: RaftState, nowMs: number): void {
   if (s.role !== 'leader' || s.resignDeadlineMs === Number.POSITIVE_INFINITY) return;
   if (nowMs < s.transferRequestedMs + s.limits.heartbeatMs) return;

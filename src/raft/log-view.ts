@@ -145,7 +145,8 @@ export class LogView {
     this.#baseEpoch = base.epoch;
     this.#entries = [];
     this.#voterSets = new VoterSets(base);
-    // Nothing is known to be durable until the write of the snapshot completes in the new generation.
+    // The snapshot that replaces the log is not on disk yet, so treat no index as durable until its write
+    // completes.
     this.#syncedIndex = 0;
     this.#handedOut = base.index;
     this.#generation++;
@@ -169,7 +170,10 @@ export class LogView {
     return this.slice(first, this.lastIndex);
   }
 
-  /** Records a completed write, unless the log was truncated after the write was issued. */
+  /**
+   * Marks the entries up to `index` as durable. If `generation` is outdated, the log was truncated after the
+   * write was issued, so those indexes may now hold other entries and the call is ignored.
+   */
   markSynced(index: number, generation: number): void {
     if (generation !== this.#generation) return;
     if (index > this.lastIndex) throw new Error(`synced ${index} of a log that ends at ${this.lastIndex}`);

@@ -12,7 +12,10 @@ type ProgressMode = 'probe' | 'replicate' | 'snapshot';
 /** The leader's replication state for one other replica. */
 export interface Progress {
   readonly key: ReplicaKey;
-  /** True if the replica is in the leader's voter set. Its progress is kept when this changes. */
+  /**
+   * True if the replica is a voter, false if it is an observer. A voter change updates this flag and keeps
+   * the rest of the replication state.
+   */
   isVoter: boolean;
   mode: ProgressMode;
   /** Up to this index, the replica's log equals the leader's and is on the replica's disk. */
@@ -39,7 +42,10 @@ export interface Progress {
   share: number;
 }
 
-/** Lower bounds for the request size, however many requests have timed out. */
+/**
+ * The leader halves the size of its requests to a replica after each failure, but not below this fraction of
+ * the maximum size or below `BYTES_MIN`.
+ */
 const SHARE_MIN = 1 / 64;
 const BYTES_MIN = 16 * 1024;
 
@@ -60,7 +66,10 @@ export function newProgress(key: ReplicaKey, isVoter: boolean, nextIndex: number
   };
 }
 
-/** Returns the size of the next request. On a slow link, a full-size request might always time out. */
+/**
+ * Returns the size limit in bytes for the next request to a replica. The limit shrinks after failures,
+ * because a full-size request might always time out on a slow link.
+ */
 export function requestBytesMax({ share }: Progress, bytesMax: number): number {
   return Math.min(bytesMax, Math.max(BYTES_MIN, Math.floor(bytesMax * share)));
 }

@@ -43,7 +43,10 @@ import {
 export type { StateMachine } from './driver.ts';
 
 export interface RaftNodeLimits extends RaftLimits, RaftStorageLimits {
-  /** A snapshot is taken after this many applied entries, or this many bytes of them. */
+  /**
+   * A snapshot is due when `snapshotEntries` entries or `snapshotBytes` bytes have been applied since the
+   * last one.
+   */
   readonly snapshotEntries: number;
   readonly snapshotBytes: number;
   readonly proposalBytesMax: number;
@@ -106,8 +109,8 @@ export interface RaftNodeOptions {
 }
 
 /**
- * The longest time that a Raft request waits for a bootstrapping node to join the cluster, which needs a few
- * disk writes.
+ * The longest time that a bootstrapping node holds an incoming Raft request while it joins the cluster. The
+ * time allows for the few disk writes that joining requires.
  */
 const JOIN_MS_MAX = 200;
 
@@ -169,7 +172,10 @@ export class RaftNode {
   get voters(): readonly Voter[] {
     return this.#core?.state.voters ?? [];
   }
-  /** Voter slots reserved for nodes whose disks were wiped, until they rejoin with their new directory ids. */
+  /**
+   * The voters that were removed because their disks were wiped. Each keeps a reserved slot until its node is
+   * added back with its new directory id.
+   */
   get vacantSlots(): readonly Voter[] {
     return this.#core?.state.log.voterSet.vacant ?? [];
   }
@@ -259,7 +265,8 @@ export class RaftNode {
     if (this.#isStopping) this.#bootstrap.stop();
     const { clusterId, voters: members, isCreator = false } = await this.#bootstrap.run();
     this.#isCreator = isCreator;
-    // From now on this node must not report that it has no cluster, or a peer might create a second one.
+    // Set the flag before the disk write. If this node responded to a bootstrap probe with "no cluster"
+    // during the write, the probing peer might create a second cluster.
     this.#hasCluster = true;
     const recovered = await storage.initialize(clusterId, members);
     this.#bootstrap = undefined;
@@ -387,8 +394,9 @@ export class RaftNode {
    */
   async handle(api: AnyApi, body: unknown): Promise<unknown> {
     if (api.key === QuorumHello.key) return this.#onHello(body as Complete<RequestOf<typeof QuorumHello>>);
-    // The sender belongs to a cluster, so a bootstrapping node probes its peers now and responds once it has
-    // joined. Rejecting the request would delay the sender until its next retry.
+    // This node is still looking for a cluster to join, and a Raft request shows that one exists. Probe the
+    // peers now, and hold the request briefly while joining. Rejecting it would delay the sender until its
+    // next retry.
     if (this.#bootstrap) {
       this.#bootstrap.probeNow();
       if (!this.#joining.over) this.#joining.extend(JOIN_MS_MAX);

@@ -36,8 +36,9 @@ export function settleReads(s: RaftState, nowMs: number): void {
   if (s.pendingReads.length === 0) return;
   if (s.round <= confirmed) s.round++;
   for (const progress of s.replicas.values()) {
-    // Skip replicas with a request in flight, because their next request will confirm the round too. In
-    // `probe` mode, extra heartbeats would also starve appends, which wait until nothing is in flight.
+    // Send the leadership confirmation heartbeat only to voters with no request in flight. A busy voter
+    // confirms by responding to the next request that it is sent. Extra heartbeats could also block
+    // replication, because in `probe` mode an append is sent only when nothing is in flight.
     if (progress.isVoter && progress.respondedRound < s.round && progress.inFlight.size === 0)
       sendHeartbeat(s, progress, nowMs);
   }

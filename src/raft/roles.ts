@@ -7,7 +7,10 @@ import { keyOf } from './types.ts';
 
 export const NO_OP = new Uint8Array(0);
 
-/** The range of the random delay before each pre-vote after a hint that the leader is down. */
+/**
+ * The range of the random delay before a pre-vote when the leader is known to be unreachable. This short
+ * delay replaces the election timeout, to speed up failover.
+ */
 const HINT_JITTER_MS_MIN = 10;
 const HINT_JITTER_MS_MAX = 100;
 
@@ -19,8 +22,9 @@ export function armElectionTimer(s: RaftState, nowMs: number): void {
 }
 
 /**
- * Sets the timer of a leader that stepped down. A non-voter uses the short retry timer, because the new
- * leader does not contact it until it registers.
+ * Starts the timer with which a former leader waits for its successor. A voter waits for a full election
+ * timeout. A non-voter uses the shorter retry delay, because it receives nothing until it has found the new
+ * leader and registered as an observer.
  */
 function awaitSuccessor(s: RaftState, nowMs: number): void {
   if (s.isVoter) armElectionTimer(s, nowMs);
@@ -46,7 +50,10 @@ export function armRetryTimer(s: RaftState, nowMs: number): void {
   s.electionDeadlineMs = nowMs + s.between(baseMs, 2 * baseMs);
 }
 
-/** Moves to a higher epoch. Whatever this node was before, it has no role in that epoch yet (Raft 5.1). */
+/**
+ * Moves to a higher epoch seen in another node's message. This node forgets its vote and its leader, and
+ * steps down if it was the leader (Raft 5.1).
+ */
 export function adoptEpoch(s: RaftState, epoch: number, nowMs: number): void {
   if (epoch <= s.epoch) return;
   if (s.role === 'leader') {
@@ -105,8 +112,9 @@ export function becomeLeader(s: RaftState, nowMs: number): void {
     s.replicas.set(keyOf(voter), newProgress(voter, true, s.log.lastIndex + 1, nowMs));
   }
   s.epochStartIndex = s.log.lastIndex + 1;
-  // The new leader's no-op entry repeats the voter set. This corrects the initial snapshot of a new node,
-  // whose voters were only reported by a peer.
+  // Include the voter set in the no-op entry that starts the epoch. A newly joined node starts with a voter
+  // set that a peer reported, which may be outdated, and replicating this entry gives it the authoritative
+  // one.
   const voterSet = s.supportsVoterSets ? s.log.voterSet : undefined;
   s.log.append([{ index: s.epochStartIndex, epoch: s.epoch, payload: NO_OP, voterSet }]);
   s.note('Elected leader of the metadata quorum', { epochStartIndex: s.epochStartIndex });

@@ -46,8 +46,8 @@ function sendAppend(s: RaftState, progress: Progress, nowMs: number): void {
 }
 
 /**
- * Sends an empty append to reset an idle replica's election timer. It refers only to entries that the replica
- * has acknowledged.
+ * Sends an empty append to reset an idle replica's election timer. Its `prevIndex` is an entry that the
+ * replica has already acknowledged, so the log consistency check passes even if other appends are in flight.
  */
 export function sendHeartbeat(s: RaftState, progress: Progress, nowMs: number): void {
   const prevEpoch = s.log.epochAt(progress.matchIndex);

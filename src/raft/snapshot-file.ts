@@ -27,7 +27,8 @@ export async function writeSnapshot(
   header: SnapshotHeader,
   data: readonly Uint8Array[],
 ): Promise<void> {
-  // Releases before protocol version 3 read the voters from a top-level `voters` field.
+  // Duplicate the voters in a top-level `voters` field, so that releases before protocol version 3 can still
+  // read the snapshot.
   const { voters } = header.voterSet;
   const text = new TextEncoder().encode(JSON.stringify({ ...header, voters }));
   const fixed = new Uint8Array(FIXED_BYTES);

@@ -13,7 +13,8 @@ export function onSnapshotSaved(s: RaftState, snapshot: SnapshotMeta): void {
     throw new Error(`the snapshot at ${snapshot.index} is ahead of the applied index ${s.appliedIndex}`);
   s.snapshot = snapshot;
   const keepFrom = snapshot.index - s.limits.trailingEntries;
-  // Keep entries that are not durable locally, even if committed, because their pending write refers to them.
+  // Do not compact beyond the last entry that this node has fsynced. Other voters may have committed later
+  // entries, but the local write of those entries is still pending and refers to them.
   const base = Math.min(keepFrom, s.log.syncedIndex);
   if (base <= s.log.baseIndex) return;
   s.log.compactTo(base);
@@ -33,7 +34,8 @@ export function onSnapshotResponse(
   if (!transfer || transfer.snapshot.index !== request.snapshot.index) return;
   if (!response.installed) {
     transfer.position = Math.min(response.nextPosition, transfer.snapshot.sizeBytes);
-    // A follower that wants the same chunk again gets it with the next heartbeat, not in a hot loop.
+    // Send the next chunk immediately only if the follower made progress. Otherwise wait for the next
+    // heartbeat, so that a rejected chunk is not resent in a tight loop.
     if (transfer.position > request.position) sendChunk(s, progress, nowMs);
     return;
   }
@@ -77,7 +79,8 @@ export function onSnapshotRequest(
     return;
   }
   if (snapshot.index <= s.commitIndex || s.log.epochAt(snapshot.index) === snapshot.epoch) {
-    // The log already has all entries in the snapshot, and the snapshot implies that they are committed.
+    // This node already has every entry that the snapshot covers, so it reports success without installing
+    // it. Snapshots contain only committed entries, so the commit index can advance to the snapshot's index.
     if (snapshot.index > s.commitIndex) s.setCommitIndex(snapshot.index);
     s.incoming = undefined;
     respond(s, token, snapshot.sizeBytes, true);

@@ -60,7 +60,7 @@ export class RaftState {
   snapshot: SnapshotMeta;
   featureLevel: number;
 
-  /** The highest epoch whose hard state is known to be durable. */
+  /** The highest epoch that this node has fsynced as part of Raft's persistent state (epoch and vote). */
   syncedEpoch: number;
   /** The time of the last contact with the current leader, or -Infinity if there is none. */
   leaderContactMs = Number.NEGATIVE_INFINITY;
@@ -70,7 +70,10 @@ export class RaftState {
   electionDeadlineMs = Number.POSITIVE_INFINITY;
   /** The number of consecutive failed attempts to elect or find a leader. It determines the election backoff. */
   electionAttempts = 0;
-  /** The remaining number of fast pre-vote attempts after a hint that the leader is down. */
+  /**
+   * The number of remaining pre-vote attempts that use a short delay instead of the usual backoff. It is set
+   * when the leader is reported unreachable, and when this node creates the cluster.
+   */
   hintedAttempts = 0;
   /** The votes received in the current pre-vote or election, by replica key. */
   votes = new Map<string, boolean>();
@@ -119,8 +122,9 @@ export class RaftState {
     if (this.log.lastEpoch > this.epoch) {
       throw new Error(`the log ends in epoch ${this.log.lastEpoch}, above the hard state's ${this.epoch}`);
     }
-    // A node that voted for itself may have been leader in this epoch and lost unsynced entries, so it
-    // restarts as `resigned` (KAFKA-10527). It can become leader again only in a new epoch.
+    // A node that voted for itself may have been this epoch's leader, and the restart may have lost entries
+    // that it had replicated but not fsynced. Leading the same epoch again could put different entries at
+    // those indexes, so it restarts as `resigned` and must win a new epoch (KAFKA-10527).
     const ledOnce = this.votedFor !== undefined && isSame(this.votedFor, this.self);
     this.role = this.isVoter ? (ledOnce ? 'resigned' : 'unattached') : 'observer';
   }
@@ -179,7 +183,10 @@ export class RaftState {
     return Math.floor(this.voters.length / 2) + 1;
   }
 
-  /** True once this epoch's hard state is on disk. Until then, replies in this epoch must wait for the fsync. */
+  /**
+   * True once the current epoch and vote are on disk. Until then, responses must wait for the fsync, because
+   * a crash could make this node forget what they reported.
+   */
   get isEpochSynced(): boolean {
     return this.syncedEpoch >= this.epoch && !this.#hardStateChanged;
   }
@@ -232,8 +239,9 @@ export class RaftState {
   }
 
   /**
-   * Returns this step's effects in execution order. A write precedes the effects that depend on it.
-   * `notLeading` precedes `apply`, because a leading state machine assumes that applied entries are its own
+   * Returns the actions (effects) that the last input produced, in execution order. A disk write comes before
+   * the effects that depend on it. A loss of leadership (`notLeading`) is reported before entries are
+   * applied, because the state machine would otherwise mistake the new leader's entries for its own
    * proposals.
    */
   takeEffects(): Effect[] {

@@ -103,7 +103,9 @@ export class RaftStorage {
       if (sequences.length === 0) return undefined;
       throw new RaftError('RAFT_LOG_CORRUPT', `${dir} contains a metadata log, but its snapshot is missing`);
     }
-    // The directory entries created by a killed process may exist only in the page cache.
+    // Fsync the directories before relying on their files. If the previous process was killed just after
+    // creating a file, its directory entry may exist only in the page cache and could be lost in a power
+    // failure.
     await this.#syncDirectories();
     const { header, data } = await readSnapshot(disk, dir, newest);
     const wal = await recoverWal(disk, dir, sequences, header, logger);
@@ -221,8 +223,9 @@ export class RaftStorage {
         hardStateChanged = true;
       }
       if (snapshot) {
-        // Order matters. The hard state comes first, because recovery treats a snapshot with a higher epoch
-        // as corruption. The snapshot file comes next, because the reset record refers to it.
+        // Write in an order that is safe if the node crashes between steps. The epoch and vote come first,
+        // because recovery rejects a snapshot whose epoch is above the stored one. The snapshot file comes
+        // next, and last the WAL record that resets the log to that snapshot.
         if (hardStateChanged) await this.#writeFrame([], true);
         hardStateChanged = false;
         await this.#writeSnapshot(snapshot.meta, [snapshot.bytes]);
@@ -240,8 +243,9 @@ export class RaftStorage {
   async #writeFrame(records: readonly WalRecord[], hardStateChanged: boolean): Promise<void> {
     const { file, meta } = await this.#fileToAppendTo();
     const isNew = meta.sizeBytes === 0;
-    // A WAL frame is written atomically, so it needs only the newest hard state (epoch and vote). Every new
-    // file starts with the hard state, because earlier files may be deleted.
+    // Write only the latest epoch and vote (the hard state): a WAL frame is recovered entirely or not at all,
+    // so intermediate values are never needed. Repeat them at the start of every new file, so that they
+    // survive the deletion of older files.
     const hardState: WalRecord = { kind: 'hardState', hardState: this.#hardState };
     const all = isNew || hardStateChanged ? [hardState, ...records] : records;
     const frame = encodeFrame(all, meta.sequence, meta.sizeBytes);

@@ -223,7 +223,10 @@ export type Input =
   | { readonly kind: 'flush' }
   /** The driver made a snapshot of the applied state durable. */
   | { readonly kind: 'snapshotSaved'; readonly snapshot: SnapshotMeta }
-  /** A hint that the process of node `id` is down. A wrong hint is harmless. */
+  /**
+   * A hint that the process of node `id` is down. If that node is the leader, a pre-vote starts early. A
+   * wrong hint is harmless, because voters that still hear from the leader reject the pre-vote.
+   */
   | { readonly kind: 'unreachable'; readonly id: number }
   /** This node is shutting down. A leader transfers leadership first. */
   | { readonly kind: 'resign' };
@@ -295,7 +298,10 @@ export interface RaftLimits {
   readonly appendsInFlightMax: number;
   readonly snapshotChunkBytes: number;
   readonly snapshotBytesMax: number;
-  /** The number of entries kept in memory below a snapshot, for followers that lag slightly. */
+  /**
+   * The number of log entries kept in memory even though a snapshot covers them, so that a slightly lagging
+   * follower can catch up without a snapshot transfer.
+   */
   readonly trailingEntries: number;
   readonly observersMax: number;
   /** The leader removes an observer that has not responded for this long. */

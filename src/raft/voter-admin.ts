@@ -29,7 +29,10 @@ const TRANSIENT = new Set<VoterRejection>([
  */
 const NEW_LEADER_REJECTIONS = new Set<VoterRejection>(['notObserving', 'majoritySilent']);
 
-/** Changes the voters for operators: waits until the change is possible, and then until it is committed. */
+/**
+ * Executes an operator's request to add, remove or update a voter. It waits until the change is allowed,
+ * appends it, and waits until it is committed.
+ */
 export class VoterAdmin {
   readonly #options: VoterAdminOptions;
 
@@ -45,8 +48,9 @@ export class VoterAdmin {
     const { core, platform, input } = this.#options;
     const { clock, logger } = platform;
     const startMs = clock.monotonicMs();
-    // The core validates the change again using this timestamp, so that a voter cannot time out between the
-    // two checks.
+    // The change is validated here and again when the Raft core appends it, where a rejection would crash the
+    // node. Both checks use this timestamp, so that a voter that counts as alive in the first cannot have
+    // timed out in the second.
     let checkedMs = startMs;
     for (;;) {
       const rejection = core.checkVoterChange(change, checkedMs);
@@ -73,8 +77,9 @@ export class VoterAdmin {
     const { core, platform } = this.#options;
     for (;;) {
       const { state } = core;
-      // If a snapshot replaced the entry and the epoch is still the same, this leader committed it. In a
-      // later epoch, the snapshot may come from a successor.
+      // The change succeeded if the entry at `index` is committed and still has the epoch in which it was
+      // appended. If the entry has been compacted into a snapshot, compare the current epoch instead: while
+      // that is unchanged, no other leader can have overwritten the entry.
       const kept = state.log.epochAt(index) ?? state.epoch;
       if (state.commitIndex >= index && kept === epoch) return;
       if (state.role !== 'leader' || state.epoch !== epoch || platform.clock.monotonicMs() >= deadlineMs) {

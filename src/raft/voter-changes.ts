@@ -59,9 +59,9 @@ function apply(s: RaftState, change: VoterChange, nowMs: number): VoterSet | Vot
 }
 
 /**
- * True if an operator is removing a voter whose node has rejoined with a new directory id. Its slot stays
- * reserved, as in an automatic replacement, so that the node does not report itself as in sync while the
- * quorum is one voter short.
+ * True if an operator is removing a voter whose node has rejoined with a new directory id, as after a disk
+ * replacement. The caller then reserves a voter slot for that node. The reservation stops the node from
+ * reporting itself as in sync until it is a voter again, since the quorum is one voter short until then.
  */
 function isManualReplacement(s: RaftState, removed: ReplicaKey): boolean {
   if (s.limits.wipedVoterTimeoutMs !== Number.POSITIVE_INFINITY) return false;
@@ -77,8 +77,9 @@ export function changeVoters(s: RaftState, change: VoterChange, nowMs: number): 
 }
 
 /**
- * Appends a voter set. It takes effect immediately, because an entry committed by the old majority alone
- * could be lost by the new one.
+ * Appends a new voter set, which takes effect without waiting to be committed. If the leader kept counting
+ * the old voters, it could commit entries that a majority of the new voters lacks, and a later election could
+ * lose them.
  */
 function appendVoterSet(s: RaftState, voterSet: VoterSet, nowMs: number): void {
   s.log.append([{ index: s.log.lastIndex + 1, epoch: s.epoch, payload: NO_OP, voterSet }]);
@@ -87,8 +88,8 @@ function appendVoterSet(s: RaftState, voterSet: VoterSet, nowMs: number): void {
       s.replicas.set(keyOf(voter), newProgress(voter, true, s.log.lastIndex, nowMs));
   }
   for (const [key, progress] of s.replicas) {
-    // A removed voter continues as an observer, so that it learns of its removal. It is dropped if it is
-    // down.
+    // Keep replicating to a removed voter as an observer, so that it receives the entry that removes it. If
+    // it is unresponsive, stop tracking it instead.
     if (progress.isVoter && !s.isVoterKey(progress.key) && !isLive(s, progress.key, nowMs))
       s.replicas.delete(key);
     progress.isVoter = s.isVoterKey(progress.key);
@@ -112,8 +113,8 @@ export function isRemovalCommitted(s: RaftState): boolean {
  */
 export function maybeReplaceWiped(s: RaftState, nowMs: number): void {
   if (s.role !== 'leader' || s.limits.wipedVoterTimeoutMs === Number.POSITIVE_INFINITY) return;
-  // Check for wiped voters once per heartbeat interval. Any input can trigger the check, because a busy
-  // leader receives no timer ticks.
+  // Check for wiped voters at most once per heartbeat interval. This function runs after every input instead
+  // of on the heartbeat timer, because a busy leader's appends keep postponing that timer.
   if (nowMs < s.wipedCheckedMs + s.limits.heartbeatMs) return;
   s.wipedCheckedMs = nowMs;
   for (const progress of s.replicas.values()) {
@@ -140,7 +141,8 @@ function nextReplacementStep(s: RaftState, wiped: ReplicaKey, nowMs: number): Vo
   if (slot) return { kind: 'add', voter: { ...wiped, endpoint: slot.endpoint } };
   const old = voters.find(({ id }) => id === wiped.id);
   if (!old || s.isSelf(old)) return undefined;
-  // The old replica must also be unresponsive, because two nodes may have been given the same id by mistake.
+  // Remove the old voter only after it has stopped responding. If it still responds, its disk was not wiped,
+  // and the new replica may be a second node that was given the same id by mistake.
   const heardMs = s.replicas.get(keyOf(old))?.lastContactMs ?? nowMs;
   return nowMs - heardMs >= s.limits.wipedVoterTimeoutMs ? { kind: 'remove', voter: old } : undefined;
 }

@@ -93,7 +93,8 @@ export function decodeFrame(
   if (file.length - position < FRAME_HEADER_BYTES) return undefined;
   const view = new DataView(file.buffer, file.byteOffset, file.byteLength);
   const end = position + FRAME_HEADER_BYTES + view.getUint32(position + 4);
-  // The cheap checks come first, because `hasFrameAfter` calls this for every byte.
+  // Compare the header fields before computing the costly checksum, because `hasFrameAfter` tries to decode a
+  // frame at every byte position.
   if (view.getUint32(position + 8) !== sequence || view.getUint32(position + 12) !== position)
     return undefined;
   if (end > file.length || crc32c(file, position + 4, end) !== view.getUint32(position)) return undefined;
@@ -156,13 +157,16 @@ export function isTornFrame(file: Uint8Array, position: number): boolean {
   const view = new DataView(tail.buffer);
   const bodyBytes = tail.length - FRAME_HEADER_BYTES;
   if (view.getUint32(4) <= bodyBytes) return false;
-  // The frame looks incomplete, but only its length field may be corrupt. In that case the checksum matches
-  // with the actual length.
+  // A frame that seems incomplete may be a complete frame with a corrupt length field. Substitute the actual
+  // length: if the checksum then matches, this is corruption and not a torn write.
   view.setUint32(4, bodyBytes);
   return crc32c(tail, 4) !== view.getUint32(0);
 }
 
-/** True if a valid frame follows `position`, which rules out a torn tail at `position`. */
+/**
+ * True if a valid frame exists after `position`. A crash can tear only the last frame, so invalid bytes at
+ * `position` are then corruption.
+ */
 export function hasFrameAfter(file: Uint8Array, sequence: number, position: number): boolean {
   for (let at = position + 1; at <= file.length - FRAME_HEADER_BYTES; at++) {
     if (decodeFrame(file, sequence, at)) return true;

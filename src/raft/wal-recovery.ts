@@ -17,7 +17,10 @@ export interface RecoveredWal {
   readonly hardState: HardState;
   /** The log entries that follow the snapshot, in order and without gaps. */
   readonly entries: Entry[];
-  /** True if the WAL does not connect to the snapshot, in which case its entries are discarded. */
+  /**
+   * True if the WAL ends before the snapshot's last entry or has a different epoch at that index. The WAL's
+   * entries are then discarded.
+   */
   readonly isDetached: boolean;
 }
 
@@ -31,9 +34,9 @@ export function walSequences(names: readonly string[]): number[] {
 }
 
 /**
- * Recovers the log from the WAL. All records are replayed in order, including those at or below the snapshot:
- * an overwrite there truncates later entries, and skipping it would resurrect them (etcd-io/etcd 22442).
- * Entries covered by the snapshot are dropped afterwards.
+ * Recovers the log by replaying the WAL, and then drops the entries that the snapshot covers. Those entries
+ * must be replayed too: one that overwrites an existing index also truncates all later entries, so skipping
+ * it would bring truncated entries back (etcd-io/etcd 22442).
  */
 export async function recoverWal(
   disk: Disk,
@@ -93,8 +96,9 @@ async function replayFile(
       );
       await file.truncate(position);
     }
-    // After a process crash, the last frame may exist only in the page cache, so fsync it. It is rewritten
-    // first, because a failed fsync marks its pages as clean (ATC'20).
+    // After a process crash, the last frame may exist only in the page cache, so fsync it. Rewrite it first:
+    // if the crash followed a failed fsync, the kernel has marked the unwritten pages as clean, and another
+    // fsync alone would skip them (ATC'20).
     if (isLast) {
       await file.write(lastPosition, [bytes.subarray(lastPosition, position)]);
       await file.sync();
@@ -141,11 +145,15 @@ class Replay {
     return entry.index;
   }
 
-  /** Returns the entries after a snapshot, or undefined if the log does not connect to it. */
+  /**
+   * Returns the entries after a snapshot, or undefined if the log ends before the snapshot's last entry or
+   * conflicts with it.
+   */
   entriesAbove(snapshot: LogPosition): Entry[] | undefined {
     const newest = Math.max(snapshot.epoch ?? 0, this.#entries.at(-1)?.epoch ?? 0);
-    // The hard state (epoch and vote) is written before any entry of its epoch, so an entry with a higher
-    // epoch means corruption, not a crash. With a lost hard state, the node could vote twice in one epoch.
+    // The epoch and vote (hard state) are always written before any entry of that epoch, so a crash cannot
+    // leave an entry with a higher epoch. Such an entry means that a stored vote may have been lost. Fail,
+    // because the node could otherwise vote twice in one epoch.
     if (newest > this.hardState.epoch)
       this.#fail(`it contains epoch ${newest}, but its hard state has epoch ${this.hardState.epoch}`);
     const base = this.#base;
@@ -157,8 +165,9 @@ class Replay {
     }
     const at = snapshot.index - base.index;
     const epoch = at === 0 ? (base.epoch ?? snapshot.epoch) : this.#entries[at - 1]?.epoch;
-    // If the epochs differ, the snapshot came from a leader, and the process died before the log was reset to
-    // it. The log is then too short, or holds a branch that was never committed.
+    // The log and the snapshot must have the same epoch at the snapshot's index. They differ if the node
+    // saved a snapshot from the leader and crashed before resetting its log. The old log is then discarded,
+    // because it is too short or has diverged from the committed log.
     return epoch === snapshot.epoch ? this.#entries.slice(at) : undefined;
   }
 

@@ -162,7 +162,8 @@ function appendFromWire(body: RequestOf<typeof AppendEntries>): Request {
     epoch: body.leaderEpoch,
     prevIndex: body.prevIndex,
     prevEpoch: body.prevEpoch,
-    // Payloads are copied: as views they would keep the whole received message alive as long as the log does.
+    // Copy each payload. A view into the request's buffer would keep that whole buffer in memory for as long
+    // as the entry stays in the log.
     entries: body.entries.map(({ epoch, payload, voterSet }, at) => {
       const entry = { index: body.prevIndex + 1 + at, epoch, payload: payload.slice() };
       return voterSet.length > 0 ? { ...entry, voterSet: decodeVoterSet(voterSet) } : entry;
