@@ -38,8 +38,9 @@ export function loadProgram<Exports>(
   const file = join(directory, `${name}.cjs`);
   // The bundle is pure ASCII, so reading it as Latin-1 avoids decoding and uses one byte per character.
   const source = readFileSync(file, 'latin1');
-  // V8 rejects a cache from another version or CPU, but checks only the length of the source. The file's
-  // change time detects other edits.
+  // Tie the code cache to the program file's change time. V8 itself rejects a cache from another V8 version
+  // or CPU, but compares the source only by length, so it would run stale code after an edit that keeps the
+  // length.
   const { ctimeMs } = statSync(file);
   const compiledFile = `${file}.compiled`;
   const cachedData = readCompiled(compiledFile, ctimeMs);
@@ -75,7 +76,8 @@ function writeCompiled(file: string, programMs: number, code: Buffer): void {
     writeFileSync(own, Buffer.concat([digestOf(code, programMs), code]));
     renameSync(own, file);
   } catch {
-    // The cache is optional. The directory may belong to another user, or the disk may be full or read-only.
+    // Ignore a failure to write the code cache, which only speeds up startup, and remove the temporary file.
+    // The directory may belong to another user, or the disk may be full or read-only.
     rm(own, { force: true }, () => {});
   }
 }

@@ -43,8 +43,8 @@ async function runNode(args: ConfigArguments, keepCompiled: () => void): Promise
     import('../server/main.ts'),
     import('../registry/serve.ts'),
   ]);
-  // Resolve the data directory so that log lines show the absolute path. With a relative path, starting from
-  // another working directory would create an empty node.
+  // Make the data directory absolute, so that log lines show which directory is in use. This reveals the
+  // mistake if a relative path is used from the wrong working directory and the node starts without its data.
   const config = { ...written.config, dataDir: resolve(written.config.dataDir) };
   try {
     node = await createNode(config);

@@ -22,8 +22,9 @@ export function watchOutput(): void {
 }
 
 /**
- * Prints text, escaping all control characters except line feeds, tabs and our own colours. Pass untrusted
- * names through `printable` first, because a line feed could forge a line. `table` does this for its cells.
+ * Prints text, escaping all control characters except line feeds, tabs and the CLI's colour codes. Pass
+ * untrusted names through `printable` first, because a name containing a line feed could fake an extra line
+ * of output. `table` does this for its cells.
  */
 export function say(text: string): void {
   process.stdout.write(`${forTerminal(text)}\n`);

@@ -1,6 +1,6 @@
 /**
- * Reads and formats schemas as text. `JSON.parse` is avoided because it would round 64-bit defaults and
- * limits.
+ * Reads and formats schemas as text. `JSON.parse` is avoided because it would round 64-bit integers in a
+ * schema, such as a field's default or maximum value.
  */
 
 import { readFileSync } from 'node:fs';

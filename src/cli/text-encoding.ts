@@ -34,8 +34,8 @@ const MARKS: readonly (readonly [TextEncoding, Buffer])[] = [
 ];
 
 /**
- * The characters of Windows-1252 from 0x80 to 0x9f. TextDecoder decodes them as control characters in many
- * releases of Node.js 20 to 24.
+ * The characters of Windows-1252 from 0x80 to 0x9f. This table is needed because TextDecoder wrongly decodes
+ * these bytes as control characters in many releases of Node.js 20 to 24.
  */
 const WINDOWS_1252 = '€\x81‚ƒ„…†‡ˆ‰Š‹Œ\x8dŽ\x8f\x90‘’“”•–—˜™š›œ\x9džŸ';
 
@@ -46,9 +46,9 @@ export function textOf(bytes: Uint8Array): string {
 }
 
 /**
- * Converts a stream of text to UTF-8 and removes its byte order mark, which takes precedence over the
- * expected encoding. UTF-8 passes unchecked: the caller checks it line by line, which is cheaper and gives a
- * line number to report.
+ * Converts a text stream to UTF-8 and removes any byte order mark. The encoding that the mark indicates
+ * overrides `expected`. Input that is already UTF-8 is not validated here: the caller validates each line,
+ * which is cheaper and gives a line number to report.
  */
 export async function* utf8Of(
   input: AsyncIterable<Uint8Array>,
@@ -131,8 +131,8 @@ export function unmarked(text: Uint8Array): Uint8Array {
 }
 
 /**
- * Buffers the first chunks only while they could be an incomplete byte order mark, so that interactive input
- * is not delayed.
+ * Joins the first chunks of a stream so that a byte order mark is never split across chunks. It waits for
+ * more bytes only while the input could be an incomplete mark, so that interactive input is not delayed.
  */
 async function* bufferByteOrderMark(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let start: Uint8Array | undefined = NOTHING;

@@ -119,7 +119,7 @@ async function up(options: Common & { readonly secure: boolean }): Promise<void>
   else {
     say(`${count} node${count === 1 ? ' is' : 's are'} ready after ${seconds} s.`);
     say(`bootstrap: ${bootstrap}\nkafka: ${kafka}`);
-    // A secure cluster does not give anonymous clients access to the registry.
+    // Omit the schema registry URLs for a secure cluster, where they do not work without credentials.
     if (!security) say(`schemas: ${schemas}`);
     say(`console: ${consoleUrl}`);
   }

@@ -22,7 +22,10 @@ export interface NodeStatus {
 interface NodeEndpoint {
   readonly port: number;
   readonly kafkaPort: number;
-  /** The port of the schema registry. It is used only if it is free. */
+  /**
+   * The dedicated port of the schema registry. If it is already in use, the registry is available only under
+   * `/registry` on the node's main port.
+   */
   readonly registryPort?: number;
   /** The address to listen on, 127.0.0.1 by default. */
   readonly host?: string;
@@ -35,7 +38,10 @@ interface NodeEndpoint {
 }
 
 const LOCALHOST = '127.0.0.1';
-/** The wait between SIGTERM and SIGKILL, which is longer than the timeout of a controlled shutdown. */
+/**
+ * The wait between SIGTERM and SIGKILL when stopping a node. It exceeds the controlled shutdown timeout, so
+ * that the node has time to shut down gracefully.
+ */
 const STOP_TIMEOUT_MS = 15_000;
 /** Maximum wait for the kernel to close the sockets of a dead process. */
 const CLOSE_TIMEOUT_MS = 5000;
@@ -218,8 +224,9 @@ export class NodeProcess {
   }
 
   /**
-   * Waits until the node's ports are closed. The command line of an exiting process disappears from /proc
-   * before the kernel closes its sockets, so an immediate restart could find the ports still in use.
+   * Waits until the node's ports are closed, so that an immediate restart can bind them. Waiting for the
+   * process is not enough: its exit is detected through /proc, where its command line disappears before the
+   * kernel closes its sockets.
    */
   async #untilClosed(): Promise<void> {
     const deadlineMs = Date.now() + CLOSE_TIMEOUT_MS;
@@ -262,15 +269,17 @@ export class NodeProcess {
 
   /** Returns true if `pid` is this node's running process, and has not been reused by another process. */
   #isOurs(pid: number): boolean {
-    // For our own child, rely on its exit status. The command line in /proc is briefly empty during exec, so
-    // the node would appear to have exited and would be started twice.
+    // If this object spawned the process, use its exit status instead of checking its command line in /proc.
+    // That command line is briefly empty during exec, so a starting node would appear to have exited and
+    // would be started twice.
     if (pid === this.#child?.pid) return this.#child.exitCode === null && this.#child.signalCode === null;
     try {
       process.kill(pid, 0);
     } catch {
       return false;
     }
-    // Without /proc, a reused process id cannot be detected.
+    // Without /proc, there is no way to check which program has this process id, so assume that it is still
+    // the node.
     if (!existsSync('/proc/self/cmdline')) return true;
     try {
       return readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').includes(this.#dataDirSetting);

@@ -57,7 +57,8 @@ export class ClusterSecurity {
   /** Creates the admin super user on the first start. Later starts do not change the user or its password. */
   addAdmin(bootstrap: string): void {
     if (existsSync(this.#clientEnv)) return;
-    // This needs a child process, because Node.js reads NODE_EXTRA_CA_CERTS only at startup.
+    // Create the user by running the CLI in a child process. The client must trust the cluster's self-signed
+    // certificate through NODE_EXTRA_CA_CERTS, which Node.js reads only at process startup.
     const env = { ...process.env, ...this.env, ODRADEK_USER: '', NODE_EXTRA_CA_CERTS: this.certFile };
     const command = [join(packageRoot, 'bin/odradek'), 'users', 'set', ADMIN, '--password-stdin'];
     const { status, stderr } = spawnSync(process.execPath, [...command, '--bootstrap', bootstrap], {

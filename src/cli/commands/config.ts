@@ -36,8 +36,8 @@ async function show(args: ConfigArguments & Common): Promise<void> {
     import('../../server/written-config.ts'),
   ]);
   const written = new Map(writtenConfig(config));
-  // Skip template keys, in which `NAME` stands for a section name chosen by the user. `written` has those
-  // keys under their real names.
+  // Skip placeholder config keys, in which `NAME` stands for a section name chosen by the user. The sections
+  // that are actually configured are listed from `written`, under their real names.
   const names = [...configKeys().keys()].filter((name) => !name.includes('.NAME.'));
   const rows = Array.from(new Set([...names, ...written.keys()]), (name) => ({
     name,

@@ -328,8 +328,8 @@ async function read(
   } else {
     consumer.subscribe([topic], {
       onAssigned: async (partitions) => {
-        // If the topic was deleted and recreated, the start offsets no longer apply, so the new topic is read
-        // from the beginning.
+        // Seek to the `--from` offsets only if the topic id is unchanged. If the topic was deleted and
+        // recreated, those offsets refer to the old topic, and the new one is read from the beginning.
         if (plan.from === undefined) return;
         const { topicId } = await describe(connection, topic);
         if (topicId === plan.topicId) start.apply(partitions);

@@ -140,7 +140,8 @@ function list({ bootstrap, json }: Common): Promise<void> {
 function describe(options: GroupOptions & WatchOptions): Promise<void> {
   return withConnection(options.bootstrap, async ({ admin }) => {
     const { group: id } = options;
-    // Fail if the group does not exist at the start, even with --watch.
+    // Check once that the group exists, so that an unknown group fails the command. With --watch, `show`
+    // would only display the error and keep refreshing.
     await explainingGroup(id, () => admin.describeGroups([id]));
     await show(options, async (): Promise<View> => {
       const group = await explainingGroup(id, () => admin.describeGroupLag(id));

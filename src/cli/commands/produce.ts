@@ -196,7 +196,8 @@ async function produce(options: ProduceOptions): Promise<void> {
   const { topic, lingerMs, batchSize, bootstrap } = options;
   await withConnection(bootstrap, async ({ client, admin }) => {
     const [description] = await explainingTopic(topic, () => admin.describeTopics([topic]));
-    // Ignore errors: a user with write access may not be authorized to describe the topic's configs.
+    // If the topic's configs cannot be read, continue without the client-side checks that use them. A user
+    // who may produce to the topic is not necessarily authorized to describe its configs.
     const configs = await admin.describeConfigs({ topic }).catch(() => []);
     const check = topicCheck(description?.partitions.length ?? 0, configs, options.compression !== 'none');
     const schemas = () => typedSchemas(bootstrap, options.schemaContext);

@@ -206,7 +206,8 @@ function drainNode(options: DrainOptions): Promise<void> {
       throw new UsageError(`there is no node ${node}`);
     const planned = await admin.planDrain(node);
     if (options['dry-run']) return await executePlan(connection, planned, options);
-    // Cordon the node and plan again, so that the plan includes any replica placed there in the meantime.
+    // Cordon the node so that it receives no new replicas. Then compute the drain plan again, because a
+    // replica may have been placed on the node between the first plan and the cordon.
     await admin.alterConfigs({ broker: node }, { [CORDONED]: '*' });
     await executePlan(connection, await admin.planDrain(node), options);
     if (!json) await printNextStep(connection, node);

@@ -317,8 +317,8 @@ function alter({ bootstrap, json, name, partitions, config }: TopicOptions): Pro
   const configs = Object.fromEntries(pairs.map(([key, value]) => [key, value === '' ? null : value]));
   return withConnection(bootstrap, ({ admin }) =>
     explainingTopic(name, async () => {
-      // Fail fast on an unknown topic. The requests below would keep retrying, in case the topic was only
-      // just created.
+      // Describe the topic first, so that an unknown topic fails immediately. The requests below would keep
+      // retrying that error, because they assume that a new topic's metadata has not propagated yet.
       await admin.describeTopics([name]);
       if (pairs.length > 0) {
         await checkResets(admin, name, configs);
@@ -331,7 +331,10 @@ function alter({ bootstrap, json, name, partitions, config }: TopicOptions): Pro
   );
 }
 
-/** Catches misspelt config names. Like Kafka, the cluster accepts a reset of an unknown config. */
+/**
+ * Rejects an attempt to reset an unknown topic config to its default. Like Kafka, the cluster accepts such a
+ * reset silently, so a misspelt name would otherwise go unnoticed.
+ */
 async function checkResets(
   admin: Admin,
   topic: string,

@@ -6,7 +6,10 @@ import { say } from '../output.ts';
 import { nameKindAt, namesOf } from './names.ts';
 
 interface Typed {
-  /** The program, commands and positionals; the last may be the word that is being typed. */
+  /**
+   * The non-option words of the command line as parsed by yargs: the program name, commands and positional
+   * arguments. The last one may be the word being completed.
+   */
   readonly _: readonly (string | number)[];
   readonly bootstrap?: unknown;
 }
@@ -32,8 +35,8 @@ async function completionsOf(args: string[]): Promise<string[]> {
   let found: Promise<string[]> | string[] = [];
   const complete = (current: string, typed: Typed, usual: Usual, done: (found: string[]) => void): void => {
     const words = typed._.slice(1).map(String);
-    // If the word being completed is an option's value, it is not in `words`, and the positionals are
-    // ignored.
+    // yargs leaves option values out of `words`. If the word being completed is not the last of `words`, it
+    // belongs to an option, so the positional arguments must not determine the suggestions.
     const positionals = words.at(-1) === current ? words : [];
     const kind = current.startsWith('-') ? undefined : nameKindAt(positionals, args.at(-2));
     if (kind === undefined) {
@@ -45,7 +48,8 @@ async function completionsOf(args: string[]): Promise<string[]> {
     }
     const bootstrap = String(typed.bootstrap ?? DEFAULT_BOOTSTRAP);
     found = namesOf(kind, bootstrap).then((all) =>
-      // Skip names with control characters: a shell would print them raw, and an escaped name would be wrong.
+      // Do not suggest names that contain control characters. The shell would print them unescaped to the
+      // terminal, and an escaped name would no longer match the topic or group.
       all.filter((name) => name.startsWith(current) && printable(name) === name).map(escaped),
     );
     done([]);
@@ -53,7 +57,8 @@ async function completionsOf(args: string[]): Promise<string[]> {
   try {
     await odradekCommandLine(yargs(args)).completion('yargs-completion', false, complete).parseAsync();
   } catch {
-    // After completion, yargs throws because the command line is incomplete.
+    // Ignore the error. yargs rejects the partly typed command line, but only after it has produced the
+    // completions.
   }
   return found;
 }

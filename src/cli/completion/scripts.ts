@@ -3,8 +3,8 @@
 export const SHELLS = ['bash', 'zsh', 'fish'] as const;
 export type Shell = (typeof SHELLS)[number];
 
-// yargs formats descriptions according to SHELL. The scripts set that variable, because the login shell may
-// differ from the running shell.
+// yargs chooses the output format of completions from the SHELL variable. Each script sets SHELL explicitly,
+// because it normally names the login shell, which may not be the shell that is running.
 
 const BASH = `# Completion of odradek for bash. Load it with: source <(odradek completion bash)
 _odradek_completion() {

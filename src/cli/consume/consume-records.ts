@@ -60,7 +60,10 @@ export async function consumeRecords(
   }
 }
 
-/** Seeks each partition back to its first unprocessed record, and pauses that partition. */
+/**
+ * Seeks each partition back to its first record that was polled but not processed, so that the next commit
+ * does not skip it. The partition is also paused, so that the record is not fetched again.
+ */
 function putBack(source: RecordSource, polled: readonly BytesRecord[], done: readonly BytesRecord[]): void {
   if (done.length === polled.length) return;
   const isDone = new Set(done);

@@ -38,7 +38,7 @@ const TOKENS = new Map<string, { readonly title: string; of(record: BytesRecord)
  * headers.
  */
 const RECORD_COLUMNS = ['%p', '%o', '%T', '%k', '%v', '%h'];
-/** Without a byte order mark, Excel assumes a legacy code page. */
+/** The byte order mark makes Excel read CSV output as UTF-8 instead of in a legacy code page. */
 const BYTE_ORDER_MARK = '\ufeff';
 
 /** Returns a CSV formatter, which throws if a record does not fit the columns. */
@@ -123,7 +123,10 @@ function cellText(given: Value, times: CsvOutputOptions['times']): string | null
   return scalarText(value instanceof TimeValue && times === 'epoch' ? compactInteger(value.count) : value);
 }
 
-/** Returns whether a cell may need escaping for spreadsheets. A number needs it only if digits would be lost. */
+/**
+ * Returns whether a spreadsheet might alter this value on import, in which case its CSV cell may need
+ * escaping. A number is at risk only if it has so many digits that the spreadsheet would round it.
+ */
 function canChange(value: Value, text: string): boolean {
   if (!isNumeric(value) || text === '-Infinity') return true;
   return hasTooManyDigits(text) && (typeof value !== 'number' || Number.isSafeInteger(value));

@@ -51,8 +51,9 @@ export class GroupProgress {
   }
 
   /**
-   * Returns the committed offsets by partition, or an empty map until this member is in a stable group. With
-   * `--from`, the member must read any partition that it is assigned, regardless of committed offsets.
+   * Returns the group's committed offsets by partition, or an empty map until this consumer is a member of
+   * the stable group. Before then, it may still be assigned any partition and must read it from the `--from`
+   * position, so an old commit must not mark that partition as finished.
    */
   async committedOnceStable(member: Member): Promise<Map<number, number>> {
     const [group] = await this.#admin.describeGroups([this.#group]);

@@ -26,7 +26,8 @@ function finder(pattern: string): (text: string) => boolean {
   } catch (error) {
     throw new UsageError(`--grep: ${error instanceof Error ? error.message : String(error)}`);
   }
-  // With the flags g and y, a regular expression would continue where its last match ended.
+  // Reset `lastIndex` before each test. With the `g` or `y` flag, the search would otherwise start at the
+  // position where the previous match ended.
   return (text) => {
     regex.lastIndex = 0;
     return regex.test(text);

@@ -22,8 +22,9 @@ const timesOf = (decoded: Decoded, times: 'iso' | 'epoch'): 'iso' | 'epoch' =>
   decoded.schemaType === 'PROTOBUF' ? 'iso' : times;
 
 /**
- * Decodes keys or values with their schemas. Binary data such as a 64-bit integer key can look like a schema
- * id, so unknown ids and undecodable keys are printed raw, with one warning. A value that does not match its
+ * Returns a deserializer that decodes keys or values with their registry schemas. Data without a schema, such
+ * as a 64-bit integer key, can happen to begin like a schema id prefix. Data with an unknown id and keys that
+ * fail to decode are therefore printed raw, with one warning. A value that fails to decode with a known
  * schema is an error.
  */
 export function schemaDeserializer(

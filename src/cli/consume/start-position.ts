@@ -48,7 +48,11 @@ function offsetOrTime(text: string): LogPosition | undefined {
   return timestamp === undefined ? undefined : { timestamp };
 }
 
-/** Rejects a start offset that is out of range, if only one partition is read. @throws Error */
+/**
+ * Checks that a numeric `--from` offset is within the partition's log. The check is skipped when several
+ * partitions are read.
+ * @throws Error if the offset is out of range
+ */
 export function checkOffset(start: Start, { starts, ends }: LogEnds): void {
   const [only, another] = starts;
   if (typeof start !== 'object' || !('offset' in start) || only === undefined || another !== undefined)

@@ -112,7 +112,8 @@ export class LogDump {
       if (verdict.problem === undefined) await this.#out.write(row);
       else await this.#corruption(row);
     }
-    // Corruption may hide the last batches, so use the next segment's base offset as the end offset.
+    // In a corrupt segment, the last batches may be unreadable, so the true end offset is unknown. Assume
+    // that the segment ends where the next one begins.
     return isCorrupt ? (nextBase ?? endOffset) : endOffset;
   }
 
@@ -187,7 +188,8 @@ export class LogDump {
     for (const offset of snapshots) {
       const content = await files.readSnapshot(offset);
       const row = { type: 'producers', file: `${path}/${fileName(offset, '.snapshot')}`, offset };
-      // A torn snapshot does not count as corruption: recovery detects it and scans more of the log instead.
+      // Report an unreadable producer state snapshot, but do not count it as corruption: log recovery ignores
+      // it and rebuilds the state by scanning more of the log.
       if (content === undefined) await this.#out.write({ ...row, status: 'damaged' });
       else await this.#out.write({ ...row, status: 'matches', ...countsOf(content) });
     }

@@ -67,7 +67,8 @@ export class MetadataDump {
       const { position, endPosition, records } = range;
       for (const record of records ?? []) await this.#walRecord(record, position);
       if (records) continue;
-      // Each frame is synced before the next is written, so only the last frame can be a torn write.
+      // Distinguish a write interrupted by a crash from corruption. Each WAL frame is fsynced before the next
+      // is written, so a crash can leave invalid bytes only at the end of the last file.
       const isTorn = isLast && endPosition === sizeBytes;
       const row = { type: 'damage', file: path, position, endPosition };
       if (isTorn)
@@ -148,7 +149,10 @@ export class MetadataDump {
   }
 }
 
-/** Counts records by type, such as `{"Topic":1,"Partition":6}`. The no-op that opens an epoch has none. */
+/**
+ * Counts metadata records by type, such as `{"Topic":1,"Partition":6}`. The result is empty for the no-op
+ * entry that a new Raft leader appends.
+ */
 function countByType(records: readonly MetadataRecord[]): Record<string, number> {
   const counts: Record<string, number> = {};
   for (const { type } of records) counts[type] = (counts[type] ?? 0) + 1;

@@ -9,8 +9,8 @@ import { lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batc
 import { fileName } from './log-directory.ts';
 
 /**
- * The result of checking a segment's index files. `absent` and `outdated` are not errors, because an index is
- * only a hint and is written when its segment is closed.
+ * The result of checking a segment's index files. `absent` and `outdated` are not errors: index files only
+ * speed up lookups, and they are not written until the segment is closed.
  */
 export interface IndexVerdict {
   readonly status: 'matches' | 'absent' | 'outdated' | 'damaged' | 'wrong';
@@ -21,7 +21,10 @@ export interface IndexVerdict {
 export class SegmentVerifier {
   readonly #baseOffset: number;
   readonly #positionOf = new Map<number, number>();
-  /** The batches with a larger timestamp than any batch before them, in order. */
+  /**
+   * The batches that raised the segment's maximum timestamp, in log order. The time index is checked against
+   * them.
+   */
   readonly #peaks: { readonly timestamp: number; readonly position: number }[] = [];
   #endOffset: number;
   #sizeBytes = 0;
@@ -87,8 +90,9 @@ export class EpochVerifier {
   }
 
   /**
-   * Describes a mismatch between the checkpoint and the log, or returns undefined. Only offsets below the
-   * segment of the recovery point are compared, because recovery rebuilds later epochs from the batches.
+   * Describes a mismatch between the leader epoch checkpoint and the log's batches, or returns undefined. The
+   * comparison stops before the segment that contains the recovery point. From there on, a mismatch is
+   * harmless, because log recovery rebuilds the epochs from the batches.
    */
   problemOf(
     entries: readonly EpochStart[] | undefined,
@@ -112,8 +116,9 @@ export class EpochVerifier {
 }
 
 /**
- * Clips the epochs to an offset range. The batches do not show where the first epoch began, or whether
- * another epoch begins after the last record.
+ * Restricts leader epoch entries to the offsets from `start` to `end`, so that the checkpoint can be compared
+ * with the log's batches. The checkpoint can also hold what the batches cannot show: an epoch that began
+ * before the first record or after the last one.
  */
 function clip(epochs: LeaderEpochs, start: number, end: number): readonly EpochStart[] {
   epochs.truncateFromStart(start + 1);

@@ -82,7 +82,10 @@ const isTitle = ([first = '', ...others]: readonly string[]): boolean =>
 const columnsOf = (cells: readonly string[]): string[] =>
   cells.map((cell) => COLUMNS[cell.toLowerCase().replaceAll(/[ _]/g, '-')] ?? '');
 
-/** Returns the non-empty rows, split at the separator that yields the most complete rows. */
+/**
+ * Splits CSV text into non-empty rows. It tries each supported separator, and uses the one for which the most
+ * rows have enough cells for a topic, partition and offset.
+ */
 function rowsOf(text: string): Row[] {
   const lines = text.split(/\r\n|\n|\r/);
   const candidates = SEPARATORS.map((separator) => lines.map((line) => cellsOf(line, separator)));

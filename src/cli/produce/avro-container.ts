@@ -81,7 +81,10 @@ async function readHeader(stream: ByteStream) {
   }
 }
 
-/** Decompresses a Snappy block of an Avro file, and verifies the CRC-32 of the content that follows it. */
+/**
+ * Decompresses a Snappy block of an Avro file, and verifies the result against the CRC-32 in the block's last
+ * four bytes.
+ */
 function unsnappy(block: Uint8Array): Uint8Array {
   const compressed = block.subarray(0, -4);
   checkBlockBytes(snappyLength(compressed).length);

@@ -59,7 +59,8 @@ export async function* csvRecords(
       return null;
     },
   });
-  // Errors are handled in the callbacks of `write` and `end`.
+  // Register an empty listener, because an unhandled `error` event would crash the process. Parse errors are
+  // handled in the callbacks of `write` and `end`.
   parser.on('error', () => {});
   const feed = async (chunk?: Uint8Array): Promise<CsvRecord[]> => {
     const error = await new Promise((done) => (chunk ? parser.write(chunk, done) : parser.end(done)));
@@ -76,7 +77,11 @@ export async function* csvRecords(
   yield await feed();
 }
 
-/** Measures the lines before the header row, and samples the first rows with quoted text removed. */
+/**
+ * Finds how much of a CSV file precedes the header row (skipped lines and Excel's `sep=` line). It also
+ * returns the first rows for separator detection, with quoted text masked so that separators inside quotes
+ * are not counted.
+ */
 function preambleOf(head: Buffer, skipLines: number) {
   const text = head.toString('latin1');
   const ends = Array.from(text.matchAll(LINE_END), (match) => match.index + match[0].length);
@@ -92,8 +97,11 @@ function preambleOf(head: Buffer, skipLines: number) {
 }
 
 /**
- * Detects the separator from the header row, because column names rarely contain commas. A single-column
- * header may really be a title, so all separators then apply and rows with several cells are rejected.
+ * Detects the CSV separator from the header row, because column names, unlike data, rarely contain commas.
+ *
+ * A first row without a separator is either a single column name or a title above the real header. All
+ * candidate separators are then returned, so that the rows below a title split into too many cells and are
+ * rejected instead of being read as one column.
  */
 function separatorsOf([header = '', row = '']: readonly string[]): string[] {
   const used = SEPARATORS.filter((separator) => header.includes(separator));

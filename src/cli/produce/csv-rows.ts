@@ -124,7 +124,8 @@ function rowOf({ line, cells }: CsvRecord, columns: readonly Column[]): Value {
     if (column?.name === undefined ? cell : cell === undefined) throw misfit();
     if (column?.name !== undefined) row.set(column.name, cell ?? column.empty);
   }
-  // Detect concatenated files. The repeated header may start with a byte order mark, which `trim` removes.
+  // Reject a data row that repeats the header row, which indicates concatenated CSV files. The repeated
+  // header may start with a byte order mark, which `trim` removes.
   if (row.size > 1 && columns.every(({ name }, index) => (name ?? '') === (cells[index]?.trim() ?? '')))
     throw new Error(`line ${line} repeats the header row; send each file separately`);
   return row;

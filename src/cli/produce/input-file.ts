@@ -14,7 +14,11 @@ export class InputFile {
     this.#signal = signal;
   }
 
-  /** Reads from the current file position, which may be past a line that the shell has already consumed. */
+  /**
+   * Reads from the descriptor's current position to the end of the file. The position may not be 0 if the
+   * file is redirected to standard input and an earlier command, such as the shell's `read`, consumed part of
+   * it.
+   */
   async *read(): AsyncGenerator<Uint8Array> {
     const options = { fd: this.#fd, autoClose: false, signal: this.#signal };
     for await (const chunk of createReadStream('', options)) {

@@ -70,7 +70,10 @@ function notUtf8(line: Uint8Array, number: number): string {
   return `line ${number} is not UTF-8: ${excerpt} (name the encoding, such as --encoding windows-1252, or send the bytes as they are with --encoding bytes)`;
 }
 
-/** Removes the byte order mark, which would become part of the first key. */
+/**
+ * Removes a byte order mark from the start of the input, where it would otherwise become part of the first
+ * record.
+ */
 async function* withoutMark(pieces: Pieces): Pieces {
   let isFirst = true;
   for await (const some of pieces) {

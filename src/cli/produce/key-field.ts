@@ -5,8 +5,9 @@ import { jsonRow } from './json-row.ts';
 import type { InputRecord } from './line-record.ts';
 
 /**
- * Extracts the key from a field of a JSON line, or returns null for a null key. Without a key schema, an
- * array or object keeps its source text, because the key's bytes determine the partition.
+ * Extracts the record key from a field of a JSON line, or returns null for a null key. Without a key schema,
+ * an array or object is used exactly as written. Serializing it again could change its bytes, and therefore
+ * the partition that it hashes to.
  */
 export function keyInField(
   line: Uint8Array,

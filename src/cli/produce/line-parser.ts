@@ -47,8 +47,9 @@ export function lineParser(options: ParserOptions): LineParser {
 }
 
 /**
- * Returns a predicate for blank lines to skip. They are skipped in JSON input, and when they lack a required
- * separator. In plain text, a blank line is a record.
+ * Returns a predicate that selects the input lines to skip. A whitespace-only line is skipped if the input
+ * must be JSON or must contain a key or header separator, unless it contains that separator (a tab, for
+ * example). In plain text input, a blank line is sent as a record.
  */
 function gapsOf({ input, keyField, keySeparator, headerSeparator, schema }: ParserOptions) {
   const separators = Object.entries({ key: keySeparator, header: headerSeparator }).flatMap(([name, text]) =>

@@ -5,8 +5,8 @@ const CARRIAGE_RETURN = 0x0d;
 const NOTHING = new Uint8Array(0);
 
 /**
- * Splits a stream of bytes at a delimiter, by default into lines, which end with `\n` or `\r\n`. The lines
- * that a chunk completes are yielded together, because a promise per line would cost more than the line.
+ * Splits a byte stream at a delimiter, by default at `\n` or `\r\n`. All lines that end in the same input
+ * chunk are yielded as one array, because awaiting each line would take longer than processing it.
  */
 export async function* linesOf(
   input: AsyncIterable<Uint8Array>,
@@ -16,7 +16,10 @@ export async function* linesOf(
   const isText = NEWLINE.equals(delimiter);
   let rest: Uint8Array[] = [];
   let restBytes = 0;
-  /** The end of the last chunk, in which a delimiter of several bytes may have begun. */
+  /**
+   * The last bytes of the previous chunk. They are searched again with the next chunk, because a multi-byte
+   * delimiter may span the two.
+   */
   let tail: Uint8Array = NOTHING;
   let number = 0;
   const finish = (end: Uint8Array): Uint8Array => {

@@ -98,8 +98,9 @@ export class LineSender {
   }
 
   async #sendBatch(batch: readonly Positioned<LineRecord>[]): Promise<void> {
-    // Yield to the event loop. Node.js reads a pipe up to 32 times in a row, and each chunk may hold tens of
-    // thousands of lines, which would delay the brokers' responses by seconds.
+    // Yield to the event loop so that produce responses are handled. Node.js reads up to 32 chunks from a
+    // pipe before it serves other sockets, and each chunk may hold tens of thousands of lines, so responses
+    // could otherwise wait for seconds.
     await setImmediate();
     let count = 0;
     for (const each of batch) {

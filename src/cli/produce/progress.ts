@@ -20,8 +20,8 @@ export function showProgress(summary: () => ProduceSummary): () => void {
 }
 
 /**
- * Prints a line on standard error when records have waited for some seconds, with the reason. One line covers
- * all partitions.
+ * Prints a notice with the cause on standard error when the producer has been retrying records for several
+ * seconds. Simultaneous reports from different partitions are combined into one line.
  */
 export function showWaits(producer: Pick<Producer, 'on'>): void {
   let waits: ClientEvents['waiting'][] = [];

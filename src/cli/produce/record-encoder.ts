@@ -32,7 +32,10 @@ export interface EncodingOptions {
   readonly keySchema?: string | undefined;
   readonly message?: string | undefined;
   readonly keyMessage?: string | undefined;
-  /** Encode each record with the schema ids in its input row. */
+  /**
+   * If true, each record is encoded with the schemas whose ids its JSON input row names, as printed by
+   * `consume --schemas`.
+   */
   readonly schemas?: boolean | undefined;
   readonly ignoreUnknownFields?: boolean | undefined;
 }
@@ -171,13 +174,15 @@ export class RecordEncoder {
         );
       return content instanceof Uint8Array ? content : plainBytes(content, part);
     }
-    // An empty key means null, because `consume` prints nothing for `%k` if the key is null.
+    // Treat an empty key as null. `consume --format %k` prints a null key as an empty string, so this
+    // preserves null keys when its output is piped to `produce`.
     if (part === 'key' && content instanceof Uint8Array && content.length === 0) return null;
     const bytes = this.#withSchema(content, part, encoder);
     const tagHeader = headerName(part === 'key');
     const isTagInHeader = headers.some(({ key }) => key === tagHeader);
     const isSameSchema = encoder !== this.#bySubject[part];
-    // Consumers prefer a schema id in the header to the one in the prefix, so remove a stale header.
+    // The record is being encoded with the subject's schema, so remove any schema id header copied from the
+    // input. Consumers would use that stale id in preference to the new one in the payload's prefix.
     if (!isSameSchema && isTagInHeader)
       headers.splice(0, headers.length, ...headers.filter(({ key }) => key !== tagHeader));
     headers.push(...encoder.headers.filter(({ key }) => !headers.some((header) => header.key === key)));
@@ -208,11 +213,15 @@ const errorAt = (position: Position, cause: unknown): Error =>
 function parsedJson(bytes: Uint8Array): Parsed {
   if (bytes.length === 0)
     throw new Error('the value is empty; write a tombstone as "value":null with --input json');
-  // With `--input whole`, the text has not been converted to UTF-8 yet.
+  // Try UTF-8 first, then detect the encoding. `--input whole` passes a file's bytes unconverted, so they may
+  // be UTF-16, for example.
   return { value: parseJson(utf8Text(unmarked(bytes)) ?? textOf(bytes)), isText: false };
 }
 
-/** Wraps the key field for a key schema that is a record with this field, such as Debezium's `{"id":7}`. */
+/**
+ * Wraps the value of `--key-field` in an object if the key schema is a record with a field of that name. For
+ * example, `7` from the field `id` becomes `{"id":7}`, as in Debezium's keys. Otherwise returns undefined.
+ */
 function keyRecord({ value, field }: Parsed, type: Type): Value | undefined {
   if (field === undefined || type.kind !== 'record' || isFields(bare(value))) return undefined;
   return fieldsByName(type).has(field) ? new Map([[field, value]]) : undefined;

@@ -56,7 +56,10 @@ function fieldReader(node: SchemaTree, parent: Parent, open: OpenColumn): Reader
   };
 }
 
-/** Reads a field that is known to be present. */
+/**
+ * Returns a reader for the value of a Parquet field. The caller must already have ruled out that the value is
+ * null.
+ */
 function presentReader(node: SchemaTree, self: Parent, open: OpenColumn): Reader {
   const { element, children } = node;
   if (children.length === 0) {

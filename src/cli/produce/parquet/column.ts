@@ -59,7 +59,10 @@ export class ColumnCursor {
     return this.isDone ? 0 : (this.#page.repetitions[this.#entry] ?? 0);
   }
 
-  /** Skips an entry that represents a null or an empty list at `level`. */
+  /**
+   * Skips a column entry that has no value, because the field at definition level `level` is null or an empty
+   * list.
+   */
   skip(level: number): void {
     if (this.definition >= level) throw this.#error('its levels contradict those of another column');
     this.#entry++;

@@ -16,8 +16,8 @@ export interface Page {
 }
 
 /**
- * The limit on values in a Parquet page. With run-length encoding, a few corrupt bytes could declare any
- * number. Writers default to 20,000 rows per page.
+ * The maximum number of values in a Parquet page, which bounds memory use: with run-length encoding, a few
+ * corrupt bytes could expand to any number of values. Writers default to only 20,000 rows per page.
  */
 const PAGE_VALUES_MAX = 20_000_000;
 
