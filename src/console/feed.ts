@@ -43,7 +43,8 @@ export class Feed<T> {
       this.error.value = undefined;
     } catch (error) {
       if (this.#loading !== loading) return;
-      // The user logged in, which closed the old client. Retry immediately with the new client.
+      // A CLOSED error means that the user logged in during the poll, which closes and replaces the shared
+      // client. Retry immediately with the new client instead of showing the error.
       if ((error as { code?: string }).code === 'CLOSED') return this.#schedule(0);
       this.error.value = error as Error;
     }

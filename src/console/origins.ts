@@ -8,8 +8,8 @@ export const servingNode = (page: string, brokers: readonly Broker[]): Broker | 
   brokers.find(({ host, port }) => pointsTo(page, host, port));
 
 /**
- * Returns the origins for HTTP requests: the page's own or, while that node is down, those of the other
- * nodes.
+ * Returns the base URLs for the console's HTTP requests. This is normally the URL of the node that served the
+ * page. While that node is fenced, the other nodes' URLs are returned.
  */
 export function originsOf(page: string, brokers: readonly Broker[]): string[] {
   if (!servingNode(page, brokers)?.isFenced) return [page];

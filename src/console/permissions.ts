@@ -21,8 +21,9 @@ export const allows = (described: Described | undefined, operation: Operation): 
 export const may = (operation: Operation): boolean => allows(nodes.value.value, operation);
 
 /**
- * The operations that the user may perform on at least one topic. The node must authorize every topic to
- * compute this, so it is polled rarely, and skipped for users with cluster-wide create and write permissions.
+ * Polls the operations that the user may perform on at least one topic. The broker must check the ACLs of
+ * every topic for this request, so it is sent rarely, and not at all for users with cluster-wide create and
+ * write permissions.
  */
 export const onSomeTopic = new Feed(async (): Promise<ReadonlySet<Operation>> => {
   const cluster =

@@ -73,7 +73,8 @@ const SECTIONS: readonly [Section, ...Section[]] = [
     name: 'access',
     icon: 'access',
     page: lazyPage(async () => {
-      // Preload the security module, which the client would otherwise load on the first request.
+      // Load the client's security module together with the page. The client would otherwise download it on
+      // first use, when the node that serves the console may be down.
       const [{ AccessPage }] = await Promise.all([
         import('./access/access-page.tsx'),
         import('../client/security.ts'),

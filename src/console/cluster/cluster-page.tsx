@@ -136,7 +136,10 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   },
 ];
 
-/** These columns come from DescribeLogDirs, which requires the describe permission on the cluster. */
+/**
+ * The node table's columns that are computed from DescribeLogDirs responses. They are listed separately
+ * because that request requires the describe permission on the cluster.
+ */
 const MEASURED: readonly Column<NodeRow>[] = [
   {
     title: 'Records/s',

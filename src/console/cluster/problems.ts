@@ -29,8 +29,8 @@ export interface Findings {
 }
 
 /**
- * A quorum voter is flagged if it is silent for longer, or lags by more log entries, than these limits. Such
- * a voter could not help to elect a new leader.
+ * The console reports a problem if a quorum voter has not responded for `SILENT_MS_MAX`, or lags by more than
+ * `BEHIND_ENTRIES_MAX` metadata log entries. Such a voter cannot be relied on in a controller failover.
  */
 const SILENT_MS_MAX = 5_000;
 const BEHIND_ENTRIES_MAX = 10_000;

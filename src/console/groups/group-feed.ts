@@ -29,7 +29,8 @@ export const groups = new Feed(
       rows.push(...(await Promise.all(listed.slice(at, at + CONCURRENCY).map(withLag))));
     return rows;
   },
-  // Each group needs its own offset fetch, so for the poll interval a group weighs as much as 20 partitions.
+  // Poll less often as the number of groups grows. `pollIntervalFor` expects a cost measured in partitions,
+  // and a group is counted as 20 because it needs its own OffsetFetch request.
   (known = []) => pollIntervalFor(20 * known.length),
 );
 

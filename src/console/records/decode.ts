@@ -70,8 +70,8 @@ function jsonOf(text: string): Decoded | undefined {
 }
 
 /**
- * Decodes MessagePack. Almost any byte starts a valid value, so auto-detection accepts only a map or array
- * that spans all the bytes.
+ * Decodes MessagePack. Arbitrary binary data often parses as a MessagePack scalar, so to avoid false matches,
+ * auto-detection accepts only a map or array that spans all the bytes.
  */
 function messagePackOf(bytes: Uint8Array, as: Format): Decoded | undefined {
   const [first = 0] = bytes;

@@ -36,7 +36,8 @@ export function draftOf(record: RecordBytes, part: Part): PartDraft {
     };
   }
   const text = textOf(bytes);
-  // A key with line breaks is edited as hex, because its single-line input would drop them.
+  // Edit a record key that contains line breaks as hex, because the form's single-line key field would drop
+  // them.
   const isText = text !== undefined && !(part === 'key' && /[\r\n]/.test(text));
   return { kind: isText ? 'text' : 'hex', text: isText ? text : hexOf(bytes), message: '' };
 }

@@ -25,8 +25,8 @@ export class Needle {
   }
 
   /**
-   * Searches UTF-8 bytes with Horspool's algorithm. Most records do not match, and decoding them to strings
-   * would dominate the search time.
+   * Searches the raw UTF-8 bytes with Horspool's algorithm. This avoids decoding every record to a string,
+   * which would dominate the search time even though most records do not match.
    */
   isInBytes(bytes: Uint8Array): boolean {
     const [wanted, fold, skip] = [this.#bytes, this.#fold, this.#skip];

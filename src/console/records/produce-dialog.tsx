@@ -14,7 +14,7 @@ import { hasSubject, PARTS, type Part, type RecordBytes, subjectOf } from './sch
 interface Props {
   readonly topic: string;
   readonly close: () => void;
-  /** The original record, when resending. */
+  /** An existing record that prefills the form, if the user chose to resend it. */
   readonly like?: RecordBytes;
 }
 
@@ -33,8 +33,8 @@ export function ProduceDialog({ topic: from, close, like }: Props) {
   const editors = { key: useEditor('key', topic, like), value: useEditor('value', topic, like) };
   const [headers, setHeaders] = useState(headersText(like?.headers ?? []));
   const [partition, setPartition] = useState('');
-  // Disable sending until the registry's subjects have loaded, because they show whether the topic has a
-  // schema.
+  // Disable sending until the schema registry's subjects have loaded. Before then, the dialog does not know
+  // whether the topic has a schema, and could send a record without encoding it.
   const [isReady, setReady] = useState(false);
   useEffect(() => void subjectNames.refresh().then(() => setReady(true)), []);
   const send = async () => {

@@ -4,8 +4,8 @@ import { parseJson, printJson } from '../../values/json.ts';
 import { hexOf, textOf } from './decode.ts';
 
 /**
- * The input format of a key or value. `schema` uses the topic's latest schema, and `same` the original
- * record's.
+ * The way that text typed for a key or value is encoded. `schema` uses the topic's latest schema, and `same`
+ * uses the schema of the record that is being resent.
  */
 export type Kind = 'same' | 'schema' | 'text' | 'hex' | 'null';
 

@@ -160,13 +160,13 @@ export class RecordReader {
     const { matches, newestMax = Number.POSITIVE_INFINITY } = this.#wanted;
     if (matches && !matches(new SearchedRecord(record))) return;
     this.#found.push(rowOf(record));
-    // Let the list grow to twice its limit, to amortize sorting and trimming.
+    // Sort and trim the list only when it reaches twice the row limit, to avoid sorting after every record.
     if (this.#found.length >= 2 * newestMax) this.#found = this.#newest(newestMax);
   }
 
   #newest(count: number): Row[] {
     const found = this.#found.toSorted((a, b) => b.timestamp - a.timestamp || b.offset - a.offset);
-    // Restore oldest-first order.
+    // Keep the `count` newest rows, and return them oldest first.
     return found.slice(0, count).reverse();
   }
 

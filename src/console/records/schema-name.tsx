@@ -36,8 +36,8 @@ export function SchemaName({ schema: { schemaId, schemaType, type }, hint }: Pro
 }
 
 /**
- * Finds a schema's subject and version. That requires a numeric id, so a GUID is first resolved in the
- * topic's subject.
+ * Finds a schema's subject and version. The registry lookup requires a numeric schema id, so a schema
+ * identified by a GUID is first looked up under the topic's subject (`hint`) to get that id.
  */
 async function versionOf(id: SchemaId, hint: string): Promise<Partial<SchemaVersion>> {
   const registry = await schemas();

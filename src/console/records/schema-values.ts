@@ -25,7 +25,10 @@ interface Schemas {
   readonly failures: Map<string, Error & { readonly errorCode?: number }>;
 }
 
-/** Schemas are cached per client, so that each user loads them with their own credentials. */
+/**
+ * The schema cache of each cluster client. Logging in creates a new client, so a user never sees schemas that
+ * were loaded with another user's credentials.
+ */
 const byClient = new WeakMap<object, Schemas>();
 
 function schemas(): Schemas {
@@ -66,7 +69,10 @@ export const originOf = ({ topic, headers }: RecordBytes, part: Part): Origin =>
   isKey: part === 'key',
 });
 
-/** Returns the apparent schema id of a key or value. Arbitrary binary data can also look like a schema id. */
+/**
+ * Returns the schema id in the prefix or header of a key or value, if any. The id may be spurious, because
+ * binary data without a schema can happen to begin like a schema id prefix.
+ */
 export function schemaIdOf(record: RecordBytes, part: Part): SchemaId | undefined {
   const bytes = record[part];
   const tag = bytes && tagIn(bytes, record.headers, part === 'key');
@@ -97,8 +103,8 @@ export async function loadSchemas(records: Iterable<RecordBytes>): Promise<void>
 }
 
 /**
- * Decodes with the record's schema, or falls back to format detection. Sets `problem` if a schema was
- * expected.
+ * Decodes a record's key or value with its schema. If that is not possible, the format is detected from the
+ * bytes, and `problem` explains the failure if the data should have had a schema.
  */
 export function decodePart(record: RecordBytes, part: Part, as: Format = 'auto'): Decoded {
   const bytes = record[part];

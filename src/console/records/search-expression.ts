@@ -81,7 +81,10 @@ function compared(field: string, path: string, operator: string, wanted: string)
   return (record) => compare(String(record[field as 'partition' | 'offset' | 'timestamp']));
 }
 
-/** Follows one step of a field path. The name of a union branch is optional in the path. */
+/**
+ * Returns the field or list item `name` of a value, for one segment of a search path such as `value.items.0`.
+ * If the value is a union, the path may either name its branch or go directly to the branch's fields.
+ */
 function valueIn(within: Value | undefined, name: string): Value | undefined {
   if (within instanceof Branch) return within.name === name ? within.value : valueIn(within.value, name);
   if (isFields(within)) return within.get(name);

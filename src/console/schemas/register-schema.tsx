@@ -27,7 +27,8 @@ export function RegisterSchema({ close, subject: given, like }: Props) {
   };
   const isChecked = checked === text;
   const check = async () => {
-    // A new subject has no earlier versions to check against.
+    // Check compatibility only if the subject exists, because a new subject has no earlier versions to
+    // compare with.
     const registry = await schemas();
     const isKnown = (await registry.subjects()).includes(subject);
     const problems = isKnown ? await registry.check(subject, schema) : [];

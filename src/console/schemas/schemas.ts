@@ -8,8 +8,8 @@ export const schemas = async () => new SchemaRegistry(await registry());
 export const LANGUAGES = { AVRO: 'Avro', JSON: 'JSON Schema', PROTOBUF: 'Protobuf' } as const;
 
 /**
- * All subject names, used to find which topics have a schema. Looking up a single subject would log a failed
- * request for each topic without one.
+ * Polls all subject names, to determine which topics have a schema. Requesting each topic's subject instead
+ * would log a failed HTTP request in the browser for every topic without a schema.
  */
 export const subjectNames = new Feed(
   async (): Promise<ReadonlySet<string>> => new Set(await (await schemas()).subjects()),
@@ -18,14 +18,17 @@ export const subjectNames = new Feed(
 
 const TOPIC = '_schemas';
 
-/** The topic that stores the schemas. Registering a schema requires write permission on it. */
+/**
+ * Polls the user's permissions on the `_schemas` topic. Registering a schema requires write permission on
+ * that topic.
+ */
 export const schemasTopic = new Feed(async () => {
   try {
     const [topic] = await admin().describeTopics([TOPIC], { includeAuthorizedOperations: true });
     return topic;
   } catch (error) {
-    // The topic does not exist until the first schema is registered. Unauthorized users get a different
-    // error.
+    // The `_schemas` topic does not exist until the first schema is registered, so treat a missing topic as
+    // having no restrictions. A user without access would have received an authorization error instead.
     if ((error as KafkaError).code === 'UNKNOWN_TOPIC_OR_PARTITION') return {};
     throw error;
   }

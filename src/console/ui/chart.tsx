@@ -46,8 +46,8 @@ export function Chart({ label, lines, data, format, height }: Props) {
         legend: { show: false },
         cursor: { points: { size: 6 }, drag: { x: false, y: false } },
         scales: {
-          // The time axis falls back to `max`, because uPlot does not set `min` while there is only one
-          // sample.
+          // Make the time axis span at least `SECONDS_MIN`. uPlot does not set `min` while there is only one
+          // sample, so `max` is used in its place.
           x: { range: (_, min, max) => [Math.min(min || max, max - SECONDS_MIN), max] },
           y: { range: (_, __, max) => [0, Math.max(max * 1.1, 10)] },
         },
@@ -80,7 +80,10 @@ export function Chart({ label, lines, data, format, height }: Props) {
   return <div class="chart" ref={holder} role="img" aria-label={label} />;
 }
 
-/** Formats an axis label. An empty chart has ticks in 1970, which are left blank. */
+/**
+ * Formats a label of the time axis. A chart without data places its ticks near Unix time 0, so those labels
+ * are left blank.
+ */
 const clock = (seconds: number) =>
   seconds < DAY_SECONDS
     ? ''

@@ -7,8 +7,8 @@ import { Failure } from './failure.tsx';
 const SOON_MS = 3_000;
 
 /**
- * Wraps a lazily loaded page. Its code loads on first use or shortly after startup, because the node that
- * serves it may be down later.
+ * Returns a component that downloads a page's code on first use. The code is also preloaded shortly after
+ * startup, so that the page still opens if the node that serves the console goes down later.
  */
 export function lazyPage(load: () => Promise<ComponentType>): ComponentType {
   const loaded = signal<{ readonly Page: ComponentType } | undefined>(undefined);

@@ -1,4 +1,7 @@
-/** Each node has a colour, the same in every table and chart. */
+/**
+ * The number of colours available for nodes. A node's colour is derived from its id, so it is the same in
+ * every table and chart.
+ */
 
 const COLOURS = 8;
 

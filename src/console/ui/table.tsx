@@ -32,7 +32,10 @@ interface Props<Row> {
 
 const ROW_PX = 38;
 const ROWS_AHEAD = 15;
-/** Caps the width on narrow screens, so that one column cannot squeeze the others. */
+/**
+ * The maximum relative width of a table column on narrow screens (the default width is 1), so that one column
+ * cannot squeeze the others.
+ */
 const NARROW_WIDTH_MAX = 2.5;
 
 const narrow = matchMedia('(max-width: 760px)');
@@ -127,7 +130,8 @@ function useVisible(body: { readonly current: HTMLElement | null }, length: numb
   useLayoutEffect(() => {
     const update = () => {
       const top = body.current?.getBoundingClientRect().top ?? 0;
-      // Round to ten rows, so that most scroll events do not cause a render.
+      // Round the index of the first rendered row down in steps of ten, so that most scroll events leave it
+      // unchanged and cause no re-render.
       setFirst(Math.max(0, Math.floor(-top / ROW_PX / 10) * 10 - ROWS_AHEAD));
     };
     update();
