@@ -34,7 +34,10 @@ const rate = (doc: string): BrokerConfigDefinition => ({
   isValid: (value) => /^\d{1,19}$/.test(value) && BigInt(value) > 0n && BigInt(value) <= LONG_MAX,
 });
 
-/** Defines a limit whose default comes from the broker's config file. */
+/**
+ * Defines a dynamic broker config for a connection limit. Its default is empty here, because the value in the
+ * broker's config file applies until the config is set.
+ */
 const limit = (doc: string): BrokerConfigDefinition => ({
   type: 'int',
   default: '',
@@ -76,8 +79,9 @@ const NO_POOL = 'Has no effect: a node has no such thread pool.';
 const NO_BUFFER = 'Has no effect: the cleaner sizes its buffers itself.';
 
 /**
- * Defines the default of a topic config. It is cluster-wide, because all replicas of a partition must agree
- * on it.
+ * Defines a dynamic broker config that sets the default of a topic config, as `log.retention.ms` does for
+ * `retention.ms`. It can be set only cluster-wide, because all replicas of a partition must use the same
+ * value.
  */
 const topicDefault = ({ name, type, default: fallback }: TopicConfigDefinition): BrokerConfigDefinition => ({
   type,

@@ -1,4 +1,7 @@
-/** Finds the changes between two images. Unchanged parts are shared, so comparing references is enough. */
+/**
+ * Finds the changes between two metadata images. A new image reuses the objects that did not change, so
+ * values can be compared by reference.
+ */
 
 import { inOrder } from './in-order.ts';
 import type { PersistentMap } from './persistent-map.ts';

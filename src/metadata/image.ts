@@ -56,8 +56,8 @@ export class MetadataImage extends WithFields {
   );
 
   /**
-   * Caches the brokers in a native Map, because changing thousands of partitions needs tens of thousands of
-   * lookups.
+   * A copy of `brokers` in a native Map, which is faster to read than the immutable map. This matters when a
+   * failover changes thousands of partitions and looks up the broker of every replica.
    */
   #brokersById: ReadonlyMap<number, BrokerImage> | undefined;
 

@@ -15,9 +15,9 @@ export function inOrder<K extends string | number, V>(map: PersistentMap<K, V>):
 }
 
 /**
- * Yields a map's entries in an order that depends only on the keys. Sorting a large map would block the event
- * loop for seconds. A large map is a hash trie that already iterates in an order fixed by the key hashes, so
- * only keys with equal hashes need sorting.
+ * Yields a map's entries in an order that depends only on the keys, not on insertion order. Small maps are
+ * sorted by key. Sorting a large map would block the event loop for seconds, so it is yielded in its own
+ * iteration order, which the keys' hashes determine. Only keys with equal hashes are then sorted.
  */
 export function* inStableOrder<V>(map: PersistentMap<string, V>): Generator<[string, V]> {
   if (map.size <= SORTED_AT_ONCE_MAX) return yield* inOrder(map);

@@ -96,7 +96,8 @@ export class Leadership<Term extends object> {
     const { timers, tickMs, onTick, onTickError } = this.#options;
     this.#timer = timers.set(tickMs, () => {
       if (!this.isCurrent(term)) return;
-      // Schedule first, so that a tick that loses leadership also cancels the next tick.
+      // Schedule the next tick before running this one. If the node loses leadership during `onTick`,
+      // `stop()` then finds the new timer and cancels it.
       this.#scheduleTick(term);
       try {
         onTick(term);

@@ -17,9 +17,10 @@ const CONFIGS = persistentMap([['cleanup.policy', 'compact']]);
 const CONFIG = topicConfigOf(CONFIGS);
 
 /**
- * Returns the virtual topic's metadata, or undefined if the feature level does not support it yet. Its
- * partitions are spread over the brokers, which need not agree on their leaders. The leader epoch is
- * therefore -1, which keeps clients from validating offsets by epoch.
+ * Returns the metadata of the virtual topic `__consumer_offsets`, or undefined if the feature level does not
+ * support it yet. Any broker can serve any of its partitions, so leaders are derived from the broker list
+ * instead of elected, and brokers may disagree on them. The leader epoch is therefore -1, which turns off the
+ * clients' leader epoch checks.
  */
 export function offsetsTopicIn(image: MetadataImage): TopicImage | undefined {
   if (image.offsetsLogEnds.length === 0) return undefined;

@@ -7,7 +7,10 @@ import { ProtocolError } from '../protocol/protocol-error.ts';
 import { type Compiled, compile } from '../protocol/schema-compiler.ts';
 import type { RecordDeclarations } from './section.ts';
 
-/** Metadata records have no trailing raw byte fields, so the decoder gets an empty reader for them. */
+/**
+ * The field decoder is shared with network messages, where raw bytes can follow the encoded fields. Metadata
+ * records have no such bytes, so the decoder is given this empty reader.
+ */
 const NO_RAW_BYTES = new PartsReader([]);
 
 interface Row {

@@ -35,9 +35,9 @@ export type RecordIn<R extends RecordDeclarations> = {
 }[keyof R];
 
 /**
- * Returns the parts of a section's state that a record changes, or throws if the record conflicts with the
- * state. Record fields may be copied into the state unfiltered, so records must not have undeclared
- * properties.
+ * Applies a metadata record to one part of the metadata and returns the properties that changed. Throws if
+ * the record conflicts with the state. The function may copy the whole record into the state, so a record
+ * must have no properties beyond those in its schema.
  */
 type Apply<State, Record> = (state: State, record: Record, entry: Entry) => Partial<State>;
 
@@ -57,8 +57,8 @@ export interface Section<State, Own extends RecordDeclarations, Others extends R
     readonly [K in keyof (Own & Others)]: Apply<State, { readonly type: K } & FieldsOf<Own & Others, K>>;
   };
   /**
-   * Returns the snapshot records that rebuild the state, in a deterministic order. They may have undeclared
-   * properties, because only declared fields are encoded.
+   * Returns the records that rebuild this state from a snapshot, in a deterministic order. Extra properties
+   * on them are harmless, because only the fields in each record's schema are encoded.
    */
   readonly recordsOf: (state: State) => Iterable<RecordIn<Own>>;
 }
@@ -85,8 +85,9 @@ export class Entry {
   }
 
   /**
-   * Returns a mutable copy of an array. Each array is copied only once per entry, however many records change
-   * it.
+   * Returns a copy of an array that may be modified without affecting earlier metadata images. A copy made
+   * for this log entry is returned as it is, so that many records changing the same array cause only one
+   * copy.
    */
   own<T>(array: readonly T[]): T[] {
     if (this.#ownArrays.has(array)) return array as T[];
@@ -96,7 +97,10 @@ export class Entry {
   }
 }
 
-/** Builds the error for a record that conflicts with the image, which means that the log has diverged. */
+/**
+ * Builds the error for a metadata record that cannot be applied, such as a change to a topic that does not
+ * exist. It means that this node's metadata has diverged from the log.
+ */
 export function recordConflict(record: object, found: unknown): Error {
   return new Error(
     `a metadata record does not fit the image: ${JSON.stringify(record)}, found ${JSON.stringify(found)}`,

@@ -1,4 +1,7 @@
-/** Counts how much of a cluster-wide limit is in use, in total and by each principal. */
+/**
+ * Counts groups or transactional ids, in total and for each principal that created them, so that the limits
+ * on their number can be enforced.
+ */
 
 import { type PersistentMap, persistentMap } from './persistent-map.ts';
 

@@ -10,18 +10,24 @@ import { decodeRecords, encodeRecords, featureLevelIn, type MetadataRecord } fro
 import { SECTIONS } from './sections/index.ts';
 
 const SNAPSHOT_VERSION = 1;
-/** The number of records at which a snapshot chunk is full. Each committed offset counts as one record. */
+/**
+ * The number of records at which a snapshot chunk is full. A record that holds many committed offsets is
+ * counted once per offset, so that chunks stay similar in size.
+ */
 const CHUNK_RECORDS_MAX = 512;
 const LENGTH_BYTES = 4;
 const NOTHING = new Uint8Array(0);
 
-/** The feature level is written in the header chunk, before any record that depends on it. */
+/**
+ * Separates the feature level from the rest of the metadata. It is written in the snapshot's first chunk, so
+ * that a node can read it even if it cannot decode the later records.
+ */
 const [LEVEL, ...OTHER_SECTIONS] = SECTIONS;
 
 /**
- * Encodes a snapshot as a sequence of buffers, some of them empty. Each iteration encodes at most one chunk,
- * so that the caller can yield in between. Encoding a million committed offsets at once would block for
- * seconds.
+ * Encodes a snapshot as a sequence of buffers. Encoding a million committed offsets at once would block for
+ * seconds, so the generator yields an empty buffer after encoding each chunk, to let the caller run other
+ * work. The actual bytes follow at the end.
  */
 export function* encodeSnapshot(image: MetadataImage): Generator<Uint8Array> {
   const level = [...LEVEL.recordsOf(image)];
@@ -90,7 +96,7 @@ export function decodeSnapshot(bytes: Uint8Array, index: number): MetadataImage 
 /** Decodes the records of a snapshot, its header first. Throws `ProtocolError`. */
 export function decodeSnapshotRecords(bytes: Uint8Array): MetadataRecord[] {
   const records: MetadataRecord[] = [];
-  // One `push` with all records of a chunk as its arguments could overflow the stack.
+  // Push the records one at a time, because `push(...records)` could overflow the stack for a large chunk.
   for (const chunk of chunksOf(bytes)) for (const record of decodeRecords(chunk)) records.push(record);
   return records;
 }

@@ -21,8 +21,8 @@ export type SubjectStrategy = 'topic' | 'record' | 'topicRecord';
 export type SchemaValidation = Readonly<Record<'key' | 'value', SubjectStrategy | undefined>>;
 
 /**
- * Topic configs removed in Kafka 4, each with a hint for the error message. Suggesting a similarly named
- * config would be misleading.
+ * Topic configs that Kafka 4 removed, each with a hint for the error message. The hint replaces the usual
+ * "did you mean" suggestion, which would name an unrelated config.
  */
 const REMOVED_CONFIGS: ReadonlyMap<string, string> = new Map([
   ['message.downconversion.enable', 'consumers get batches as they are stored'],
@@ -203,8 +203,8 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, TopicConfigDefinition> = new Map
 );
 
 /**
- * Configs that affect durability and data loss. They have no dynamic cluster-wide default, so that changing a
- * default cannot affect existing topics.
+ * Topic configs for which no dynamic cluster-wide default can be set. A change of such a default applies to
+ * all existing topics that do not override it, which for these configs could lose data.
  */
 const PER_TOPIC_ONLY = new Set(['min.insync.replicas', 'unclean.leader.election.enable', 'cleanup.policy']);
 

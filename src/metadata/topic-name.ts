@@ -1,6 +1,6 @@
 /**
- * Kafka's rules for topic names. Odradek does not use the names as file names or object keys, but other tools
- * do.
+ * Topic names follow Kafka's rules on length and characters. Odradek does not use the names as file names or
+ * object keys, but it enforces the rules because other tools do use them that way.
  */
 
 const TOPIC_NAME_CHARS_MAX = 249;

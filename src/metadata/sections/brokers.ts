@@ -17,8 +17,9 @@ const records = {
       rack: string().nullable(),
       cleanShutdown: bool(),
       /**
-       * The broker epoch, which is the index of the log entry that registered the broker. Records in the log
-       * store -1 here, and snapshots store the actual epoch.
+       * The broker epoch, which is the index of the log entry that registered the broker. In the log this
+       * field is -1, meaning "the index of this entry". A snapshot does not preserve entry indexes, so it
+       * stores the actual epoch.
        */
       brokerEpoch: int64().default(-1),
     }),
@@ -52,7 +53,10 @@ const records = {
     fields: struct({
       brokerId: int32(),
       brokerEpoch: int64(),
-      /** The name of the broker's machine within its rack, or null if the broker does not share a machine. */
+      /**
+       * The name of the physical machine that the broker shares with other brokers, or null if it shares
+       * none. Names are compared only within a rack.
+       */
       machine: string().nullable(),
     }),
   },
@@ -122,8 +126,9 @@ function registeredIn(
 const namesOfLists = new WeakMap<BrokerImage['offlineReplicas'], ReadonlySet<string>>();
 
 /**
- * Returns the replicas as a set of `<topicId>-<partition>`. The set is cached per list, because a lost data
- * directory puts all of a broker's replicas on the list, and each partition then needs a lookup.
+ * Converts a broker's list of corrupt replicas to a cached set of `<topicId>-<partition>` strings. The list
+ * holds all of the broker's replicas if it lost its data directory, and searching it once per partition would
+ * then take quadratic time.
  */
 export function namesOf(replicas: BrokerImage['offlineReplicas']): ReadonlySet<string> {
   const known = namesOfLists.get(replicas);

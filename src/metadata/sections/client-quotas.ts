@@ -16,7 +16,10 @@ export interface ClientQuotaImage {
   readonly values: PersistentMap<string, number>;
 }
 
-/** Returns a map key for an entity that does not depend on the order of its components. */
+/**
+ * Returns the map key of a quota entity. Its components, such as the user and the client id, are sorted so
+ * that their order does not affect the key.
+ */
 export const quotaEntityKey = (entity: readonly QuotaEntityPart[]): string =>
   JSON.stringify(entity.map(({ entityType, entityName }) => [entityType, entityName]).sort());
 

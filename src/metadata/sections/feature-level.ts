@@ -3,7 +3,8 @@ import { int16, struct } from '../../protocol/schema.ts';
 import { recordConflict, section } from '../section.ts';
 
 /**
- * The cluster's feature level: the newest protocol version that every node can read, and that may be written.
+ * The cluster's feature level, which is the newest protocol version that every node supports. Nodes write no
+ * data in a newer format, so that all nodes can read it during a rolling upgrade.
  */
 export const featureLevel = section({
   /** The feature level starts at the oldest protocol version and never decreases. */

@@ -135,7 +135,10 @@ const records = {
     since: FEATURE_LEVEL.streamsGroups,
     fields: struct({ groupId: string(), topology: topology.nullable() }),
   },
-  /** Creates a group. `owner` is the principal whose group limit is charged, such as `User:alice`. */
+  /**
+   * Creates a group. `owner` is the principal that created it, such as `User:alice`. The group counts towards
+   * that principal's maximum number of groups.
+   */
   CreateGroup: {
     id: 35,
     since: FEATURE_LEVEL.owners,
@@ -165,7 +168,10 @@ export interface GroupImage extends Omit<FieldsOf<typeof records, 'Group'>, 'gro
   readonly id: string;
   /** The group's protocol: classic, consumer or streams. It is not stored, but derived by `withKind`. */
   readonly kind: GroupKind;
-  /** The principal that created the group; null if it counts against no principal's limit. */
+  /**
+   * The principal that created the group, used to limit the number of groups per principal. Null if no such
+   * limit applies to the group.
+   */
   readonly owner: string | null;
   /** The Kafka Streams topology of a streams group, or null for other groups. */
   readonly topology: StreamsTopology | null;
@@ -254,7 +260,10 @@ export const groups = section({
       offsets: withCommits(offsets, commits, ({ logOffset }) => logOffset),
     })),
     OffsetsLogEnds: (_, { logEndOffsets }) => ({ offsetsLogEnds: logEndOffsets }),
-    /** Assigns log offsets to the existing commits when the feature level enables `__consumer_offsets`. */
+    /**
+     * When the feature level first rises high enough to support the virtual topic `__consumer_offsets`, gives
+     * every existing offset commit a position in that topic.
+     */
     CatalogueLevel(before, { level }, entry) {
       if (level < FEATURE_LEVEL.offsetsTopic || before.offsetsLogEnds.length > 0) return {};
       let state: GroupsState = { ...before, offsetsLogEnds: new Array<number>(OFFSETS_PARTITIONS).fill(0) };
@@ -330,8 +339,8 @@ function replaceGroup(
   const { id } = before;
   const groups = after ? state.groups.set(id, after) : state.groups.delete(id);
   let { groupIdsByTopic } = state;
-  // No record both adds and removes topics in a group's offsets, so an unchanged topic count means that
-  // `groupIdsByTopic` is still correct.
+  // Skip updating the `groupIdsByTopic` index if the group still has offsets for the same topics. Comparing
+  // the number of topics is enough, because no metadata record adds one topic and removes another.
   if (after?.offsets.size === before.offsets.size && after.pendingOffsets === before.pendingOffsets)
     return { groups, groupIdsByTopic };
   const [had, has] = [topicIdsOf(before), topicIdsOf(after)];
@@ -353,8 +362,8 @@ function topicIdsOf(group: GroupImage | undefined): ReadonlySet<string> {
 }
 
 /**
- * Derives a group's kind. The topology takes precedence, because an empty classic group that becomes a streams
- * group gets its topology before `classic` is cleared.
+ * Sets a group's `kind` from its `topology` and `classic` fields. Both are briefly set while an empty classic
+ * group becomes a streams group, so `topology` is checked first.
  */
 function withKind(group: GroupImage): GroupImage {
   if (group.topology) return { ...group, kind: 'streams' };

@@ -10,13 +10,16 @@ export const producerIds = section({
 });
 
 const IDS_PER_MS = 1024;
-/** Caps the clock at the year 2109, so that producer ids stay within JavaScript's safe integer range. */
+/**
+ * The latest wall-clock time (in the year 2109) from which producer ids are derived. A later clock reading is
+ * capped, so that the time multiplied by `IDS_PER_MS` stays a safe JavaScript integer.
+ */
 const WALL_MS_MAX = 2 ** 42;
 
 /**
- * Returns the next producer id, which has a lower bound derived from the clock. A restored or recreated
- * cluster has an outdated counter, while running producers still use later ids. If two producers shared an
- * id, their records would be dropped as duplicates.
+ * Returns the next producer id: the stored counter, or an id derived from the current time if that is higher.
+ * In a restored or recreated cluster, the counter alone could reissue ids that running producers still use.
+ * Records from two producers with the same id would be dropped as duplicates.
  */
 export function nextProducerIdAt(
   { nextProducerId }: { readonly nextProducerId: number },

@@ -54,7 +54,10 @@ const records = {
        */
       startedMs: int64().default(-1),
       changedMs: int64(),
-      /** The partitions that have records of the transaction, or still lack its marker. */
+      /**
+       * The partitions added to the transaction. The list is cleared once all of them have the commit or
+       * abort marker.
+       */
       partitions: array(struct({ topicId: uuid(), partitions: array(int32()) })),
       /** The groups with offsets that the transaction will commit. */
       groupIds: array(string()),
@@ -65,7 +68,10 @@ const records = {
       transactionVersion: int8(),
       /** The producer id and epoch to write in the markers. Null once all markers are written. */
       marker: struct(producer).nullable(),
-      /** The principal that created the id, such as `User:alice`; null if it counts against no principal's limit. */
+      /**
+       * The principal that created the transactional id, such as `User:alice`, used to limit the number of
+       * ids per principal. Null if no such limit applies to the id.
+       */
       owner: string().nullable().sinceProtocol(FEATURE_LEVEL.owners).optional(),
     }),
   },
@@ -140,8 +146,9 @@ export const transactions = section({
 const NONE: readonly never[] = [];
 
 /**
- * Converts a Transaction record to its in-memory form. Sharing strings and empty arrays almost halves the
- * memory used by an idle transactional id.
+ * Converts a Transaction record to its in-memory form. It reuses existing strings and one shared empty array
+ * instead of keeping the record's own copies, which almost halves the memory used by an idle transactional
+ * id.
  */
 function imageOf(
   { transactions, transactionalIdShares }: TransactionsState,
