@@ -14,8 +14,8 @@ const SET = 0;
 const DELETE = 1;
 
 /**
- * Alters individual configs. Deleting an unset config or naming an unregistered broker is allowed, because
- * Kafka's tools do both.
+ * Sets or deletes individual dynamic configs of a broker. Deleting a config that is not set, or naming a
+ * broker that is not registered, is not an error, because Kafka's admin tools send such requests.
  */
 export function alterBroker(draft: Draft, brokerName: string, changes: readonly ConfigChange[]): void {
   const brokerId = idOf(brokerName);

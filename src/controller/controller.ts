@@ -42,7 +42,10 @@ export interface ControllerShellOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
-  /** Exits the process when an invariant is violated, so that a wrong decision never reaches the log. */
+  /**
+   * Exits the process. The controller calls it when an invariant is violated, so that an invalid change is
+   * never written to the metadata log.
+   */
   readonly crash: (error: Error) => never;
   readonly config?: Partial<ControllerConfig>;
 }

@@ -58,8 +58,8 @@ interface ControllerStart {
 }
 
 /**
- * After a cluster start, one node may lead thousands of partitions. Leadership is moved in batches, with this
- * pause between them so that clients can discover the new leaders.
+ * The pause between two batches of preferred leader elections, which gives clients time to discover the new
+ * leaders. Several batches are needed after a cluster start, when one node may lead thousands of partitions.
  */
 const REBALANCE_PAUSE_MS = 500;
 

@@ -85,8 +85,9 @@ function advance(before: PartitionImage, wanted: PartitionGoal): PartitionImage 
   const isPossible = minIsr === wanted.minIsr && wanted.isr.every(isReplica);
   const goal = isPossible ? wanted : { ...wanted, isr: wanted.isr.filter(isReplica), minIsr };
   const { leader, isr, unclean } = elect(before, goal);
-  // The high watermark does not advance while the ISR is below min.insync.replicas, so replicas that leave
-  // the ISR in that state still have all committed records and remain eligible.
+  // Compute the eligible leader replicas (ELR, KIP-966). The high watermark does not advance while the ISR is
+  // below min.insync.replicas, so replicas that leave the ISR in that state still have all committed records
+  // and can safely be elected.
   const elr =
     unclean || isr.length >= goal.minIsr
       ? []

@@ -126,8 +126,8 @@ export function countLed(image: MetadataImage, brokerId: number): number {
 }
 
 /**
- * Calls `change` for each partition in topic name order and adds its records to the draft. Returns their
- * number.
+ * Calls `change` for each partition in topic name order, and adds the returned records to the draft, up to
+ * `countMax`. Returns the number of partitions changed.
  */
 export function changeAll(
   draft: Draft,

@@ -83,8 +83,9 @@ export class BrokerSessions {
   }
 
   /**
-   * Shortens the broker session of the previous Raft leader by the time since its last message. At least
-   * `FAILOVER_GRACE_MS` remain, because the silence may have been caused by a pause of this node.
+   * After a failover, shortens the broker session of the previous Raft leader by the time since its last
+   * message, so that it is fenced sooner if it crashed. At least `FAILOVER_GRACE_MS` remain, because it may
+   * be alive and only seemed silent while this node was paused.
    */
   wasSilent(brokerId: number, silentMs: number): void {
     const session = this.#sessions.get(brokerId);

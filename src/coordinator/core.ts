@@ -217,8 +217,8 @@ export class GroupCoordinatorCore {
       outcomes.push({ records: this.#withDowngrade(image, groupId, records, now), responses: NO_RESPONSES });
     }
     return {
-      // Every non-empty list of records in `outcomes` holds the group's full state, so only the last list is
-      // needed.
+      // `outcomes` can have one element per leaving member. Each one that has records describes the group's
+      // whole state at that point, so only the last of them is written.
       records: outcomes.findLast(({ records }) => records.length > 0)?.records ?? [],
       responses: outcomes.flatMap((outcome) => outcome.responses),
       reply: { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, members: responses },

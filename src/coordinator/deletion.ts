@@ -9,7 +9,10 @@ import type { OffsetDeleteRequest, OffsetDeleteResponse } from '../protocol/mess
 import { rulesOf } from './group-kinds.ts';
 import { isEmpty, type PhaseOf, subscribedTopics } from './subscriptions.ts';
 
-/** Deletes empty groups and their offsets. `phaseOf` detects joining members that are not yet in the image. */
+/**
+ * Handles DeleteGroups, which deletes only empty groups, along with their offsets. `phaseOf` is needed
+ * because members that are still joining a classic group exist only in memory, not in the metadata image.
+ */
 export function decideDeleteGroups(
   image: MetadataImage,
   groupIds: readonly string[],

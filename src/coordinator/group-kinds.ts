@@ -28,8 +28,8 @@ interface GroupKindRules {
   /** True if the coordinator assigns the partitions and tracks the members with epochs, as in KIP-848. */
   readonly isServerAssigned: boolean;
   /**
-   * For each group protocol, builds the error that a member using it gets from a non-empty group of this
-   * kind. The entry is null if such a member may join.
+   * Determines which protocols may be used to join a non-empty group of this kind. The key is the joining
+   * member's protocol. The value is null if the member may join, or else a function that builds the error.
    */
   readonly conflicts: Readonly<Record<GroupKind, ((groupId: string) => KafkaError) | null>>;
   /** Returns the protocol type and the group type that ListGroups reports for the group. */

@@ -185,7 +185,9 @@ export class GroupLog {
 function toCoordinatorError(error: unknown): unknown {
   if (!(error instanceof KafkaError)) return error;
   if (error.code === 'NOT_CONTROLLER') return new KafkaError('NOT_COORDINATOR', undefined, { cause: error });
-  // Consumers treat a throttled commit as fatal, whereas every client retries COORDINATOR_LOAD_IN_PROGRESS.
+  // The controller fails with THROTTLING_QUOTA_EXCEEDED when too many requests are pending. Consumers treat
+  // that error as fatal for an offset commit, so return COORDINATOR_LOAD_IN_PROGRESS, which every client
+  // retries.
   if (error.code === 'THROTTLING_QUOTA_EXCEEDED')
     return new KafkaError('COORDINATOR_LOAD_IN_PROGRESS', error.message, { cause: error });
   return error;

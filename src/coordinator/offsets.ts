@@ -99,7 +99,8 @@ function isAllowedNonMember(group: GroupImage | undefined, epoch: number): boole
 
 function checkMember(group: GroupImage | undefined, memberId: string, epoch: number): void {
   const member = group?.members.get(memberId);
-  // A static member that has left temporarily has a negative epoch.
+  // A static member that has left temporarily stays in the group with a negative epoch. Treat it as unknown
+  // until it rejoins.
   if (!member || member.memberEpoch < 0) throw new KafkaError('UNKNOWN_MEMBER_ID');
   if (epoch === member.memberEpoch) return;
   const code = member.classic ? 'ILLEGAL_GENERATION' : 'STALE_MEMBER_EPOCH';

@@ -178,8 +178,8 @@ export class ClassicGroup {
   }
 
   /**
-   * Validates the sender of an offset commit. The old generation may still commit until all members have
-   * rejoined.
+   * Validates the member id and generation of an offset commit. During a rebalance, members may still commit
+   * with their current generation id until all of them have rejoined.
    */
   checkCommit(request: MemberIdentity & { readonly generationIdOrMemberEpoch: number }): void {
     const { memberId, groupInstanceId, generationIdOrMemberEpoch: generation } = request;

@@ -126,7 +126,8 @@ export class ConsumerGroups {
       client.usesServerTimeouts && classic === null,
     );
     const owned = ownedPartitions(request, session.reported);
-    // A rejoining classic member has released every partition that it does not list as owned.
+    // A classic-protocol member lists the partitions that it still owns in its JoinGroup request. Treat all
+    // of its other partitions as released, so that they can be assigned to other members.
     const joined = classic && owned ? withOnly(updated, owned) : updated;
 
     group.put(joined);
@@ -187,7 +188,8 @@ export class ConsumerGroups {
       member.memberEpoch !== group.epoch ||
       member.pendingRevocation.size > 0 ||
       [...group.target(memberId)].some((key) => !member.assigned.has(key) && !held.has(key));
-    // Classic members revoke partitions by rejoining, so the rebalance timeout applies to the rejoin.
+    // Start the rebalance timeout if the member must rejoin. A classic-protocol member confirms a revocation
+    // by sending JoinGroup, and is fenced if it does not do so in time.
     if (mustJoin) session.revokeByMs ??= now.monotonicMs + member.rebalanceTimeoutMs;
     return { records: group.records(), reply: mustJoin };
   }

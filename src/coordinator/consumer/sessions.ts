@@ -120,7 +120,11 @@ export class Sessions {
     return session;
   }
 
-  /** A static member gets a session long enough for a process restart, during which it keeps its partitions. */
+  /**
+   * Returns the time without a heartbeat after which a member is removed. A static consumer-protocol member
+   * gets at least `groupConsumerSessionTimeoutMs`, so that its process can restart without losing its
+   * partitions.
+   */
   #timeoutMs(member: SessionMember): number {
     if (member.instanceId === null || member.classic !== null) return this.#silenceMs(member);
     return Math.max(this.#silenceMs(member), this.#limits.groupConsumerSessionTimeoutMs);
@@ -199,8 +203,9 @@ export class Sessions {
   }
 
   /**
-   * Fences a member that exceeded its rebalance timeout. Its partitions are reassigned only after it rejoins
-   * or its session expires, because it keeps consuming them until it receives this error.
+   * Throws FENCED_MEMBER_EPOCH if a member has not revoked its partitions within its rebalance timeout. The
+   * member may keep consuming until it receives this error, so its partitions are reassigned only after it
+   * rejoins or its session expires.
    */
   checkRevocation(groupId: string, memberId: string, nowMs: number): void {
     const session = this.#groups.get(groupId)?.get(memberId);

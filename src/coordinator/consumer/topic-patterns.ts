@@ -93,7 +93,8 @@ export class TopicPatterns {
   }
 
   /**
-   * Returns the topics created between two images. The last result is cached, because every pattern needs it.
+   * Returns the topic names that are in `to` but not in `from`. The last result is cached, because every
+   * subscription pattern needs the same list after a topic is created.
    */
   #created(from: TopicNames, to: TopicNames): readonly string[] {
     if (this.#change.from !== from || this.#change.to !== to)

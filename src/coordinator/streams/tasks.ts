@@ -45,7 +45,8 @@ export function partitionsOf(tasks: Readonly<Tasks>, sources: readonly TaskSourc
     for (const partition of partitions) known.add(partition);
     named.set(subtopologyId, known);
   }
-  // The request may list arbitrarily many tasks, so iterate over the existing partitions to bound the cost.
+  // Iterate over the partitions that exist, not over the tasks that the client listed. That list can be
+  // arbitrarily long, and each task would have to be checked against every source topic.
   for (const { subtopologyId, counts } of sources) {
     const partitions = named.get(subtopologyId);
     if (!partitions) continue;

@@ -118,7 +118,10 @@ export class Markers {
     }
   }
 
-  /** Removes and returns the transactions whose markers are all written. A deleted topic needs none. */
+  /**
+   * Removes and returns the transactions whose markers are all written. Partitions of deleted topics need no
+   * marker and are skipped.
+   */
   finished(image: MetadataImage): TransactionImage[] {
     const finished: TransactionImage[] = [];
     for (const { transaction, unwritten } of this.#unfinished.values()) {
