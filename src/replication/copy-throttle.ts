@@ -1,11 +1,12 @@
 /**
- * The maximum number of reassigned partitions that this broker copies concurrently. Each completed move frees
- * disk space before later moves need it.
+ * The maximum number of reassigned partitions that this broker copies concurrently. With a limit, some moves
+ * finish early and delete their old replicas, which frees disk space for the later moves.
  */
 export const COPIES_MAX = 10;
 /**
- * Unused quota accumulates for up to this long. It compensates for fetch latency, which would otherwise keep
- * copies below the configured rate.
+ * The reassignment throttle saves up unused quota for at most this many milliseconds. Without that credit,
+ * the time spent waiting for each fetch response would be lost, and copies would run below the configured
+ * rate.
  */
 const QUIET_MS_MAX = 500;
 
@@ -15,8 +16,8 @@ const QUIET_MS_MAX = 500;
  */
 export class CopyThrottle {
   /**
-   * The rate limit, or Infinity. It may change at any time, and a change also applies to bytes already
-   * copied.
+   * Returns the rate limit in bytes per second, or Infinity. It is read on every use, so a new limit also
+   * changes the wait for bytes that were already copied.
    */
   readonly #bytesPerSecMax: () => number;
   #debtBytes = 0;
@@ -27,7 +28,10 @@ export class CopyThrottle {
     this.#bytesPerSecMax = bytesPerSecMax;
   }
 
-  /** Returns how long the next fetch must wait, or 0. */
+  /**
+   * Returns how many milliseconds the next fetch of a reassigned partition must wait to stay within the rate
+   * limit, or 0.
+   */
   waitMs(nowMs: number): number {
     const owedBytes = this.#owedBytes(nowMs);
     return owedBytes <= 0 ? 0 : (owedBytes / this.#bytesPerSecMax()) * 1000;
@@ -43,7 +47,10 @@ export class CopyThrottle {
     return this.#begun.size;
   }
 
-  /** Returns whether the copy of a partition has begun, or may begin. */
+  /**
+   * Returns whether a partition may be copied now: either its copy is already running, or fewer than
+   * `COPIES_MAX` copies are.
+   */
   hasSlot(partition: object): boolean {
     return this.#begun.has(partition) || this.#begun.size < COPIES_MAX;
   }

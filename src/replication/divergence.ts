@@ -42,9 +42,9 @@ export function mustStartOver(log: EpochLog, fetchOffset: number, lastFetchedEpo
 }
 
 /**
- * Runs on the follower. Returns the offset to truncate to, given the leader's diverging epoch. Each
- * truncation removes at least one epoch, or all records beyond the leader's end of that epoch, so the logs
- * eventually match. A result below the log start means that the logs have no record in common.
+ * Returns the offset to which a follower truncates after the leader reports a diverging epoch: the end of
+ * that epoch in the leader's log or its own, whichever is lower. Several truncations may be needed before the
+ * logs match. A result below the log start means that the logs have no record in common.
  */
 export function truncationOffset(log: EpochLog, leaderEnd: EpochEnd): number {
   return Math.min(endOfEpoch(log, leaderEnd.epoch).endOffset, leaderEnd.endOffset);

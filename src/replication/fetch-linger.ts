@@ -11,23 +11,27 @@
 import type { Clock, Timer, Timers } from '../platform/ports.ts';
 
 /**
- * A delayed follower fetch waits for a number of new batches: this fraction of the batches in the previous
- * response. The number is rounded down, so a producer that sends one batch at a time is not delayed.
+ * The leader delays a follower's fetch until producers have sent this fraction of the number of batches in
+ * the previous response, so that the new batches share one fsync. The count is rounded down, so a producer
+ * that sends one batch at a time causes no delay.
  */
 const AWAITED_SHARE = 0.9;
 /**
- * If the previous response had a single batch and this many have been appended since, the follower's fetch
- * waits for one more: the producer may be at its in-flight limit and send a large batch next.
+ * The leader normally does not delay a follower's fetch after a response with a single batch. If at least
+ * this many batches have been appended since, it waits for one more, because the producer may be at its
+ * in-flight limit and about to send a large batch.
  */
 const BACKLOG_BATCHES = 3;
 /**
- * The cap on the measured fetch cycle, which is the time from a response to the follower's next fetch.
- * Fetches are delayed by multiples of that time.
+ * The leader delays a follower's fetch in proportion to the fetch cycle, the time from the previous response
+ * to that fetch. The measured cycle is capped at this many milliseconds, so that one slow cycle cannot cause
+ * a long delay.
  */
 const CYCLE_MS_MAX = 20;
 /**
- * How long a delayed follower fetch waits for the slowest replica, in fetch cycles (the time from a response
- * to the next fetch). Producers are not acknowledged until that replica has the batches.
+ * The extra delay of a follower's fetch while the previous batches are uncommitted, in fetch cycles (the time
+ * from a response to the next fetch). Producers waiting for acknowledgements send nothing new until the
+ * slowest in-sync replica has those batches.
  */
 const COMMIT_CYCLES = 1;
 /**
@@ -36,8 +40,9 @@ const COMMIT_CYCLES = 1;
  */
 const PAUSE_CYCLES = 0.5;
 /**
- * The thresholds for expecting a burst of appends. A large fetch response followed by few appends suggests
- * that producers are blocked on acknowledgements, so the follower's next fetch waits longer.
+ * If the previous fetch response had at least `bytesMin` bytes, and at most `lateShareMax` times as many
+ * batches have arrived since, producers are probably waiting for acknowledgements and will then send a burst.
+ * The leader delays the follower's fetch by up to `cycles` fetch cycles to include that burst.
  */
 const BURST = { bytesMin: 96 * 1024, lateShareMax: 0.25, cycles: 2 };
 
@@ -75,8 +80,9 @@ export class FetchLinger {
   }
 
   /**
-   * Decides whether to delay a follower's fetch that has just arrived. Returns true if the fetch must wait
-   * for the `onOver` callback. A fetch that follows the previous response very quickly is never delayed.
+   * Decides whether to delay a follower's new fetch so that more batches can accumulate. Returns true if the
+   * fetch must wait for the `onOver` callback. There is no delay if no more batches are expected, or if the
+   * fetch came less than 2 ms after the previous response.
    */
   begin(): boolean {
     const { batches, bytes, atMs } = this.#sent;
@@ -89,7 +95,10 @@ export class FetchLinger {
     return true;
   }
 
-  /** Records that producers were acknowledged, so a delayed fetch now waits only for their next batches. */
+  /**
+   * Records that the high watermark advanced, so producers have been acknowledged and can send more batches.
+   * A delayed follower fetch restarts its timer to wait for those batches.
+   */
   committed(): void {
     if (this.#isCommitted) return;
     this.#isCommitted = true;
@@ -116,8 +125,9 @@ export class FetchLinger {
   }
 
   /**
-   * Sets the timer that ends the fetch's delay. Once some batches are ready, the fetch waits only briefly for
-   * each further batch, because this burst may be smaller than the last.
+   * Sets the timer that ends the delay of a follower's fetch. Once producers are acknowledged and at least
+   * one batch is ready, a short gap between batches ends the delay early, because fewer batches may arrive
+   * than expected.
    */
   #setTimer(): void {
     const canRespond = this.#isCommitted && this.#batches > 0;

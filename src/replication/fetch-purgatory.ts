@@ -51,7 +51,10 @@ interface Pass {
   readonly bytesMax: number;
   bytes: number;
   isFinal: boolean;
-  /** True if the pass waited for a disk read, during which offsets may have advanced. */
+  /**
+   * True if reading the partitions had to wait for the disk. Records may have arrived unnoticed in that time,
+   * so the fetch is retried right after it is parked.
+   */
   waited: boolean;
 }
 
@@ -60,7 +63,10 @@ class Fetch implements ParkedFetch {
   readonly reader: Reader;
   readonly minBytes: number;
   readonly bytesMax: number;
-  /** The partitions listed in the request, except those tracked by the session. */
+  /**
+   * The requested partitions that no fetch session tracks. For a consumer these are all of its partitions.
+   * For a follower they are the ones whose result is already known, such as an error.
+   */
   readonly named: RequestedPartition[] = [];
   /** The fetch session of a follower. Undefined for consumers. */
   readonly session: FollowerSession | undefined;
@@ -191,8 +197,8 @@ export class FetchPurgatory {
   }
 
   /**
-   * Completes a follower's previous fetch without updating the session, because the follower has abandoned
-   * it.
+   * Ends a follower's previous fetch when a new one arrives. The follower will ignore the old response, so
+   * that response must not change the fetch session.
    */
   #supersede(session: FollowerSession): void {
     const older = session.fetch;
@@ -274,8 +280,9 @@ export class FetchPurgatory {
       pass.isFinal = true;
       return fetchRejection(partition, entry, served);
     }
-    // A broker with a new disk needs producer snapshots for all partitions. Those that do not fit are sent in
-    // a later fetch.
+    // Here `result` builds a response with a producer snapshot, for a follower that must restart its log. A
+    // follower with a new disk may need one for every partition, so once the response is full, return a
+    // retriable error for the rest.
     if (result && pass.bytes >= pass.bytesMax) return served.reader.reject('THROTTLING_QUOTA_EXCEEDED');
     // The first batch is sent even beyond the limits, or a fetcher with low limits would never make progress.
     const isBackpressured = pass.bytesMax <= 0 && bytesWanted > 0;
@@ -294,7 +301,8 @@ export class FetchPurgatory {
   }
 
   #park(fetch: Fetch, waited: boolean, waitMs: number): void {
-    // An already parked fetch cannot have missed a wake-up.
+    // Nothing to do if the fetch is already parked. It stayed registered with its partitions while it was
+    // being retried, so it cannot have missed new records.
     if (fetch.state === 'parked') return;
     fetch.state = 'parked';
     fetch.timer = this.#options.timers.set(waitMs, () => this.#expire(fetch));

@@ -17,18 +17,19 @@ export interface SentPosition {
 type Topic = FetchRequest['topics'][number];
 
 /**
- * Retries are delayed by 1 ms for every this many pending partitions, because a leader that rejects many
- * partitions is busy.
+ * Sets the minimum retry delay: 1 ms for every 100 partitions that are waiting to be fetched again. A leader
+ * that rejects many partitions is busy, so the follower retries less often.
  */
 const PARTITIONS_PER_RETRY_MS = 100;
 /**
- * The maximum number of idle partitions whose position is resent to the leader in one fetch. Thousands at
- * once would delay the active partitions.
+ * A follower periodically resends the fetch offsets of idle partitions to show that it is still in sync. One
+ * fetch includes at most this many of them, because thousands at once would delay the active partitions.
  */
 const RENEWED_MAX = 250;
 /**
- * If resending an idle partition's position is overdue by this fraction of the interval, the position is sent
- * regardless of `RENEWED_MAX`. Otherwise the leader would consider the replica to be lagging.
+ * How late a follower may be in resending an idle partition's fetch offset, as a fraction of the resend
+ * interval. After that, the offset is sent even if the fetch exceeds `RENEWED_MAX` idle partitions, so that
+ * the leader does not consider the replica to be lagging.
  */
 const RENEWAL_DELAY_MAX = 1 / 3;
 
@@ -103,8 +104,9 @@ export class FollowedPartitions {
   }
 
   /**
-   * Returns the partitions for the next request: those that changed and those last sent `renewalMs` ago. It
-   * stops when the session has `partitionsMax` partitions.
+   * Returns the partitions for the next fetch request: those whose fetch position changed, and idle ones
+   * whose position was last sent at least `renewalMs` ago. No more are added once the fetch session has
+   * `partitionsMax` partitions.
    */
   nextTopics(nowMs: number, renewalMs: number, partitionsMax: number): Topic[] {
     let renewed = 0;
@@ -129,8 +131,9 @@ export class FollowedPartitions {
   }
 
   /**
-   * Returns how long a fetch may wait while still leaving time to resend the positions of idle partitions in
-   * small groups. The wait uses half of `RENEWAL_DELAY_MAX`, so that more positions share a fetch.
+   * Returns how many milliseconds a fetch may wait at the leader before the follower must resend the fetch
+   * offsets of idle partitions. There is no limit if they all fit in one request. The wait runs slightly past
+   * the oldest offset's due time, so that more offsets are due and share the next request.
    */
   untilRenewalMs(nowMs: number, renewalMs: number): number {
     const [oldest] = this.#sent.values();

@@ -16,14 +16,18 @@ import type { ReplicaLog } from './types.ts';
 const READERS_KEPT_MS = 10_000;
 
 export class FollowerReader extends PartitionReader implements FollowerReaders {
-  /** Mirrors `PartitionLeader.reader`, so that fetches can treat both roles alike. */
+  /**
+   * Refers to this object. `PartitionLeader` has a `reader` field too, so the fetch path can use `.reader` on
+   * either a leader or a follower.
+   */
   readonly reader: PartitionReader = this;
   readonly #host: PartitionHost;
   readonly #owner: PartitionOwner;
   readonly #log: ReplicaLog;
   /**
-   * True once the leader has responded since the first consumer arrived. Until then the high watermark may be
-   * stale, and the log may still be truncated after a leader change.
+   * True once this follower has received a fetch response from the leader since consumers began reading here.
+   * Until then consumers get no records, because the high watermark may be stale and the log may still need
+   * truncating after a leader change.
    */
   #isCurrent = false;
   /** The time of the leader's last response, or of the start of the epoch. */
@@ -62,7 +66,11 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
     return super.read(entry, reader, this.#isCurrent ? bytesMax : 0);
   }
 
-  /** Only the leader may return `OFFSET_OUT_OF_RANGE`, because it makes consumers reset their position. */
+  /**
+   * Builds an error response, replacing `OFFSET_OUT_OF_RANGE` with the retriable `OFFSET_NOT_AVAILABLE`. The
+   * former makes a consumer reset its position, although the leader may have the offset that this follower
+   * lacks.
+   */
   override reject(code: ErrorName): FetchedPartition {
     return super.reject(code === 'OFFSET_OUT_OF_RANGE' ? 'OFFSET_NOT_AVAILABLE' : code);
   }

@@ -17,12 +17,16 @@ import type { FetchEntry } from './partition-reader.ts';
 import type { FollowerFetch, ParkedFetch } from './waiters.ts';
 
 /**
- * The session id with which a follower requests a new session. Assigned ids are below it. Older releases know
- * only consumers' positive ids, and return a full response without an id.
+ * The session id that a follower sends to request a new fetch session. The leader assigns ids from -2
+ * downwards, whereas consumers' session ids are positive. A leader on an older release has no follower
+ * sessions and returns a full response without an id.
  */
 export const NEW_SESSION = -1;
 const SESSION_ID_MIN = -0x8000_0000;
-/** The high watermark sent by a follower that does not need immediate high watermark updates. */
+/**
+ * The high watermark assumed for a follower that did not send its own. The leader responds early when its
+ * high watermark exceeds the follower's, which never happens with this value.
+ */
 const UNWATCHED = Number.MAX_SAFE_INTEGER;
 
 export const sessionIdAfter = (id: number): number => (id === SESSION_ID_MIN ? NEW_SESSION : id) - 1;
@@ -33,14 +37,17 @@ export const sessionIdAfter = (id: number): number => (id === SESSION_ID_MIN ? N
  */
 export const knownHighWatermark = ({ highWatermark = UNWATCHED }: FetchEntry): number => highWatermark;
 
-/** True if, after this response, the follower must send the partition's position again. */
+/**
+ * Returns whether a partition's response has records, an error or a diverging epoch. After such a response,
+ * the leader sends nothing more for the partition until the follower sends a new fetch position.
+ */
 export function endsWatch({ errorCode, records, divergingEpoch }: FetchedPartition): boolean {
   return errorCode !== ERROR_CODE.NONE || records.length > 0 || divergingEpoch.epoch >= 0;
 }
 
 /**
- * A follower's latest fetch position for one partition. The object is reused for the whole leader epoch,
- * because a busy partition is fetched hundreds of times per second.
+ * A follower's latest fetch position for one partition. The object is updated in place for the whole leader
+ * epoch to avoid allocations, because a busy partition is fetched hundreds of times per second.
  */
 export class Watch implements FollowerFetch {
   readonly topicId: string;

@@ -10,8 +10,9 @@ export interface PartitionHost extends FollowerHost {
   readonly logs: ReplicaLogs;
   readonly timers: Timers;
   /**
-   * False until this process has registered with the controller. A restarted broker must not resume its
-   * earlier leaderships.
+   * False until this process has registered with the controller. Until then no replica becomes leader or
+   * follower, because old metadata may name this broker as leader although it lost unsynced records in the
+   * restart.
    */
   isRegistered(): boolean;
   /** True when the session with the controller has lapsed, so that another leader may exist (KAFKA-14296). */

@@ -14,8 +14,8 @@ export interface IsrProposal {
 }
 
 /**
- * The outcome of an AlterPartition attempt. It is `unknown` without a response, since the change may still
- * take effect.
+ * The outcome of an AlterPartition attempt. It is `unknown` if no response arrived, in which case the
+ * controller may or may not apply the change.
  */
 export type AlterOutcome =
   | 'unknown'
@@ -137,18 +137,21 @@ export class IsrState {
       return this.#retry(pending, nowMs);
     }
     if (outcome.errorCode === ERROR_CODE.NONE) {
-      // A deposed leader keeps using the maximal ISR until the metadata update arrives.
+      // A different leader epoch in the response means that this leadership has ended. Keep the change
+      // pending until the metadata update arrives, so that the high watermark still waits for the replicas of
+      // both the old and the proposed ISR.
       if (outcome.leaderEpoch !== leaderEpoch) return this.#retry(pending, nowMs);
       if (outcome.partitionEpoch < this.#partitionEpoch) return this.#retry(pending, nowMs);
       this.#commit(outcome.isr, outcome.partitionEpoch);
       return 'committed';
     }
-    // An error that is not in `REJECTIONS` leaves the ISR uncertain, because an earlier attempt may have
-    // succeeded and lost its response.
+    // Only the errors in `REJECTIONS` show that the ISR is unchanged. Any other error may mean that an
+    // earlier attempt succeeded but its response was lost, so keep the change pending and retry.
     if (!REJECTIONS.has(outcome.errorCode)) return this.#retry(pending, nowMs);
     if (pending.uncertain && pending.added.length > 0) {
-      // A delayed expansion request could still be accepted. Proposing the committed ISR again bumps the
-      // partition epoch, which fences that request. Until then, the added replicas stay in the maximal ISR.
+      // This attempt to expand the ISR was rejected, but an earlier attempt that got no response could still
+      // be accepted. Propose the unchanged ISR, which bumps the partition epoch and so invalidates that
+      // attempt. Until then, the high watermark keeps waiting for the added replicas.
       pending.proposed = [...this.#isr];
       return this.#retry(pending, nowMs);
     }
@@ -159,8 +162,8 @@ export class IsrState {
   /** Applies committed metadata. Returns false, and ignores it, unless its partition epoch is newer. */
   update(isr: readonly number[], partitionEpoch: number): boolean {
     if (partitionEpoch <= this.#partitionEpoch) return false;
-    // The pending change was proposed for an older partition epoch, so either it is this update or it can
-    // never succeed.
+    // This also discards any pending ISR change. That change was based on an older partition epoch, so either
+    // this update already contains it or the controller will reject it.
     this.#commit(isr, partitionEpoch);
     return true;
   }

@@ -29,8 +29,8 @@ export type FollowerAction =
   /** The logs diverge: truncate, then fetch again. The response's high watermark is ignored. */
   | { readonly kind: 'truncate'; readonly offset: number }
   /**
-   * The leader has no records that continue this log: start over at the leader's log start, with the epoch
-   * and the producers of the records before it.
+   * The leader's log does not continue the local one. Discard the local log and restart it at the leader's
+   * log start offset, with the leader epoch and producer states that the leader sent for that offset.
    */
   | {
       readonly kind: 'reset';

@@ -15,7 +15,10 @@ import {
 import type { ReplicationEvents } from './replication-events.ts';
 import type { PartitionAssignment, ReplicaLog, ReplicationLimits } from './types.ts';
 
-/** Runs an operation on the log that no role change may overlap. */
+/**
+ * Runs a log operation, such as a truncation. The replica does not start a new leader or follower role until
+ * the operation has finished.
+ */
 export type Exclusively = (operation: () => Promise<void>) => Promise<void>;
 
 /**
@@ -37,8 +40,9 @@ const NOTHING: Applied = { progressed: false };
 /** The interface between replication and the consumers that fetch from this follower. */
 export interface FollowerReaders {
   /**
-   * The high watermark to send in fetches, so that the leader responds as soon as it has a higher one
-   * (KIP-1166). Undefined while this follower has no consumers; updates then arrive with the next records.
+   * Returns the high watermark to include in this follower's fetches, so that the leader responds as soon as
+   * its own is higher (KIP-1166). Returns undefined while no consumer reads from this follower, because the
+   * follower can then wait for the next regular response.
    */
   knownHighWatermark(nowMs: number): number | undefined;
   /** Called after each successful fetch from the leader. Returns true if consumers were woken. */
@@ -107,8 +111,8 @@ export class PartitionFollower {
     const nowMs = clock.monotonicMs();
     const mayCopy = this.#log.hasRoom && (this.#hasCaughtUp || copies.hasSlot(this));
     const waitMs = mayCopy ? copies.waitMs(nowMs) : Number.POSITIVE_INFINITY;
-    // Cap the wait, because free space, the rate limit and the number of running copies can change at any
-    // time.
+    // Check again after at most `fetchBackoffMsMax`. Nothing notifies the fetcher when disk space is freed,
+    // the rate limit changes or another partition finishes copying.
     return waitMs > 0 ? nowMs + Math.min(waitMs, limits.fetchBackoffMsMax) : this.#retryAtMs;
   }
 
@@ -127,7 +131,8 @@ export class PartitionFollower {
 
   /** Applies the response to a fetch that was sent with the position `sentPosition`. */
   apply(sentPosition: FetchPosition, response: FetchedPartition): Applied {
-    // Never truncate a corrupt log here. It would then look valid although it lacks records that this replica
+    // Ignore the response if the follower role has ended or the log is corrupt. A truncation could remove the
+    // corrupt part, and the log would then look valid although it lacks records that this replica
     // acknowledged.
     if (this.#isOver || this.#log.failed) return NOTHING;
     const action = this.core.onResponse(sentPosition, response);
@@ -146,8 +151,9 @@ export class PartitionFollower {
   }
 
   /**
-   * Resolves when all appended records are durable, the role ends, or the disk is full. A full disk must not
-   * block other partitions with the same leader. Returns undefined if there is nothing to wait for.
+   * Resolves when all appended records are durable or the follower role ends. It also resolves if the disk is
+   * full, because the fetcher waits for it before fetching any partition from this leader again. Returns
+   * undefined if there is nothing to wait for.
    */
   synced(): Promise<void> | undefined {
     if (this.#isOver || this.#isSynced || this.#log.isDiskFull) return undefined;
@@ -203,7 +209,8 @@ export class PartitionFollower {
     try {
       await this.#log.advanceLogStartOffset(offset);
     } catch (error) {
-      // The disk may be full or the log closed. A later fetch response advances the log start again.
+      // A `KafkaError` means that the disk is full or the log is closed. It is only logged, because later
+      // fetch responses carry the leader's log start offset again.
       if (!(error instanceof KafkaError)) throw error;
       const { topicId, partition } = this;
       this.#host.logger.warn({ topicId, partition, offset, err: error }, 'Could not advance the log start');
@@ -253,8 +260,8 @@ export class PartitionFollower {
     const { topicId, partition } = this;
     const { leaderId, leaderEpoch } = this.core;
     const error = errorDefinition(errorCode).name;
-    // Debug level is enough: the leader logs its rejections, and most stop as soon as its metadata is
-    // current.
+    // Log at debug level only. The leader logs the fetches that it rejects, and most rejections stop as soon
+    // as the leader receives the latest metadata.
     this.#host.logger.debug(
       { topicId, partition, leaderId, leaderEpoch, error, delayMs },
       'Could not fetch from the leader; retrying',

@@ -45,8 +45,9 @@ interface FollowerState {
   readonly brokerId: number;
   brokerEpoch: number;
   /**
-   * The broker epoch with which the follower was proposed for the ISR. Retries keep this value, because a
-   * restarted follower must catch up again (KIP-903).
+   * The follower's broker epoch at the time it caught up and was proposed for the ISR. Retries of the
+   * proposal send this same epoch, so the controller rejects them if the follower has restarted and may have
+   * lost records (KIP-903).
    */
   caughtUpEpoch: number;
   /** The follower's durable log end offset, or -1 until it fetches in this leader epoch. */
@@ -106,8 +107,8 @@ export class PartitionLeaderCore {
     this.#isr = new IsrState(assignment.isr, assignment.partitionEpoch, limits);
     this.#replicaCount = assignment.replicas.length;
     this.#minInSyncReplicas = assignment.minInSyncReplicas;
-    // Members of the ISR start with the full lag time as a grace period, because no follower's position is
-    // known yet.
+    // A new leader does not know its followers' offsets yet. Treat ISR members as caught up now, so that each
+    // has the full `replica.lag.time.max.ms` to fetch before it is removed from the ISR.
     this.#followers = this.#followersOf(assignment.replicas, (id) =>
       newFollower(id, this.#isr.committed.has(id) ? nowMs : NEVER),
     );
@@ -123,7 +124,10 @@ export class PartitionLeaderCore {
     return this.#highWatermark;
   }
 
-  /** The smallest log start offset in the ISR. DeleteRecords waits for it. */
+  /**
+   * The smallest log start offset among the in-sync replicas. A DeleteRecords request completes when this
+   * reaches the requested offset.
+   */
   get lowWatermark(): number {
     let offset = this.#log.logStartOffset;
     for (const { brokerId, logStartOffset } of this.#followers)
@@ -217,8 +221,8 @@ export class PartitionLeaderCore {
   /** Called periodically. Proposes to remove lagging followers from the ISR. */
   tick(nowMs: number): void {
     if (!this.#isr.isPending) this.#maybeProposeShrink(nowMs);
-    // A follower that was about to join the ISR may have stalled, and then no longer holds back the high
-    // watermark.
+    // The high watermark also waits for a follower that is about to join the ISR, but only for a limited
+    // time. Recompute it in case such a follower has stopped fetching.
     this.#advanceHighWatermark(nowMs);
   }
 
@@ -270,8 +274,9 @@ export class PartitionLeaderCore {
   }
 
   #advanceHighWatermark(nowMs: number): boolean {
-    // KIP-966: records on fewer than `min.insync.replicas` replicas are not committed, or an eligible leader
-    // could lack them.
+    // Do not advance the high watermark while the ISR is smaller than `min.insync.replicas`. This guarantees
+    // that the eligible leader replicas, which left the ISR but can still be elected, have all committed
+    // records (KIP-966).
     if (!this.hasEnoughReplicas) return false;
     const counted = this.#isr.maximal;
     let offset = this.#log.syncedOffset;
@@ -286,9 +291,9 @@ export class PartitionLeaderCore {
   }
 
   /**
-   * True for a follower that is keeping up and may join the ISR at its next fetch, unless the controller has
-   * rejected it. The high watermark waits for such a follower, which could otherwise never reach it under
-   * steady load.
+   * Returns whether a follower outside the ISR is keeping up and may join at its next fetch. The high
+   * watermark waits for such a follower. Joining requires reaching the high watermark, which under steady
+   * load would otherwise always stay ahead.
    */
   #isAboutToJoin(follower: FollowerState, nowMs: number): boolean {
     return (
@@ -321,8 +326,9 @@ export class PartitionLeaderCore {
   #maybeProposeExpansion(follower: FollowerState, nowMs: number): void {
     if (this.#isr.isPending || this.#isr.maximal.has(follower.brokerId)) return;
     if (nowMs < follower.ineligibleUntilMs) return;
-    // Below the start of this epoch, the follower's log may still hold or lack records that an earlier leader
-    // acknowledged.
+    // To join the ISR, a follower must reach both the high watermark and the start of this leader epoch. A
+    // new leader's high watermark may be stale, so reaching it alone does not show that the follower has all
+    // records that the previous leader acknowledged.
     if (follower.fetchOffset < Math.max(this.#highWatermark, this.epochStartOffset)) return;
     // Reaching the high watermark is not enough to join the ISR. The high watermark stalls while the ISR is
     // below `min.insync.replicas`, so the log end may be far ahead.
@@ -346,7 +352,10 @@ export class PartitionLeaderCore {
     );
   }
 
-  /** Resets the progress of replicas that left the ISR. They may be down, so they must fetch again first. */
+  /**
+   * Forgets the progress of followers that just left the ISR. They may be down, so they must fetch again
+   * before they can count as caught up or hold back the high watermark.
+   */
   #resetRemovedFollowers(before: ReadonlySet<number>): void {
     for (const follower of this.#followers) {
       if (!before.has(follower.brokerId) || this.#isr.maximal.has(follower.brokerId)) continue;

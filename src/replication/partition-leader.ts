@@ -100,7 +100,10 @@ export class PartitionLeader implements ChangingPartition {
     if (core.hasDueProposal(this.#host.clock.monotonicMs())) this.#host.isrChangeDue(this);
   }
 
-  /** Ends the leader role. Later responses no longer affect the log. */
+  /**
+   * Ends the leader role and flushes any deferred writes. AlterPartition responses that arrive later no
+   * longer advance the log's high watermark.
+   */
   end(): void {
     this.#isOver = true;
     this.reader.end();
@@ -109,8 +112,8 @@ export class PartitionLeader implements ChangingPartition {
 
   /** Applies new metadata within the same leader epoch. */
   update(assignment: PartitionAssignment): void {
-    // Batches produced with `acks=all` are not written to disk until a follower fetches them. Flush them now,
-    // because the followers may have left the ISR.
+    // With `acks=all`, the leader defers its disk write until a follower fetches the batch. Flush now,
+    // because this update may remove the last follower from the ISR, and that fetch may never come.
     this.#log.writeDeferred();
     this.core.update(assignment, this.#host.clock.monotonicMs());
     this.afterStep();
@@ -139,8 +142,9 @@ export class PartitionLeader implements ChangingPartition {
     return this.#append(acks, timeoutMs, (nowWallMs) => {
       let baseOffset = -1;
       let endOffset = -1;
-      // With `acks=all`, defer the write until a follower fetches the batch. The request waits for that
-      // anyway, and more batches share one fsync.
+      // With `acks=all`, defer the leader's disk write until a follower fetches the batch. The producer
+      // cannot be acknowledged before that fetch anyway, and the batches that arrive in the meantime share
+      // one fsync.
       const flush = acks === -1 && this.core.isr.size > 1 ? 'deferred' : 'next';
       for (const run of records) {
         const appended = this.#log.appendAsLeader(run, this.core.leaderEpoch, nowWallMs, options, flush);
@@ -209,8 +213,9 @@ export class PartitionLeader implements ChangingPartition {
 
   /**
    * Checks that the fetcher's log is a prefix of this one, and records a follower's progress. Returns
-   * undefined if records should be read. Otherwise returns the response (an error or a diverging epoch), or a
-   * function that builds it if it may be large.
+   * undefined if records should be read, and otherwise the response, such as an error or a diverging epoch. A
+   * response with a producer snapshot can be large, so it is returned as a function that the caller invokes
+   * only if there is room.
    */
   admitFetch(
     entry: FetchEntry,
@@ -222,7 +227,8 @@ export class PartitionLeader implements ChangingPartition {
     | undefined {
     const { core, reader } = this;
     const isFollower = fetcher.replicaId >= 0;
-    // A follower's position is meaningful only if it was sent for the current leader epoch.
+    // Consumers may omit the leader epoch, but a follower must send the current one, because its fetch offset
+    // counts toward this epoch's high watermark.
     if (isFollower && entry.currentLeaderEpoch !== core.leaderEpoch)
       return reader.reject('UNKNOWN_LEADER_EPOCH');
     const diverging = findDivergence(this.#log, entry.fetchOffset, entry.lastFetchedEpoch);
@@ -292,7 +298,8 @@ export class PartitionLeader implements ChangingPartition {
     timeoutMs: number,
   ): ProducedPartition | Promise<ProducedPartition> {
     const isAll = acks === -1;
-    // A duplicate of a batch that was committed long ago has nothing to wait for.
+    // Respond immediately if the records already satisfy `acks`. This happens when a producer retries a batch
+    // that was appended earlier.
     const reached = isAll ? this.core.acknowledgedOffset : this.#log.syncedOffset;
     if (reached >= endOffset) return produced;
     const { events } = this.#host;

@@ -90,7 +90,8 @@ export class PartitionReader {
     if (fetchOffset >= endOffset || bytesMax <= 0)
       return response({ records: NO_RECORDS, nextOffset: fetchOffset });
     if (reader === 'follower') this.#log.writeDeferred();
-    // The records may have been deleted since the follower sent this position.
+    // Retention or DeleteRecords may have moved the log start past the follower's offset since the fetch was
+    // validated. The follower must then restart its log at the new log start.
     if (reader === 'follower' && fetchOffset < this.#log.logStartOffset) return this.startOver(entry);
     return this.#read(fetchOffset, bytesMax, endOffset, response);
   }
@@ -177,7 +178,9 @@ export class PartitionReader {
     if (timestamp === EARLIEST_TIMESTAMP || timestamp === EARLIEST_LOCAL_TIMESTAMP)
       return this.#listed('NONE', log.logStartOffset, -1, log.epochAt(log.logStartOffset));
     if (timestamp === LATEST_TIMESTAMP) {
-      // KIP-207: the high watermark may still be lower than an offset that the previous leader returned.
+      // A new leader's high watermark may be lower than an offset that the previous leader returned. Fail
+      // with a retriable error until it catches up, so that clients never see the latest offset go backwards
+      // (KIP-207).
       if (!this.#core.isHighWatermarkCurrent) return this.#listed('OFFSET_NOT_AVAILABLE', -1, -1, -1);
       // Return the epoch of the last record, not the current leader epoch. Consumers later validate it with
       // OffsetForLeaderEpoch, which does not know epochs without records.
@@ -203,8 +206,9 @@ export class PartitionReader {
   }
 
   /**
-   * Returns the end offset of an epoch. If the epoch is newer than any in this log, the client has read
-   * records that this log lacks.
+   * Serves OffsetForLeaderEpoch by returning the offset at which `leaderEpoch` ends. An epoch newer than any
+   * in this log means that records were lost or that this broker is no longer the leader, so the broker
+   * checks with the controller before responding.
    */
   epochEnd(leaderEpoch: number): EpochEndOffset | Promise<EpochEndOffset> {
     const { partition } = this.#ids;
@@ -218,9 +222,9 @@ export class PartitionReader {
   }
 
   /**
-   * Returns `lacking`, a response that clients treat as data loss, only if the controller confirms that this
-   * broker is still the leader. Otherwise the client's records may come from a newer leader, and `rejection`
-   * is returned.
+   * Chooses the response for a client that has read records that this log lacks. If the controller confirms
+   * that this broker is still the leader, the records are lost and `lacking` is returned. Otherwise they may
+   * have come from a newer leader, and the retriable `rejection` is returned.
    */
   async unlessReplaced<Response>(lacking: Response, rejection: Response): Promise<Response> {
     return (await this.#host.isLeader(this.#ids, this.#core.leaderEpoch)) ? lacking : rejection;
@@ -260,7 +264,10 @@ export class PartitionReader {
   }
 }
 
-/** Trims the first batch to start at `offset`, because a follower can append only at its log end. */
+/**
+ * Trims the first batch to start at `offset`. Compaction merges batches, so a follower's fetch offset can
+ * fall inside one, but a follower only accepts a batch that starts exactly at its log end.
+ */
 function beginningAt(offset: number, found: FetchedRecords): FetchedRecords {
   const first = found.records[0];
   if (first === undefined || readInt64(first, FIELD.baseOffset) >= offset) return found;
@@ -268,8 +275,8 @@ function beginningAt(offset: number, found: FetchedRecords): FetchedRecords {
 }
 
 /**
- * Returns whether compaction emptied all of these batches. They are skipped for consumers, because kafkajs
- * would fetch the same offset forever.
+ * Returns whether compaction removed all records from these batches. Consumer fetches skip past such batches,
+ * because kafkajs does not advance after a response without records and would fetch the same offset forever.
  */
 function hasNoRecords({ records }: FetchedRecords): boolean {
   return records.length > 0 && records.every((batch) => readInt32(batch, FIELD.recordCount) === 0);

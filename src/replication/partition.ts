@@ -103,9 +103,9 @@ export class Partition implements PartitionOwner {
   }
 
   /**
-   * A promise for the creation of the log, while this broker is becoming leader of a new partition. Requests
-   * wait for it, because clients learn of a topic before its logs exist. It is not set during a truncation,
-   * which may never finish on a full disk.
+   * Resolves when the log has been created, if this broker is about to lead a new partition. Requests wait
+   * for it instead of failing, because clients can learn of a topic before its logs exist. It is undefined
+   * during other log operations, since a truncation may never finish on a full disk.
    */
   get opening(): Promise<void> | undefined {
     const isNew = this.#state === 'opening' && !this.#log;
@@ -146,8 +146,8 @@ export class Partition implements PartitionOwner {
     if (this.#busy || this.#state === 'closed' || this.#led || this.#followed) return;
     if (this.isRetrying && this.#host.clock.monotonicMs() < this.#retryAtMs) return;
     if (!this.#host.isRegistered() || !this.#isReplica(this.#assignment)) return;
-    // Attach an existing log synchronously, because the heartbeat that unfences this broker must report
-    // whether it is corrupt.
+    // Look up an existing log without awaiting, so that corruption found at startup is reported in the
+    // heartbeat that unfences this broker. Otherwise the controller could elect a corrupt replica.
     this.#log ??= this.#attach(this.#host.logs.get(this.topicId, this.partition));
     if (!this.#log) {
       void this.#exclusively(() => this.#createLog());
@@ -176,8 +176,9 @@ export class Partition implements PartitionOwner {
   }
 
   onFenced(): void {
-    // Abandon `acks=1` requests, because a new leader may lack their records. Requests with `acks=all` can
-    // keep waiting, because they complete only when all in-sync replicas have the records.
+    // A fenced broker may already have been replaced as leader. Fail the waiting `acks=1` requests, because
+    // the new leader may lack their records. Requests with `acks=all` can keep waiting, because they succeed
+    // only when all in-sync replicas have the records.
     this.waiters.writes.abandon();
     this.waiters.wakeConsumers();
   }
@@ -238,8 +239,8 @@ export class Partition implements PartitionOwner {
       { topicId, partition, leader, leaderEpoch, logEndOffset, highWatermark, latestEpoch },
       'Became follower',
     );
-    // Records that this broker appended as a leader may not be on disk yet, and its first fetch would claim
-    // that they are. So it syncs them first.
+    // Wait for the log to be synced before the first fetch. The leader treats everything below a follower's
+    // fetch offset as durable, but records that this broker appended as leader may not be on disk yet.
     const synced = followed.synced();
     if (!synced) this.#host.startFollowing(followed);
     else
@@ -266,8 +267,8 @@ export class Partition implements PartitionOwner {
     if (this.#state !== 'corrupt') this.#state = 'opening';
     this.waiters.wakeConsumers();
     if (!wasLeader) return;
-    // If this broker also leads the next epoch, its log is not truncated, so produce requests can keep
-    // waiting.
+    // Fail the waiting Produce and DeleteRecords requests only if this broker loses leadership. If it also
+    // leads the next epoch, its log is not truncated, so they can still complete.
     const { leader } = this.#assignment;
     if (leader !== this.#host.nodeId) this.waiters.abandonChanges();
     this.waiters.wakeFollowers();
@@ -364,7 +365,8 @@ export class Partition implements PartitionOwner {
     this.#host.events.rebuilds.add();
     await this.#host.logs.remove(this.topicId, this.partition);
     this.#log = undefined;
-    // The topic may have been removed meanwhile.
+    // The replica may have been closed while its log was being removed, for example because the topic was
+    // deleted. It must not be reopened then.
     if (this.#state === 'closed') return;
     this.#state = 'opening';
     this.#host.corruptionChanged(this, false);

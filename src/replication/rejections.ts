@@ -7,7 +7,10 @@ import type { FetchEntry } from './partition-reader.ts';
 
 type Leadership = Pick<PartitionOwner, 'currentLeader'>;
 
-/** Builds a fetch error response. The broker layer determines whether the topic exists at all. */
+/**
+ * Builds a fetch error response for a partition that this broker cannot serve. This layer knows only local
+ * replicas, so reporting an unknown topic is left to the broker layer.
+ */
 export function fetchRejection(
   partition: Leadership | undefined,
   entry: FetchEntry,

@@ -28,20 +28,22 @@ export interface ReplicaFetcherOptions {
   readonly onFailure: () => void;
 }
 
-/** The lower bound of the fetch size, which is halved after each failure. */
+/** The fetcher halves its response size limit after each failed fetch, but not below this many bytes. */
 const BYTES_MIN = 64 * 1024;
 /** The minimum request timeout. It must exceed the time that a fetch may wait at the leader. */
 const TIMEOUT_MS_MIN = 5_000;
 const TIMEOUT_MS_MAX = 60_000;
 /**
- * Above this number of followed partitions, the interval at which the positions of idle partitions are resent
- * to the leader grows proportionally, up to `RENEWAL_MS_MAX`.
+ * A follower periodically resends the fetch offsets of idle partitions to stay in sync. To bound that work,
+ * the resend interval grows by one `fetchWaitMsMax` for each group of this many partitions, up to
+ * `RENEWAL_MS_MAX`.
  */
 const PARTITIONS_PER_WAIT = 500;
 const RENEWAL_MS_MAX = 4_000;
 /**
- * After a failure, fetch only this many partitions until the leader responds. It is probably down, and this
- * broker is busy with the failover.
+ * After a failed fetch, requests list at most this many partitions until the leader responds again. The
+ * leader is probably down, so building full requests would waste time that this broker needs for the
+ * failover.
  */
 const PARTITIONS_AFTER_FAILURE_MAX = 100;
 
@@ -54,17 +56,21 @@ export class ReplicaFetcher {
    * being appended and synced.
    */
   #state: 'idle' | 'fetching' | 'applying' | 'stopped' = 'idle';
-  /** The number of the current fetch cycle. Incrementing it abandons the in-flight request. */
+  /**
+   * A counter that identifies the latest fetch request. A response is ignored if the counter has changed
+   * since its request was sent.
+   */
   #cycle = 0;
   #failures = 0;
   /**
-   * The current fetch size. It is reduced after failures, because a full response may always time out on a
-   * slow link.
+   * The current size limit for a fetch response, in bytes. It is halved after each failure, because on a slow
+   * link a full-size response might time out on every attempt.
    */
   #bytesMax: number;
   /**
-   * The request timeout: twice the duration of the last request. It must be able to grow, because a response
-   * contains at least one whole batch however small the fetch size is.
+   * The fetch timeout: twice the duration of the last request, within fixed bounds. On a slow link, reducing
+   * the fetch size may not be enough to avoid timeouts, because a response always contains at least one whole
+   * batch.
    */
   #timeoutMs = TIMEOUT_MS_MIN;
   /** True if the leader may have more records than fit in one response. The next fetch then has no wait time. */
@@ -83,9 +89,9 @@ export class ReplicaFetcher {
   }
 
   /**
-   * Adds a partition to the fetcher. An in-flight fetch that is only waiting for new records is replaced
-   * immediately. A catch-up fetch is left to finish, or a lagging follower would make no progress while
-   * partitions are being created.
+   * Adds a partition to the fetcher. If the in-flight fetch is only waiting for new records, it is replaced
+   * by one that includes the partition. A fetch that is catching up is left to finish, because abandoning it
+   * for every new partition would keep a lagging follower from making progress.
    */
   add(followed: PartitionFollower): void {
     this.#followed.add(followed);
@@ -128,13 +134,16 @@ export class ReplicaFetcher {
     const topics = this.#followed.nextTopics(nowMs, this.#renewalMs, partitionsMax);
     if (!this.#followed.hasSentPositions) {
       this.#state = 'idle';
-      // Include partitions whose backoff has already ended, because nothing else would trigger their fetch.
+      // No partition can be fetched now, so sleep until the earliest backoff ends. `NEGATIVE_INFINITY` also
+      // counts backoffs that have just ended, because nothing else would trigger a fetch for those
+      // partitions.
       this.#fetchLater(this.#followed.earliestRetryMs(nowMs, Number.NEGATIVE_INFINITY) - nowMs);
       return;
     }
     this.#state = 'fetching';
     const request = this.#request(topics, nowMs);
-    // The session continues only if the response arrives. Otherwise the leader's session state is unknown.
+    // Clear the session id until the response restores it. If the response is lost or abandoned, the follower
+    // cannot know what the leader has sent, so the next fetch must start a new session.
     this.#sessionId = NEW_SESSION;
     this.#exchange(cycle, request, nowMs).catch((error: unknown) => crash(asError(error)));
   }
@@ -177,14 +186,15 @@ export class ReplicaFetcher {
     for (const { topicId, partitions } of responses) {
       for (const result of partitions) {
         const isLast = endsWatch(result);
-        // A response with records or an error counts as progress even if it is discarded below, so the next
-        // fetch is not delayed.
+        // Records or an error count as progress even if they are discarded below. They explain why the leader
+        // responded early, so the next fetch does not need the delay that prevents busy loops.
         progressed ||= isLast;
         const sentPosition = this.#followed.sentPosition(topicId, result.partitionIndex);
         if (!sentPosition) continue;
         const { followed, position, atMs } = sentPosition;
-        // The disk may have filled up, or the throttle been exceeded, since an earlier request sent this
-        // position.
+        // The fetch session can return records for a position that an earlier request sent. Discard them if
+        // the partition has been paused since then, because the disk filled up or the reassignment throttle
+        // was exceeded.
         const isHeldBack = atMs < startMs && followed.retryAtMs > nowMs;
         const applied = isHeldBack ? undefined : followed.apply(position, result);
         if (isLast || applied?.progressed || applied?.done) this.#followed.settle(followed);
@@ -230,15 +240,16 @@ export class ReplicaFetcher {
   }
 
   /**
-   * The interval at which an idle partition's position is sent again. This keeps the follower in sync and
-   * updates its high watermark and log start offset. It is at most half the lag time, so the follower is not
-   * considered lagging when new records arrive.
+   * The interval at which the follower resends an idle partition's fetch offset, which shows that it is
+   * caught up and refreshes its high watermark and log start offset. It is at most half of
+   * `replica.lag.time.max.ms`, so that the follower does not appear to be lagging when new records arrive.
    */
   get #renewalMs(): number {
     const { fetchWaitMsMax, replicaLagTimeMaxMs } = this.#options.limits;
     const inProportion = (fetchWaitMsMax * this.#followed.size) / PARTITIONS_PER_WAIT;
     const intervalMs = Math.min(inProportion, RENEWAL_MS_MAX, replicaLagTimeMaxMs / 2);
-    // Subtract the time that the preceding fetch may wait at the leader.
+    // An offset that becomes due can be resent only after the current fetch returns, which may take
+    // `fetchWaitMsMax`. Subtract that time to stay within the interval.
     return Math.max(intervalMs - fetchWaitMsMax, Math.min(fetchWaitMsMax, replicaLagTimeMaxMs / 2) / 2);
   }
 
@@ -275,7 +286,10 @@ export class ReplicaFetcher {
   }
 }
 
-/** True if a response came close to a size limit. Batches are never split, so half the limit counts as full. */
+/**
+ * Returns whether a size limit may have cut a fetch response short, so that the leader may have more records.
+ * Batches are never split, so such a response can be well below the limit, and half the limit counts as full.
+ */
 function isFull({ responses }: FetchResponse, bytesMax: number, partitionBytesMax: number): boolean {
   let totalBytes = 0;
   let largestBytes = 0;

@@ -47,7 +47,10 @@ import {
  * rotate through them.
  */
 const TICKED_MAX = 500;
-/** A fetch waits at most this long for the log of a new partition, since its other partitions wait with it. */
+/**
+ * The longest time that a consumer's fetch waits for a new partition's log to be created. The wait is limited
+ * because it also delays the other partitions in the same fetch.
+ */
 const OPENING_WAIT_MS_MAX = 1000;
 
 export interface ReplicaManagerOptions extends ReplicationPeers {
@@ -152,8 +155,8 @@ export class ReplicaManager {
   }
 
   /**
-   * While fenced (its controller session has expired), the broker rejects clients, because another leader may
-   * exist.
+   * Sets whether this broker is fenced, meaning that its controller session has expired. A fenced broker
+   * rejects client requests, because its partitions may already have new leaders.
    */
   setFenced(fenced: boolean): void {
     if (this.#fenced === fenced) return;
@@ -252,14 +255,20 @@ export class ReplicaManager {
       }
       return act(led);
     };
-    // Requests that wait for a new partition's log to be created continue in order of arrival, and before any
-    // later request.
+    // If the partition's log is still being created, append once it exists. Produce order is preserved,
+    // because promise callbacks run in the order in which they were added and before any later request is
+    // handled.
     return found?.opening?.then(produce) ?? produce();
   }
 
-  /** Serves a consumer or a follower; waits for `minBytes`, for `maxWaitMs` at most. */
+  /**
+   * Serves a fetch from a consumer or a follower. It waits up to `maxWaitMs` for `minBytes` of records to be
+   * available.
+   */
   fetch(request: FetchRequest, reserve?: ReserveResponse): Promise<FetchResponse> {
-    // Only consumers wait for new logs. Followers retry, and their sessions require fetches to stay in order.
+    // A consumer's fetch waits for logs that are still being created. A follower's fetch does not, because
+    // waiting could reorder the requests in its fetch session. The follower gets an error for those
+    // partitions and retries.
     const opening = request.replicaState.replicaId < 0 ? this.#untilOpen(request.topics) : undefined;
     if (!opening) return this.#purgatory.fetch(request, reserve);
     return opening.then(() => this.#purgatory.fetch(request, reserve));
@@ -376,7 +385,8 @@ export class ReplicaManager {
     if (ofTopic?.size === 0) this.#partitions.delete(topicId);
     if (this.#brokerEpoch < 0) known?.close();
     else if (known) await known.remove();
-    // This log is from before a restart, and its topic was removed while this broker was down.
+    // A log can exist on disk without a `Partition` object if its topic was deleted while this broker was
+    // down. Delete that log too.
     else if (this.#options.logs.get(topicId, partition)) await this.#options.logs.remove(topicId, partition);
   }
 

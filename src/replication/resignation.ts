@@ -18,8 +18,9 @@ interface ServingReplica extends PartitionId {
 }
 
 /**
- * The number of ticks without progress after which a disk is considered hung (20 s by default). Ticks are
- * counted instead of time, so that a process pause is not blamed on the disk.
+ * The number of timer ticks without a completed flush after which the disk is considered hung (20 s by
+ * default). Ticks are counted instead of elapsed time because they stop while the process is paused, so a
+ * pause is not mistaken for a hung disk.
  */
 const STUCK_TICKS = 200;
 
@@ -48,8 +49,9 @@ export class Resignation {
     const { leader, leaderEpoch, isr } = assignment;
     const isFirst = leaderEpoch !== this.#resignedEpoch;
     const isCorrupt = state === 'corrupt';
-    // During a rolling upgrade, the controller may not support reports of corrupt replicas. Resigning makes
-    // it fence the whole broker and elect another leader.
+    // An in-sync replica resigns if it cannot write. A corrupt leader resigns only if the controller does not
+    // support corruption reports yet, as in a rolling upgrade. That controller then fences the whole broker
+    // and elects another leader.
     const isDue = isCorrupt
       ? isFirst && leader === nodeId && !this.#host.canReportCorruption()
       : isr.includes(nodeId) && !this.#canWrite;

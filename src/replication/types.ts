@@ -92,7 +92,10 @@ export interface ReplicaLog extends LogView {
   readonly isDiskFull: boolean;
   /** False while the disk is full or below the free space threshold. */
   readonly hasRoom: boolean;
-  /** True when so much data waits for the disk that even producers with `acks=0` should wait. */
+  /**
+   * True when the backlog of unwritten bytes is so large that the leader applies backpressure even to
+   * producers with `acks=0`.
+   */
   readonly isBehind: boolean;
   onSynced: (log: never) => void;
   appendAsLeader(
@@ -122,8 +125,8 @@ export interface ReplicaLog extends LogView {
   /** Encodes the producer states at the log start offset, for a follower that restarts its log there. */
   producerSnapshot(): Uint8Array;
   /**
-   * Empties the log and starts it at `offset`. `epochBefore` is the leader epoch of the record before it (-1:
-   * unknown); `producerSnapshot` holds the producers of the records before it.
+   * Empties the log and restarts it at `offset`. `epochBefore` is the leader epoch of the record before
+   * `offset`, or -1 if unknown. `producerSnapshot` holds the leader's producer states at `offset`.
    */
   resetTo(offset: number, epochBefore: number, producerSnapshot?: Uint8Array): Promise<void>;
   offsetForTimestamp(timestamp: number): Promise<TimestampedOffset | undefined>;
@@ -175,9 +178,9 @@ export interface ReplicationLimits {
   /** `replica.fetch.response.max.bytes`: the size limit of a follower's fetch response. */
   readonly fetchBytesMax: number;
   /**
-   * `replica.fetch.max.bytes`: the size limit per partition in a follower's fetch. The default is twice
-   * Kafka's, because a follower that receives half this amount considers itself behind, and the leader then
-   * no longer delays its fetches to batch records.
+   * `replica.fetch.max.bytes`: the size limit per partition in a follower's fetch. A follower that receives
+   * half this amount assumes that it is behind and requests immediate responses, which stops the leader from
+   * accumulating batches. The default is twice Kafka's so that this happens less often.
    */
   readonly fetchPartitionBytesMax: number;
   readonly fetchBackoffMsMin: number;

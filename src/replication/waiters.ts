@@ -33,7 +33,10 @@ export class PartitionWaiters {
   readonly writes: AckQueue;
   /** DeleteRecords requests that wait for all in-sync replicas to advance their log start offset. */
   readonly deletions: AckQueue;
-  /** Fetches of followers wait for the log end, those of consumers for the high watermark. */
+  /**
+   * The fetches that are waiting for new records. Follower fetches are woken when the log end offset
+   * advances, and consumer fetches when the high watermark advances.
+   */
   readonly followerFetches = new Set<FollowerFetch>();
   readonly consumerFetches = new Set<ParkedFetch>();
 
@@ -148,8 +151,8 @@ export class AckQueue {
   }
 
   /**
-   * Inserts a waiting request in offset order. The search starts at the end of the queue, because only a
-   * retry of an older batch belongs earlier.
+   * Inserts a waiting request in offset order. The search starts at the end of the queue, because a new
+   * request normally waits for the highest offset. The exception is a producer's retry of an older batch.
    */
   #insert(waiter: Waiter): void {
     let index = this.#waiters.length;
