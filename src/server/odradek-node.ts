@@ -469,7 +469,10 @@ export class OdradekNode {
     };
   }
 
-  /** Lets replicas become leaders or followers once this process's own registration has been applied. */
+  /**
+   * Lets replicas become leaders or followers once the local metadata shows that this process has registered
+   * with the controller. Until then, the metadata may still contain roles from before the restart.
+   */
   #onBrokerEpoch(): void {
     const registered = this.store.image.brokers.get(this.config.nodeId);
     if (registered?.incarnationId !== this.#incarnationId) return;

@@ -32,8 +32,8 @@ interface Bucket {
   readonly tokens: TokenBucket;
   throttledAtMs: number;
   /**
-   * The time at which the quota will have covered all usage charged so far. If the client is within its
-   * quota, this is the time of the last charge.
+   * The time at which the client's throttling ends. If the client is not throttled, this is the time at
+   * which its usage was last recorded.
    */
   paidAtMs: number;
 }
