@@ -141,6 +141,7 @@ describe.each(FORMATS)('%s', (name) => {
     // Modules load in real time, which a simulated world does not wait for.
     setCodecLoader(nodeCodecs(silentLogger));
     await Promise.all([1, 2, 3, 4].map(loadCodec));
+    await import('../../src/client/security.ts');
   });
 
   test('opens with all records, committed offsets and topics', async () => {
