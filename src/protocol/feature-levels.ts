@@ -46,4 +46,6 @@ export const FEATURE_LEVEL = {
   owners: 10,
   /** Topics can validate the schema ids of produced records. */
   schemaValidation: 11, // An older leader would accept any record.
+  /** Share groups (KIP-932), group configs, queues and delay topics. */
+  shareGroups: 12,
 };
