@@ -44,6 +44,7 @@ import type {
   DescribeOptions,
   ElectionResult,
   ElectLeadersOptions,
+  GroupConfigResource,
   GroupDescription,
   GroupListing,
   ListedOffset,
@@ -153,18 +154,21 @@ export class Admin {
 
   /**
    * Changes the given configs and leaves all others as they are.
-   * @param of A topic name, one broker (`{ broker: 1 }`), or the cluster-wide defaults (`{ broker: 'all' }`).
+   * @param of A topic name, a group (`{ group: 'emails' }`), one broker (`{ broker: 1 }`), or the
+   * cluster-wide defaults (`{ broker: 'all' }`).
    * @param configs The new values by Kafka config name. `null` resets a config to its default.
    */
   async alterConfigs(
-    of: string | BrokerConfigResource,
+    of: string | GroupConfigResource | BrokerConfigResource,
     configs: Readonly<Record<string, string | number | boolean | null>>,
   ): Promise<void> {
     await this.#calls.change(undefined, (attempt) => alterConfigs(this.#cluster, of, configs, attempt));
   }
 
-  /** Returns all configs of a topic or a broker. `{ broker: 'all' }` returns the configs set cluster-wide. */
-  describeConfigs(of: TopicConfigResource | BrokerConfigResource): Promise<ConfigDescription[]> {
+  /** Returns all configs of a topic, group or broker. `{ broker: 'all' }` returns the configs set cluster-wide. */
+  describeConfigs(
+    of: TopicConfigResource | GroupConfigResource | BrokerConfigResource,
+  ): Promise<ConfigDescription[]> {
     return this.#calls.retry(() => describeConfigs(this.#cluster, of));
   }
 

@@ -1,14 +1,20 @@
-/** Describes and alters topic and broker configs. */
+/** Describes and alters topic, group and broker configs. */
 
 import { DescribeConfigs } from '../../protocol/messages/describe-configs.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { configDescription } from './responses.ts';
 import { check, only } from './retry.ts';
-import type { ConfigDescription } from './types.ts';
+import type {
+  BrokerConfigResource,
+  ConfigDescription,
+  GroupConfigResource,
+  TopicConfigResource,
+} from './types.ts';
 
 const TOPIC_RESOURCE = 2;
 const BROKER_RESOURCE = 4;
+const GROUP_RESOURCE = 32;
 const SET_CONFIG = 0;
 const DELETE_CONFIG = 1;
 
@@ -18,13 +24,19 @@ export function configText<T>(value: T): Exclude<T, number | boolean> | string {
   return isPlain ? String(value) : (value as Exclude<T, number | boolean>);
 }
 
-/** Returns a broker's resource name. The empty name selects the cluster-wide defaults. */
-const brokerName = (broker: number | 'all'): string => (broker === 'all' ? '' : String(broker));
+type ConfigResource = TopicConfigResource | BrokerConfigResource | GroupConfigResource;
 
-/** Sets configs of a topic, a broker or all brokers, without retrying. `null` resets a config. */
+function resourceOf(of: ConfigResource): { resourceType: number; resourceName: string } {
+  if ('topic' in of) return { resourceType: TOPIC_RESOURCE, resourceName: of.topic };
+  if ('group' in of) return { resourceType: GROUP_RESOURCE, resourceName: of.group };
+  // The empty name selects the cluster-wide defaults.
+  return { resourceType: BROKER_RESOURCE, resourceName: of.broker === 'all' ? '' : String(of.broker) };
+}
+
+/** Sets configs of a topic, a group, a broker or all brokers, without retrying. `null` resets a config. */
 export async function alterConfigs(
   cluster: Cluster,
-  of: string | { readonly broker: number | 'all' },
+  of: string | ConfigResource,
   configs: Readonly<Record<string, string | number | boolean | null>>,
   attempt: number,
 ): Promise<void> {
@@ -33,31 +45,19 @@ export async function alterConfigs(
     configOperation: value === null ? DELETE_CONFIG : SET_CONFIG,
     value: configText(value),
   }));
-  const resource = {
-    resourceType: typeof of === 'string' ? TOPIC_RESOURCE : BROKER_RESOURCE,
-    resourceName: typeof of === 'string' ? of : brokerName(of.broker),
-    configs: operations,
-  };
+  const resource = { ...resourceOf(typeof of === 'string' ? { topic: of } : of), configs: operations };
   const request = { resources: [resource], validateOnly: false };
   check(only((await cluster.sendAny(IncrementalAlterConfigs, request, attempt)).responses));
 }
 
 /**
  * Describes configs, without retrying. A request for one broker's configs must go to that broker. Any broker
- * can describe topics and cluster-wide defaults.
+ * can describe topics, groups and cluster-wide defaults.
  */
-export async function describeConfigs(
-  cluster: Cluster,
-  of: { topic: string } | { broker: number | 'all' },
-): Promise<ConfigDescription[]> {
-  const isTopic = 'topic' in of;
-  const resource = {
-    resourceType: isTopic ? TOPIC_RESOURCE : BROKER_RESOURCE,
-    resourceName: isTopic ? of.topic : brokerName(of.broker),
-    configurationKeys: null,
-  };
+export async function describeConfigs(cluster: Cluster, of: ConfigResource): Promise<ConfigDescription[]> {
+  const resource = { ...resourceOf(of), configurationKeys: null };
   const request = { resources: [resource], includeSynonyms: false, includeDocumentation: true };
-  const response = await (isTopic || of.broker === 'all'
+  const response = await (!('broker' in of) || of.broker === 'all'
     ? cluster.sendHedged(DescribeConfigs, request)
     : cluster.send(of.broker, DescribeConfigs, request));
   const result = only(response.results);

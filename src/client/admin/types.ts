@@ -54,6 +54,12 @@ export interface BrokerConfigResource {
   readonly broker: number | 'all';
 }
 
+/** Selects the configs of a group. */
+export interface GroupConfigResource {
+  /** The group id. The group does not have to exist yet. */
+  readonly group: string;
+}
+
 /** A topic to create. */
 export interface NewTopic {
   /** The topic name. */
@@ -121,7 +127,14 @@ export interface ConfigDescription {
   /** The effective value, or null if the config is sensitive. */
   readonly value: string | null;
   /** The level at which the value is set. `static-broker` is the node's own configuration. */
-  readonly source: 'topic' | 'dynamic-broker' | 'dynamic-default' | 'static-broker' | 'default' | 'unknown';
+  readonly source:
+    | 'topic'
+    | 'group'
+    | 'dynamic-broker'
+    | 'dynamic-default'
+    | 'static-broker'
+    | 'default'
+    | 'unknown';
   /** True if `alterConfigs` cannot change the config. */
   readonly readOnly: boolean;
   /** True if the value is a secret, which the broker does not return. */
