@@ -26,7 +26,11 @@ export class RunningTime implements Time {
 
   constructor(real: Time) {
     this.#real = real;
-    this.clock = { wallMs: () => real.clock.wallMs(), monotonicMs: () => this.#nowMs() };
+    this.clock = {
+      wallMs: () => real.clock.wallMs(),
+      monotonicMs: () => this.#nowMs(),
+      advance: real.clock.advance,
+    };
     this.timers = {
       set: (delayMs, fn) => this.#set(delayMs, fn),
       clear: (timer) => this.#clear(timer),

@@ -15,6 +15,16 @@ export interface Clock {
    * intervals.
    */
   monotonicMs(): number;
+  /** The time that a test has skipped for delayed jobs. Only `odradek/testing` sets it. */
+  readonly advance?: TimeAdvance | undefined;
+}
+
+/** How far job time is ahead of the wall clock. See `time/job-time.ts`. */
+export interface TimeAdvance {
+  /** The sum of all advances, in milliseconds. */
+  readonly totalMs: number;
+  /** Calls `listener` after each advance. Returns a function that removes the listener. */
+  onChange(listener: () => void): () => void;
 }
 
 /** An opaque handle of one pending timer. */
