@@ -25,6 +25,7 @@ function rowsOf(isIdle: boolean): string[][] {
 function valuesOf(definition: TopicConfigDefinition): string {
   if ('values' in definition) return definition.values.map((value) => `\`${value}\``).join(', ');
   if ('item' in definition) return `a list of ${definition.form}`;
+  if ('lengthMax' in definition) return `up to ${definition.lengthMax} characters`;
   const { min, max } = definition;
   return max === LONG_MAX ? `${min} or more` : `${min} to ${max}`;
 }

@@ -68,6 +68,12 @@ export function configRecord(
       `${name} requires feature level ${FEATURE_LEVEL.schemaValidation}. Upgrade the nodes that "odradek cluster describe" ` +
         'names: older ones would not validate records',
     );
+  const { featureLevel: required = 0, default: fallback } = TOPIC_CONFIGS.get(name) ?? {};
+  if (value !== fallback && featureLevel < required)
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `${name} requires feature level ${required}. Upgrade the nodes that "odradek cluster describe" names`,
+    );
   return { type: 'Config', topicId, name, value };
 }
 

@@ -4,6 +4,8 @@ interface ConfigCommon {
   readonly doc: string;
   /** The name of the Kafka broker config that sets the default for this topic config. */
   readonly brokerConfig?: string;
+  /** The feature level that is required to set the config to anything but its default. */
+  readonly featureLevel?: number;
 }
 
 /** The valid values of a config. `type` determines how the string is parsed. */
@@ -11,6 +13,8 @@ type ConfigValues =
   | { readonly type: 'long' | 'int' | 'double'; readonly min: number; readonly max: number | bigint }
   /** A config whose value must be one of `values`. */
   | { readonly type: 'enum' | 'boolean' | 'int'; readonly values: readonly string[] }
+  /** A config whose value is any text of at most `lengthMax` characters. */
+  | { readonly type: 'string'; readonly lengthMax: number }
   /**
    * A config whose value is a comma-separated list. `form` describes a valid item in error messages and docs.
    */

@@ -3,6 +3,7 @@
  * The reference documentation is generated from this table.
  */
 import { nearest } from '../platform/text/nearest.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 
 import { NO_EFFECT_CONFIGS } from './no-effect-configs.ts';
 import {
@@ -190,6 +191,20 @@ const TABLE = {
   'confluent.key.subject.name.strategy': strategyOf('key'),
   'confluent.value.schema.validation': validationOf('value'),
   'confluent.value.subject.name.strategy': strategyOf('value'),
+  'queue.group': {
+    type: 'string',
+    default: '',
+    lengthMax: 255,
+    featureLevel: FEATURE_LEVEL.shareGroups,
+    doc: 'Makes the topic a job queue of this share group. Records are deleted once this group and every other share group that reads the topic have finished them. Requires feature level 12.',
+  },
+  'errors.deadletterqueue.group.enable': {
+    type: 'boolean',
+    default: 'false',
+    values: BOOLEANS,
+    featureLevel: FEATURE_LEVEL.shareGroups,
+    doc: 'Whether share groups may write their dead letters to this topic. Requires feature level 12.',
+  },
 } as const satisfies Record<string, TopicConfigRow>;
 
 type TopicConfigName = keyof typeof TABLE;
@@ -239,6 +254,8 @@ export interface TopicConfig {
   readonly maxCompactionLagMs: number;
   /** The topic's schema validation settings. The field is absent if neither keys nor values are validated. */
   readonly schemaValidation?: SchemaValidation;
+  /** The share group whose job queue this topic is. The field is absent for other topics. */
+  readonly queueGroup?: string;
 }
 
 /** The source of a config's value, numbered as in Kafka's ConfigSource. */
@@ -305,6 +322,10 @@ function valueProblem(definition: TopicConfigDefinition, value: string): string 
     const wrong = itemsOf(value).find((item) => !definition.item.test(item));
     return wrong === undefined ? undefined : `a list of ${definition.form.replaceAll('`', '')}, not ${given}`;
   }
+  if ('lengthMax' in definition)
+    return value.length <= definition.lengthMax
+      ? undefined
+      : `at most ${definition.lengthMax} characters long, not ${value.length}`;
   const { type, min, max } = definition;
   const isInteger = type !== 'double';
   const number = (isInteger ? /^-?\d{1,19}$/ : /^\d{1,19}(\.\d{1,19})?$/).test(value)
@@ -348,5 +369,6 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     minCompactionLagMs: number('min.compaction.lag.ms'),
     maxCompactionLagMs,
     ...((key ?? value) && { schemaValidation: { key, value } }),
+    ...(text('queue.group') !== '' && { queueGroup: text('queue.group') }),
   };
 }
