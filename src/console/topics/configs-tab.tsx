@@ -11,6 +11,7 @@ import { meaningOf } from './topic-rows.ts';
 
 const SOURCES: Readonly<Record<ConfigDescription['source'], string>> = {
   topic: 'set on the topic',
+  group: 'set on the group',
   'dynamic-broker': 'set on the node',
   'dynamic-default': 'set for all nodes',
   'static-broker': "in the node's config",
