@@ -1,0 +1,92 @@
+/** The state that the parts of a queue share: its names, serdes and producer, and the creation of its topics. */
+
+import { KafkaError } from '../../protocol/errors.ts';
+import { Admin } from '../admin/admin.ts';
+import type { NewTopic } from '../admin/types.ts';
+import type { Cluster } from '../cluster/cluster.ts';
+import { Producer } from '../producer/producer.ts';
+import { json, type Serde } from '../serde.ts';
+import { type QueueTopicNames, queueTopicNames } from './names.ts';
+import type { QueueOptions } from './types.ts';
+
+type TopicRole = keyof QueueTopicNames;
+
+/** A caller reads its reply within moments, so replies need to outlast only an outage. */
+const REPLY_RETENTION_MS = 3_600_000;
+
+export class QueueContext<V = unknown, R = unknown> {
+  readonly cluster: Cluster;
+  readonly admin: Admin;
+  /** The name of the queue and of its share group. */
+  readonly name: string;
+  readonly topics: QueueTopicNames;
+  readonly value: Serde<V>;
+  readonly result: Serde<R>;
+  /** Sends serialized jobs and replies. It does not linger, so that a job on an idle queue starts at once. */
+  readonly producer: Producer;
+  readonly #options: QueueOptions<V, R>;
+  readonly #creating = new Map<TopicRole, Promise<void>>();
+
+  constructor(cluster: Cluster, name: string, options: QueueOptions<V, R>) {
+    this.cluster = cluster;
+    this.admin = new Admin(cluster);
+    this.name = name;
+    this.topics = queueTopicNames(name);
+    this.value = options.value ?? json();
+    this.result = options.result ?? json();
+    this.producer = new Producer(cluster, { lingerMs: 0 });
+    this.#options = options;
+  }
+
+  /**
+   * Creates one of the queue's topics unless it exists. Returns undefined if the topic is known to exist.
+   * Concurrent callers get the same promise, so they continue in the order of their calls.
+   */
+  ensure(role: TopicRole): Promise<void> | undefined {
+    let creating = this.#creating.get(role);
+    if (creating === undefined && this.cluster.metadata.topic(this.topics[role]) === undefined) {
+      creating = this.#create(role).finally(() => this.#creating.delete(role));
+      this.#creating.set(role, creating);
+    }
+    return creating;
+  }
+
+  async #create(role: TopicRole): Promise<void> {
+    const { runtime, limits } = this.cluster;
+    const name = this.topics[role];
+    if (role !== 'normal') await this.ensure('normal');
+    try {
+      await this.admin.createTopic({ name, ...this.#layout(role), configs: this.#configs(role) });
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error;
+      // A principal without the CREATE permission can still use a queue that exists.
+      if (error.code !== 'TOPIC_ALREADY_EXISTS')
+        await this.admin.describeTopics([name]).catch(() => Promise.reject(error));
+    }
+    await this.cluster.topic(name, runtime.clock.monotonicMs() + limits.requestTimeoutMs);
+  }
+
+  /** Auxiliary topics follow the main topic, whichever client creates them. */
+  #layout(role: TopicRole): Pick<NewTopic, 'partitions' | 'replicationFactor'> {
+    const main = this.cluster.metadata.topic(this.name)?.partitions;
+    const { partitions = 1, replicationFactor = -1 } = this.#options;
+    return {
+      partitions: role === 'dead' || role === 'replies' ? 1 : (main?.length ?? partitions),
+      replicationFactor,
+    };
+  }
+
+  #configs(role: TopicRole): NonNullable<NewTopic['configs']> {
+    const unlimited = { 'retention.ms': -1, 'retention.bytes': -1 };
+    switch (role) {
+      case 'delayed':
+        return { 'cleanup.policy': 'compact' };
+      case 'replies':
+        return { 'retention.ms': REPLY_RETENTION_MS, 'segment.ms': REPLY_RETENTION_MS };
+      case 'dead':
+        return { ...unlimited, 'errors.deadletterqueue.group.enable': true };
+      default:
+        return { ...unlimited, 'queue.group': this.name };
+    }
+  }
+}

@@ -1,0 +1,39 @@
+/** The names of the topics and headers that make up a queue. The share group has the name of the queue. */
+
+import { ClientError } from '../errors.ts';
+import { shown } from '../limits.ts';
+import type { JobPriority } from './types.ts';
+
+/** The priorities, highest first. */
+export const PRIORITIES: readonly JobPriority[] = ['high', 'normal', 'low'];
+
+/** The topics of a queue. Only `normal` always exists. */
+export type QueueTopicNames = Readonly<Record<JobPriority | 'delayed' | 'replies' | 'dead', string>>;
+
+export function queueTopicNames(queue: string): QueueTopicNames {
+  return {
+    high: `${queue}.high`,
+    normal: queue,
+    low: `${queue}.low`,
+    delayed: `${queue}.delayed`,
+    replies: `${queue}.replies`,
+    dead: `dlq.${queue}`,
+  };
+}
+
+export const JOB_ID_HEADER = 'odradek.job.id';
+/** On a job, requests a reply whose key is this header's value. */
+export const REPLY_ID_HEADER = 'odradek.reply.id';
+/** On a reply, the error of a job that failed permanently. */
+export const REPLY_ERROR_HEADER = 'odradek.reply.error';
+
+/** Rejects a name that is not a valid topic name, or that belongs to an auxiliary topic of another queue. */
+export function checkQueueName(name: string): void {
+  const invalid = (rule: string) =>
+    new ClientError('INVALID_CONFIG', `queue: the name ${shown(name)} ${rule}`);
+  if (typeof name !== 'string' || !/^[\w.-]{1,200}$/.test(name))
+    throw invalid('must consist of 1 to 200 letters, digits, dots, underscores and hyphens');
+  const [reserved] = /^dlq\.|\.(high|low|delayed|replies)$/.exec(name) ?? [];
+  if (reserved !== undefined)
+    throw invalid(`uses "${reserved}", which is reserved for a queue's other topics`);
+}

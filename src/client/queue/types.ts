@@ -1,0 +1,161 @@
+/** The public types of job queues. */
+
+import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { HeadersInput } from '../producer/record.ts';
+import type { Transaction } from '../producer/transactional-producer.ts';
+import type { Serde } from '../serde.ts';
+import type { Abortable } from '../waiting.ts';
+
+/** The priority of a job. A worker starts waiting jobs of a higher priority first. */
+export type JobPriority = 'high' | 'normal' | 'low';
+
+/** The options of `client.queue()`. `V` is the type of a job's value, and `R` the type of its result. */
+export interface QueueOptions<V = unknown, R = unknown> {
+  /** The serde of job values. Default `json()`. */
+  readonly value?: Serde<V>;
+  /** The serde of the results that `request` returns. Default `json()`. */
+  readonly result?: Serde<R>;
+  /**
+   * The number of partitions, if the queue has to be created. Any number of workers can share one partition;
+   * more partitions spread a busy queue over several nodes. Default 1.
+   */
+  readonly partitions?: number;
+  /** The replication factor, if the queue has to be created. Defaults to that of the cluster. */
+  readonly replicationFactor?: number;
+}
+
+/** The delay between a failed attempt and the next one. */
+export interface Backoff {
+  /** With `exponential`, the delay doubles after each attempt. */
+  readonly type: 'fixed' | 'exponential';
+  /** The delay after the first attempt, in milliseconds. */
+  readonly delayMs: number;
+  /** The longest delay, in milliseconds. Default one hour, or `delayMs` if that is longer. */
+  readonly delayMsMax?: number;
+  /** The fraction by which each delay varies at random, from 0 to 1. Default 0.2. */
+  readonly jitter?: number;
+}
+
+/** A limit on the jobs that all workers of a queue start together. */
+export interface RateLimit {
+  /** The number of jobs per interval. */
+  readonly jobs: number;
+  /** The length of the interval, in milliseconds. */
+  readonly intervalMs: number;
+}
+
+/**
+ * The settings that apply to all workers of a queue, in any language. The cluster stores them as group
+ * configs. An omitted setting keeps its stored value.
+ */
+export interface QueueSettings {
+  /** The number of attempts after which a job becomes a dead letter. Default 5. */
+  readonly attempts?: number;
+  /** The delay before a retry. By default it is exponential and starts at one second. */
+  readonly backoff?: Backoff;
+  /** With `key`, jobs of the same key and priority run one at a time and in order. Default `none`. */
+  readonly orderBy?: 'key' | 'none';
+  /** The rate limit of the whole queue. Null removes it. */
+  readonly rateLimit?: RateLimit | null;
+  /**
+   * The time after which the jobs of an unresponsive worker move to another worker, in milliseconds. Locks
+   * are renewed automatically, so jobs may run longer. Default 30,000.
+   */
+  readonly lockDurationMs?: number;
+}
+
+/** The options of `queue.work()`. */
+export interface WorkerOptions extends QueueSettings {
+  /** The number of jobs that this worker runs at the same time. Default 1. */
+  readonly concurrency?: number;
+  /** The time limit of an attempt, in milliseconds. Then `signal` fires and the attempt fails. No default. */
+  readonly timeoutMs?: number;
+}
+
+/** A job, as its handler receives it. */
+export interface Job<V = unknown> {
+  /** The id that `add` returned. It stays the same across retries. */
+  readonly id: string;
+  /** The deserialized value. */
+  readonly value: V;
+  /** The key, or null if the job has none. */
+  readonly key: string | null;
+  /** The number of this attempt, starting at 1. */
+  readonly attempt: number;
+  /** The priority with which the job was added. */
+  readonly priority: JobPriority;
+  /** The time at which the job entered the queue, in milliseconds since the epoch. */
+  readonly timestamp: number;
+  /** The record's headers. Those that start with `odradek.` hold the job's metadata. */
+  readonly headers: readonly RecordHeader[];
+  /** The topic of the job's record. */
+  readonly topic: string;
+  /** The partition of the job's record. */
+  readonly partition: number;
+  /** The offset of the job's record. */
+  readonly offset: number;
+}
+
+/** The second argument of a job handler. */
+export interface JobContext {
+  /**
+   * Fires when the handler should stop. Its reason is a `ClientError` with the code `TIMED_OUT`, `LOCK_LOST`
+   * or `CLOSED`.
+   */
+  readonly signal: AbortSignal;
+  /**
+   * Calls `run` in a transaction that also acknowledges the job, and commits it. The records and jobs that
+   * `run` adds become visible exactly once. Call it as the last step of the handler.
+   */
+  readonly transaction: <T>(run: (tx: Transaction) => T | Promise<T>) => Promise<T>;
+}
+
+/** Runs a job. Returning acknowledges the job, and throwing fails the attempt. */
+export type JobHandler<V = unknown, R = unknown> = (job: Job<V>, context: JobContext) => R | Promise<R>;
+
+/** The events of a worker. Each call of the handler leads to one of `completed`, `failed` and `lost`. */
+export type WorkerEvents<V = unknown, R = unknown> = {
+  /** The cluster has durably stored a job's acknowledgement. The job is never delivered again. */
+  completed: {
+    /** The finished job. */
+    readonly job: Job<V>;
+    /** The value that the handler returned. */
+    readonly result: R;
+  };
+  /** The cluster has recorded a failed attempt. */
+  failed: {
+    /** The job whose attempt failed. */
+    readonly job: Job<V>;
+    /** The error that the handler threw, or `TIMED_OUT`. */
+    readonly error: Error;
+    /** False if the job becomes a dead letter. */
+    readonly willRetry: boolean;
+  };
+  /** The outcome of an attempt was not confirmed, for example after a failover. The job may run again. */
+  lost: {
+    /** The job that this worker no longer holds. */
+    readonly job: Job<V>;
+    /** The reason. */
+    readonly error: Error;
+  };
+  /**
+   * The worker cannot fetch jobs, or has moved an undecodable job to the dead letters. It keeps running.
+   * Without a listener, the error is logged as a warning.
+   */
+  error: {
+    /** The error. */
+    readonly error: Error;
+  };
+};
+
+/** The options of `queue.request()`. */
+export interface RequestOptions extends Abortable {
+  /** The time to wait for the result, in milliseconds. The job is not cancelled afterwards. Default 30,000. */
+  readonly timeoutMs?: number;
+  /** The job's key. */
+  readonly key?: string;
+  /** The job's priority. Default `normal`. */
+  readonly priority?: JobPriority;
+  /** Additional record headers. */
+  readonly headers?: HeadersInput;
+}
