@@ -1,0 +1,44 @@
+/** The record headers of delay topics, which clients write and the scheduler reads. */
+
+/** Headers with this prefix are instructions to the scheduler. They are removed when the record is moved. */
+export const DELAY_HEADER_PREFIX = 'odradek.delay.';
+
+/** The instructions. All values except that of `key` are UTF-8 text. */
+export const DELAY_HEADER = {
+  /** The delay in milliseconds, counted from the append by the leader's clock. */
+  ms: 'odradek.delay.ms',
+  /** The due time in milliseconds since the epoch. On a schedule, the leader sets it to the next tick. */
+  until: 'odradek.delay.until',
+  /** The cron expression of a schedule. */
+  cron: 'odradek.delay.cron',
+  /** The IANA time zone of the cron expression. */
+  timeZone: 'odradek.delay.timezone',
+  /** The target topic. It defaults to the first of `delay.targets`. */
+  target: 'odradek.delay.target',
+  /** The record's key in the target. */
+  key: 'odradek.delay.key',
+  /** The record's partition in the target. */
+  partition: 'odradek.delay.partition',
+  /** Delivers a null value, which in the delay topic itself would be a tombstone. */
+  nullValue: 'odradek.delay.null',
+  /** Ignores the record if its id is in use, and otherwise reserves the id for this many milliseconds. */
+  dedupMs: 'odradek.delay.dedup.ms',
+  /** Accepts a record with `dedupMs` even if its id is in use. */
+  replace: 'odradek.delay.replace',
+  /** Marks the records that the scheduler writes to the delay topic. Producers cannot set it. */
+  moved: 'odradek.delay.moved',
+} as const;
+
+/** The id of a job. */
+export const JOB_ID_HEADER = 'odradek.job.id';
+/** The time at which a moved record was due, in milliseconds since the epoch. */
+export const JOB_DUE_HEADER = 'odradek.job.due';
+
+/** The maximum size of an id, which is the key of a record in a delay topic. */
+export const DELAY_ID_BYTES_MAX = 1024;
+/** The largest due time or duration: the end of the year 9999. Times in microseconds exceed it. */
+export const DELAY_MS_MAX = 253_402_300_799_999;
+
+/** Returns the id of a job that has no id header. */
+export const positionalJobId = (topic: string, partition: number, offset: number): string =>
+  `${topic}-${partition}-${offset}`;
