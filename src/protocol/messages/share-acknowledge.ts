@@ -1,0 +1,114 @@
+import { api, type RequestOf, type ResponseOf } from '../api.ts';
+import { array, bool, type Infer, int8, int16, int32, int64, string, struct, uuid } from '../schema.ts';
+import { currentLeader, NO_LEADER, nodeEndpoints } from './leader-hints.ts';
+
+/** The outcomes that a share consumer can report for an acquired record (KIP-932, KIP-1222). */
+export const ACKNOWLEDGE_TYPE = {
+  /** The offset has no record. */
+  gap: 0,
+  accept: 1,
+  release: 2,
+  reject: 3,
+  renew: 4,
+  /** An Odradek extension: releases a record that was not processed, without a backoff or a counted attempt. */
+  unprocessed: 100,
+} as const;
+
+/** The share session epochs that open and close a session. */
+export const SHARE_SESSION_EPOCH = { open: 0, close: -1 } as const;
+
+/** The broker truncates the error text of an acknowledgement to this length. */
+export const ACKNOWLEDGEMENT_ERROR_CHARS_MAX = 1000;
+
+/** Ascending offset ranges, each with one type for all of its offsets or one type per offset. */
+export const acknowledgementBatches = () =>
+  array(
+    struct({
+      firstOffset: int64(),
+      lastOffset: int64(),
+      acknowledgeTypes: array(int8()),
+      /** The reason for a release or rejection, which the dead letter will show. */
+      error: string().nullable().notInKafka().optional(),
+    }),
+  );
+
+export type AcknowledgementBatch = Infer<ReturnType<typeof acknowledgementBatches>>[number];
+
+/** Reports the outcomes of acquired records (KIP-932). The response is sent once they are durable. */
+export const ShareAcknowledge = api({
+  key: 79,
+  name: 'ShareAcknowledge',
+  since: 12,
+  minVersion: 0,
+  maxVersion: 0,
+  kafka: { versions: [1, 2], flexible: 0 },
+  access: [
+    { operation: 'read', on: 'group', named: 'groupId' },
+    { operation: 'write', on: 'transactionalId', named: 'transactionalId' },
+    { operation: 'read', on: 'topic', named: 'topics' },
+  ],
+  distinct: { request: ['topics.partitions'] },
+  request: struct({
+    groupId: string().nullable(),
+    memberId: string().nullable(),
+    shareSessionEpoch: int32(),
+    isRenewAck: bool().since(2).optional(),
+    topics: array(
+      struct({
+        topicId: uuid(),
+        partitions: array(
+          struct({ partitionIndex: int32(), acknowledgementBatches: acknowledgementBatches() }),
+        ),
+      }),
+    ),
+    /** If set, the records are accepted only if this producer's open transaction commits. */
+    transactionalId: string().nullable().notInKafka().optional(),
+    producerId: int64().default(-1).notInKafka().optional(),
+    producerEpoch: int16().default(-1).notInKafka().optional(),
+  }),
+  response: struct({
+    throttleTimeMs: int32(),
+    errorCode: int16(),
+    errorMessage: string().nullable(),
+    acquisitionLockTimeoutMs: int32().since(2),
+    responses: array(
+      struct({
+        topicId: uuid(),
+        partitions: array(
+          struct({
+            partitionIndex: int32(),
+            errorCode: int16(),
+            errorMessage: string().nullable(),
+            currentLeader: currentLeader(),
+            /**
+             * The offsets that the member no longer held, while its other acknowledgements took effect. For
+             * Kafka clients and in transactions, such an offset fails the partition with INVALID_RECORD_STATE.
+             */
+            notAcquired: array(struct({ firstOffset: int64(), lastOffset: int64() }))
+              .notInKafka()
+              .optional(),
+          }),
+        ),
+      }),
+    ),
+    nodeEndpoints: nodeEndpoints(),
+  }),
+  errorResponse: ({ topics }, { code, message }) => ({
+    throttleTimeMs: 0,
+    errorCode: code,
+    errorMessage: message,
+    acquisitionLockTimeoutMs: 0,
+    responses: topics.map(({ topicId, partitions }) => ({
+      topicId,
+      partitions: partitions.map(({ partitionIndex }) => ({
+        partitionIndex,
+        errorCode: code,
+        errorMessage: null,
+        currentLeader: NO_LEADER,
+      })),
+    })),
+  }),
+});
+
+export type ShareAcknowledgeRequest = RequestOf<typeof ShareAcknowledge>;
+export type ShareAcknowledgeResponse = ResponseOf<typeof ShareAcknowledge>;
