@@ -4,9 +4,11 @@ import { brokerConfigs } from './broker-configs.ts';
 import { brokers } from './brokers.ts';
 import { clientQuotas } from './client-quotas.ts';
 import { featureLevel } from './feature-level.ts';
+import { groupConfigs } from './group-configs.ts';
 import { groups } from './groups.ts';
 import { producerIds } from './producer-ids.ts';
 import { scramCredentials } from './scram-credentials.ts';
+import { shareState } from './share-state.ts';
 import { topics } from './topics.ts';
 import { transactions } from './transactions.ts';
 
@@ -22,6 +24,8 @@ export const SECTIONS = [
   transactions,
   acls,
   scramCredentials,
+  groupConfigs,
+  shareState,
 ] as const;
 
 type AnySection = (typeof SECTIONS)[number];

@@ -1,0 +1,50 @@
+import type { RequestOf, ResponseOf } from '../api.ts';
+import { api } from '../api.ts';
+import { array, int16, int32, string, struct, uuid } from '../schema.ts';
+
+/** A member joins a share group (member epoch 0), stays in it, or leaves it (-1). See KIP-932. */
+export const ShareGroupHeartbeat = api({
+  key: 76,
+  name: 'ShareGroupHeartbeat',
+  since: 12,
+  minVersion: 0,
+  maxVersion: 0,
+  kafka: { versions: [1, 1], flexible: 0 },
+  access: [
+    { operation: 'read', on: 'group', named: 'groupId' },
+    { operation: 'describe', on: 'topic', named: 'subscribedTopicNames', isWhole: true },
+  ],
+  request: struct({
+    groupId: string(),
+    /** An id that the member chooses and keeps for its lifetime, such as a random UUID. */
+    memberId: string(),
+    memberEpoch: int32(),
+    rackId: string().nullable(),
+    /** The subscribed topics, or null if they have not changed since the last heartbeat. */
+    subscribedTopicNames: array(string()).nullable(),
+  }),
+  response: struct({
+    throttleTimeMs: int32(),
+    errorCode: int16(),
+    errorMessage: string().nullable(),
+    memberId: string().nullable(),
+    memberEpoch: int32(),
+    heartbeatIntervalMs: int32(),
+    /** The member's assigned partitions, or null if the assignment has not changed. */
+    assignment: struct({
+      topicPartitions: array(struct({ topicId: uuid(), partitions: array(int32()) })),
+    }).nullable(),
+  }),
+  errorResponse: ({ memberId, memberEpoch }, { code, message }) => ({
+    throttleTimeMs: 0,
+    errorCode: code,
+    errorMessage: message,
+    memberId,
+    memberEpoch,
+    heartbeatIntervalMs: 0,
+    assignment: null,
+  }),
+});
+
+export type ShareGroupHeartbeatRequest = RequestOf<typeof ShareGroupHeartbeat>;
+export type ShareGroupHeartbeatResponse = ResponseOf<typeof ShareGroupHeartbeat>;

@@ -1,0 +1,77 @@
+import { NODES_ONLY } from '../access.ts';
+import type { RequestOf, ResponseOf } from '../api.ts';
+import { api } from '../api.ts';
+import { array, int8, int16, int32, int64, string, struct, uuid } from '../schema.ts';
+
+/** The number of ranges at which a leader leaves further changes for its next request. */
+export const SHARE_WRITE_RANGES_MAX = 5_000;
+
+/** The fields of an inclusive range of offsets. */
+export const offsetRange = { firstOffset: int64(), lastOffset: int64() };
+
+/** Consecutive records with the same durable delivery state. */
+export const shareRange = struct({
+  ...offsetRange,
+  /** One of `RANGE_STATE` in `metadata/share-ranges.ts`. */
+  state: int8(),
+  deliveryCount: int16(),
+  /** The wall-clock time before which the records are not delivered again, or 0. */
+  retryAtMs: int64(),
+  /** The last error. It is stored only while the records wait to be written to the dead-letter topic. */
+  error: string().nullable().optional(),
+});
+
+/**
+ * A node stores the changes of all share partitions that it leads in the metadata log. This API replaces
+ * Kafka's share coordinator APIs (83 to 87). There is no read API, because every node has the metadata.
+ */
+export const WriteShareState = api({
+  key: 10004,
+  name: 'WriteShareState',
+  since: 12,
+  minVersion: 0,
+  maxVersion: 0,
+  access: NODES_ONLY,
+  request: struct({
+    partitions: array(
+      struct({
+        groupId: string(),
+        topicId: uuid(),
+        partition: int32(),
+        leaderEpoch: int32(),
+        stateEpoch: int64(),
+        /** Grows with each write of one leader, so that a delayed request cannot undo a later one. */
+        sequence: int64(),
+        /** All records below this offset are finished. A value below the stored one has no effect. */
+        startOffset: int64(),
+        /** The changed ranges, sorted and disjoint. */
+        ranges: array(shareRange),
+        /** If the log has lost its end, the offset from which the stored state is discarded first. */
+        truncateAt: int64().default(-1).optional(),
+        /** Records that become finished if a transaction commits. */
+        transactions: array(
+          struct({
+            transactionalId: string(),
+            producerId: int64(),
+            producerEpoch: int16(),
+            ranges: array(struct(offsetRange)),
+          }),
+        ).optional(),
+      }),
+    ),
+    /** Requests to deliver `count` records of a group that has a rate limit. */
+    permits: array(struct({ groupId: string(), count: int32() })).optional(),
+  }),
+  /** Unless the request fails as a whole, each list has the length and order of its counterpart in the request. */
+  response: struct({
+    errorCode: int16(),
+    /** Every metadata image from this index on contains the write. */
+    index: int64(),
+    partitions: array(struct({ errorCode: int16(), transactionErrorCodes: array(int16()) })),
+    /** The granted permits expire after `remainingMs`, when the next interval can begin. */
+    permits: array(struct({ granted: int32(), remainingMs: int32() })),
+  }),
+});
+
+export type WriteShareStateRequest = RequestOf<typeof WriteShareState>;
+export type WriteShareStateResponse = ResponseOf<typeof WriteShareState>;
