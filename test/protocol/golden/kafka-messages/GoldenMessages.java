@@ -36,6 +36,8 @@ public final class GoldenMessages {
         "InitProducerId", "OffsetForLeaderEpoch", "DescribeConfigs", "DescribeCluster",
         "JoinGroup", "SyncGroup", "Heartbeat", "LeaveGroup", "ConsumerGroupHeartbeat", "ConsumerGroupDescribe",
         "StreamsGroupHeartbeat",
+        "ShareGroupHeartbeat", "ShareGroupDescribe", "ShareFetch", "ShareAcknowledge",
+        "DescribeShareGroupOffsets", "AlterShareGroupOffsets", "DeleteShareGroupOffsets",
         "OffsetCommit", "OffsetFetch", "OffsetDelete", "DescribeGroups", "ListGroups", "DeleteGroups",
         "DescribeTopicPartitions", "CreatePartitions", "AlterConfigs", "IncrementalAlterConfigs", "ElectLeaders",
         "DescribeLogDirs", "DescribeQuorum", "ListConfigResources", "UpdateFeatures", "DeleteRecords",
