@@ -299,9 +299,9 @@ export class LogWriter {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     const mode = this.#writeMode.next(this.#state, bytes, this.#padding?.segment === segment);
     const sync = mode !== 'unsynced';
-    // A direct write pads the file to a whole disk block. Remove that padding unless this is another direct
-    // write to the same segment. If the process were killed while overwriting it, the remaining padding would
-    // make the partial batch look complete but corrupt.
+    // A direct write pads the file to a whole disk block. A buffered write over that padding is unsafe: if the
+    // process were killed midway, recovery would read the padding as the rest of the batch and report
+    // corruption. So the padding is removed first, and also when the log moves on to another segment.
     if (this.#padding && (mode !== 'direct' || this.#padding.segment !== segment))
       await this.exclusively(() => this.#removePadding());
     segment.mayExist = true;

@@ -28,7 +28,7 @@ export function stayOptimized(): void {
 
 /**
  * Limits heap growth between full collections to 20%, and keeps the young generation small. A sink discards whole
- * batches continuously, and would otherwise use about twice the memory.
+ * batches continuously, and uses 28 to 45% more memory if either flag is left out.
  */
 export function collectMoreOften(): void {
   setFlagsFromString('--heap-growing-percent=20');
