@@ -1,0 +1,126 @@
+/**
+ * The history of one job queue lists what its clients and partition leaders did, in the order in which it
+ * happened. Each job has a unique name. An operation is listed when it starts, and its outcome is filled in
+ * when it ends.
+ */
+
+import type { Outcome } from '../history.ts';
+
+/** A call of `add`. With the outcome `duplicate`, the queue reported that the job's id was in use. */
+export interface Add {
+  readonly type: 'add';
+  readonly job: string;
+  outcome: Outcome | 'duplicate';
+  /** The earliest wall-clock time at which the job may be delivered. */
+  dueMs?: number;
+  /** An id that several adds share within one deduplication window. */
+  readonly sharedId?: string;
+  /** The job that the same transaction acknowledges. */
+  readonly parent?: string;
+  /** A job with the same key whose add was confirmed before this one started. Neither is delayed. */
+  readonly after?: string;
+}
+
+/** An attempt to cancel or replace a delayed job. */
+export interface Withdraw {
+  readonly type: 'withdraw';
+  readonly job: string;
+  outcome: Outcome;
+}
+
+/** The state of a record and of its partition's leader when the leader served a member's request. */
+interface AtLeader {
+  readonly partition: string;
+  readonly offset: number;
+  readonly member: string;
+  readonly node: number;
+  readonly leaderEpoch: number;
+  /** The leader's monotonic clock, which times the locks. */
+  readonly monotonicMs: number;
+}
+
+/** A leader locked a job for a member and returned it in a fetch response. */
+export interface Deliver extends AtLeader {
+  readonly type: 'deliver';
+  readonly job: string;
+  readonly key: string | null;
+  /** The attempts that the job had used before a long backoff moved it to this offset. */
+  readonly priorAttempts: number;
+  /** The time on the wall clock that is furthest ahead, since any node may have found the job due. */
+  readonly latestWallMs: number;
+  /** For a job of the cron schedule, the time of its tick and the time at which it entered the queue. */
+  readonly tick?: { readonly dueMs: number; readonly enteredMs: number };
+}
+
+/** A leader received a member's acknowledgement. */
+export interface Acknowledge extends AtLeader {
+  readonly type: 'acknowledge';
+  readonly kind: 'gap' | 'accept' | 'release' | 'reject' | 'renew' | 'unprocessed';
+  readonly wallMs: number;
+  /** True if the leader responded that the acknowledgement took effect. */
+  isConfirmed: boolean;
+}
+
+/** A member's share session on a node was closed or lost its connection, which ends its locks there. */
+interface Disconnect {
+  readonly type: 'disconnect';
+  readonly member: string;
+  readonly node: number;
+}
+
+/**
+ * `succeed`: a handler returned. `complete`: a worker learned that its acknowledgement is durable. `dead`: a
+ * consumer read the job's dead letter.
+ */
+interface Progress {
+  readonly type: 'succeed' | 'complete' | 'dead';
+  readonly job: string;
+}
+
+export type QueueEvent = Add | Withdraw | Deliver | Acknowledge | Disconnect | Progress;
+
+export interface QueueHistory {
+  readonly lockMs: number;
+  readonly attempts: number;
+  /** The shortest backoff that the queue's settings allow, including jitter. */
+  readonly backoffMsMin: number;
+  readonly isOrdered: boolean;
+  /** The interval of the cron schedule. */
+  readonly tickMs: number;
+  readonly events: readonly QueueEvent[];
+}
+
+export interface QueueAnomaly {
+  readonly rule:
+    | 'job lost'
+    | 'delivered after acknowledgement'
+    | 'two locks'
+    | 'delivered early'
+    | 'key order'
+    | 'enqueued twice'
+    | 'finished twice'
+    | 'withdrawn job delivered'
+    | 'not deduplicated'
+    | 'dead too soon'
+    | 'tick skipped';
+  readonly message: string;
+}
+
+/** Returns the events of one type. */
+export function eventsOf<Type extends QueueEvent['type']>(
+  { events }: QueueHistory,
+  type: Type,
+): (QueueEvent & { readonly type: Type })[] {
+  return events.filter((event): event is QueueEvent & { type: Type } => event.type === type);
+}
+
+export const positionOf = ({ partition, offset }: AtLeader): string => `${partition}@${offset}`;
+
+/** Describes a delivery in an anomaly's message. */
+export const deliveryText = (delivery: Deliver): string =>
+  `${delivery.job} (${positionOf(delivery)}, to ${delivery.member} from node ${delivery.node} ` +
+  `in leader epoch ${delivery.leaderEpoch} at ${Math.round(delivery.monotonicMs)} ms)`;
+
+/** Maps the position of each delivered record to its job. */
+export const jobsByPosition = (history: QueueHistory): Map<string, string> =>
+  new Map(eventsOf(history, 'deliver').map((delivery) => [positionOf(delivery), delivery.job]));

@@ -1,0 +1,188 @@
+import { describe, expect, test } from 'vitest';
+import { checkQueueHistory } from '../../../chaos/checker/queues/checker.ts';
+import type {
+  Acknowledge,
+  Add,
+  Deliver,
+  QueueAnomaly,
+  QueueEvent,
+  Withdraw,
+} from '../../../chaos/checker/queues/history.ts';
+
+const SETTINGS = { lockMs: 100, attempts: 2, backoffMsMin: 50, isOrdered: true, tickMs: 1000 };
+const OFFSETS = { a: 0, b: 1, c: 2 };
+type Job = keyof typeof OFFSETS;
+
+const atLeader = (job: Job) => ({
+  partition: 'q-0',
+  offset: OFFSETS[job],
+  member: 'm',
+  node: 1,
+  leaderEpoch: 0,
+  monotonicMs: 0,
+});
+const add = (job: Job, fields?: Partial<Add>): Add => ({ type: 'add', job, outcome: 'ok', ...fields });
+const withdraw = (job: Job, outcome: Withdraw['outcome']): Withdraw => ({ type: 'withdraw', job, outcome });
+const deliver = (job: Job, fields?: Partial<Deliver>): Deliver => ({
+  type: 'deliver',
+  job,
+  key: null,
+  priorAttempts: 0,
+  latestWallMs: 0,
+  ...atLeader(job),
+  ...fields,
+});
+const acknowledge = (job: Job, kind: Acknowledge['kind'], fields?: Partial<Acknowledge>): Acknowledge => ({
+  type: 'acknowledge',
+  kind,
+  wallMs: 0,
+  isConfirmed: true,
+  ...atLeader(job),
+  ...fields,
+});
+const succeed = (job: Job): QueueEvent => ({ type: 'succeed', job });
+const complete = (job: Job): QueueEvent => ({ type: 'complete', job });
+const dead = (job: Job): QueueEvent => ({ type: 'dead', job });
+const disconnect = (member: string, node: number): QueueEvent => ({ type: 'disconnect', member, node });
+
+/** A successful attempt whose confirmation has not reached the worker yet. */
+function run(job: Job, fields?: Partial<Deliver>): QueueEvent[] {
+  const delivery = deliver(job, fields);
+  return [delivery, succeed(job), acknowledge(job, 'accept', { ...delivery, type: 'acknowledge' })];
+}
+const tick = (job: Job, dueMs: number, enteredMs = dueMs) =>
+  run(job, { tick: { dueMs, enteredMs }, latestWallMs: enteredMs });
+
+const held = [add('a'), deliver('a')];
+const released = [...held, acknowledge('a', 'release')];
+const rejected = [...held, acknowledge('a', 'reject')];
+const keyed = { key: 'k' };
+const child = { parent: 'a', outcome: 'unknown' } as const;
+
+type Cases = Record<string, (QueueEvent | QueueEvent[])[]>;
+
+const rulesOf = (events: Cases[string], isOrdered = true) =>
+  checkQueueHistory({ ...SETTINGS, isOrdered, events: events.flat() }).map(({ rule }) => rule);
+
+const VIOLATIONS: Record<QueueAnomaly['rule'], Cases> = {
+  'job lost': {
+    'never delivered': [add('a')],
+    'an unconfirmed add that was delivered': [add('a', { outcome: 'unknown' }), deliver('a')],
+    'accepted without a successful handler': [held, acknowledge('a', 'accept')],
+    'processed but never accepted': [held, succeed('a')],
+    'rejected without a dead letter': [rejected],
+    'a cancellation that came too late': [add('a'), withdraw('a', 'failed')],
+    'a duplicate of nothing': [add('a', { outcome: 'duplicate', sharedId: 'x' })],
+    'a transaction without its result': [held, add('b', child), acknowledge('a', 'accept')],
+  },
+  'delivered after acknowledgement': {
+    'by the next leader': [add('a'), run('a'), complete('a'), run('a', { leaderEpoch: 1 })],
+    'by a deposed leader': [add('a'), run('a', { leaderEpoch: 1 }), complete('a'), run('a')],
+    'after its dead letter': [rejected, dead('a'), run('a')],
+    'after the result of its transaction': [add('a'), run('a'), add('b', child), run('b'), run('a')],
+  },
+  'two locks': {
+    'just before the expiry': [held, run('a', { member: 'n', monotonicMs: 99 })],
+    'after a renewal': [held, acknowledge('a', 'renew', { monotonicMs: 60 }), run('a', { monotonicMs: 159 })],
+    'released by another member': [held, acknowledge('a', 'unprocessed', { member: 'n' }), run('a')],
+    'after other sessions ended': [held, disconnect('n', 1), disconnect('m', 2), run('a')],
+  },
+  'delivered early': {
+    'a delay': [add('a', { dueMs: 10 }), run('a', { latestWallMs: 9 })],
+    'a tick': [tick('a', 1000, 999)],
+    'a backoff across a failover': [released, run('a', { latestWallMs: 49, leaderEpoch: 1 })],
+  },
+  'key order': {
+    'two jobs in flight': [
+      add('a'),
+      add('b'),
+      deliver('a', keyed),
+      run('b', keyed),
+      succeed('a'),
+      acknowledge('a', 'accept'),
+    ],
+    'a retry after the next job': [add('a'), add('b'), run('a', keyed), run('b', keyed), run('a', keyed)],
+    'offsets against the order of adds': [
+      add('b'),
+      add('a', { after: 'b' }),
+      run('a', keyed),
+      run('b', keyed),
+    ],
+    'one key in two partitions': [
+      add('a'),
+      add('b'),
+      run('a', keyed),
+      run('b', { ...keyed, partition: 'q-1' }),
+    ],
+  },
+  'enqueued twice': {
+    'a delayed job': [add('a'), run('a'), run('a', { offset: 7 })],
+    'a long backoff that leaves the original': [
+      add('a'),
+      run('a', { offset: 7, priorAttempts: 1 }),
+      run('a'),
+    ],
+  },
+  'finished twice': {
+    'two confirmations': [add('a'), run('a'), run('a'), complete('a'), complete('a')],
+    'two dead letters': [rejected, dead('a'), dead('a')],
+    'confirmed and dead': [rejected, complete('a'), dead('a')],
+    'two transactions': [held, add('b', child), add('c', child), run('b'), run('c')],
+  },
+  'withdrawn job delivered': {
+    cancelled: [add('a'), withdraw('a', 'ok'), run('a')],
+    aborted: [add('a', { outcome: 'failed' }), run('a')],
+    'never added': [run('a')],
+  },
+  'not deduplicated': {
+    'two jobs with one id': [add('a', { sharedId: 'x' }), add('b', { sharedId: 'x' }), run('a'), run('b')],
+  },
+  'dead too soon': { 'one attempt of two': [released, dead('a')] },
+  'tick skipped': { 'after a punctual tick': [tick('a', 1000), tick('b', 3000)] },
+};
+
+const ALLOWED: Cases = {
+  'an unconfirmed add without a job': [add('a', { outcome: 'unknown' })],
+  'either outcome of an unconfirmed cancellation': [
+    add('a'),
+    add('b'),
+    withdraw('a', 'unknown'),
+    withdraw('b', 'unknown'),
+    run('a'),
+  ],
+  'redelivery after an unconfirmed acknowledgement': [add('a'), run('a'), run('a'), complete('a')],
+  'redelivery after the lock expired': [held, run('a', { monotonicMs: 100 })],
+  'redelivery after a failed renewal': [
+    held,
+    acknowledge('a', 'renew', { monotonicMs: 60, isConfirmed: false }),
+    run('a', { monotonicMs: 100 }),
+  ],
+  'redelivery after the session ended': [held, disconnect('m', 1), run('a')],
+  'redelivery by the next leader': [held, run('a', { leaderEpoch: 1 })],
+  'no backoff after an unconfirmed release': [
+    held,
+    acknowledge('a', 'release', { isConfirmed: false }),
+    run('a'),
+  ],
+  'a long backoff at a new offset': [released, run('a', { offset: 7, priorAttempts: 1, latestWallMs: 50 })],
+  'a dead letter after the last attempt': [released, deliver('a', { latestWallMs: 50 }), dead('a')],
+  'a dead letter after a rejection': [rejected, dead('a')],
+  'a committed transaction': [held, add('b', child), add('c', child), complete('a'), run('c')],
+  'a dropped duplicate': [
+    add('a', { sharedId: 'x' }),
+    add('b', { sharedId: 'x', outcome: 'duplicate' }),
+    run('a'),
+  ],
+  'different keys in any order': [add('a'), add('b'), run('b', keyed), run('a', { key: 'other' })],
+  'one late tick for several missed ones': [tick('a', 1000, 3500), tick('b', 4000)],
+};
+
+describe.each(Object.entries(VIOLATIONS))('reports "%s"', (rule, cases) => {
+  test.each(Object.entries(cases))('%s', (_, events) => expect(rulesOf(events)).toEqual([rule]));
+});
+
+test.each(Object.entries(ALLOWED))('allows %s', (_, events) => expect(rulesOf(events)).toEqual([]));
+
+test('ignores keys in a queue without key order', () => {
+  for (const events of Object.values(VIOLATIONS['key order'])) expect(rulesOf(events, false)).toEqual([]);
+});
