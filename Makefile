@@ -1,7 +1,7 @@
 # `make help` lists the main targets.
 .DEFAULT_GOAL := help
 SHELL := /bin/bash
-.PHONY: help build demo cluster live shop test test-all layer check format docs clean sim sim-long chaos model table fuzz planted \
+.PHONY: help build demo cluster live shop test test-all layer check format docs clean sim sim-long chaos model table jobs fuzz planted \
 	compat bench compare figures failover profile
 
 # Bundles a TypeScript program that is not part of the package. The output is dist/$(1).js, or $(2) if given.
@@ -101,6 +101,10 @@ table: build
 	@$(call bundle,chaos/real/table)
 	@node --enable-source-maps dist/chaos/real/table.js $(UPDATES)
 
+# Runs a queue with Java and Node.js workers while workers and nodes are killed (JOBS=200000).
+jobs: build
+	@QUEUE_JOBS=$(or $(JOBS),200000) npx --no-install vitest run test/compat/queue-kills.long.test.ts
+
 fuzz: build ## Check that the cost of every request is bounded (MINUTES=5 SEED=1)
 	@FUZZ_MINUTES=$(or $(MINUTES),5) SEED=$(or $(SEED),1) npx --no-install vitest run test/fuzz/
 
@@ -115,7 +119,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 ##@ Measure
 
 BENCHMARKS = throughput background browser compaction console failover figures groups limits logins members partitions profile \
-	registry sinks transactions validation
+	queues registry sinks transactions validation
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
 limits.file = coordinator-limits
@@ -129,6 +133,7 @@ background.args = $(or $(MEBIBYTES),1024) $(RATE)
 failover.args = $(or $(ROUNDS),20) '$(STRIKE)'
 groups.args = $(GROUPS)
 partitions.args = $(or $(PARTITIONS),10000) $(PROFILES)
+queues.args = --parts '$(PARTS)' --nodes '$(NODES)' --scale '$(SCALE)'
 sinks.args = '$(or $(STORE),$(filter-out sinks,$(ONLY)))'
 
 define benchmark

@@ -1,6 +1,6 @@
 /**
- * Installs test-only clients and servers from PyPI, npm and conda-forge into node_modules/.cache. Each
- * function returns undefined if its package is unavailable, so that tests can be skipped.
+ * Installs test-only clients and servers from PyPI, npm, conda-forge and Go modules into node_modules/.cache.
+ * Each function returns undefined if its package is unavailable, so that tests can be skipped.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, renameSync, rmSync } from 'node:fs';
@@ -49,6 +49,14 @@ export function npmPackage(name: string, version: string, scripts?: 'with script
   return directory && join(directory, 'node_modules', name);
 }
 
+/** Installs npm packages (`name@version`) that depend on each other. Returns the parent of their node_modules. */
+export function npmProject(...packages: string[]): string | undefined {
+  const quiet = ['--no-audit', '--no-fund', '--loglevel=error', '--ignore-scripts'];
+  return installed(packages.join('+').replaceAll('/', '-'), (into) =>
+    succeeds('npm', 'install', ...quiet, '--prefix', into, ...packages),
+  );
+}
+
 /** Installs a conda-forge package and returns the path of one of its programs. */
 export function condaProgram(name: string, version: string, program: string): string | undefined {
   const directory = installed(`${name}-${version}`, (into) => {
@@ -56,6 +64,14 @@ export function condaProgram(name: string, version: string, program: string): st
     return succeeds('micromamba', 'create', ...quiet, '--channel', 'conda-forge', `${name}=${version}`);
   });
   return directory && join(directory, 'bin', program);
+}
+
+/** Builds the program of a Go module and returns its path. */
+export function goProgram(module: string, version: string, program: string): string | undefined {
+  const directory = installed(`${program}-${version}`, (into) =>
+    succeeds('env', `GOBIN=${into}`, 'go', 'install', `${module}@v${version}`),
+  );
+  return directory && join(directory, program);
 }
 
 /** Returns a Node.js binary of at least this major version: the current one, or `node24`. */

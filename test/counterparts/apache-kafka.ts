@@ -117,6 +117,8 @@ export class ApacheKafka {
       'offsets.topic.replication.factor': `${nodes}`,
       'transaction.state.log.replication.factor': `${nodes}`,
       'transaction.state.log.min.isr': `${Math.min(nodes, 2)}`,
+      'share.coordinator.state.topic.replication.factor': `${nodes}`,
+      'share.coordinator.state.topic.min.isr': `${Math.min(nodes, 2)}`,
       ...(certificate && this.#keyStore(certificate)),
       ...settings,
     };

@@ -52,7 +52,7 @@ export async function comparedKafka(
  * Waits until all partition leaders of a new topic are ready. A leader that rejects a producer's first batch
  * but accepts the second never accepts the retry, and the producer stalls until its delivery timeout.
  */
-async function untilLed(tools: KafkaTools, topic: string): Promise<void> {
+export async function untilLed(tools: KafkaTools, topic: string): Promise<void> {
   const deadlineMs = performance.now() + LED_TIMEOUT_MS;
   for (;;) {
     try {

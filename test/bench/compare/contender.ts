@@ -41,7 +41,7 @@ export interface Stoppable {
 const TICKS_PER_SECOND = 100;
 
 /** CPU seconds that the nodes of a cluster have taken so far. */
-export function cpuSeconds({ pids }: Contender): number {
+export function cpuSeconds({ pids }: Pick<Contender, 'pids'>): number {
   return pids.reduce((sum, pid) => {
     // The name of the program comes second, in parentheses, and may have spaces. utime and stime are fields 14 and 15.
     const fields = readFileSync(`/proc/${pid}/stat`, 'utf8')

@@ -1,0 +1,105 @@
+/**
+ * The client process of one queue system. It runs the workloads that its parent requests, through the
+ * system's adapter in this directory, and stays alive between them so that its code stays warm.
+ */
+import { randomBytes } from 'node:crypto';
+import { createRequire } from 'node:module';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const JOB_BYTES = 100;
+const CONCURRENCY = 100;
+const CHUNK = 1_000;
+const DAY_MS = 86_400_000;
+/** Leaves time to add the jobs before the first one is due. */
+const FIRST_DUE_MS = 2_000;
+
+const [adapter, packages, address, nodes] = process.argv.slice(2);
+const { open } = await import(`./${adapter}.mjs`);
+const queue = await open(createRequire(join(packages, 'package.json')), address, Number(nodes));
+
+const paddings = Array.from({ length: CHUNK }, () => randomBytes(JOB_BYTES).toString('base64'));
+const valueOf = (n) => ({ n, text: paddings[n % CHUNK].slice(0, JOB_BYTES - `{"n":${n},"text":""}`.length) });
+
+async function addAll(jobs, dueMsOf = () => undefined) {
+  for (let first = 0; first < jobs; first += CHUNK) {
+    const numbers = Array.from({ length: Math.min(CHUNK, jobs - first) }, (_, index) => first + index);
+    await queue.addMany(numbers.map((n) => ({ value: valueOf(n), dueMs: dueMsOf(n) })));
+  }
+}
+
+/** Runs a worker until it has handled every job, and the server has confirmed the acknowledgements. */
+async function workOff(jobs, onJob) {
+  const isHandled = new Uint8Array(jobs);
+  let left = jobs;
+  let onLast;
+  const last = new Promise((resolve) => {
+    onLast = resolve;
+  });
+  const worker = await queue.work(({ n }) => {
+    if (isHandled[n]) return;
+    isHandled[n] = 1;
+    onJob(n);
+    if (--left === 0) onLast();
+  }, CONCURRENCY);
+  await last;
+  await worker.close();
+}
+
+/** Each workload returns durations in milliseconds. */
+const WORKLOADS = {
+  async add(jobs) {
+    const startMs = performance.now();
+    await addAll(jobs);
+    return [performance.now() - startMs];
+  },
+
+  /** The time counts from the first job, so it excludes the worker's startup. */
+  async finish(jobs) {
+    let startMs;
+    await workOff(jobs, () => {
+      startMs ??= performance.now();
+    });
+    return [performance.now() - startMs];
+  },
+
+  /** Adds one job at a time and returns the time from each `add` to its handler. */
+  async latency(jobs, pauseMs) {
+    const latencies = [];
+    let onHandled;
+    const working = workOff(jobs, () => onHandled(performance.now()));
+    for (let n = 0; n < jobs; n++) {
+      const handled = new Promise((resolve) => {
+        onHandled = resolve;
+      });
+      const startMs = performance.now();
+      await queue.add(valueOf(n));
+      latencies.push((await handled) - startMs);
+      if (pauseMs > 0) await sleep(pauseMs);
+    }
+    await working;
+    // The first job also waited for the worker to start.
+    return latencies.slice(1);
+  },
+
+  /** Adds jobs that are due in 1 to 30 days, in random order. */
+  async delay(jobs) {
+    const startMs = performance.now();
+    await addAll(jobs, () => Date.now() + Math.round((1 + 29 * Math.random()) * DAY_MS));
+    return [performance.now() - startMs];
+  },
+
+  /** Adds jobs of which one is due every millisecond, and returns how late each one reached the handler. */
+  async lateness(jobs) {
+    const firstMs = Date.now() + FIRST_DUE_MS;
+    const late = [];
+    const working = workOff(jobs, (n) => late.push(Date.now() - firstMs - n));
+    await addAll(jobs, (n) => firstMs + n);
+    await working;
+    return late;
+  },
+};
+
+process.on('message', async ([name, ...args]) => process.send(await WORKLOADS[name](...args)));
+process.on('disconnect', () => process.exit());
+process.send([]);
