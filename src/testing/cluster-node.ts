@@ -2,7 +2,7 @@ import type { MetadataImage } from '../metadata/image.ts';
 import { asError } from '../platform/as-error.ts';
 import { measureDisk, measureProcess } from '../platform/metrics/process-metrics.ts';
 import { PrometheusMeter } from '../platform/metrics/prometheus.ts';
-import type { Logger } from '../platform/ports.ts';
+import type { Logger, TimeAdvance } from '../platform/ports.ts';
 import { packageRoot } from '../platform/process/package.ts';
 import { addressText } from '../platform/text/address.ts';
 import { nodeClock } from '../platform/time/clock.ts';
@@ -36,6 +36,7 @@ export interface ClusterNodeOptions {
   readonly ports: readonly HeldPort[];
   readonly storage: NodeStorage;
   readonly logger: Logger;
+  readonly advance: TimeAdvance;
   readonly startTimeoutMs: number;
 }
 
@@ -190,7 +191,7 @@ export class ClusterNode {
   async launch(): Promise<void> {
     if (this.#nodeProcess !== undefined) throw new Error(`node ${this.id} is ${this.#state} already`);
     const { config } = this;
-    const { storage, logger } = this.#options;
+    const { storage, logger, advance } = this.#options;
     const meter = new PrometheusMeter(nodeClock);
     measureProcess(meter);
     measureDisk(meter, config.dataDir);
@@ -199,6 +200,7 @@ export class ClusterNode {
       disk: storage.disk,
       logger: logger.child({ nodeId: this.id }),
       meter,
+      advance,
       onCrash: (error) => this.#fail(nodeProcess, error),
     });
     this.#nodeProcess = nodeProcess;

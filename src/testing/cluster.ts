@@ -1,8 +1,12 @@
 import { Odradek, type OdradekOptions } from '../client/node.ts';
 import type { MetadataImage, PartitionImage } from '../metadata/image.ts';
 import { NO_LEADER } from '../metadata/image.ts';
+import type { Clock } from '../platform/ports.ts';
+import { nodeClock } from '../platform/time/clock.ts';
+import { jobTimeMs } from '../platform/time/job-time.ts';
 import type { ClusterNode } from './cluster-node.ts';
 import type { ClusterStorage } from './node-storage.ts';
+import type { SkippedTime } from './test-clock.ts';
 import { TrackedTimers } from './tracked-timers.ts';
 import { atMost, waitUntil } from './wait.ts';
 
@@ -12,6 +16,8 @@ import { atMost, waitUntil } from './wait.ts';
  */
 const CLIENTS_TIMEOUT_MS = 1000;
 const HEALTHY_TIMEOUT_MS = 30_000;
+/** The latest time that a `Date` can hold. */
+const DATE_MS_MAX = 8.64e15;
 
 /** A cluster that runs in the current process until `stop` is called. Create one with `startCluster`. */
 export class TestCluster {
@@ -21,13 +27,21 @@ export class TestCluster {
   readonly bootstrap: string;
   /** The addresses for Kafka's own clients: `127.0.0.1:port,...` */
   readonly kafkaBootstrap: string;
+  /**
+   * The clock that follows `advanceTime`. Clients from `client` use it. Pass it to any other client that adds
+   * delayed jobs: `new Odradek(options, { clock: cluster.clock })`.
+   */
+  readonly clock: Clock;
+  readonly #skipped: SkippedTime;
   readonly #storage: ClusterStorage;
   readonly #clients = new Set<Odradek>();
   readonly #timers = new TrackedTimers();
   #stopping: Promise<void> | undefined;
 
   /** @internal Use `startCluster`. */
-  constructor(nodes: readonly ClusterNode[], storage: ClusterStorage) {
+  constructor(nodes: readonly ClusterNode[], storage: ClusterStorage, skipped: SkippedTime) {
+    this.#skipped = skipped;
+    this.clock = { ...nodeClock, advance: skipped };
     this.nodes = nodes;
     this.bootstrap = nodes.map(({ url }) => url).join(',');
     this.kafkaBootstrap = nodes.map(({ kafkaAddress }) => kafkaAddress).join(',');
@@ -52,9 +66,32 @@ export class TestCluster {
    */
   client(options: Omit<OdradekOptions, 'bootstrap'> = {}): Odradek {
     if (this.#stopping) throw new Error('the cluster is stopped');
-    const client = new Odradek({ ...options, bootstrap: this.bootstrap }, { timers: this.#timers });
+    const client = new Odradek(
+      { ...options, bootstrap: this.bootstrap },
+      { clock: this.clock, timers: this.#timers },
+    );
     this.#clients.add(client);
     return client;
+  }
+
+  /** Returns the time that queues use, in milliseconds since the epoch: the real time plus all advances. */
+  now(): number {
+    return jobTimeMs(this.clock);
+  }
+
+  /**
+   * Advances the time of delayed jobs, schedules, retry backoffs and deduplication windows. Jobs that become
+   * due are then delivered in the background. Sessions, locks, transactions and retention stay on real time.
+   *
+   * @throws RangeError unless `durationMs` is a non-negative integer that leads to a valid date
+   */
+  advanceTime(durationMs: number): void {
+    const max = DATE_MS_MAX - this.now();
+    if (!Number.isInteger(durationMs) || durationMs < 0 || durationMs > max)
+      throw new RangeError(
+        `advanceTime needs a whole number of milliseconds from 0 to ${max}, not ${durationMs}`,
+      );
+    this.#skipped.add(durationMs);
   }
 
   /**

@@ -12,6 +12,7 @@ import { ClusterNode } from './cluster-node.ts';
 import type { ClusterOptions } from './cluster-options.ts';
 import { type HeldPort, holdFreePort } from './node-sockets.ts';
 import { type ClusterStorage, openStorage } from './node-storage.ts';
+import { SkippedTime } from './test-clock.ts';
 
 const HOST = '127.0.0.1';
 const START_TIMEOUT_MS = 10_000;
@@ -39,7 +40,8 @@ export async function startCluster(options: ClusterOptions = {}): Promise<TestCl
   const storage = await openStorage(kind);
   let cluster: TestCluster | undefined;
   try {
-    cluster = new TestCluster(await createNodes(options, storage), storage);
+    const skipped = new SkippedTime();
+    cluster = new TestCluster(await createNodes(options, storage, skipped), storage, skipped);
     await Promise.all(cluster.nodes.map((node) => node.launch()));
     await cluster.untilReady();
     if (topics.length > 0) await createTopics(cluster, topics);
@@ -70,7 +72,11 @@ function checkNames(options: ClusterOptions): void {
   }
 }
 
-async function createNodes(options: ClusterOptions, storage: ClusterStorage): Promise<ClusterNode[]> {
+async function createNodes(
+  options: ClusterOptions,
+  storage: ClusterStorage,
+  advance: SkippedTime,
+): Promise<ClusterNode[]> {
   const { nodes: count = 1, startTimeoutMs = START_TIMEOUT_MS } = options;
   if (count !== 1 && count !== 3) throw new Error(`nodes must be 1 or 3, not ${count}`);
   const logger = await loggerOf(options.logger);
@@ -81,7 +87,14 @@ async function createNodes(options: ClusterOptions, storage: ClusterStorage): Pr
     return held.map(({ ws, kafka }, index) => {
       const nodeStorage = storage.of(index + 1);
       const config = configOf(index + 1, held, nodeStorage.dir, options);
-      return new ClusterNode({ config, ports: [ws, kafka], storage: nodeStorage, logger, startTimeoutMs });
+      return new ClusterNode({
+        config,
+        ports: [ws, kafka],
+        storage: nodeStorage,
+        logger,
+        advance,
+        startTimeoutMs,
+      });
     });
   } catch (error) {
     for (const { ws, kafka } of held) for (const { server } of [ws, kafka]) server.close();

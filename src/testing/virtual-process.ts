@@ -13,11 +13,12 @@ import type {
   Meter,
   OpenOptions,
   Platform,
+  TimeAdvance,
 } from '../platform/ports.ts';
-import { nodeClock } from '../platform/time/clock.ts';
 import type { NodeConfig } from '../server/config.ts';
 import { createNetworks } from '../server/networks.ts';
 import { type HeldPort, NodeSockets } from './node-sockets.ts';
+import { processClock } from './test-clock.ts';
 import { TrackedTimers } from './tracked-timers.ts';
 
 /** Thrown by `Platform.crash` to unwind the stack of the crashed node. */
@@ -32,6 +33,7 @@ export interface VirtualProcessOptions {
   readonly disk: Disk;
   readonly logger: Logger;
   readonly meter: Meter;
+  readonly advance: TimeAdvance;
   /** Called when the node crashes after a disk failure or a violated invariant. */
   onCrash(error: Error): void;
 }
@@ -59,11 +61,11 @@ export class VirtualProcess {
     this.#resolveExited = resolve;
   });
 
-  constructor({ config, disk, logger, meter, onCrash }: VirtualProcessOptions) {
+  constructor({ config, disk, logger, meter, advance, onCrash }: VirtualProcessOptions) {
     this.#logger = logger;
     this.#onCrash = onCrash;
     this.#disk = new ProcessDisk(disk, (fn) => this.#enter(fn));
-    this.platform = this.#createPlatform(config, meter);
+    this.platform = this.#createPlatform(config, meter, advance);
   }
 
   /** Takes over the ports that the node will listen on. */
@@ -124,7 +126,7 @@ export class VirtualProcess {
     }
   }
 
-  #createPlatform(config: NodeConfig, meter: Meter): Platform {
+  #createPlatform(config: NodeConfig, meter: Meter, advance: TimeAdvance): Platform {
     const timers = this.#timers;
     const { network, kafkaNetwork } = createNetworks(config, {
       logger: this.#logger,
@@ -133,7 +135,7 @@ export class VirtualProcess {
       timers,
     });
     return {
-      clock: nodeClock,
+      clock: processClock(advance, (fn) => this.#enter(fn), this.exited),
       random: nodeRandom,
       pbkdf2: backgroundPbkdf2,
       timers,
