@@ -50,7 +50,6 @@ const OTHER_METHODS = {
   consumer: {
     connect: CONNECT,
     disconnect: 'write close()',
-    run: 'write for await (const record of consumer)',
     stop: 'write close()',
     commitOffsets: 'write commitSync()',
   },

@@ -98,7 +98,7 @@ test('methods of kafkajs say what to write instead', async () => {
   const client = new Odradek({ bootstrap });
   const call = (made: object, name: string) => () => (made as Record<string, () => void>)[name]?.();
   expect(call(client.producer(), 'connect')).toThrow(/remove the call/);
-  expect(call(client.consumer(), 'run')).toThrow(/for await/);
+  expect(call(client.consumer(), 'stop')).toThrow(/close/);
   expect(call(client.admin(), 'disconnect')).toThrow(/remove the call/);
   await client.close();
 });

@@ -15,7 +15,7 @@ import {
   OffsetCommitter,
 } from './offset-committer.ts';
 import type { ConsumerSettings, PartitionOffset } from './options.ts';
-import type { PartitionState } from './partition-state.ts';
+import type { OffsetAndEpoch, PartitionState } from './partition-state.ts';
 
 /**
  * Unchanged offsets are committed again at this interval, because the offsets of a group without members
@@ -116,6 +116,15 @@ export class ConsumerCommits {
     }
   }
 
+  /** Waits for the handlers of `consumer.run`, and then commits partitions that are being released. */
+  async drainAndCommit(states: readonly PartitionState[], deadlineMs?: number): Promise<void> {
+    const timeoutMs =
+      deadlineMs === undefined ? this.#settings.limits.rebalanceTimeoutMs : deadlineMs - this.#nowMs();
+    const draining = states.flatMap(({ inProgress }) => inProgress?.drain(timeoutMs) ?? []);
+    if (draining.length > 0) await Promise.all(draining);
+    await this.commitProcessed(states, deadlineMs);
+  }
+
   /**
    * Commits the offsets of processed records if `autoCommit` is on. A failure is only logged, because at
    * worst the records are consumed again.
@@ -123,14 +132,10 @@ export class ConsumerCommits {
   async commitProcessed(states: readonly PartitionState[], deadlineMs = this.#deadline()): Promise<void> {
     if (!this.#settings.autoCommit) return;
     const { logger } = this.#cluster.runtime;
-    const changed = states.filter(({ done, committed }) => done.offset >= 0 && done.offset !== committed);
-    const commits = changed.map(({ topic, topicId, partition, done }) => ({
-      topic,
-      topicId,
-      partition,
-      ...done,
-      metadata: null,
-    }));
+    const changed = states.filter(
+      (state) => state.done.offset >= 0 && state.committable(state.done).offset !== state.committed,
+    );
+    const commits = changed.map((state) => commitOf(state, state.done));
     if (this.#committer === undefined || commits.length === 0) return;
     // Mark the cached committed offset as unknown while this commit is in flight. Otherwise, if the
     // application seeks back to the cached offset, the next automatic commit would skip the partition as
@@ -198,10 +203,13 @@ export class ConsumerCommits {
   }
 
   #currentPositions(): Commit[] {
-    const commits: Commit[] = [];
-    for (const { topic, topicId, partition, next } of this.#positions.all()) {
-      if (next.offset >= 0) commits.push({ topic, topicId, partition, ...next, metadata: null });
-    }
-    return commits;
+    return [...this.#positions.all()]
+      .filter(({ next }) => next.offset >= 0)
+      .map((state) => commitOf(state, state.next));
   }
+}
+
+function commitOf(state: PartitionState, position: OffsetAndEpoch): Commit {
+  const { topic, topicId, partition } = state;
+  return { topic, topicId, partition, ...state.committable(position), metadata: null };
 }

@@ -28,6 +28,8 @@ import {
   type GroupMetadata,
   type PartitionOffset,
   type RebalanceListener,
+  type RecordHandler,
+  type RunOptions,
   subscriptionTo,
   type TopicPartition,
 } from './options.ts';
@@ -67,6 +69,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   readonly #workAlarm: Alarm;
   readonly #stopListening: readonly (() => void)[];
   #closing: Promise<void> | undefined;
+  #isRunning = false;
 
   /** @internal Use `client.consumer()`. */
   constructor(cluster: Cluster, options: ConsumerOptions<K, V>) {
@@ -206,6 +209,42 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   /**
+   * Calls `handler` for each record, up to `concurrency` at a time, and resolves once the consumer is closed or
+   * unsubscribed. Commits stop at each partition's first unfinished record. A rebalance and `close` wait for
+   * the running handlers, so a handler must not await `close`.
+   *
+   * If a handler throws, `run` waits for the other running handlers and rejects with that error. The consumer
+   * stays open, positioned at the first unfinished record of each partition.
+   *
+   * @throws ClientError `INVALID_CONFIG` for an invalid option, `MAX_POLL_INTERVAL_EXCEEDED` if a group member's
+   * handler runs longer than `maxPollIntervalMs`, and the errors of `poll`
+   */
+  async run(handler: RecordHandler<K, V>, options: RunOptions = {}): Promise<void> {
+    const mode = () => this.#subscription.mode;
+    if (this.closed) throw closedError('consumer');
+    if (mode() === 'none') throw new ClientError('INVALID_STATE', 'subscribe or assign first');
+    if (this.#isRunning)
+      throw new ClientError('INVALID_STATE', 'another run of this consumer is in progress');
+    this.#isRunning = true;
+    try {
+      const { Runner } = await import('./runner.ts');
+      const host = {
+        runtime: this.#cluster.runtime,
+        limits: this.#settings.limits,
+        loop: this.#loop,
+        positions: this.#positions,
+        commits: this.#commits,
+        changes: this.#changes,
+        mode,
+      };
+      await new Runner(host, handler, options).run();
+      await this.#closing;
+    } finally {
+      this.#isRunning = false;
+    }
+  }
+
+  /**
    * Yields records up to the current end offsets and then stops, for example to load a table. A later loop
    * resumes from there. Set `from: 'earliest'` to read existing records, because a consumer without committed
    * offsets starts at the end by default.
@@ -233,6 +272,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     if (!Number.isSafeInteger(to.offset) || to.offset < 0) {
       throw new ClientError('INVALID_STATE', `seek: ${to.offset} is not an offset`);
     }
+    state.inProgress?.onSeek();
     this.#positions.seek(state, to.offset, to.leaderEpoch ?? -1);
     this.#work();
   }
@@ -267,8 +307,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     const found = await this.offsetsForTimes(wanted, { signal });
     for (const [i, partition] of partitions.entries()) {
       const offset = found[i]?.offset;
-      if (offset === undefined) this.#positions.seekTo(this.#state(partition), 'latest');
-      else this.#positions.seek(this.#state(partition), offset);
+      const state = this.#state(partition);
+      state.inProgress?.onSeek();
+      if (offset === undefined) this.#positions.seekTo(state, 'latest');
+      else this.#positions.seek(state, offset);
     }
     this.#work();
   }
@@ -356,7 +398,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
   /**
    * Commits offsets and resolves once the coordinator has stored them. By default it commits the position
-   * after the last returned record of each assigned partition. Retries for up to `apiTimeoutMs`.
+   * after the last returned record of each assigned partition, or during `run` the first unfinished record.
+   * Retries for up to `apiTimeoutMs`.
    *
    * @throws ClientError `COMMIT_FAILED` if the consumer is no longer a group member, or `INVALID_STATE`
    * without the `group` option
@@ -376,6 +419,9 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
   /** @internal The positions that `sendOffsets` of a producer adds to its transaction. */
   consumed(): Consumed {
+    // The positions would exclude the handler's own record, which would silently break exactly-once processing.
+    if (this.#isRunning)
+      throw new ClientError('INVALID_STATE', 'sendOffsets does not work with run; use poll');
     return this.#commits.consumed();
   }
 
@@ -426,7 +472,11 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
   }
 
   #seekToEnd(partitions: readonly TopicPartition[], end: 'earliest' | 'latest'): void {
-    for (const partition of partitions) this.#positions.seekTo(this.#state(partition), end);
+    for (const partition of partitions) {
+      const state = this.#state(partition);
+      state.inProgress?.onSeek();
+      this.#positions.seekTo(state, end);
+    }
     this.#work();
   }
 

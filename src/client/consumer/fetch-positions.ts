@@ -102,6 +102,7 @@ export class FetchPositions {
     // Do nothing if this state object was already removed. The partition may have been assigned again since
     // then, and its new state must stay.
     if (this.get(state) !== state) return;
+    state.inProgress?.abandon();
     this.#restart(state);
     this.#touched.delete(state);
     this.#partitions.delete(keyOf(state.topic, state.partition));
@@ -306,7 +307,7 @@ export class FetchPositions {
   nextWithRecords(): PartitionState | undefined {
     for (let i = 0; i < this.#rotation.length; i++) {
       const state = this.#rotation[this.#turn] as PartitionState;
-      const hasRecord = !state.paused && !state.suspended && this.#open(state);
+      const hasRecord = !state.paused && !state.suspended && !state.inProgress?.isFull && this.#open(state);
       if (hasRecord && state.next.offset < state.untilOffset) return state;
       this.#nextTurn();
     }

@@ -38,6 +38,26 @@ export interface ConsumerRecord<K, V> {
   readonly leaderEpoch: number;
 }
 
+/** Processes a record for `consumer.run`. The record is finished when the function returns or its promise resolves. */
+export type RecordHandler<K, V> = (
+  record: ConsumerRecord<K, V>,
+  context: {
+    /** Fires when the consumer loses the partition or stops waiting. The record will be processed again. */
+    readonly signal: AbortSignal;
+  },
+) => unknown;
+
+/** The options of `consumer.run`. */
+export interface RunOptions {
+  /** The maximum number of handlers that run at the same time. Default 1. */
+  readonly concurrency?: number;
+  /**
+   * Which records are handled one at a time and in offset order: those of a `partition`, those of a partition
+   * that have the same `key`, or `none`. With `key`, records without a key are unordered. Default `partition`.
+   */
+  readonly orderBy?: 'partition' | 'key' | 'none';
+}
+
 /** A position in a partition, to commit or to seek to: the offset of the next record to read. */
 export interface PartitionOffset extends TopicPartition {
   /** The offset of the next record to read: the last processed offset plus 1. */

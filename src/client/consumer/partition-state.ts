@@ -68,6 +68,20 @@ export class ConsumedEpochs {
   }
 }
 
+/** The records of a partition that `consumer.run` has taken, but whose handlers have not finished. */
+export interface RecordsInProgress {
+  /** True while so many records wait for a handler that no more should be taken. */
+  readonly isFull: boolean;
+  /** Returns the position of the first unfinished record, or `position` if that is lower. */
+  finishedPrefix(position: OffsetAndEpoch): OffsetAndEpoch;
+  /** Finishes the records up to the last one that was started. Resolves in time to commit within `timeoutMs`. */
+  drain(timeoutMs: number): Promise<void>;
+  /** Starts no more handlers, and fires the signal of the running ones. */
+  abandon(): void;
+  /** Discards the records that have not started, because the application chose another position. */
+  onSeek(): void;
+}
+
 export class PartitionState implements TopicPartition {
   readonly topic: string;
   readonly partition: number;
@@ -78,6 +92,8 @@ export class PartitionState implements TopicPartition {
   fetch: OffsetAndEpoch = UNKNOWN;
   next: OffsetAndEpoch = UNKNOWN;
   done: OffsetAndEpoch = UNKNOWN;
+  /** Set during `consumer.run`. Commits do not pass these records, even if `done` does. */
+  inProgress: RecordsInProgress | undefined;
   /** The leader epochs of the consumed records, with the start offset of each epoch. */
   epochs = new ConsumedEpochs();
   /** The latest leader epoch against which the position was validated. */
@@ -151,6 +167,11 @@ export class PartitionState implements TopicPartition {
   get lag(): number | undefined {
     const { endOffset, next } = this;
     return endOffset < 0 || next.offset < 0 ? undefined : Math.max(0, endOffset - next.offset);
+  }
+
+  /** Returns how much of `position` may be committed. */
+  committable(position: OffsetAndEpoch): OffsetAndEpoch {
+    return this.inProgress?.finishedPrefix(position) ?? position;
   }
 
   get hasRecords(): boolean {

@@ -146,9 +146,10 @@ export class Rebalancer {
     if (kind === 'lost') this.#warnOfLoss(named, hasListener || this.listener.onLost !== undefined);
     try {
       if (kind === 'lost') {
+        for (const { inProgress } of states) inProgress?.abandon();
         await this.listener.onLost?.(named);
       } else {
-        await this.#commits.commitProcessed(states);
+        await this.#commits.drainAndCommit(states);
         await this.listener.onRevoked?.(named);
         // Wait for in-flight commits, which could otherwise overwrite the next owner's commits.
         await this.#commits.settled();

@@ -30,7 +30,7 @@ interface LoopHost {
 }
 
 /** The maximum time spent returning buffered records before yielding to the event loop. */
-const YIELD_INTERVAL_MS = 50;
+export const YIELD_INTERVAL_MS = 50;
 /**
  * The longest time, in milliseconds, for which the application should block the event loop with the records
  * of one `poll`. The consumer measures the time per record and returns fewer records to stay within it.
@@ -56,6 +56,8 @@ export class RecordLoop<K, V> {
    * marked as processed.
    */
   isProcessing = false;
+  /** Called for each record before the position passes it, so that `run` holds back commits from the start. */
+  onRecord: ((state: PartitionState, record: ConsumerRecord<K, V>, data: RecordData) => void) | undefined;
 
   constructor(
     cluster: Cluster,
@@ -122,7 +124,7 @@ export class RecordLoop<K, V> {
     if (mode === 'closed') return END;
     const isQuiet = !this.#host.membership()?.member.hasStep && !this.#positions.hasError;
     const nowMs = this.#nowMs();
-    if (!this.#polling && isQuiet && this.#isOwner && nowMs < this.#yieldAtMs) {
+    if (!this.#polling && isQuiet && this.isOwner && nowMs < this.#yieldAtMs) {
       this.#polledAtMs = nowMs;
       try {
         const state = this.#positions.nextWithRecords();
@@ -208,7 +210,7 @@ export class RecordLoop<K, V> {
   async #takeReady(recordsMax: number): Promise<ConsumerRecord<K, V>[] | 'skipped'> {
     try {
       for (;;) {
-        const state = this.#isOwner ? this.#positions.nextWithRecords() : undefined;
+        const state = this.isOwner ? this.#positions.nextWithRecords() : undefined;
         const waiting = state && this.#preparation(state);
         if (!waiting) return this.#take(recordsMax);
         await waiting;
@@ -271,7 +273,7 @@ export class RecordLoop<K, V> {
   /** Returns up to `recordsMax` buffered records. */
   #take(recordsMax: number): ConsumerRecord<K, V>[] {
     const records: ConsumerRecord<K, V>[] = [];
-    if (!this.#isOwner) return records;
+    if (!this.isOwner) return records;
     while (records.length < recordsMax) {
       try {
         const state = this.#positions.nextWithRecords();
@@ -309,6 +311,7 @@ export class RecordLoop<K, V> {
     } catch (cause) {
       throw undeserializable(state, data, part, cause);
     }
+    this.onRecord?.(state, record, data);
     this.#positions.consume(state);
     this.#stats.recordsConsumed++;
     this.#stats.bytesConsumed += (key?.length ?? 0) + (value?.length ?? 0);
@@ -316,7 +319,7 @@ export class RecordLoop<K, V> {
   }
 
   /** False if no heartbeat has succeeded recently, so that the partitions may have been reassigned. */
-  get #isOwner(): boolean {
+  get isOwner(): boolean {
     const member = this.#host.membership()?.member;
     return member === undefined || this.#nowMs() < member.ownsUntilMs;
   }

@@ -198,7 +198,7 @@ async function releaseAssignment(
   // the partition's next owner would consume them again.
   for (const state of owned) positions.suspend(state);
   try {
-    await inTime(commits.commitProcessed(owned, deadlineMs));
+    await inTime(commits.drainAndCommit(owned, deadlineMs));
     const names = owned.map(toTopicPartition);
     if (membership && names.length > 0) await inTime(membership.revokeAll(names));
     await inTime(commits.settled());
