@@ -54,6 +54,8 @@ export type {
   OffsetReset,
   PartitionOffset,
   RebalanceListener,
+  RecordHandler,
+  RunOptions,
   StartFrom,
   TopicPartition,
 } from './consumer/options.ts';
