@@ -15,6 +15,8 @@ export const KAFKA_FEATURE_LEVELS: ReadonlyMap<string, number> = new Map([
   ['group.version', 1],
   /** The producer epoch is bumped with each transaction, and partitions are added implicitly (KIP-890). */
   ['transaction.version', 2],
+  /** Share groups (KIP-932). */
+  ['share.version', 1],
   /** Eligible leader replicas (KIP-966). */
   ['eligible.leader.replicas.version', 1],
 ]);

@@ -31,6 +31,10 @@ export interface ControllerConfig {
    * a broker may write a record for every partition into a single entry.
    */
   readonly partitionsMax: number;
+  /** The maximum number of groups that have configs. */
+  readonly groupsMax: number;
+  /** The maximum length of the id of a group that has configs. */
+  readonly groupIdBytesMax: number;
   /** The number of producer ids that a broker gets at once. */
   readonly producerIdBlockLength: number;
   /** The maximum number of requests that may wait for their metadata log entries to commit. */
@@ -49,6 +53,8 @@ export const CONTROLLER_DEFAULTS: ControllerConfig = {
   defaultMinInsyncReplicas: 1,
   partitionsPerRequestMax: 10_000,
   partitionsMax: 40_000,
+  groupsMax: 100_000,
+  groupIdBytesMax: 255,
   producerIdBlockLength: 1_000,
   pendingRequestsMax: 10_000,
   requestTimeoutMs: 30_000,

@@ -88,7 +88,7 @@ export class ControllerCore {
       decider(CreateTopics, (image, request, entropy) => topics.create(image, request, entropy)),
       decider(DeleteTopics, (image, request) => topics.delete(image, request)),
       decider(CreatePartitions, (image, request, { start }) => topics.addPartitions(image, request, start)),
-      decider(IncrementalAlterConfigs, alterConfigs),
+      decider(IncrementalAlterConfigs, (image, request) => alterConfigs(image, request, config)),
       decider(AlterConfigs, (image, request) => replaceConfigs(image, request, config)),
       decider(CreateAcls, createAcls),
       decider(DeleteAcls, deleteAcls),

@@ -14,6 +14,7 @@ import type {
 import { alterBroker, replaceBroker } from './broker-configs.ts';
 import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
+import { alterGroup, replaceGroup } from './group-configs.ts';
 import { applyTopicConfig } from './partitions.ts';
 import { attempt, countBy, unknownTopic } from './responses.ts';
 
@@ -22,6 +23,7 @@ type NewConfig = AlterConfigsRequest['resources'][number]['configs'][number];
 
 const TOPIC_RESOURCE = 2;
 const BROKER_RESOURCE = 4;
+const GROUP_RESOURCE = 32;
 /** Kafka's AlterConfigOp.OpType. */
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
@@ -81,8 +83,15 @@ export function configRecord(
 export function alterConfigs(
   image: MetadataImage,
   request: IncrementalAlterConfigsRequest,
+  config: ControllerConfig,
 ): Decision<IncrementalAlterConfigsResponse> {
-  return alterTopics(image, request, (_, changes: readonly ConfigChange[]) => changes, alterBroker);
+  return alterTopics(
+    image,
+    request,
+    (_, changes: readonly ConfigChange[]) => changes,
+    alterBroker,
+    (draft, groupId, changes) => alterGroup(draft, groupId, changes, config),
+  );
 }
 
 /**
@@ -102,7 +111,9 @@ export function replaceConfigs(
       ...wanted.map((each) => ({ ...each, configOperation: OPERATION.set })),
     ];
   };
-  return alterTopics(image, request, changesOf, replaceBroker);
+  return alterTopics(image, request, changesOf, replaceBroker, (draft, groupId, configs) =>
+    replaceGroup(draft, groupId, configs, config),
+  );
 }
 
 interface Resource<Config> {
@@ -119,6 +130,7 @@ function alterTopics<Config extends { readonly name: string }>(
   }: { readonly resources: readonly Resource<Config>[]; readonly validateOnly: boolean },
   changesOf: (topic: TopicImage, configs: readonly Config[]) => readonly ConfigChange[],
   alterBrokers: (draft: Draft, brokerName: string, configs: readonly Config[]) => void,
+  alterGroups: (draft: Draft, groupId: string, configs: readonly Config[]) => void,
 ): Decision<AlterConfigsResponse> {
   const draft = new Draft(image);
   const named = countBy(resources.map(keyOf));
@@ -131,6 +143,10 @@ function alterTopics<Config extends { readonly name: string }>(
         throw new KafkaError('INVALID_REQUEST', 'the request names a config twice');
       if (resourceType === BROKER_RESOURCE) {
         alterBrokers(draft, resourceName, configs);
+        return;
+      }
+      if (resourceType === GROUP_RESOURCE) {
+        alterGroups(draft, resourceName, configs);
         return;
       }
       const topic = topicOf(image, resource);
@@ -146,7 +162,10 @@ const keyOf = ({ resourceType, resourceName }: Resource<unknown>) => `${resource
 
 function topicOf(image: MetadataImage, { resourceType, resourceName }: Resource<unknown>): TopicImage {
   if (resourceType !== TOPIC_RESOURCE)
-    throw new KafkaError('INVALID_REQUEST', 'only the configs of topics (2) and brokers (4) can be altered');
+    throw new KafkaError(
+      'INVALID_REQUEST',
+      'only the configs of topics (2), brokers (4) and groups (32) can be altered',
+    );
   const topic = image.topicByName(resourceName);
   if (!topic) throw unknownTopic(resourceName);
   return topic;

@@ -27,6 +27,7 @@ import { ListGroups } from '../protocol/messages/list-groups.ts';
 import { OffsetCommit } from '../protocol/messages/offset-commit.ts';
 import { OffsetDelete } from '../protocol/messages/offset-delete.ts';
 import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
+import { ShareGroupHeartbeat } from '../protocol/messages/share-group-heartbeat.ts';
 import { StreamsGroupHeartbeat } from '../protocol/messages/streams-group-heartbeat.ts';
 import { SyncGroup } from '../protocol/messages/sync-group.ts';
 import type { TxnOffsetCommit } from '../protocol/messages/txn-offset-commit.ts';
@@ -47,6 +48,7 @@ import { FailureReporter, LimitError } from './limit-errors.ts';
 import { GROUP_LIMITS, type GroupLimits } from './limits.ts';
 import { COORDINATOR_METRICS } from './metrics.ts';
 import { expiredOffsets, fetchOffsets, nextGroups } from './offsets.ts';
+import { type ListOffsetsAt, ShareCoordinator } from './share/coordinator.ts';
 import { SteppedJobs } from './stepped-jobs.ts';
 import { sampleGroups } from './usage.ts';
 import { groupIsFull } from './validate.ts';
@@ -66,6 +68,8 @@ export interface GroupCoordinatorOptions {
   readonly limits?: Partial<GroupLimits>;
   /** Restricts pattern subscriptions to the topics that a member is authorized to describe. */
   readonly canDescribeTopic?: CanDescribe;
+  /** Queries partition leaders. Without it, the lags of share groups are reported as unknown. */
+  readonly listOffsets?: ListOffsetsAt;
 }
 
 /** The group coordinator's state for one Raft term. It is discarded when leadership is lost. */
@@ -80,6 +84,8 @@ interface Term {
  * The group coordinator. Unless this node is the active controller, every request fails with NOT_COORDINATOR.
  */
 export class GroupCoordinator {
+  /** Serves the state of share partitions. */
+  readonly shares: ShareCoordinator;
   readonly #log: MetadataLog;
   readonly #clock: Clock;
   readonly #random: Random;
@@ -115,6 +121,13 @@ export class GroupCoordinator {
         log.close();
         this.#waiting.rejectAll(new KafkaError('NOT_COORDINATOR'));
       },
+    });
+    this.shares = new ShareCoordinator({
+      clock: options.clock,
+      logger: options.logger,
+      limits: this.#limits,
+      listOffsets: options.listOffsets,
+      handle: (api, request, run) => this.#handle(api, request, run),
     });
     meter.onScrape((sample) => {
       const { term } = this.#leadership;
@@ -162,13 +175,25 @@ export class GroupCoordinator {
     });
   }
 
+  /** Handles ShareGroupHeartbeat. */
+  shareHeartbeat(
+    request: RequestOf<typeof ShareGroupHeartbeat>,
+    client: ClientInfo,
+  ): Promise<ResponseOf<typeof ShareGroupHeartbeat>> {
+    return this.#handle(ShareGroupHeartbeat, request, async (term) => {
+      const decision = this.#core.shareHeartbeat(term.log.image(), request, client, this.#now());
+      if (decision.exceeded) this.#failures.reportLimit(decision.exceeded, { groupId: request.groupId });
+      return await this.#advance(term, request, { ...decision, responses: [] });
+    });
+  }
+
   async #advance<Reply extends { readonly memberEpoch: number }>(
     term: Term,
     {
       groupId,
       memberId,
       memberEpoch,
-    }: RequestOf<typeof ConsumerGroupHeartbeat | typeof StreamsGroupHeartbeat>,
+    }: Pick<RequestOf<typeof ConsumerGroupHeartbeat>, 'groupId' | 'memberId' | 'memberEpoch'>,
     decision: Outcome & { readonly reply: Reply },
   ): Promise<Reply> {
     const { records, reply } = decision;

@@ -8,6 +8,7 @@
  * - In a consumer group (`consumer/`, KIP-848), the coordinator assigns them. Classic members may take part,
  *   and `migration.ts` converts between the two kinds.
  * - A streams group (`streams/`, KIP-1071) builds on a consumer group to assign Kafka Streams tasks.
+ * - In a share group (`share/`, KIP-932), all members read all partitions, and the leaders lock single records.
  *
  * The image includes uncommitted entries, so a decision can build on the previous one without waiting for it.
  * Responses are sent in log order.
@@ -25,6 +26,7 @@ import type { HeartbeatRequest, HeartbeatResponse } from '../protocol/messages/h
 import type { JoinGroupRequest } from '../protocol/messages/join-group.ts';
 import type { LeaveGroupRequest, LeaveGroupResponse } from '../protocol/messages/leave-group.ts';
 import type { OffsetCommitRequest } from '../protocol/messages/offset-commit.ts';
+import type { ShareGroupHeartbeatRequest } from '../protocol/messages/share-group-heartbeat.ts';
 import type {
   StreamsGroupHeartbeatRequest,
   StreamsGroupHeartbeatResponse,
@@ -41,12 +43,13 @@ import { ConsumerGroups, type Eviction } from './consumer/consumer-groups.ts';
 import type { Predecessor } from './consumer/sessions.ts';
 import type { CanDescribe } from './consumer/topic-patterns.ts';
 import type { ClientInfo, Decision, Now } from './decision.ts';
-import { checkMemberProtocol, hasServerAssignedMembers } from './group-kinds.ts';
+import { checkMemberProtocol, checkNoShareGroup, hasServerAssignedMembers } from './group-kinds.ts';
 import type { GroupLimits } from './limits.ts';
 import { shouldDowngrade, toClassicGroup, toConsumerGroup } from './migration.ts';
 import { checkCommitter, decideCommit } from './offsets.ts';
+import { ShareGroups } from './share/share-groups.ts';
 import { StreamsGroups } from './streams/streams-groups.ts';
-import { admitGroup, checkGroupId, checkJoin, JOIN_EPOCH } from './validate.ts';
+import { admitGroup, checkGroupId, checkJoin, checkLevel, JOIN_EPOCH } from './validate.ts';
 
 /** The effects of expired timeouts in one group: evictions, records to append and responses to send. */
 export interface Due extends Outcome {
@@ -68,6 +71,7 @@ export class GroupCoordinatorCore {
   readonly #classicMembers: ClassicMembers;
   readonly #classic: ClassicGroups;
   readonly #streams: StreamsGroups;
+  readonly #share: ShareGroups;
 
   constructor(limits: GroupLimits, canDescribeTopic?: CanDescribe) {
     this.#limits = limits;
@@ -75,12 +79,14 @@ export class GroupCoordinatorCore {
     this.#classicMembers = new ClassicMembers(this.#consumer);
     this.#classic = new ClassicGroups(limits);
     this.#streams = new StreamsGroups(limits, this.#consumer);
+    this.#share = new ShareGroups(limits);
   }
 
   /** Starts a new session for every stored member when this node becomes the active controller. */
   reset(image: MetadataImage, now: Now, predecessor: Predecessor = 'unknown'): void {
     this.#consumer.reset(image, now, predecessor);
     this.#classic.reset(image, now);
+    this.#share.reset(image, now);
   }
 
   /**
@@ -142,6 +148,17 @@ export class GroupCoordinatorCore {
     return { records: [...begun, ...records], reply };
   }
 
+  /** Handles ShareGroupHeartbeat (KIP-932). */
+  shareHeartbeat(
+    image: MetadataImage,
+    request: ShareGroupHeartbeatRequest,
+    client: ClientInfo,
+    now: Now,
+  ): ReturnType<ShareGroups['heartbeat']> {
+    checkLevel(image, FEATURE_LEVEL.shareGroups);
+    return this.#share.heartbeat(image, request, client, now);
+  }
+
   join(image: MetadataImage, joining: JoinContext, now: Now): Outcome {
     const { request } = joining;
     const { groupId } = request;
@@ -170,6 +187,7 @@ export class GroupCoordinatorCore {
 
   sync(image: MetadataImage, request: SyncGroupRequest, now: Now): Outcome {
     const { groupId } = request;
+    checkNoShareGroup(image, groupId);
     if (this.#isServerAssigned(image, groupId))
       return {
         records: [],
@@ -186,6 +204,7 @@ export class GroupCoordinatorCore {
     now: Now,
   ): Decision<HeartbeatResponse> {
     const { groupId } = request;
+    checkNoShareGroup(image, groupId);
     const group = this.#classic.get(groupId);
     if (!group) return this.#classicMembers.heartbeat(image, request, client, now);
     group.heartbeat(request, now.monotonicMs);
@@ -196,6 +215,7 @@ export class GroupCoordinatorCore {
   leave(image: MetadataImage, request: LeaveGroupRequest, now: Now): Outcome & { reply: LeaveGroupResponse } {
     const { groupId, members } = request;
     checkGroupId(groupId, this.#limits);
+    checkNoShareGroup(image, groupId);
     const isServerAssigned = this.#isServerAssigned(image, groupId);
     const outcomes: Outcome[] = [];
     const left: string[] = [];
@@ -225,9 +245,10 @@ export class GroupCoordinatorCore {
     };
   }
 
-  /** Called when the heartbeat connection of a consumer-protocol member closes. */
+  /** Called when the heartbeat connection of a consumer-protocol or share member closes. */
   disconnected(groupId: string, memberId: string, connectionId: number, now: Now): void {
     this.#consumer.disconnected(groupId, memberId, connectionId, now);
+    this.#share.disconnected(groupId, memberId, connectionId, now);
   }
 
   /** Drops a pending JoinGroup or SyncGroup request whose client has disconnected. */
@@ -245,6 +266,7 @@ export class GroupCoordinatorCore {
     now: Now,
     owner: string | null = null,
   ): CommitDecision {
+    checkNoShareGroup(image, request.groupId);
     this.#consumer.checkOrder(request, connectionId);
     this.#classic.checkOrder(request, connectionId);
     const classic = this.#classic.get(request.groupId);
@@ -265,6 +287,7 @@ export class GroupCoordinatorCore {
     owner: string | null,
   ): CommitDecision {
     const { groupId, generationId, memberId, groupInstanceId } = request;
+    checkNoShareGroup(image, groupId);
     const commit = {
       ...request,
       generationIdOrMemberEpoch: generationId,
@@ -294,6 +317,7 @@ export class GroupCoordinatorCore {
       const records = this.#withDowngrade(image, removal.groupId, removal.records, now);
       due.push({ ...removal, records, responses: NO_RESPONSES });
     }
+    for (const removal of this.#share.tick(image, now)) due.push({ ...removal, responses: NO_RESPONSES });
     // Normally only classic groups with an expired deadline are visited. If this node was paused or
     // overloaded, visit all of them and extend their deadlines by the length of the pause.
     for (const groupId of this.#classic.due(stalledMs > 0 ? Number.POSITIVE_INFINITY : now.monotonicMs)) {
@@ -352,16 +376,6 @@ export class GroupCoordinatorCore {
     this.#consumer.forget(groupId);
     return [...records, ...downgrade];
   }
-}
-
-/**
- * Throws a retriable error while the cluster's feature level is too low to store members of the client's
- * group protocol.
- */
-function checkLevel({ featureLevel }: MetadataImage, since = FEATURE_LEVEL.classicGroups): void {
-  if (featureLevel >= since) return;
-  const message = `this group protocol requires feature level ${since}; upgrade all nodes`;
-  throw new KafkaError('COORDINATOR_NOT_AVAILABLE', message);
 }
 
 const byName = <Topic extends object>(topic: Topic) => ({ ...topic, topicId: ZERO_UUID });

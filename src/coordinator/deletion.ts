@@ -6,7 +6,7 @@ import { CONSUMER_PROTOCOL_TYPE } from '../protocol/consumer-protocol.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../protocol/errors.ts';
 import type { DeleteGroupsResponse } from '../protocol/messages/delete-groups.ts';
 import type { OffsetDeleteRequest, OffsetDeleteResponse } from '../protocol/messages/offset-delete.ts';
-import { rulesOf } from './group-kinds.ts';
+import { checkNoShareGroup, rulesOf } from './group-kinds.ts';
 import { isEmpty, type PhaseOf, subscribedTopics } from './subscriptions.ts';
 
 /**
@@ -38,6 +38,7 @@ export function decideDeleteOffsets(
 ): { records: MetadataRecord[]; response: OffsetDeleteResponse } {
   const group = image.groups.get(groupId);
   if (!group) throw new KafkaError('GROUP_ID_NOT_FOUND');
+  checkNoShareGroup(image, groupId);
   const subscribed = subscribedTopics(group, phaseOf, new Set(topics.map(({ name }) => name)));
   if (subscribed === 'unknown' && rulesOf(group).protocolOf(group).protocolType !== CONSUMER_PROTOCOL_TYPE)
     throw new KafkaError(

@@ -22,6 +22,7 @@ export function stateOf(group: GroupImage, phaseOf: PhaseOf = () => undefined): 
   const phase = phaseOf(group.id);
   if (phase) return phase;
   if (group.members.size === 0) return 'Empty';
+  if (group.kind === 'share') return 'Stable';
   for (const member of group.members.values()) {
     const wanted = countOf(group.targets.get(member.memberId) ?? []);
     const settled =
@@ -52,6 +53,18 @@ export function* listGroups(
   return { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, groups };
 }
 
+/** Adds the topic names to an assignment. */
+export const namedPartitions = (
+  image: MetadataImage,
+  topics: TopicPartitions,
+): DescribedGroup['members'][number]['assignment'] => ({
+  topicPartitions: topics.map(({ topicId, partitions }) => ({
+    topicId,
+    topicName: resolveTopic(image, topicId, '')?.name ?? '',
+    partitions: [...partitions],
+  })),
+});
+
 export function describeGroup(
   image: MetadataImage,
   groupId: string,
@@ -59,7 +72,8 @@ export function describeGroup(
   alsoClassic: boolean,
 ): DescribedGroup {
   const found = image.groups.get(groupId);
-  const group = found?.kind === 'classic' && !alsoClassic ? undefined : found;
+  const isHidden = found?.kind === 'share' || (found?.kind === 'classic' && !alsoClassic);
+  const group = isHidden ? undefined : found;
   const head = {
     groupId,
     errorMessage: null,
@@ -69,13 +83,6 @@ export function describeGroup(
     members: [],
   };
   if (!group) return { ...head, errorCode: ERROR_CODE.GROUP_ID_NOT_FOUND, groupState: 'Dead' };
-  const named = (topics: TopicPartitions) => ({
-    topicPartitions: topics.map(({ topicId, partitions }) => ({
-      topicId,
-      topicName: resolveTopic(image, topicId, '')?.name ?? '',
-      partitions: [...partitions],
-    })),
-  });
   return {
     ...head,
     errorCode: ERROR_CODE.NONE,
@@ -94,8 +101,8 @@ export function describeGroup(
         clientHost: member.clientHost,
         subscribedTopicNames: [...member.subscribedTopicNames],
         subscribedTopicRegex: member.subscribedTopicRegex,
-        assignment: named(assigned),
-        targetAssignment: named(target),
+        assignment: namedPartitions(image, assigned),
+        targetAssignment: namedPartitions(image, target),
         memberType: member.classic ? MEMBER_TYPE.classic : MEMBER_TYPE.consumer,
       };
     }),
@@ -113,9 +120,9 @@ export function describeClassicGroup(
 ): DescribedClassicGroup {
   const group = image.groups.get(groupId);
   const head = { errorMessage: null, groupId, protocolType: '', protocolData: '', members: [] };
-  if (!group) {
+  if (!group || group.kind === 'share') {
     // Older clients expect a missing group to be reported with the state `Dead` and no members.
-    const errorMessage = `there is no group ${groupId}`;
+    const errorMessage = group ? `${groupId} is a share group` : `there is no group ${groupId}`;
     return { ...head, errorMessage, errorCode: ERROR_CODE.GROUP_ID_NOT_FOUND, groupState: 'Dead' };
   }
   const state = stateOf(group, phaseOf);

@@ -25,7 +25,7 @@ export interface EncodedMember {
 }
 
 interface GroupKindRules {
-  /** True if the coordinator assigns the partitions and tracks the members with epochs, as in KIP-848. */
+  /** True if the coordinator assigns each partition to one member and reconciles the members, as in KIP-848. */
   readonly isServerAssigned: boolean;
   /**
    * Determines which protocols may be used to join a non-empty group of this kind. The key is the joining
@@ -51,9 +51,18 @@ const hasConsumers = (groupId: string) =>
 const hasStreamsMembers = (groupId: string) =>
   `the members of ${groupId} are Kafka Streams with group.protocol=streams: stop them first`;
 
+const isNoShareGroup = (groupId: string) =>
+  new KafkaError(
+    'GROUP_ID_NOT_FOUND',
+    `${groupId} is not a share group: use another group id, or delete the group`,
+  );
+
+const isShareGroup = (groupId: string) =>
+  `${groupId} is a share group: use another group id, or delete the group`;
+
 const CLASSIC: GroupKindRules = {
   isServerAssigned: false,
-  conflicts: { classic: null, consumer: null, streams: hasConsumers },
+  conflicts: { classic: null, consumer: null, streams: hasConsumers, share: isNoShareGroup },
   listing: ({ classic }) => ({ protocolType: classic?.protocolType ?? '', groupType: 'classic' }),
   protocolOf: ({ classic, assignorName }) => ({
     protocolType: classic?.protocolType ?? '',
@@ -74,7 +83,7 @@ const CLASSIC: GroupKindRules = {
 
 const CONSUMER: GroupKindRules = {
   isServerAssigned: true,
-  conflicts: { classic: null, consumer: null, streams: hasConsumers },
+  conflicts: { classic: null, consumer: null, streams: hasConsumers, share: isNoShareGroup },
   // As in Apache Kafka, a group that has offsets but never had members is listed as a classic group.
   listing: ({ groupEpoch }) =>
     groupEpoch === 0
@@ -95,13 +104,29 @@ const STREAMS: GroupKindRules = {
     classic: (groupId) => new KafkaError('INCONSISTENT_GROUP_PROTOCOL', hasStreamsMembers(groupId)),
     consumer: (groupId) => new KafkaError('GROUP_ID_NOT_FOUND', hasStreamsMembers(groupId)),
     streams: null,
+    share: isNoShareGroup,
   },
+};
+
+const SHARE: GroupKindRules = {
+  isServerAssigned: false,
+  conflicts: {
+    classic: (groupId) => new KafkaError('INCONSISTENT_GROUP_PROTOCOL', isShareGroup(groupId)),
+    consumer: (groupId) => new KafkaError('GROUP_ID_NOT_FOUND', isShareGroup(groupId)),
+    streams: (groupId) => new KafkaError('GROUP_ID_NOT_FOUND', isShareGroup(groupId)),
+    share: null,
+  },
+  listing: () => ({ protocolType: 'share', groupType: 'share' }),
+  protocolOf: ({ assignorName }) => ({ protocolType: 'share', protocolName: assignorName }),
+  assignmentOf: ({ assignedPartitions }) => ({ assigned: assignedPartitions, target: assignedPartitions }),
+  encodeMember: (member, _, image) => encodeAsConsumer(member, image),
 };
 
 const RULES: Readonly<Record<GroupKind, GroupKindRules>> = {
   classic: CLASSIC,
   consumer: CONSUMER,
   streams: STREAMS,
+  share: SHARE,
 };
 
 export const rulesOf = ({ kind }: GroupImage): GroupKindRules => RULES[kind];
@@ -110,11 +135,20 @@ export const rulesOf = ({ kind }: GroupImage): GroupKindRules => RULES[kind];
 export const hasServerAssignedMembers = (group: GroupImage | undefined): boolean =>
   group !== undefined && group.members.size > 0 && rulesOf(group).isServerAssigned;
 
-/** Throws if a member that uses `protocol` cannot take part in the group. An empty group accepts any protocol. */
+/**
+ * Throws if a member that uses `protocol` cannot take part in the group. An empty group can change its protocol,
+ * except to or from `share`, because share state and committed offsets cannot replace each other.
+ */
 export function checkMemberProtocol(group: GroupImage | undefined, protocol: GroupKind): void {
-  if (!group || group.members.size === 0) return;
+  if (!group || (group.members.size === 0 && group.kind !== 'share' && protocol !== 'share')) return;
   const conflict = rulesOf(group).conflicts[protocol];
   if (conflict) throw conflict(group.id);
+}
+
+/** Throws for a share group, which has neither committed offsets nor classic members. */
+export function checkNoShareGroup({ groups }: MetadataImage, groupId: string): void {
+  if (groups.get(groupId)?.kind === 'share')
+    throw new KafkaError('GROUP_ID_NOT_FOUND', isShareGroup(groupId));
 }
 
 /** Synthesizes the subscription and assignment bytes that a classic consumer would have. */

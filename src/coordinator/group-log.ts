@@ -89,6 +89,14 @@ export class GroupLog {
     }
   }
 
+  /**
+   * Appends one entry, even an empty one, that is independent of membership and committed offsets. Resolves with
+   * a committed log index that includes it.
+   */
+  async appendEntry(records: readonly MetadataRecord[]): Promise<number> {
+    return (await this.#propose(records)).index;
+  }
+
   /** Adds an offset commit to the next batch. Resolves once the batch is committed. */
   commit(record: Offsets): Promise<MetadataImage> {
     if (this.#waitingCommits + record.commits.length > this.#commitsPendingMax) {

@@ -62,6 +62,11 @@ export interface GroupLimits {
    * The maximum number of offset commits waiting to be appended. Further commits fail with a retriable error.
    */
   readonly commitsPendingMax: number;
+  /** The maximum number of partitions with share state, counted once for each share group. */
+  readonly sharePartitionsMax: number;
+  readonly sharePartitionsPerGroupMax: number;
+  /** The number of stored offset ranges above which leaders allow only the minimum number of record locks. */
+  readonly shareRangesMax: number;
 }
 
 export const GROUP_LIMITS: GroupLimits = {
@@ -91,4 +96,7 @@ export const GROUP_LIMITS: GroupLimits = {
   offsetsRetentionMs: 7 * 24 * 60 * 60_000,
   offsetsRetentionCheckIntervalMs: 10 * 60_000,
   commitsPendingMax: 100_000,
+  sharePartitionsMax: 200_000,
+  sharePartitionsPerGroupMax: 10_000,
+  shareRangesMax: 1_000_000,
 };

@@ -5,7 +5,7 @@ export const COORDINATOR_METRICS = {
   groups: {
     name: 'odradek_groups',
     type: 'gauge',
-    help: 'Number of consumer groups. Reported by the active controller',
+    help: 'Number of consumer and share groups. Reported by the active controller',
   },
   groupsByPrincipal: {
     name: 'odradek_principal_groups',
@@ -17,7 +17,7 @@ export const COORDINATOR_METRICS = {
     name: 'odradek_coordinator_limit_usage_ratio',
     type: 'gauge',
     labels: ['limit'],
-    help: 'Used fraction of each limit on groups, members and transactional ids. Per-principal and per-group limits show the highest usage. Reported by the active controller',
+    help: 'Used fraction of each limit on groups, members, share state and transactional ids. Per-principal and per-group limits show the highest usage. Reported by the active controller',
     worry:
       'it exceeds 0.8: find the application that leaks groups or transactional ids, or raise the limit in the `limits` config',
   },

@@ -214,6 +214,8 @@ export function expiredOffsets(
 ): MetadataRecord[] {
   const records: MetadataRecord[] = [];
   for (const group of groups) {
+    // The offsets of a share group never expire (KIP-932).
+    if (image.shareStates.has(group.id)) continue;
     const committed = new Set(
       [...group.offsets.keys()].flatMap((id) => resolveTopic(image, id, '')?.name ?? []),
     );

@@ -7,6 +7,7 @@ import { KafkaError } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../protocol/messages/consumer-group-heartbeat.ts';
 import type { JoinGroupRequest } from '../protocol/messages/join-group.ts';
+import type { ShareGroupHeartbeatRequest } from '../protocol/messages/share-group-heartbeat.ts';
 import { ASSIGNORS } from './consumer/assignors.ts';
 import { LimitError } from './limit-errors.ts';
 import type { GroupLimits } from './limits.ts';
@@ -17,6 +18,16 @@ export const JOIN_EPOCH = 0;
 export const LEAVE_EPOCH = -1;
 /** The epoch that a static member sends to leave temporarily and keep its assignment (KIP-345). */
 export const STATIC_LEAVE_EPOCH = -2;
+
+/**
+ * Throws a retriable error while the cluster's feature level is too low to store members of the client's
+ * group protocol.
+ */
+export function checkLevel({ featureLevel }: MetadataImage, since = FEATURE_LEVEL.classicGroups): void {
+  if (featureLevel >= since) return;
+  const message = `this group protocol requires feature level ${since}; upgrade all nodes`;
+  throw new KafkaError('COORDINATOR_NOT_AVAILABLE', message);
+}
 
 export function checkGroupId(groupId: string, limits: GroupLimits): void {
   if (groupId === '') throw new KafkaError('INVALID_GROUP_ID', 'the group id is empty');
@@ -106,6 +117,16 @@ export function checkHeartbeat(request: ConsumerGroupHeartbeatRequest, limits: G
       `unknown assignor ${JSON.stringify(request.serverAssignor)}; supported assignors: ${[...ASSIGNORS.keys()].join(', ')}`,
     );
   }
+}
+
+/** Validates a ShareGroupHeartbeat request, whose fields are a subset of ConsumerGroupHeartbeat's. */
+export function checkShareHeartbeat(request: ShareGroupHeartbeatRequest, limits: GroupLimits): void {
+  if (request.memberEpoch === JOIN_EPOCH && !request.subscribedTopicNames?.length)
+    throw new KafkaError('INVALID_REQUEST', 'a join must name the subscribed topics');
+  checkHeartbeat(
+    { ...request, instanceId: null, rebalanceTimeoutMs: -1, serverAssignor: null, topicPartitions: null },
+    limits,
+  );
 }
 
 function heartbeatProblem(request: ConsumerGroupHeartbeatRequest): string | undefined {

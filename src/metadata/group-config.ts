@@ -3,6 +3,8 @@
  * defaults, and accept at least the widest bounds that a Kafka broker can allow.
  */
 
+import { nearest } from '../platform/text/nearest.ts';
+import { valueProblem } from './topic-config.ts';
 import { BOOLEANS, INT_MAX, type TopicConfigRow } from './topic-config-definition.ts';
 import { topicNameProblem } from './topic-name.ts';
 
@@ -23,6 +25,11 @@ interface TextRow {
   /** Describes the valid values in error messages and docs. */
   readonly form: string;
   accepts(value: string): boolean;
+}
+
+/** The configs that were set on a group, by name. */
+interface Overrides {
+  get(name: string): string | undefined;
 }
 
 const TABLE = {
@@ -140,6 +147,20 @@ const TABLE = {
     values: BOOLEANS,
     doc: "Whether a dead letter keeps the original record's key, value and headers. Kafka's default is `false`.",
   },
+  'consumer.session.timeout.ms': {
+    type: 'int',
+    default: '45000',
+    min: 1_000,
+    max: HOUR_MS,
+    doc: 'The session timeout of Kafka clients with `group.protocol=consumer`.',
+  },
+  'consumer.heartbeat.interval.ms': {
+    type: 'int',
+    default: '3000',
+    min: 100,
+    max: HOUR_MS,
+    doc: "The heartbeat interval of Kafka clients with `group.protocol=consumer`. Kafka's default is 5000.",
+  },
 } as const satisfies Record<string, TopicConfigRow | TextRow>;
 
 /** The definition of a group config: its name, default, description, type and valid values. */
@@ -149,6 +170,31 @@ export type GroupConfigDefinition = (TopicConfigRow | TextRow) & { readonly name
 export const GROUP_CONFIGS: ReadonlyMap<string, GroupConfigDefinition> = new Map(
   Object.entries<TopicConfigRow | TextRow>(TABLE).map(([name, row]) => [name, { name, ...row }]),
 );
+
+/** Returns an error message if the group config `name` cannot be set to `value`. */
+export function groupConfigProblem(name: string, value: string | null): string | undefined {
+  const definition = GROUP_CONFIGS.get(name);
+  if (!definition)
+    return `unknown group config ${JSON.stringify(name)}; did you mean ${nearest(name, GROUP_CONFIGS.keys())}?`;
+  if (value === null) return `the group config ${name} needs a value`;
+  const problem = 'accepts' in definition ? textProblem(definition, value) : valueProblem(definition, value);
+  return problem && `the group config ${name} must be ${problem}`;
+}
+
+function textProblem({ accepts, form }: TextRow, value: string): string | undefined {
+  return accepts(value) ? undefined : `${form.replaceAll('`', '')}, not ${JSON.stringify(value)}`;
+}
+
+/** Returns an error message if the individually valid overrides of a group contradict each other. */
+export function groupConfigsConflict(overrides: Overrides): string | undefined {
+  const number = (name: keyof typeof TABLE) => Number(overrides.get(name) ?? TABLE[name].default);
+  for (const kind of ['share', 'consumer'] as const) {
+    const [interval, timeout] = [`${kind}.heartbeat.interval.ms`, `${kind}.session.timeout.ms`] as const;
+    if (number(interval) >= number(timeout))
+      return `${interval} (${number(interval)}) must be below ${timeout} (${number(timeout)})`;
+  }
+  return undefined;
+}
 
 /** The effective configs of a share group as parsed values. The definitions above describe each of them. */
 export interface ShareGroupConfig {
@@ -173,7 +219,7 @@ export interface ShareGroupConfig {
 }
 
 /** Parses the effective configs of a share group from its validated overrides. */
-export function parseShareConfig(overrides: { get(name: string): string | undefined }): ShareGroupConfig {
+export function parseShareConfig(overrides: Overrides): ShareGroupConfig {
   const text = (name: keyof typeof TABLE) => overrides.get(name) ?? TABLE[name].default;
   const number = (name: keyof typeof TABLE) => Number(text(name));
   const delayMs = number('share.retry.backoff.ms');

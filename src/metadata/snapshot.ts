@@ -11,8 +11,8 @@ import { SECTIONS } from './sections/index.ts';
 
 const SNAPSHOT_VERSION = 1;
 /**
- * The number of records at which a snapshot chunk is full. A record that holds many committed offsets is
- * counted once per offset, so that chunks stay similar in size.
+ * The number of records at which a snapshot chunk is full. A record that holds many committed offsets or
+ * share ranges is counted once for each, so that chunks stay similar in size.
  */
 const CHUNK_RECORDS_MAX = 512;
 const LENGTH_BYTES = 4;
@@ -49,13 +49,18 @@ function* chunksFor(image: MetadataImage): Generator<MetadataRecord[]> {
   let size = 0;
   for (const record of recordsOf(image)) {
     chunk.push(record);
-    size += 'commits' in record ? record.commits.length : 1;
+    size += sizeOf(record);
     if (size < CHUNK_RECORDS_MAX) continue;
     yield chunk;
     chunk = [];
     size = 0;
   }
   if (chunk.length > 0) yield chunk;
+}
+
+function sizeOf(record: MetadataRecord): number {
+  if ('commits' in record) return record.commits.length;
+  return record.type === 'SharePartition' ? 1 + record.ranges.length : 1;
 }
 
 function* recordsOf(image: MetadataImage): Generator<MetadataRecord> {

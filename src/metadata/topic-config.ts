@@ -265,6 +265,7 @@ export const CONFIG_SOURCE = {
   dynamicDefault: 3,
   staticBroker: 4,
   default: 5,
+  group: 8,
 } as const;
 
 /** A topic config with its effective value. */
@@ -310,7 +311,7 @@ export function topicConfigProblem(name: string, value: string | null): string |
  * Validates a config value. If it is invalid, returns the end of an error message, such as `true or false,
  * not "yes"`.
  */
-function valueProblem(definition: TopicConfigDefinition, value: string): string | undefined {
+export function valueProblem(definition: TopicConfigDefinition, value: string): string | undefined {
   const given = JSON.stringify(value);
   if ('values' in definition) {
     if (definition.values.includes(value)) return undefined;

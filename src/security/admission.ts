@@ -113,7 +113,7 @@ export function withoutHidden(rules: readonly Rule[], response: Fields, authoriz
     const isHidden = (item: unknown) => {
       // Authorize a response item by its name, and ignore its topic id. An item that has only an unknown id
       // refers to no existing topic, so it reveals nothing and stays in the response.
-      const named = isFields(item) && item.name ? { ...item, topicId: ZERO_UUID } : item;
+      const named = isFields(item) && (item.name || item.topicName) ? { ...item, topicId: ZERO_UUID } : item;
       const problem = problemOf(rule, named, authorizer);
       return problem === 'UNKNOWN_TOPIC_ID' ? undefined : problem;
     };
@@ -246,8 +246,11 @@ function problemOf({ on, operation }: Rule, item: unknown, authorizer: Authorize
  * handlers differ in which they use. Returns undefined for an unknown id: the topic may be so new that only
  * other nodes know it.
  */
-function topicNames({ name, topic, topicId }: Fields, authorizer: Authorizer): string[] | undefined {
-  const given = name ?? topic ?? '';
+function topicNames(
+  { name, topic, topicName, topicId }: Fields,
+  authorizer: Authorizer,
+): string[] | undefined {
+  const given = name ?? topic ?? topicName ?? '';
   if (typeof topicId !== 'string' || topicId === ZERO_UUID) return [String(given)];
   const found = authorizer.topicName(topicId);
   if (found === undefined) return undefined;

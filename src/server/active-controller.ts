@@ -1,6 +1,7 @@
 import type { AccessControl } from '../broker/auth/access-control.ts';
 import { Controller } from '../controller/controller.ts';
 import { GroupCoordinator } from '../coordinator/coordinator.ts';
+import type { ListOffsetsAt } from '../coordinator/share/coordinator.ts';
 import {
   TransactionCoordinator,
   type TransactionCoordinatorOptions,
@@ -12,6 +13,7 @@ import { AddPartitionsToTxn } from '../protocol/messages/add-partitions-to-txn.t
 import { DescribeTransactions } from '../protocol/messages/describe-transactions.ts';
 import { ListTransactions } from '../protocol/messages/list-transactions.ts';
 import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
+import { WriteShareState } from '../protocol/messages/write-share-state.ts';
 import type { RaftNode } from '../raft/raft-node.ts';
 import type { NodeConfig } from './config.ts';
 import { VoterChanges } from './quorum.ts';
@@ -23,6 +25,7 @@ export interface ActiveControllerOptions {
   readonly access: AccessControl;
   image(): MetadataImage;
   readonly writeMarkers: TransactionCoordinatorOptions['writeMarkers'];
+  readonly listOffsets: ListOffsetsAt;
 }
 
 /**
@@ -67,6 +70,8 @@ export class ActiveController {
         defaultPartitions: topicDefaults.partitions,
         defaultReplicationFactor: topicDefaults.replicationFactor,
         defaultMinInsyncReplicas: topicDefaults.minInsyncReplicas,
+        groupsMax: limits.groupsMax,
+        groupIdBytesMax: limits.groupIdBytesMax,
       },
     });
     this.coordinator = new GroupCoordinator({
@@ -74,6 +79,7 @@ export class ActiveController {
       canDescribeTopic: ({ principal, clientHost }, topic) =>
         typeof principal !== 'string' || access.canDescribeTopic(principal, clientHost, topic),
       log: this.controller,
+      listOffsets: options.listOffsets,
       limits,
     });
     this.transactions = new TransactionCoordinator({
@@ -101,6 +107,7 @@ export class ActiveController {
     const { addPartitions, list, describe } = this.transactions;
     if (api === AddPartitionsToTxn) return addPartitions;
     if (api === ListTransactions) return list;
+    if (api === WriteShareState) return this.coordinator.shares.write;
     if (api === OffsetFetch) return this.coordinator.fetchOffsets;
     return api === DescribeTransactions ? describe : undefined;
   }

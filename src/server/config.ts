@@ -278,6 +278,19 @@ const limits = z.strictObject({
     .describe(
       "The maximum number of members in a group. Further members are rejected with GROUP_MAX_SIZE_REACHED. Equivalent to Kafka's `group.max.size`.",
     ),
+  sharePartitionsMax: count(1, 10_000_000)
+    .default(GROUP_LIMITS.sharePartitionsMax)
+    .describe(
+      'The maximum number of partitions that share groups read, counted once for each group. A subscription beyond it fails with POLICY_VIOLATION.',
+    ),
+  sharePartitionsPerGroupMax: count(1, 40_000)
+    .default(GROUP_LIMITS.sharePartitionsPerGroupMax)
+    .describe('The maximum number of partitions that one share group reads.'),
+  shareRangesMax: count(1, 100_000_000)
+    .default(GROUP_LIMITS.shareRangesMax)
+    .describe(
+      'The number of offset ranges in the state of all share groups above which each partition may have only 100 delivered but unfinished records. Such a record needs up to two ranges, which every node keeps in memory.',
+    ),
   groupMinSessionTimeoutMs: ms(1, 24 * 3600 * 1000)
     .default(GROUP_LIMITS.groupMinSessionTimeoutMs)
     .describe(
@@ -306,7 +319,9 @@ const limits = z.strictObject({
     ),
   subscribedTopicsMax: count(1, 1_000_000)
     .default(GROUP_LIMITS.subscribedTopicsMax)
-    .describe('The maximum number of topics that one member of a `consumer` group may subscribe to by name.'),
+    .describe(
+      'The maximum number of topics that one member of a `consumer` or `share` group may subscribe to by name.',
+    ),
   offsetMetadataBytesMax: count(0, 32_767)
     .default(GROUP_LIMITS.offsetMetadataBytesMax)
     .describe(

@@ -4,6 +4,7 @@
  * here; `main.ts` adds the parts that a real process needs.
  */
 
+import { listLocalOffsets } from '../broker/apis/list-offsets.ts';
 import { writeMarkers } from '../broker/apis/write-txn-markers.ts';
 import { AccessControl } from '../broker/auth/access-control.ts';
 import { Authenticator } from '../broker/auth/authenticator.ts';
@@ -28,6 +29,7 @@ import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { AlterPartition } from '../protocol/messages/alter-partition.ts';
 import { DescribeQuorum } from '../protocol/messages/describe-quorum.ts';
 import { Fetch } from '../protocol/messages/fetch.ts';
+import { ListOffsets } from '../protocol/messages/list-offsets.ts';
 import { WriteTxnMarkers } from '../protocol/messages/write-txn-markers.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
 import { tooOld } from '../raft/errors.ts';
@@ -139,6 +141,10 @@ export class OdradekNode {
         leaderId === config.nodeId
           ? writeMarkers({ image, replicas: this.replicas }, request)
           : this.#peers.call('control', leaderId, WriteTxnMarkers, request, timeoutMs),
+      listOffsets: (leaderId, request, timeoutMs) =>
+        leaderId === config.nodeId
+          ? listLocalOffsets({ image, replicas: this.replicas }, request)
+          : this.#peers.call('control', leaderId, ListOffsets, request, timeoutMs),
     });
     this.controller = this.#active.controller;
     this.coordinator = this.#active.coordinator;

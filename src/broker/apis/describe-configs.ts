@@ -1,10 +1,11 @@
 import { ALL_BROKERS, BROKER_CONFIGS } from '../../metadata/broker-configs.ts';
+import { GROUP_CONFIGS } from '../../metadata/group-config.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';
 import { persistentMap } from '../../metadata/persistent-map.ts';
 import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import { CONFIG_SOURCE, effectiveTopicConfigs } from '../../metadata/topic-config.ts';
-import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import {
   DescribeConfigs,
   type DescribeConfigsRequest,
@@ -13,13 +14,21 @@ import {
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { BrokerContext, ShownConfig } from '../context.ts';
 import { serves } from '../serves.ts';
-import { BROKER_RESOURCE, CLIENT_METRICS_RESOURCE, TOPIC_RESOURCE } from './list-config-resources.ts';
+import {
+  BROKER_RESOURCE,
+  CLIENT_METRICS_RESOURCE,
+  GROUP_RESOURCE,
+  TOPIC_RESOURCE,
+} from './list-config-resources.ts';
 
 /**
  * Error messages are truncated, because a quoted resource name can exceed the protocol's 32,767-byte string
  * limit.
  */
 const MESSAGE_LENGTH_MAX = 2_000;
+
+/** Every group id has configs, so the existing resources do not bound the size of a response. */
+const GROUPS_MAX = 1_000;
 
 /** The wire code of each config type, as in Kafka's ConfigType. */
 const CONFIG_TYPE = { boolean: 1, enum: 2, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
@@ -28,8 +37,10 @@ type Resource = DescribeConfigsRequest['resources'][number];
 type Result = DescribeConfigsResponse['results'][number];
 type Entry = Result['configs'][number];
 
-/** Describes every config of topics and of this broker, each with the source of its value. */
+/** Describes every config of topics, of groups and of this broker, each with the source of its value. */
 export const describeConfigs = serves(DescribeConfigs, (context, request) => {
+  if (request.resources.filter(({ resourceType }) => resourceType === GROUP_RESOURCE).length > GROUPS_MAX)
+    throw new KafkaError('INVALID_REQUEST', `one request may describe the configs of ${GROUPS_MAX} groups`);
   const results = request.resources.map((resource) => describe(context, resource, request));
   return { throttleTimeMs: 0, results };
 });
@@ -66,13 +77,16 @@ function describe(context: BrokerContext, resource: Resource, request: DescribeC
           `this is broker ${context.nodeId}; send the request to broker ${resourceName}`,
         );
       return respond('NONE', null, brokerEntries(context));
+    case GROUP_RESOURCE:
+      if (resourceName === '') return respond('INVALID_REQUEST', 'the group id is empty');
+      return respond('NONE', null, groupEntries(context.image(), resourceName));
     case CLIENT_METRICS_RESOURCE:
       // Kafka describes an unknown client metrics subscription as having no configs.
       return respond('NONE', null);
     default:
       return respond(
         'INVALID_REQUEST',
-        `resource type ${resourceType} has no configs; use 2 (topic) or 4 (broker)`,
+        `resource type ${resourceType} has no configs; use 2 (topic), 4 (broker) or 32 (group)`,
       );
   }
 }
@@ -98,6 +112,23 @@ function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults'
       ],
       configType: CONFIG_TYPE[definition.type],
       documentation: definition.doc,
+    };
+  });
+}
+
+function groupEntries({ groupConfigs }: MetadataImage, groupId: string): Entry[] {
+  return Array.from(GROUP_CONFIGS.values(), ({ name, default: fallback, type, doc }) => {
+    const value = groupConfigs.get(groupId)?.overrides.get(name);
+    const own = value === undefined ? [] : [{ name, value, source: CONFIG_SOURCE.group }];
+    return {
+      name,
+      value: value ?? fallback,
+      readOnly: false,
+      configSource: own[0]?.source ?? CONFIG_SOURCE.default,
+      isSensitive: false,
+      synonyms: [...own, { name, value: fallback, source: CONFIG_SOURCE.default }],
+      configType: CONFIG_TYPE[type],
+      documentation: doc,
     };
   });
 }

@@ -45,6 +45,7 @@ export { produce } from './produce.ts';
 export { proxyConnection } from './proxy-connection.ts';
 export { saslAuthenticate } from './sasl-authenticate.ts';
 export { saslHandshake } from './sasl-handshake.ts';
+export * from './share-groups.ts';
 export { streamsGroupHeartbeat } from './streams-group-heartbeat.ts';
 export { syncGroup } from './sync-group.ts';
 export { txnOffsetCommit } from './txn-offset-commit.ts';

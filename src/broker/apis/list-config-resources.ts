@@ -9,24 +9,21 @@ export const TOPIC_RESOURCE = 2;
 export const BROKER_RESOURCE = 4;
 const BROKER_LOGGER_RESOURCE = 8;
 export const CLIENT_METRICS_RESOURCE = 16;
-const GROUP_RESOURCE = 32;
+export const GROUP_RESOURCE = 32;
 
-/**
- * Lists the resource names of each type. Broker loggers, client metrics subscriptions and groups have no
- * configs.
- */
+/** Lists the resource names of each type. Broker loggers and client metrics subscriptions have no configs. */
 const NAMES: ReadonlyMap<number, (image: MetadataImage) => string[]> = new Map([
   [TOPIC_RESOURCE, (image: MetadataImage) => image.sortedTopics().map(({ name }) => name)],
   [BROKER_RESOURCE, (image: MetadataImage) => image.sortedBrokers().map(({ id }) => String(id))],
   [BROKER_LOGGER_RESOURCE, () => []],
   [CLIENT_METRICS_RESOURCE, () => []],
-  [GROUP_RESOURCE, () => []],
+  [GROUP_RESOURCE, (image: MetadataImage) => [...image.groupConfigs.keys()].sort()],
 ]);
 
 /** The first version that lists all resource types. Version 0 lists only client metrics subscriptions. */
 const ALL_TYPES_SINCE = 1;
 
-/** Lists the resources that have configs: topics and brokers. */
+/** Lists the resources that have configs: topics, brokers and groups. */
 export const listConfigResources = serves(ListConfigResources, (context, { resourceTypes }, from) => {
   const all = isAtLeast(from, ALL_TYPES_SINCE) ? [...NAMES.keys()] : [CLIENT_METRICS_RESOURCE];
   const wanted = resourceTypes.length > 0 ? [...new Set(resourceTypes)] : all;

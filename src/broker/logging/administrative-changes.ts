@@ -84,7 +84,7 @@ function keysOf(item: unknown): string[] {
 
 function nameOf(item: unknown): string | undefined {
   const name = isFields(item)
-    ? (item.name ?? item.topic ?? item.resourceName ?? item.groupId ?? item.user)
+    ? (item.name ?? item.topic ?? item.topicName ?? item.resourceName ?? item.groupId ?? item.user)
     : item;
   return typeof name === 'string' ? name : undefined;
 }

@@ -51,7 +51,7 @@ export interface Removal {
  * The maximum number of groups whose expired members are removed in one timer tick. The limit keeps the node
  * responsive when many sessions expire at once.
  */
-const REMOVALS_PER_TICK = 200;
+export const REMOVALS_PER_TICK = 200;
 
 type HeartbeatRequest = ConsumerGroupHeartbeatRequest;
 type HeartbeatResponse = ConsumerGroupHeartbeatResponse;

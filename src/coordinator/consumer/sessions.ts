@@ -31,6 +31,8 @@ export interface Session {
   lastConnectionId: number | undefined;
   /** True if the member's session expires early when its heartbeat connection closes. */
   endsWithConnection: boolean;
+  /** The time that the member gets to reconnect, in addition to `groupDisconnectGraceMs`. */
+  reconnectMs: number;
   /**
    * The id of the newest connection on which the member has sent each kind of request, used to reject delayed
    * requests from older connections. The ids are kept if this node loses and regains the coordinator role.
@@ -142,6 +144,7 @@ export class Sessions {
       silentAtMs: 0,
       lastConnectionId: undefined,
       endsWithConnection: false,
+      reconnectMs: 0,
       connectionIds: { heartbeat: -1, commit: -1 },
       revokeByMs: undefined,
       revoking: NO_PARTITIONS,
@@ -183,7 +186,8 @@ export class Sessions {
   disconnected(groupId: string, memberId: string, connectionId: number, nowMs: number): void {
     const session = this.#groups.get(groupId)?.get(memberId);
     if (session?.lastConnectionId !== connectionId) return;
-    session.silentAtMs = Math.min(session.silentAtMs, nowMs + this.#limits.groupDisconnectGraceMs);
+    const graceMs = this.#limits.groupDisconnectGraceMs + session.reconnectMs;
+    session.silentAtMs = Math.min(session.silentAtMs, nowMs + graceMs);
     if (session.endsWithConnection) session.expiresAtMs = Math.min(session.expiresAtMs, session.silentAtMs);
   }
 

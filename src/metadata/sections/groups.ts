@@ -144,6 +144,8 @@ const records = {
     since: FEATURE_LEVEL.owners,
     fields: struct({ groupId: string(), owner: string().nullable() }),
   },
+  /** Makes a new group a share group (KIP-932), which it remains until it is deleted. */
+  ShareGroup: { id: 60, since: FEATURE_LEVEL.shareGroups, fields: struct({ groupId: string() }) },
 };
 
 type Commit = FieldsOf<typeof records, 'GroupOffsets'>['commits'][number];
@@ -162,11 +164,11 @@ export type StreamsTopology = NonNullable<FieldsOf<typeof records, 'GroupTopolog
 export type GroupMemberImage = Omit<FieldsOf<typeof records, 'GroupMember'>, 'groupId'>;
 
 /** The protocol that manages a group's membership. `coordinator/group-kinds.ts` has the rules for each kind. */
-export type GroupKind = 'classic' | 'consumer' | 'streams';
+export type GroupKind = 'classic' | 'consumer' | 'streams' | 'share';
 
 export interface GroupImage extends Omit<FieldsOf<typeof records, 'Group'>, 'groupId'> {
   readonly id: string;
-  /** The group's protocol: classic, consumer or streams. It is not stored, but derived by `withKind`. */
+  /** The group's protocol. Only `share` is stored, and `withKind` derives the others. */
   readonly kind: GroupKind;
   /**
    * The principal that created the group, used to limit the number of groups per principal. Null if no such
@@ -237,6 +239,7 @@ export const groups = section({
     GroupTarget: changeGroup(({ targets }, { memberId, partitions }) => ({
       targets: targets.set(memberId, partitions),
     })),
+    ShareGroup: changeGroup(() => ({ kind: 'share' })),
     GroupTopology: changeGroup((group, { topology }) => withKind({ ...group, topology })),
     GroupOffsets: (state, record, entry) => commitOffsets(withoutPending(state, record), record, entry),
     PendingOffsets: changeGroup(({ pendingOffsets }, { transactionalId, commits }) => {
@@ -304,6 +307,7 @@ export const groups = section({
     if (isLogged) yield { type: 'OffsetsLogEnds', logEndOffsets: offsetsLogEnds };
     for (const [groupId, group] of inStableOrder(groups)) {
       if (group.owner !== null) yield { type: 'CreateGroup', groupId, owner: group.owner };
+      if (group.kind === 'share') yield { type: 'ShareGroup', groupId };
       yield { type: 'Group', groupId, ...group };
       if (group.topology) yield { type: 'GroupTopology', groupId, topology: group.topology };
       for (const [, member] of inOrder(group.members)) yield { type: 'GroupMember', groupId, ...member };
@@ -366,6 +370,7 @@ function topicIdsOf(group: GroupImage | undefined): ReadonlySet<string> {
  * group becomes a streams group, so `topology` is checked first.
  */
 function withKind(group: GroupImage): GroupImage {
+  if (group.kind === 'share') return group;
   if (group.topology) return { ...group, kind: 'streams' };
   return { ...group, kind: group.classic ? 'classic' : 'consumer' };
 }

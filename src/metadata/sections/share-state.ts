@@ -10,11 +10,14 @@ import { RECORD_LOCKS_MIN, type ShareGroupConfig } from '../group-config.ts';
 import { inOrder, inStableOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../section.ts';
-import { advance, finishedRange, within } from '../share-ranges.ts';
+import { advance, finishedRange, type OffsetRange, within } from '../share-ranges.ts';
 import { groups } from './groups.ts';
 import { topics } from './topics.ts';
 
 const since = FEATURE_LEVEL.shareGroups;
+
+/** An error text counts as one more range for this many characters, so that the count reflects memory use. */
+const CHARACTERS_PER_RANGE = 128;
 
 const key = { groupId: string(), topicId: uuid(), partition: int32() };
 
@@ -25,11 +28,8 @@ const progress = {
   /** The oldest unfinished offset, or -1 until the leader has applied `share.auto.offset.reset`. */
   startOffset: int64(),
   ranges: array(shareRange),
-  /**
-   * The records that open transactions have acknowledged, sorted by offset. They must not be delivered. A
-   * commit finishes them, and after an abort their state in `ranges` applies again.
-   */
-  pending: array(struct({ ...offsetRange, transactionalId: string() })),
+  /** The records that open transactions have acknowledged. */
+  transactions: array(struct({ transactionalId: string(), ranges: array(struct(offsetRange)) })),
 };
 
 const records = {
@@ -58,7 +58,17 @@ const records = {
 type Key = Pick<FieldsOf<typeof records, 'SharePartition'>, keyof typeof key>;
 
 /** The durable state of one partition for one share group. */
-export type SharePartitionImage = Omit<FieldsOf<typeof records, 'SharePartition'>, keyof Key>;
+export interface SharePartitionImage
+  extends Omit<FieldsOf<typeof records, 'SharePartition'>, keyof Key | 'transactions'> {
+  /**
+   * The records that open transactions have acknowledged, sorted by offset. They must not be delivered. A
+   * commit finishes them, and after an abort their state in `ranges` applies again.
+   */
+  readonly pending: readonly (OffsetRange & { readonly transactionalId: string })[];
+}
+
+type Pending = SharePartitionImage['pending'];
+type Transactions = FieldsOf<typeof records, 'SharePartition'>['transactions'];
 
 type Partitions = PersistentMap<number, SharePartitionImage>;
 
@@ -94,14 +104,18 @@ export const shareState = section({
   },
 
   apply: {
-    SharePartition: (state, { type, groupId, topicId, partition, ...fields }) =>
-      withPartition(state, { groupId, topicId, partition }, fields),
+    SharePartition: (state, { type, groupId, topicId, partition, transactions, ...fields }) =>
+      withPartition(
+        state,
+        { groupId, topicId, partition },
+        { ...fields, pending: withPending([], transactions) },
+      ),
     SharePartitionChange(state, change) {
       const stored = sharePartitionOf(state, change.groupId, change.topicId, change.partition);
       if (!stored) throw recordConflict(change, undefined);
       const before = truncated(stored, change.truncateAt);
       const { startOffset, ranges } = advance(before, change);
-      const pending = [...before.pending, ...change.pending].sort((a, b) => a.firstOffset - b.firstOffset);
+      const pending = withPending(before.pending, change.transactions);
       return withPartition(state, change, {
         stateEpoch: before.stateEpoch,
         leaderEpoch: change.leaderEpoch,
@@ -144,7 +158,14 @@ export const shareState = section({
     for (const [groupId, ofGroup] of inStableOrder(shareStates))
       for (const [topicId, partitions] of inOrder(ofGroup))
         for (const [partition, stored] of inOrder(partitions))
-          yield { type: 'SharePartition', groupId, topicId, partition, ...stored };
+          yield {
+            type: 'SharePartition',
+            groupId,
+            topicId,
+            partition,
+            ...stored,
+            transactions: byTransaction(stored.pending),
+          };
     for (const [groupId, interval] of inStableOrder(shareRateIntervals))
       yield { type: 'ShareRateInterval', groupId, ...interval };
   },
@@ -184,6 +205,24 @@ export function truncated(stored: SharePartitionImage, endOffset: number): Share
   };
 }
 
+/** Adds the acknowledgements of transactions to the sorted pending ranges. */
+export function withPending(pending: Pending, transactions: Transactions): Pending {
+  const added = transactions.flatMap(({ transactionalId, ranges }) =>
+    ranges.map((range) => ({ ...range, transactionalId })),
+  );
+  return [...pending, ...added].sort((a, b) => a.firstOffset - b.firstOffset);
+}
+
+function byTransaction(pending: Pending): Transactions {
+  const rangesById = new Map<string, OffsetRange[]>();
+  for (const { transactionalId, ...range } of pending) {
+    const ranges = rangesById.get(transactionalId) ?? [];
+    rangesById.set(transactionalId, ranges);
+    ranges.push(range);
+  }
+  return Array.from(rangesById, ([transactionalId, ranges]) => ({ transactionalId, ranges }));
+}
+
 function withoutTransaction(
   stored: SharePartitionImage,
   transactionalId: string,
@@ -197,8 +236,12 @@ function withoutTransaction(
   return { ...stored, ...advance(stored, finished), pending };
 }
 
-const rangeCountOf = (stored: SharePartitionImage | undefined): number =>
-  stored ? stored.ranges.length + stored.pending.length : 0;
+function rangeCountOf(stored: SharePartitionImage | undefined): number {
+  if (!stored) return 0;
+  let count = stored.ranges.length + stored.pending.length;
+  for (const { error } of stored.ranges) if (error) count += Math.floor(error.length / CHARACTERS_PER_RANGE);
+  return count;
+}
 
 function withPartition(
   state: SharePartitions,
