@@ -34,6 +34,8 @@ export interface LogConfig {
    * exceeds this age.
    */
   readonly maxCompactionLagMs: number;
+  /** `queue.group`: set if the log is a job queue, whose start offset advances as jobs finish. */
+  readonly queueGroup?: string;
 }
 
 export const DEFAULT_LOG_CONFIG: LogConfig = {

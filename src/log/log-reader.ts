@@ -110,8 +110,8 @@ export class LogReader {
   }
 
   /** Loads the max timestamps of the oldest segments, up to the first segment that `retention.ms` retains. */
-  async loadTimestamps(nowWallMs: number): Promise<void> {
-    const beforeMs = nowWallMs - this.#state.config.retentionMs;
+  async loadTimestamps(nowWallMs: number, retentionMs = this.#state.config.retentionMs): Promise<void> {
+    const beforeMs = nowWallMs - retentionMs;
     for (const segment of [...this.#state.segments]) {
       if (segment.removed) continue;
       try {

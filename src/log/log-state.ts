@@ -198,6 +198,18 @@ export class LogState {
     return true;
   }
 
+  /**
+   * Rolls a queue's active segment once it holds deleted records, because only closed segments are removed
+   * from the disk. A busy queue never finishes its newest jobs, so this does not wait for the whole segment.
+   */
+  rollIfPartlyDeleted(nowWallMs: number): boolean {
+    const { config, active, logStartOffset } = this;
+    if (config.queueGroup === undefined || active.sizeBytes === 0 || logStartOffset <= active.baseOffset)
+      return false;
+    this.roll(nowWallMs);
+    return true;
+  }
+
   /** Queues the index and producer snapshot of a closed segment for the writer. */
   closed(segment: Segment): void {
     this.rolled.push({ segment, index: segment.index, producers: this.encodedProducers(segment) });

@@ -21,6 +21,7 @@ import { LogScrub } from './log-scrub.ts';
 import type { FetchedRecords, LogState } from './log-state.ts';
 import { LogWriter } from './log-writer.ts';
 import type { CheckOptions, ProducerEntry, SentMarker } from './producer-states.ts';
+import { expiredSegments } from './retention.ts';
 import { type TimestampedOffset, TimestampSearch } from './timestamp-search.ts';
 import type { AbortedTransaction } from './transactions.ts';
 
@@ -381,7 +382,7 @@ export class PartitionLog {
     if (state.failed !== undefined || this.isTruncating || this.#isClosed) return;
     if (state.config.retentionMs >= 0) await this.#reader.loadTimestamps(nowWallMs);
     if (this.isTruncating || this.#isClosed) return;
-    if (state.rollIfIdle(nowWallMs)) this.flusher.request();
+    if (state.rollIfIdle(nowWallMs) || state.rollIfPartlyDeleted(nowWallMs)) this.flusher.request();
     const segments = state.expire(nowWallMs);
     if (segments > 0) {
       const { logStartOffset: offset } = state;
@@ -391,6 +392,18 @@ export class PartitionLog {
     }
     state.dropBelowStart();
     if (state.dropped.length > 0) await this.writer.deleteDropped();
+  }
+
+  /** Returns the offset below which records would be deleted if retention were `fraction` of its configured value. */
+  async expiringOffset(nowWallMs: number, fraction: number): Promise<number> {
+    this.#checkOpen();
+    const { config } = this;
+    // A limit of -1 stays negative, which means unlimited.
+    const retentionMs = config.retentionMs * fraction;
+    const shortened = { ...config, retentionMs, retentionBytes: config.retentionBytes * fraction };
+    if (retentionMs >= 0 && !this.isTruncating) await this.#reader.loadTimestamps(nowWallMs, retentionMs);
+    const expired = expiredSegments(this.#state.segments, shortened, this.highWatermark, nowWallMs);
+    return expired.at(-1)?.endOffset ?? this.logStartOffset;
   }
 
   /** @internal Returns the leader epochs if they have to be written before the next checkpoint. */

@@ -1,0 +1,179 @@
+/**
+ * Compares the progress of share groups with the logs that this node leads. It deletes the finished jobs of
+ * queues, and warns before retention deletes unfinished records. It reads only committed metadata, so it never
+ * deletes a job whose acknowledgement a failover could undo.
+ */
+
+import type { LogDirectory } from '../log/log-directory.ts';
+import type { PartitionLog } from '../log/partition-log.ts';
+import { countRecords } from '../log/record-count.ts';
+import type { MetadataImage, TopicImage } from '../metadata/image.ts';
+import { inStableOrder } from '../metadata/in-order.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { lagOf } from '../metadata/share-ranges.ts';
+import { asError } from '../platform/as-error.ts';
+import type { Platform, Timer } from '../platform/ports.ts';
+import { KafkaError } from '../protocol/errors.ts';
+import type { ReplicaManager } from '../replication/replica-manager.ts';
+import { MOVE_METRICS } from './move-metrics.ts';
+
+/** The fraction of a topic's retention after which its unfinished records are reported. */
+const WARNING_FRACTION = 0.5;
+const WARNING_INTERVAL_MS = 600_000;
+
+interface ShareRetentionOptions extends Pick<Platform, 'clock' | 'timers' | 'logger' | 'crash'> {
+  readonly meter: Platform['meter'];
+  readonly replicas: Pick<ReplicaManager, 'partition'>;
+  readonly logs: Pick<LogDirectory, 'all'>;
+  readonly intervalMs: number;
+  image(): MetadataImage;
+}
+
+/** A group's unfinished records in one topic that retention will delete soon. */
+interface Risk {
+  readonly group: string;
+  readonly topic: string;
+  readonly records: number;
+  warnAtMs: number;
+}
+
+export class ShareRetention {
+  readonly #options: ShareRetentionOptions;
+  #risks = new Map<string, Risk>();
+  #timer: Timer | undefined;
+  #isStopped = false;
+
+  constructor(options: ShareRetentionOptions) {
+    this.#options = options;
+    options.meter?.onScrape((sample) => {
+      for (const { group, topic, records } of this.#risks.values())
+        sample(MOVE_METRICS.nearRetention, records, group, topic);
+    });
+  }
+
+  start(): void {
+    const { timers, intervalMs, crash } = this.#options;
+    if (this.#isStopped) return;
+    this.#timer = timers.set(intervalMs, () => {
+      this.#check().then(
+        () => this.start(),
+        (error: unknown) => crash(asError(error)),
+      );
+    });
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    if (this.#timer) this.#options.timers.clear(this.#timer);
+  }
+
+  async #check(): Promise<void> {
+    const { replicas, logs } = this.#options;
+    const image = this.#options.image();
+    const readers = groupsByTopic(image);
+    const led = [...logs.all()].flatMap((log) => {
+      const topic = image.topics.get(log.topicId);
+      if (!topic || !replicas.partition(log.topicId, log.partition)?.led) return [];
+      const groups = new Set(readers.get(topic.id));
+      if (topic.config.queueGroup !== undefined) groups.add(topic.config.queueGroup);
+      return groups.size === 0 ? [] : [{ log, topic, groups: [...groups] }];
+    });
+    // All deletions start now, while `image` is current. They also share one checkpoint write that way.
+    await Promise.all(
+      led
+        .filter(({ topic }) => topic.config.queueGroup !== undefined)
+        .map(({ log, groups }) =>
+          this.#attempt(log, log.advanceLogStartOffset(finishedOffset(image, log, groups))),
+        ),
+    );
+    const risks = new Map<string, Risk>();
+    for (const { log, topic, groups } of led) {
+      if (this.#isStopped) return;
+      await this.#attempt(log, this.#addRisks(risks, log, topic, groups));
+    }
+    this.#risks = risks;
+    this.#warn();
+  }
+
+  /** Tolerates a full disk, and a log that was closed or truncated in the meantime. */
+  async #attempt({ name }: PartitionLog, work: Promise<void>): Promise<void> {
+    try {
+      await work;
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error;
+      this.#options.logger.debug(
+        { name, reason: error.message },
+        'Postponed the retention check of a share partition',
+      );
+    }
+  }
+
+  async #addRisks(
+    risks: Map<string, Risk>,
+    log: PartitionLog,
+    topic: TopicImage,
+    groups: readonly string[],
+  ): Promise<void> {
+    const { clock, image } = this.#options;
+    const endOffset = await log.expiringOffset(clock.wallMs(), WARNING_FRACTION);
+    for (const group of groups) {
+      const state = sharePartitionOf(image(), group, topic.id, log.partition) ?? {
+        startOffset: 0,
+        ranges: [],
+      };
+      const lag = lagOf(state, log.logStartOffset, endOffset);
+      if (lag === 0) continue;
+      // The lag includes transaction markers and aborted records, which are no loss.
+      const { count } = await countRecords(log, state.startOffset, endOffset);
+      if (count === 0) continue;
+      const key = `${topic.id} ${group}`;
+      const records = (risks.get(key)?.records ?? 0) + Math.min(lag, count);
+      risks.set(key, {
+        group,
+        topic: topic.name,
+        records,
+        warnAtMs: this.#risks.get(key)?.warnAtMs ?? Number.NEGATIVE_INFINITY,
+      });
+    }
+  }
+
+  #warn(): void {
+    const { clock, logger } = this.#options;
+    for (const risk of this.#risks.values()) {
+      const { warnAtMs, ...fields } = risk;
+      if (clock.monotonicMs() < warnAtMs) continue;
+      risk.warnAtMs = clock.monotonicMs() + WARNING_INTERVAL_MS;
+      logger.warn(
+        fields,
+        "Retention will delete records that a share group has not finished; add workers, or raise the topic's retention.ms and retention.bytes",
+      );
+    }
+  }
+}
+
+/** Returns the share groups that have state in each topic, by topic id. */
+function groupsByTopic({ shareStates }: MetadataImage): Map<string, string[]> {
+  const byTopic = new Map<string, string[]>();
+  for (const [groupId, topics] of inStableOrder(shareStates)) {
+    for (const topicId of topics.keys()) {
+      const groups = byTopic.get(topicId) ?? [];
+      groups.push(groupId);
+      byTopic.set(topicId, groups);
+    }
+  }
+  return byTopic;
+}
+
+/** Returns the offset below which all of the groups have finished every record, or -1 if one has not started. */
+function finishedOffset(image: MetadataImage, log: PartitionLog, groups: readonly string[]): number {
+  let offset = log.lastStableOffset;
+  for (const group of groups) {
+    const state = sharePartitionOf(image, group, log.topicId, log.partition);
+    if (state === undefined) return -1;
+    offset = Math.min(offset, state.startOffset);
+    // After an unclean leader election, new jobs can reuse offsets that were finished under an earlier leader.
+    if (state.leaderEpoch >= 0 && state.leaderEpoch < log.latestEpoch)
+      offset = Math.min(offset, log.endOffsetForEpoch(state.leaderEpoch).endOffset);
+  }
+  return offset;
+}
