@@ -9,7 +9,7 @@ import { clientErrorTable, kafkaErrorTable } from './error-tables.ts';
 import { featureLevelTable } from './feature-level-table.ts';
 import { metricTable } from './metric-table.ts';
 import { sinkErrorTable, sinkKeyTable } from './sink-tables.ts';
-import { idleConfigTable, topicConfigTable } from './topic-config-table.ts';
+import { groupConfigTable, idleConfigTable, topicConfigTable } from './topic-config-table.ts';
 
 /** A sink can have several names. Its table uses the last one. */
 const stores = new Map(Object.entries(kinds).map(([name, load]) => [load, name]));
@@ -18,6 +18,7 @@ const stores = new Map(Object.entries(kinds).map(([name, load]) => [load, name])
 export const sections: Readonly<Record<string, () => string | Promise<string>>> = {
   configs: configTable,
   'broker-configs': brokerConfigTable,
+  'group-configs': groupConfigTable,
   'topic-configs': topicConfigTable,
   'idle-topic-configs': idleConfigTable,
   commands: commandHelp,

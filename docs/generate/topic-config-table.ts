@@ -1,3 +1,4 @@
+import { GROUP_CONFIGS } from '../../src/metadata/group-config.ts';
 import { NO_EFFECT_CONFIGS } from '../../src/metadata/no-effect-configs.ts';
 import { TOPIC_CONFIGS } from '../../src/metadata/topic-config.ts';
 import { LONG_MAX, type TopicConfigDefinition } from '../../src/metadata/topic-config-definition.ts';
@@ -11,6 +12,16 @@ export function topicConfigTable(): string {
 /** Lists the topic configs that are accepted for compatibility but have no effect. */
 export function idleConfigTable(): string {
   return markdownTable(['config', 'default', 'values', 'why it has no effect'], rowsOf(true));
+}
+
+/** The configs of a group. */
+export function groupConfigTable(): string {
+  const rows = Array.from(GROUP_CONFIGS.values(), (definition) => {
+    const { name, default: fallback, doc } = definition;
+    const values = 'accepts' in definition ? definition.form : valuesOf(definition);
+    return [`\`${name}\``, fallback === '' ? 'none' : `\`${fallback}\``, values, doc];
+  });
+  return markdownTable(['config', 'default', 'values', 'meaning'], rows);
 }
 
 function rowsOf(isIdle: boolean): string[][] {

@@ -1,5 +1,6 @@
 /** The limits and intervals of the group coordinator. */
 
+import type { MetadataImage } from '../metadata/image.ts';
 import { REGEX_SIZE_MAX } from '../platform/text/patterns.ts';
 
 export interface GroupLimits {
@@ -100,3 +101,17 @@ export const GROUP_LIMITS: GroupLimits = {
   sharePartitionsPerGroupMax: 10_000,
   shareRangesMax: 1_000_000,
 };
+
+/** Returns the limits with the timeouts that a group's `consumer.*` configs override. */
+export function withGroupConfigs(limits: GroupLimits, image: MetadataImage, groupId: string): GroupLimits {
+  const overrides = image.groupConfigs.get(groupId)?.overrides;
+  if (!overrides) return limits;
+  const timeoutMs = overrides.get('consumer.session.timeout.ms') ?? limits.groupConsumerSessionTimeoutMs;
+  const intervalMs =
+    overrides.get('consumer.heartbeat.interval.ms') ?? limits.groupConsumerHeartbeatIntervalMs;
+  return {
+    ...limits,
+    groupConsumerSessionTimeoutMs: Number(timeoutMs),
+    groupConsumerHeartbeatIntervalMs: Number(intervalMs),
+  };
+}

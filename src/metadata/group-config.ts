@@ -1,6 +1,6 @@
 /**
- * The definitions of group configs (config resource type 32). Those that Kafka has keep Kafka's names and
- * defaults, and accept at least the widest bounds that a Kafka broker can allow.
+ * The definitions of group configs (config resource type 32). Those that Kafka has keep Kafka's names and,
+ * unless their description says otherwise, its defaults. The bounds are wider than Kafka's default bounds.
  */
 
 import { nearest } from '../platform/text/nearest.ts';
@@ -87,6 +87,13 @@ const TABLE = {
     max: HOUR_MS,
     doc: 'The longest interval between the heartbeats of a member. It must be below the session timeout.',
   },
+  'share.assignment.interval.ms': {
+    type: 'int',
+    default: '1000',
+    min: 0,
+    max: INT_MAX,
+    doc: 'Has no effect, because every member is assigned all partitions at once.',
+  },
   'share.retry.backoff.type': {
     type: 'enum',
     default: 'exponential',
@@ -152,14 +159,14 @@ const TABLE = {
     default: '45000',
     min: 1_000,
     max: HOUR_MS,
-    doc: 'The session timeout of Kafka clients with `group.protocol=consumer`.',
+    doc: 'The session timeout of Kafka clients with `group.protocol=consumer` or `streams`.',
   },
   'consumer.heartbeat.interval.ms': {
     type: 'int',
     default: '3000',
     min: 100,
     max: HOUR_MS,
-    doc: "The heartbeat interval of Kafka clients with `group.protocol=consumer`. Kafka's default is 5000.",
+    doc: "The heartbeat interval of Kafka clients with `group.protocol=consumer` or `streams`. Kafka's default is 5000.",
   },
 } as const satisfies Record<string, TopicConfigRow | TextRow>;
 

@@ -20,7 +20,7 @@ const NOT_ECHOED = [
     'JoinGroup',
     'ListConfigResources',
   ],
-  ...['ListGroups', 'ListTransactions', 'StreamsGroupHeartbeat', 'SyncGroup'],
+  ...['ListGroups', 'ListTransactions', 'ShareGroupHeartbeat', 'StreamsGroupHeartbeat', 'SyncGroup'],
 ];
 
 const hasList = ({ shape }: Schema<unknown>) =>

@@ -18,7 +18,7 @@ import type {
 import type { OffsetCommitRequest } from '../../protocol/messages/offset-commit.ts';
 import type { ClientInfo, Decision, Now } from '../decision.ts';
 import { hasServerAssignedMembers } from '../group-kinds.ts';
-import type { GroupLimits } from '../limits.ts';
+import { type GroupLimits, withGroupConfigs } from '../limits.ts';
 import { isSubset, NO_PARTITIONS, sameKeys, toKeys, toTopics } from '../partitions.ts';
 import { checkHeartbeat, groupIsFull, JOIN_EPOCH, STATIC_LEAVE_EPOCH } from '../validate.ts';
 import { Group, membersOf } from './group.ts';
@@ -116,7 +116,8 @@ export class ConsumerGroups {
       checkMemberEpoch(known, request);
       this.#sessions.checkRevocation(request.groupId, request.memberId, now.monotonicMs);
     }
-    const withRequest = withHeartbeat(known, request, client, classic, this.#limits, image.featureLevel);
+    const limits = withGroupConfigs(this.#limits, image, request.groupId);
+    const withRequest = withHeartbeat(known, request, client, classic, limits, image.featureLevel);
     const updated = known && request.memberEpoch === JOIN_EPOCH ? rejoined(group, withRequest) : withRequest;
     const session = this.#sessions.touch(
       group.groupId,
@@ -149,7 +150,7 @@ export class ConsumerGroups {
         errorMessage: null,
         memberId: member.memberId,
         memberEpoch: member.memberEpoch,
-        heartbeatIntervalMs: this.#heartbeatIntervalMs(settled, client),
+        heartbeatIntervalMs: this.#heartbeatIntervalMs(settled, client, limits),
         // Responses can be lost, so the assignment is resent until the member reports owning exactly the
         // assigned partitions. An assignment that has just changed is sent even if it matches the member's
         // report, because the member may still be about to apply a larger assignment from an earlier
@@ -252,11 +253,9 @@ export class ConsumerGroups {
     return removals;
   }
 
-  #heartbeatIntervalMs(isSettled: boolean, { usesServerTimeouts }: ClientInfo): number {
-    if (!isSettled) return this.#limits.groupRebalanceHeartbeatIntervalMs;
-    return usesServerTimeouts
-      ? this.#limits.groupHeartbeatIntervalMs
-      : this.#limits.groupConsumerHeartbeatIntervalMs;
+  #heartbeatIntervalMs(isSettled: boolean, { usesServerTimeouts }: ClientInfo, limits: GroupLimits): number {
+    if (!isSettled) return limits.groupRebalanceHeartbeatIntervalMs;
+    return usesServerTimeouts ? limits.groupHeartbeatIntervalMs : limits.groupConsumerHeartbeatIntervalMs;
   }
 
   /**
