@@ -26,6 +26,8 @@ export interface RequestContext {
     readonly listener: string;
     /** The wire encoding of the connection. */
     readonly encoding: Encoding;
+    /** The negotiated protocol version of a WebSocket connection. */
+    readonly catalogueVersion?: number;
     /** True if the connection uses TLS. */
     readonly isEncrypted: boolean;
     /** The authenticated principal, or `ANONYMOUS` before authentication. */

@@ -13,6 +13,7 @@ import type {
 } from '../protocol/messages/incremental-alter-configs.ts';
 import { alterBroker, replaceBroker } from './broker-configs.ts';
 import type { ControllerConfig } from './config.ts';
+import { checkDelayConfigs, withDelayDefaults } from './delay-topics.ts';
 import { type Decision, Draft } from './draft.ts';
 import { alterGroup, replaceGroup } from './group-configs.ts';
 import { applyTopicConfig } from './partitions.ts';
@@ -104,7 +105,7 @@ export function replaceConfigs(
   config: ControllerConfig,
 ): Decision<AlterConfigsResponse> {
   const changesOf = (topic: TopicImage, configs: readonly NewConfig[]) => {
-    const wanted = withDefaults(configs, config);
+    const wanted = withDefaults(withDelayDefaults(configs), config);
     const removed = [...topic.configs.keys()].filter((own) => !wanted.some(({ name }) => name === own));
     return [
       ...removed.sort().map((name) => ({ name, configOperation: OPERATION.delete, value: null })),
@@ -174,6 +175,7 @@ function topicOf(image: MetadataImage, { resourceType, resourceName }: Resource<
 function alterOne(draft: Draft, topic: TopicImage, changes: readonly ConfigChange[]): void {
   const records = changes.flatMap((change) => recordOf(draft.image, topic, change) ?? []);
   checkFlush(draft.image, topic, records);
+  checkDelayConfigs(records, topic);
   draft.pushAll(records);
   // Update the eligible leader replicas (ELR) in the same log entry as the config. If min.insync.replicas is
   // lowered, the leader may start committing records that these replicas lack, so they must stop being

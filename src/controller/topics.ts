@@ -13,6 +13,12 @@ import type { CreateTopicsRequest, CreateTopicsResponse } from '../protocol/mess
 import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../protocol/messages/delete-topics.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
 import type { ControllerConfig } from './config.ts';
+import {
+  checkDelayConfigs,
+  checkDelayPartitions,
+  hasDelayTargets,
+  withDelayDefaults,
+} from './delay-topics.ts';
 import { type Decision, Draft } from './draft.ts';
 import { checkManualReplicas, newPartitionRecord, placeReplicas } from './new-partitions.ts';
 import { addLoad, clusterLoadOf, type Load } from './placement.ts';
@@ -85,10 +91,12 @@ export class Topics {
     if (problem) throw new KafkaError('INVALID_TOPIC_EXCEPTION', problem);
     if (draft.image.topicByName(name))
       throw new KafkaError('TOPIC_ALREADY_EXISTS', `the topic ${name} exists already`);
-    const configs = withDefaults(topic.configs, this.#config).map((config) =>
+    const configs = withDefaults(withDelayDefaults(topic.configs), this.#config).map((config) =>
       configRecord(draft.image, topicId, config),
     );
+    checkDelayConfigs(configs);
     const assignments = this.#assignmentsOf(draft.image, topic, budget, start);
+    if (hasDelayTargets(configs)) checkDelayPartitions(assignments.length);
     addLoad(budget.clusterLoad, assignments);
     draft.push({ type: 'Topic', name, topicId }, ...configs);
     draft.pushAll(assignments.map((replicas, p) => newPartitionRecord(draft.image, topicId, p, replicas)));
@@ -97,7 +105,8 @@ export class Topics {
 
   #assignmentsOf(image: MetadataImage, topic: NewTopic, budget: Budget, start: number): number[][] {
     if (topic.assignments.length > 0) return this.#manualAssignments(image, topic, budget);
-    const { defaultPartitions, defaultReplicationFactor } = this.#config;
+    const { defaultReplicationFactor } = this.#config;
+    const defaultPartitions = hasDelayTargets(topic.configs) ? 1 : this.#config.defaultPartitions;
     const count = topic.numPartitions === -1 ? defaultPartitions : topic.numPartitions;
     const replicationFactor =
       topic.replicationFactor === -1 ? defaultReplicationFactor : topic.replicationFactor;
@@ -174,6 +183,7 @@ export class Topics {
   ): void {
     const topic = draft.image.topicByName(requested.name);
     if (!topic) throw unknownTopic(requested.name);
+    if (topic.config.delay) checkDelayPartitions(requested.count);
     const before = topic.partitions.length;
     const count = requested.count - before;
     if (count < 1)

@@ -51,7 +51,8 @@ export function appendLeaderBatch(
       `the log ends at offset ${state.logEndOffset}, not at ${expectedEndOffset}`,
     );
   stampBatch(batch, 0, state.logEndOffset, leaderEpoch);
-  if (state.config.timestampType === 'LogAppendTime') stampAppendTime(batch, 0, nowWallMs);
+  if (state.config.timestampType === 'LogAppendTime')
+    stampAppendTime(batch, 0, options.appendTimeMs ?? nowWallMs);
   // Indexes and retention rely on the header's max timestamp, so a wrong value is corrected, as in Kafka.
   else if (header.maxTimestamp !== maxTimestamp) stampMaxTimestamp(batch, 0, maxTimestamp);
   const stamped = readBatchHeader(batch);

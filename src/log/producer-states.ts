@@ -69,6 +69,8 @@ export interface CheckOptions {
    * batch that is already in the log still succeeds, and a malformed batch gets its own error.
    */
   readonly rejection?: KafkaError | undefined;
+  /** The timestamp for `LogAppendTime`, if the caller has based decisions on it. It defaults to the current time. */
+  readonly appendTimeMs?: number;
 }
 
 /** A transaction marker (commit or abort) as the transaction coordinator sends it. */

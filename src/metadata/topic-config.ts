@@ -205,6 +205,22 @@ const TABLE = {
     featureLevel: FEATURE_LEVEL.shareGroups,
     doc: 'Whether share groups may write their dead letters to this topic. Requires feature level 12.',
   },
+  'delay.targets': {
+    type: 'list',
+    default: '',
+    item: /^[\w.-]{1,249}$/,
+    form: 'topic names',
+    featureLevel: FEATURE_LEVEL.shareGroups,
+    doc: 'Makes a new topic a delay topic, whose records are moved to one of these topics when they are due. The first is the default. Setting it requires the WRITE permission on each, and feature level 12.',
+  },
+  'delay.records.max': {
+    type: 'int',
+    default: '5000000',
+    min: 0,
+    max: INT_MAX,
+    featureLevel: FEATURE_LEVEL.shareGroups,
+    doc: 'The maximum number of delayed records, schedules and ids within their deduplication window in a delay topic. Requires feature level 12.',
+  },
 } as const satisfies Record<string, TopicConfigRow>;
 
 type TopicConfigName = keyof typeof TABLE;
@@ -256,6 +272,8 @@ export interface TopicConfig {
   readonly schemaValidation?: SchemaValidation;
   /** The share group whose job queue this topic is. The field is absent for other topics. */
   readonly queueGroup?: string;
+  /** The settings of a delay topic. The field is absent for other topics. */
+  readonly delay?: { readonly targets: readonly string[]; readonly recordsMax: number };
 }
 
 /** The source of a config's value, numbered as in Kafka's ConfigSource. */
@@ -343,6 +361,7 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
   const text = (name: TopicConfigName) => configs.get(name) ?? defaults?.get(name) ?? TABLE[name].default;
   const number = (name: TopicConfigName) => Number(text(name));
   const policies = new Set(itemsOf(text('cleanup.policy')));
+  const targets = itemsOf(text('delay.targets'));
   const isCompacted = policies.has('compact');
   const expires = policies.has('delete');
   const maxCompactionLagMs = number('max.compaction.lag.ms');
@@ -371,5 +390,6 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     maxCompactionLagMs,
     ...((key ?? value) && { schemaValidation: { key, value } }),
     ...(text('queue.group') !== '' && { queueGroup: text('queue.group') }),
+    ...(targets.length > 0 && { delay: { targets, recordsMax: number('delay.records.max') } }),
   };
 }

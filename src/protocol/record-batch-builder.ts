@@ -172,9 +172,15 @@ export class RecordBatchBuilder {
   }
 }
 
+/** Returns the uncompressed size of a batch that holds only this record. */
+export function sizeAsBatch(record: Omit<RecordInput, 'timestamp'>): number {
+  const bodyBytes = recordBodyBytes(record, record.headers ?? NO_HEADERS, 0, 0);
+  return RECORD_BATCH_HEADER_BYTES + varintBytes(bodyBytes) + bodyBytes;
+}
+
 /** Returns the encoded size of a record, excluding its length prefix. */
 function recordBodyBytes(
-  record: RecordInput,
+  record: Omit<RecordInput, 'timestamp'>,
   headers: readonly RecordHeader[],
   timestampDelta: number,
   offsetDelta: number,

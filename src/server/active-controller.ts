@@ -11,6 +11,8 @@ import type { Platform } from '../platform/ports.ts';
 import type { AnyApi, Api } from '../protocol/api.ts';
 import { AddPartitionsToTxn } from '../protocol/messages/add-partitions-to-txn.ts';
 import { DescribeTransactions } from '../protocol/messages/describe-transactions.ts';
+import { EndTxn } from '../protocol/messages/end-txn.ts';
+import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
 import { ListTransactions } from '../protocol/messages/list-transactions.ts';
 import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
@@ -106,6 +108,8 @@ export class ActiveController {
   #coordinates(api: AnyApi): ((request: never) => Promise<unknown>) | undefined {
     const { addPartitions, list, describe } = this.transactions;
     if (api === AddPartitionsToTxn) return addPartitions;
+    if (api === InitProducerId) return (request) => this.transactions.initProducer(request);
+    if (api === EndTxn) return (request) => this.transactions.end(request, true);
     if (api === ListTransactions) return list;
     if (api === WriteShareState) return this.coordinator.shares.write;
     if (api === OffsetFetch) return this.coordinator.fetchOffsets;

@@ -103,6 +103,11 @@ const limits = z.strictObject({
     .describe(
       'The maximum total size to which the batches of one produce request may decompress during validation. A single batch is also limited to 64 MiB. To contain decompression bombs, output beyond 64 times the compressed size is also limited to this many bytes per second on each node.',
     ),
+  delayedRecordsMax: count(0, 50_000_000)
+    .default(10_000_000)
+    .describe(
+      'The maximum number of delayed records, schedules and ids within their deduplication window in all delay topics that a node leads. Each needs 50 to 100 bytes of memory. A failover can exceed the limit; new records are then rejected.',
+    ),
   requestEntriesMax: count(1000, 100_000_000)
     .default(MESSAGE_LIMITS.requestEntriesMax)
     .describe(

@@ -12,6 +12,7 @@ import { CLUSTER_NAME } from '../protocol/access.ts';
 import { RAFT_METRICS } from '../raft/metrics.ts';
 import { REPLICATION_METRICS } from '../replication/metrics.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
+import { SCHEDULER_METRICS } from '../scheduler/metrics.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
 import { TRANSPORT_METRICS } from '../transport/metrics.ts';
 import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
@@ -52,6 +53,7 @@ export function allMetrics(): Metric[] {
     REPLICATION_METRICS,
     COORDINATOR_METRICS,
     TRANSACTION_METRICS,
+    SCHEDULER_METRICS,
     TRANSPORT_METRICS,
     BROKER_METRICS,
     REGISTRY_METRICS,

@@ -35,6 +35,7 @@ import { uuidFrom } from '../protocol/uuid.ts';
 import { tooOld } from '../raft/errors.ts';
 import { RaftNode } from '../raft/raft-node.ts';
 import { ReplicaManager } from '../replication/replica-manager.ts';
+import { Scheduler } from '../scheduler/scheduler.ts';
 import { HttpRouter } from '../transport/http-router.ts';
 import type { HttpListenOptions, RpcServer } from '../transport/rpc-server.ts';
 import { ActiveController } from './active-controller.ts';
@@ -50,6 +51,7 @@ import { addressesIn, Listeners } from './listeners.ts';
 import { cleanerTuningIn, openLogs } from './logs.ts';
 import { MetadataStore } from './metadata-store.ts';
 import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
+import { nodeProducer } from './node-producer.ts';
 import { Peers } from './peers.ts';
 import { quorumLimits, quorumResponse } from './quorum.ts';
 import { locate, StoredAddresses, type StoredLog } from './relocation.ts';
@@ -64,6 +66,7 @@ export class OdradekNode {
   readonly config: NodeConfig;
   readonly store: MetadataStore;
   readonly replicas: ReplicaManager;
+  readonly scheduler: Scheduler;
   readonly raft: RaftNode;
   readonly logs: LogDirectory;
   readonly controller: Controller;
@@ -166,6 +169,16 @@ export class OdradekNode {
     });
     this.#lifecycle = this.#createLifecycle();
     this.replicas = this.#createReplicas();
+    this.scheduler = new Scheduler({
+      ...this.#ports(),
+      nodeId: config.nodeId,
+      image,
+      replicas: this.replicas,
+      slabs: logs.slabs,
+      delayedRecordsMax: config.limits.delayedRecordsMax,
+      sendToCoordinator: (api, request) => this.#link.send(api, request, PEER_TIMEOUT_MS, 'forward'),
+      produce: nodeProducer(config.nodeId, this.#peers, () => context),
+    });
     this.#hangingTransactions = new HangingTransactions({
       ...this.#ports(),
       replicas: this.replicas,
@@ -188,8 +201,10 @@ export class OdradekNode {
     this.#listeners = new Listeners(this.#server, config, platform);
     this.store.subscribe((before, after) => {
       this.controller.onApplied(after);
-      void this.replicas.applyAssignments(assignmentDelta(before, after, config.nodeId));
+      const delta = assignmentDelta(before, after, config.nodeId);
+      void this.replicas.applyAssignments(delta);
       this.#onBrokerEpoch();
+      this.scheduler.onAssignments(delta.changed);
       this.#catchUp.onApplied(after);
       if (before.brokerConfigs !== after.brokerConfigs)
         logs.tuneCleaner(cleanerTuningIn(after, config.nodeId));
@@ -279,6 +294,7 @@ export class OdradekNode {
     await this.#lifecycle.shutDown(this.config.limits.controlledShutdownTimeoutMs);
     this.#lifecycle.stop();
     this.#hangingTransactions.stop();
+    this.scheduler.close();
     this.replicas.close();
     this.transactions.onNotLeader();
     this.coordinator.onNotLeader();
@@ -441,6 +457,7 @@ export class OdradekNode {
     return {
       ...this.#ports(),
       fetchSessions,
+      scheduler: this.scheduler,
       catchUp: this.#catchUp,
       decompression,
       schemaValidator: new SchemaValidator({ ...this.#ports(), decompression }),

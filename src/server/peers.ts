@@ -21,9 +21,10 @@ import { addressOf } from './voter-addresses.ts';
 /**
  * Each channel has its own connections, so that large or slow requests never delay urgent ones. `control`
  * carries small, latency-sensitive requests (votes, log entries, heartbeats), `fetch` carries follower
- * fetches, and `forward` carries client requests forwarded to the controller, which can be slow.
+ * fetches, and `forward` carries client requests forwarded to the controller, which can be slow. `produce`
+ * carries the records that a node writes itself, such as delayed records that are due.
  */
-export type Channel = 'control' | 'fetch' | 'forward';
+export type Channel = 'control' | 'fetch' | 'forward' | 'produce';
 
 export interface PeersOptions {
   /** The client id that this node sends to other nodes, such as `node-3`. */

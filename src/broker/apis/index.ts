@@ -33,6 +33,7 @@ export { initProducerId } from './init-producer-id.ts';
 export { joinGroup } from './join-group.ts';
 export { leaveGroup } from './leave-group.ts';
 export { listConfigResources } from './list-config-resources.ts';
+export { listDelayedRecords } from './list-delayed-records.ts';
 export { listGroups } from './list-groups.ts';
 export { listOffsets } from './list-offsets.ts';
 export { listTransactions } from './list-transactions.ts';

@@ -3,6 +3,7 @@ import { resolveTopic, unknownTopic } from '../../metadata/resolve-topic.ts';
 import { readInt8, readInt16 } from '../../protocol/bytes.ts';
 import { COMPRESSION } from '../../protocol/compression.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../../protocol/messages/produce.ts';
 import {
   ATTRIBUTE,
@@ -190,7 +191,20 @@ function append(
       decompressor,
       rejection,
     };
-    return context.replicas.produce(topic.id, index, records, acks, timeoutMs, options);
+    const { replicas, scheduler } = context;
+    if (!topic.config.delay) return replicas.produce(topic.id, index, records, acks, timeoutMs, options);
+    const { encoding, catalogueVersion = 0 } = from.caller;
+    return scheduler.produce(topic.id, {
+      bytes: records[0] as Uint8Array,
+      decompressor,
+      readsSkipped: acks !== 0 && encoding === 'websocket' && catalogueVersion >= FEATURE_LEVEL.shareGroups,
+      append: (bytes, decided) =>
+        replicas.produce(topic.id, index, [bytes], acks, timeoutMs, {
+          ...options,
+          allowAnySequence: allowAnySequence(),
+          ...decided,
+        }),
+    });
   };
   const [batch] = records;
   const verified =

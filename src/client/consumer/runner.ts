@@ -3,11 +3,11 @@
  * busy, and applies backpressure through `RecordsInProgress.isFull`. `Consumer` loads this module on demand.
  */
 
+import { murmur2 } from '../../protocol/murmur2.ts';
 import type { RecordData } from '../../protocol/record-decoder.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';
 import { ClientError } from '../errors.ts';
 import { shown, withLimits } from '../limits.ts';
-import { murmur2 } from '../producer/partitioning.ts';
 import { ChangeSignal } from '../waiting.ts';
 import type { ConsumerCommits } from './commits.ts';
 import type { FetchPositions } from './fetch-positions.ts';

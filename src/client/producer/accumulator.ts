@@ -21,7 +21,14 @@ export interface Delivery {
    * Reports a successful write. `offset` is -1 if unknown, as with `acks=0`. `appendTimeMs` is -1 unless the
    * topic uses `LogAppendTime`.
    */
-  delivered(tag: number, topic: string, partition: number, offset: number, appendTimeMs: number): void;
+  delivered(
+    tag: number,
+    topic: string,
+    partition: number,
+    offset: number,
+    appendTimeMs: number,
+    ignored?: true,
+  ): void;
   failed(tag: number, error: Error): void;
 }
 

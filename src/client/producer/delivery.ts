@@ -20,13 +20,21 @@ export class SendDelivery implements Delivery {
     this.#reject = reject;
   }
 
-  delivered(_tag: number, topic: string, partition: number, offset: number, appendTimeMs: number): void {
-    this.#resolve({
+  delivered(
+    _tag: number,
+    topic: string,
+    partition: number,
+    offset: number,
+    appendTimeMs: number,
+    ignored?: true,
+  ): void {
+    const metadata = {
       topic,
       partition,
       offset,
       timestamp: appendTimeMs >= 0 ? appendTimeMs : this.#timestamp,
-    });
+    };
+    this.#resolve(ignored ? { ...metadata, ignored } : metadata);
   }
 
   failed(_tag: number, error: Error): void {
@@ -78,9 +86,17 @@ export class ManyDelivery implements Delivery {
     if (this.#left === 0) this.#resolve([]);
   }
 
-  delivered(tag: number, topic: string, partition: number, offset: number, appendTimeMs: number): void {
+  delivered(
+    tag: number,
+    topic: string,
+    partition: number,
+    offset: number,
+    appendTimeMs: number,
+    ignored?: true,
+  ): void {
     const timestamp = appendTimeMs >= 0 ? appendTimeMs : (this.#timestamps[tag] as number);
-    this.#settle(tag, { topic, partition, offset, timestamp });
+    const metadata = { topic, partition, offset, timestamp };
+    this.#settle(tag, ignored ? { ...metadata, ignored } : metadata);
   }
 
   failed(tag: number, error: Error): void {
@@ -136,8 +152,15 @@ class AbortableDelivery implements Delivery {
     return this.#pending.has(tag);
   }
 
-  delivered(tag: number, topic: string, partition: number, offset: number, appendTimeMs: number): void {
-    if (this.#settles(tag)) this.#inner.delivered(tag, topic, partition, offset, appendTimeMs);
+  delivered(
+    tag: number,
+    topic: string,
+    partition: number,
+    offset: number,
+    appendTimeMs: number,
+    ignored?: true,
+  ): void {
+    if (this.#settles(tag)) this.#inner.delivered(tag, topic, partition, offset, appendTimeMs, ignored);
   }
 
   failed(tag: number, error: Error): void {

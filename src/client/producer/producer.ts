@@ -22,7 +22,7 @@ import { type ProducerOptions, type ProducerSettings, producerSettings } from '.
 import type { ProducerRecord, RecordMetadata } from './record.ts';
 import { bufferBytesOf, Entry, entriesOf, RecordBuffer } from './record-buffer.ts';
 import { RecordRouter } from './record-router.ts';
-import { copied, RecordSerializer, recordError, recordsError } from './record-serializer.ts';
+import { copied, isSerialized, RecordSerializer, recordError, recordsError } from './record-serializer.ts';
 import { SenderLoop } from './sender-loop.ts';
 import { ProducerStats } from './stats.ts';
 import type { ProducerIdentity } from './transaction-core.ts';
@@ -263,9 +263,12 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       delivery.failed(tag, new ClientError('INVALID_RECORD', message));
       return;
     }
-    if (!this.#preparing && !this.#serializer.prepare(record.topic))
-      this.#acceptPrepared(record, timestamp, delivery, tag);
+    if (!this.#preparing && !this.#prepare(record)) this.#acceptPrepared(record, timestamp, delivery, tag);
     else this.#acceptLater(record, timestamp, delivery, tag);
+  }
+
+  #prepare(record: ProducerRecord<K, V>): Promise<unknown> | undefined {
+    return isSerialized(record) ? undefined : this.#serializer.prepare(record.topic);
   }
 
   #acceptLater(record: ProducerRecord<K, V>, timestamp: number, delivery: Delivery, tag: number): void {
@@ -274,8 +277,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
       // Copy the record, because the application may modify it after `send` returns.
       const kept = copied(record);
       await before;
-      for (let left = this.#serializer.prepare(kept.topic); left; left = this.#serializer.prepare(kept.topic))
-        await left;
+      for (let left = this.#prepare(kept); left; left = this.#prepare(kept)) await left;
       this.#acceptPrepared(kept, timestamp, delivery, tag);
     };
     const settled = prepare().catch((cause: unknown) => {

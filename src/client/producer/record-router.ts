@@ -5,6 +5,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicMetadata } from '../cluster/metadata-cache.ts';
@@ -12,8 +13,9 @@ import { ClientError, isRetriable } from '../errors.ts';
 import { shown } from '../limits.ts';
 import { unknownOptions } from '../unknown-options.ts';
 import { REPORT_BACKOFF_FACTOR } from './delay-reporter.ts';
-import { type Partitioner, partitionOfKey, StickyPartition, type StickyView } from './partitioning.ts';
+import { type Partitioner, StickyPartition, type StickyView } from './partitioning.ts';
 import { copyRecord, type Entry } from './record-buffer.ts';
+import { isSerialized } from './record-serializer.ts';
 
 /** The parts of the producer that the router uses. */
 export interface RouterSink<K, V> {
@@ -186,7 +188,8 @@ export class RecordRouter<K, V> {
       this.#cluster.addInterest(topic);
       // Check only the first record of each topic for unknown fields, because later ones usually come from
       // the same code.
-      for (const problem of unknownOptions('record', source)) this.#cluster.warnOnce(problem);
+      if (!isSerialized(source))
+        for (const problem of unknownOptions('record', source)) this.#cluster.warnOnce(problem);
     }
     return route;
   }
@@ -261,7 +264,7 @@ export class RecordRouter<K, V> {
   #choose(topic: TopicMetadata, { sticky, view }: Route<K, V>, entry: Entry<K, V>): number {
     const { source, record, bufferBytes } = entry;
     const partitionCount = topic.partitions.length;
-    if (this.#partitioner !== undefined) {
+    if (this.#partitioner !== undefined && !isSerialized(source)) {
       const chosen = this.#partitioner({
         record: source,
         keyBytes: record.key,

@@ -41,6 +41,14 @@ export function recordsError(records: unknown): ClientError | undefined {
 
 const invalid = (message: string) => new ClientError('INVALID_RECORD', message);
 
+/** A record that bypasses the producer's serializers, so that a job can join the transaction of any producer. */
+export interface SerializedRecord extends Pick<RecordInput, 'key' | 'value'> {
+  readonly topic: string;
+  readonly serializedHeaders: readonly RecordHeader[];
+}
+
+export const isSerialized = (record: object): record is SerializedRecord => 'serializedHeaders' in record;
+
 export class RecordSerializer<K, V> {
   readonly #key: Serializer<K>;
   readonly #value: Serializer<V>;
@@ -76,7 +84,10 @@ export class RecordSerializer<K, V> {
    * Serializes a record. The application or its serializers may reuse the returned buffers after `send`
    * returns.
    */
-  serialize({ topic, key, value, headers }: ProducerRecord<K, V>, timestamp: number): RecordInput {
+  serialize(source: ProducerRecord<K, V>, timestamp: number): RecordInput {
+    if (isSerialized(source))
+      return { timestamp, key: source.key, value: source.value, headers: source.serializedHeaders };
+    const { topic, key, value, headers } = source;
     if (!Number.isSafeInteger(timestamp) || timestamp < 0)
       throw new RangeError(`timestamp: ${shown(timestamp)} is not a number of milliseconds since the epoch`);
     const keyBytes = this.#keyBytes(key, topic);
@@ -118,7 +129,7 @@ function bytesOf(what: string, serialized: Uint8Array): Uint8Array {
 }
 
 /** Normalizes headers. Strings are encoded as UTF-8, and an undefined value becomes null. */
-function headersOf(input: HeadersInput): RecordHeader[] {
+export function headersOf(input: HeadersInput): RecordHeader[] {
   if (typeof input !== 'object' || input === null)
     throw new TypeError(`headers must be an object, an array or a Map, not ${String(input)}`);
   return Array.from(Symbol.iterator in input ? input : Object.entries(input), (header) => {

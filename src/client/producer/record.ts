@@ -56,4 +56,6 @@ export interface RecordMetadata {
    * `message.timestamp.type` is `LogAppendTime`.
    */
   readonly timestamp: number;
+  /** Set if a delay topic ignored the record, because it was a duplicate or had nothing to cancel. */
+  readonly ignored?: true;
 }

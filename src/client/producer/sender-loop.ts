@@ -14,7 +14,7 @@ import type { ClientEvents } from '../client-events.ts';
 import { backoffMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Emitter } from '../emitter.ts';
-import { closedError } from '../errors.ts';
+import { closedError, DeliveryError } from '../errors.ts';
 import { Alarm } from '../waiting.ts';
 import type { Delivery, ProducerBatch } from './accumulator.ts';
 import { DelayReporter } from './delay-reporter.ts';
@@ -322,12 +322,18 @@ const missing = (index: number): PartitionResponse => ({
   currentLeader: { leaderId: -1, leaderEpoch: -1 },
 });
 
-function deliver({ batch, offset, appendTimeMs, error }: Settled): void {
+function deliver({ batch, offset, appendTimeMs, error, skipped }: Settled): void {
   const { topic, partition, deliveries, tags } = batch;
-  for (let i = 0; i < deliveries.length; i++) {
+  for (let i = 0, next = 0; i < deliveries.length; i++) {
+    const skip = skipped?.[next]?.batchIndex === i ? skipped[next++] : undefined;
     const delivery = deliveries[i] as Delivery;
     const tag = tags[i] as number;
     if (error !== undefined) delivery.failed(tag, error);
-    else delivery.delivered(tag, topic, partition, offset < 0 ? -1 : offset + i, appendTimeMs);
+    else if (skip?.errorCode) {
+      const cause = errorFor(skip.errorCode, skip.errorMessage);
+      const details = { topic, partition, maybeWritten: false, retriable: false, cause };
+      delivery.failed(tag, new DeliveryError('DELIVERY_FAILED', cause.message, details));
+    } else
+      delivery.delivered(tag, topic, partition, offset < 0 ? -1 : offset + i, appendTimeMs, skip && true);
   }
 }

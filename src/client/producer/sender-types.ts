@@ -49,6 +49,7 @@ export interface Settled {
   readonly offset: number;
   readonly appendTimeMs: number;
   readonly error: DeliveryError | undefined;
+  readonly skipped?: BatchResponse['skippedRecords'];
 }
 
 export interface BatchResponse {
@@ -56,6 +57,9 @@ export interface BatchResponse {
   readonly errorMessage?: string | null;
   readonly baseOffset: number;
   readonly logAppendTimeMs: number;
+  readonly skippedRecords?:
+    | readonly { batchIndex: number; errorCode: number; errorMessage: string | null }[]
+    | undefined;
 }
 
 /** Errors that mean that a batch's sequence number or epoch does not match the broker's producer state. */

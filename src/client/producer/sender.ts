@@ -168,7 +168,7 @@ export class SenderCore {
       queue.ackedOrdinal = Math.max(queue.ackedOrdinal, batch.ordinal);
       // The node accepts writes again, so cancel the backoff for the following batches.
       if (queue.blockedNode === work.nodeId) queue.blockedUntilMs = 0;
-      this.#settle(batch, offset, response.logAppendTimeMs, undefined);
+      this.#settle(batch, offset, response.logAppendTimeMs, undefined, response.skippedRecords);
     } else {
       this.#onFailure(batch, errorFor(errorCode, response.errorMessage), retryAtMs);
     }
@@ -422,6 +422,7 @@ export class SenderCore {
     offset: number,
     appendTimeMs: number,
     error: DeliveryError | undefined,
+    skipped?: Settled['skipped'],
   ): void {
     const queue = this.accumulator.queue(batch.topic, batch.partition);
     const batches = batch.state === 'waiting' ? queue.waiting : queue.inFlight;
@@ -429,7 +430,7 @@ export class SenderCore {
     batch.state = 'done';
     batch.closed = true;
     if (queue.oldest === undefined) this.accumulator.active.delete(queue);
-    if (!batch.expired) this.#settled.push({ batch, offset, appendTimeMs, error });
+    if (!batch.expired) this.#settled.push({ batch, offset, appendTimeMs, error, skipped });
   }
 }
 

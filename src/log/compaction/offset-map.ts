@@ -17,31 +17,28 @@ export class OffsetMap {
   readonly #slots: Uint32Array;
   readonly #mask: number;
   readonly #countMax: number;
-  readonly #k0: number;
-  readonly #k1: number;
+  readonly #hasher: KeyHasher;
   #count = 0;
-  readonly #hash = new Uint32Array(3);
 
   /** `bytesMax` limits memory use and is rounded down to a power of two. `secret` must be 8 random bytes. */
   constructor(bytesMax: number, secret: Uint8Array) {
     const slots = 2 ** Math.floor(Math.log2(Math.max(bytesMax, 1024) / (4 * WORDS_PER_SLOT)));
-    const view = new DataView(secret.buffer, secret.byteOffset, 8);
     this.#slots = new Uint32Array(slots * WORDS_PER_SLOT);
     this.#mask = slots - 1;
     this.#countMax = Math.floor(slots * LOAD_MAX);
-    this.#k0 = view.getInt32(0);
-    this.#k1 = view.getInt32(4);
+    this.#hasher = new KeyHasher(secret);
   }
 
   /** Stores the offset of the key `bytes[start, end)`. Offsets must ascend. Returns false if the map is full. */
   put(bytes: Uint8Array, start: number, end: number, offset: number): boolean {
-    const at = this.#find(bytes, start, end);
+    const hash = this.#hasher.hash(bytes, start, end);
+    const at = this.#find(hash);
     const slots = this.#slots;
     if (this.#count === 0) this.#startOffset = offset;
     if (offset - this.#startOffset > RELATIVE_MAX) return false;
     if (slots[at + 3] === 0) {
       if (this.#count === this.#countMax) return false;
-      slots.set(this.#hash, at);
+      slots.set(hash, at);
       this.#count++;
     }
     slots[at + 3] = offset - this.#startOffset + 1;
@@ -50,14 +47,13 @@ export class OffsetMap {
 
   /** Returns the newest offset of the key `bytes[start, end)`, or -1 if the key is not in the map. */
   get(bytes: Uint8Array, start: number, end: number): number {
-    const relative = this.#slots[this.#find(bytes, start, end) + 3] as number;
+    const relative = this.#slots[this.#find(this.#hasher.hash(bytes, start, end)) + 3] as number;
     return relative === 0 ? -1 : this.#startOffset + relative - 1;
   }
 
   /** Returns the position of the key's slot, or of the free slot where the key would be inserted. */
-  #find(bytes: Uint8Array, start: number, end: number): number {
-    this.#digest(bytes, start, end);
-    const [first, second, third] = this.#hash as unknown as [number, number, number];
+  #find(hash: Uint32Array): number {
+    const [first, second, third] = hash as unknown as [number, number, number];
     const slots = this.#slots;
     for (let slot = first & this.#mask; ; slot = (slot + 1) & this.#mask) {
       const at = slot * WORDS_PER_SLOT;
@@ -65,12 +61,26 @@ export class OffsetMap {
       if (slots[at] === first && slots[at + 1] === second && slots[at + 2] === third) return at;
     }
   }
+}
+
+/** Computes the 96-bit hashes that stand in for record keys. */
+export class KeyHasher {
+  readonly #k0: number;
+  readonly #k1: number;
+  readonly #hash = new Uint32Array(3);
+
+  /** `secret` must be 8 random bytes. */
+  constructor(secret: Uint8Array) {
+    const view = new DataView(secret.buffer, secret.byteOffset, 8);
+    this.#k0 = view.getInt32(0);
+    this.#k1 = view.getInt32(4);
+  }
 
   /**
    * HalfSipHash-1-3 (Aumasson and Bernstein, as in the Linux kernel), with finalization extended to three
-   * output words.
+   * output words. The next call overwrites the result.
    */
-  #digest(bytes: Uint8Array, start: number, end: number): void {
+  hash(bytes: Uint8Array, start: number, end: number): Uint32Array {
     let v0 = this.#k0;
     let v1 = this.#k1;
     let v2 = 0x6c796765 ^ this.#k0;
@@ -110,5 +120,6 @@ export class OffsetMap {
         v1 ^= 0xdd;
       }
     }
+    return this.#hash;
   }
 }

@@ -61,6 +61,16 @@ export const Produce = api({
               .optional(),
             errorMessage: string().since(8).nullable(),
             currentLeader: currentLeader().since(10).tagged(0),
+            /**
+             * The records of an accepted batch that a delay topic did not store, in ascending order. Those
+             * without an error were duplicates or had nothing to cancel.
+             */
+            skippedRecords: array(
+              struct({ batchIndex: int32(), errorCode: int16(), errorMessage: string().nullable() }),
+            )
+              .notInKafka()
+              .sinceProtocol(12)
+              .optional(),
           }),
         ),
       }),

@@ -157,6 +157,11 @@ export function resetWorld(): void {
     decompression,
     schemaValidator: new SchemaValidator({ timers: time, decompression }),
     slabs: new Slabs(),
+    scheduler: {
+      produce: () => Promise.reject(new Error('the fake broker has no delay topics')),
+      list: () => Promise.reject(new Error('the fake broker has no delay topics')),
+      stats: () => undefined,
+    },
     fetchSessions: new FetchSessionCache(fakeRandom),
     virtualTopics: new Map([[OFFSETS_TOPIC_ID, new OffsetsLog(() => world.image, time)]]),
     catchUp: { until: () => undefined },

@@ -1,0 +1,104 @@
+/** The options and results of adding, delaying and scheduling jobs. */
+
+import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { ClientError, isRetriable } from '../errors.ts';
+import type { HeadersInput } from '../producer/record.ts';
+import type { Transaction } from '../producer/transactional-producer.ts';
+import type { Abortable } from '../waiting.ts';
+import type { JobPriority } from './types.ts';
+
+/** The options of one job. */
+export interface JobOptions {
+  /**
+   * The job's id, for deduplication and for `cancel`. Adding it again has no effect while the job is delayed,
+   * and within `deduplicationMs`. By default every job gets a unique id.
+   */
+  readonly id?: string | undefined;
+  /** The key that selects the partition. With `orderBy: 'key'`, jobs with the same key run in order. */
+  readonly key?: string | undefined;
+  /** The priority. Default `normal`. */
+  readonly priority?: JobPriority | undefined;
+  /** Headers that the worker receives with the job. */
+  readonly headers?: HeadersInput | undefined;
+  /** The time until the job enters the queue, in milliseconds. */
+  readonly delayMs?: number | undefined;
+  /** The time at which the job enters the queue, as a date or in milliseconds since the epoch. */
+  readonly at?: Date | number | undefined;
+  /** Adds the job even if its `id` is in use. A job with that id that is still delayed is removed. */
+  readonly replace?: boolean | undefined;
+  /** The time from this call during which the `id` stays in use, in milliseconds. Default 300,000. */
+  readonly deduplicationMs?: number | undefined;
+}
+
+/** The options of the calls that write to a queue. */
+export interface QueueWriteOptions extends Abortable {
+  /** An open transaction. The call takes effect only if the transaction commits. */
+  readonly transaction?: Pick<Transaction<never, never>, 'send'> | undefined;
+}
+
+/** The options of `queue.add`. */
+export interface AddOptions extends JobOptions, QueueWriteOptions {}
+
+/** A job for `queue.addMany`. */
+export interface NewJob<V> extends JobOptions {
+  /** The job's data. */
+  readonly value: V;
+}
+
+/** The result of adding a job. */
+export interface AddedJob {
+  /** The id that the worker sees as `job.id`. */
+  readonly id: string;
+  /** True if nothing was added, because the id was in use. */
+  readonly duplicate: boolean;
+}
+
+/** At least one job of an `addMany` call failed. The code is `DELIVERY_FAILED`, and `cause` is the first error. */
+export class AddManyError extends ClientError {
+  /** The name of the error class. */
+  override readonly name = 'AddManyError';
+  /** The result or error of each job, in the order in which the jobs were passed. */
+  readonly results: readonly (AddedJob | Error)[];
+
+  /** Creates the error. Applications normally only catch it. */
+  constructor(results: readonly (AddedJob | Error)[], first: Error) {
+    const failures = results.filter((result) => result instanceof Error).length;
+    super('DELIVERY_FAILED', `${failures} of ${results.length} jobs failed; the first: ${first.message}`, {
+      cause: first,
+      retriable: isRetriable(first),
+    });
+    this.results = results;
+  }
+}
+
+/** The options of `queue.schedule`. */
+export interface ScheduleOptions extends Pick<JobOptions, 'key' | 'priority' | 'headers'>, QueueWriteOptions {
+  /** A cron expression with five fields, or six with leading seconds, such as `0 9 * * MON-FRI`. */
+  readonly cron: string;
+  /** The IANA time zone of the expression, such as `Europe/Berlin`. Default `UTC`. */
+  readonly timeZone?: string | undefined;
+}
+
+/** A job that has not entered its queue yet. */
+export interface DelayedJob<V> {
+  /** The id to pass to `cancel`, or for a schedule to `unschedule`. */
+  readonly id: string;
+  /** The job's data, or undefined if it cannot be decoded. */
+  readonly value: V | undefined;
+  /** The job's key, or null if it has none. */
+  readonly key: string | null;
+  /** The job's priority. */
+  readonly priority: JobPriority;
+  /** The job's headers. */
+  readonly headers: readonly RecordHeader[];
+  /** The due time, or for a schedule its next tick, in milliseconds since the epoch. */
+  readonly at: number;
+}
+
+/** A schedule, which adds a job at each tick. */
+export interface JobSchedule<V> extends DelayedJob<V> {
+  /** The cron expression. */
+  readonly cron: string;
+  /** The time zone of the expression. */
+  readonly timeZone: string;
+}

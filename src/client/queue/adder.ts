@@ -1,0 +1,255 @@
+/**
+ * Adds, cancels and schedules the jobs of a queue. A plain job is produced directly to the queue's topic. A job
+ * with an id or a delay is produced to the delay topic, whose leader deduplicates it and moves it when it is due.
+ */
+
+import { asError } from '../../platform/as-error.ts';
+import { DELAY_HEADER, DELAY_HEADER_PREFIX, positionalJobId } from '../../protocol/delay-headers.ts';
+import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { uuidFrom } from '../../protocol/uuid.ts';
+import { ClientError } from '../errors.ts';
+import { Producer } from '../producer/producer.ts';
+import type { RecordMetadata } from '../producer/record.ts';
+import { copied, RecordSerializer, type SerializedRecord } from '../producer/record-serializer.ts';
+import { string } from '../serde.ts';
+import { abortable, atMostUntil } from '../waiting.ts';
+import type {
+  AddedJob,
+  AddOptions,
+  DelayedJob,
+  JobOptions,
+  JobSchedule,
+  NewJob,
+  QueueWriteOptions,
+  ScheduleOptions,
+} from './add-types.ts';
+import { AddManyError } from './add-types.ts';
+import type { QueueContext } from './context.ts';
+import { listDelayed, listSchedules } from './delayed-jobs.ts';
+import {
+  checkOptions,
+  delayKey,
+  type Instructions,
+  invalidJob,
+  jobInstructions,
+  SCHEDULE_PREFIX,
+  scheduleInstructions,
+} from './job-options.ts';
+
+/** The leader reads a whole batch to move one of its records, so batches of delayed jobs are small. */
+const DELAY_BATCH_BYTES = 16_384;
+/** The default delivery timeout of a producer. */
+const CLOSE_TIMEOUT_MS = 120_000;
+const EMPTY = new Uint8Array(0);
+const NO_OPTIONS = {};
+
+interface Write<V> {
+  /** Undefined for a cancellation. */
+  readonly value: V | undefined;
+  readonly job: JobOptions;
+  readonly options: QueueWriteOptions;
+  /** The key and the headers in the delay topic, if the record goes there. */
+  readonly delay: { readonly key: string; readonly instructions: Instructions } | undefined;
+}
+
+/** The unacknowledged jobs of one key. They all take the same path. */
+interface KeyPath {
+  readonly isDirect: boolean;
+  /** Resolves once the key's earlier jobs on the other path are acknowledged. */
+  readonly cleared: Promise<unknown> | undefined;
+  last: Promise<unknown> | undefined;
+}
+
+export class JobAdder<V> {
+  readonly #context: QueueContext<V, unknown>;
+  readonly #serializer: RecordSerializer<string, V>;
+  readonly #paths = new Map<string, KeyPath>();
+  /** A separate producer, so that a slow delay topic does not use up the in-flight requests of plain jobs. */
+  readonly #delayProducer: Producer;
+  /** Resolves once every write that waits for a topic or a schema has been passed on. */
+  #preparing: Promise<unknown> | undefined;
+  #idPrefix: string | undefined;
+  #idCount = 0;
+
+  constructor(context: QueueContext<V, unknown>) {
+    this.#context = context;
+    this.#serializer = new RecordSerializer<string, V>({ key: string, value: context.value } as never);
+    this.#delayProducer = new Producer(context.cluster, { lingerMs: 0, batchBytes: DELAY_BATCH_BYTES });
+  }
+
+  add(value: V, options: AddOptions = NO_OPTIONS): Promise<AddedJob> {
+    return this.#add('add', value, options, options);
+  }
+
+  async addMany(jobs: readonly NewJob<V>[], options: QueueWriteOptions = NO_OPTIONS): Promise<AddedJob[]> {
+    if (!Array.isArray(jobs)) throw invalidJob('addMany expects an array of jobs, [{ value }, ...]');
+    checkOptions('write', options);
+    const { transaction, signal } = options;
+    // One listener serves all jobs. An EventTarget needs quadratic time for one listener per job.
+    const each = signal?.aborted ? options : { transaction };
+    const added = jobs.map((job) => this.#add('job', job?.value, job, each).catch(asError));
+    const results = await abortable(Promise.all(added), signal);
+    const first = results.find((result) => result instanceof Error);
+    if (first) throw new AddManyError(results, first);
+    return results as AddedJob[];
+  }
+
+  async cancel(id: string, options: QueueWriteOptions = NO_OPTIONS): Promise<boolean> {
+    return await this.#remove(delayKey(id), options);
+  }
+
+  async schedule(id: string, value: V, options: ScheduleOptions): Promise<void> {
+    checkOptions('schedule', options);
+    checkValue(value);
+    const delay = { key: delayKey(id, SCHEDULE_PREFIX), instructions: scheduleInstructions(id, options) };
+    await this.#write({ value, job: options, options, delay });
+  }
+
+  async unschedule(id: string, options: QueueWriteOptions = NO_OPTIONS): Promise<boolean> {
+    return await this.#remove(delayKey(id, SCHEDULE_PREFIX), options);
+  }
+
+  delayed(): AsyncGenerator<DelayedJob<V>> {
+    return listDelayed(this.#context);
+  }
+
+  schedules(): AsyncGenerator<JobSchedule<V>> {
+    return listSchedules(this.#context);
+  }
+
+  /** Finishes the pending writes. Call it before closing the context's producer. */
+  async close({ timeoutMs = CLOSE_TIMEOUT_MS }: { readonly timeoutMs?: number } = {}): Promise<void> {
+    const { runtime } = this.#context.cluster;
+    const deadlineMs = runtime.clock.monotonicMs() + timeoutMs;
+    const drain = async () => {
+      await this.#preparing;
+      await Promise.all(Array.from(this.#paths.values(), ({ last }) => last));
+    };
+    await atMostUntil(runtime, deadlineMs, drain());
+    await this.#delayProducer.close({ timeoutMs: Math.max(0, deadlineMs - runtime.clock.monotonicMs()) });
+  }
+
+  #add(what: 'add' | 'job', value: V, job: JobOptions, options: QueueWriteOptions): Promise<AddedJob> {
+    try {
+      checkOptions(what, job);
+      checkValue(value);
+      const instructions = jobInstructions(job);
+      if (!instructions) return this.#write({ value, job, options, delay: undefined }).then(addedDirectly);
+      const id = job.id ?? this.#newId();
+      const written = this.#write({ value, job, options, delay: { key: id, instructions } });
+      return written.then(({ ignored = false }) => ({ id, duplicate: ignored }));
+    } catch (error) {
+      return Promise.reject(error);
+    }
+  }
+
+  async #remove(key: string, options: QueueWriteOptions): Promise<boolean> {
+    checkOptions('write', options);
+    const delay = { key, instructions: {} };
+    return !(await this.#write({ value: undefined, job: NO_OPTIONS, options, delay })).ignored;
+  }
+
+  #newId(): string {
+    this.#idPrefix ??= uuidFrom(this.#context.cluster.runtime.random.bytes(16));
+    return `${this.#idPrefix}-${++this.#idCount}`;
+  }
+
+  /** Sends a record once its topics and its serializer are ready, in the order of the calls. */
+  #write(write: Write<V>): Promise<RecordMetadata> {
+    const context = this.#context;
+    const target = context.ensure(write.job.priority ?? 'normal');
+    const delayTopic = write.delay && context.ensure('delayed');
+    const schema = this.#serializer.prepare(context.name);
+    const before = this.#preparing;
+    if (!target && !delayTopic && !schema && !before) return this.#send(write, this.#recordOf(write));
+    const ready = Promise.all([target, delayTopic, schema]);
+    ready.catch(() => {}); // The error is reported below, after the earlier writes.
+    // The application may modify the value and the options as soon as the call returns.
+    const kept = {
+      ...write,
+      job: { ...write.job, headers: copied(write.job.headers) },
+      value: schema && copied(write.value),
+    };
+    const record = schema ? undefined : copied(this.#recordOf(write));
+    const passed = (async () => {
+      await before;
+      await ready;
+      return { sent: this.#send(kept, record ?? this.#recordOf(kept)) };
+    })();
+    const done = () => {
+      if (this.#preparing === turn) this.#preparing = undefined;
+    };
+    const turn: Promise<void> = passed.then(done, done);
+    this.#preparing = turn;
+    return abortable(
+      passed.then(({ sent }) => sent),
+      write.options.signal,
+    );
+  }
+
+  /** The record's bytes are valid only until the next call. */
+  #recordOf({ value, job, delay }: Write<V>): SerializedRecord {
+    const { name, topics } = this.#context;
+    const topic = topics[job.priority ?? 'normal'];
+    let plain: ReturnType<RecordSerializer<string, V>['serialize']>;
+    try {
+      // All topics of a queue share the schema of its main topic.
+      const record = { topic: name, key: job.key ?? null, value: value ?? null };
+      plain = this.#serializer.serialize(job.headers ? { ...record, headers: job.headers } : record, 0);
+    } catch (cause) {
+      const message = `a job for ${name} cannot be serialized: ${asError(cause).message}`;
+      throw new ClientError('SERIALIZATION_FAILED', message, { cause });
+    }
+    if (plain.headers?.some(({ key }) => key.startsWith(DELAY_HEADER_PREFIX)))
+      throw invalidJob(
+        `headers that start with "${DELAY_HEADER_PREFIX}" are reserved; use the job's options`,
+      );
+    if (!delay) return { topic, key: plain.key, value: plain.value, serializedHeaders: plain.headers ?? [] };
+    const key = string.serialize(delay.key, name);
+    if (value === undefined) return { topic: topics.delayed, key, value: null, serializedHeaders: [] };
+    const headers: RecordHeader[] = [...(plain.headers ?? [])];
+    const put = (header: string, text: string) =>
+      headers.push({ key: header, value: string.serialize(text, name) });
+    for (const header in delay.instructions) put(header, delay.instructions[header] as string);
+    if (topic !== name) put(DELAY_HEADER.target, topic);
+    if (plain.key) headers.push({ key: DELAY_HEADER.key, value: plain.key });
+    if (plain.value === null) put(DELAY_HEADER.nullValue, 'true');
+    return { topic: topics.delayed, key, value: plain.value ?? EMPTY, serializedHeaders: headers };
+  }
+
+  /**
+   * Keeps the jobs of a key in order although only some of them pass through the delay topic. Its leader
+   * acknowledges such a job once it is in the queue, so a job waits for the key's earlier jobs on the other path.
+   */
+  #send({ job: { key }, options, delay }: Write<V>, record: SerializedRecord): Promise<RecordMetadata> {
+    const isDirect = delay === undefined;
+    const producer = options.transaction ?? (isDirect ? this.#context.producer : this.#delayProducer);
+    const isImmediate = isDirect || delay.instructions[DELAY_HEADER.ms] === '0';
+    if (key === undefined || !isImmediate || options.transaction)
+      return producer.send(record as never, options);
+    const known = this.#paths.get(key);
+    const path = known?.isDirect === isDirect ? known : { isDirect, cleared: known?.last, last: undefined };
+    const kept = path.cleared ? copied(record) : record;
+    const send = () => producer.send(kept as never, options);
+    const sent = path.cleared?.then(send) ?? send();
+    const forget = () => {
+      if (this.#paths.get(key)?.last === last) this.#paths.delete(key);
+    };
+    // A job can be settled before an earlier one, if it fails or has another priority.
+    const earlier = path.last;
+    const settled = () => (earlier ? earlier.then(forget) : forget());
+    const last: Promise<unknown> = sent.then(settled, settled);
+    path.last = last;
+    this.#paths.set(key, path);
+    return sent;
+  }
+}
+
+const addedDirectly = ({ topic, partition, offset }: RecordMetadata): AddedJob => ({
+  id: positionalJobId(topic, partition, offset),
+  duplicate: false,
+});
+
+function checkValue(value: unknown): void {
+  if (value === undefined) throw invalidJob('a job requires a value; use null for a job without data');
+}

@@ -1,0 +1,110 @@
+/** Validates the options of jobs and schedules, and translates them to the headers of a delay topic. */
+
+import { nearest } from '../../platform/text/nearest.ts';
+import {
+  DELAY_HEADER,
+  DELAY_ID_BYTES_MAX,
+  DELAY_MS_MAX,
+  JOB_ID_HEADER,
+} from '../../protocol/delay-headers.ts';
+import { utf8Bytes } from '../../protocol/utf8.ts';
+import { ClientError } from '../errors.ts';
+import { shown } from '../limits.ts';
+import type { JobOptions, ScheduleOptions } from './add-types.ts';
+import { PRIORITIES } from './names.ts';
+
+/** Header values by name. */
+export type Instructions = Record<string, string>;
+
+/** Schedules and jobs share the keys of the delay topic. This prefix keeps their ids apart. */
+export const SCHEDULE_PREFIX = 'odradek.schedule:';
+const RESERVED_PREFIX = 'odradek.';
+const DEDUPLICATION_MS = 300_000;
+
+const JOB = ['key', 'priority', 'headers', 'id', 'delayMs', 'at', 'replace', 'deduplicationMs'];
+const WRITE = ['transaction', 'signal'];
+const NAMES = {
+  add: new Set([...JOB, ...WRITE]),
+  job: new Set([...JOB, 'value']),
+  schedule: new Set(['key', 'priority', 'headers', 'cron', 'timeZone', ...WRITE]),
+  write: new Set(WRITE),
+};
+/** What to use instead of BullMQ's options. */
+const INSTEAD: ReadonlyMap<string, string> = new Map([
+  ['delay', 'delayMs'],
+  ['jobId', 'id'],
+  ['data', 'value'],
+  ['pattern', 'cron'],
+  ['tz', 'timeZone'],
+  ['repeat', 'queue.schedule'],
+  ['attempts', 'the option of queue.work'],
+  ['backoff', 'the option of queue.work'],
+]);
+
+export const invalidJob = (message: string): ClientError =>
+  new ClientError('INVALID_RECORD', `queue: ${message}`);
+
+/** Rejects unknown options, because a job with a misspelt delay would run at once. */
+export function checkOptions(what: keyof typeof NAMES, options: object): void {
+  if (typeof options !== 'object' || options === null)
+    throw invalidJob(`expected an object, not ${shown(options)}`);
+  for (const name in options) {
+    if (NAMES[what].has(name) || options[name as never] === undefined) continue;
+    const instead = INSTEAD.get(name);
+    const remedy = instead ? `use ${instead}` : `did you mean ${nearest(name, NAMES[what])}?`;
+    throw invalidJob(`the option ${name} is unknown here; ${remedy}`);
+  }
+  const { key, priority }: JobOptions = options;
+  if (key !== undefined && typeof key !== 'string')
+    throw invalidJob(`key must be a string, not ${shown(key)}`);
+  if (priority !== undefined && !PRIORITIES.includes(priority))
+    throw invalidJob(`priority must be one of ${PRIORITIES.join(', ')}, not ${shown(priority)}`);
+}
+
+/** Returns the key of an id in the delay topic. */
+export function delayKey(id: string, prefix = ''): string {
+  const bytesMax = DELAY_ID_BYTES_MAX - prefix.length;
+  if (typeof id !== 'string' || id === '')
+    throw invalidJob(`id must be a non-empty string, not ${shown(id)}`);
+  if (utf8Bytes(id) > bytesMax)
+    throw invalidJob(`id may have at most ${bytesMax} bytes, not ${utf8Bytes(id)}`);
+  return prefix + id;
+}
+
+/** Returns the instructions for the scheduler, or undefined if the job can go directly to its queue. */
+export function jobInstructions({
+  id,
+  delayMs,
+  at,
+  replace,
+  deduplicationMs,
+}: JobOptions): Instructions | undefined {
+  if (id === undefined && (replace || deduplicationMs !== undefined))
+    throw invalidJob('replace and deduplicationMs require an id');
+  if (id === undefined && at === undefined && (delayMs === undefined || delayMs === 0)) return undefined;
+  if (at !== undefined && delayMs !== undefined) throw invalidJob('set either delayMs or at, not both');
+  const instructions: Instructions = {};
+  if (at === undefined) instructions[DELAY_HEADER.ms] = millis('delayMs', delayMs ?? 0);
+  else instructions[DELAY_HEADER.until] = millis('at', at?.valueOf(), 'a valid Date or a number');
+  if (id === undefined) return instructions;
+  if (delayKey(id).startsWith(RESERVED_PREFIX))
+    throw invalidJob(`ids that start with "${RESERVED_PREFIX}" are reserved`);
+  instructions[DELAY_HEADER.dedupMs] = millis('deduplicationMs', deduplicationMs ?? DEDUPLICATION_MS);
+  if (replace) instructions[DELAY_HEADER.replace] = 'true';
+  return instructions;
+}
+
+/** Returns the instructions for a schedule. The broker validates the expression and the time zone. */
+export function scheduleInstructions(id: string, { cron, timeZone = 'UTC' }: ScheduleOptions): Instructions {
+  if (typeof cron !== 'string')
+    throw invalidJob(`cron must be a string such as '0 9 * * *', not ${shown(cron)}`);
+  if (typeof timeZone !== 'string')
+    throw invalidJob(`timeZone must be a string such as 'Europe/Berlin', not ${shown(timeZone)}`);
+  return { [DELAY_HEADER.cron]: cron, [DELAY_HEADER.timeZone]: timeZone, [JOB_ID_HEADER]: id };
+}
+
+/** Fractions are rounded up, so that no job is early. */
+function millis(name: string, value: number, type = 'a number'): string {
+  if (typeof value === 'number' && value >= 0 && value <= DELAY_MS_MAX) return String(Math.ceil(value));
+  throw invalidJob(`${name} must be ${type} of milliseconds from 0 to ${DELAY_MS_MAX}, not ${shown(value)}`);
+}

@@ -1,0 +1,32 @@
+import { api } from '../api.ts';
+import { array, bool, bytes, int64, string, struct } from '../schema.ts';
+
+/** Lists one page of the jobs or schedules in a delay topic, in due order. The topic's leader serves it. */
+export const ListDelayedRecords = api({
+  key: 10020,
+  name: 'ListDelayedRecords',
+  since: 12,
+  minVersion: 0,
+  maxVersion: 0,
+  access: [{ operation: 'read', on: 'topic', named: 'topic' }],
+  request: struct({
+    topic: string(),
+    schedules: bool(),
+    /** The position from the previous response. Both fields are -1 for the first page. */
+    afterDueMs: int64(),
+    afterOffset: int64(),
+  }),
+  response: struct({
+    entries: array(
+      struct({
+        key: bytes(),
+        value: bytes().nullable(),
+        headers: array(struct({ key: string(), value: bytes().nullable() })),
+        dueMs: int64(),
+      }),
+    ),
+    /** The position for the next request. Both fields are -1 on the last page. */
+    afterDueMs: int64(),
+    afterOffset: int64(),
+  }),
+});

@@ -1,0 +1,276 @@
+/**
+ * A transactional producer inside a node (KIP-98, with an epoch per transaction as in KIP-890). It uses the
+ * connections between nodes, so it needs no credentials of its own, and neither ACLs nor quotas apply.
+ */
+
+import type { MetadataImage, TopicImage } from '../metadata/image.ts';
+import type { Clock, Timers } from '../platform/ports.ts';
+import type { Api } from '../protocol/api.ts';
+import { ERROR_CODE, type ErrorName, errorFor, KafkaError } from '../protocol/errors.ts';
+import { AddPartitionsToTxn } from '../protocol/messages/add-partitions-to-txn.ts';
+import { EndTxn } from '../protocol/messages/end-txn.ts';
+import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
+import type { ProduceRequest, ProduceResponse } from '../protocol/messages/produce.ts';
+import { isWritable, type OutgoingRecord, route, transactionalBatches } from './routing.ts';
+
+/** The prefix of the transactional ids of nodes. Clients cannot use such ids. */
+export const NODE_TRANSACTION_PREFIX = '__odradek.';
+
+/** An open transaction holds up `read_committed` consumers, so an abandoned one must expire soon. */
+const TRANSACTION_TIMEOUT_MS = 15_000;
+const RETRY_FOR_MS = 5_000;
+const RETRY_INTERVAL_MS = 50;
+const PRODUCE_TIMEOUT_MS = 3_000;
+
+/** The errors with which a partition rejects the records, as opposed to the transaction. */
+const REJECTIONS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'INVALID_RECORD',
+  'INVALID_TIMESTAMP',
+  'INVALID_TOPIC_EXCEPTION',
+  'MESSAGE_TOO_LARGE',
+  'POLICY_VIOLATION',
+]);
+
+export interface WriterHost {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  image(): MetadataImage;
+  /** Sends a request to the transaction coordinator, without retrying. */
+  sendToCoordinator<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
+  /** Sends a request to a partition leader, which may be this node, without retrying. */
+  produce(leaderId: number, request: ProduceRequest): Promise<ProduceResponse>;
+}
+
+export interface TransactionProducer {
+  readonly transactionalId: string;
+  readonly producerId: number;
+  readonly producerEpoch: number;
+}
+
+/** An open transaction. Await each call before making the next. */
+export interface NodeTransaction {
+  readonly producer: TransactionProducer;
+  /**
+   * Writes records with `acks=all`, in order within each partition.
+   * @throws UndeliverableRecords
+   */
+  send(records: readonly OutgoingRecord[]): Promise<void>;
+  /** Adds partitions, by topic name. Only a partition that is not written through `send` requires this. */
+  include(partitions: ReadonlyMap<string, ReadonlySet<number>>): Promise<void>;
+}
+
+/** Some records cannot be written. A new transaction without them may succeed. */
+export class UndeliverableRecords extends KafkaError {
+  /** The objects that were passed to `send`. */
+  readonly records: readonly OutgoingRecord[];
+
+  constructor({ code, message }: KafkaError, records: readonly OutgoingRecord[]) {
+    super(code, message);
+    this.records = records;
+  }
+}
+
+interface PartitionWrite {
+  readonly topic: TopicImage;
+  readonly partition: number;
+  readonly records: OutgoingRecord[];
+}
+
+export class TransactionalWriter {
+  readonly #host: WriterHost;
+  readonly #transactionalId: string;
+  /** Undefined before the first transaction, and after one whose end was not confirmed. */
+  #producer: TransactionProducer | undefined;
+  #last: Promise<unknown> = Promise.resolve();
+  #queued = 0;
+  #turn = 0;
+  #isClosed = false;
+
+  /** A writer fences all earlier writers with the same name, on any node. */
+  constructor(host: WriterHost, name: string) {
+    this.#host = host;
+    this.#transactionalId = NODE_TRANSACTION_PREFIX + name;
+  }
+
+  /** True while no transaction can begin, because the previous one needs a marker in an offline partition. */
+  get isStuck(): boolean {
+    const image = this.#host.image();
+    const unfinished = image.openTransactions.get(this.#transactionalId)?.partitions ?? [];
+    return unfinished.some(({ topicId, partitions }) => {
+      const topic = image.topics.get(topicId);
+      return topic !== undefined && partitions.some((partition) => !isWritable(topic, partition));
+    });
+  }
+
+  /**
+   * Runs `body` in a transaction, after earlier calls have finished. If `body` throws, the transaction is
+   * aborted. If the commit throws, the outcome is unknown.
+   */
+  transact<T>(body: (transaction: NodeTransaction) => Promise<T>): Promise<T> {
+    return this.#enqueue(async () => {
+      const producer = this.#producer ?? (await this.#initialize());
+      const sequences = new Map<string, number>();
+      let result: T;
+      try {
+        result = await body({
+          producer,
+          send: (records) => this.#send(producer, sequences, records),
+          include: (partitions) => this.#include(producer, partitions),
+        });
+      } catch (error) {
+        // If the abort fails too, the next initialization or the timeout aborts the transaction.
+        await this.#end(producer, false).catch(() => {});
+        throw error;
+      }
+      await this.#end(producer, true);
+      return result;
+    });
+  }
+
+  /** Aborts a transaction that another writer, or a failed commit, left open. Call it periodically. */
+  recover(): void {
+    const open = this.#host.image().openTransactions.get(this.#transactionalId);
+    if (this.#queued > 0 || open?.state !== 'Ongoing') return;
+    const own = this.#producer;
+    // The local metadata may not yet show the end of this writer's last transaction.
+    if (own?.producerId === open.producerId && own.producerEpoch > open.producerEpoch) return;
+    this.#enqueue(() => this.#initialize()).catch(() => {});
+  }
+
+  /** Stops retrying and rejects further transactions. */
+  close(): void {
+    this.#isClosed = true;
+  }
+
+  #enqueue<T>(task: () => Promise<T>): Promise<T> {
+    this.#queued++;
+    const done = this.#last
+      .then(() => {
+        if (this.#isClosed) throw new KafkaError('NOT_LEADER_OR_FOLLOWER', 'the writer is closed');
+        return task();
+      })
+      .finally(() => this.#queued--);
+    this.#last = done.catch(() => {});
+    return done;
+  }
+
+  #initialize(): Promise<TransactionProducer> {
+    return this.#nextEpoch(InitProducerId, {
+      transactionalId: this.#transactionalId,
+      transactionTimeoutMs: TRANSACTION_TIMEOUT_MS,
+      producerId: -1,
+      producerEpoch: -1,
+    });
+  }
+
+  #end(producer: TransactionProducer, committed: boolean): Promise<unknown> {
+    return this.#nextEpoch(EndTxn, { ...producer, committed });
+  }
+
+  /** Sends a request whose response has the producer id and epoch for the next transaction. */
+  #nextEpoch<Request, Response extends { errorCode: number; producerId: number; producerEpoch: number }>(
+    api: Api<Request, Response>,
+    request: NoInfer<Request>,
+  ): Promise<TransactionProducer> {
+    this.#producer = undefined;
+    return this.#retry(async () => {
+      const { errorCode, producerId, producerEpoch } = await this.#host.sendToCoordinator(api, request);
+      check(errorCode);
+      this.#producer = { transactionalId: this.#transactionalId, producerId, producerEpoch };
+      return this.#producer;
+    });
+  }
+
+  #include(producer: TransactionProducer, added: ReadonlyMap<string, ReadonlySet<number>>): Promise<void> {
+    const topics = Array.from(added, ([name, partitions]) => ({ name, partitions: [...partitions] }));
+    const request = { transactions: [{ ...producer, verifyOnly: false, topics }] };
+    return this.#retry(async () => {
+      const response = await this.#host.sendToCoordinator(AddPartitionsToTxn, request);
+      check(response.errorCode ?? ERROR_CODE.NONE);
+      for (const { resultsByPartition } of response.resultsByTransaction[0]?.topicResults ?? [])
+        for (const { partitionErrorCode } of resultsByPartition) check(partitionErrorCode);
+    });
+  }
+
+  async #send(
+    producer: TransactionProducer,
+    sequences: Map<string, number>,
+    records: readonly OutgoingRecord[],
+  ): Promise<void> {
+    const image = this.#host.image();
+    const writes = new Map<string, PartitionWrite>();
+    for (const record of records) {
+      const partition = route(image, record, this.#turn++);
+      if (typeof partition !== 'number')
+        throw new UndeliverableRecords(
+          partition,
+          records.filter((each) => typeof route(image, each, 0) !== 'number'),
+        );
+      const topic = image.topicByName(record.topic) as TopicImage;
+      const key = `${topic.id} ${partition}`;
+      const write = writes.get(key);
+      if (write) write.records.push(record);
+      else writes.set(key, { topic, partition, records: [record] });
+    }
+    const written = Array.from(writes, async ([key, write]) => {
+      const baseSequence = sequences.get(key) ?? 0;
+      sequences.set(key, baseSequence + write.records.length);
+      const timestamp = Math.floor(this.#host.clock.wallMs());
+      for (const batch of transactionalBatches(
+        write.records,
+        write.topic,
+        { ...producer, baseSequence },
+        timestamp,
+      ))
+        await this.#retry(() => this.#produce(write, batch.bytes, batch.records));
+    });
+    // Wait for all partitions, so that no write is still being retried when the transaction ends.
+    for (const outcome of await Promise.allSettled(written))
+      if (outcome.status === 'rejected') throw outcome.reason;
+  }
+
+  async #produce(
+    write: PartitionWrite,
+    batch: Uint8Array,
+    records: readonly OutgoingRecord[],
+  ): Promise<void> {
+    const { topic, partition } = write;
+    const leaderId = this.#host.image().partition(topic.id, partition)?.leader ?? -1;
+    if (leaderId < 0)
+      throw new KafkaError('LEADER_NOT_AVAILABLE', `${topic.name}-${partition} has no leader`);
+    const partitionData = [{ index: partition, records: [batch], expectedEndOffset: -1 }];
+    const { responses } = await this.#host.produce(leaderId, {
+      transactionalId: this.#transactionalId,
+      acks: -1,
+      timeoutMs: PRODUCE_TIMEOUT_MS,
+      topicData: [{ name: topic.name, topicId: topic.id, partitionData }],
+    });
+    const result = responses[0]?.partitionResponses[0];
+    if (result?.errorCode === ERROR_CODE.NONE) return;
+    const error = errorFor(result?.errorCode ?? ERROR_CODE.UNKNOWN_SERVER_ERROR, result?.errorMessage);
+    if (error.code === 'KAFKA_STORAGE_ERROR') throw new UndeliverableRecords(error, write.records);
+    if (!REJECTIONS.has(error.code)) throw error;
+    const named = result?.recordErrors?.flatMap(({ batchIndex }) => records[batchIndex] ?? []) ?? [];
+    throw new UndeliverableRecords(error, named.length > 0 ? named : records);
+  }
+
+  async #retry<T>(attempt: () => Promise<T>): Promise<T> {
+    const { clock, timers } = this.#host;
+    const deadlineMs = clock.monotonicMs() + RETRY_FOR_MS;
+    for (;;) {
+      try {
+        return await attempt();
+      } catch (error) {
+        // Errors other than a KafkaError come from the connection.
+        const isFinal = error instanceof KafkaError && !error.retriable;
+        if (isFinal || this.#isClosed || clock.monotonicMs() >= deadlineMs) throw error;
+        await new Promise<void>((resolve) => timers.set(RETRY_INTERVAL_MS, resolve));
+        if (this.#isClosed) throw error;
+      }
+    }
+  }
+}
+
+function check(errorCode: number): void {
+  if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode);
+}
