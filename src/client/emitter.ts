@@ -32,7 +32,9 @@ export class Emitter<E extends Events> {
    * listener.
    */
   emit<N extends keyof E>(name: N, event: E[N]): boolean {
-    const listeners = [...(this.#listeners.get(name) ?? [])];
+    const registered = this.#listeners.get(name);
+    if (registered === undefined) return this.#parent?.emit(name, event) ?? false;
+    const listeners = [...registered];
     for (const listener of listeners) {
       try {
         (listener as (event: E[N]) => void)(event);

@@ -19,6 +19,8 @@ export type ClientErrorCode =
   | 'INVALID_CONFIG'
   | 'INVALID_RECORD'
   | 'INVALID_STATE'
+  | 'JOB_FAILED'
+  | 'LOCK_LOST'
   | 'LOG_TRUNCATED'
   | 'MAX_POLL_INTERVAL_EXCEEDED'
   | 'NO_OFFSET'
@@ -46,6 +48,9 @@ export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
   INVALID_CONFIG: 'Correct the option that the message names.',
   INVALID_RECORD: 'Correct the record, or add partitions to the topic.',
   INVALID_STATE: 'Correct the call, or the order of the calls, as the message says.',
+  JOB_FAILED: "See the worker's error in the message, and the queue's dead letters.",
+  LOCK_LOST:
+    'Stop working on the record. If locks expire, avoid blocking the event loop or raise the lock duration.',
   LOG_TRUNCATED:
     'The log lost records that were already consumed. Seek to divergentOffset or another valid offset.',
   MAX_POLL_INTERVAL_EXCEEDED:
@@ -227,6 +232,12 @@ export class DeserializationError extends ClientError {
     this.headers = data.headers;
     this.batch = data.batch;
   }
+}
+
+/** Throw this from a job handler to make the job a dead letter at once, without further attempts. */
+export class UnrecoverableError extends Error {
+  /** The name of the error class. */
+  override readonly name: string = 'UnrecoverableError';
 }
 
 export const closedError = (what: string): ClientError => new ClientError('CLOSED', `the ${what} is closed`);

@@ -31,8 +31,12 @@ import type { ClientOptions } from './options.ts';
 import type { ProducerOptions } from './producer/options.ts';
 import { Producer } from './producer/producer.ts';
 import { TransactionalProducer } from './producer/transactional-producer.ts';
+import { Queue } from './queue/queue.ts';
+import type { QueueOptions } from './queue/types.ts';
 import { RunningTime } from './running-time.ts';
 import type { TextOrBytes } from './serde.ts';
+import { ShareConsumer } from './share/share-consumer.ts';
+import type { ShareConsumerOptions } from './share/types.ts';
 import { unknownOptions } from './unknown-options.ts';
 import { atMostUntil } from './waiting.ts';
 
@@ -66,6 +70,7 @@ export {
   DeserializationError,
   LogTruncationError,
   OffsetResetError,
+  UnrecoverableError,
 } from './errors.ts';
 export type { ClientMetrics, ConsumerMetrics, Distribution, ProducerMetrics } from './metrics.ts';
 export type { ClientOptions, OdradekOptions, SaslOptions, SaslTokenOptions } from './options.ts';
@@ -75,6 +80,11 @@ export { type Partitioner, type PartitionerInput, roundRobin } from './producer/
 export type { Producer } from './producer/producer.ts';
 export type { HeadersInput, ProducerRecord, RecordMetadata } from './producer/record.ts';
 export type { Transaction, TransactionalProducer } from './producer/transactional-producer.ts';
+export * from './queue/add-types.ts';
+export type { DeadJob, DeadLetters } from './queue/dead-letters.ts';
+export type { Queue } from './queue/queue.ts';
+export type * from './queue/types.ts';
+export type { Worker } from './queue/worker.ts';
 export {
   bytes,
   type Deserializer,
@@ -85,6 +95,8 @@ export {
   type TextOrBytes,
   text,
 } from './serde.ts';
+export type { ShareConsumer } from './share/share-consumer.ts';
+export type * from './share/types.ts';
 export type { Abortable } from './waiting.ts';
 
 /** The services that the client needs from its platform, which is Node.js or a browser. */
@@ -116,6 +128,9 @@ interface Closable {
 }
 
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
+const WORKER_CLOSE_SHARE = 0.8;
+/** Every queue object has its own producers, so opening one per job is a leak. */
+const QUEUE_OBJECTS_WARNING = 100;
 const LINK_DEFAULTS = { connectTimeoutMs: 2_000, responseBytesMax: 134_217_728 };
 
 /** A client for one cluster. Its producers, consumers and admin clients share connections and metadata. */
@@ -202,6 +217,30 @@ export class OdradekClient {
     return this.#track(new Consumer(this.#ready('consumer', options), options));
   }
 
+  /**
+   * Returns a job queue, whose values are JSON by default. Its topics are created when they are first needed.
+   *
+   * @throws ClientError `INVALID_CONFIG` for an invalid name or option, `CLOSED` after `close`
+   */
+  queue<V = unknown, R = unknown>(name: string, options: QueueOptions<V, R> = {}): Queue<V, R> {
+    if (this.#cluster.closed) throw closedError('client');
+    const namesakes = [...this.#open].filter((each) => each instanceof Queue && each.name === name);
+    if (namesakes.length === QUEUE_OBJECTS_WARNING)
+      this.#cluster.warnOnce(
+        `queue: ${name} was opened ${namesakes.length} times; reuse one object, or close them`,
+      );
+    return this.#track(new Queue(this.#cluster, name, options));
+  }
+
+  /**
+   * Creates a member of a share group (KIP-932), which acknowledges records individually.
+   *
+   * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
+   */
+  shareConsumer<K = Uint8Array, V = Uint8Array>(options: ShareConsumerOptions<K, V>): ShareConsumer<K, V> {
+    return this.#track(new ShareConsumer(this.#ready('shareConsumer', options), options));
+  }
+
   /** Creates an admin client, which retries each request for up to `timeoutMs` (default 30,000). */
   admin(options: AdminOptions = {}): Admin {
     return new Admin(this.#ready('admin', options), options);
@@ -224,8 +263,8 @@ export class OdradekClient {
   }
 
   /**
-   * Closes this client's producers and consumers, and then its connections. Producers flush their records,
-   * and consumers with auto-commit commit their offsets.
+   * Closes this client's queues, producers and consumers, and then its connections. Workers finish their
+   * running jobs, producers flush their records, and consumers with auto-commit commit their offsets.
    */
   async close(
     options: {
@@ -238,7 +277,7 @@ export class OdradekClient {
   ): Promise<void> {
     const { runtime } = this.#cluster;
     const { timeoutMs } = options;
-    const closing = Promise.all([...this.#open].map((each) => each.close(options)));
+    const closing = this.#closeAll(options);
     try {
       if (timeoutMs === undefined) await closing;
       else await atMostUntil(runtime, runtime.clock.monotonicMs() + timeoutMs, closing);
@@ -254,7 +293,17 @@ export class OdradekClient {
     return this.close();
   }
 
-  #ready(what: 'producer' | 'consumer' | 'admin', options: object): Cluster {
+  async #closeAll(options: { readonly timeoutMs?: number }): Promise<void> {
+    // Workers close first, because their handlers may use the producers and other queues. They leave part of
+    // the time limit for releasing unfinished jobs.
+    const queues = [...this.#open].filter((each) => each instanceof Queue);
+    const limit =
+      options.timeoutMs === undefined ? {} : { timeoutMs: options.timeoutMs * WORKER_CLOSE_SHARE };
+    if (queues.length > 0) await Promise.all(queues.map((queue) => queue.closeWorkers(limit)));
+    await Promise.all([...this.#open].map((each) => each.close(options)));
+  }
+
+  #ready(what: 'producer' | 'consumer' | 'shareConsumer' | 'admin', options: object): Cluster {
     if (this.#cluster.closed) throw closedError('client');
     for (const problem of unknownOptions(what, options)) this.#cluster.warnOnce(problem);
     return this.#cluster;

@@ -33,6 +33,7 @@ export const OTHER_OPTIONS = {
     topic: 'consumer.subscribe(topic)',
     topics: 'consumer.subscribe(topics)',
   },
+  shareConsumer: { autoOffsetReset: "admin.alterConfigs({ group }, { 'share.auto.offset.reset': ... })" },
   admin: { retry: 'timeoutMs' },
   topic: { topic: 'name' },
   record: {},

@@ -10,6 +10,7 @@ import type { OdradekOptions } from './options.ts';
 import type { ProducerOptions } from './producer/options.ts';
 import { producerSettings } from './producer/options.ts';
 import type { ProducerRecord } from './producer/record.ts';
+import type { ShareConsumerOptions } from './share/types.ts';
 
 /** Requires a key for every option of `T`, so that the compiler reports options missing from the lists below. */
 type Names<T> = { readonly [Name in keyof Required<T>]: unknown };
@@ -49,6 +50,13 @@ const consumer: Names<ConsumerOptions> = {
   isolationLevel: 0,
   onDeserializationError: 0,
 };
+const shareConsumer: Names<ShareConsumerOptions> = {
+  group: 0,
+  topics: 0,
+  key: 0,
+  value: 0,
+  pollRecordsMax: 0,
+};
 const admin: Names<AdminOptions> = { timeoutMs: 0, signal: 0 };
 const topic: Names<NewTopic> = {
   name: 0,
@@ -72,7 +80,7 @@ const record: Names<ProducerRecord<never, never> & ConsumerRecord<never, never>>
   leaderEpoch: 0,
   expectedEndOffset: 0,
 };
-const NAMES = { client, producer, consumer, admin, topic, record };
+const NAMES = { client, producer, consumer, shareConsumer, admin, topic, record };
 
 /** Returns a warning with a suggested replacement for each unknown option in `given`. */
 export function unknownOptions(what: keyof typeof NAMES, given: object): string[] {

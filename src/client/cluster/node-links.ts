@@ -1,7 +1,8 @@
 /**
  * Opens the client's connections on demand and tracks which addresses have failed recently. Each address has
  * one connection for fetches and one for all other requests. A connection limits its in-flight requests, so
- * the long polls of many consumers would otherwise delay heartbeats and Produce requests.
+ * the long polls of many consumers would otherwise delay heartbeats and Produce requests. Share sessions have
+ * their own connections for the same reason.
  */
 
 import type { Clock, Dialer, Timers } from '../../platform/ports.ts';
@@ -131,7 +132,8 @@ export class NodeLinks {
         slow = watchOn(watch, watch.slowMs / 2);
       });
     let slow = watch && watchOn(watch, watch.slowMs);
-    const channel = api.key === Fetch.key ? `${url} fetches` : url;
+    const name = api.key === Fetch.key ? 'fetches' : options.channel;
+    const channel = name === undefined ? url : `${url} ${name}`;
     const sentAtMs = clock.monotonicMs();
     this.#stats.requests++;
     this.#stats.requestsInFlight++;

@@ -7,6 +7,8 @@ export interface SendOptions {
   readonly timeoutMs: number;
   /** True if the request has no response (Produce with `acks=0`). The promise then resolves once it is sent. */
   readonly oneWay?: boolean;
+  /** Sends the request on a separate connection, which all requests with this name share. */
+  readonly channel?: string;
 }
 
 /**

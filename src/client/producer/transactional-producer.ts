@@ -3,6 +3,7 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Consumer } from '../consumer/consumer.ts';
+import type { PartitionOffset } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
 import type { TextOrBytes } from '../serde.ts';
 import { type Abortable, atMostUntil } from '../waiting.ts';
@@ -15,8 +16,24 @@ import { clusterResetError, TransactionRequests } from './transaction-requests.t
 /** The producer methods available to the callback of `transaction`. */
 export type Transaction<K = TextOrBytes, V = TextOrBytes> = Pick<
   TransactionalProducer<K, V>,
-  'ready' | 'send' | 'sendMany' | 'sendOffsets'
+  'ready' | 'send' | 'sendMany' | 'sendOffsets' | 'acknowledge'
 >;
+
+/** @internal Identifies an open transaction in requests. */
+export interface OpenTransaction extends ProducerIdentity {
+  readonly transactionalId: string;
+}
+
+/** @internal A job or share record that a transaction acknowledges. */
+export interface TransactionParticipant {
+  /** Sends the acknowledgement, just before the commit. A rejection fails the transaction. */
+  prepare(transaction: OpenTransaction): Promise<void>;
+  /** Called once, with an error unless the transaction is known to have committed. */
+  onEnd(error?: Error): void;
+}
+
+/** @internal The method of a job or share record that returns its `TransactionParticipant`. */
+export const ENLIST: unique symbol = Symbol('enlist');
 
 /**
  * A producer that writes records and consumer offsets atomically, for exactly-once processing. Create one
@@ -38,10 +55,11 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   readonly #transactionalId: string;
   readonly #core: TransactionCore;
   readonly #requests: TransactionRequests;
-  /** Resolves once the offsets that were sent so far are stored or have failed. */
+  /** Resolves once the offsets and acknowledgements that were sent so far are stored or have failed. */
   #offsets: Promise<void> = Promise.resolve();
   /** Resolves once the latest call of `begin`, `commit` or `abort` has ended. */
   #call: Promise<void> = Promise.resolve();
+  readonly #participants: TransactionParticipant[] = [];
   #isClosing = false;
 
   /** @internal Use `client.producer()`. */
@@ -92,8 +110,16 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    * unknown after `maxBlockMs`, `TRANSACTION_FENCED`, or `INVALID_STATE` if no transaction is open
    */
   async commit(): Promise<void> {
+    if (this.#core.allows('send')) this.#prepareParticipants();
     this.#core.commit();
-    await this.#execute();
+    const participants = this.#participants.splice(0);
+    try {
+      await this.#execute();
+    } catch (error) {
+      for (const each of participants) each.onEnd(asError(error));
+      throw error;
+    }
+    for (const each of participants) each.onEnd();
   }
 
   /**
@@ -104,6 +130,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    */
   async abort(): Promise<void> {
     this.#core.abort();
+    this.#dropParticipants(new ClientError('ABORTED', 'the transaction was aborted'));
     await this.#execute();
   }
 
@@ -147,6 +174,33 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     return sent;
   }
 
+  /**
+   * Acknowledges a job, or accepts a share consumer's record, if and only if the transaction commits. The commit
+   * fails if the lock has been lost by then.
+   *
+   * @throws ClientError `LOCK_LOST`, or `INVALID_STATE` if it is already acknowledged or no transaction is open
+   */
+  acknowledge(jobOrRecord: PartitionOffset): void {
+    const enlist = (jobOrRecord as { [ENLIST]?: () => TransactionParticipant } | undefined)?.[ENLIST];
+    if (enlist === undefined)
+      throw new ClientError('INVALID_STATE', 'acknowledge: pass the job or share record itself, not a copy');
+    this.#core.add(true);
+    this.#participants.push(enlist.call(jobOrRecord));
+  }
+
+  #prepareParticipants(): void {
+    if (this.#participants.length === 0) return;
+    const { producerId, producerEpoch } = this.#core.producer;
+    const transaction = { transactionalId: this.#transactionalId, producerId, producerEpoch };
+    if (this.#isClosing) throw closedError('producer');
+    const prepared = this.#participants.map((each) => this.#add(() => each.prepare(transaction)));
+    this.#offsets = Promise.allSettled([this.#offsets, ...prepared]).then(() => {});
+  }
+
+  #dropParticipants(error: Error): void {
+    for (const each of this.#participants.splice(0)) each.onEnd(error);
+  }
+
   /** Aborts the transaction if one is open, and closes the producer. */
   override async close(
     options: {
@@ -188,7 +242,9 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     // Fail the transaction if this send fails. `commit` first waits for `flush`, and this handler runs before
     // `flush` resolves, so a transaction with a failed send is never committed.
     sent.catch((error: unknown) => {
-      if (this.#core.fail(error)) this.discard(asError(error));
+      if (!this.#core.fail(error)) return;
+      this.discard(asError(error));
+      this.#dropParticipants(asError(error));
     });
     return sent;
   }

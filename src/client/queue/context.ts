@@ -6,13 +6,13 @@ import type { NewTopic } from '../admin/types.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Producer } from '../producer/producer.ts';
 import { json, type Serde } from '../serde.ts';
-import { type QueueTopicNames, queueTopicNames } from './names.ts';
+import { type QueueTopicNames, queueTopicNames, REPLY_RETENTION_MS } from './names.ts';
 import type { QueueOptions } from './types.ts';
 
 type TopicRole = keyof QueueTopicNames;
 
-/** A caller reads its reply within moments, so replies need to outlast only an outage. */
-const REPLY_RETENTION_MS = 3_600_000;
+/** The default `max.message.bytes`, plus room for the headers that a job gains when it fails. */
+const MOVED_JOB_BYTES_MAX = 1_048_588 + 16_384;
 
 export class QueueContext<V = unknown, R = unknown> {
   readonly cluster: Cluster;
@@ -66,25 +66,28 @@ export class QueueContext<V = unknown, R = unknown> {
     await this.cluster.topic(name, runtime.clock.monotonicMs() + limits.requestTimeoutMs);
   }
 
-  /** Auxiliary topics follow the main topic, whichever client creates them. */
+  /** Priority topics have as many partitions as the main topic, whichever client creates them. */
   #layout(role: TopicRole): Pick<NewTopic, 'partitions' | 'replicationFactor'> {
     const main = this.cluster.metadata.topic(this.name)?.partitions;
     const { partitions = 1, replicationFactor = -1 } = this.#options;
     return {
-      partitions: role === 'dead' || role === 'replies' ? 1 : (main?.length ?? partitions),
+      partitions:
+        role === 'normal' ? partitions : role === 'high' || role === 'low' ? (main?.length ?? 1) : 1,
       replicationFactor,
     };
   }
 
   #configs(role: TopicRole): NonNullable<NewTopic['configs']> {
     const unlimited = { 'retention.ms': -1, 'retention.bytes': -1 };
+    const roomy = { 'max.message.bytes': MOVED_JOB_BYTES_MAX };
+    const { normal, high, low } = this.topics;
     switch (role) {
       case 'delayed':
-        return { 'cleanup.policy': 'compact' };
+        return { ...roomy, 'delay.targets': [normal, high, low].join(',') };
       case 'replies':
         return { 'retention.ms': REPLY_RETENTION_MS, 'segment.ms': REPLY_RETENTION_MS };
       case 'dead':
-        return { ...unlimited, 'errors.deadletterqueue.group.enable': true };
+        return { ...unlimited, ...roomy, 'errors.deadletterqueue.group.enable': true };
       default:
         return { ...unlimited, 'queue.group': this.name };
     }

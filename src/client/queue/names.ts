@@ -21,7 +21,8 @@ export function queueTopicNames(queue: string): QueueTopicNames {
   };
 }
 
-export const JOB_ID_HEADER = 'odradek.job.id';
+/** A caller reads its reply within moments, so replies need to outlast only an outage. */
+export const REPLY_RETENTION_MS = 3_600_000;
 /** On a job, requests a reply whose key is this header's value. */
 export const REPLY_ID_HEADER = 'odradek.reply.id';
 /** On a reply, the error of a job that failed permanently. */
@@ -33,7 +34,7 @@ export function checkQueueName(name: string): void {
     new ClientError('INVALID_CONFIG', `queue: the name ${shown(name)} ${rule}`);
   if (typeof name !== 'string' || !/^[\w.-]{1,200}$/.test(name))
     throw invalid('must consist of 1 to 200 letters, digits, dots, underscores and hyphens');
-  const [reserved] = /^dlq\.|\.(high|low|delayed|replies)$/.exec(name) ?? [];
+  const [reserved] = /^dlq\.|\.(high|low|delayed|replies|removed)$/.exec(name) ?? [];
   if (reserved !== undefined)
     throw invalid(`uses "${reserved}", which is reserved for a queue's other topics`);
 }

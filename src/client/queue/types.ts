@@ -159,3 +159,12 @@ export interface RequestOptions extends Abortable {
   /** Additional record headers. */
   readonly headers?: HeadersInput;
 }
+
+/** The options of `worker.close()` and `queue.close()`. */
+export interface WorkerCloseOptions {
+  /**
+   * The time to wait for running jobs, in milliseconds. Then their signals fire, and they are released without
+   * counting an attempt. By default there is no limit.
+   */
+  readonly timeoutMs?: number;
+}

@@ -1,0 +1,258 @@
+/** The implementation of `Worker`. It prepares the queue, and starts an attempt whenever a slot and a job are available. */
+
+import { asError } from '../../platform/as-error.ts';
+import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
+import type { Time } from '../cluster/rpc.ts';
+import type { Emitter } from '../emitter.ts';
+import { closedError, isRetriable } from '../errors.ts';
+import { type Delivery, errorText } from '../share/delivery.ts';
+import { ShareMember } from '../share/member.ts';
+import { Alarm, ChangeSignal, delay } from '../waiting.ts';
+import { Attempt, type AttemptHost } from './attempt.ts';
+import type { QueueContext } from './context.ts';
+import { PRIORITIES, REPLY_ID_HEADER } from './names.ts';
+import { Prefetch } from './prefetch.ts';
+import { headerText, type Reply, sendReply } from './replies.ts';
+import { configureQueue, readAttempts } from './settings.ts';
+import { TransactionPool } from './transaction-pool.ts';
+import type { JobHandler, WorkerEvents, WorkerOptions } from './types.ts';
+
+/** What the public `Worker` passes to its runner. */
+export interface WorkerSpec<V, R> {
+  readonly handler: JobHandler<V, R>;
+  readonly options: WorkerOptions;
+  readonly events: Emitter<WorkerEvents<V, R>>;
+  isPaused(): boolean;
+  /** Called when the worker has joined its group, or with the error that prevents it. */
+  onReady(error?: Error): void;
+}
+
+/** Handlers that never wait for I/O would block the event loop, so the runner yields after this long. */
+const TURN_MS_MAX = 2;
+/** A fetched job that has not started after this long is returned, because another worker may be idle. */
+const BUFFERED_MS_MAX = 250;
+const RETRY_MS = 1_000;
+const SETTINGS_REFRESH_MS = 10_000;
+/** A repeated error or warning is reported once in this interval. */
+const REPEAT_MS = 10_000;
+/** The time for the last acknowledgements and for leaving the group, without and after a deadline. */
+const LEAVE_MS = { max: 10_000, min: 1_000 };
+
+export class JobRunner<V, R> implements AttemptHost<V, R> {
+  readonly time: Time;
+  readonly events: Emitter<WorkerEvents<V, R>>;
+  readonly transactions: TransactionPool;
+  attemptsMax = Number.POSITIVE_INFINITY;
+  readonly #queue: QueueContext<V, R>;
+  readonly #spec: WorkerSpec<V, R>;
+  readonly #concurrency: number;
+  readonly #member: ShareMember;
+  readonly #prefetch: Prefetch;
+  readonly #running = new Set<Attempt<V, R>>();
+  readonly #settingsAlarm: Alarm;
+  readonly #progress: ChangeSignal;
+  readonly #stopListening: () => void;
+  readonly #warnedAtMs = new Map<string, number>();
+  #lastFailure = { message: '', atMs: 0 };
+  /** The number of jobs that occupy a slot while their schema loads. */
+  #loading = 0;
+  #replying = 0;
+  #turnEndMs: number | undefined;
+  #isConfigured = false;
+  #closeByMs = Number.POSITIVE_INFINITY;
+  #closing: Promise<void> | undefined;
+
+  constructor(queue: QueueContext<V, R>, spec: WorkerSpec<V, R>) {
+    const { cluster, name, topics } = queue;
+    this.time = cluster.runtime.realTime;
+    this.events = spec.events;
+    this.transactions = new TransactionPool(cluster, name);
+    this.#queue = queue;
+    this.#spec = spec;
+    this.#concurrency = spec.options.concurrency ?? 1;
+    this.#prefetch = new Prefetch(this.#concurrency);
+    this.#progress = new ChangeSignal(this.time);
+    this.#settingsAlarm = new Alarm(this.time, () => void this.#syncSettings());
+    this.#member = new ShareMember(cluster, {
+      groupId: name,
+      topics: new Map(PRIORITIES.map((priority, rank) => [topics[priority], rank])),
+      renewsLocks: true,
+      bufferedMsMax: BUFFERED_MS_MAX,
+      demand: () => (this.#isActive ? this.#prefetch.demand(this.#busy + this.#member.buffer.size) : 0),
+      onRecords: () => this.wake(),
+      onError: (error) => this.#onFailure(error),
+      onAssigned: () => spec.onReady(),
+      onSurplus: () => this.#prefetch.reset(),
+    });
+    this.#stopListening = cluster.onReset(() => {
+      this.#isConfigured = false;
+      this.#settingsAlarm.set(0);
+    });
+    void this.#syncSettings();
+  }
+
+  /** Starts jobs or, if the worker is paused or closing, returns those that it has fetched. */
+  wake(): void {
+    if (this.#isActive) this.#startJobs(this.time.clock.monotonicMs());
+    else this.#member.buffer.release();
+    this.#member.wake();
+  }
+
+  /** Waits for running jobs and leaves the group. A later call can shorten the wait. */
+  close(timeoutMs = Number.POSITIVE_INFINITY): Promise<void> {
+    this.#closeByMs = Math.min(this.#closeByMs, this.time.clock.monotonicMs() + timeoutMs);
+    this.#progress.notify();
+    this.#closing ??= Promise.resolve().then(() => this.#close());
+    return this.#closing;
+  }
+
+  onEnded(attempt: Attempt<V, R>): void {
+    const nowMs = this.time.clock.monotonicMs();
+    this.#running.delete(attempt);
+    this.#prefetch.observe(nowMs - attempt.startedAtMs);
+    this.#member.wake();
+    if (this.#closing === undefined) this.#startJobs(nowMs);
+    else this.#progress.notify();
+  }
+
+  reply(id: string, reply: Reply<R>, onSent: () => void): void {
+    this.#replying++;
+    void sendReply(this.#queue, id, reply)
+      .catch((error) => this.report(asError(error)))
+      .then(() => {
+        onSent();
+        this.#replying--;
+        this.#progress.notify();
+      });
+  }
+
+  report(error: Error): void {
+    if (!this.events.emit('error', { error })) this.warn('A worker encountered an error', error);
+  }
+
+  warn(message: string, err: Error): void {
+    const nowMs = this.time.clock.monotonicMs();
+    if (nowMs < (this.#warnedAtMs.get(message) ?? Number.NEGATIVE_INFINITY) + REPEAT_MS) return;
+    this.#warnedAtMs.set(message, nowMs);
+    this.#queue.cluster.runtime.warnings.warn({ queue: this.#queue.name, err }, message);
+  }
+
+  get #isActive(): boolean {
+    return this.#isConfigured && this.#closing === undefined && !this.#spec.isPaused();
+  }
+
+  get #busy(): number {
+    return this.#running.size + this.#loading;
+  }
+
+  async #close(): Promise<void> {
+    const leftMs = () => this.#closeByMs - this.time.clock.monotonicMs();
+    this.#settingsAlarm.clear();
+    this.#stopListening();
+    this.wake();
+    while (this.#running.size + this.#replying > 0 && leftMs() > 0)
+      await this.#progress.next(this.#closeByMs);
+    for (const attempt of [...this.#running]) attempt.abandon(closedError('worker'));
+    const leaveMs = Math.min(LEAVE_MS.max, Math.max(LEAVE_MS.min, leftMs()));
+    await Promise.all([this.#member.close(leaveMs), this.transactions.close(leaveMs)]);
+  }
+
+  async #syncSettings(): Promise<void> {
+    try {
+      if (this.#isConfigured) this.attemptsMax = await readAttempts(this.#queue);
+      else {
+        this.attemptsMax = await configureQueue(this.#queue, this.#spec.options);
+        if (this.#closing !== undefined) return;
+        this.#isConfigured = true;
+        this.#member.start();
+        this.wake();
+      }
+    } catch (error) {
+      this.#onFailure(asError(error));
+    }
+    const pauseMs = this.#isConfigured ? SETTINGS_REFRESH_MS : RETRY_MS;
+    if (this.#closing === undefined) this.#settingsAlarm.set(this.time.clock.monotonicMs() + pauseMs);
+  }
+
+  /** Reports the error of an operation that is going to be retried. */
+  #onFailure(error: Error): void {
+    if (this.#closing !== undefined) return;
+    this.#spec.onReady(error);
+    const nowMs = this.time.clock.monotonicMs();
+    if (error.message === this.#lastFailure.message && nowMs < this.#lastFailure.atMs + REPEAT_MS) return;
+    this.#lastFailure = { message: error.message, atMs: nowMs };
+    this.report(error);
+  }
+
+  #startJobs(firstMs: number): void {
+    const { buffer } = this.#member;
+    for (
+      let isFirst = true;
+      this.#busy < this.#concurrency && buffer.size > 0 && this.#isActive;
+      isFirst = false
+    ) {
+      const nowMs = isFirst ? firstMs : this.time.clock.monotonicMs();
+      if (nowMs >= (this.#turnEndMs ?? this.#beginTurn(nowMs))) return;
+      const delivery = buffer.take(nowMs);
+      if (delivery === undefined) return;
+      const loading = delivery.prepare('value', this.#queue.value);
+      if (loading === undefined) this.#start(delivery, nowMs);
+      else void this.#startAfter(loading, delivery);
+    }
+  }
+
+  #beginTurn(nowMs: number): number {
+    // The member goes first, so that finished jobs are acknowledged before another handler can block.
+    this.#member.wake();
+    this.time.timers.soon(() => {
+      this.#turnEndMs = undefined;
+      if (this.#member.buffer.size > 0) this.wake();
+    });
+    this.#turnEndMs = nowMs + TURN_MS_MAX;
+    return this.#turnEndMs;
+  }
+
+  #start(delivery: Delivery, nowMs: number): void {
+    let value: V;
+    try {
+      value = delivery.deserialize('value', this.#queue.value) as V;
+    } catch (error) {
+      this.#rejectUndecodable(delivery, asError(error));
+      return;
+    }
+    const attempt = new Attempt(this, delivery, value, nowMs);
+    this.#running.add(attempt);
+    attempt.run(this.#spec.handler, this.#spec.options.timeoutMs);
+  }
+
+  async #startAfter(first: Promise<void>, delivery: Delivery): Promise<void> {
+    this.#loading++;
+    try {
+      for (
+        let loading: Promise<void> | undefined = first;
+        loading;
+        loading = delivery.prepare('value', this.#queue.value)
+      )
+        await loading;
+      if (this.#isActive && delivery.state === 'held') this.#start(delivery, this.time.clock.monotonicMs());
+      else delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
+    } catch (error) {
+      if (isRetriable(error)) {
+        // An outage of the schema registry is not the job's fault, so it costs no attempt.
+        this.#onFailure(asError(error));
+        await delay(this.time.timers, RETRY_MS);
+        delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
+      } else this.#rejectUndecodable(delivery, asError(error));
+    }
+    this.#loading--;
+    this.wake();
+  }
+
+  #rejectUndecodable(delivery: Delivery, error: Error): void {
+    const reject = () => delivery.acknowledge(ACKNOWLEDGE_TYPE.reject, errorText(error));
+    const replyId = headerText(delivery.record.headers, REPLY_ID_HEADER);
+    if (replyId === undefined) reject();
+    else this.reply(replyId, { error }, reject);
+    this.report(error);
+  }
+}

@@ -1,0 +1,201 @@
+/** The public face of a job queue. It loads `engine.ts` on first use. */
+
+import { Admin } from '../admin/admin.ts';
+import type { QueueDescription } from '../admin/queues/types.ts';
+import type { Cluster } from '../cluster/cluster.ts';
+import { ClientError, closedError } from '../errors.ts';
+import { copied } from '../producer/record-serializer.ts';
+import { json } from '../serde.ts';
+import type {
+  AddedJob,
+  AddOptions,
+  DelayedJob,
+  JobSchedule,
+  NewJob,
+  QueueWriteOptions,
+  ScheduleOptions,
+} from './add-types.ts';
+import { DeadLetters } from './dead-letters.ts';
+import type { QueueEngine } from './engine.ts';
+import { checkQueueName } from './names.ts';
+import { checkOptions } from './options.ts';
+import type {
+  JobHandler,
+  QueueOptions,
+  QueueSettings,
+  RequestOptions,
+  WorkerCloseOptions,
+  WorkerOptions,
+} from './types.ts';
+import { Worker } from './worker.ts';
+
+/**
+ * A job queue: each job goes to one worker, and is retried until it succeeds or becomes a dead letter. Create one
+ * with `client.queue()` and reuse it. Its topics are created as needed.
+ *
+ * ```ts
+ * const emails = client.queue<Email>('emails');
+ * await emails.add({ to: 'ada@example.org' }, { delayMs: 60_000 });
+ * const worker = emails.work((job, { signal }) => send(job.value, signal), { concurrency: 50 });
+ * ```
+ */
+export class Queue<V = unknown, R = unknown> {
+  /** The name of the queue, which is also that of its main topic and its share group. */
+  readonly name: string;
+  /** Lists, redrives and purges the jobs that have failed permanently. */
+  readonly deadLetters: DeadLetters<V>;
+  readonly #cluster: Cluster;
+  readonly #admin: Admin;
+  readonly #options: QueueOptions<V, R>;
+  #workers: Worker<V, R>[] = [];
+  #loading: Promise<QueueEngine<V, R>> | undefined;
+  #engine: QueueEngine<V, R> | undefined;
+  /** While the queue is `draining`, its running handlers can still add jobs. */
+  #state: 'open' | 'draining' | 'flushing' | 'closed' = 'open';
+
+  /** @internal Use `client.queue()`. */
+  constructor(cluster: Cluster, name: string, options: QueueOptions<V, R>) {
+    checkQueueName(name);
+    checkOptions('queue', options);
+    const admin = new Admin(cluster);
+    this.name = name;
+    this.deadLetters = new DeadLetters({ admin, name, value: options.value ?? json() });
+    this.#cluster = cluster;
+    this.#admin = admin;
+    this.#options = options;
+  }
+
+  /** Adds a job, and resolves once all in-sync replicas have stored it. */
+  add(value: V, options: AddOptions = {}): Promise<AddedJob> {
+    return this.#call([value, options] as const, ({ adder }, args) => adder.add(...args));
+  }
+
+  /**
+   * Adds several jobs in order. It is atomic only in a transaction.
+   *
+   * @throws AddManyError if any job fails; its `results` has the outcome of each job
+   */
+  addMany(jobs: readonly NewJob<V>[], options: QueueWriteOptions = {}): Promise<AddedJob[]> {
+    return this.#call(jobs, ({ adder }, kept) => adder.addMany(kept, options));
+  }
+
+  /** Cancels a delayed job. Returns false if the id is unknown or the job has already entered the queue. */
+  cancel(id: string, options: QueueWriteOptions = {}): Promise<boolean> {
+    return this.#call(id, ({ adder }) => adder.cancel(id, options));
+  }
+
+  /** Creates or replaces the schedule `id`, which adds a job with this value at each tick of a cron expression. */
+  schedule(id: string, value: V, options: ScheduleOptions): Promise<void> {
+    return this.#call([id, value, options] as const, ({ adder }, args) => adder.schedule(...args));
+  }
+
+  /** Removes a schedule. Returns false if it does not exist. */
+  unschedule(id: string, options: QueueWriteOptions = {}): Promise<boolean> {
+    return this.#call(id, ({ adder }) => adder.unschedule(id, options));
+  }
+
+  /** Yields the jobs that are not due yet. */
+  async *delayed(): AsyncIterable<DelayedJob<V>> {
+    yield* (await this.#load()).adder.delayed();
+  }
+
+  /** Yields the schedules. */
+  async *schedules(): AsyncIterable<JobSchedule<V>> {
+    yield* (await this.#load()).adder.schedules();
+  }
+
+  /**
+   * Adds a job and returns the result of its handler. Failed attempts are retried as usual.
+   *
+   * @throws ClientError `JOB_FAILED` if the last attempt failed, `TIMED_OUT` after `timeoutMs`
+   */
+  async request(value: V, options: RequestOptions = {}): Promise<R> {
+    checkOptions('request', options);
+    return this.#call(value, ({ requester }, kept) => requester.request(kept, options));
+  }
+
+  /**
+   * Starts a worker that calls `handler` for each job. Options other than `concurrency` and `timeoutMs` apply to
+   * the whole queue.
+   *
+   * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
+   */
+  work(handler: JobHandler<V, R>, options: WorkerOptions = {}): Worker<V, R> {
+    if (this.#state !== 'open') throw closedError('queue');
+    if (typeof handler !== 'function')
+      throw new ClientError('INVALID_CONFIG', 'work: the first argument must be the handler function');
+    checkOptions('work', options);
+    const worker = new Worker(this.#load(), handler, copied(options), this.#cluster.runtime.warnings);
+    this.#workers = [...this.#workers.filter(({ closed }) => !closed), worker];
+    return worker;
+  }
+
+  /**
+   * Creates the queue if necessary and stores its settings, which take effect for running workers too. `work`
+   * does the same, so this is needed only to change settings or to prepare a queue for other clients.
+   */
+  async configure(settings: QueueSettings = {}): Promise<void> {
+    checkOptions('configure', settings);
+    await this.#call(settings, (engine, kept) => engine.configure(kept));
+  }
+
+  /**
+   * Counts the jobs by state.
+   *
+   * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the queue has not been created yet
+   */
+  describe(): Promise<QueueDescription> {
+    return this.#admin.describeQueue(this.name);
+  }
+
+  /** True once `close` has completed. */
+  get closed(): boolean {
+    return this.#state === 'closed';
+  }
+
+  /** Closes this object's workers, waits for the jobs that are being added, and fails pending requests. */
+  async close(options: WorkerCloseOptions = {}): Promise<void> {
+    await this.closeWorkers(options);
+    if (this.#state === 'draining') this.#state = 'flushing';
+    await (await this.#loading?.catch(() => undefined))?.close(options);
+    this.#state = 'closed';
+  }
+
+  /** @internal */
+  async closeWorkers(options: WorkerCloseOptions): Promise<void> {
+    if (this.#state === 'open') this.#state = 'draining';
+    await Promise.all(this.#workers.map((worker) => worker.close(options)));
+  }
+
+  /** Calls `close` at the end of an `await using` scope. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  /** Runs `call` at once if the engine is loaded. Otherwise it copies `input`, which the caller may modify. */
+  #call<I, T>(input: I, call: (engine: QueueEngine<V, R>, input: I) => Promise<T>): Promise<T> {
+    if (this.#engine !== undefined && this.#state === 'open') return call(this.#engine, input);
+    let kept = input;
+    try {
+      kept = copied(input);
+    } catch {
+      // A circular value cannot be copied. Its serializer reports the better error.
+    }
+    return this.#load().then((engine) => call(engine, kept));
+  }
+
+  #load(): Promise<QueueEngine<V, R>> {
+    if (this.#state === 'flushing' || this.closed) return Promise.reject(closedError('queue'));
+    this.#loading ??= import('./engine.ts').then(
+      ({ QueueEngine }) => {
+        this.#engine = new QueueEngine(this.#cluster, this.name, this.#options);
+        return this.#engine;
+      },
+      (error: unknown) => {
+        this.#loading = undefined;
+        throw error;
+      },
+    );
+    return this.#loading;
+  }
+}

@@ -1,0 +1,59 @@
+/** Stores a queue's settings as the configs of its share group. */
+
+import type { ConfigDescription } from '../admin/types.ts';
+import type { QueueContext } from './context.ts';
+import type { QueueSettings } from './types.ts';
+
+const ATTEMPTS = 'share.delivery.count.limit';
+/** The largest allowed number of unfinished jobs per partition, which all workers share. */
+const RECORD_LOCKS = 10_000;
+
+/**
+ * Creates what workers need, and returns the queue's attempt limit. Only configs that differ are altered, so a
+ * worker of a prepared queue needs no ALTER_CONFIGS permission.
+ */
+export async function configureQueue(queue: QueueContext, settings: QueueSettings): Promise<number> {
+  const resource = { group: queue.name };
+  // Brokers move failed jobs and long backoffs to these topics, but do not create them.
+  await Promise.all([queue.ensure('normal'), queue.ensure('dead'), queue.ensure('delayed')]);
+  const stored = await queue.admin.describeConfigs(resource);
+  const initial: Readonly<Record<string, string | number>> = {
+    'share.auto.offset.reset': 'earliest',
+    'share.isolation.level': 'read_committed',
+    'share.partition.max.record.locks': RECORD_LOCKS,
+    'errors.deadletterqueue.topic.name': queue.topics.dead,
+  };
+  const wanted = configsOf(settings);
+  const changes: Record<string, string | number | null> = {};
+  for (const { name, value, source } of stored) {
+    const isSet = source === 'group';
+    const next = name in initial && !isSet ? initial[name] : wanted[name];
+    if (next !== undefined && (next === null ? isSet : String(next) !== value)) changes[name] = next;
+  }
+  if (Object.keys(changes).length > 0) await queue.admin.alterConfigs(resource, changes);
+  return settings.attempts ?? attemptsIn(stored);
+}
+
+/** Returns the queue's attempt limit, which another client may have changed. */
+export async function readAttempts(queue: QueueContext): Promise<number> {
+  return attemptsIn(await queue.admin.describeConfigs({ group: queue.name }));
+}
+
+const attemptsIn = (configs: readonly ConfigDescription[]): number =>
+  Number(configs.find(({ name }) => name === ATTEMPTS)?.value);
+
+/** Null resets a config, and undefined keeps it. */
+function configsOf(settings: QueueSettings): Record<string, string | number | null | undefined> {
+  const { backoff, rateLimit } = settings;
+  return {
+    [ATTEMPTS]: settings.attempts,
+    'share.order.by': settings.orderBy,
+    'share.record.lock.duration.ms': settings.lockDurationMs,
+    'share.retry.backoff.type': backoff?.type,
+    'share.retry.backoff.ms': backoff?.delayMs,
+    'share.retry.backoff.max.ms': backoff && (backoff.delayMsMax ?? null),
+    'share.retry.backoff.jitter': backoff && (backoff.jitter ?? null),
+    'share.rate.limit.records': rateLimit === null ? null : rateLimit?.jobs,
+    'share.rate.limit.interval.ms': rateLimit === null ? null : rateLimit?.intervalMs,
+  };
+}

@@ -1,0 +1,61 @@
+/** The acquired records that the application has not taken yet, ordered by priority and then by arrival. */
+
+import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
+import { addTo } from '../grouping.ts';
+import type { Delivery } from './delivery.ts';
+
+/** The records of one priority from one fetch. */
+interface Chunk {
+  readonly priority: number;
+  readonly releaseAtMs: number;
+  /** In reverse order, so that `pop` returns the next record. */
+  readonly deliveries: Delivery[];
+}
+
+export class DeliveryBuffer {
+  size = 0;
+  bytes = 0;
+  #chunks: Chunk[] = [];
+
+  /** The time at which a record has waited too long, or infinity if the buffer is empty. */
+  get releaseAtMs(): number {
+    return Math.min(...this.#chunks.map(({ releaseAtMs }) => releaseAtMs));
+  }
+
+  add(deliveries: readonly Delivery[], releaseAtMs: number): void {
+    const byPriority = new Map<number, Delivery[]>();
+    for (const delivery of deliveries) {
+      addTo(byPriority, delivery.source.priority, delivery);
+      this.#count(delivery, 1);
+    }
+    for (const [priority, ofPriority] of byPriority)
+      this.#chunks.push({ priority, releaseAtMs, deliveries: ofPriority.reverse() });
+    this.#chunks.sort((a, b) => a.priority - b.priority);
+  }
+
+  /** Removes and returns the next record whose lock is still valid. */
+  take(nowMs: number): Delivery | undefined {
+    for (let chunk = this.#chunks[0]; chunk !== undefined; chunk = this.#chunks[0]) {
+      const delivery = chunk.deliveries.pop() as Delivery;
+      if (chunk.deliveries.length === 0) this.#chunks.shift();
+      this.#count(delivery, -1);
+      delivery.expire(nowMs);
+      if (delivery.state === 'held') return delivery;
+    }
+    return undefined;
+  }
+
+  /** Returns all records to their leaders, without counting an attempt. */
+  release(): void {
+    for (const { deliveries } of this.#chunks)
+      for (const delivery of deliveries.reverse()) delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
+    this.#chunks = [];
+    this.size = 0;
+    this.bytes = 0;
+  }
+
+  #count({ record }: Delivery, sign: 1 | -1): void {
+    this.size += sign;
+    this.bytes += sign * (record.value?.length ?? 0);
+  }
+}

@@ -1,0 +1,169 @@
+/** A record that a share group member has acquired, from the fetch until its outcome is known. */
+
+import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
+import type { RecordData } from '../../protocol/record-decoder.ts';
+import { ClientError, DeserializationError } from '../errors.ts';
+import type { OpenTransaction, TransactionParticipant } from '../producer/transactional-producer.ts';
+import type { Deserializer } from '../serde.ts';
+
+/** A partition that is assigned to the member. */
+export interface SharePartition {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly partition: number;
+  /** Partitions with a lower number are served first. */
+  readonly priority: number;
+}
+
+/** The records of one partition that the member holds on one leader. */
+export interface HeldPartition extends SharePartition {
+  readonly deliveries: Map<number, Delivery>;
+  readonly locks: {
+    acknowledge(delivery: Delivery): void;
+    /** Resolves once the leader has renewed the lock or, given a transaction, added the record to it. */
+    confirm(delivery: Delivery, transaction?: OpenTransaction): Promise<void>;
+  };
+}
+
+export class Delivery {
+  readonly source: HeldPartition;
+  readonly record: RecordData;
+  readonly deliveryCount: number;
+  readonly leaderEpoch: number;
+  /** The earliest time at which the lock can expire on the leader, on the monotonic real-time clock. */
+  expiresAtMs: number;
+  /** `queued` and `sent` describe the acknowledgement. */
+  state: 'held' | 'queued' | 'sent' | 'settled' = 'held';
+  type: number = ACKNOWLEDGE_TYPE.accept;
+  /** The error text of a release or rejection. */
+  reason: string | null = null;
+  /** Set if the delivery ended without a confirmed acknowledgement. */
+  error: ClientError | undefined;
+  observer: { onSettled(error: ClientError | undefined): void } | undefined;
+  /** Set while the record is part of an open transaction. Resolves with an error unless that commits. */
+  transaction: Promise<Error | undefined> | undefined;
+
+  constructor(
+    source: HeldPartition,
+    record: RecordData,
+    deliveryCount: number,
+    leaderEpoch: number,
+    expiresAtMs: number,
+  ) {
+    this.source = source;
+    this.record = record;
+    this.deliveryCount = deliveryCount;
+    this.leaderEpoch = leaderEpoch;
+    this.expiresAtMs = expiresAtMs;
+  }
+
+  /** Queues the acknowledgement, unless the record is no longer held. */
+  acknowledge(type: number, reason: string | null = null): void {
+    if (this.state !== 'held') return;
+    this.state = 'queued';
+    this.type = type;
+    this.reason = reason;
+    this.source.locks.acknowledge(this);
+  }
+
+  /** Ends the delivery: with a confirmed acknowledgement or, given a `cause`, with a lost lock. */
+  settle(cause?: Error): void {
+    if (this.state === 'settled') return;
+    this.state = 'settled';
+    const { deliveries } = this.source;
+    if (deliveries.get(this.record.offset) === this) deliveries.delete(this.record.offset);
+    if (cause !== undefined)
+      this.error = new ClientError('LOCK_LOST', `${this.#name} may be delivered again: ${cause.message}`, {
+        cause,
+      });
+    this.observer?.onSettled(this.error);
+  }
+
+  /** Ends the delivery, unless the response to an acknowledgement is going to decide its outcome. */
+  lose(cause: Error): void {
+    if (this.state !== 'sent') this.settle(cause);
+  }
+
+  /** Ends the delivery if its lock may have expired. Another member may hold the record by then. */
+  expire(nowMs: number): void {
+    if (nowMs >= this.expiresAtMs) this.lose(new Error('its lock expired before it was renewed'));
+  }
+
+  /** Throws unless the application may still decide the record's outcome. */
+  checkUndecided(): void {
+    if (this.state === 'held' && this.transaction === undefined) return;
+    throw this.error ?? new ClientError('INVALID_STATE', `${this.#name} is already acknowledged`);
+  }
+
+  /** Makes the record part of a transaction. It stays held, and can be renewed, until the commit begins. */
+  enlist(): TransactionParticipant {
+    this.checkUndecided();
+    let resolve: (error: Error | undefined) => void;
+    let isPrepared = false;
+    this.transaction = new Promise((resolveTransaction) => {
+      resolve = resolveTransaction;
+    });
+    return {
+      prepare: async (transaction) => {
+        if (this.state !== 'held') this.checkUndecided();
+        this.state = 'sent';
+        try {
+          await this.source.locks.confirm(this, transaction);
+          isPrepared = true;
+        } catch (error) {
+          if (this.state === 'sent') this.state = 'held';
+          throw this.error ?? error;
+        }
+      },
+      onEnd: (error) => {
+        this.transaction = undefined;
+        if (isPrepared) this.settle(error);
+        resolve(error);
+      },
+    };
+  }
+
+  /** Returns a promise if the deserializer first has to load something, such as a schema. */
+  prepare(part: 'key' | 'value', deserializer: Deserializer<unknown>): Promise<void> | undefined {
+    const data = this.record[part];
+    if (data === null) return undefined;
+    try {
+      return deserializer.prepareFor?.(data, this.source.topic, this.record.headers)?.catch((cause) => {
+        throw this.#unreadable(part, cause, cause?.retriable !== false);
+      });
+    } catch (cause) {
+      return Promise.reject(this.#unreadable(part, cause, false));
+    }
+  }
+
+  deserialize<T>(part: 'key' | 'value', deserializer: Deserializer<T>): T | null {
+    const data = this.record[part];
+    try {
+      return data === null ? null : deserializer.deserialize(data, this.source.topic, this.record.headers);
+    } catch (cause) {
+      throw this.#unreadable(part, cause, false);
+    }
+  }
+
+  #unreadable(part: 'key' | 'value', cause: unknown, retriable: boolean): DeserializationError {
+    const { topic, partition } = this.source;
+    const data = { ...this.record, topic, partition, nextOffset: this.record.offset + 1, part, batch: null };
+    return new DeserializationError(data, cause, retriable);
+  }
+
+  get #name(): string {
+    return `the record at offset ${this.record.offset} of ${this.source.topic}-${this.source.partition}`;
+  }
+}
+
+/** Describes a thrown value for a dead letter. Never throws, whatever the value is. */
+export function errorText(thrown: unknown): string {
+  try {
+    if (typeof thrown !== 'object' || thrown === null) return String(thrown);
+    if (!('message' in thrown)) return String(JSON.stringify(thrown));
+    // Node.js reports a refused connection as an AggregateError that has a code but no message.
+    return String(thrown.message || ('code' in thrown ? thrown.code : thrown));
+  } catch {
+    return 'an error that cannot be converted to text';
+  }
+}

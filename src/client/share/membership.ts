@@ -1,0 +1,89 @@
+/**
+ * Keeps a member in its share group. Unlike in a consumer group, an assignment is not exclusive, so the member
+ * revokes nothing and keeps fetching while the coordinator is unavailable.
+ */
+
+import { asError } from '../../platform/as-error.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import {
+  ShareGroupHeartbeat,
+  type ShareGroupHeartbeatResponse,
+} from '../../protocol/messages/share-group-heartbeat.ts';
+import { backoffMs } from '../cluster/backoff.ts';
+import { mustRejoin } from '../errors.ts';
+import { Alarm } from '../waiting.ts';
+import { isWorthReporting, type SessionHost } from './session.ts';
+
+const MEMBER_EPOCH = { join: 0, leave: -1 } as const;
+
+export class Membership {
+  assignment: readonly { readonly topicId: string; readonly partitions: readonly number[] }[] = [];
+  readonly #host: SessionHost;
+  readonly #topics: readonly string[];
+  readonly #onAssignment: () => void;
+  readonly #alarm: Alarm;
+  #epoch: number = MEMBER_EPOCH.join;
+  #failures = 0;
+  #inFlight: Promise<void> | undefined;
+  #isStopped = false;
+
+  constructor(host: SessionHost, topics: readonly string[], onAssignment: () => void) {
+    this.#host = host;
+    this.#topics = topics;
+    this.#onAssignment = onAssignment;
+    this.#alarm = new Alarm(host.cluster.runtime.realTime, () => this.heartbeat());
+  }
+
+  /** Sends a heartbeat now, and then periodically. */
+  heartbeat(): void {
+    if (!this.#isStopped) this.#inFlight ??= this.#heartbeat();
+  }
+
+  /** Leaves the group. If that fails, the coordinator removes the member after its session timeout. */
+  async leave(): Promise<void> {
+    this.#isStopped = true;
+    this.#alarm.clear();
+    // A join that arrived after the leave request would add the member again.
+    await this.#inFlight;
+    if (this.#epoch !== MEMBER_EPOCH.join) await this.#send(MEMBER_EPOCH.leave).catch(() => {});
+  }
+
+  async #heartbeat(): Promise<void> {
+    const { cluster } = this.#host;
+    let pauseMs: number;
+    try {
+      const response = await this.#send(this.#epoch);
+      this.#failures = 0;
+      this.#epoch = response.memberEpoch;
+      if (response.assignment !== null && !this.#isStopped) {
+        this.assignment = response.assignment.topicPartitions;
+        this.#onAssignment();
+      }
+      pauseMs = response.heartbeatIntervalMs;
+    } catch (error) {
+      if (this.#isStopped) return;
+      pauseMs = backoffMs(cluster.limits, ++this.#failures, cluster.runtime.random);
+      cluster.noteRetry('heartbeat', error, this.#failures);
+      if (mustRejoin(error)) this.#epoch = MEMBER_EPOCH.join;
+      else if (isWorthReporting(asError(error), this.#failures)) this.#host.onError(asError(error));
+    }
+    this.#inFlight = undefined;
+    if (!this.#isStopped) this.#alarm.set(cluster.runtime.realTime.clock.monotonicMs() + pauseMs);
+  }
+
+  async #send(memberEpoch: number): Promise<ShareGroupHeartbeatResponse> {
+    const { cluster, groupId, memberId } = this.#host;
+    // Repeating the topics requests the assignment, which a lost response may have contained.
+    const subscribedTopicNames =
+      memberEpoch === MEMBER_EPOCH.join || this.#failures > 0 ? this.#topics : null;
+    const request = { groupId, memberId, memberEpoch, rackId: null, subscribedTopicNames };
+    const response = await cluster.coordinators.send(
+      groupId,
+      ShareGroupHeartbeat,
+      request,
+      ({ errorCode }) => errorCode,
+    );
+    if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
+    return response;
+  }
+}

@@ -1,0 +1,244 @@
+/** A member's share session on one leader (KIP-932). It has at most one fetch in flight. */
+
+import { asError } from '../../platform/as-error.ts';
+import type { Api } from '../../protocol/api.ts';
+import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/compression.ts';
+import { ERROR_CODE, type ErrorName, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { SHARE_SESSION_EPOCH, ShareAcknowledge } from '../../protocol/messages/share-acknowledge.ts';
+import {
+  SHARE_ACQUIRE_MODE,
+  ShareFetch,
+  type ShareFetchRequest,
+  type ShareFetchResponse,
+} from '../../protocol/messages/share-fetch.ts';
+import { compressionsIn } from '../../protocol/record-batch.ts';
+import { backoffMs } from '../cluster/backoff.ts';
+import type { Cluster } from '../cluster/cluster.ts';
+import { isRetriable } from '../errors.ts';
+import { addTo, topicsOf } from '../grouping.ts';
+import { acquire, type FetchedPartition } from './acquired-records.ts';
+import type { Delivery, SharePartition } from './delivery.ts';
+import { Locks } from './locks.ts';
+
+export interface SessionHost {
+  readonly cluster: Cluster;
+  readonly groupId: string;
+  readonly memberId: string;
+  /** Names the connection. All requests of a session use the same one, so that they arrive in order. */
+  readonly channel: string;
+  readonly renewsLocks: boolean;
+  wake(): void;
+  onError(error: Error): void;
+}
+
+export interface FetchPlan {
+  readonly recordsMax: number;
+  /** Leaves out the partitions whose priority number is larger. */
+  readonly priorityMax: number;
+  /** True for a long poll. */
+  readonly waits: boolean;
+  readonly includesSuspects: boolean;
+}
+
+interface FetchResult {
+  deliveries: Delivery[];
+  /** True if the response reached a limit, so that the leader probably has more records. */
+  isFull: boolean;
+  suspect: Delivery | undefined;
+}
+
+const FETCH_BYTES_MAX = 4 * 2 ** 20;
+/** Locks are timed from the start of the fetch, so a long poll must be short compared to a lock. */
+const WAIT_MS_MAX = 500;
+/** Over WebSocket, the broker does not count session epochs. */
+const CONTINUE_EPOCH = 1;
+/** A session ends with its connection. A request that merely times out does not end it. */
+const SESSION_ENDED: readonly ErrorName[] = [
+  'NETWORK_EXCEPTION',
+  'BROKER_NOT_AVAILABLE',
+  'SHARE_SESSION_NOT_FOUND',
+  'INVALID_SHARE_SESSION_EPOCH',
+];
+
+export class ShareSession {
+  readonly locks: Locks;
+  /** The assigned partitions that this node leads. */
+  partitions: SharePartition[] = [];
+  /** The fetch in flight. */
+  fetching: FetchPlan | undefined;
+  fetchedAtMs = Number.NEGATIVE_INFINITY;
+  /** The end of a backoff or of a quota's throttle time. */
+  pausedUntilMs = Number.NEGATIVE_INFINITY;
+  hasSuspects = false;
+  readonly #host: SessionHost;
+  readonly #nodeId: number;
+  /** The partitions in the broker's session, or undefined if the next fetch has to open the session. */
+  #registered: readonly SharePartition[] | undefined;
+  /** Counts ended sessions, so that a late response does not affect the next one. */
+  #generation = 0;
+  #failures = 0;
+  #waitMs = 0;
+
+  constructor(host: SessionHost, nodeId: number) {
+    this.#host = host;
+    this.#nodeId = nodeId;
+    const { groupId, memberId, renewsLocks, wake } = host;
+    this.locks = new Locks({
+      realTime: host.cluster.runtime.realTime,
+      renewsLocks,
+      wake,
+      send: (request) =>
+        this.#send(ShareAcknowledge, { groupId, memberId, shareSessionEpoch: CONTINUE_EPOCH, ...request }),
+    });
+  }
+
+  /** Acquires records. Never rejects: after an error, the session pauses. */
+  async fetch(plan: FetchPlan): Promise<FetchResult> {
+    const result: FetchResult = { deliveries: [], isFull: false, suspect: undefined };
+    const generation = this.#generation;
+    const partitions = this.partitions.filter(({ priority }) => priority <= plan.priorityMax);
+    this.fetching = plan;
+    this.fetchedAtMs = this.#nowMs();
+    try {
+      const response = await this.#send(ShareFetch, this.#request(plan, partitions));
+      const runs = response.responses.flatMap((topic) => topic.partitions.flatMap(({ records }) => records));
+      // If a codec cannot be loaded, decoding reports the error.
+      for (const id of new Set(runs.flatMap((run) => [...compressionsIn(run)])))
+        if (id !== COMPRESSION.none && !hasCodec(id)) await loadCodec(id).catch(() => {});
+      if (generation !== this.#generation) return result;
+      this.#registered = partitions;
+      this.#receive(response, partitions, result);
+      const bytes = runs.reduce((sum, run) => sum + run.length, 0);
+      result.isFull = result.deliveries.length >= plan.recordsMax || bytes >= FETCH_BYTES_MAX / 2;
+    } catch (error) {
+      this.#registered = undefined;
+      this.#backOff(asError(error));
+    } finally {
+      this.fetching = undefined;
+    }
+    return result;
+  }
+
+  /** Gives up the session and its locks. The next fetch opens a new session. */
+  end(cause: Error): void {
+    this.#generation++;
+    this.#registered = undefined;
+    this.locks.loseAll(cause);
+  }
+
+  /** Closes the session, which releases its records without counting an attempt. */
+  async close(cause: Error): Promise<void> {
+    this.end(cause);
+    const { groupId, memberId } = this.#host;
+    const request = { groupId, memberId, shareSessionEpoch: SHARE_SESSION_EPOCH.close, topics: [] };
+    // If the request fails, the locks end with the connection or expire.
+    await this.#send(ShareAcknowledge, request).catch(() => {});
+  }
+
+  #request(plan: FetchPlan, partitions: readonly SharePartition[]): ShareFetchRequest {
+    const wanted = new Map<string, SharePartition[]>();
+    for (const each of partitions) addTo(wanted, each.topicId, each);
+    const forgotten = new Map<string, number[]>();
+    for (const { topicId, partition } of this.#registered ?? [])
+      if (!wanted.get(topicId)?.some((each) => each.partition === partition))
+        addTo(forgotten, topicId, partition);
+    return {
+      groupId: this.#host.groupId,
+      memberId: this.#host.memberId,
+      shareSessionEpoch: this.#registered === undefined ? SHARE_SESSION_EPOCH.open : CONTINUE_EPOCH,
+      maxWaitMs: plan.waits ? this.#waitMs : 0,
+      minBytes: 1,
+      maxBytes: FETCH_BYTES_MAX,
+      maxRecords: plan.recordsMax,
+      batchSize: plan.recordsMax,
+      shareAcquireMode: SHARE_ACQUIRE_MODE.recordLimit,
+      excludesSuspects: !plan.includesSuspects,
+      topics: [...wanted].map(([topicId, ofTopic]) => ({
+        topicId,
+        priority: ofTopic[0]?.priority ?? 0,
+        partitions: ofTopic.map(({ partition }) => ({
+          partitionIndex: partition,
+          acknowledgementBatches: [],
+        })),
+      })),
+      forgottenTopicsData: topicsOf(forgotten),
+    };
+  }
+
+  #receive(response: ShareFetchResponse, requested: readonly SharePartition[], result: FetchResult): void {
+    const lockMs = response.acquisitionLockTimeoutMs;
+    this.#waitMs = Math.min(WAIT_MS_MAX, Math.ceil(lockMs / 4)) || WAIT_MS_MAX;
+    this.hasSuspects = response.hasSuspects === true;
+    this.pausedUntilMs = this.#nowMs() + response.throttleTimeMs;
+    let error: Error | undefined;
+    for (const { topicId, partitions } of response.responses) {
+      for (const fetched of partitions) {
+        const assigned = requested.find(
+          (each) => each.topicId === topicId && each.partition === fetched.partitionIndex,
+        );
+        if (assigned === undefined) continue;
+        if (fetched.errorCode !== ERROR_CODE.NONE) error = this.#partitionError(assigned, fetched);
+        if (fetched.acquiredRecords.length === 0) continue;
+        const source = this.locks.partition(assigned);
+        this.locks.watch(lockMs);
+        result.deliveries = result.deliveries.concat(
+          acquire(source, fetched, this.fetchedAtMs + lockMs, this.#host.onError),
+        );
+        const suspect = fetched.acquiredRecords.find(({ isSuspect }) => isSuspect);
+        if (suspect !== undefined) result.suspect = source.deliveries.get(suspect.firstOffset);
+      }
+    }
+    // A failing partition must not slow down the others while they have records.
+    if (error !== undefined && result.deliveries.length === 0) this.#backOff(error);
+    else this.#failures = 0;
+  }
+
+  #partitionError({ topic, topicId, partition }: SharePartition, fetched: FetchedPartition): Error {
+    const { leaderId, leaderEpoch } = fetched.currentLeader;
+    this.#host.cluster.leaderHint(topicId, partition, leaderId, leaderEpoch);
+    const { message } = errorFor(fetched.errorCode, fetched.errorMessage);
+    return errorFor(fetched.errorCode, `${topic}-${partition}: ${message}`);
+  }
+
+  #backOff(error: Error): void {
+    const { cluster } = this.#host;
+    this.pausedUntilMs = this.#nowMs() + backoffMs(cluster.limits, ++this.#failures, cluster.runtime.random);
+    if (cluster.closed) return;
+    cluster.noteRetry('fetch', error, this.#failures);
+    if (isWorthReporting(error, this.#failures)) this.#host.onError(error);
+  }
+
+  async #send<Request, Response extends { errorCode: number; errorMessage: string | null }>(
+    api: Api<Request, Response>,
+    request: Request,
+  ): Promise<Response> {
+    const { cluster, channel } = this.#host;
+    const generation = this.#generation;
+    try {
+      const slowMs = cluster.limits.slowRequestMs + WAIT_MS_MAX;
+      const timeoutMs = cluster.limits.requestTimeoutMs + WAIT_MS_MAX;
+      const response = await cluster.send(this.#nodeId, api, request, { channel, slowMs, timeoutMs });
+      if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
+      return response;
+    } catch (error) {
+      if (
+        generation === this.#generation &&
+        error instanceof KafkaError &&
+        SESSION_ENDED.includes(error.code)
+      )
+        this.end(error);
+      throw error;
+    }
+  }
+
+  #nowMs(): number {
+    return this.#host.cluster.runtime.realTime.clock.monotonicMs();
+  }
+}
+
+/** With the default backoff, this many consecutive failures take about 10 s, which is longer than a failover. */
+const QUIET_FAILURES_MAX = 14;
+
+/** Returns true if the application should learn of a request's error, because retrying does not seem to help. */
+export const isWorthReporting = (error: Error, failures: number): boolean =>
+  !isRetriable(error) || failures > QUIET_FAILURES_MAX;

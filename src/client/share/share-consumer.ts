@@ -1,0 +1,122 @@
+/** The public face of the share consumer. `member.ts` describes how it fetches. */
+
+import type { Cluster } from '../cluster/cluster.ts';
+import { ClientError, closedError } from '../errors.ts';
+import { withLimits } from '../limits.ts';
+import type { Abortable } from '../waiting.ts';
+import type { SharePoller } from './share-poller.ts';
+import type { ShareConsumerOptions, ShareRecord } from './types.ts';
+
+/**
+ * Reads records as a member of a share group (KIP-932), in which each record goes to one member and is
+ * acknowledged individually. Create one with `client.shareConsumer()`. For jobs, `client.queue()` is simpler.
+ *
+ * ```ts
+ * const consumer = client.shareConsumer({ group: 'resizers', topics: ['images'] });
+ * const records = await consumer.poll();
+ * await Promise.all(records.map((record) => resize(record).then(() => consumer.accept(record))));
+ * ```
+ *
+ * Concurrent acknowledgements share a request. Each resolves once the leader has confirmed it, and rejects with
+ * `LOCK_LOST` if the record may be delivered again.
+ */
+export class ShareConsumer<K = Uint8Array, V = Uint8Array> {
+  readonly #cluster: Cluster;
+  readonly #options: ShareConsumerOptions<K, V>;
+  readonly #recordsMax: number;
+  #poller: SharePoller<K, V> | undefined;
+  #state: 'open' | 'closing' | 'closed' = 'open';
+
+  /** @internal Use `client.shareConsumer()`. */
+  constructor(cluster: Cluster, options: ShareConsumerOptions<K, V>) {
+    const { group, topics } = options;
+    const isName = (name: unknown) => typeof name === 'string' && name !== '';
+    if (!Array.isArray(topics) || topics.length === 0 || ![group, ...topics].every(isName))
+      throw new ClientError(
+        'INVALID_CONFIG',
+        'shareConsumer: { group: name, topics: [name, ...] } is required',
+      );
+    for (const part of ['key', 'value'] as const)
+      if (options[part] !== undefined && typeof options[part]?.deserialize !== 'function')
+        throw new ClientError(
+          'INVALID_CONFIG',
+          `shareConsumer: ${part} must be a deserializer, such as string or json()`,
+        );
+    this.#cluster = cluster;
+    this.#options = options;
+    const ranges = { pollRecordsMax: { min: 1, max: 100_000 } };
+    this.#recordsMax = withLimits('shareConsumer', { pollRecordsMax: 500 }, options, ranges).pollRecordsMax;
+  }
+
+  /** True once `close` has completed. */
+  get closed(): boolean {
+    return this.#state === 'closed';
+  }
+
+  /**
+   * Acquires up to `pollRecordsMax` records, or returns an empty array after `timeoutMs` (default 1,000). The
+   * first call joins the group. Records of earlier calls stay locked until you acknowledge them.
+   *
+   * @throws DeserializationError for an unreadable record, which is released; the next call continues
+   * @throws KafkaError if a fetch or heartbeat failed with a non-retriable error
+   */
+  async poll(timeoutMs = 1_000, { signal }: Abortable = {}): Promise<ShareRecord<K, V>[]> {
+    if (this.#state !== 'open') throw closedError('share consumer');
+    if (!(timeoutMs >= 0))
+      throw new ClientError('INVALID_CONFIG', 'poll: timeoutMs must be a number, 0 or more');
+    if (this.#poller === undefined) {
+      const { SharePoller } = await import('../queue/engine.ts');
+      if (this.#state !== 'open') return [];
+      this.#poller ??= new SharePoller(this.#cluster, this.#options, this.#recordsMax);
+    }
+    return this.#poller.poll(timeoutMs, signal);
+  }
+
+  /** Marks a record as processed, so that it is never delivered again. */
+  accept(record: ShareRecord<K, V>): Promise<void> {
+    return this.#acknowledge(record, 'accept');
+  }
+
+  /** Fails this attempt. The record is delivered again after the group's backoff, up to its delivery limit. */
+  release(record: ShareRecord<K, V>, error?: unknown): Promise<void> {
+    return this.#acknowledge(record, 'release', error);
+  }
+
+  /** Fails a record permanently. If the group has a dead-letter topic, the record moves there with `error`. */
+  reject(record: ShareRecord<K, V>, error?: unknown): Promise<void> {
+    return this.#acknowledge(record, 'reject', error);
+  }
+
+  /** Restarts a record's lock, which lasts for the group's `share.record.lock.duration.ms` (KIP-1222). */
+  renew(record: ShareRecord<K, V>): Promise<void> {
+    return this.#acknowledge(record, 'renew');
+  }
+
+  /** Sends pending acknowledgements, releases all other records without counting an attempt, and leaves the group. */
+  async close(
+    options: {
+      /** The maximum time to wait, in milliseconds. Default 10,000. */
+      readonly timeoutMs?: number;
+    } = {},
+  ): Promise<void> {
+    if (this.#state === 'open') this.#state = 'closing';
+    await this.#poller?.close(options.timeoutMs);
+    this.#state = 'closed';
+  }
+
+  /** Calls `close` at the end of an `await using` scope. */
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  #acknowledge(
+    record: unknown,
+    type: 'accept' | 'release' | 'reject' | 'renew',
+    error?: unknown,
+  ): Promise<void> {
+    return (
+      this.#poller?.acknowledge(record, type, error) ??
+      Promise.reject(new ClientError('INVALID_STATE', 'call poll() first'))
+    );
+  }
+}
