@@ -153,6 +153,23 @@ describe.skipIf(!chromium)('the client in a browser (needs chromium)', () => {
     return records;
   }
 
+  test('a tab adds and runs jobs, and its running job moves when the tab closes', async () => {
+    const { page, errors } = await openTab();
+    const doubled = await page.evaluate(async () => {
+      const queue = client.queue<number, number>('doubling');
+      globalThis.got = [];
+      queue.work(({ id, value }) => (value > 0 ? value * 2 : new Promise(() => got.push(id))));
+      const result = await queue.request(21);
+      await queue.add(0, { id: 'endless', delayMs: 10 });
+      return result;
+    });
+    expect([doubled, errors]).toEqual([42, []]);
+    await page.waitForFunction(() => got.length === 1);
+    await page.close();
+    const moved = await new Promise((resolve) => node.queue('doubling').work(resolve));
+    expect(moved).toMatchObject({ id: 'endless', attempt: 2 });
+  });
+
   test('produces, with keys and headers; each record is durable once its promise resolves', async () => {
     const { page, errors } = await openTab();
     const topic = await newTopic();

@@ -18,6 +18,7 @@ function programs(): string[] {
     'error-handling',
     'schemas',
     'admin',
+    'queues',
   ]
     .map((name) => readFileSync(join(root, `docs/guides/${name}.md`), 'utf8'))
     .join();
@@ -41,7 +42,8 @@ test('the programs of the client guide run as written', async () => {
   }
   await cluster.stop();
   rmSync(dir, { recursive: true });
-  const [produced, consumed, skipped, loaded, shared, invoiced, failed, withSchema, admin] = output;
+  const [produced, consumed, skipped, loaded, shared, invoiced, failed, withSchema, admin, queued] = output;
+  expect(queued).toBe('welcome-ada to ada@example.org\n');
   expect(admin).toContain('offline partitions: 0');
   expect(withSchema).toBe('Ada owes 4000\n');
   expect(produced).toMatch(/^order at \d:0\n$/);
@@ -56,5 +58,5 @@ test('the programs of the client guide run as written', async () => {
   expect(shared).toBe('reads 3 partitions\n');
   expect(invoiced).toMatch(/^4 invoices$/m);
   expect(failed).toContain('UNKNOWN_TOPIC_OR_PARTITION is surely not in the log\n');
-  expect(output).toHaveLength(9);
+  expect(output).toHaveLength(10);
 });
