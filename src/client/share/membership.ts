@@ -75,7 +75,7 @@ export class Membership {
     const { cluster, groupId, memberId } = this.#host;
     // Repeating the topics requests the assignment, which a lost response may have contained.
     const subscribedTopicNames =
-      memberEpoch === MEMBER_EPOCH.join || this.#failures > 0 ? this.#topics : null;
+      memberEpoch === MEMBER_EPOCH.join || this.#failures > 0 ? [...this.#topics] : null;
     const request = { groupId, memberId, memberEpoch, rackId: null, subscribedTopicNames };
     const response = await cluster.coordinators.send(
       groupId,

@@ -50,7 +50,7 @@ export async function simulatedQueue(nodes: 1 | 3 = 1, queueOptions: QueueOption
       new Promise<void>((resolve) => sim.world.node('outside').platform.timers.set(ms, resolve)),
     leader: async () => {
       const [topic] = await sim.run(client.admin().describeTopics(['jobs']));
-      return sim.cluster.member(topic?.partitions[0]?.leaderId ?? -1);
+      return sim.cluster.member(topic?.partitions[0]?.leader ?? -1);
     },
     deadLetters: async () => {
       await sim.wait(1_000);
