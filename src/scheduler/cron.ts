@@ -25,7 +25,9 @@ export function nextTick({ expression, timeZone }: CronRule, afterMs: number): n
   try {
     // The library would read text with a colon as a single date.
     if (expression.includes(':')) throw new Error('it must have five fields, or six with leading seconds');
-    cron = new library.Cron(expression, timeZone === 'UTC' ? { utcOffset: 0 } : { timezone: timeZone });
+    const zone = timeZone === 'UTC' ? { utcOffset: 0 } : { timezone: timeZone };
+    // With the library's default rule, `30 2,14 * * *` would skip or repeat 02:30 when the clocks change.
+    cron = new library.Cron(expression, { ...zone, fixedTimeRule: 'no-wildcard' });
   } catch (error) {
     const reason = asError(error).message.replace(/^CronPattern: /, '');
     throw new RangeError(`the cron expression ${JSON.stringify(expression)} is invalid: ${reason}`);

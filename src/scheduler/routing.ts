@@ -46,9 +46,11 @@ export function route(image: MetadataImage, record: OutgoingRecord, turn: number
     const partition = fixed ?? (turn + i) % partitions.length;
     if (isWritable(topic, partition)) return partition;
   }
-  const where = fixed === null ? name : `${name}-${fixed}`;
-  return new KafkaError('NOT_ENOUGH_REPLICAS', `${where} has no leader or too few in-sync replicas`);
+  return notWritable(fixed === null ? name : `${name}-${fixed}`);
 }
+
+export const notWritable = (name: string): KafkaError =>
+  new KafkaError('NOT_ENOUGH_REPLICAS', `${name} has no leader or too few in-sync replicas`);
 
 /** Returns the reason why the metadata rules out writing a record, if there is one. */
 export function whyUndeliverable(image: MetadataImage, record: OutgoingRecord): KafkaError | undefined {

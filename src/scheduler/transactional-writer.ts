@@ -11,7 +11,7 @@ import { AddPartitionsToTxn } from '../protocol/messages/add-partitions-to-txn.t
 import { EndTxn } from '../protocol/messages/end-txn.ts';
 import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
 import type { ProduceRequest, ProduceResponse } from '../protocol/messages/produce.ts';
-import { isWritable, type OutgoingRecord, route, transactionalBatches } from './routing.ts';
+import { isWritable, notWritable, type OutgoingRecord, route, transactionalBatches } from './routing.ts';
 
 /** The prefix of the transactional ids of nodes. Clients cannot use such ids. */
 export const NODE_TRANSACTION_PREFIX = '__odradek.';
@@ -235,9 +235,11 @@ export class TransactionalWriter {
     records: readonly OutgoingRecord[],
   ): Promise<void> {
     const { topic, partition } = write;
-    const leaderId = this.#host.image().partition(topic.id, partition)?.leader ?? -1;
-    if (leaderId < 0)
-      throw new KafkaError('LEADER_NOT_AVAILABLE', `${topic.name}-${partition} has no leader`);
+    const current = this.#host.image().topics.get(topic.id);
+    // Waiting for the partition would hold up the transaction's other partitions.
+    if (!current || !isWritable(current, partition))
+      throw new UndeliverableRecords(notWritable(`${topic.name}-${partition}`), write.records);
+    const leaderId = current.partitions[partition]?.leader ?? -1;
     const partitionData = [{ index: partition, records: [batch], expectedEndOffset: -1 }];
     const { responses } = await this.#host.produce(leaderId, {
       transactionalId: this.#transactionalId,
@@ -262,7 +264,8 @@ export class TransactionalWriter {
         return await attempt();
       } catch (error) {
         // Errors other than a KafkaError come from the connection.
-        const isFinal = error instanceof KafkaError && !error.retriable;
+        const isFinal =
+          error instanceof UndeliverableRecords || (error instanceof KafkaError && !error.retriable);
         if (isFinal || this.#isClosed || clock.monotonicMs() >= deadlineMs) throw error;
         await new Promise<void>((resolve) => timers.set(RETRY_INTERVAL_MS, resolve));
         if (this.#isClosed) throw error;
