@@ -14,6 +14,7 @@ import type { Api } from '../protocol/api.ts';
 import type { DescribeQuorumResponse } from '../protocol/messages/describe-quorum.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { Scheduler } from '../scheduler/scheduler.ts';
+import type { ShareService } from '../share/service.ts';
 import type { AccessControl } from './auth/access-control.ts';
 import type { Authenticator } from './auth/authenticator.ts';
 import type { FetchSessionCache } from './fetch-sessions/cache.ts';
@@ -42,6 +43,7 @@ export interface BrokerContext {
   readonly fetchSessions: FetchSessionCache;
   readonly decompression: DecompressionLimiter;
   readonly schemaValidator: SchemaValidator;
+  readonly shares: ShareService;
   readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list'>;
   readonly slabs: Slabs;
   /** The topics that the broker generates instead of storing, by topic id. */

@@ -64,6 +64,7 @@ export class BrokerLifecycle {
   #wantShutDown = false;
   #wantFence = false;
   #lastHeardMs: number;
+  #renewedAtMs = Number.NEGATIVE_INFINITY;
   #timer: Timer | undefined;
   #inFlight = false;
   #pokedInFlight = false;
@@ -86,6 +87,14 @@ export class BrokerLifecycle {
   /** The reason why the controller rejects this broker's registration, if it does. */
   get rejection(): string | undefined {
     return this.#rejection;
+  }
+
+  /**
+   * The time since the last successful heartbeat was sent. The controller measures the session timeout from the
+   * later moment at which it received that heartbeat.
+   */
+  get sessionAgeMs(): number {
+    return this.#options.clock.monotonicMs() - this.#renewedAtMs;
   }
 
   start(): void {
@@ -173,6 +182,7 @@ export class BrokerLifecycle {
   }
 
   async #heartbeat(): Promise<number> {
+    const sentAtMs = this.#options.clock.monotonicMs();
     const reported = this.#options.metadataIndex();
     const response = await this.#options.controller.send(BrokerHeartbeat, {
       brokerId: this.#options.brokerId,
@@ -186,6 +196,7 @@ export class BrokerLifecycle {
     });
     if (response.errorCode !== 0) throw errorFor(response.errorCode);
     this.#heard();
+    this.#renewedAtMs = sentAtMs;
     return this.#applyHeartbeatResponse(response, reported);
   }
 

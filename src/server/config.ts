@@ -291,6 +291,16 @@ const limits = z.strictObject({
   sharePartitionsPerGroupMax: count(1, 40_000)
     .default(GROUP_LIMITS.sharePartitionsPerGroupMax)
     .describe('The maximum number of partitions that one share group reads.'),
+  shareSessionsMax: count(1, 1_000_000)
+    .default(2_000)
+    .describe(
+      "The maximum number of share sessions on a node, one for each member that fetches from it. Equivalent to Kafka's `group.share.max.share.sessions`.",
+    ),
+  shareWindowRecordsMax: count(100, 30_000)
+    .default(20_000)
+    .describe(
+      'The maximum number of records that a share group has read from one partition and not finished, including those that wait for a retry or for their key. With key order, consecutive records with the same key count as one. At the limit, the group reads no new records.',
+    ),
   shareRangesMax: count(1, 100_000_000)
     .default(GROUP_LIMITS.shareRangesMax)
     .describe(

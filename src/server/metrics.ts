@@ -13,6 +13,7 @@ import { RAFT_METRICS } from '../raft/metrics.ts';
 import { REPLICATION_METRICS } from '../replication/metrics.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import { SCHEDULER_METRICS } from '../scheduler/metrics.ts';
+import { SHARE_METRICS } from '../share/metrics.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
 import { TRANSPORT_METRICS } from '../transport/metrics.ts';
 import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
@@ -54,6 +55,7 @@ export function allMetrics(): Metric[] {
     COORDINATOR_METRICS,
     TRANSACTION_METRICS,
     SCHEDULER_METRICS,
+    SHARE_METRICS,
     TRANSPORT_METRICS,
     BROKER_METRICS,
     REGISTRY_METRICS,

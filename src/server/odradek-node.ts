@@ -30,12 +30,15 @@ import { AlterPartition } from '../protocol/messages/alter-partition.ts';
 import { DescribeQuorum } from '../protocol/messages/describe-quorum.ts';
 import { Fetch } from '../protocol/messages/fetch.ts';
 import { ListOffsets } from '../protocol/messages/list-offsets.ts';
+import { WriteShareState } from '../protocol/messages/write-share-state.ts';
 import { WriteTxnMarkers } from '../protocol/messages/write-txn-markers.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
 import { tooOld } from '../raft/errors.ts';
 import { RaftNode } from '../raft/raft-node.ts';
 import { ReplicaManager } from '../replication/replica-manager.ts';
 import { Scheduler } from '../scheduler/scheduler.ts';
+import { ShareMover } from '../share/mover.ts';
+import { ShareService } from '../share/service.ts';
 import { HttpRouter } from '../transport/http-router.ts';
 import type { HttpListenOptions, RpcServer } from '../transport/rpc-server.ts';
 import { ActiveController } from './active-controller.ts';
@@ -67,6 +70,8 @@ export class OdradekNode {
   readonly store: MetadataStore;
   readonly replicas: ReplicaManager;
   readonly scheduler: Scheduler;
+  /** Serves share groups for the partitions that this node leads. */
+  readonly shares: ShareService;
   readonly raft: RaftNode;
   readonly logs: LogDirectory;
   readonly controller: Controller;
@@ -179,6 +184,15 @@ export class OdradekNode {
       sendToCoordinator: (api, request) => this.#link.send(api, request, PEER_TIMEOUT_MS, 'forward'),
       produce: nodeProducer(config.nodeId, this.#peers, () => context),
     });
+    this.shares = new ShareService({
+      ...this.#ports(),
+      image,
+      replicas: this.replicas,
+      limits: config.limits,
+      mover: new ShareMover({ ...this.#ports(), image, writer: (name) => this.scheduler.writer(name) }),
+      hasLease: () => this.#lifecycle.sessionAgeMs < config.limits.brokerSessionTimeoutMs,
+      writeState: (request) => this.#link.send(WriteShareState, request),
+    });
     this.#hangingTransactions = new HangingTransactions({
       ...this.#ports(),
       replicas: this.replicas,
@@ -205,6 +219,7 @@ export class OdradekNode {
       void this.replicas.applyAssignments(delta);
       this.#onBrokerEpoch();
       this.scheduler.onAssignments(delta.changed);
+      this.shares.onApplied();
       this.#catchUp.onApplied(after);
       if (before.brokerConfigs !== after.brokerConfigs)
         logs.tuneCleaner(cleanerTuningIn(after, config.nodeId));
@@ -294,6 +309,7 @@ export class OdradekNode {
     await this.#lifecycle.shutDown(this.config.limits.controlledShutdownTimeoutMs);
     this.#lifecycle.stop();
     this.#hangingTransactions.stop();
+    this.shares.close();
     this.scheduler.close();
     this.replicas.close();
     this.transactions.onNotLeader();
@@ -458,6 +474,7 @@ export class OdradekNode {
       ...this.#ports(),
       fetchSessions,
       scheduler: this.scheduler,
+      shares: this.shares,
       catchUp: this.#catchUp,
       decompression,
       schemaValidator: new SchemaValidator({ ...this.#ports(), decompression }),

@@ -43,6 +43,6 @@ export interface MoveSource {
 
 /** Moves dead letters and long backoffs out of share partitions. */
 export interface RecordMover {
-  /** Called whenever the source may have new movable records. */
+  /** Called when the source opens, when it may have new movable records, and when it closes. */
   wake(source: MoveSource): void;
 }

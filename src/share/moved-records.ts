@@ -19,7 +19,7 @@ import { readUtf8 } from '../protocol/utf8.ts';
 import type { OutgoingRecord } from '../scheduler/routing.ts';
 import type { MovableRecord, MoveKind, MoveSource } from './move-source.ts';
 
-const ATTEMPTS_HEADER = 'odradek.attempts';
+export const ATTEMPTS_HEADER = 'odradek.attempts';
 const READ_BYTES = 64 * 1024;
 /** Reading stops after this many decompressed bytes, which bounds the memory of one transaction. */
 const TRANSACTION_BYTES = 2 ** 20;

@@ -28,6 +28,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   server: [
     'transport',
     'broker',
+    'share',
     'scheduler',
     'coordinator',
     'controller',
@@ -41,6 +42,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
   transport: ['security', 'protocol', 'platform'],
   broker: [
+    'share',
     'scheduler',
     'coordinator',
     'security',
@@ -50,6 +52,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'protocol',
     'platform',
   ],
+  share: ['scheduler', 'metadata', 'replication', 'log', 'protocol', 'platform'],
   scheduler: ['metadata', 'replication', 'log', 'protocol', 'platform'],
   coordinator: ['metadata', 'protocol', 'platform'],
   security: ['metadata', 'protocol', 'platform'],

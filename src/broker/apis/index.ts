@@ -46,6 +46,7 @@ export { produce } from './produce.ts';
 export { proxyConnection } from './proxy-connection.ts';
 export { saslAuthenticate } from './sasl-authenticate.ts';
 export { saslHandshake } from './sasl-handshake.ts';
+export { shareAcknowledge, shareFetch } from './share-fetch.ts';
 export * from './share-groups.ts';
 export { streamsGroupHeartbeat } from './streams-group-heartbeat.ts';
 export { syncGroup } from './sync-group.ts';

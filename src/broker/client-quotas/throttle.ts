@@ -15,6 +15,7 @@ import type { AnyApi } from '../../protocol/api.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { Produce, type ProduceRequest } from '../../protocol/messages/produce.ts';
+import { ShareFetch } from '../../protocol/messages/share-fetch.ts';
 import { rejectionFor } from '../../protocol/rejection.ts';
 import { loggable } from '../logging/loggable.ts';
 import { BROKER_METRICS } from '../metrics.ts';
@@ -112,16 +113,14 @@ export class ClientThrottle {
       producedMs = turn.throttleTimeMs;
     }
     const startMs = clock.monotonicMs();
-    const pending =
-      api.key === Fetch.key
-        ? this.#fetch(handler, request as FetchRequest, from)
-        : handler(request, { ...from, admitTopics: (counts) => this.#admitTopics(from, counts) });
+    const pending = isFetch(api)
+      ? this.#fetch(api, handler, request as FetchRequest, from)
+      : handler(request, { ...from, admitTopics: (counts) => this.#admitTopics(from, counts) });
     // Only the handler's synchronous time on the event loop is charged, not the time that it waits
     // afterwards.
     const busyMs = clock.monotonicMs() - startMs;
     const response = await pending;
-    const fetchedMs =
-      api.key === Fetch.key && response ? this.#chargeFetch(from, response as FetchResponse) : 0;
+    const fetchedMs = isFetch(api) && response ? this.#chargeFetch(from, response as FetchResponse) : 0;
     // A `request_percentage` of 100 allows 1,000 ms of handler time per second, so 10 ms are charged as one
     // unit.
     const mutated = mutations && !isRejectable ? { controller_mutation_rate: mutations.count } : {};
@@ -157,7 +156,7 @@ export class ClientThrottle {
    * Limits a fetch to the bytes that the client's quota allows in `BURST_MS`, but at least one batch. A
    * client that is already over its quota gets no records.
    */
-  #fetch(handler: BrokerRoute['handler'], request: FetchRequest, from: RequestContext): unknown {
+  #fetch(api: AnyApi, handler: BrokerRoute['handler'], request: FetchRequest, from: RequestContext): unknown {
     // Check the quota each time a waiting fetch reads the log, not only on arrival. Other connections that
     // share the quota may have used it up during the wait.
     const reserveResponse = (bytesMax: number): number => {
@@ -166,6 +165,7 @@ export class ClientThrottle {
       const windowBytes = Math.ceil((balance.quota * BURST_MS) / 1000);
       return from.reserveResponse(balance.debtMs > 0 ? 0 : Math.min(bytesMax, windowBytes));
     };
+    if (api.key === ShareFetch.key) return handler(request, { ...from, reserveResponse });
     // Raise `maxBytes` to at least 1. With 0, the fetch would return its first batch even if the quota allows
     // no bytes.
     return handler({ ...request, maxBytes: Math.max(1, request.maxBytes) }, { ...from, reserveResponse });
@@ -244,11 +244,11 @@ export class ClientThrottle {
 
   /**
    * Returns the pause that a request must wait for. Odradek clients multiplex everything over one or two
-   * connections, so only Produce and Fetch are paused and heartbeats continue. Kafka connections are
+   * connections, so only Produce and fetches are paused and heartbeats continue. Kafka connections are
    * processed in order, so all of their requests are paused.
    */
   #pauseOf(api: AnyApi, caller: Caller): Promise<void> | undefined {
-    const isHeldBack = caller.encoding === 'kafka' || api.key === Produce.key || api.key === Fetch.key;
+    const isHeldBack = caller.encoding === 'kafka' || api.key === Produce.key || isFetch(api);
     return isHeldBack ? this.#paused.get(caller)?.over : undefined;
   }
 
@@ -262,6 +262,8 @@ export class ClientThrottle {
     if (!caller.closed) pause.extend(waitMs);
   }
 }
+
+const isFetch = ({ key }: AnyApi): boolean => key === Fetch.key || key === ShareFetch.key;
 
 const clientOf = ({ caller, clientId }: RequestContext): Client => ({
   user: caller.principal.name,

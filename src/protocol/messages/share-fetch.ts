@@ -86,6 +86,8 @@ export const ShareFetch = api({
     nodeEndpoints: nodeEndpoints(),
     /** True if a suspect was available but was not acquired. */
     hasSuspects: bool().notInKafka().optional(),
+    /** If the group's rate limit held records back, the time until it allows more. Otherwise 0. */
+    rateLimitedMs: int32().notInKafka().optional(),
   }),
   errorResponse: ({ topics }, { code, message }) => ({
     throttleTimeMs: 0,

@@ -26,6 +26,7 @@ import type { DescribeQuorumResponse } from '../../../src/protocol/messages/desc
 import type { FetchRequest, FetchResponse } from '../../../src/protocol/messages/fetch.ts';
 import type { ProduceResponse } from '../../../src/protocol/messages/produce.ts';
 import { ANONYMOUS } from '../../../src/security/principal.ts';
+import { ShareService } from '../../../src/share/service.ts';
 import { FakeLog, FakeLogger, FakeTime, fakeRandom, topicRecords } from '../../coordinator/support/fakes.ts';
 
 /** A producer id with an open transaction in every partition. */
@@ -157,6 +158,21 @@ export function resetWorld(): void {
     decompression,
     schemaValidator: new SchemaValidator({ timers: time, decompression }),
     slabs: new Slabs(),
+    shares: new ShareService({
+      clock: time,
+      timers,
+      logger,
+      random: fakeRandom,
+      crash: (error) => {
+        throw error;
+      },
+      image: () => world.image,
+      replicas: { partition: () => undefined, partitions: () => [] },
+      limits: { shareSessionsMax: 10, shareRangesMax: 100, shareWindowRecordsMax: 100 },
+      mover: { wake: () => {} },
+      hasLease: () => true,
+      writeState: () => Promise.reject(new Error('the fake broker has no share partitions')),
+    }),
     scheduler: {
       produce: () => Promise.reject(new Error('the fake broker has no delay topics')),
       list: () => Promise.reject(new Error('the fake broker has no delay topics')),

@@ -1,0 +1,146 @@
+/** The unfinished records of a share partition, kept as sorted ranges of records that have the same state. */
+
+import type { SharePartitionImage } from '../metadata/sections/share-state.ts';
+import { type OffsetRange, RANGE_STATE } from '../metadata/share-ranges.ts';
+
+/** The key of records that need no ordering. Key hashes are not negative. */
+export const NO_KEY = -1;
+/** The key of records that this leader has not looked up in the log yet. */
+export const UNSCANNED = -2;
+
+/** A member that can hold locks. It is shared by all partitions on this node. */
+export interface Holder {
+  heldRecords: number;
+  holdsSuspect: boolean;
+}
+
+/** A transaction that has acknowledged records. */
+export interface PendingTransaction {
+  /** The metadata index from which the stored state shows the records as pending or decided. */
+  index: number;
+}
+
+/** Consecutive records with the same state. */
+export interface Range {
+  firstOffset: number;
+  lastOffset: number;
+  /** A `finished` range remains in the list, and blocks its key, until that state is durable. */
+  state: 'available' | 'acquired' | 'archiving' | 'finished';
+  deliveryCount: number;
+  /** The end of the backoff in job time, or 0. */
+  retryAtMs: number;
+  error: string | null;
+  /** The hash of the records' key, `NO_KEY` or `UNSCANNED`. */
+  key: number;
+  holder: Holder | undefined;
+  /** The monotonic time at which the holder's lock expires. */
+  lockedUntilMs: number;
+  /** 0 normally, 1 for a suspect, and more for each time that it was lost as a suspect. */
+  suspicion: number;
+  /** The number of the last change that must be stored. */
+  change: number;
+  /** If set, the other fields describe the state after an abort. */
+  transaction: PendingTransaction | undefined;
+}
+
+/** Returns the number of offsets in a range. */
+export const sizeOf = ({ firstOffset, lastOffset }: OffsetRange): number => lastOffset - firstOffset + 1;
+
+/** Returns the index of the first of the sorted ranges that ends at or after `offset`. */
+export function indexAt(ranges: readonly OffsetRange[], offset: number): number {
+  let low = 0;
+  let high = ranges.length;
+  while (low < high) {
+    const middle = (low + high) >>> 1;
+    if ((ranges[middle] as OffsetRange).lastOffset < offset) low = middle + 1;
+    else high = middle;
+  }
+  return low;
+}
+
+/** An offset below `endOffset` that is in no range is durably finished. */
+export class RangeList {
+  /** The ranges, sorted and disjoint. */
+  items: Range[] = [];
+  /** The first offset that has not been read for this group. */
+  endOffset: number;
+  /** The number of the latest change. Changes are stored in order. */
+  lastChange = 0;
+  /** The number of the latest durable change. */
+  durableChange = 0;
+
+  constructor(stored: Pick<SharePartitionImage, 'startOffset' | 'ranges' | 'pending'>) {
+    this.endOffset = stored.startOffset;
+    for (const { firstOffset, lastOffset, state, deliveryCount, retryAtMs, error } of stored.ranges) {
+      if (firstOffset > this.endOffset) this.extendTo(firstOffset - 1);
+      if (state === RANGE_STATE.finished) {
+        this.endOffset = lastOffset + 1;
+        continue;
+      }
+      const range = this.extendTo(lastOffset);
+      if (state === RANGE_STATE.archiving) range.state = 'archiving';
+      range.deliveryCount = deliveryCount;
+      range.retryAtMs = retryAtMs;
+      range.error = error ?? null;
+    }
+    for (const pending of stored.pending) {
+      if (pending.lastOffset >= this.endOffset) this.extendTo(pending.lastOffset);
+      for (const range of this.isolate(pending)) range.transaction = { index: 0 };
+    }
+  }
+
+  /** The oldest offset that is not durably finished. */
+  get startOffset(): number {
+    return this.items[0]?.firstOffset ?? this.endOffset;
+  }
+
+  /** Appends the unread offsets up to `lastOffset` as one available range. */
+  extendTo(lastOffset: number): Range {
+    if (lastOffset < this.endOffset) throw new Error(`offset ${lastOffset} is already in the share window`);
+    const range: Range = {
+      firstOffset: this.endOffset,
+      lastOffset,
+      state: 'available',
+      deliveryCount: 0,
+      retryAtMs: 0,
+      error: null,
+      key: UNSCANNED,
+      holder: undefined,
+      lockedUntilMs: 0,
+      suspicion: 0,
+      change: 0,
+      transaction: undefined,
+    };
+    this.items.push(range);
+    this.endOffset = lastOffset + 1;
+    return range;
+  }
+
+  /** Splits the range at `index` after `lastOffset`, if it continues beyond that offset. */
+  splitAfter(index: number, lastOffset: number): void {
+    const range = this.items[index];
+    if (!range || lastOffset < range.firstOffset || lastOffset >= range.lastOffset) return;
+    this.items.splice(index + 1, 0, { ...range, firstOffset: lastOffset + 1 });
+    range.lastOffset = lastOffset;
+  }
+
+  /** Splits ranges at both ends of the given offsets, and returns the ranges between them. */
+  isolate({ firstOffset, lastOffset }: OffsetRange): Range[] {
+    const { items } = this;
+    this.splitAfter(indexAt(items, firstOffset), firstOffset - 1);
+    this.splitAfter(indexAt(items, lastOffset), lastOffset);
+    return items.slice(indexAt(items, firstOffset), indexAt(items, lastOffset + 1));
+  }
+
+  /** Moves a range to a state that must be stored before anything else happens to its records. */
+  transition(range: Range, state: Exclude<Range['state'], 'acquired'>): void {
+    if (!this.isSettled(range)) throw new Error(`offset ${range.firstOffset} has an undecided share state`);
+    range.state = state;
+    range.change = ++this.lastChange;
+  }
+
+  /** True if the range waits neither for a write nor for a transaction. */
+  isSettled(range: Range): boolean {
+    return range.change <= this.durableChange && range.transaction === undefined;
+  }
+}

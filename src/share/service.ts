@@ -1,0 +1,292 @@
+/**
+ * Share groups on the partition leader (KIP-932). Start reading here.
+ *
+ * - `window.ts` is the pure core, with `range-list.ts` and `selection.ts`. `share-partition.ts` is its shell.
+ * - `sessions.ts` tracks the members, and `waiting-fetch.ts` acquires records for them from `batch-cache.ts`.
+ * - `pending-writes.ts` and `state-writer.ts` store outcomes in the metadata log.
+ *
+ * Membership is the group coordinator's job, and authorization is the broker's.
+ */
+
+import { countRecords } from '../log/record-count.ts';
+import { shareConfigOf } from '../metadata/sections/group-configs.ts';
+import type { OffsetRange } from '../metadata/share-ranges.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
+import type { Counter, Meter, Sample, Timer } from '../platform/ports.ts';
+import { jobTimeMs, onJobTimeAdvanced } from '../platform/time/job-time.ts';
+import { KafkaError } from '../protocol/errors.ts';
+import { NO_LEADER } from '../protocol/messages/leader-hints.ts';
+import {
+  SHARE_SESSION_EPOCH,
+  type ShareAcknowledgeRequest,
+  type ShareAcknowledgeResponse,
+} from '../protocol/messages/share-acknowledge.ts';
+import type { ShareFetchResponse } from '../protocol/messages/share-fetch.ts';
+import type {
+  WriteShareStateRequest,
+  WriteShareStateResponse,
+} from '../protocol/messages/write-share-state.ts';
+import type { Partition } from '../replication/partition.ts';
+import type { ReplicaManager } from '../replication/replica-manager.ts';
+import type { ReplicaLog } from '../replication/types.ts';
+import { parseAcknowledgements } from './acknowledgements.ts';
+import { LedPartitions } from './led-partitions.ts';
+import { SHARE_METRICS } from './metrics.ts';
+import { type ShareSession, ShareSessions } from './sessions.ts';
+import { readRulesOf, type ShareHost, TICK_MS } from './share-partition.ts';
+import { StateWriter } from './state-writer.ts';
+import { type Backlog, type ShareStatistics, sampleBacklogs, statisticsOf } from './statistics.ts';
+import { type FetchTarget, type SessionFetch, WaitingFetch } from './waiting-fetch.ts';
+import type { RecordEvent } from './window.ts';
+
+interface ShareServiceOptions
+  extends Pick<ShareHost, 'clock' | 'timers' | 'random' | 'logger' | 'mover' | 'image'> {
+  readonly meter?: Meter | undefined;
+  readonly crash: (error: Error) => never;
+  readonly replicas: Pick<ReplicaManager, 'partition' | 'partitions'>;
+  readonly limits: ShareHost['limits'] & { readonly shareSessionsMax: number };
+  /**
+   * False if this broker's session at the controller may have expired. Another leader could then have finished
+   * the records that this node would deliver.
+   */
+  hasLease(): boolean;
+  /** Sends one request to the controller, without retrying. */
+  writeState(request: WriteShareStateRequest): Promise<WriteShareStateResponse>;
+}
+
+type RequestedPartition = ShareAcknowledgeRequest['topics'][number]['partitions'][number];
+
+interface Acknowledged {
+  readonly errorCode: number;
+  readonly errorMessage: string | null;
+  readonly notAcquired: OffsetRange[];
+}
+
+export class ShareService {
+  /** The share sessions of this node. */
+  readonly sessions: ShareSessions;
+  readonly #options: ShareServiceOptions;
+  readonly #host: ShareHost;
+  readonly #partitions: LedPartitions;
+  readonly #stopWatchingTime: () => void;
+  #timer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(options: ShareServiceOptions) {
+    const meter = options.meter ?? silentMeter;
+    const counters: Partial<Record<RecordEvent, Counter>> = {};
+    this.#options = options;
+    this.#host = {
+      ...options,
+      meter,
+      writer: new StateWriter({ ...options, meter }),
+      cacheBudget: { bytes: 0, caches: new Set() },
+      countEvent: (event, count) => {
+        counters[event] ??= meter.counter(SHARE_METRICS.events, event);
+        counters[event].add(count);
+      },
+    };
+    this.#partitions = new LedPartitions(this.#host, options.replicas);
+    this.sessions = new ShareSessions({
+      sessionsMax: options.limits.shareSessionsMax,
+      hasPartition: (topicId, partition) => options.image().partition(topicId, partition) !== undefined,
+      onEnded: (session, cause) => this.#release(session, cause),
+    });
+    this.#stopWatchingTime = onJobTimeAdvanced(options.clock, () => this.#partitions.tick());
+    meter.onScrape((sample) => this.#sample(sample));
+  }
+
+  /** Call it after each change of the metadata, once the replicas have their assignments. */
+  onApplied(): void {
+    for (const partition of this.#partitions.all()) partition.refresh();
+    this.#scheduleTick();
+  }
+
+  /**
+   * Applies the acknowledgements of a fetch and acquires records. The request must list each partition of the
+   * session once. The response is returned when the acknowledgements are durable.
+   */
+  async fetch(fetch: SessionFetch): Promise<ShareFetchResponse> {
+    const { session, request } = fetch;
+    const acknowledging: Promise<void>[] = [];
+    const targets: FetchTarget[] = [];
+    this.#scheduleTick();
+    const responses = request.topics.map(({ topicId, partitions }) => ({
+      topicId,
+      partitions: partitions.map((requested) => {
+        const response = emptyResponse(requested.partitionIndex);
+        const topic = session.topics.get(topicId);
+        if (topic?.partitions.has(requested.partitionIndex))
+          targets.push({ topicId, priority: topic.priority, response });
+        if (requested.acknowledgementBatches.length === 0) return response;
+        // This response cannot list stale offsets, so Kafka's rules apply on both listeners.
+        const acknowledged = this.#acknowledge(session, request, topicId, requested, true).then((result) => {
+          response.acknowledgeErrorCode = result.errorCode;
+          response.acknowledgeErrorMessage = result.errorMessage;
+        });
+        acknowledging.push(acknowledged);
+        return response;
+      }),
+    }));
+    if (request.shareSessionEpoch === SHARE_SESSION_EPOCH.close) this.sessions.end(session, 'closed');
+    const acquires = session.topics.size > 0 && request.maxRecords > 0;
+    const [waited] = await Promise.all([
+      acquires ? this.#acquire(fetch, targets) : undefined,
+      ...acknowledging,
+    ]);
+    const { hasSuspects = false, rateLimitedMs = 0 } = waited ?? {};
+    return { ...this.#success(session), responses, hasSuspects, rateLimitedMs };
+  }
+
+  /** Applies acknowledgements, and resolves when they are durable. */
+  async acknowledge(
+    session: ShareSession,
+    request: ShareAcknowledgeRequest,
+  ): Promise<ShareAcknowledgeResponse> {
+    const responses = request.topics.map(async ({ topicId, partitions }) => {
+      const results = partitions.map(async (requested) => ({
+        partitionIndex: requested.partitionIndex,
+        currentLeader: NO_LEADER,
+        ...(await this.#acknowledge(session, request, topicId, requested, session.caller.isKafka)),
+      }));
+      return { topicId, partitions: await Promise.all(results) };
+    });
+    if (request.shareSessionEpoch === SHARE_SESSION_EPOCH.close) this.sessions.end(session, 'closed');
+    return { ...this.#success(session), responses: await Promise.all(responses) };
+  }
+
+  /**
+   * Counts a group's unfinished records in a partition. Before the group's first fetch, all records are waiting.
+   * @throws KafkaError if this node does not lead the partition
+   */
+  async stats(groupId: string, topicId: string, partition: number): Promise<ShareStatistics> {
+    const replica = this.#partitions.replica(topicId, partition);
+    if (typeof replica === 'string') throw new KafkaError(replica);
+    await replica.opening;
+    if (!replica.led) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    const backlog = this.#backlog(groupId, replica);
+    const countUnread = async (from: number, to: number) => (await countRecords(backlog.log, from, to)).count;
+    return statisticsOf(backlog, jobTimeMs(this.#host.clock), countUnread);
+  }
+
+  /** Stops serving. The records that members hold lose no attempt. */
+  close(): void {
+    this.#isClosed = true;
+    if (this.#timer) this.#host.timers.clear(this.#timer);
+    this.#stopWatchingTime();
+    this.#host.writer.close();
+    this.#partitions.close();
+    this.sessions.close();
+  }
+
+  async #acquire(fetch: SessionFetch, targets: readonly FetchTarget[]): Promise<WaitingFetch> {
+    const { groupId } = fetch.session;
+    // Open new partitions first, so that even the first fetch respects the priorities.
+    for (const { topicId, response } of targets) {
+      const replica = this.#partitions.replica(topicId, response.partitionIndex);
+      if (typeof replica === 'object' && !this.#partitions.open(groupId, replica))
+        await this.#partitions.start(groupId, replica);
+    }
+    const waiting = new WaitingFetch(this.#host, this.#partitions, fetch, targets);
+    await waiting.run(this.#options.hasLease);
+    return waiting;
+  }
+
+  async #acknowledge(
+    session: ShareSession,
+    {
+      isRenewAck = false,
+      transactionalId = null,
+      producerId = -1,
+      producerEpoch = -1,
+    }: ShareAcknowledgeRequest,
+    topicId: string,
+    { partitionIndex, acknowledgementBatches }: RequestedPartition,
+    isKafka: boolean,
+  ): Promise<Acknowledged> {
+    try {
+      const producer = transactionalId === null ? undefined : { transactionalId, producerId, producerEpoch };
+      const rules = { isKafka, isRenewAck, isTransactional: producer !== undefined };
+      const acknowledgements = parseAcknowledgements(acknowledgementBatches, rules);
+      const replica = this.#partitions.replica(topicId, partitionIndex);
+      if (typeof replica === 'string') throw new KafkaError(replica);
+      if (acknowledgements.length === 0) return { errorCode: 0, errorMessage: null, notAcquired: [] };
+      const partition = this.#partitions.open(session.groupId, replica);
+      if (!partition)
+        throw new KafkaError('INVALID_RECORD_STATE', 'the member holds no records of this partition');
+      const notAcquired = await partition.acknowledge(session, acknowledgements, isKafka, producer);
+      return { errorCode: 0, errorMessage: null, notAcquired };
+    } catch (error) {
+      if (!(error instanceof KafkaError)) throw error;
+      return { errorCode: error.errorCode, errorMessage: error.message, notAcquired: [] };
+    }
+  }
+
+  #success({ groupId }: ShareSession) {
+    const acquisitionLockTimeoutMs = shareConfigOf(this.#host.image(), groupId).lockDurationMs;
+    return { throttleTimeMs: 0, errorCode: 0, errorMessage: null, acquisitionLockTimeoutMs };
+  }
+
+  #release(session: ShareSession, cause: 'closed' | 'disconnected'): void {
+    const { heldRecords, groupId } = session;
+    if (heldRecords === 0) return;
+    for (const partition of this.#partitions.ofGroup(groupId)) {
+      if (cause === 'closed') partition.window.giveBackAll(session);
+      else partition.window.disconnect(session, heldRecords);
+      partition.update();
+    }
+  }
+
+  /** The timer runs only while share groups are in use. */
+  #scheduleTick(): void {
+    if (this.#timer || this.#isClosed) return;
+    if (this.#host.image().sharePartitionCount + this.sessions.size === 0 && this.#partitions.isEmpty) return;
+    this.#timer = this.#host.timers.set(TICK_MS, () => {
+      this.#timer = undefined;
+      this.#partitions.tick();
+      this.sessions.expire(this.#host.clock.monotonicMs());
+      this.#scheduleTick();
+    });
+  }
+
+  #backlog(groupId: string, replica: Partition): Backlog {
+    return {
+      groupId,
+      topic: replica.assignment.topicName,
+      log: replica.log as ReplicaLog,
+      rules: readRulesOf(this.#host.image(), groupId, replica.topicId),
+      ranges: this.#partitions.open(groupId, replica)?.window.ranges,
+    };
+  }
+
+  #sample(sample: Sample): Promise<void> {
+    const { clock, replicas, image } = this.#options;
+    const queueGroupOf = (topicId: string) => image().topics.get(topicId)?.config.queueGroup;
+    const backlogs: Backlog[] = [];
+    for (const { groupId, topicId, partition, isClosed } of this.#partitions.all()) {
+      const replica = replicas.partition(topicId, partition);
+      if (replica?.led && !isClosed && queueGroupOf(topicId) !== groupId)
+        backlogs.push(this.#backlog(groupId, replica));
+    }
+    // A queue is reported even if no worker has ever started.
+    for (const replica of replicas.partitions()) {
+      const groupId = replica.led && queueGroupOf(replica.topicId);
+      if (groupId) backlogs.push(this.#backlog(groupId, replica));
+    }
+    sample(SHARE_METRICS.sessions, this.sessions.size);
+    return sampleBacklogs(backlogs, { wallMs: clock.wallMs(), jobTimeMs: jobTimeMs(clock) }, sample);
+  }
+}
+
+function emptyResponse(partitionIndex: number): FetchTarget['response'] {
+  return {
+    partitionIndex,
+    errorCode: 0,
+    errorMessage: null,
+    acknowledgeErrorCode: 0,
+    acknowledgeErrorMessage: null,
+    currentLeader: NO_LEADER,
+    records: [],
+    acquiredRecords: [],
+  };
+}

@@ -1,0 +1,434 @@
+/**
+ * The shell around a `ShareWindow`: it connects the window to the log, the timers and the stored state. An
+ * instance lasts for one leader epoch and one state epoch.
+ */
+
+import type { MetadataImage } from '../metadata/image.ts';
+import { shareConfigOf } from '../metadata/sections/group-configs.ts';
+import {
+  recordLocksOf,
+  type SharePartitionImage,
+  sharePartitionOf,
+  truncated,
+} from '../metadata/sections/share-state.ts';
+import type { OffsetRange } from '../metadata/share-ranges.ts';
+import type { Clock, Logger, Meter, Random, Timer, Timers } from '../platform/ports.ts';
+import { jobTimeMs } from '../platform/time/job-time.ts';
+import { ERROR_CODE, errorDefinition, KafkaError } from '../protocol/errors.ts';
+import { ACKNOWLEDGE_TYPE } from '../protocol/messages/share-acknowledge.ts';
+import type { Partition } from '../replication/partition.ts';
+import type { ReplicaLog } from '../replication/types.ts';
+import type { Acknowledgement } from './acknowledgements.ts';
+import { BatchCache, type CacheBudget, ResponseBatches } from './batch-cache.ts';
+import type { ReadRules } from './cached-batch.ts';
+import { SHARE_METRICS } from './metrics.ts';
+import type { MovableRecord, MoveKind, MoveSource, RecordMover, TransactionProducer } from './move-source.ts';
+import { PendingWrites, type TransactionalRecords } from './pending-writes.ts';
+import { type Holder, sizeOf } from './range-list.ts';
+import { type Selection, select } from './selection.ts';
+import type { StateWrite, StateWriter } from './state-writer.ts';
+import { type AcquiredRecords, type Now, type RecordEvent, ShareWindow } from './window.ts';
+
+/** Backoffs that end close together share a timer event. It is also the retry delay of a busy transaction. */
+const TIMER_MS_MIN = 2;
+/** The interval of the periodic checks. Later deadlines need no timer of their own. */
+export const TICK_MS = 1000;
+const WARNING_INTERVAL_MS = 60_000;
+
+/** The services that all share partitions of a node use. */
+export interface ShareHost {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly meter: Meter;
+  readonly writer: StateWriter;
+  readonly mover: RecordMover;
+  readonly cacheBudget: CacheBudget;
+  readonly limits: { readonly shareRangesMax: number; readonly shareWindowRecordsMax: number };
+  image(): MetadataImage;
+  countEvent(event: RecordEvent, count: number): void;
+}
+
+/** The room that is left in a response. */
+export interface Room {
+  readonly recordsWanted: number;
+  readonly recordsMax: number;
+  readonly bytesMax: number;
+  readonly isEmpty: boolean;
+  readonly acceptsSuspect: boolean;
+}
+
+/** Records that a fetch may acquire, as long as it does so synchronously. */
+export interface Offer {
+  readonly selection: Selection;
+  readonly batches: ResponseBatches;
+}
+
+/** Returns how a group reads a topic. A queue skips aborted records, since delayed jobs arrive in transactions. */
+export function readRulesOf(image: MetadataImage, groupId: string, topicId: string): ReadRules {
+  const { isReadCommitted, orderBy } = shareConfigOf(image, groupId);
+  const isQueue = image.topics.get(topicId)?.config.queueGroup === groupId;
+  return { isReadCommitted: isReadCommitted || isQueue, isOrdered: orderBy === 'key', isQueue };
+}
+
+export class SharePartition implements MoveSource {
+  readonly groupId: string;
+  readonly topicId: string;
+  readonly partition: number;
+  readonly log: ReplicaLog;
+  readonly window: ShareWindow;
+  /** The callbacks of the waiting fetches, the longest waiting first. */
+  readonly waiters = new Set<() => void>();
+  isClosed = false;
+  /** The metadata index of the latest write. A successor must not load its state from an older image. */
+  writtenIndex = 0;
+  readonly #host: ShareHost;
+  readonly #replica: Partition;
+  readonly #led: Partition['led'];
+  readonly #writes: PendingWrites;
+  readonly #warnedAtMs = new Map<string, number>();
+  #stored: SharePartitionImage;
+  #resolvedIndex = 0;
+  #hasTransactions: boolean;
+  #cache: BatchCache;
+  /** True if a selection found nothing and nothing has changed since, which spares other fetches the search. */
+  #isDrained = false;
+  #timer: Timer | undefined;
+  #timerAtMs = Number.POSITIVE_INFINITY;
+
+  /** `startOffset` differs from the stored one only if the group has none yet. */
+  constructor(
+    host: ShareHost,
+    groupId: string,
+    replica: Partition,
+    stored: SharePartitionImage,
+    startOffset: number,
+  ) {
+    const { topicId, partition } = replica;
+    this.groupId = groupId;
+    this.topicId = topicId;
+    this.partition = partition;
+    this.log = replica.log as ReplicaLog;
+    this.#host = host;
+    this.#replica = replica;
+    this.#led = replica.led;
+    this.#stored = stored;
+    this.#hasTransactions = stored.pending.length > 0;
+    const truncateAt = truncationOf(stored, this.log);
+    const state = truncated({ ...stored, startOffset }, truncateAt);
+    this.window = new ShareWindow(state, shareConfigOf(host.image(), groupId), {
+      random: () => host.random.float(),
+      onEvent: (event, records) => this.#onEvent(event, records),
+    });
+    const { stateEpoch, sequence } = stored;
+    const { leaderEpoch } = replica.assignment;
+    this.#writes = new PendingWrites(
+      this.window,
+      {
+        groupId,
+        topicId,
+        partition,
+        leaderEpoch,
+        stateEpoch,
+        sequence,
+        startOffset: state.startOffset,
+        truncateAt,
+      },
+      stored.startOffset >= 0 && truncateAt < 0,
+    );
+    this.#cache = this.#createCache();
+    if (truncateAt >= 0 && this.#mayWarn('truncated'))
+      host.logger.warn(
+        { ...this.#names(), offset: truncateAt },
+        'A share group is ahead of the log; it continues at the first offset that the log lacked',
+      );
+    replica.waiters.consumerFetches.add(this);
+    host.mover.wake(this);
+  }
+
+  /** False until the group's start offset is durable. */
+  get isInitialized(): boolean {
+    return this.#writes.isInitialized;
+  }
+
+  /** Lets the waiting fetches try again. The replica calls it when the high watermark advances. */
+  wake(): void {
+    this.#isDrained = false;
+    for (const wake of this.waiters) wake();
+  }
+
+  /**
+   * Finds records for a fetch, or returns undefined if it is known that there are none.
+   * @throws KafkaError or RecordBatchError if the log cannot be read
+   */
+  offer(room: Room): Offer | undefined {
+    if (this.#isDrained || !this.isInitialized) return undefined;
+    const { window } = this;
+    const { limits, meter, clock, timers, logger } = this.#host;
+    const image = this.#host.image();
+    const locksMax = recordLocksOf(image, window.config, limits.shareRangesMax);
+    const isClusterFull = image.shareRangeCount > limits.shareRangesMax;
+    this.#dropDeleted();
+    const batches = new ResponseBatches(this.#cache, room.bytesMax, room.isEmpty);
+    const selection = select(window.ranges, batches, {
+      recordsWanted: room.recordsWanted,
+      recordsMax: Math.min(room.recordsMax, locksMax - window.lockedRecords),
+      windowRecordsMax: isClusterFull ? locksMax : limits.shareWindowRecordsMax,
+      isOrdered: this.#cache.rules.isOrdered,
+      acceptsSuspect: room.acceptsSuspect,
+      jobTimeMs: jobTimeMs(clock),
+    });
+    this.#isDrained = selection.count === 0 && !selection.hasSkippedSuspect && !batches.stoppedBy;
+    if (batches.stoppedBy === 'work') timers.soon(() => this.wake());
+    if (window.lockedRecords >= locksMax) meter.counter(SHARE_METRICS.limited, 'locks').add();
+    if (this.#writes.hasChanges) this.#host.writer.enqueue(this);
+    else if (selection.isWindowFull) {
+      meter.counter(SHARE_METRICS.limited, 'window').add();
+      const configKey = isClusterFull ? 'limits.shareRangesMax' : 'limits.shareWindowRecordsMax';
+      if (this.#mayWarn('full'))
+        logger.warn(
+          { ...this.#names(), configKey },
+          'A share group reads no new records, because too many wait for a retry, their key or the dead-letter topic',
+        );
+    }
+    return { selection, batches };
+  }
+
+  /** Locks the offered records. */
+  acquire({ selection }: Offer, holder: Holder): AcquiredRecords[] {
+    return this.window.acquire(selection.ranges, holder, this.#now());
+  }
+
+  /**
+   * Applies acknowledgements synchronously, and resolves once they are durable, with the offsets that the member
+   * did not hold. For a Kafka client or a transaction, such an offset rejects them all.
+   */
+  async acknowledge(
+    holder: Holder,
+    acknowledgements: readonly Acknowledgement[],
+    isKafka: boolean,
+    producer: TransactionProducer | undefined,
+  ): Promise<OffsetRange[]> {
+    const { window } = this;
+    const now = this.#now();
+    if (!window.config.isRenewEnabled && acknowledgements.some(({ type }) => type === ACKNOWLEDGE_TYPE.renew))
+      throw new KafkaError('INVALID_RECORD_STATE', 'the group has share.renew.acknowledge.enable=false');
+    const notHeld = window.notHeld(holder, acknowledgements);
+    // Kafka ignores acknowledgements below the start offset.
+    const stale = notHeld.find(
+      ({ lastOffset }) => producer || (isKafka && lastOffset >= window.ranges.startOffset),
+    );
+    if (stale)
+      throw new KafkaError(
+        'INVALID_RECORD_STATE',
+        `the member does not hold offset ${stale.lastOffset}; its lock may have expired (share.record.lock.duration.ms)`,
+      );
+    const { lastChange } = window.ranges;
+    this.wake();
+    if (producer) {
+      const transaction = { index: Number.POSITIVE_INFINITY };
+      for (const each of acknowledgements) window.acceptInTransaction(holder, each, transaction, now);
+      await this.#store({ producer, ranges: acknowledgements, transaction });
+    } else {
+      for (const each of acknowledgements) window.acknowledge(holder, each, now);
+      if (window.ranges.lastChange > lastChange) await this.#store();
+    }
+    return notHeld;
+  }
+
+  movable(kind: MoveKind, countMax: number, fromOffset = 0): MovableRecord[] {
+    if (this.isClosed || !this.isInitialized || (kind === 'delay' && !this.#cache.rules.isQueue)) return [];
+    return this.window.movable(kind, countMax, fromOffset, this.#now());
+  }
+
+  async acknowledgeMoved(
+    kind: MoveKind,
+    offsets: readonly number[],
+    producer: TransactionProducer,
+  ): Promise<void> {
+    if (this.isClosed) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    const ranges: { firstOffset: number; lastOffset: number }[] = [];
+    for (const offset of offsets) {
+      const last = ranges.at(-1);
+      if (last?.lastOffset === offset - 1) last.lastOffset = offset;
+      else ranges.push({ firstOffset: offset, lastOffset: offset });
+    }
+    const transaction = { index: Number.POSITIVE_INFINITY };
+    if (!this.window.beginMove(kind, ranges, transaction))
+      throw new KafkaError(
+        'INVALID_RECORD_STATE',
+        'a record was redelivered or deleted while it was being moved',
+      );
+    await this.#store({ producer, ranges, transaction });
+  }
+
+  /** Builds this partition's part of the node's next write. */
+  prepareWrite(rangesMax: number): StateWrite | undefined {
+    const write = this.isClosed ? undefined : this.#writes.prepare(rangesMax);
+    if (!write) return undefined;
+    const onResponse: StateWrite['onResponse'] = (response, index) => {
+      this.writtenIndex = Math.max(this.writtenIndex, index);
+      if (response.errorCode !== ERROR_CODE.NONE) {
+        const code = errorDefinition(response.errorCode).name;
+        this.#host.logger.info(
+          { ...this.#names(), code },
+          'The controller rejected the state of a share partition',
+        );
+        this.close();
+      }
+      if (this.isClosed) return;
+      write.onResponse(response, index);
+      this.#resolveTransactions();
+      this.update();
+    };
+    return { request: write.request, onResponse };
+  }
+
+  /** Follows the metadata: leadership, offset resets, configs and the outcomes of transactions. */
+  refresh(): void {
+    if (this.isClosed) return;
+    const image = this.#host.image();
+    const stored = sharePartitionOf(image, this.groupId, this.topicId, this.partition);
+    if (this.#replica.led !== this.#led || stored?.stateEpoch !== this.#stored.stateEpoch) {
+      this.close();
+      return;
+    }
+    const mayBeDecided = stored !== this.#stored || this.#resolvedIndex < this.writtenIndex;
+    this.#stored = stored;
+    const config = shareConfigOf(image, this.groupId);
+    const isQueue = image.topics.get(this.topicId)?.config.queueGroup === this.groupId;
+    const isReconfigured = config !== this.window.config || isQueue !== this.#cache.rules.isQueue;
+    if (isReconfigured) {
+      this.window.configure(config);
+      this.#cache.clear();
+      this.#cache = this.#createCache();
+    }
+    if (!isReconfigured && !(mayBeDecided && this.#hasTransactions)) return;
+    this.#resolveTransactions();
+    this.update();
+  }
+
+  /** Acts on the time and on changes of the window. It runs at least every `TICK_MS`. */
+  update(): void {
+    if (this.isClosed) return;
+    const now = this.#now();
+    const waitMs = this.window.expire(now);
+    this.#dropDeleted();
+    this.#writes.expire(now.monotonicMs);
+    this.#cache.clearIfBefore(this.window.ranges.startOffset);
+    if (this.#writes.hasChanges) this.#host.writer.enqueue(this);
+    const hasBusyTransaction = this.#writes.hasWaiters && !this.#writes.hasChanges;
+    this.#arm(hasBusyTransaction ? 0 : waitMs, now.monotonicMs);
+    this.#host.mover.wake(this);
+    this.wake();
+  }
+
+  /** Drops the locks and fails the waiting requests. */
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    if (this.#timer) this.#host.timers.clear(this.#timer);
+    this.#replica.waiters.consumerFetches.delete(this);
+    this.window.close();
+    this.#cache.clear();
+    this.#writes.abandon(new KafkaError('NOT_LEADER_OR_FOLLOWER'));
+    this.#host.mover.wake(this);
+    this.wake();
+  }
+
+  #store(records?: TransactionalRecords): Promise<void> {
+    if (records) this.#hasTransactions = true;
+    this.#host.writer.enqueue(this);
+    return this.#writes.wait(this.#host.clock.monotonicMs(), records);
+  }
+
+  #resolveTransactions(): void {
+    if (!this.#hasTransactions) return;
+    const image = this.#host.image();
+    const stored = sharePartitionOf(image, this.groupId, this.topicId, this.partition);
+    if (stored?.stateEpoch !== this.#stored.stateEpoch) return;
+    this.#resolvedIndex = image.index;
+    this.window.resolveTransactions(stored, image.index);
+    this.#hasTransactions = this.window.ranges.items.some(({ transaction }) => transaction);
+  }
+
+  #dropDeleted(): void {
+    const { logStartOffset } = this.log;
+    if (logStartOffset > this.window.ranges.startOffset) this.window.dropBefore(logStartOffset);
+  }
+
+  #arm(waitMs: number, nowMs: number): void {
+    const { timers, writer } = this.#host;
+    const delayMs = Math.max(TIMER_MS_MIN, Math.ceil(waitMs));
+    if (delayMs > TICK_MS || nowMs + delayMs >= this.#timerAtMs) return;
+    if (this.#timer) timers.clear(this.#timer);
+    this.#timerAtMs = nowMs + delayMs;
+    this.#timer = timers.set(delayMs, () => {
+      this.#timerAtMs = Number.POSITIVE_INFINITY;
+      if (this.#writes.hasWaiters) writer.enqueue(this);
+      this.update();
+    });
+  }
+
+  #onEvent(event: RecordEvent, records: OffsetRange): void {
+    const { logger } = this.#host;
+    this.#host.countEvent(event, sizeOf(records));
+    if (event === 'expired' && this.#mayWarn(event))
+      logger.warn(
+        { ...this.#names(), offset: records.firstOffset, configKey: 'share.record.lock.duration.ms' },
+        'A record lock expired before the share consumer acknowledged or renewed it',
+      );
+    if (event === 'deleted' && this.#mayWarn(event))
+      logger.warn(
+        { ...this.#names(), offset: records.firstOffset, logStartOffset: this.log.logStartOffset },
+        'Records were deleted from the log before their share group finished them',
+      );
+    if (event === 'exhausted' && !this.window.config.deadLetters && this.#mayWarn(event))
+      logger.warn(
+        { ...this.#names(), offset: records.firstOffset, configKey: 'errors.deadletterqueue.topic.name' },
+        'Skipping a record that has no attempts left, because its share group has no dead-letter topic',
+      );
+  }
+
+  #mayWarn(kind: string): boolean {
+    const nowMs = this.#host.clock.monotonicMs();
+    if (nowMs - (this.#warnedAtMs.get(kind) ?? Number.NEGATIVE_INFINITY) < WARNING_INTERVAL_MS) return false;
+    this.#warnedAtMs.set(kind, nowMs);
+    return true;
+  }
+
+  #names() {
+    return { groupId: this.groupId, topic: this.#replica.assignment.topicName, partition: this.partition };
+  }
+
+  #createCache(): BatchCache {
+    const rules = readRulesOf(this.#host.image(), this.groupId, this.topicId);
+    return new BatchCache(this.log, rules, this.#host.cacheBudget, () => this.wake());
+  }
+
+  #now(): Now {
+    const { clock } = this.#host;
+    return { monotonicMs: clock.monotonicMs(), jobTimeMs: jobTimeMs(clock) };
+  }
+}
+
+/**
+ * Returns the offset from which the stored state describes records that the log has lost, or -1. New records
+ * may already have these offsets, so the state is compared with the end of the leader epoch that wrote it.
+ */
+function truncationOf(
+  { startOffset, ranges, pending, leaderEpoch }: SharePartitionImage,
+  log: ReplicaLog,
+): number {
+  const isOlder = leaderEpoch >= 0 && leaderEpoch < log.latestEpoch;
+  const endOffset = isOlder
+    ? Math.max(log.logStartOffset, log.endOffsetForEpoch(leaderEpoch).endOffset)
+    : log.logEndOffset;
+  const lastOffset = Math.max(
+    startOffset - 1,
+    ranges.at(-1)?.lastOffset ?? -1,
+    pending.at(-1)?.lastOffset ?? -1,
+  );
+  return lastOffset >= endOffset ? endOffset : -1;
+}

@@ -1,0 +1,384 @@
+/**
+ * The pure core of a share partition (KIP-932): locks, attempts and backoffs of its unfinished records.
+ *
+ * Acquiring a record is not stored. Every outcome is, and until that write is durable neither the record nor a
+ * later record with its key is delivered. A new leader therefore never goes back behind what a member has seen.
+ */
+
+import type { ShareGroupConfig } from '../metadata/group-config.ts';
+import type { SharePartitionImage } from '../metadata/sections/share-state.ts';
+import {
+  finishedRange,
+  isFinished,
+  type OffsetRange,
+  overlapping,
+  RANGE_STATE,
+  type ShareRange,
+} from '../metadata/share-ranges.ts';
+import { ACKNOWLEDGE_TYPE } from '../protocol/messages/share-acknowledge.ts';
+import type { Acknowledgement } from './acknowledgements.ts';
+import type { MovableRecord, MoveKind } from './move-source.ts';
+import {
+  type Holder,
+  indexAt,
+  type PendingTransaction,
+  type Range,
+  RangeList,
+  sizeOf,
+  UNSCANNED,
+} from './range-list.ts';
+
+/** The current time: monotonic for locks, and job time for backoffs. */
+export interface Now {
+  readonly monotonicMs: number;
+  readonly jobTimeMs: number;
+}
+
+/** Something that happens to a record, as counted by the metrics. */
+export type RecordEvent =
+  | 'delivered'
+  | 'accepted'
+  | 'released'
+  | 'rejected'
+  | 'unprocessed'
+  | 'expired'
+  | 'disconnected'
+  | 'deleted'
+  | 'exhausted';
+
+/** The inputs that a window needs besides the time. */
+export interface WindowOptions {
+  /** Returns a number in [0, 1) for the jitter of a backoff. */
+  random(): number;
+  onEvent(event: RecordEvent, records: OffsetRange): void;
+}
+
+/** Acquired records, as a ShareFetch response lists them. */
+export interface AcquiredRecords {
+  firstOffset: number;
+  lastOffset: number;
+  deliveryCount: number;
+  isSuspect: boolean;
+}
+
+/** A lost record becomes a suspect from this attempt on, or before its last attempt if that comes earlier. */
+const SUSPECT_FROM_ATTEMPT = 3;
+/** A backoff with more time left than this moves to the delay topic. */
+const LONG_BACKOFF_MS = 10_000;
+/** Replaces `LONG_BACKOFF_MS` while the window has more than `CROWDED_RANGES` ranges. */
+const CROWDED_LONG_BACKOFF_MS = 1_000;
+const CROWDED_RANGES = 5_000;
+
+const LOSS_ERRORS = {
+  expired: 'the lock expired before the record was acknowledged',
+  disconnected: 'the consumer crashed or lost its connection while it held the record',
+};
+
+export class ShareWindow {
+  /** The unfinished records. */
+  readonly ranges: RangeList;
+  readonly #options: WindowOptions;
+  #config: ShareGroupConfig;
+  #lockedRecords = 0;
+
+  constructor(
+    stored: Pick<SharePartitionImage, 'startOffset' | 'ranges' | 'pending'>,
+    config: ShareGroupConfig,
+    options: WindowOptions,
+  ) {
+    this.ranges = new RangeList(stored);
+    this.#config = config;
+    this.#options = options;
+  }
+
+  /** The group's configs. */
+  get config(): ShareGroupConfig {
+    return this.#config;
+  }
+
+  /** The number of acquired records. */
+  get lockedRecords(): number {
+    return this.#lockedRecords;
+  }
+
+  /** Applies new configs. Ordering and isolation may have changed, so the records are looked up again. */
+  configure(config: ShareGroupConfig): void {
+    this.#config = config;
+    for (const range of this.ranges.items) range.key = UNSCANNED;
+  }
+
+  /** Locks the ranges of a selection for a member, and counts the attempt. */
+  acquire(selected: readonly Range[], holder: Holder, now: Now): AcquiredRecords[] {
+    const acquired: AcquiredRecords[] = [];
+    for (const range of selected) {
+      if (range.state !== 'available') throw new Error(`offset ${range.firstOffset} is ${range.state}`);
+      range.state = 'acquired';
+      range.holder = holder;
+      range.lockedUntilMs = now.monotonicMs + this.#config.lockDurationMs;
+      range.retryAtMs = 0;
+      range.deliveryCount++;
+      const { firstOffset, lastOffset, deliveryCount } = range;
+      const isSuspect = range.suspicion > 0;
+      holder.holdsSuspect ||= isSuspect;
+      holder.heldRecords += sizeOf(range);
+      this.#lockedRecords += sizeOf(range);
+      const last = acquired.at(-1);
+      if (last?.lastOffset === firstOffset - 1 && last.deliveryCount === deliveryCount)
+        last.lastOffset = lastOffset;
+      else acquired.push({ firstOffset, lastOffset, deliveryCount, isSuspect });
+    }
+    for (const records of acquired) this.#options.onEvent('delivered', records);
+    return acquired;
+  }
+
+  /** Returns those of the given offsets that the member does not hold. */
+  notHeld(holder: Holder, offsets: readonly OffsetRange[]): OffsetRange[] {
+    const missing: OffsetRange[] = [];
+    for (const wanted of offsets) {
+      let firstOffset = wanted.firstOffset;
+      for (const range of overlapping(this.ranges.items, wanted)) {
+        if (range.holder !== holder) continue;
+        if (range.firstOffset > firstOffset) missing.push({ firstOffset, lastOffset: range.firstOffset - 1 });
+        firstOffset = range.lastOffset + 1;
+      }
+      if (firstOffset <= wanted.lastOffset) missing.push({ firstOffset, lastOffset: wanted.lastOffset });
+    }
+    return missing;
+  }
+
+  /** Applies an acknowledgement to the records that the member holds, and ignores the others. */
+  acknowledge(holder: Holder, acknowledgement: Acknowledgement, now: Now): void {
+    const { type, error } = acknowledgement;
+    const { onEvent } = this.#options;
+    for (const range of this.#heldWithin(holder, acknowledgement)) {
+      if (type === ACKNOWLEDGE_TYPE.renew)
+        range.lockedUntilMs = now.monotonicMs + this.#config.lockDurationMs;
+      else if (type === ACKNOWLEDGE_TYPE.unprocessed) this.#giveBack(range);
+      else if (type === ACKNOWLEDGE_TYPE.release) this.#release(range, error, now);
+      else if (type === ACKNOWLEDGE_TYPE.reject) {
+        this.#unlock(range);
+        this.#archive(range, error ?? 'the consumer rejected the record');
+        onEvent('rejected', range);
+      } else {
+        this.#unlock(range);
+        this.ranges.transition(range, 'finished');
+        if (type === ACKNOWLEDGE_TYPE.accept) onEvent('accepted', range);
+      }
+    }
+  }
+
+  /** Hands held records over to a transaction. They are stored as failed, and a commit overrides that. */
+  acceptInTransaction(holder: Holder, offsets: OffsetRange, transaction: PendingTransaction, now: Now): void {
+    for (const range of this.#heldWithin(holder, offsets)) {
+      this.#unlock(range);
+      const isLast = range.deliveryCount >= this.#config.deliveryCountLimit;
+      this.ranges.transition(range, isLast ? 'archiving' : 'available');
+      if (!isLast) range.retryAtMs = this.#retryTime(range, now);
+      range.error = 'the transaction that acknowledged the record was aborted';
+      range.transaction = transaction;
+      this.#options.onEvent('accepted', range);
+    }
+  }
+
+  /** Ends the transactions that the stored state, as of the metadata `index`, no longer lists as pending. */
+  resolveTransactions(stored: SharePartitionImage, index: number): void {
+    this.ranges.items = this.ranges.items.filter((range) => {
+      if (!range.transaction || range.transaction.index > index) return true;
+      if (overlapping(stored.pending, range).length > 0) return true;
+      range.transaction = undefined;
+      return !isFinished(stored, range.lastOffset);
+    });
+  }
+
+  /** Releases the records of a member that closed its session. This costs no attempt. */
+  giveBackAll(holder: Holder): void {
+    for (const range of this.ranges.items) if (range.holder === holder) this.#giveBack(range);
+  }
+
+  /** Releases the records of a member whose connection was lost, and that held `heldRecords` on this node. */
+  disconnect(holder: Holder, heldRecords: number): void {
+    for (const range of this.ranges.items)
+      if (range.holder === holder) this.#lose(range, 'disconnected', heldRecords === 1);
+  }
+
+  /** Expires locks, and returns the time until the next lock or backoff ends. */
+  expire(now: Now): number {
+    const { backoff, deadLetters } = this.#config;
+    const expired: [Range, boolean][] = [];
+    let waitMs = Number.POSITIVE_INFINITY;
+    for (const range of this.ranges.items) {
+      if (range.holder) {
+        if (range.lockedUntilMs <= now.monotonicMs) expired.push([range, range.holder.heldRecords === 1]);
+        else waitMs = Math.min(waitMs, range.lockedUntilMs - now.monotonicMs);
+      } else if (range.retryAtMs > now.jobTimeMs) {
+        // The time may come from a clock that was far ahead.
+        range.retryAtMs = Math.min(range.retryAtMs, Math.ceil(now.jobTimeMs + 2 * backoff.maxDelayMs));
+        waitMs = Math.min(waitMs, range.retryAtMs - now.jobTimeMs);
+      } else if (range.state === 'archiving' && !deadLetters && this.ranges.isSettled(range))
+        this.ranges.transition(range, 'finished');
+    }
+    for (const [range, wasAlone] of expired) this.#lose(range, 'expired', wasAlone);
+    return waitMs;
+  }
+
+  /**
+   * Forgets the records below `offset`, which the log has deleted. Acquired records remain, so that their
+   * holders can still acknowledge them.
+   */
+  dropBefore(offset: number): void {
+    const { ranges } = this;
+    ranges.splitAfter(indexAt(ranges.items, offset), offset - 1);
+    if (offset > ranges.endOffset) ranges.extendTo(offset - 1);
+    for (const range of ranges.items) {
+      if (range.firstOffset >= offset) break;
+      if (range.holder || !ranges.isSettled(range)) continue;
+      ranges.transition(range, 'finished');
+      this.#options.onEvent('deleted', range);
+    }
+  }
+
+  /** Gives up all locks, because this node no longer serves the partition. */
+  close(): void {
+    for (const range of this.ranges.items) if (range.holder) this.#unlock(range);
+  }
+
+  /** Returns about `rangesMax` of the oldest changes that are not durable, and the number of the last one. */
+  changes(rangesMax: number): { readonly ranges: ShareRange[]; readonly upTo: number } {
+    const { items, durableChange, lastChange } = this.ranges;
+    const upTo = Math.min(lastChange, durableChange + rangesMax);
+    const ranges: ShareRange[] = [];
+    for (const range of items) {
+      if (range.change <= durableChange || range.change > upTo) continue;
+      const { firstOffset, lastOffset, state, deliveryCount, retryAtMs } = range;
+      if (state === 'acquired') throw new Error(`offset ${firstOffset} was acquired before it was stored`);
+      const last = ranges.at(-1);
+      if (state !== 'finished') {
+        const error = state === 'archiving' ? range.error : null;
+        ranges.push({ firstOffset, lastOffset, state: RANGE_STATE[state], deliveryCount, retryAtMs, error });
+      } else if (last?.state === RANGE_STATE.finished && last.lastOffset === firstOffset - 1)
+        ranges[ranges.length - 1] = finishedRange({ firstOffset: last.firstOffset, lastOffset });
+      else ranges.push(finishedRange(range));
+    }
+    return { ranges, upTo };
+  }
+
+  /** Records that the changes up to this number are durable. */
+  onDurable(upTo: number): void {
+    this.ranges.durableChange = upTo;
+    this.ranges.items = this.ranges.items.filter(
+      ({ state, change }) => state !== 'finished' || change > upTo,
+    );
+  }
+
+  /** Lists dead letters or long backoffs. */
+  movable(kind: MoveKind, countMax: number, fromOffset: number, now: Now): MovableRecord[] {
+    const { items } = this.ranges;
+    const afterMs =
+      now.jobTimeMs + (items.length > CROWDED_RANGES ? CROWDED_LONG_BACKOFF_MS : LONG_BACKOFF_MS);
+    const records: MovableRecord[] = [];
+    for (let index = indexAt(items, fromOffset); index < items.length && records.length < countMax; index++) {
+      const range = items[index] as Range;
+      if (!this.#isMovable(range, kind, afterMs)) continue;
+      const { deliveryCount, error, retryAtMs: dueMs } = range;
+      let offset = Math.max(range.firstOffset, fromOffset);
+      while (offset <= range.lastOffset && records.length < countMax)
+        records.push({ offset: offset++, deliveryCount, error, dueMs });
+    }
+    return records;
+  }
+
+  /** Hands records over to the transaction that moves them. Returns false if any of them is no longer movable. */
+  beginMove(kind: MoveKind, offsets: readonly OffsetRange[], transaction: PendingTransaction): boolean {
+    const ranges = offsets.flatMap((each) => this.ranges.isolate(each));
+    const count = (all: readonly OffsetRange[]) => all.reduce((sum, each) => sum + sizeOf(each), 0);
+    if (count(ranges.filter((range) => this.#isMovable(range, kind, 0))) !== count(offsets)) return false;
+    for (const range of ranges) range.transaction = transaction;
+    return true;
+  }
+
+  #isMovable(range: Range, kind: MoveKind, afterMs: number): boolean {
+    if (!this.ranges.isSettled(range)) return false;
+    if (kind === 'dead') return range.state === 'archiving';
+    return range.state === 'available' && range.retryAtMs > afterMs && this.#config.orderBy === 'none';
+  }
+
+  /** Splits only the member's own ranges, so that stale acknowledgements cannot fragment the window. */
+  #heldWithin(holder: Holder, offsets: OffsetRange): Range[] {
+    const held = overlapping(this.ranges.items, offsets).filter((range) => range.holder === holder);
+    const [first, last] = [held[0], held.at(-1)];
+    if (!first || !last) return held;
+    const firstOffset = Math.max(first.firstOffset, offsets.firstOffset);
+    const lastOffset = Math.min(last.lastOffset, offsets.lastOffset);
+    return this.ranges.isolate({ firstOffset, lastOffset }).filter((range) => range.holder === holder);
+  }
+
+  #unlock(range: Range): void {
+    const holder = range.holder as Holder;
+    holder.heldRecords -= sizeOf(range);
+    if (range.suspicion > 0) holder.holdsSuspect = false;
+    this.#lockedRecords -= sizeOf(range);
+    range.holder = undefined;
+    range.state = 'available';
+  }
+
+  /** Undoes an acquisition. That needs no write, because the acquisition was not stored either. */
+  #giveBack(range: Range): void {
+    this.#unlock(range);
+    range.deliveryCount--;
+    this.#options.onEvent('unprocessed', range);
+  }
+
+  #release(range: Range, error: string | null, now: Now): void {
+    const { backoff, deliveryCountLimit } = this.#config;
+    this.#unlock(range);
+    this.#options.onEvent('released', range);
+    range.suspicion = 0;
+    if (range.deliveryCount >= deliveryCountLimit) {
+      this.#archive(range, error ?? 'the record reached share.delivery.count.limit');
+      this.#options.onEvent('exhausted', range);
+      return;
+    }
+    const { firstOffset, lastOffset } = range;
+    let index = indexAt(this.ranges.items, firstOffset);
+    // Jitter must separate the records that failed together, so each of them gets its own range.
+    const step = backoff.delayMs > 0 && backoff.jitter > 0 ? 1 : sizeOf(range);
+    for (let offset = firstOffset; offset <= lastOffset; offset += step, index++) {
+      this.ranges.splitAfter(index, offset + step - 1);
+      const part = this.ranges.items[index] as Range;
+      part.retryAtMs = this.#retryTime(part, now);
+      this.ranges.transition(part, 'available');
+    }
+  }
+
+  /**
+   * Handles records whose holder crashed or hung. Any record that it held may be the cause, so a loss ends a
+   * record only with evidence: it was a suspect, and it was either held alone or lost as a suspect before. Other
+   * records keep their last attempt. There is no backoff, since most lost records have not failed.
+   */
+  #lose(range: Range, cause: keyof typeof LOSS_ERRORS, wasAlone: boolean): void {
+    const limit = this.#config.deliveryCountLimit;
+    this.#unlock(range);
+    this.#options.onEvent(cause, range);
+    if (range.deliveryCount >= limit && range.suspicion >= (wasAlone ? 1 : 2)) {
+      this.#archive(range, LOSS_ERRORS[cause]);
+      this.#options.onEvent('exhausted', range);
+      return;
+    }
+    if (range.deliveryCount >= Math.min(SUSPECT_FROM_ATTEMPT, limit - 1)) range.suspicion++;
+    range.deliveryCount = Math.min(range.deliveryCount, limit - 1);
+    this.ranges.transition(range, 'available');
+  }
+
+  #archive(range: Range, error: string): void {
+    range.error = error;
+    this.ranges.transition(range, this.#config.deadLetters ? 'archiving' : 'finished');
+  }
+
+  /** Jitter only lengthens a backoff, so a retry never comes earlier than the configured delay. */
+  #retryTime({ deliveryCount }: Range, now: Now): number {
+    const { type, delayMs, maxDelayMs, jitter } = this.#config.backoff;
+    if (delayMs === 0) return 0;
+    const baseMs = type === 'fixed' ? delayMs : Math.min(maxDelayMs, delayMs * 2 ** (deliveryCount - 1));
+    return Math.ceil(now.jobTimeMs + baseMs * (1 + jitter * this.#options.random()));
+  }
+}
