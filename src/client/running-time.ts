@@ -26,11 +26,7 @@ export class RunningTime implements Time {
 
   constructor(real: Time) {
     this.#real = real;
-    this.clock = {
-      wallMs: () => real.clock.wallMs(),
-      monotonicMs: () => this.#nowMs(),
-      advance: real.clock.advance,
-    };
+    this.clock = { wallMs: () => real.clock.wallMs(), monotonicMs: () => this.#nowMs() };
     this.timers = {
       set: (delayMs, fn) => this.#set(delayMs, fn),
       clear: (timer) => this.#clear(timer),

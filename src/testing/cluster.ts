@@ -1,7 +1,6 @@
 import { Odradek, type OdradekOptions } from '../client/node.ts';
 import type { MetadataImage, PartitionImage } from '../metadata/image.ts';
 import { NO_LEADER } from '../metadata/image.ts';
-import type { Clock } from '../platform/ports.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { jobTimeMs } from '../platform/time/job-time.ts';
 import type { ClusterNode } from './cluster-node.ts';
@@ -27,11 +26,6 @@ export class TestCluster {
   readonly bootstrap: string;
   /** The addresses for Kafka's own clients: `127.0.0.1:port,...` */
   readonly kafkaBootstrap: string;
-  /**
-   * The clock that follows `advanceTime`. Clients from `client` use it. Pass it to any other client that adds
-   * delayed jobs: `new Odradek(options, { clock: cluster.clock })`.
-   */
-  readonly clock: Clock;
   readonly #skipped: SkippedTime;
   readonly #storage: ClusterStorage;
   readonly #clients = new Set<Odradek>();
@@ -41,7 +35,6 @@ export class TestCluster {
   /** @internal Use `startCluster`. */
   constructor(nodes: readonly ClusterNode[], storage: ClusterStorage, skipped: SkippedTime) {
     this.#skipped = skipped;
-    this.clock = { ...nodeClock, advance: skipped };
     this.nodes = nodes;
     this.bootstrap = nodes.map(({ url }) => url).join(',');
     this.kafkaBootstrap = nodes.map(({ kafkaAddress }) => kafkaAddress).join(',');
@@ -66,17 +59,14 @@ export class TestCluster {
    */
   client(options: Omit<OdradekOptions, 'bootstrap'> = {}): Odradek {
     if (this.#stopping) throw new Error('the cluster is stopped');
-    const client = new Odradek(
-      { ...options, bootstrap: this.bootstrap },
-      { clock: this.clock, timers: this.#timers },
-    );
+    const client = new Odradek({ ...options, bootstrap: this.bootstrap }, { timers: this.#timers });
     this.#clients.add(client);
     return client;
   }
 
   /** Returns the time that queues use, in milliseconds since the epoch: the real time plus all advances. */
   now(): number {
-    return jobTimeMs(this.clock);
+    return jobTimeMs({ ...nodeClock, advance: this.#skipped });
   }
 
   /**

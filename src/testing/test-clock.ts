@@ -1,7 +1,7 @@
 import type { Clock, TimeAdvance } from '../platform/ports.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 
-/** The time that `cluster.advanceTime` has skipped. All nodes and clients of a test cluster share one instance. */
+/** The time that `cluster.advanceTime` has skipped. All nodes of a test cluster share one instance. */
 export class SkippedTime implements TimeAdvance {
   readonly #listeners = new Set<() => void>();
   #totalMs = 0;
