@@ -6,11 +6,21 @@
 
 import { ATTRIBUTE, lastOffsetOf, readBatchHeader, splitBatches } from '../protocol/record-batch.ts';
 import type { PartitionLog } from './partition-log.ts';
+import type { AbortedTransaction } from './transactions.ts';
 
-export type CountedLog = Pick<
-  PartitionLog,
-  'read' | 'abortedBetween' | 'logStartOffset' | 'lastStableOffset' | 'latestEpoch'
-> & { readonly config: { readonly isCompacted: boolean } };
+export type CountedLog = Pick<PartitionLog, 'logStartOffset' | 'lastStableOffset' | 'latestEpoch'> & {
+  readonly config: { readonly isCompacted: boolean };
+  read(offset: number, bytesMax: number, endOffset: number): Batches | Promise<Batches>;
+  abortedBetween(
+    from: number,
+    to: number,
+  ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]>;
+};
+
+interface Batches {
+  readonly records: readonly Uint8Array[];
+  readonly nextOffset: number;
+}
 
 export interface RecordCount {
   readonly count: number;

@@ -14,6 +14,7 @@ import { REPLICATION_METRICS } from '../replication/metrics.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import { SCHEDULER_METRICS } from '../scheduler/metrics.ts';
 import { SHARE_METRICS } from '../share/metrics.ts';
+import { MOVE_METRICS } from '../share/move-metrics.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
 import { TRANSPORT_METRICS } from '../transport/metrics.ts';
 import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
@@ -56,6 +57,7 @@ export function allMetrics(): Metric[] {
     TRANSACTION_METRICS,
     SCHEDULER_METRICS,
     SHARE_METRICS,
+    MOVE_METRICS,
     TRANSPORT_METRICS,
     BROKER_METRICS,
     REGISTRY_METRICS,

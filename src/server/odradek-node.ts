@@ -38,6 +38,7 @@ import { RaftNode } from '../raft/raft-node.ts';
 import { ReplicaManager } from '../replication/replica-manager.ts';
 import { Scheduler } from '../scheduler/scheduler.ts';
 import { ShareMover } from '../share/mover.ts';
+import { ShareRetention } from '../share/retention.ts';
 import { ShareService } from '../share/service.ts';
 import { HttpRouter } from '../transport/http-router.ts';
 import type { HttpListenOptions, RpcServer } from '../transport/rpc-server.ts';
@@ -96,6 +97,7 @@ export class OdradekNode {
   readonly #link: ControllerLink;
   readonly #catchUp: MetadataCatchUp;
   readonly #lifecycle: BrokerLifecycle;
+  readonly #shareRetention: ShareRetention;
   readonly #hangingTransactions: HangingTransactions;
   readonly #server: RpcServer;
   readonly #listeners: Listeners;
@@ -192,6 +194,13 @@ export class OdradekNode {
       mover: new ShareMover({ ...this.#ports(), image, writer: (name) => this.scheduler.writer(name) }),
       hasLease: () => this.#lifecycle.sessionAgeMs < config.limits.brokerSessionTimeoutMs,
       writeState: (request) => this.#link.send(WriteShareState, request),
+    });
+    this.#shareRetention = new ShareRetention({
+      ...this.#ports(),
+      image,
+      replicas: this.replicas,
+      logs,
+      intervalMs: config.limits.retentionCheckMs,
     });
     this.#hangingTransactions = new HangingTransactions({
       ...this.#ports(),
@@ -309,6 +318,7 @@ export class OdradekNode {
     await this.#lifecycle.shutDown(this.config.limits.controlledShutdownTimeoutMs);
     this.#lifecycle.stop();
     this.#hangingTransactions.stop();
+    this.#shareRetention.stop();
     this.shares.close();
     this.scheduler.close();
     this.replicas.close();
@@ -331,6 +341,7 @@ export class OdradekNode {
     checkConfiguredVoters(this.config.voters, this.raft, this.#logger);
     this.#lifecycle.start();
     this.#hangingTransactions.start();
+    this.#shareRetention.start();
   }
 
   /** Detects whether the cluster has moved or the data directory is a copy, and persists the result. */
