@@ -77,6 +77,7 @@ type Replicas = Pick<
   | 'describeLogs'
   | 'writeMarker'
   | 'describeProducers'
+  | 'countRecords'
   | 'unverified'
 >;
 

@@ -4,22 +4,20 @@
  * a transaction.
  */
 
+import { firstIndex } from '../platform/binary-search.ts';
 import { ATTRIBUTE, lastOffsetOf, readBatchHeader, splitBatches } from '../protocol/record-batch.ts';
 import type { PartitionLog } from './partition-log.ts';
 import type { AbortedTransaction } from './transactions.ts';
 
-export type CountedLog = Pick<PartitionLog, 'logStartOffset' | 'lastStableOffset' | 'latestEpoch'> & {
-  readonly config: { readonly isCompacted: boolean };
-  read(offset: number, bytesMax: number, endOffset: number): Batches | Promise<Batches>;
-  abortedBetween(
-    from: number,
-    to: number,
-  ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]>;
-};
-
 interface Batches {
   readonly records: readonly Uint8Array[];
   readonly nextOffset: number;
+}
+
+export interface CountedLog
+  extends Pick<PartitionLog, 'abortedBetween' | 'logStartOffset' | 'lastStableOffset' | 'latestEpoch'> {
+  readonly config: { readonly isCompacted: boolean };
+  read(offset: number, bytesMax: number, endOffset: number): Batches | Promise<Batches>;
 }
 
 export interface RecordCount {
@@ -81,13 +79,7 @@ function spansOf(log: CountedLog): Span[] {
 
 /** Returns the index of the first span that ends after `offset`. */
 function indexAfter(spans: readonly Span[], offset: number): number {
-  let [low, high] = [0, spans.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((spans[middle] as Span).to > offset) high = middle;
-    else low = middle + 1;
-  }
-  return low;
+  return firstIndex(spans, ({ to }) => to > offset);
 }
 
 function remember(spans: Span[], span: Span): void {

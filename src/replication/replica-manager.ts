@@ -15,9 +15,10 @@
  */
 
 import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
+import { countRecords, type RecordCount } from '../log/record-count.ts';
 import type { Clock, Logger, Meter, Sample, Timer, Timers } from '../platform/ports.ts';
 import { Pause } from '../platform/time/pause.ts';
-import { ERROR_CODE, type ErrorName } from '../protocol/errors.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
 import { CopyThrottle } from './copy-throttle.ts';
 import { FetchPurgatory, type ReserveResponse } from './fetch-purgatory.ts';
@@ -238,6 +239,21 @@ export class ReplicaManager {
   describeProducers(topicId: string, partition: number): readonly ProducerEntry[] | ErrorName {
     const led = this.partition(topicId, partition)?.ledFor(-1, -1) ?? 'NOT_LEADER_OR_FOLLOWER';
     return typeof led === 'object' ? led.describeProducers() : led;
+  }
+
+  /** Counts a partition's committed records from an offset on. @throws KafkaError unless this broker is its leader */
+  async countRecords(
+    topicId: string,
+    partition: number,
+    offset: number,
+  ): Promise<RecordCount & { readonly fromOffset: number }> {
+    const found = this.partition(topicId, partition);
+    const log = found?.log;
+    if (!log || typeof found.ledFor(-1, -1) !== 'object') throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    if (log.config.isCompacted)
+      throw new KafkaError('POLICY_VIOLATION', 'the topic is compacted; set cleanup.policy=delete');
+    const fromOffset = Math.max(offset, log.logStartOffset);
+    return { fromOffset, ...(await countRecords(log, fromOffset, log.lastStableOffset)) };
   }
 
   #whenLed(

@@ -1,0 +1,23 @@
+import { api } from '../api.ts';
+import { int32, int64, string, struct } from '../schema.ts';
+
+/** Counts a share group's unfinished records in one partition. Only the partition leader knows their states. */
+export const DescribeSharePartition = api({
+  key: 10010,
+  name: 'DescribeSharePartition',
+  since: 12,
+  minVersion: 0,
+  maxVersion: 0,
+  access: [
+    { operation: 'describe', on: 'group', named: 'groupId' },
+    { operation: 'describe', on: 'topic', named: 'topic' },
+  ],
+  request: struct({ groupId: string(), topic: string(), partition: int32() }),
+  response: struct({
+    waiting: int64(),
+    running: int64(),
+    retrying: int64(),
+    /** The age of the oldest unfinished record by the leader's clock, or -1 if there is none. */
+    oldestAgeMs: int64(),
+  }),
+});
