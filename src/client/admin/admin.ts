@@ -1,5 +1,6 @@
 /** The admin client. `calls.ts` handles retries, and the other files build requests and convert responses. */
 
+import { KafkaError } from '../../protocol/errors.ts';
 import { DescribeCluster } from '../../protocol/messages/describe-cluster.ts';
 import { DescribeQuorum } from '../../protocol/messages/describe-quorum.ts';
 import type { Cluster } from '../cluster/cluster.ts';
@@ -24,7 +25,16 @@ import type {
   OffsetChange,
   OffsetResetTarget,
   PlannedReassignment,
+  ShareGroupOffset,
 } from './operation-types.ts';
+import type {
+  DeadLetterPage,
+  DeadLetterSelection,
+  ListDeadLettersOptions,
+  QueueDescription,
+  RemoveDeadLettersOptions,
+  RemovedDeadLetters,
+} from './queues/types.ts';
 import { alterQuotas, describeQuotas } from './quotas.ts';
 import { alterReassignments, listReassignments } from './reassignments.ts';
 import { clusterDescription } from './responses.ts';
@@ -72,10 +82,11 @@ import { addVoter, removeVoter } from './voters.ts';
 
 const TIMESTAMP_OF = { earliest: EARLIEST_TIMESTAMP, latest: LATEST_TIMESTAMP, maxTimestamp: MAX_TIMESTAMP };
 const operations = () => import('./operations.ts');
+const queues = () => import('./queues/queues.ts');
 const security = () => import('../security.ts');
 
 /**
- * Manages topics, configs, groups, partition placement, transactions, quotas, ACLs and users. Create one with
+ * Manages topics, configs, groups, queues, partition placement, transactions, quotas, ACLs and users. Create one with
  * `client.admin()`. It holds no resources and does not need to be closed.
  *
  * Transient failures are retried for `timeoutMs`, after which the last error is thrown. A request that the
@@ -159,7 +170,7 @@ export class Admin {
    * @param configs The new values by Kafka config name. `null` resets a config to its default.
    */
   async alterConfigs(
-    of: string | GroupConfigResource | BrokerConfigResource,
+    of: string | TopicConfigResource | GroupConfigResource | BrokerConfigResource,
     configs: Readonly<Record<string, string | number | boolean | null>>,
   ): Promise<void> {
     await this.#calls.change(undefined, (attempt) => alterConfigs(this.#cluster, of, configs, attempt));
@@ -256,9 +267,24 @@ export class Admin {
     options: DescribeOptions = {},
   ): Promise<GroupDescription[]> {
     const wanted = listOf(groupIds, 'groupId');
-    return Promise.all(
-      wanted.map((groupId) => this.#calls.retry(() => describeGroup(this.#cluster, groupId, options))),
-    );
+    return Promise.all(wanted.map((groupId) => this.#describeGroup(groupId, options)));
+  }
+
+  async #describeGroup(groupId: string, options: DescribeOptions): Promise<GroupDescription> {
+    try {
+      return await this.#calls.retry(() => describeGroup(this.#cluster, groupId, options));
+    } catch (error) {
+      // ConsumerGroupDescribe reports a share group as not found.
+      if (!(error instanceof KafkaError) || error.code !== 'GROUP_ID_NOT_FOUND') throw error;
+      return (
+        (await (await operations()).findShareGroup(this.#calls, groupId, options)) ?? Promise.reject(error)
+      );
+    }
+  }
+
+  /** @internal Returns whether a share group with this id exists. */
+  async isShareGroup(groupId: string): Promise<boolean> {
+    return (await (await operations()).findShareGroup(this.#calls, groupId)) !== undefined;
   }
 
   /**
@@ -267,7 +293,7 @@ export class Admin {
    */
   async describeGroupLag(groupId: string, options: DescribeOptions = {}): Promise<GroupLag> {
     const { groupLag } = await operations();
-    const group = await this.#calls.retry(() => describeGroup(this.#cluster, groupId, options));
+    const group = await this.#describeGroup(groupId, options);
     return { ...group, ...(await groupLag(this, group)) };
   }
 
@@ -338,7 +364,7 @@ export class Admin {
   }
 
   /**
-   * Resets a group's committed offsets, and returns the old and new offset of each partition.
+   * Resets a group's committed offsets or a share group's start offsets, and returns the old and new offsets.
    * @param partitions Defaults to the partitions in `target.offsets`, or else to all with a committed offset.
    * @throws KafkaError `NON_EMPTY_GROUP` if the group has members
    */
@@ -353,8 +379,84 @@ export class Admin {
       partition,
       offset: newOffset,
     }));
-    if (offsets.length > 0) await this.alterOffsets(groupId, offsets);
+    if (offsets.length === 0) return changes;
+    if (await this.isShareGroup(groupId)) await this.alterShareOffsets(groupId, offsets);
+    else await this.alterOffsets(groupId, offsets);
     return changes;
+  }
+
+  /** Returns a share group's start offsets and lag, sorted by topic and partition. */
+  async fetchShareOffsets(groupId: string): Promise<ShareGroupOffset[]> {
+    return (await operations()).fetchShareOffsets(this.#calls, groupId);
+  }
+
+  /**
+   * Sets a share group's start offsets. All records from there on are delivered again, even if they were acknowledged.
+   * @throws KafkaError `NON_EMPTY_GROUP` if the group has members
+   */
+  async alterShareOffsets(groupId: string, offsets: readonly PartitionOffset[]): Promise<void> {
+    const wanted = listOf(offsets, '{ topic, partition, offset }');
+    return (await operations()).alterShareOffsets(this.#calls, groupId, wanted);
+  }
+
+  /**
+   * Deletes a share group's start offsets and delivery state in the given topics.
+   * @throws KafkaError `NON_EMPTY_GROUP` if the group has members
+   */
+  async deleteShareOffsets(groupId: string, topics: readonly string[]): Promise<void> {
+    return (await operations()).deleteShareOffsets(this.#calls, groupId, listOf(topics, 'topic'));
+  }
+
+  /** Returns the sorted names of the queues whose topic configs the caller is authorized to describe. */
+  async listQueues(): Promise<string[]> {
+    return (await queues()).listQueues(this.#calls);
+  }
+
+  /**
+   * Counts a queue's jobs by state. Parts that are unavailable are left out and reported in `problems`.
+   * @throws KafkaError `UNKNOWN_TOPIC_OR_PARTITION` if the queue does not exist
+   */
+  async describeQueue(name: string): Promise<QueueDescription> {
+    return (await queues()).describeQueue(this.#calls, name);
+  }
+
+  /** Describes all queues that `listQueues` returns. */
+  async describeQueues(): Promise<QueueDescription[]> {
+    return (await queues()).describeQueues(this.#calls);
+  }
+
+  /**
+   * Permanently deletes a queue with its jobs, schedules, dead letters and settings. Returns the deleted topics.
+   * @throws KafkaError `NON_EMPTY_GROUP` if the queue has workers, `UNKNOWN_TOPIC_OR_PARTITION` if it does not exist
+   */
+  async deleteQueue(name: string): Promise<string[]> {
+    return (await queues()).deleteQueue(this.#calls, name);
+  }
+
+  /** Returns one page of a queue's dead letters, oldest first. */
+  async listDeadLetters(queue: string, options: ListDeadLettersOptions = {}): Promise<DeadLetterPage> {
+    return (await queues()).listDeadLetters(this.#calls, queue, options);
+  }
+
+  /**
+   * Moves dead letters back into their queue, where they start again with their first attempt. Each one moves exactly
+   * once, even if calls overlap or are repeated after a failure. Up to 5,000 dead letters or 16 MiB move atomically.
+   */
+  async redriveDeadLetters(
+    queue: string,
+    selection: DeadLetterSelection,
+    options: RemoveDeadLettersOptions = {},
+  ): Promise<RemovedDeadLetters> {
+    return (await queues()).removeDeadLetters(this.#calls, queue, 'redrive', selection, options);
+  }
+
+  /** Permanently discards dead letters. Their records stay on disk until all older dead letters are removed too. */
+  async purgeDeadLetters(
+    queue: string,
+    selection: DeadLetterSelection,
+    options: RemoveDeadLettersOptions = {},
+  ): Promise<RemovedDeadLetters> {
+    return (await queues()).removeDeadLetters(this.#calls, queue, 'purge', selection, options);
   }
 
   /** Lists transactional ids with the state of their latest transaction. */

@@ -12,7 +12,7 @@ import type {
   TopicConfigResource,
 } from './types.ts';
 
-const TOPIC_RESOURCE = 2;
+export const TOPIC_RESOURCE = 2;
 const BROKER_RESOURCE = 4;
 const GROUP_RESOURCE = 32;
 const SET_CONFIG = 0;

@@ -7,17 +7,26 @@ import type { GroupDescription } from './types.ts';
 
 export async function groupLag(
   admin: AdminRequests,
-  group: Pick<GroupDescription, 'groupId' | 'members'>,
+  group: Pick<GroupDescription, 'groupId' | 'members' | 'isShareGroup'>,
 ): Promise<Pick<GroupLag, 'partitions' | 'totalLag'>> {
   const progress = new Map<string, PartitionLag>();
   const put = (row: PartitionLag) => progress.set(`${row.topic}\n${row.partition}`, row);
   for (const { memberId, assignment } of group.members) {
     for (const which of assignment)
-      put({ ...which, committedOffset: null, endOffset: null, lag: null, memberId });
+      put({
+        ...which,
+        committedOffset: null,
+        endOffset: null,
+        lag: null,
+        memberId: group.isShareGroup ? null : memberId,
+      });
   }
-  for (const { topic, partition, offset } of await admin.fetchOffsets(group.groupId)) {
+  const offsets = group.isShareGroup
+    ? await admin.fetchShareOffsets(group.groupId)
+    : (await admin.fetchOffsets(group.groupId)).map((each) => ({ ...each, lag: null }));
+  for (const { topic, partition, offset, lag } of offsets) {
     const memberId = progress.get(`${topic}\n${partition}`)?.memberId ?? null;
-    put({ topic, partition, committedOffset: offset, endOffset: null, lag: null, memberId });
+    put({ topic, partition, committedOffset: offset, endOffset: null, lag, memberId });
   }
   const rows = [...progress.values()].sort((a, b) =>
     a.topic < b.topic ? -1 : a.topic > b.topic ? 1 : a.partition - b.partition,
@@ -34,7 +43,7 @@ async function withEnd(admin: AdminRequests, row: PartitionLag): Promise<Partiti
   const { committedOffset } = row;
   const lag =
     endOffset === null || committedOffset === null ? null : Math.max(0, endOffset - committedOffset);
-  return { ...row, endOffset, lag };
+  return { ...row, endOffset, lag: row.lag ?? lag };
 }
 
 export function totalLag(partitions: readonly PartitionLag[]): number {

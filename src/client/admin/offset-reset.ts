@@ -18,7 +18,9 @@ export async function planOffsetReset(
       "admin: the reset target must be { to: 'earliest' }, { to: 'latest' }, { to: 'offset', offset }, " +
         "{ to: 'timestamp', timestamp }, { to: 'shift', by } or { to: 'offsets', offsets }, with integer values",
     );
-  const committed = await admin.fetchOffsets(groupId);
+  const committed = (await admin.isShareGroup(groupId))
+    ? await admin.fetchShareOffsets(groupId)
+    : await admin.fetchOffsets(groupId);
   const partitions = selected ?? (target.to === 'offsets' ? target.offsets : committed);
   const [starts, ends] = await Promise.all([
     admin.listOffsets(partitions, 'earliest'),

@@ -82,14 +82,22 @@ export interface ClusterHealth {
 
 /** A group's consumer lag in one partition. */
 export interface PartitionLag extends TopicPartition {
-  /** The committed offset, or null if the group has not committed one. */
+  /** The committed offset, or the start offset of a share group. Null if there is none. */
   readonly committedOffset: number | null;
   /** The partition's high watermark, or null if it could not be read. */
   readonly endOffset: number | null;
-  /** The end offset minus the committed offset, or null if either is unknown. */
+  /** The end offset minus the committed offset, or a share group's unfinished offsets. Null if unknown. */
   readonly lag: number | null;
-  /** The member that the partition is assigned to, or null if it is unassigned. */
+  /** The member that the partition is assigned to, or null if it is unassigned or shared. */
   readonly memberId: string | null;
+}
+
+/** A share group's progress in one partition. */
+export interface ShareGroupOffset extends TopicPartition {
+  /** The start offset. All records below it are finished. */
+  readonly offset: number;
+  /** The number of unfinished offsets, or null if it is unknown. */
+  readonly lag: number | null;
 }
 
 /** The result of `describeGroupLag`. */

@@ -7,3 +7,4 @@ export { groupLag } from './group-lag.ts';
 export { describeHealth } from './health/cluster-health.ts';
 export { planOffsetReset } from './offset-reset.ts';
 export { planDrain, planRebalance } from './rebalance/placement.ts';
+export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGroup } from './share-groups.ts';

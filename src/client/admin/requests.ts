@@ -1,4 +1,5 @@
 import type { TopicPartition } from '../consumer/options.ts';
+import type { ShareGroupOffset } from './operation-types.ts';
 import type {
   AdminOptions,
   ClusterDescription,
@@ -25,5 +26,7 @@ export interface AdminRequests {
   describeLogDirs(broker: number, of: readonly TopicPartition[] | null): Promise<LogDirDescription[]>;
   listPartitionReassignments(): Promise<OngoingReassignment[]>;
   listOffsets(partitions: readonly TopicPartition[], spec: OffsetSpec): Promise<ListedOffset[]>;
+  fetchShareOffsets(groupId: string): Promise<ShareGroupOffset[]>;
+  isShareGroup(groupId: string): Promise<boolean>;
   fetchOffsets(groupId: string): Promise<CommittedOffset[]>;
 }

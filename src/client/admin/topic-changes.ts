@@ -13,17 +13,25 @@ import { check, isUnknownTopic, only } from './retry.ts';
 import { describeTopics } from './topics.ts';
 import type { NewTopic } from './types.ts';
 
-/** Returns the id of the new topic or, with `ifNotExists`, of the existing topic. */
+/**
+ * Returns the id of the new topic or, with `ifNotExists`, of the existing topic.
+ * @param fallback The replicas of each partition to use if too few brokers are up for automatic placement. A queue
+ * creates topics on first use, which must also work while a broker is down.
+ */
 export async function createTopic(
   calls: AdminCalls,
   { ifNotExists = false, ...topic }: NewTopic,
+  fallback: readonly (readonly number[])[] = [],
 ): Promise<string> {
   const problems = unknownOptions('topic', topic);
   if (typeof topic.name !== 'string')
     throw new ClientError('INVALID_CONFIG', ['topic: a name is required, { name }', ...problems].join('. '));
   for (const problem of problems) calls.cluster.warnOnce(problem);
   try {
-    return await create(calls, topic);
+    return await create(calls, topic, []).catch((error: KafkaError) => {
+      if (error.code !== 'INVALID_REPLICATION_FACTOR' || fallback.length === 0) throw error;
+      return create(calls, { ...topic, partitions: -1, replicationFactor: -1 }, fallback);
+    });
   } catch (error) {
     if (!ifNotExists || !(error instanceof KafkaError) || error.code !== 'TOPIC_ALREADY_EXISTS') throw error;
     // Retry the lookup, because a node may not yet know a topic that another client has just created.
@@ -34,12 +42,13 @@ export async function createTopic(
 function create(
   calls: AdminCalls,
   { name, partitions = -1, replicationFactor = -1, configs = {} }: NewTopic,
+  replicas: readonly (readonly number[])[],
 ): Promise<string> {
   const topic = {
     name,
     numPartitions: partitions,
     replicationFactor,
-    assignments: [],
+    assignments: replicas.map((ids, partitionIndex) => ({ partitionIndex, brokerIds: [...ids] })),
     configs: Object.entries(configs).map(([key, value]) => ({ name: key, value: configText(value) })),
   };
   const request = { topics: [topic], timeoutMs: calls.timeoutMs, validateOnly: false };

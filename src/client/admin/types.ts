@@ -177,7 +177,7 @@ export interface GroupListing {
   readonly groupId: string;
   /** The group's state, such as `Stable` or `Empty`. */
   readonly state: string;
-  /** The group's protocol type, such as `consumer` or `classic`. */
+  /** The group's protocol type, such as `consumer`, `classic` or `share`. */
   readonly type: string;
 }
 
@@ -221,6 +221,8 @@ export interface GroupDescription {
   readonly assignmentEpoch: number;
   /** The name of the partition assignor. */
   readonly assignor: string;
+  /** True for a share group, whose members share partitions. Absent for other groups. */
+  readonly isShareGroup?: true;
   /** The current members. */
   readonly members: readonly GroupMemberDescription[];
   /** The operations that the caller may perform on the group. Requires `includeAuthorizedOperations`. */

@@ -1,0 +1,183 @@
+/** Lists, counts, redrives and purges the dead letters of a queue. */
+
+import { CountRecords } from '../../../protocol/messages/count-records.ts';
+import type { RecordData } from '../../../protocol/record-decoder.ts';
+import { ClientError } from '../../errors.ts';
+import { shown } from '../../limits.ts';
+import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
+import type { AdminCalls } from '../calls.ts';
+import { describeTopics } from '../topics.ts';
+import { deadLetterOf, filterOf, invalid, jobOf, Matcher, parsePosition } from './dead-letter-records.ts';
+import {
+  atLeader,
+  findTopic,
+  offsetOf,
+  type PartitionRef,
+  partitionsOf,
+  readCommitted,
+} from './partition-reads.ts';
+import { type DeadPartition, type Removal, RemovalLog } from './removal-log.ts';
+import type {
+  DeadLetter,
+  DeadLetterPage,
+  DeadLetterSelection,
+  ListDeadLettersOptions,
+  RemoveDeadLettersOptions,
+  RemovedDeadLetters,
+} from './types.ts';
+
+const PAGE_LETTERS_MAX = 1_000;
+/** The bytes that one page reads, and that one transaction moves. A listed page therefore fits one transaction. */
+const BYTES_MAX = 16 * 1024 * 1024;
+const TRANSACTION_LETTERS_MAX = 5_000;
+
+interface Found {
+  readonly partition: number;
+  readonly offset: number;
+  readonly bytes: number;
+  readonly letter: DeadLetter;
+}
+
+export async function listDeadLetters(
+  calls: AdminCalls,
+  queue: string,
+  { limit = 100, from = '0:0', ...filter }: ListDeadLettersOptions,
+): Promise<DeadLetterPage> {
+  checkQueueName(queue);
+  if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_LETTERS_MAX)
+    throw invalid(`limit must be an integer from 1 to ${PAGE_LETTERS_MAX}, not ${shown(limit)}`);
+  const matcher = new Matcher(filter);
+  const start = parsePosition(from);
+  const log = await RemovalLog.open(calls, queue);
+  const partitions = ((await log?.read()) ?? [])
+    .slice(start.partition)
+    .map((each, i) => (i === 0 ? { ...each, removed: each.removed.withAllBelow(start.offset) } : each));
+  const letters: DeadLetter[] = [];
+  let bytesRead = 0;
+  for await (const { letter, bytes } of scan(calls, partitions, matcher)) {
+    const isMatch = matcher.matches(letter);
+    if (bytesRead >= BYTES_MAX || (isMatch && letters.length === limit))
+      return { letters, next: letter.position };
+    if (isMatch) letters.push(letter);
+    bytesRead += bytes;
+  }
+  return { letters, next: undefined };
+}
+
+export async function countDeadLetters(calls: AdminCalls, queue: string): Promise<number> {
+  const log = await RemovalLog.open(calls, queue);
+  const counts = await Promise.all(((await log?.read()) ?? []).map((each) => countIn(calls, each)));
+  return counts.reduce((sum, count) => sum + count, 0);
+}
+
+async function countIn(calls: AdminCalls, of: DeadPartition): Promise<number> {
+  const { cluster } = calls;
+  const { deadlineMs } = calls.limits();
+  const request = { topic: of.topic, partition: of.partition, fromOffset: of.removed.floor };
+  do {
+    const { count, fromOffset, isExact } = await atLeader(calls, of, (id) =>
+      cluster.send(id, CountRecords, request),
+    );
+    if (isExact) return Math.max(0, count - of.removed.countFrom(fromOffset));
+  } while (cluster.runtime.clock.monotonicMs() < deadlineMs);
+  throw new ClientError('TIMED_OUT', 'the leader is still counting the records', { retriable: true });
+}
+
+/** Returns the partitions that hold a queue's jobs, highest priority first. */
+async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
+  const names = queueTopicNames(queue);
+  const topics = await Promise.all(PRIORITIES.map((priority) => findTopic(calls, names[priority])));
+  return topics.flatMap(partitionsOf);
+}
+
+export async function removeDeadLetters(
+  calls: AdminCalls,
+  queue: string,
+  action: 'redrive' | 'purge',
+  selection: DeadLetterSelection,
+  { onProgress }: RemoveDeadLettersOptions,
+): Promise<RemovedDeadLetters> {
+  checkQueueName(queue);
+  const matcher = new Matcher(filterOf(selection));
+  const result = { count: 0, skipped: 0 };
+  const log = await RemovalLog.open(calls, queue);
+  if (log === undefined) return result;
+  // Fail at once if the queue is gone. The producer would wait for its topic to appear.
+  if (action === 'redrive') await describeTopics(calls, [queue]);
+  const targets = action === 'redrive' ? await jobPartitions(calls, queue) : undefined;
+  const isRemovable = (letter: DeadLetter) => {
+    if (!matcher.matches(letter)) return false;
+    if (action === 'purge' || letter.hasPayload) return true;
+    result.skipped++;
+    return false;
+  };
+  for await (const batch of inBatches(scan(calls, await log.read(), matcher), isRemovable)) {
+    result.count += await log.update(async (current): Promise<Removal> => {
+      // Another operator may have removed some of the batch since it was read.
+      const remaining = batch.filter(({ partition, offset }) => !current[partition]?.removed.has(offset));
+      return {
+        partitions: await Promise.all(current.map((each) => without(calls, each, remaining))),
+        count: remaining.length,
+        jobs: targets ? remaining.map(({ letter }) => jobOf(letter, queue, targets)) : [],
+      };
+    });
+    onProgress?.(result.count);
+  }
+  await log.freeSpace();
+  return result;
+}
+
+/**
+ * Yields the remaining dead letters at the selected positions. The end offsets are fixed first, so that a redrive
+ * terminates even if its jobs fail again immediately.
+ */
+async function* scan(
+  calls: AdminCalls,
+  partitions: readonly DeadPartition[],
+  matcher: Matcher,
+): AsyncGenerator<Found> {
+  const ends = await Promise.all(partitions.map((each) => offsetOf(calls, each, 'stable')));
+  for (const [i, of] of partitions.entries()) {
+    const { partition, removed } = of;
+    const skip = (offset: number) => matcher.skip(partition, removed.skip(offset));
+    for await (const record of readCommitted(calls, of, ends[i] ?? 0, skip))
+      yield { partition, offset: record.offset, bytes: sizeOf(record), letter: deadLetterOf(of, record) };
+  }
+}
+
+const sizeOf = ({ key, value, headers }: RecordData): number =>
+  [{ key, value }, ...headers].reduce(
+    (sum, each) => sum + 2 + (each.key?.length ?? 0) + (each.value?.length ?? 0),
+    0,
+  );
+
+async function* inBatches(
+  all: AsyncIterable<Found>,
+  isWanted: (letter: DeadLetter) => boolean,
+): AsyncGenerator<Found[]> {
+  let batch: Found[] = [];
+  let bytes = 0;
+  for await (const found of all) {
+    if (!isWanted(found.letter)) continue;
+    batch.push(found);
+    bytes += found.bytes;
+    if (batch.length < TRANSACTION_LETTERS_MAX && bytes < BYTES_MAX) continue;
+    yield batch;
+    [batch, bytes] = [[], 0];
+  }
+  if (batch.length > 0) yield batch;
+}
+
+/** Marks dead letters as removed, and raises the floor to the oldest remaining one, which keeps the state small. */
+async function without(
+  calls: AdminCalls,
+  of: DeadPartition,
+  found: readonly Found[],
+): Promise<DeadPartition> {
+  const offsets = found.filter(({ partition }) => partition === of.partition).map(({ offset }) => offset);
+  if (offsets.length === 0) return of;
+  const removed = of.removed.with(offsets);
+  const end = await offsetOf(calls, of, 'stable');
+  const oldest = await readCommitted(calls, of, end, (offset) => removed.skip(offset)).next();
+  return { ...of, removed: removed.withAllBelow(oldest.done ? end : oldest.value.offset) };
+}

@@ -1,0 +1,176 @@
+/** Lists, describes and deletes queues. `Admin` loads this module on demand. */
+
+import { asError } from '../../../platform/as-error.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
+import { DescribeDelayTopic } from '../../../protocol/messages/describe-delay-topic.ts';
+import { DescribeSharePartition } from '../../../protocol/messages/describe-share-partition.ts';
+import { checkQueueName, queueTopicNames, REPLY_RETENTION_MS } from '../../queue/names.ts';
+import { AdminCalls, BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from '../calls.ts';
+import { alterConfigs, describeConfigs, TOPIC_RESOURCE } from '../configs.ts';
+import { deleteGroup } from '../groups.ts';
+import { isUnknownTopic } from '../retry.ts';
+import { findShareGroup } from '../share-groups.ts';
+import { deleteTopic } from '../topic-changes.ts';
+import { listTopics } from '../topics.ts';
+import { countDeadLetters } from './dead-letters.ts';
+import { atLeader, findTopic, type PartitionRef, partitionsOf } from './partition-reads.ts';
+import { removalTopicOf } from './removal-log.ts';
+import type { QueueDescription, QueuePartition } from './types.ts';
+
+export { listDeadLetters, removeDeadLetters } from './dead-letters.ts';
+
+const QUEUE_GROUP = 'queue.group';
+const QUEUES_AT_ONCE = 10;
+const TOPICS_PER_REQUEST = 500;
+
+const unknownQueue = (name: string) =>
+  new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no queue "${name}"`);
+
+export async function listQueues(calls: AdminCalls): Promise<string[]> {
+  const topics = await calls.retry(() => listTopics(calls.cluster));
+  const queues: string[] = [];
+  for (let at = 0; at < topics.length; at += TOPICS_PER_REQUEST) {
+    const resources = topics.slice(at, at + TOPICS_PER_REQUEST).map(({ name }) => ({
+      resourceType: TOPIC_RESOURCE,
+      resourceName: name,
+      configurationKeys: [QUEUE_GROUP],
+    }));
+    const request = { resources, includeSynonyms: false, includeDocumentation: false };
+    const { results } = await calls.retry(() => calls.cluster.sendHedged(DescribeConfigs, request));
+    // A topic that was just deleted, or that the caller is not authorized for, has no configs.
+    for (const { resourceName, configs } of results)
+      if (configs[0]?.value === resourceName) queues.push(resourceName);
+  }
+  return queues.sort();
+}
+
+export async function describeQueues(calls: AdminCalls): Promise<QueueDescription[]> {
+  const names = await listQueues(calls);
+  const describe = (name: string) =>
+    describeQueue(calls, name).catch((error) => (isUnknownTopic(error) ? [] : Promise.reject(error)));
+  const queues: QueueDescription[] = [];
+  for (let at = 0; at < names.length; at += QUEUES_AT_ONCE)
+    queues.push(...(await Promise.all(names.slice(at, at + QUEUES_AT_ONCE).map(describe))).flat());
+  return queues;
+}
+
+export async function describeQueue(calls: AdminCalls, name: string): Promise<QueueDescription> {
+  const topics = queueTopicNames(name);
+  const main = await findTopic(calls, name);
+  if (main === undefined) throw unknownQueue(name);
+  // An unavailable part must not hide the rest, because that is when an operator needs the counts most.
+  const quick = new AdminCalls(calls.cluster, {
+    timeoutMs: Math.min(calls.timeoutMs, BEST_EFFORT_TIMEOUT_MS),
+    signal: calls.signal,
+  });
+  const problems: string[] = [];
+  const noting = (part: string) => (error: unknown) => {
+    problems.push(`${part} could not be counted: ${asError(error).message}`);
+    return ignoreFailure(error);
+  };
+  const optional = (topic: string) => findTopic(calls, topic).catch(noting(`The jobs in ${topic}`));
+  const all = (await Promise.all([optional(topics.high), main, optional(topics.low)])).flatMap(partitionsOf);
+  const [group, delays, dead = 0, described] = await Promise.all([
+    findShareGroup(quick, name).catch(noting('The workers')),
+    describeDelays(quick, topics.delayed).catch(noting('The delayed jobs')),
+    countDeadLetters(quick, name).catch(noting('The dead letters')),
+    Promise.all(
+      all.map((of) =>
+        describePartition(quick, name, of).catch(noting(`The jobs in ${of.topic}-${of.partition}`)),
+      ),
+    ),
+  ]);
+  if (delays?.blocked)
+    problems.push(
+      `Due jobs cannot enter the queue (${delays.blocked} blocked); see the log of the leader of ${topics.delayed}`,
+    );
+  const partitions = described.filter((each) => each !== undefined);
+  const total = (state: 'waiting' | 'running' | 'retrying') =>
+    partitions.reduce((sum, each) => sum + each[state], 0);
+  const ages = partitions.flatMap(({ oldestAgeMs }) => oldestAgeMs ?? []);
+  return {
+    name,
+    waiting: total('waiting'),
+    running: total('running'),
+    retrying: total('retrying'),
+    delayed: delays?.delayed ?? 0,
+    schedules: delays?.schedules ?? 0,
+    dead,
+    oldestAgeMs: ages.length === 0 ? null : Math.max(...ages),
+    workers: group?.members.length ?? 0,
+    partitions,
+    problems: problems.sort(),
+  };
+}
+
+async function describeDelays(calls: AdminCalls, topic: string) {
+  const [of] = partitionsOf(await findTopic(calls, topic));
+  return of && atLeader(calls, of, (leaderId) => calls.cluster.send(leaderId, DescribeDelayTopic, { topic }));
+}
+
+async function describePartition(
+  calls: AdminCalls,
+  groupId: string,
+  of: PartitionRef,
+): Promise<QueuePartition> {
+  const { topic, partition } = of;
+  const { oldestAgeMs, ...counts } = await atLeader(calls, of, (leaderId) =>
+    calls.cluster.send(leaderId, DescribeSharePartition, { groupId, topic, partition }),
+  );
+  return { topic, partition, ...counts, oldestAgeMs: oldestAgeMs < 0 ? null : oldestAgeMs };
+}
+
+/** Deletes the main topic last, so that an interrupted deletion can be repeated. */
+export async function deleteQueue(calls: AdminCalls, name: string): Promise<string[]> {
+  checkQueueName(name);
+  const { cluster } = calls;
+  const topics = await topicsToDelete(calls, name);
+  if (!topics.includes(name)) throw unknownQueue(name);
+  const configs = await calls.retry(() => describeConfigs(cluster, { group: name }));
+  const resets = configs.filter(({ source }) => source === 'group').map((config) => [config.name, null]);
+  const group = await findShareGroup(calls, name, { includeAuthorizedOperations: true });
+  if (group !== undefined) {
+    if (group.members.length > 0)
+      throw new KafkaError('NON_EMPTY_GROUP', `queue "${name}" has workers; stop them first`);
+    if (!group.authorizedOperations?.includes('alterConfigs'))
+      throw new KafkaError(
+        'GROUP_AUTHORIZATION_FAILED',
+        `not authorized to reset the configs of the group ${name}`,
+      );
+    await calls.change('GROUP_ID_NOT_FOUND', () => deleteGroup(cluster, name));
+  }
+  // Group configs outlive their group, and would apply to a new queue with the same name.
+  if (resets.length > 0)
+    await calls.change(undefined, (attempt) =>
+      alterConfigs(cluster, { group: name }, Object.fromEntries(resets), attempt),
+    );
+  for (const topic of topics) await deleteTopic(calls, topic);
+  return topics;
+}
+
+/** Recognizes a queue's topics by their configs, so that an unrelated topic with a matching name is never deleted. */
+async function topicsToDelete(calls: AdminCalls, queue: string): Promise<string[]> {
+  const names = queueTopicNames(queue);
+  const candidates: readonly (readonly [topic: string, config: string, value: string])[] = [
+    [names.delayed, 'delay.targets', queue],
+    [names.replies, 'segment.ms', String(REPLY_RETENTION_MS)],
+    [names.high, QUEUE_GROUP, queue],
+    [names.low, QUEUE_GROUP, queue],
+    [names.dead, 'errors.deadletterqueue.group.enable', 'true'],
+    [removalTopicOf(queue), 'retention.ms', '-1'],
+    [names.normal, QUEUE_GROUP, queue],
+  ];
+  const topics: string[] = [];
+  for (const [topic, config, expected] of candidates) {
+    const found = await findTopic(calls, topic, { includeAuthorizedOperations: true });
+    if (found === undefined) continue;
+    const configs = await calls.retry(() => describeConfigs(calls.cluster, { topic }));
+    const { source, value } = configs.find(({ name }) => name === config) ?? {};
+    if (source !== 'topic' || !value?.split(',').includes(expected)) continue;
+    if (!found.authorizedOperations?.includes('delete'))
+      throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', `not authorized to delete the topic ${topic}`);
+    topics.push(topic);
+  }
+  return topics;
+}

@@ -1,0 +1,256 @@
+/**
+ * Stores which dead letters of a queue are removed. A record cannot be deleted from the middle of a log, so the
+ * topic `dlq.<queue>.removed` holds the removed offsets. Its last committed record is the whole state, and it is
+ * written in the same transaction as the redriven jobs.
+ */
+
+import { asError } from '../../../platform/as-error.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import type { RecordData } from '../../../protocol/record-decoder.ts';
+import { ClientError } from '../../errors.ts';
+import type { ProducerRecord } from '../../producer/record.ts';
+import { TransactionalProducer } from '../../producer/transactional-producer.ts';
+import { queueTopicNames } from '../../queue/names.ts';
+import { abortedError, delay } from '../../waiting.ts';
+import type { AdminCalls } from '../calls.ts';
+import { deleteRecords } from '../logs.ts';
+import { only } from '../retry.ts';
+import { createTopic } from '../topic-changes.ts';
+import type { TopicDescription } from '../types.ts';
+import {
+  atLeader,
+  findTopic,
+  offsetOf,
+  type PartitionRef,
+  partitionsOf,
+  readCommitted,
+} from './partition-reads.ts';
+import { RemovedOffsets } from './removed-offsets.ts';
+
+/** The open transaction of a crashed redrive holds back the queue's newer jobs for this long. */
+const TRANSACTION_TIMEOUT_MS = 15_000;
+const CONFLICT_BACKOFF_MS_MIN = 50;
+const CONFLICT_BACKOFF_MS_MAX = 3_000;
+/** Disk space is freed by whole segments. */
+const SEGMENT_BYTES = 16 * 1024 * 1024;
+
+/** The name of the topic, which is also the transactional id that writes to it. */
+export const removalTopicOf = (queue: string): string => `${queueTopicNames(queue).dead}.removed`;
+
+/** A partition of the dead-letter topic with its removed offsets. */
+export interface DeadPartition extends PartitionRef {
+  readonly removed: RemovedOffsets;
+}
+
+/** The content of one transaction. */
+export interface Removal {
+  /** The new state of all partitions. */
+  readonly partitions: readonly DeadPartition[];
+  /** The number of newly removed dead letters. */
+  readonly count: number;
+  readonly jobs: readonly ProducerRecord<Uint8Array, Uint8Array>[];
+}
+
+type Plan = (current: readonly DeadPartition[]) => Promise<Removal>;
+
+export class RemovalLog {
+  readonly #calls: AdminCalls;
+  readonly #name: string;
+  readonly #dead: TopicDescription;
+  #partition: PartitionRef | undefined;
+  /** The offset of the newest state that was read. */
+  #stateOffset = 0;
+
+  private constructor(
+    calls: AdminCalls,
+    name: string,
+    dead: TopicDescription,
+    own: TopicDescription | undefined,
+  ) {
+    this.#calls = calls;
+    this.#name = name;
+    this.#dead = dead;
+    [this.#partition] = partitionsOf(own);
+  }
+
+  /** Returns undefined if the queue has no dead-letter topic. */
+  static async open(calls: AdminCalls, queue: string): Promise<RemovalLog | undefined> {
+    const name = removalTopicOf(queue);
+    const dead = await findTopic(calls, queueTopicNames(queue).dead);
+    return dead && new RemovalLog(calls, name, dead, await findTopic(calls, name));
+  }
+
+  /** Returns the committed state, without waiting for an open transaction. */
+  async read(): Promise<DeadPartition[]> {
+    const own = this.#partition;
+    if (own === undefined) return this.#parse(undefined);
+    return this.#calls.retry(async () => this.#readBelow(own, await offsetOf(this.#calls, own, 'stable')));
+  }
+
+  /**
+   * Commits the removal that `plan` derives from the current state, and returns its count. All operators share one
+   * transactional id, so a later one fences an earlier one, which then plans again from the new state.
+   */
+  async update(plan: Plan): Promise<number> {
+    const { clock, timers, random } = this.#calls.cluster.runtime;
+    const own = await this.#create();
+    let { deadlineMs } = this.#calls.limits();
+    for (
+      let backoffMs = CONFLICT_BACKOFF_MS_MIN;
+      ;
+      backoffMs = Math.min(2 * backoffMs, CONFLICT_BACKOFF_MS_MAX)
+    ) {
+      const seen = this.#stateOffset;
+      try {
+        return await this.#attempt(own, plan);
+      } catch (error) {
+        // Keep trying for as long as the other operator makes progress.
+        if (this.#stateOffset > seen) ({ deadlineMs } = this.#calls.limits());
+        if (!isConflict(error) || clock.monotonicMs() >= deadlineMs) throw error;
+      }
+      await delay(timers, backoffMs * (0.5 + random.float()));
+    }
+  }
+
+  /** Deletes the removed prefix of each partition, and the superseded states. The next call makes up for a failure. */
+  async freeSpace(): Promise<void> {
+    const { cluster } = this.#calls;
+    if (this.#partition === undefined) return;
+    try {
+      const prefixes = (await this.read()).map(({ removed, ...of }) => ({ ...of, offset: removed.floor }));
+      for (const before of [...prefixes, { ...this.#partition, offset: this.#stateOffset }])
+        await atLeader(this.#calls, before, (_, metadata) => deleteRecords(cluster, before, metadata));
+    } catch (error) {
+      cluster.warnOnce(
+        `The removed dead letters of ${this.#dead.name} remain on disk: ${asError(error).message}`,
+      );
+    }
+  }
+
+  async #create(): Promise<PartitionRef> {
+    if (this.#partition !== undefined) return this.#partition;
+    const { replicas } = only(this.#dead.partitions);
+    const topic = {
+      name: this.#name,
+      partitions: 1,
+      replicationFactor: replicas.length,
+      configs: {
+        'cleanup.policy': 'delete',
+        'retention.ms': -1,
+        'retention.bytes': -1,
+        'segment.bytes': SEGMENT_BYTES,
+      },
+      ifNotExists: true,
+    };
+    await createTopic(this.#calls, topic, [replicas]);
+    // The id is looked up, because CreateTopics does not return it after a lost response.
+    this.#partition = await this.#calls.retry(async () => {
+      const [created] = partitionsOf(await findTopic(this.#calls, this.#name));
+      if (created === undefined)
+        throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no topic ${this.#name}`);
+      return created;
+    });
+    return this.#partition;
+  }
+
+  async #attempt(own: PartitionRef, plan: Plan): Promise<number> {
+    const calls = this.#calls;
+    if (calls.signal?.aborted) throw abortedError(calls.signal);
+    const producer = new TransactionalProducer(calls.cluster, {
+      transactionalId: this.#name,
+      transactionTimeoutMs: TRANSACTION_TIMEOUT_MS,
+      maxBlockMs: calls.timeoutMs,
+      requestTimeoutMs: TRANSACTION_TIMEOUT_MS / 3,
+      deliveryTimeoutMs: TRANSACTION_TIMEOUT_MS,
+    });
+    try {
+      await producer.begin();
+      const [end, current] = await calls.retry(async () => {
+        const offset = await offsetOf(calls, own, 'end');
+        await this.#checkStable(own, offset);
+        return [offset, await this.#readBelow(own, offset)] as const;
+      });
+      const { partitions, count, jobs } = await plan(current);
+      if (count === 0) return 0;
+      const value = JSON.stringify({
+        version: 1,
+        topicId: this.#dead.topicId,
+        partitions: partitions.map(({ removed }) => removed),
+      });
+      // The conditional write also protects against a state that was read from a deposed leader.
+      await producer.send({ topic: this.#name, partition: 0, value, expectedEndOffset: end });
+      await producer.sendMany(jobs);
+      await producer.commit();
+      // The commit marker is written asynchronously. Wait for it, so that the caller's next listing is current.
+      // The transaction is committed even if the wait fails.
+      await calls.retry(() => this.#checkStable(own, end + 1)).catch(() => {});
+      return count;
+    } finally {
+      await producer.close();
+    }
+  }
+
+  async #checkStable(own: PartitionRef, offset: number): Promise<void> {
+    if ((await offsetOf(this.#calls, own, 'stable')) < offset)
+      throw new ClientError('TIMED_OUT', `another redrive or purge of ${this.#dead.name} is in progress`, {
+        retriable: true,
+      });
+  }
+
+  /** Searches backwards for the last committed record. It normally precedes the final marker. */
+  async #readBelow(own: PartitionRef, end: number): Promise<DeadPartition[]> {
+    let last: RecordData | undefined;
+    for (let from = end, step = 2; last === undefined && from > 0; step *= 4) {
+      from = Math.max(0, end - step);
+      for await (const record of readCommitted(this.#calls, own, end, (offset) => Math.max(offset, from)))
+        last = record;
+    }
+    // Another operator may have just replaced and deleted the state. That must not read as "nothing is removed".
+    if (last === undefined && (await offsetOf(this.#calls, own, 'start')) > 0)
+      throw this.#unreadable('it was deleted', true);
+    this.#stateOffset = last?.offset ?? 0;
+    return this.#parse(last);
+  }
+
+  #parse(record: RecordData | undefined): DeadPartition[] {
+    const { name: topic, topicId, partitions } = this.#dead;
+    let stored: RemovedOffsets[] = [];
+    try {
+      if (record !== undefined) {
+        const state = JSON.parse(new TextDecoder().decode(record.value ?? undefined));
+        if (state?.version !== 1) throw new Error('its version is unknown');
+        if (state.topicId === topicId) stored = state.partitions.map(RemovedOffsets.parse);
+      }
+    } catch (error) {
+      throw this.#unreadable(asError(error).message, false);
+    }
+    // The state may cover partitions that were added after the topic was described.
+    return Array.from({ length: Math.max(partitions.length, stored.length) }, (_, partition) => ({
+      topic,
+      topicId,
+      partition,
+      removed: stored[partition] ?? RemovedOffsets.NONE,
+    }));
+  }
+
+  #unreadable(reason: string, retriable: boolean): ClientError {
+    const message = `cannot read the last record of ${this.#name} (${reason}); delete that topic to continue, which may list removed dead letters again`;
+    return new ClientError('INVALID_STATE', message, { retriable });
+  }
+}
+
+const CONFLICTS: ReadonlySet<string> = new Set([
+  'END_OFFSET_CHANGED',
+  'INVALID_PRODUCER_EPOCH',
+  'INVALID_TXN_STATE',
+  'PRODUCER_FENCED',
+  'TRANSACTION_ABORTABLE',
+]);
+
+/** Returns whether the transaction was aborted by another operator or by its timeout. */
+function isConflict(error: unknown): boolean {
+  return (
+    (error instanceof KafkaError || error instanceof ClientError) &&
+    (CONFLICTS.has(error.code) || isConflict(error.cause))
+  );
+}
