@@ -8,6 +8,7 @@ import { consumeCommand } from './commands/consume.ts';
 import { logCommand, metadataCommand } from './commands/dump.ts';
 import { groupsCommand } from './commands/groups.ts';
 import { produceCommand } from './commands/produce.ts';
+import { queuesCommand } from './commands/queues.ts';
 import { quorumCommand } from './commands/quorum.ts';
 import { quotasCommand } from './commands/quotas.ts';
 import { schemasCommand } from './commands/schemas.ts';
@@ -39,7 +40,7 @@ export function odradekCommandLine(args: Argv): Argv {
     .epilogue(EXIT_STATUSES)
     .demandCommand(
       1,
-      'Specify a command: start, topics, produce, consume, groups, transactions, schemas, sink, acls, users, quotas, cluster, quorum, log, metadata, config or completion',
+      'Specify a command: start, topics, produce, consume, groups, queues, transactions, schemas, sink, acls, users, quotas, cluster, quorum, log, metadata, config or completion',
     );
   startCommand(cli);
   for (const add of [
@@ -47,6 +48,7 @@ export function odradekCommandLine(args: Argv): Argv {
     produceCommand,
     consumeCommand,
     groupsCommand,
+    queuesCommand,
     transactionsCommand,
     schemasCommand,
     sinkCommand,

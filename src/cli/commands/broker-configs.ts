@@ -1,7 +1,6 @@
 import type { Argv } from 'yargs';
-import { withConnection } from '../connection.ts';
-import { example, integer, keyValues, NUMERIC } from '../options.ts';
-import { say, sayJson, table } from '../output.ts';
+import { showOrAlterConfigs } from '../dynamic-configs.ts';
+import { example, integer, NUMERIC } from '../options.ts';
 
 interface Common {
   readonly bootstrap: string;
@@ -42,30 +41,5 @@ export function brokerConfigsCommand(cluster: Argv<Common>): Argv<Common> {
   );
 }
 
-/**
- * Runs `cluster configs`. It is async so that an invalid `key=value` argument rejects the promise, which is
- * reported as a usage error.
- */
-async function configs({ bootstrap, json, configs: pairs, node }: Options): Promise<void> {
-  const wanted = Object.entries(keyValues(pairs, 'cluster configs'));
-  const changes = Object.fromEntries(wanted.map(([name, value]) => [name, value === '' ? null : value]));
-  const of = { broker: node ?? ('all' as const) };
-  await withConnection(bootstrap, async ({ admin }) => {
-    if (wanted.length > 0) {
-      await admin.alterConfigs(of, changes);
-      if (json) sayJson({ ...of, configs: changes });
-      else say('Altered the configs.');
-      return;
-    }
-    const set = (await admin.describeConfigs(of)).filter(({ readOnly }) => !readOnly);
-    const rows = set.map(({ name, value, source }) => ({ name, value, source }));
-    if (json) sayJson(rows);
-    else
-      say(
-        table(
-          ['config', 'value', 'from'],
-          rows.map(({ name, value, source }) => [name, value, source]),
-        ),
-      );
-  });
-}
+const configs = (options: Options) =>
+  showOrAlterConfigs('cluster configs', { broker: options.node ?? 'all' }, options);

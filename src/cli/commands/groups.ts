@@ -4,6 +4,7 @@ import type { OffsetChange, OffsetResetTarget } from '../../client/admin/operati
 import type { Admin, GroupLag, TopicPartition } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
+import { showOrAlterConfigs } from '../dynamic-configs.ts';
 import { parseShift, type ResetOptions, resetTarget } from '../groups/reset-target.ts';
 import { example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
@@ -20,13 +21,13 @@ interface GroupOptions extends Common {
   readonly group: string;
 }
 
-/** Defines the commands `odradek groups list|describe|delete|reset-offsets`. */
+/** Defines the commands `odradek groups list|describe|delete|reset-offsets|configs`. */
 export function groupsCommand(cli: Argv<Common>): Argv<Common> {
-  return cli.command('groups', 'Manage consumer groups and their offsets, and show consumer lag', (groups) =>
+  return cli.command('groups', 'Manage consumer groups and share groups, and show consumer lag', (groups) =>
     groups
       .command(
         'list',
-        'List consumer groups',
+        'List consumer groups and share groups',
         (command) => command.example(example('$0 groups list --json', 'List the groups as JSON')),
         list,
       )
@@ -49,12 +50,30 @@ export function groupsCommand(cli: Argv<Common>): Argv<Common> {
         remove,
       )
       .command('reset-offsets <group>', 'Reset the committed offsets of an empty group', withReset, reset)
-      .demandCommand(1, 'Specify a subcommand: list, describe, delete or reset-offsets'),
+      .command(
+        'configs <group> [configs..]',
+        "Show or set a share group's configs (an empty value resets a config)",
+        withConfigs,
+        (options) => showOrAlterConfigs('groups configs', { group: options.group }, options),
+      )
+      .demandCommand(1, 'Specify a subcommand: list, describe, delete, reset-offsets or configs'),
   );
 }
 
 const named = (command: Argv<Common>) =>
   command.positional('group', { type: 'string', demandOption: true, describe: 'Group id' });
+
+const withConfigs = (command: Argv<Common>) =>
+  named(command)
+    .positional('configs', {
+      type: 'string',
+      array: true,
+      default: [] as string[],
+      describe: 'Configs to set, as key=value; omit to show the current values',
+    })
+    .example(
+      example('$0 groups configs emails share.delivery.count.limit=8', 'Allow eight attempts per record'),
+    );
 
 const withReset = (command: Argv<Common>) =>
   named(command)
@@ -172,7 +191,7 @@ function asText(group: GroupLag): string {
   const count = group.members.length;
   const { partitions, totalLag: lag } = group;
   const text = [
-    `group ${printable(group.groupId)}  ${group.state}  ${count} member${count === 1 ? '' : 's'}  lag ${lag}`,
+    `${group.isShareGroup ? 'share group' : 'group'} ${printable(group.groupId)}  ${group.state}  ${count} member${count === 1 ? '' : 's'}  lag ${lag}`,
   ];
   if (count > 0) {
     const rows = group.members.map(({ memberId, clientId, clientHost, memberEpoch, assignment }) => [
@@ -181,7 +200,7 @@ function asText(group: GroupLag): string {
       clientHost,
       memberEpoch,
       assignment.length,
-      totalLag(partitions.filter((each) => each.memberId === memberId)),
+      group.isShareGroup ? null : totalLag(partitions.filter((each) => each.memberId === memberId)),
     ]);
     text.push(titled(['member', 'client', 'host', 'epoch', 'partitions', 'lag'], rows), '');
   }
@@ -194,7 +213,19 @@ function asText(group: GroupLag): string {
       row.lag,
       row.memberId,
     ]);
-    text.push(titled(['topic', 'partition', 'committed', 'end offset', 'lag', 'member'], rows));
+    text.push(
+      titled(
+        [
+          'topic',
+          'partition',
+          group.isShareGroup ? 'start offset' : 'committed',
+          'end offset',
+          'lag',
+          'member',
+        ],
+        rows,
+      ),
+    );
   }
   return text.join('\n');
 }
@@ -226,7 +257,9 @@ async function reset(options: ResetArguments): Promise<void> {
   const { group, dryRun } = options;
   const target = resetTarget(options);
   await withConnection(options.bootstrap, async ({ admin }) => {
-    const committed = await admin.fetchOffsets(group);
+    const committed = (await admin.isShareGroup(group))
+      ? await admin.fetchShareOffsets(group)
+      : await admin.fetchOffsets(group);
     const partitions = await partitionsToReset(admin, options, committed, target);
     const moves = dryRun
       ? await admin.planOffsetReset(group, target, partitions)

@@ -4,12 +4,21 @@ import type { Admin } from '../../client/node.ts';
 const TIMEOUT_MS = 1200;
 const TOPIC_COMMANDS: ReadonlySet<string> = new Set(['produce', 'consume']);
 const TOPIC_ACTIONS: ReadonlySet<string> = new Set(['describe', 'alter', 'move', 'delete', 'delete-records']);
-const GROUP_ACTIONS: ReadonlySet<string> = new Set(['describe', 'delete', 'reset-offsets']);
+const GROUP_ACTIONS: ReadonlySet<string> = new Set(['describe', 'delete', 'reset-offsets', 'configs']);
+const QUEUE_ACTIONS: ReadonlySet<string> = new Set([
+  'describe',
+  'delete',
+  'delayed',
+  'cancel',
+  'dead-letters',
+  'redrive',
+  'purge',
+]);
 
-export type NameKind = 'topics' | 'groups';
+export type NameKind = 'topics' | 'groups' | 'queues';
 
 /**
- * Returns whether a topic or a group name is being completed, or undefined for any other word.
+ * Returns whether a topic, group or queue name is being completed, or undefined for any other word.
  * @param positionals the words without options and their values; the last one is being completed
  * @param option the preceding word, which may be `--topic` or `--group`
  */
@@ -20,11 +29,12 @@ export function nameKindAt(positionals: readonly string[], option: string | unde
   if (TOPIC_COMMANDS.has(command) && positionals.length === 2) return 'topics';
   if (rest.length !== 1) return undefined;
   if (command === 'topics' && TOPIC_ACTIONS.has(action)) return 'topics';
+  if (command === 'queues' && QUEUE_ACTIONS.has(action)) return 'queues';
   return command === 'groups' && GROUP_ACTIONS.has(action) ? 'groups' : undefined;
 }
 
 /**
- * Lists topic or group names. Returns an empty list on failure or timeout, because completion must be silent.
+ * Lists topic, group or queue names. Returns an empty list on failure or timeout, because completion must be silent.
  */
 export async function namesOf(kind: NameKind, bootstrap: string): Promise<string[]> {
   const { Odradek } = await import('../../client/node.ts');
@@ -47,7 +57,9 @@ async function list(admin: Admin, kind: NameKind): Promise<string[]> {
   const names =
     kind === 'topics'
       ? admin.listTopics().then((topics) => topics.map(({ name }) => name))
-      : admin.listGroups().then((groups) => groups.map(({ groupId }) => groupId));
+      : kind === 'queues'
+        ? admin.listQueues()
+        : admin.listGroups().then((groups) => groups.map(({ groupId }) => groupId));
   try {
     return await Promise.race([names, late]);
   } finally {

@@ -1,0 +1,152 @@
+import type { Argv } from 'yargs';
+import type { QueueDescription } from '../../client/node.ts';
+import { printable } from '../../platform/text/printable.ts';
+import { withConnection } from '../connection.ts';
+import { example, integer, NUMERIC } from '../options.ts';
+import { say, sayJson, table } from '../output.ts';
+import { deadLetterCommands } from '../queues/dead-letters.ts';
+import { delayCommands } from '../queues/delayed.ts';
+import { type Common, named, type QueueArguments, withQueue } from '../queues/shared.ts';
+import { yellow } from '../style.ts';
+import { show, type WatchOptions, withWatch } from '../watch.ts';
+
+/** Defines the `odradek queues` commands. */
+export function queuesCommand(cli: Argv<Common>): Argv<Common> {
+  return cli.command('queues', 'Manage job queues and their dead letters', (queues) => {
+    queues
+      .command(
+        'list',
+        'List queues with their job counts',
+        (command: Argv<Common>) =>
+          withWatch(command).example(example('$0 queues list --watch', 'Monitor all queues')),
+        list,
+      )
+      .command(
+        'describe <queue>',
+        "Show a queue's job counts per partition",
+        (command: Argv<Common>) =>
+          withWatch(named(command)).example(
+            example('$0 queues describe emails --json', 'Print the counts as JSON'),
+          ),
+        describe,
+      )
+      .command(
+        'create <queue>',
+        "Create a queue's topics and group configs, unless they exist",
+        withLayout,
+        create,
+      )
+      .command(
+        'delete <queue>',
+        'Delete a queue that has no workers, with all of its jobs',
+        (command: Argv<Common>) =>
+          named(command).example(
+            example('$0 queues delete emails', 'Delete a queue (there is no confirmation prompt)'),
+          ),
+        remove,
+      );
+    return deadLetterCommands(delayCommands(queues)).demandCommand(
+      1,
+      'Specify a subcommand: list, describe, create, delete, delayed, cancel, dead-letters, redrive or purge',
+    );
+  });
+}
+
+const withLayout = (command: Argv<Common>) =>
+  named(command)
+    .option('partitions', {
+      ...NUMERIC,
+      nargs: 1,
+      coerce: integer('--partitions', 1),
+      describe: 'Number of partitions (default: 1)',
+    })
+    .option('replication-factor', {
+      ...NUMERIC,
+      nargs: 1,
+      coerce: integer('--replication-factor', 1),
+      describe: "Number of replicas (default: the cluster's default)",
+    })
+    .example(example('$0 queues create emails --partitions 3', 'Prepare a queue for Java or Python workers'));
+
+function list(options: Common & WatchOptions): Promise<void> {
+  return withConnection(options.bootstrap, ({ admin }) =>
+    show(options, async () => {
+      const queues = await admin.describeQueues();
+      return { json: queues, text: summaryText(queues) };
+    }),
+  );
+}
+
+function describe(options: QueueArguments & WatchOptions): Promise<void> {
+  return withQueue(options, ({ admin }) =>
+    show(options, async () => {
+      const queue = await admin.describeQueue(options.queue);
+      const partitions = table(
+        ['topic', 'partition', 'waiting', 'running', 'retrying', 'oldest'],
+        queue.partitions.map((of) => [
+          of.topic,
+          of.partition,
+          of.waiting,
+          of.running,
+          of.retrying,
+          ageText(of.oldestAgeMs),
+        ]),
+      );
+      return { json: queue, text: `${summaryText([queue])}\n\n${partitions}` };
+    }),
+  );
+}
+
+const COUNTS = ['waiting', 'running', 'retrying', 'delayed', 'schedules', 'dead', 'workers'] as const;
+
+function summaryText(queues: readonly QueueDescription[]): string {
+  const rows = queues.map((queue) => [
+    queue.name,
+    ...COUNTS.map((count) => queue[count]),
+    ageText(queue.oldestAgeMs),
+  ]);
+  const warnings = queues.flatMap(({ name, problems }) =>
+    problems.map((problem) => yellow(printable(`${name}: ${problem}`))),
+  );
+  return [table(['queue', ...COUNTS, 'oldest'], rows), ...warnings].join('\n');
+}
+
+function ageText(ms: number | null): string | null {
+  if (ms === null) return null;
+  const units = [
+    ['d', 86_400_000],
+    ['h', 3_600_000],
+    ['min', 60_000],
+  ] as const;
+  const [unit, unitMs] = units.find(([, size]) => ms >= 2 * size) ?? ['s', 1000];
+  return `${Math.floor(ms / unitMs)} ${unit}`;
+}
+
+interface CreateArguments extends QueueArguments {
+  readonly partitions: number | undefined;
+  readonly replicationFactor: number | undefined;
+}
+
+function create({ bootstrap, json, queue, partitions, replicationFactor }: CreateArguments): Promise<void> {
+  return withConnection(bootstrap, async ({ client, admin }) => {
+    const created = !(await admin.listTopics()).some(({ name }) => name === queue);
+    await client
+      .queue(queue, { ...(partitions && { partitions }), ...(replicationFactor && { replicationFactor }) })
+      .configure({});
+    if (json) sayJson({ name: queue, created });
+    else
+      say(
+        created
+          ? `Created queue ${queue}.`
+          : `Queue ${queue} uses the existing topic, whose partitions and configs are unchanged.`,
+      );
+  });
+}
+
+function remove(options: QueueArguments): Promise<void> {
+  return withQueue(options, async ({ admin }) => {
+    const topics = await admin.deleteQueue(options.queue);
+    if (options.json) sayJson({ name: options.queue, deleted: true, topics });
+    else say(`Deleted queue ${options.queue} and its topics: ${topics.join(', ')}.`);
+  });
+}

@@ -1,0 +1,99 @@
+import type { Argv } from 'yargs';
+import type { DelayedJob, JobSchedule } from '../../client/node.ts';
+import { bytes } from '../../client/serde.ts';
+import { printable, printableJson } from '../../platform/text/printable.ts';
+import { example } from '../options.ts';
+import { note, say, sayJson, table } from '../output.ts';
+import {
+  type Common,
+  jobJson,
+  LIMIT,
+  limitOption,
+  named,
+  type QueueArguments,
+  timeText,
+  valueText,
+  withQueue,
+} from './shared.ts';
+
+type Entry = DelayedJob<Uint8Array> & Partial<JobSchedule<Uint8Array>>;
+
+/** Defines the commands `odradek queues delayed|cancel`. */
+export function delayCommands(queues: Argv<Common>): Argv<Common> {
+  return queues
+    .command(
+      'delayed <queue>',
+      'List the delayed jobs or schedules that are due next',
+      (command: Argv<Common>) =>
+        named(command)
+          .option('schedules', {
+            type: 'boolean',
+            default: false,
+            describe: 'List cron schedules instead of jobs',
+          })
+          .option('limit', limitOption)
+          .example(example('$0 queues delayed emails --schedules', 'Show the next tick of each schedule')),
+      list,
+    )
+    .command(
+      'cancel <queue> <id>',
+      'Cancel a delayed job or remove a schedule',
+      (command: Argv<Common>) =>
+        named(command)
+          .positional('id', { type: 'string', demandOption: true, describe: 'Id of the job or schedule' })
+          .option('schedule', {
+            type: 'boolean',
+            default: false,
+            describe: 'Remove the schedule with this id',
+          })
+          .example(example('$0 queues cancel emails welcome-ada', 'Cancel a delayed job')),
+      cancel,
+    );
+}
+
+function list(
+  options: QueueArguments & { readonly schedules: boolean; readonly limit: number | undefined },
+): Promise<void> {
+  const { schedules, limit = LIMIT } = options;
+  return withQueue(options, async ({ client }) => {
+    const queue = client.queue(options.queue, { value: bytes });
+    const entries: Entry[] = [];
+    for await (const entry of schedules ? queue.schedules() : queue.delayed())
+      if (entries.push(entry) > limit) break;
+    const hasMore = entries.splice(limit).length > 0;
+    if (options.json) say(printableJson(`[${entries.map(entryJson).join(',')}]`));
+    else
+      say(
+        table(
+          ['id', 'due', ...(schedules ? ['cron', 'time zone'] : []), 'priority', 'value'],
+          entries.map((of) => [
+            of.id,
+            timeText(of.at),
+            ...(schedules ? [of.cron, of.timeZone] : []),
+            of.priority,
+            valueText(of.value ?? null),
+          ]),
+        ),
+      );
+    if (hasMore) note(`only the first ${limit} are shown (--limit)`);
+  });
+}
+
+const entryJson = (entry: Entry): string =>
+  jobJson({ ...entry, key: entry.key === null ? null : Buffer.from(entry.key), value: entry.value ?? null });
+
+function cancel(
+  options: QueueArguments & { readonly id: string; readonly schedule: boolean },
+): Promise<void> {
+  const { id, schedule } = options;
+  const kind = schedule ? 'schedule' : 'delayed job';
+  return withQueue(options, async ({ client }) => {
+    const queue = client.queue(options.queue);
+    if (!(await (schedule ? queue.unschedule(id) : queue.cancel(id))))
+      throw new Error(
+        `there is no ${kind} "${id}"; "odradek queues delayed ${queue.name}${schedule ? ' --schedules' : ''}" lists them`,
+      );
+    if (options.json) sayJson({ name: queue.name, id, cancelled: true });
+    else say(`Cancelled ${kind} ${printable(id)}.`);
+  });
+}
