@@ -41,6 +41,20 @@ const SECTIONS: readonly [Section, ...Section[]] = [
   },
   { title: 'Groups', name: 'groups', icon: 'groups', page: GroupsPage, detail: GroupPage },
   {
+    title: 'Queues',
+    name: 'queues',
+    icon: 'queues',
+    page: lazyPage(async () => {
+      // Preload the admin client's code, so that the page still works if the node that serves it goes down.
+      const [{ QueuesPage }] = await Promise.all([
+        import('./queues/queues-page.tsx'),
+        import('../client/admin/queues/queues.ts'),
+      ]);
+      return QueuesPage;
+    }),
+    detail: lazyPage(() => import('./queues/queue-page.tsx').then((all) => all.QueuePage)),
+  },
+  {
     title: 'Schemas',
     name: 'schemas',
     icon: 'schemas',

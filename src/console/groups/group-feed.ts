@@ -1,4 +1,5 @@
 import { groupLag } from '../../client/admin/group-lag.ts';
+import type { GroupListing, TopicPartition } from '../../client/index.ts';
 import { ends } from '../cluster/history.ts';
 import { Feed, pollIntervalFor } from '../feed.ts';
 import { admin } from '../session.ts';
@@ -34,13 +35,25 @@ export const groups = new Feed(
   (known = []) => pollIntervalFor(20 * known.length),
 );
 
-async function withLag(group: Pick<GroupRow, 'groupId' | 'state' | 'type'>): Promise<GroupRow> {
+async function withLag(group: GroupListing): Promise<GroupRow> {
+  if (group.type === 'share') {
+    const offsets = await admin().fetchShareOffsets(group.groupId);
+    return rowOf(
+      group,
+      offsets,
+      offsets.reduce((sum, { lag }) => sum + (lag ?? 0), 0),
+    );
+  }
   const committed = await admin().fetchOffsets(group.groupId);
   const known = ends.peek();
   // End offsets normally come from DescribeLogDirs. Fall back to ListOffsets if that response has not arrived
   // yet or the user is not authorized for it.
   const lag = known ? lagOf(committed, known) : (await groupLag(admin(), { ...group, members: [] })).totalLag;
-  const topics = [...new Set(committed.map(({ topic }) => topic))];
+  return rowOf(group, committed, lag);
+}
+
+function rowOf(group: GroupListing, offsets: readonly TopicPartition[], lag: number): GroupRow {
+  const topics = [...new Set(offsets.map(({ topic }) => topic))];
   return { ...group, topics, lag, samples: remember(group.groupId, lag) };
 }
 

@@ -34,6 +34,7 @@ export function GroupPage() {
           <Icon name="back" />
         </a>
         <h1>{groupId}</h1>
+        {known?.group.isShareGroup && <span class="tag">share group</span>}
         {known && (
           <span class={`tag ${stateClass(known.group.state)}`}>{known.group.state.toLowerCase()}</span>
         )}
@@ -63,7 +64,7 @@ export function GroupPage() {
           <section class="panel">
             <Table
               label="Partitions"
-              columns={progressColumns(known.group.members)}
+              columns={progressColumns(known.group)}
               rows={known.partitions}
               keyOf={({ topic, partition }) => `${topic}-${partition}`}
               linkOf={({ topic, partition, committedOffset }) =>
@@ -105,7 +106,7 @@ const groupFeed = (groupId: string) =>
 
 const offset = (value: number | null) => (value === null ? '–' : count(value));
 
-function progressColumns(members: readonly Member[]): readonly Column<PartitionLag>[] {
+function progressColumns({ members, isShareGroup }: GroupDescription): readonly Column<PartitionLag>[] {
   const byId = new Map(members.map((member) => [member.memberId, member]));
   const memberOf = ({ memberId }: PartitionLag) => byId.get(memberId ?? '');
   return [
@@ -117,7 +118,7 @@ function progressColumns(members: readonly Member[]): readonly Column<PartitionL
       cell: ({ partition }) => partition,
     },
     {
-      title: 'Committed',
+      title: isShareGroup ? 'Start' : 'Committed',
       isNumber: true,
       isExtra: true,
       cell: ({ committedOffset }) => offset(committedOffset),
@@ -128,7 +129,7 @@ function progressColumns(members: readonly Member[]): readonly Column<PartitionL
       title: 'Consumer',
       width: 2,
       by: (row) => memberOf(row)?.clientId ?? '',
-      cell: (row) => memberOf(row)?.clientId ?? <small>unassigned</small>,
+      cell: (row) => memberOf(row)?.clientId ?? <small>{isShareGroup ? 'shared' : 'unassigned'}</small>,
     },
   ];
 }

@@ -36,7 +36,7 @@ export function ResetOffsets({ group, partitions, close }: Props) {
     setMoves(await admin().planOffsetReset(group.groupId, targetOf(to, number, timeMs), chosen));
   };
   const move = async () => {
-    await admin().alterOffsets(
+    await admin()[group.isShareGroup ? 'alterShareOffsets' : 'alterOffsets'](
       group.groupId,
       (moves ?? []).map(({ newOffset, ...position }) => ({ ...position, offset: newOffset })),
     );
