@@ -13,21 +13,20 @@ import { type Cluster, KAFKA, ODRADEK, odradekCluster } from './systems.ts';
 
 const TOPIC = 'jobs';
 const RECORDS = 600_000;
-const PARTITIONS = 3;
-/** Kafka's rate triples while the JVM compiles its code. */
-const WARM_UPS = 4;
+/** Kafka's rate grows fourfold during its first six million records, while the JVM compiles its code. */
+const WARM_UPS = { [ODRADEK]: 2, [KAFKA]: 12 };
 const PROGRESS = /(\d+), (\d+) for share consumer/g;
 
-/** These settings only shorten the wait for a group's first assignment, which is not measured. */
+/** These settings shorten the wait for the first assignment, and give all groups the same warm coordinators. */
 const KAFKA_SETTINGS = {
-  'group.share.heartbeat.interval.ms': '500',
-  'group.share.min.heartbeat.interval.ms': '500',
+  'group.share.heartbeat.interval.ms': '200',
+  'group.share.min.heartbeat.interval.ms': '200',
   'group.share.assignment.interval.ms': '0',
-  'offsets.topic.num.partitions': '3',
-  'share.coordinator.state.topic.num.partitions': '3',
+  'offsets.topic.num.partitions': '1',
+  'share.coordinator.state.topic.num.partitions': '1',
 };
 
-/** In each round, a new share group reads and acknowledges the same topic. */
+/** In each round, a new share group reads and acknowledges the same partition. */
 export async function share({ nodes, results, sized }: Trial): Promise<void> {
   const records = sized(RECORDS);
   const parent = mkdtempSync(join(tmpdir(), 'odradek-bench-'));
@@ -43,9 +42,15 @@ export async function share({ nodes, results, sized }: Trial): Promise<void> {
     { name: KAFKA, cluster: kafka, tools: kafka.tools },
   ];
   for (const { tools } of systems) await fill(tools, records);
-  for (let round = 1 - WARM_UPS; round <= ROUNDS; round++) {
-    for (const { name, cluster, tools } of systems)
+  for (const { name, cluster, tools } of systems.toReversed()) {
+    for (let pass = 0; pass < (WARM_UPS[name] ?? 0); pass++)
+      results.add(name, await consume(cluster, tools, `warm-up${pass}`, records), 0);
+  }
+  for (let round = 1; round <= ROUNDS; round++) {
+    for (const { name, cluster, tools } of systems) {
+      await untilQuiet(QUIET_MS_MAX);
       results.add(name, await consume(cluster, tools, `group${round}`, records), round);
+    }
   }
   jvm.close();
   await Promise.all([ours.stop(), kafka.stop()]);
@@ -53,13 +58,7 @@ export async function share({ nodes, results, sized }: Trial): Promise<void> {
 
 async function fill(tools: KafkaTools, records: number): Promise<void> {
   const topic = ['--topic', TOPIC];
-  await tools.run(
-    'org.apache.kafka.tools.TopicCommand',
-    '--create',
-    ...topic,
-    '--partitions',
-    `${PARTITIONS}`,
-  );
+  await tools.run('org.apache.kafka.tools.TopicCommand', '--create', ...topic, '--partitions', '1');
   await untilLed(tools, TOPIC);
   const load = ['--num-records', `${records}`, '--record-size', '100', '--throughput', '-1'];
   await tools.run('org.apache.kafka.tools.ProducerPerformance', ...topic, ...load);
@@ -73,7 +72,6 @@ async function consume(
 ): Promise<Figures> {
   const earliest = ['--add-config', 'share.auto.offset.reset=earliest'];
   await tools.run('kafka.admin.ConfigCommand', '--alter', '--group', group, ...earliest);
-  await untilQuiet(QUIET_MS_MAX);
   const entriesBefore = (await cluster.metadataEntries?.()) ?? 0;
   const cpuBefore = cpuSeconds(cluster);
   const load = ['--topic', TOPIC, '--group', group, '--num-records', `${records}`, '--timeout', '120000'];
