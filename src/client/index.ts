@@ -82,6 +82,7 @@ export type { Producer } from './producer/producer.ts';
 export type { HeadersInput, ProducerRecord, RecordMetadata } from './producer/record.ts';
 export type { Transaction, TransactionalProducer } from './producer/transactional-producer.ts';
 export * from './queue/add-types.ts';
+export type { DeadJob, DeadLetters } from './queue/dead-letters.ts';
 export type { Queue } from './queue/queue.ts';
 export type * from './queue/types.ts';
 export type { Worker } from './queue/worker.ts';

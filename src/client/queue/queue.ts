@@ -5,6 +5,7 @@ import type { QueueDescription } from '../admin/queues/types.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { copied } from '../producer/record-serializer.ts';
+import { json } from '../serde.ts';
 import type {
   AddedJob,
   AddOptions,
@@ -14,6 +15,7 @@ import type {
   QueueWriteOptions,
   ScheduleOptions,
 } from './add-types.ts';
+import { DeadLetters } from './dead-letters.ts';
 import type { QueueEngine } from './engine.ts';
 import { checkQueueName } from './names.ts';
 import { checkOptions } from './options.ts';
@@ -40,6 +42,8 @@ import { Worker } from './worker.ts';
 export class Queue<V = unknown, R = unknown> {
   /** The name of the queue, which is also that of its main topic and its share group. */
   readonly name: string;
+  /** Lists, redrives and purges the jobs that have failed permanently. */
+  readonly deadLetters: DeadLetters<V>;
   readonly #cluster: Cluster;
   readonly #admin: Admin;
   readonly #options: QueueOptions<V, R>;
@@ -55,6 +59,7 @@ export class Queue<V = unknown, R = unknown> {
     checkOptions('queue', options);
     const admin = new Admin(cluster);
     this.name = name;
+    this.deadLetters = new DeadLetters({ admin, name, value: options.value ?? json() });
     this.#cluster = cluster;
     this.#admin = admin;
     this.#options = options;

@@ -32,7 +32,7 @@ export interface Backoff {
   readonly delayMs: number;
   /** The longest delay, in milliseconds. Default one hour, or `delayMs` if that is longer. */
   readonly delayMsMax?: number;
-  /** The fraction by which each delay varies at random, from 0 to 1. Default 0.2. */
+  /** The largest fraction by which a delay is lengthened at random, from 0 to 1. Default 0.2. */
   readonly jitter?: number;
 }
 

@@ -16,6 +16,7 @@ import { Delivery, type HeldPartition } from './delivery.ts';
 export type FetchedPartition = ShareFetchResponse['responses'][number]['partitions'][number];
 
 interface DecodedBatch {
+  readonly baseOffset: number;
   readonly lastOffset: number;
   readonly leaderEpoch: number;
   readonly records: readonly RecordData[];
@@ -29,7 +30,7 @@ interface DecodedBatch {
 export function acquire(
   source: HeldPartition,
   fetched: FetchedPartition,
-  expiresAtMs: number,
+  { nowMs, expiresAtMs }: { readonly nowMs: number; readonly expiresAtMs: number },
   onError: (error: Error) => void,
 ): Delivery[] {
   const batches = fetched.records.flatMap(splitBatches).map(decode);
@@ -46,29 +47,46 @@ export function acquire(
       const record =
         found?.offset === offset ? found : { offset, timestamp: -1, key: null, value: null, headers: [] };
       const delivery = new Delivery(source, record, deliveryCount, batch?.leaderEpoch ?? -1, expiresAtMs);
-      const earlier = source.deliveries.get(offset);
-      earlier?.lose(new Error('the leader no longer has its lock'));
-      source.deliveries.set(offset, delivery);
-      // An acceptance that is still in flight can finish the record, which then must not be processed again.
-      if (earlier?.state === 'sent' && earlier.type === ACKNOWLEDGE_TYPE.accept)
-        delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
+      if (!register(delivery, nowMs)) delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
       else if (record === found) deliveries.push(delivery);
-      else if (batch?.error) delivery.acknowledge(ACKNOWLEDGE_TYPE.release, batch.error.message);
-      else delivery.acknowledge(ACKNOWLEDGE_TYPE.gap);
+      else if (batch !== undefined && !batch.error && batch.baseOffset <= offset)
+        delivery.acknowledge(ACKNOWLEDGE_TYPE.gap);
+      else
+        delivery.acknowledge(
+          ACKNOWLEDGE_TYPE.release,
+          batch?.error?.message ?? 'the fetch response lacked the record',
+        );
     }
   }
   return deliveries;
 }
 
+/**
+ * Replaces the member's earlier delivery of the same record, if any. Returns false if the record must not be
+ * processed, because the leader may apply the earlier acknowledgement, which is still in flight, to the new lock.
+ */
+function register(delivery: Delivery, nowMs: number): boolean {
+  const { deliveries, locks } = delivery.source;
+  const earlier = deliveries.get(delivery.record.offset);
+  earlier?.lose(new Error('the leader no longer has its lock'));
+  deliveries.set(delivery.record.offset, delivery);
+  if (earlier?.state !== 'sent') return true;
+  const isFinal = earlier.type === ACKNOWLEDGE_TYPE.accept || earlier.type === ACKNOWLEDGE_TYPE.reject;
+  if (isFinal || nowMs >= earlier.expiresAtMs) return false;
+  // The earlier release has almost certainly caused this delivery. If not, the renewal reports the lost lock.
+  locks.confirm(delivery).catch(() => {});
+  return true;
+}
+
 function decode(batch: Uint8Array): DecodedBatch {
   const header = readBatchHeader(batch);
   const lastOffset = lastOffsetOf(header);
-  const leaderEpoch = header.partitionLeaderEpoch;
+  const { baseOffset, partitionLeaderEpoch: leaderEpoch } = header;
   try {
     verifyBatch(batch);
     const isControl = (header.attributes & ATTRIBUTE.control) !== 0;
-    return { lastOffset, leaderEpoch, records: isControl ? [] : decodeRecords(batch) };
+    return { baseOffset, lastOffset, leaderEpoch, records: isControl ? [] : decodeRecords(batch) };
   } catch (error) {
-    return { lastOffset, leaderEpoch, records: [], error: asError(error) };
+    return { baseOffset, lastOffset, leaderEpoch, records: [], error: asError(error) };
   }
 }

@@ -224,15 +224,19 @@ export class ShareMember {
   }
 
   async #fetch(session: ShareSession, plan: FetchPlan): Promise<void> {
-    const { deliveries, isFull, suspect } = await session.fetch(plan);
+    const { deliveries, isFull, suspect, rateLimitedMs } = await session.fetch(plan);
     if (this.#closing !== undefined) return;
     this.#suspect = suspect ?? this.#suspect;
-    if (isFull) this.#drained.clear();
+    const nowMs = this.#cluster.runtime.realTime.clock.monotonicMs();
+    // Long polls on several leaders would compete for the next interval's permits regardless of priority.
+    if (rateLimitedMs > 0 && this.#sessions.size > 1)
+      for (const each of this.#sessions.values())
+        each.pausedUntilMs = Math.max(each.pausedUntilMs, nowMs + rateLimitedMs);
+    if (isFull || rateLimitedMs > 0) this.#drained.clear();
     else this.#drained.set(session, plan.priorityMax);
     this.wake();
     const [first] = deliveries;
     if (first === undefined) return;
-    const nowMs = this.#cluster.runtime.realTime.clock.monotonicMs();
     this.buffer.add(
       deliveries,
       nowMs + Math.min(this.#options.bufferedMsMax, (first.expiresAtMs - nowMs) / 2),

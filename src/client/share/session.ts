@@ -45,6 +45,8 @@ interface FetchResult {
   /** True if the response reached a limit, so that the leader probably has more records. */
   isFull: boolean;
   suspect: Delivery | undefined;
+  /** If the group's rate limit held records back, the time until it is worth fetching again. */
+  rateLimitedMs: number;
 }
 
 const FETCH_BYTES_MAX = 4 * 2 ** 20;
@@ -94,7 +96,7 @@ export class ShareSession {
 
   /** Acquires records. Never rejects: after an error, the session pauses. */
   async fetch(plan: FetchPlan): Promise<FetchResult> {
-    const result: FetchResult = { deliveries: [], isFull: false, suspect: undefined };
+    const result: FetchResult = { deliveries: [], isFull: false, suspect: undefined, rateLimitedMs: 0 };
     const generation = this.#generation;
     const partitions = this.partitions.filter(({ priority }) => priority <= plan.priorityMax);
     this.fetching = plan;
@@ -170,6 +172,9 @@ export class ShareSession {
     this.#waitMs = Math.min(WAIT_MS_MAX, Math.ceil(lockMs / 4)) || WAIT_MS_MAX;
     this.hasSuspects = response.hasSuspects === true;
     this.pausedUntilMs = this.#nowMs() + response.throttleTimeMs;
+    // The limit may be raised before its interval ends.
+    result.rateLimitedMs = Math.min(response.rateLimitedMs ?? 0, WAIT_MS_MAX);
+    const times = { nowMs: this.#nowMs(), expiresAtMs: this.fetchedAtMs + lockMs };
     let error: Error | undefined;
     for (const { topicId, partitions } of response.responses) {
       for (const fetched of partitions) {
@@ -181,9 +186,7 @@ export class ShareSession {
         if (fetched.acquiredRecords.length === 0) continue;
         const source = this.locks.partition(assigned);
         this.locks.watch(lockMs);
-        result.deliveries = result.deliveries.concat(
-          acquire(source, fetched, this.fetchedAtMs + lockMs, this.#host.onError),
-        );
+        result.deliveries = result.deliveries.concat(acquire(source, fetched, times, this.#host.onError));
         const suspect = fetched.acquiredRecords.find(({ isSuspect }) => isSuspect);
         if (suspect !== undefined) result.suspect = source.deliveries.get(suspect.firstOffset);
       }
