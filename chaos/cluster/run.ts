@@ -1,5 +1,6 @@
 import { LogTruncationError } from '../../src/client/index.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
+import { loadCron } from '../../src/scheduler/cron.ts';
 import { checkHistory } from '../checker/checker.ts';
 import type { Anomaly } from '../checker/history.ts';
 import { type Counts, Coverage } from '../coverage.ts';
@@ -96,6 +97,8 @@ export interface RunOptions {
  * @throws RunFailure
  */
 export async function runPlan(plan: Plan, options: RunOptions = {}): Promise<RunResult> {
+  // Modules load in real time, which the simulation does not wait for.
+  await loadCron();
   const { seed, diskSeed, networkSeed } = plan;
   const world = new SimWorld({ seed, diskSeed, networkSeed, ...options });
   try {
@@ -136,6 +139,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
     cluster,
     image,
     recorder,
+    coverage,
     topic: { name: TOPIC, partitions: PARTITIONS },
     mayHaveLost: (topic, partition) => watch.copies.mayHaveLost(topic, partition),
     sasl: hasLogins ? CLIENT : undefined,

@@ -3,7 +3,8 @@ import { InvariantViolation } from './violation.ts';
 
 /** Checks a group's committed state and the transition from its previous state. */
 export function checkGroup(before: GroupImage | undefined, after: GroupImage): void {
-  checkOwners(after);
+  // The members of a share group share its partitions (KIP-932).
+  if (after.kind !== 'share') checkOwners(after);
   checkNames(after);
   if (before !== undefined) checkEpochs(before, after);
   if (before !== undefined && before.members.size > 0) checkOffsets(before, after);

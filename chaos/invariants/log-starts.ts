@@ -1,6 +1,7 @@
 import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { deltaOf } from '../../src/metadata/delta.ts';
 import type { MetadataImage, TopicImage } from '../../src/metadata/image.ts';
+import { sharePartitionOf } from '../../src/metadata/sections/share-state.ts';
 import type { Partition } from '../../src/replication/partition.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
@@ -24,7 +25,7 @@ interface Deletions {
   logStartMoved(moved: StartMoved): void;
 }
 
-/** Checks that a log start offset advances only through retention or a DeleteRecords request. */
+/** Checks that a log start offset advances only through retention, DeleteRecords or a queue's finished jobs. */
 export class LogStarts implements Invariant {
   readonly #image: () => MetadataImage;
   readonly #deletions: Deletions;
@@ -53,7 +54,9 @@ export class LogStarts implements Invariant {
     // The start offset can decrease when a log is lost or is reset to the leader's start offset.
     if (!topic || offset < before) return;
     const place = { topic: topic.name, partition };
-    if (!this.#limited.has(topicId) && offset > this.#deletions.deletedBefore(place))
+    const finished = sharePartitionOf(this.#image(), topic.config.queueGroup ?? '', topicId, partition);
+    const deletableEnd = Math.max(this.#deletions.deletedBefore(place), finished?.startOffset ?? 0);
+    if (!this.#limited.has(topicId) && offset > deletableEnd)
       throw new InvariantViolation(
         'records deleted that are to be kept',
         `${topic.name}-${partition}, node ${nodeId}: the log begins at ${offset}`,

@@ -4,6 +4,7 @@ import { tornWrites } from '../faults/disk.ts';
 import { aFollower, aLeader, anyNode, theController, VOTERS } from '../faults/target.ts';
 import { FOCUSED } from './focused.ts';
 import { PLAN_MS, type Plan, planArbitrary } from './plan.ts';
+import { QUEUES } from './queues.ts';
 import { RACES } from './races.ts';
 import {
   aPlan,
@@ -240,6 +241,7 @@ export const SCENARIOS = {
   ),
   ...FOCUSED,
   ...RACES,
+  ...QUEUES,
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;
 
 export type ScenarioName = keyof typeof SCENARIOS;

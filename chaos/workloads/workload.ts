@@ -1,5 +1,6 @@
 import type { MetadataImage } from '../../src/metadata/image.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
+import type { Coverage } from '../coverage.ts';
 import type { Prng } from '../sim/prng.ts';
 import type { SimWorld } from '../sim/world.ts';
 import type { ClientMachine } from './client-machine.ts';
@@ -19,6 +20,7 @@ export interface WorkloadContext {
   /** This workload's own random stream. */
   readonly random: Prng;
   readonly recorder: Recorder;
+  readonly coverage: Coverage;
   /** The topic that most clients work on. */
   readonly topic: WorkTopic;
   /** The mean pause between operations. */

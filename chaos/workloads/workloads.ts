@@ -1,11 +1,13 @@
 import { type ClientEvents, LogTruncationError, type SaslOptions } from '../../src/client/index.ts';
 import type { MetadataImage } from '../../src/metadata/image.ts';
 import type { SimCluster } from '../cluster/sim-cluster.ts';
+import type { Coverage } from '../coverage.ts';
 import { Prng } from '../sim/prng.ts';
 import type { SimWorld } from '../sim/world.ts';
 import { ClientMachine } from './client-machine.ts';
 import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
+import { QUEUE_WORKLOADS } from './queues/index.ts';
 import type { Recorder } from './recorder.ts';
 import type { Workload, WorkloadContext, WorkTopic } from './workload.ts';
 
@@ -15,6 +17,7 @@ export interface WorkloadsOptions {
   readonly world: SimWorld;
   readonly cluster: SimCluster;
   readonly recorder: Recorder;
+  readonly coverage: Coverage;
   readonly topic: WorkTopic;
   readonly image: () => MetadataImage;
   readonly mayHaveLost: WorkloadContext['mayHaveLost'];
@@ -83,7 +86,7 @@ export class Workloads {
     const { world, cluster, image, mayHaveLost, sasl } = this.#o;
     const random = new Prng(`${workloadSeed}`);
     const [intrusionMs] = intruder.pausesMs;
-    for (const { name, start } of sasl ? [...WORKLOADS, intruder] : WORKLOADS) {
+    for (const { name, start } of [...WORKLOADS, ...QUEUE_WORKLOADS, ...(sasl ? [intruder] : [])]) {
       const pauseMs = (name === intruder.name ? intrusionMs : pausesMs[name]) ?? 0;
       if (pauseMs === 0) continue;
       const context: WorkloadContext = {
@@ -93,6 +96,7 @@ export class Workloads {
         mayHaveLost,
         pauseMs,
         recorder: this.recorder,
+        coverage: this.#o.coverage,
         topic: this.topic,
         random: random.fork(name),
         machine: (machine) => this.machine(machine),

@@ -12,6 +12,9 @@ import {
   type QueueHistory,
 } from './history.ts';
 
+/** After an outage, the scheduler catches up on the ticks that are at most this late. */
+const TICK_LATENESS_MS_MAX = 60_000;
+
 const jobsOf = (events: readonly { readonly job: string }[]): Set<string> =>
   new Set(events.map(({ job }) => job));
 
@@ -96,14 +99,14 @@ export function* prematureDeadLetters(history: QueueHistory): Iterable<QueueAnom
   }
 }
 
-/** Finds gaps in the cron schedule. A tick that fires late stands for all ticks that were missed until then. */
+/** Finds gaps in the cron schedule. */
 export function* skippedTicks(history: QueueHistory): Iterable<QueueAnomaly> {
   const ticks = eventsOf(history, 'deliver')
     .flatMap(({ tick, priorAttempts }) => (tick && priorAttempts === 0 ? [tick] : []))
     .sort((a, b) => a.dueMs - b.dueMs);
   for (const [index, { dueMs, enteredMs }] of ticks.entries()) {
     const next = ticks[index + 1];
-    if (next && next.dueMs > Math.max(dueMs, enteredMs) + history.tickMs)
+    if (next && next.dueMs > Math.max(dueMs, enteredMs - TICK_LATENESS_MS_MAX) + history.tickMs)
       yield { rule: 'tick skipped', message: `${next.dueMs} follows ${dueMs}, which fired at ${enteredMs}` };
   }
 }

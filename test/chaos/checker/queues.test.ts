@@ -138,7 +138,7 @@ const VIOLATIONS: Record<QueueAnomaly['rule'], Cases> = {
     'two jobs with one id': [add('a', { sharedId: 'x' }), add('b', { sharedId: 'x' }), run('a'), run('b')],
   },
   'dead too soon': { 'one attempt of two': [released, dead('a')] },
-  'tick skipped': { 'after a punctual tick': [tick('a', 1000), tick('b', 3000)] },
+  'tick skipped': { 'after a short outage': [tick('a', 1000, 2500), tick('b', 3000)] },
 };
 
 const ALLOWED: Cases = {
@@ -174,7 +174,7 @@ const ALLOWED: Cases = {
     run('a'),
   ],
   'different keys in any order': [add('a'), add('b'), run('b', keyed), run('a', { key: 'other' })],
-  'one late tick for several missed ones': [tick('a', 1000, 3500), tick('b', 4000)],
+  'a gap for ticks that are over a minute late': [tick('a', 1000, 63_500), tick('b', 4000, 63_500)],
 };
 
 describe.each(Object.entries(VIOLATIONS))('reports "%s"', (rule, cases) => {

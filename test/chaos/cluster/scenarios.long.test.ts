@@ -1,10 +1,12 @@
 import { expect, test } from 'vitest';
 import { runPlan } from '../../../chaos/cluster/run.ts';
 import type { Plan } from '../../../chaos/plans/plan.ts';
+import type { QUEUES } from '../../../chaos/plans/queues.ts';
 import { SCENARIOS, type ScenarioName } from '../../../chaos/plans/scenarios.ts';
 import { checkSchedules, TIMEOUT_MS } from './support/schedules.ts';
 
-const RUNS: Record<Exclude<ScenarioName, 'any'>, number> = {
+/** The queue scenarios run in `queues.long.test.ts`. */
+const RUNS: Record<Exclude<ScenarioName, 'any' | keyof typeof QUEUES>, number> = {
   steady: 2,
   short: 3,
   elections: 5,

@@ -1,0 +1,48 @@
+import * as fc from 'fast-check';
+import { anyNode, theController } from '../faults/target.ts';
+import { QUEUE_WORKLOADS } from '../workloads/queues/index.ts';
+import { type Plan, planArbitrary } from './plan.ts';
+import { aPlan, brief, kind, quickKill, slowDisks } from './scenario-parts.ts';
+
+const aQueue = fc.noBias(fc.constantFrom(...QUEUE_WORKLOADS.map(({ name }) => name)));
+const target = fc.oneof(anyNode, theController);
+
+const failover = fc.oneof(
+  { weight: 4, arbitrary: quickKill(target) },
+  { weight: 1, arbitrary: brief(3500, fc.record({ kind: kind('pause'), target })) },
+  {
+    weight: 1,
+    arbitrary: brief(3500, fc.record({ kind: kind('isolate'), target, direction: kind('both') })),
+  },
+  { weight: 1, arbitrary: brief(1500, fc.record({ kind: kind('stop'), target })) },
+  { weight: 1, arbitrary: brief(3000, slowDisks(40)) },
+);
+
+/** Each step waits a second longer than usual, so that jobs are running again when it strikes. */
+const failovers = aPlan(
+  fc.array(
+    failover.map((step) => ({ ...step, afterMs: step.afterMs + 1000 })),
+    { minLength: 4, maxLength: 7, size: 'max' },
+  ),
+);
+
+const busy = (workload: string) =>
+  failovers.map((plan): Plan => ({ ...plan, pausesMs: { [workload]: 250 } }));
+
+/** The scenarios that run job queues. */
+export const QUEUES = {
+  /** One queue under the faults of a random plan, except for upgrades: the old release has no queues. */
+  queues: fc.tuple(planArbitrary, aQueue).map(
+    ([plan, workload]): Plan => ({
+      ...plan,
+      pausesMs: { [workload]: 1000, moves: plan.pausesMs.moves ?? 0, voters: plan.pausesMs.voters ?? 0 },
+      steps: plan.steps.filter(({ fault }) => fault.kind !== 'upgrade'),
+    }),
+  ),
+  /** A busy queue whose leaders and controller are killed, stopped, paused or isolated. */
+  queueFailovers: busy('queue'),
+  /** Like `queueFailovers`, with key order. */
+  queueOrder: busy('orderedQueue'),
+  /** Like `queueFailovers`, with backoffs that move jobs to the delay topic. */
+  queueBackoffs: busy('longBackoffQueue'),
+} as const satisfies Record<string, fc.Arbitrary<Plan>>;

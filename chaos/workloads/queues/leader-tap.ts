@@ -1,0 +1,123 @@
+/**
+ * Records a queue's share requests and responses on the nodes. A worker cannot tell when its lock began or
+ * ended, and it never sees the deliveries that were lost on the way.
+ */
+
+import type { OffsetRange } from '../../../src/metadata/share-ranges.ts';
+import { JOB_DUE_HEADER, JOB_ID_HEADER } from '../../../src/protocol/delay-headers.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import {
+  ACKNOWLEDGE_TYPE,
+  type AcknowledgementBatch,
+} from '../../../src/protocol/messages/share-acknowledge.ts';
+import type { ShareFetchResponse } from '../../../src/protocol/messages/share-fetch.ts';
+import { splitBatches } from '../../../src/protocol/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../../src/protocol/record-decoder.ts';
+import { readUtf8 } from '../../../src/protocol/utf8.ts';
+import type { OdradekNode } from '../../../src/server/odradek-node.ts';
+import { ATTEMPTS_HEADER } from '../../../src/share/moved-records.ts';
+import type { Acknowledge } from '../../checker/queues/history.ts';
+import { jobName, type QueueRun, SCHEDULE } from './queue-run.ts';
+
+const KINDS = new Map(Object.entries<number>(ACKNOWLEDGE_TYPE).map(([kind, type]) => [type, kind]));
+
+const includes = (ranges: readonly OffsetRange[], offset: number): boolean =>
+  ranges.some(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset);
+
+/** Observes the running nodes and those that start later. A run has only one queue. */
+export function tapLeaders(run: QueueRun): void {
+  const tap = (node: OdradekNode) => {
+    tapFetches(run, node);
+    tapAcknowledgements(run, node);
+    tapSessions(run, node);
+  };
+  const { nodes, onOpened } = run.context.cluster;
+  for (const { node } of nodes) if (node) tap(node);
+  onOpened.push((_, node) => tap(node));
+}
+
+function leaderState(node: OdradekNode, member: string, topicId: string, partition: number) {
+  const { topicName, leaderEpoch = -1 } = node.replicas.partition(topicId, partition)?.assignment ?? {};
+  const monotonicMs = node.platform.clock.monotonicMs();
+  return {
+    partition: `${topicName}-${partition}`,
+    member,
+    node: node.config.nodeId,
+    leaderEpoch,
+    monotonicMs,
+  };
+}
+
+function tapFetches(run: QueueRun, node: OdradekNode): void {
+  const fetch = node.shares.fetch.bind(node.shares);
+  const record = (member: string, { responses }: ShareFetchResponse) => {
+    for (const { topicId, partitions } of responses)
+      for (const { partitionIndex, records, acquiredRecords } of partitions) {
+        const leader = leaderState(node, member, topicId, partitionIndex);
+        const all = records.flatMap(splitBatches).flatMap((batch) => decodeRecords(batch));
+        for (const each of all.filter(({ offset }) => includes(acquiredRecords, offset)))
+          run.record({ type: 'deliver', ...jobIn(each), ...leader, latestWallMs: run.clocks.latestMs });
+      }
+  };
+  node.shares.fetch = (request) => {
+    const response = fetch(request);
+    run.watch(response.then((fetched) => record(request.session.memberId, fetched)));
+    return response;
+  };
+}
+
+function headerOf({ headers }: RecordData, name: string): string {
+  const value = headers.findLast(({ key }) => key === name)?.value;
+  return value ? readUtf8(value) : '';
+}
+
+function jobIn(record: RecordData) {
+  const value = record.value ? readUtf8(record.value) : '';
+  const tick = { dueMs: Number(headerOf(record, JOB_DUE_HEADER)), enteredMs: record.timestamp };
+  return {
+    job: jobName({ id: headerOf(record, JOB_ID_HEADER), value }),
+    offset: record.offset,
+    key: record.key && readUtf8(record.key),
+    priorAttempts: Number(headerOf(record, ATTEMPTS_HEADER)),
+    ...(value === SCHEDULE && { tick }),
+  };
+}
+
+/** Odradek's client acknowledges only with ShareAcknowledge, never within a fetch. */
+function tapAcknowledgements(run: QueueRun, node: OdradekNode): void {
+  const acknowledge = node.shares.acknowledge.bind(node.shares);
+  node.shares.acknowledge = async (session, request) => {
+    const wallMs = node.platform.clock.wallMs();
+    const byPartition = request.topics.flatMap(({ topicId, partitions }) =>
+      partitions.map(({ partitionIndex, acknowledgementBatches }) => {
+        const leader = leaderState(node, session.memberId, topicId, partitionIndex);
+        return acknowledgementBatches
+          .flatMap(offsetsIn)
+          .map((each) =>
+            run.record<Acknowledge>({ type: 'acknowledge', ...each, ...leader, wallMs, isConfirmed: false }),
+          );
+      }),
+    );
+    const response = await acknowledge(session, request);
+    const results = response.responses.flatMap(({ partitions }) => partitions);
+    for (const [index, { errorCode, notAcquired = [] }] of results.entries())
+      for (const event of byPartition[index] ?? [])
+        event.isConfirmed = errorCode === ERROR_CODE.NONE && !includes(notAcquired, event.offset);
+    return response;
+  };
+}
+
+function offsetsIn({ firstOffset, lastOffset, acknowledgeTypes: types }: AcknowledgementBatch) {
+  return Array.from({ length: lastOffset - firstOffset + 1 }, (_, index) => ({
+    kind: KINDS.get(types[index] ?? types[0] ?? -1) as Acknowledge['kind'],
+    offset: firstOffset + index,
+  }));
+}
+
+function tapSessions(run: QueueRun, { shares: { sessions }, config }: OdradekNode): void {
+  const end = sessions.end.bind(sessions);
+  sessions.end = (session, cause) => {
+    run.record({ type: 'disconnect', member: session.memberId, node: config.nodeId });
+    end(session, cause);
+  };
+}

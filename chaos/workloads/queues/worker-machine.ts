@@ -1,0 +1,122 @@
+import { type Job, type JobContext, UnrecoverableError } from '../../../src/client/index.ts';
+import type { Add } from '../../checker/queues/history.ts';
+import type { ClientMachine } from '../client-machine.ts';
+import { jobName, type QueueRun, type TextQueue, tolerate } from './queue-run.ts';
+
+const CONCURRENCY_MAX = 8;
+/** The mean duration of an ordinary job. */
+const JOB_MS = 30;
+/** The share of attempts that outlast a lock, so that it must be renewed. Some of them time out. */
+const SLOW_CHANCE = 0.04;
+const FAIL_CHANCE = 0.15;
+/** A retry fails more often, so that some jobs run out of attempts. */
+const FAIL_AGAIN_CHANCE = 0.5;
+const REJECT_CHANCE = 0.03;
+const TRANSACTION_CHANCE = 0.15;
+const ABORT_CHANCE = 0.2;
+/** The longest time for which a worker is down or paused. */
+const AWAY_MS_MAX = 4000;
+
+/** A machine that runs one worker, whose handler is sometimes slow, fails or uses a transaction. */
+export class WorkerMachine {
+  readonly #run: QueueRun;
+  readonly #client: ClientMachine;
+  /** Undefined while the worker is closing. */
+  #worker: ReturnType<TextQueue['work']> | undefined;
+
+  constructor(run: QueueRun, name: string) {
+    this.#run = run;
+    this.#client = run.context.machine(name);
+    this.#start();
+  }
+
+  waitingFor(): string[] {
+    return this.#worker ? [] : [`${this.#client.processName} waits for its worker to close`];
+  }
+
+  /** Kills the process or powers the machine off, and restarts it later. */
+  crash(): void {
+    const { world, random } = this.#run.context;
+    const { machine } = this.#client;
+    if (!machine.running) return;
+    if (random.chance(0.5)) machine.processCrash();
+    else machine.powerLoss();
+    world.schedule(random.between(1, AWAY_MS_MAX), 'worker is back', () => {
+      machine.restart();
+      this.#start();
+    });
+  }
+
+  /** Kills, pauses or gracefully restarts the worker. */
+  disturb(): void {
+    const { running, paused } = this.#client.machine;
+    if (!running || paused) return;
+    const restart = () => this.#run.watch(this.#restart());
+    this.#run.context.random.pick([() => this.crash(), () => this.#pause(), restart])();
+  }
+
+  #pause(): void {
+    const { world, random } = this.#run.context;
+    const { machine } = this.#client;
+    machine.pause();
+    world.schedule(random.between(1, AWAY_MS_MAX), 'end of pause', () => {
+      if (machine.paused) machine.resume();
+    });
+  }
+
+  async #restart(): Promise<void> {
+    const worker = this.#worker;
+    if (!worker) return;
+    this.#worker = undefined;
+    await worker.close({ timeoutMs: this.#run.context.random.pick([10, AWAY_MS_MAX]) }).catch(tolerate);
+    this.crash();
+  }
+
+  #start(): void {
+    const { context, settings } = this.#run;
+    const queue = this.#run.open(this.#client.client());
+    this.#worker = queue.work((job, jobContext) => this.#handle(queue, job, jobContext), {
+      ...settings,
+      concurrency: context.random.between(1, CONCURRENCY_MAX),
+      timeoutMs: 2 * settings.lockDurationMs,
+    });
+    this.#worker.on('completed', ({ job }) => this.#run.record({ type: 'complete', job: jobName(job) }));
+  }
+
+  /** Ignores `signal`, as a careless handler would. The result of a job is its name. */
+  async #handle(queue: TextQueue, job: Job<string>, { transaction }: JobContext): Promise<string> {
+    const { context, settings } = this.#run;
+    const { random } = context;
+    const name = jobName(job);
+    const slowMs = settings.lockDurationMs * (1 + 1.3 * random.float());
+    await this.#client.sleep(this.#happens(SLOW_CHANCE) ? slowMs : random.exponential(JOB_MS));
+    if (this.#happens(REJECT_CHANCE)) throw new UnrecoverableError('rejected on purpose');
+    if (this.#happens(job.attempt > 1 ? FAIL_AGAIN_CHANCE : FAIL_CHANCE))
+      throw new Error('failed on purpose');
+    if (this.#happens(TRANSACTION_CHANCE)) await this.#addFollowUp(queue, name, transaction);
+    else this.#run.record({ type: 'succeed', job: name });
+    return name;
+  }
+
+  /** Acknowledges a job and adds another one atomically. */
+  async #addFollowUp(queue: TextQueue, parent: string, transact: JobContext['transaction']): Promise<void> {
+    const { context, events } = this.#run;
+    const add = this.#run.record<Add>({
+      type: 'add',
+      job: `${parent}>${events.length}`,
+      parent,
+      outcome: 'failed',
+    });
+    await transact(async (transaction) => {
+      await queue.add(add.job, { transaction });
+      await this.#client.sleep(context.random.exponential(JOB_MS));
+      if (this.#happens(ABORT_CHANCE)) throw new Error('aborted on purpose');
+      add.outcome = 'unknown';
+    });
+    add.outcome = 'ok';
+  }
+
+  #happens(chance: number): boolean {
+    return !this.#run.isDraining && this.#run.context.random.chance(chance);
+  }
+}
