@@ -66,10 +66,10 @@ export class QueueContext<V = unknown, R = unknown> {
     await this.cluster.topic(name, runtime.clock.monotonicMs() + limits.requestTimeoutMs);
   }
 
-  /** Priority topics have as many partitions as the main topic, whichever client creates them. */
+  /** The other topics follow the layout of the main topic, whichever client creates them. */
   #layout(role: TopicRole): Pick<NewTopic, 'partitions' | 'replicationFactor'> {
     const main = this.cluster.metadata.topic(this.name)?.partitions;
-    const { partitions = 1, replicationFactor = -1 } = this.#options;
+    const { partitions = 1, replicationFactor = main?.[0]?.replicas.length ?? -1 } = this.#options;
     return {
       partitions:
         role === 'normal' ? partitions : role === 'high' || role === 'low' ? (main?.length ?? 1) : 1,

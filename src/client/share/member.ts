@@ -59,6 +59,8 @@ export class ShareMember {
   readonly #cleanUps: readonly (() => void)[];
   /** The member holds at most one record that is suspected of crashing its holders. See `ShareFetch`. */
   #suspect: Delivery | undefined;
+  /** The first fetch waits briefly for the metadata of all topics, since one may have a higher priority. */
+  #startAtMs: number | undefined;
   #isAwake = false;
   #closing: Promise<void> | undefined;
 
@@ -160,7 +162,12 @@ export class ShareMember {
         else this.#session(leaderId).partitions.push({ topic: topic.name, topicId, partition, priority });
       }
     }
-    if (!hasUnknownTopics && this.#membership.assignment.length > 0) this.#options.onAssigned?.();
+    if (hasUnknownTopics)
+      this.#startAtMs ??= this.#cluster.runtime.realTime.clock.monotonicMs() + PROBE_MS_MAX;
+    else if (this.#membership.assignment.length > 0) {
+      this.#startAtMs = 0;
+      this.#options.onAssigned?.();
+    }
     this.wake();
   }
 
@@ -179,6 +186,10 @@ export class ShareMember {
     for (const { locks } of this.#sessions.values()) locks.flush();
     if (this.#closing !== undefined) {
       this.#flushed.notify();
+      return;
+    }
+    if (this.#startAtMs !== undefined && nowMs < this.#startAtMs) {
+      this.#alarm.set(Math.ceil(this.#startAtMs));
       return;
     }
     const sessions = [...this.#sessions.values()].filter(({ partitions }) => partitions.length > 0);

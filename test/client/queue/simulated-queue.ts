@@ -11,7 +11,7 @@ export const never = (): Promise<never> => new Promise(() => {});
 export const NO_BACKOFF = { backoff: { type: 'fixed', delayMs: 0 } } as const;
 
 export async function simulatedQueue(nodes: 1 | 3 = 1, queueOptions: QueueOptions = {}) {
-  const sim = await simulated(nodes);
+  const sim = await simulated(nodes, 1, { topicDefaults: { replicationFactor: nodes } });
   const { client } = sim.program('app');
   const queue = client.queue('jobs', queueOptions);
   let workers = 0;
