@@ -256,7 +256,9 @@ export class LogReader {
     stopOffset: number,
   ): Promise<FetchedRecords> {
     let from = index.floor(offset);
-    let chunkBytes = Math.max(bytesMax, this.#context.limits.coldReadBytes);
+    const { coldReadBytes } = this.#context.limits;
+    // A limit of one byte requests a single batch. Every byte that is read is also checksummed, so read less.
+    let chunkBytes = bytesMax === 1 ? Math.ceil(coldReadBytes / 8) : Math.max(bytesMax, coldReadBytes);
     for (;;) {
       // Cap the read at the end of the segment, so that a 50 MB fetch of a small segment does not allocate 50
       // MB.

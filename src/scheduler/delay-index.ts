@@ -30,7 +30,7 @@ export interface DelayWrite {
 
 const KINDS: readonly EntryKind[] = ['schedule', 'job', 'reservation'];
 /** The limits of one move. They bound its memory and the time for which it occupies the event loop. */
-const MOVE_ENTRIES_MAX = { schedule: 100, job: 5_000, reservation: 5_000 } as const;
+const MOVE_ENTRIES_MAX = { schedule: 100, job: 2_000, reservation: 2_000 } as const;
 const MOVE_BYTES_MAX = 4 * 2 ** 20;
 /** Expired reservations have no effect, so they are collected for this long and removed together. */
 const RESERVATION_SLACK_MS = 1_000;

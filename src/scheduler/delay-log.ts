@@ -143,16 +143,22 @@ export class DelayLog {
 
   /** Reads the records at these offsets, except those that compaction has removed. */
   async read(offsets: readonly number[]): Promise<Map<number, DelayRecord>> {
-    const wanted = Float64Array.from(offsets).sort();
     const records = new Map<number, DelayRecord>();
+    await this.scan(Float64Array.from(offsets).sort(), (cursor) =>
+      records.set(cursor.offset, new DelayRecord(cursor, true)),
+    );
+    return records;
+  }
+
+  /** Visits the records at ascending offsets. The cursor's bytes are valid only during the call. */
+  async scan(wanted: Float64Array, visit: (cursor: RecordCursor) => void): Promise<void> {
     for (let at = 0; at < wanted.length; ) {
       const first = wanted[at] as number;
       const isNextNear = (wanted[at + 1] ?? Infinity) - first < READ_AHEAD_RECORDS;
       await this.#visit(first, isNextNear ? READ_BYTES : 1, (batch) => {
-        at = pickRecords(batch, wanted, at, records);
+        at = visitRecords(batch, wanted, at, visit);
       });
     }
-    return records;
   }
 
   close(): void {
@@ -215,12 +221,12 @@ function indexBatch(index: DelayIndex, batch: Uint8Array, fromOffset: number): n
   return lastOffsetOf(header) + 1;
 }
 
-/** Collects a batch's records at the offsets `wanted[from...]`. Returns the index of the first offset after it. */
-function pickRecords(
+/** Visits a batch's records at the offsets `wanted[from...]`. Returns the index of the first offset after it. */
+export function visitRecords(
   batch: Uint8Array,
   wanted: Float64Array,
   from: number,
-  into: Map<number, DelayRecord>,
+  visit: (cursor: RecordCursor) => void,
 ): number {
   const header = readBatchHeader(batch);
   let end = from;
@@ -229,7 +235,7 @@ function pickRecords(
   const cursor = new RecordCursor(batch, header);
   for (let at = from; at < end && cursor.next(); ) {
     while (at < end && (wanted[at] as number) < cursor.offset) at++;
-    if (wanted[at] === cursor.offset) into.set(cursor.offset, new DelayRecord(cursor, true));
+    if (wanted[at] === cursor.offset) visit(cursor);
   }
   return end;
 }

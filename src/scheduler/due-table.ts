@@ -22,6 +22,16 @@ export interface DuePosition {
   readonly offset: number;
 }
 
+export const compareDue = (a: DuePosition, b: DuePosition): number =>
+  a.dueMs - b.dueMs || a.offset - b.offset;
+
+interface PageLimits {
+  readonly count: number;
+  /** The total size of the records. The first record may exceed it. */
+  readonly bytes: number;
+  readonly untilMs?: number;
+}
+
 export interface DueRow extends DuePosition {
   readonly id: Digest;
   readonly sizeBytes: number;
@@ -113,19 +123,37 @@ export class DueTable {
     }
   }
 
-  /** Returns the first `count` rows after a position, whatever their state. It scans the whole table. */
-  page(after: DuePosition, count: number): DueRow[] {
+  /**
+   * Returns the offsets of the first rows after a position, in due order and whatever their state. If `count`
+   * or `bytes` cuts the page short, `more` is the position to continue from. It scans the whole table.
+   */
+  page(
+    after: DuePosition,
+    { count, bytes, untilMs = Infinity }: PageLimits,
+  ): { offsets: number[]; more: DuePosition | undefined } {
+    const rows = this.#firstRows(after, untilMs, count + 1);
+    let total = 0;
+    const page = rows.slice(0, count).filter((row, at) => {
+      total += this.#word(row, SIZE_AND_STATE) >>> STATE_BITS;
+      return at === 0 || total <= bytes;
+    });
+    const more = page.length < rows.length ? this.#read(page.at(-1) as number) : undefined;
+    return { offsets: page.map((row) => this.#double(row, OFFSET)), more };
+  }
+
+  #firstRows(after: DuePosition, untilMs: number, count: number): number[] {
     const best = (rows: number[]) => rows.sort((a, b) => this.#compare(a, b)).slice(0, count);
     let rows: number[] = [];
     let worst: number | undefined;
     for (let row = 0; row < this.#size; row++) {
-      if ((this.#double(row, DUE) - after.dueMs || this.#double(row, OFFSET) - after.offset) <= 0) continue;
+      const dueMs = this.#double(row, DUE);
+      if (dueMs > untilMs || (dueMs - after.dueMs || this.#double(row, OFFSET) - after.offset) <= 0) continue;
       if (worst !== undefined && this.#compare(row, worst) > 0) continue;
       if (rows.push(row) < 2 * count) continue;
       rows = best(rows);
       worst = rows.at(-1);
     }
-    return best(rows).map((row) => this.#read(row));
+    return best(rows);
   }
 
   #word(row: number, field: number): number {

@@ -19,6 +19,7 @@ import type { DelayEntry } from './delay-index.ts';
 import type { DelayHost, DelayLog } from './delay-log.ts';
 import { type DelayRecord, IMMEDIATE } from './delay-record.ts';
 import { SCHEDULER_METRICS } from './metrics.ts';
+import { ReadAhead } from './read-ahead.ts';
 import { type OutgoingRecord, type RecordContent, route, transactionalBatches } from './routing.ts';
 import {
   TransactionalWriter,
@@ -47,6 +48,7 @@ interface Move {
 export class Mover {
   readonly #host: DelayHost;
   readonly #log: DelayLog;
+  readonly #readAhead: ReadAhead;
   readonly #writers: readonly TransactionalWriter[];
   #timer: Timer | undefined;
   #isMoving = false;
@@ -62,6 +64,7 @@ export class Mover {
   constructor(host: DelayHost, log: DelayLog) {
     this.#host = host;
     this.#log = log;
+    this.#readAhead = new ReadAhead(log);
     this.#progressAtMs = host.clock.monotonicMs();
     this.#writers = Array.from(
       { length: WRITERS },
@@ -93,6 +96,9 @@ export class Mover {
     for (const writer of this.#writers) writer.recover();
     this.#log.follow();
     this.#schedule();
+    const { index, isLoaded } = this.#log;
+    if (isLoaded && !this.#isMoving)
+      this.#readAhead.advance(index.tables.job.first(), jobTimeMs(this.#host.clock));
   }
 
   close(): void {
@@ -139,7 +145,7 @@ export class Mover {
     const entries = log.index.take(jobTimeMs(clock));
     try {
       if (entries[0]?.kind === 'schedule') await loadCron();
-      const records = await log.read(entries.map(({ offset }) => offset));
+      const records = await this.#readAhead.read(entries, jobTimeMs(clock));
       const moves = await log.atEnd(() => this.#plan(entries, records, image));
       if (moves.length > 0) await this.#transact(moves);
       this.#progressAtMs = clock.monotonicMs();

@@ -24,8 +24,7 @@ import { SCHEDULER_METRICS } from './metrics.ts';
 import { Mover, TICK_MS } from './mover.ts';
 import { TransactionalWriter } from './transactional-writer.ts';
 
-const PAGE_RECORDS_MAX = 1_000;
-const PAGE_BYTES_MAX = 2 ** 20;
+const PAGE_LIMITS = { count: 1_000, bytes: 2 ** 20 };
 const SETTLE_MS_MAX = 10_000;
 
 export interface SchedulerOptions extends Omit<DelayHost, 'meter'> {
@@ -112,15 +111,9 @@ export class Scheduler {
   ): Promise<{ records: DelayRecord[]; next: DuePosition | undefined }> {
     const log = this.#led(topicId)?.log;
     if (!log) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-    const rows = await log.atEnd(() => log.index.tables[kind].page(after, PAGE_RECORDS_MAX + 1));
-    let bytes = 0;
-    const page = rows.slice(0, PAGE_RECORDS_MAX).filter(({ sizeBytes }, at) => {
-      bytes += sizeBytes;
-      return at === 0 || bytes <= PAGE_BYTES_MAX;
-    });
-    const found = await log.read(page.map(({ offset }) => offset));
-    const records = page.flatMap(({ offset }) => found.get(offset) ?? []);
-    return { records, next: page.length < rows.length ? page.at(-1) : undefined };
+    const { offsets, more } = await log.atEnd(() => log.index.tables[kind].page(after, PAGE_LIMITS));
+    const found = await log.read(offsets);
+    return { records: offsets.flatMap((offset) => found.get(offset) ?? []), next: more };
   }
 
   /** Resolves once the records that are due now on this node are moved or blocked, or after ten seconds. */

@@ -1,6 +1,7 @@
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { json } from '../../src/client/index.ts';
 import type { AddManyError } from '../../src/client/queue/add-types.ts';
+import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { DELAY_HEADER as H } from '../../src/protocol/delay-headers.ts';
 import { all, DELAYED, simulated } from './support.ts';
 
@@ -283,3 +284,31 @@ describe('bad input', () => {
     }),
   );
 });
+
+test(
+  'scattered jobs are read ahead, and can still be canceled and replaced',
+  simulated(async ({ queue, log, sleep, read, now }) => {
+    const startMs = now();
+    const jobs = Array.from({ length: 10_100 }, (_, i) => ({
+      id: `${i}`,
+      value: `${i}`,
+      delayMs: i % 1_000 === 0 ? 7_000 : DAY,
+    }));
+    await queue.addMany(jobs);
+    await sleep(4_000);
+    const { logEndOffset } = log() as PartitionLog;
+    const reads = vi.spyOn(log() as PartitionLog, 'read');
+    await queue.cancel('0');
+    await queue.add('new', { id: '1000', delayMs: 4_000, replace: true });
+    await sleep(5_000);
+    expect(reads.mock.calls.filter(([offset]) => offset < logEndOffset)).toEqual([]);
+    const records = await read();
+    expect(records.map(({ value }) => value)).toEqual([
+      ...Array.from({ length: 9 }, (_, i) => `${i + 2}000`),
+      'new',
+    ]);
+    expect(Number(records[0]?.headers['odradek.job.due']) - startMs).toSatisfy(
+      (ms) => ms >= 7_000 && ms < 8_000,
+    );
+  }),
+);

@@ -41,11 +41,11 @@ test('the due table agrees with a sorted list while it grows and shrinks', () =>
       };
       steps.forEach(run);
       expect(table.blocked).toBe(rows(ROW_STATE.blocked).length);
-      expect(table.page({ dueMs: 3, offset: -1 }, 5)).toEqual(
-        rows()
-          .filter(({ dueMs }) => dueMs >= 3)
-          .slice(0, 5),
-      );
+      const later = rows().filter(({ dueMs }) => dueMs >= 3);
+      expect(table.page({ dueMs: 3, offset: -1 }, { count: 5, bytes: Infinity })).toEqual({
+        offsets: later.slice(0, 5).map(({ offset }) => offset),
+        more: later[5] && later[4],
+      });
       for (const row of rows(ROW_STATE.ready)) {
         expect(table.first()).toEqual(row);
         table.delete(row.id);
