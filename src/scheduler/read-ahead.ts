@@ -17,6 +17,8 @@ const SLICES_MAX = 2;
 const SLICE_MS = 5_000;
 const SLICE_JOBS_MAX = 30_000;
 const SLICE_BYTES_MAX = 4 * 2 ** 20;
+/** The length, timestamp and offset of a record, which its size in the index does not include. */
+const RECORD_FRAMING_BYTES = 16;
 const OFFSET_DELTA_MAX = 2 ** 31 - 1;
 
 /** The jobs of a range of due times, as far as they were known when the slice was read. */
@@ -75,7 +77,8 @@ export class ReadAhead {
     const span = (offsets.at(-1) ?? 0) - baseOffset;
     // Records that lie close together are cheap to read when they are due.
     if (span <= 2 * offsets.length || span > OFFSET_DELTA_MAX) return undefined;
-    const builder = new RecordBatchBuilder({ sizeBytesMax: SLICE_BYTES_MAX + 16 * offsets.length });
+    const sizeBytesMax = SLICE_BYTES_MAX + RECORD_FRAMING_BYTES * offsets.length;
+    const builder = new RecordBatchBuilder({ sizeBytesMax, sizeBytesHint: 256 * offsets.length });
     await this.#log.scan(offsets, (cursor) =>
       builder.tryAppend(new DelayRecord(cursor), cursor.offset - baseOffset),
     );
