@@ -1,7 +1,10 @@
 /** The state that the parts of a queue share: its names, serdes and producer, and the creation of its topics. */
 
 import { KafkaError } from '../../protocol/errors.ts';
+import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { Admin } from '../admin/admin.ts';
+import { AdminCalls } from '../admin/calls.ts';
+import { check, only } from '../admin/retry.ts';
 import type { NewTopic } from '../admin/types.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Producer } from '../producer/producer.ts';
@@ -25,6 +28,8 @@ export class QueueContext<V = unknown, R = unknown> {
   /** Sends serialized jobs and replies. It does not linger, so that a job on an idle queue starts at once. */
   readonly producer: Producer;
   readonly #options: QueueOptions<V, R>;
+  readonly #stopListening: () => void;
+  readonly #used = new Set<TopicRole>();
   readonly #creating = new Map<TopicRole, Promise<void>>();
 
   constructor(cluster: Cluster, name: string, options: QueueOptions<V, R>) {
@@ -36,15 +41,34 @@ export class QueueContext<V = unknown, R = unknown> {
     this.result = options.result ?? json();
     this.producer = new Producer(cluster, { lingerMs: 0 });
     this.#options = options;
+    // A write to a topic that was deleted since `ensure` last saw it would otherwise wait until it times out.
+    this.#stopListening = cluster.events.on('retry', ({ what, topic, error }) => {
+      if (what !== 'produce' || !(error instanceof KafkaError) || !error.code.startsWith('UNKNOWN_TOPIC'))
+        return;
+      const role = (Object.keys(this.topics) as TopicRole[]).find((each) => this.topics[each] === topic);
+      // If the topic cannot be created, the write reports that it is missing.
+      if (role !== undefined && this.#used.has(role)) this.create(role).catch(() => {});
+    });
+  }
+
+  async close(options: { readonly timeoutMs?: number }): Promise<void> {
+    await this.producer.close(options);
+    this.#stopListening();
   }
 
   /**
    * Creates one of the queue's topics unless it exists. Returns undefined if the topic is known to exist.
-   * Concurrent callers get the same promise, so they continue in the order of their calls.
    */
   ensure(role: TopicRole): Promise<void> | undefined {
+    this.#used.add(role);
+    const isKnown = this.cluster.metadata.topic(this.topics[role]) !== undefined;
+    return isKnown ? undefined : this.create(role);
+  }
+
+  /** Like `ensure`, but does not trust the cached metadata, which may still list a deleted topic. */
+  create(role: TopicRole): Promise<void> {
     let creating = this.#creating.get(role);
-    if (creating === undefined && this.cluster.metadata.topic(this.topics[role]) === undefined) {
+    if (creating === undefined) {
       creating = this.#create(role).finally(() => this.#creating.delete(role));
       this.#creating.set(role, creating);
     }
@@ -54,9 +78,10 @@ export class QueueContext<V = unknown, R = unknown> {
   async #create(role: TopicRole): Promise<void> {
     const { runtime, limits } = this.cluster;
     const name = this.topics[role];
-    if (role !== 'normal') await this.ensure('normal');
+    if (role !== 'normal') await this.create('normal');
     try {
-      await this.admin.createTopic({ name, ...this.#layout(role), configs: this.#configs(role) });
+      const topic = { name, ...this.#layout(role), configs: this.#configs(role) };
+      await this.admin.createTopic(topic).catch((error) => this.#createBesideMain(topic, error));
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
       // A principal without the CREATE permission can still use a queue that exists.
@@ -64,6 +89,31 @@ export class QueueContext<V = unknown, R = unknown> {
         await this.admin.describeTopics([name]).catch(() => Promise.reject(error));
     }
     await this.cluster.topic(name, runtime.clock.monotonicMs() + limits.requestTimeoutMs);
+  }
+
+  /**
+   * Keeps an existing queue fully usable while a node is down. The controller then finds too few brokers for a new
+   * topic, but accepts the replicas of the main topic as a manual assignment.
+   */
+  async #createBesideMain({ name, partitions, configs = {} }: NewTopic, error: unknown): Promise<void> {
+    const main = this.cluster.metadata.topic(this.name)?.partitions.slice(0, partitions);
+    if (main === undefined || !(error instanceof KafkaError) || error.code !== 'INVALID_REPLICATION_FACTOR')
+      throw error;
+    const topic = {
+      name,
+      numPartitions: -1,
+      replicationFactor: -1,
+      assignments: main.map(({ partition, replicas }) => ({
+        partitionIndex: partition,
+        brokerIds: [...replicas],
+      })),
+      configs: Object.entries(configs).map(([key, value]) => ({ name: key, value: String(value) })),
+    };
+    const calls = new AdminCalls(this.cluster, {});
+    const request = { topics: [topic], timeoutMs: calls.timeoutMs, validateOnly: false };
+    await calls.change('TOPIC_ALREADY_EXISTS', async (attempt) => {
+      check(only((await this.cluster.sendAny(CreateTopics, request, attempt)).topics));
+    });
   }
 
   /** The other topics follow the layout of the main topic, whichever client creates them. */

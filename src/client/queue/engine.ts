@@ -34,6 +34,6 @@ export class QueueEngine<V, R> {
 
   async close(options: { readonly timeoutMs?: number }): Promise<void> {
     await Promise.all([this.requester.close(), this.adder.close(options)]);
-    await this.#context.producer.close(options);
+    await this.#context.close(options);
   }
 }

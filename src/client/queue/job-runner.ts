@@ -28,7 +28,7 @@ export interface WorkerSpec<V, R> {
 }
 
 /** Handlers that never wait for I/O would block the event loop, so the runner yields after this long. */
-const TURN_MS_MAX = 2;
+const TURN_MS_MAX = 5;
 /** A fetched job that has not started after this long is returned, because another worker may be idle. */
 const BUFFERED_MS_MAX = 250;
 const RETRY_MS = 1_000;

@@ -11,7 +11,7 @@ import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { copied, headersOf } from '../producer/record-serializer.ts';
 import { errorText } from '../share/delivery.ts';
-import { abortable } from '../waiting.ts';
+import { Alarm, abortable } from '../waiting.ts';
 import type { JobAdder } from './adder.ts';
 import type { QueueContext } from './context.ts';
 import { REPLY_ERROR_HEADER, REPLY_ID_HEADER } from './names.ts';
@@ -21,6 +21,8 @@ export type Reply<R> = { readonly result: R } | { readonly error: Error };
 type ReplyRecord = ConsumerRecord<Uint8Array, Uint8Array>;
 
 const REQUEST_TIMEOUT_MS = 30_000;
+/** A caller without pending requests stops reading the replies of others after this long. */
+const IDLE_MS = 60_000;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
 /** Decodes UTF-8 without failing, because any Kafka producer can write keys and headers. */
@@ -61,6 +63,7 @@ export async function sendReply<R>(
 export class Requester<V, R> {
   readonly #queue: QueueContext<V, R>;
   readonly #adder: JobAdder<V>;
+  readonly #idle: Alarm;
   readonly #pending = new Map<string, { resolve(reply: ReplyRecord): void; reject(error: unknown): void }>();
   /** `positioned` resolves once the consumer is going to see every new reply. */
   #reader: { readonly consumer: Consumer; readonly positioned: Promise<unknown> } | undefined;
@@ -68,10 +71,13 @@ export class Requester<V, R> {
   constructor(queue: QueueContext<V, R>, adder: JobAdder<V>) {
     this.#queue = queue;
     this.#adder = adder;
+    this.#idle = new Alarm(queue.cluster.runtime, () => {
+      if (this.#pending.size === 0) void this.close();
+    });
   }
 
   async request(value: V, { timeoutMs = REQUEST_TIMEOUT_MS, ...options }: RequestOptions): Promise<R> {
-    const { random, timers } = this.#queue.cluster.runtime;
+    const { clock, random, timers } = this.#queue.cluster.runtime;
     const id = uuidFrom(random.bytes(16));
     const headers = [...headersOf(options.headers ?? []), { key: REPLY_ID_HEADER, value: id }];
     // The application may modify the value before the job is added.
@@ -94,6 +100,8 @@ export class Requester<V, R> {
     } finally {
       timers.clear(timer);
       this.#pending.delete(id);
+      if (this.#pending.size === 0 && this.#reader !== undefined)
+        this.#idle.set(clock.monotonicMs() + IDLE_MS);
     }
   }
 
@@ -105,6 +113,7 @@ export class Requester<V, R> {
     for (const { reject } of this.#pending.values()) reject(error);
     const consumer = this.#reader?.consumer;
     this.#reader = undefined;
+    this.#idle.clear();
     return consumer?.close();
   }
 
@@ -122,7 +131,7 @@ export class Requester<V, R> {
 
   async #seekToEnd(consumer: Consumer): Promise<void> {
     const partition = { topic: this.#queue.topics.replies, partition: 0 };
-    await this.#queue.ensure('replies');
+    await this.#queue.create('replies');
     await consumer.assign([partition]);
     consumer.seekToEnd();
     await consumer.position(partition);

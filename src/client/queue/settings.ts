@@ -15,7 +15,7 @@ const RECORD_LOCKS = 10_000;
 export async function configureQueue(queue: QueueContext, settings: QueueSettings): Promise<number> {
   const resource = { group: queue.name };
   // Brokers move failed jobs and long backoffs to these topics, but do not create them.
-  await Promise.all([queue.ensure('normal'), queue.ensure('dead'), queue.ensure('delayed')]);
+  await Promise.all([queue.create('dead'), queue.create('delayed')]);
   const stored = await queue.admin.describeConfigs(resource);
   const initial: Readonly<Record<string, string | number>> = {
     'share.auto.offset.reset': 'earliest',

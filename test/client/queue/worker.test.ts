@@ -95,6 +95,47 @@ describe('running jobs', () => {
     expect(w.started).toEqual(['b#1', 'a#1']);
   });
 
+  test("a queue's other topics can be created while a node is down", async () => {
+    const { queue, add, run, work, wait, cluster, leader } = await simulatedQueue(3);
+    await add('a');
+    cluster.kill(await leader(), 'process');
+    await wait(2_000);
+    work(() => 'done');
+    expect(await run(queue.request('b', { priority: 'high' }))).toBe('done');
+  });
+
+  test('a queue object keeps working after its queue was deleted', async () => {
+    const { client, queue, add, run, until } = await simulatedQueue();
+    const first = queue.work(() => 1);
+    await run(queue.request('old'));
+    await run(first.close());
+    await run(client.admin().deleteQueue('jobs'));
+    await add('new');
+    const values: unknown[] = [];
+    queue.work(({ value }) => values.push(value));
+    await until(() => values.includes('new'));
+    expect(await run(queue.request('again'))).toBe(2);
+  });
+
+  test('a job that crashes its workers does not make dead letters of its neighbours', async () => {
+    const { queue, run, work, wait, sleep, deadLetters } = await simulatedQueue(3, { partitions: 3 });
+    await run(queue.addMany(range(9).map((value) => ({ value, key: `${value}` }))));
+    for (const _ of range(5)) {
+      const w = work(
+        ({ value }) =>
+          value === 4
+            ? sleep(50)
+                .then(() => w.machine.processCrash())
+                .then(never)
+            : sleep(100),
+        { concurrency: 9, attempts: 2 },
+      );
+      await wait(2_000);
+    }
+    expect(await deadLetters()).toMatchObject([{ value: 4 }]);
+    expect(await run(queue.describe())).toMatchObject({ waiting: 0, running: 0, retrying: 0 });
+  });
+
   test('the long polls of many workers do not exhaust a connection', async () => {
     const { queue, add, run, until, wait } = await simulatedQueue();
     const workers = range(70).map(() => queue.work(() => {}));
@@ -401,6 +442,17 @@ describe('request and reply', () => {
     const other = program('other').client.queue('jobs');
     const results = await run(Promise.all(range(100).map((i) => (i % 2 ? queue : other).request(i))));
     expect(results).toEqual(range(100).map((i) => (i === 0 ? undefined : -i)));
+  });
+
+  test('an idle caller stops reading replies, and resumes with its next request', async () => {
+    const { client, queue, run, work, wait } = await simulatedQueue();
+    work(({ value }) => value);
+    await run(queue.request(1));
+    await wait(61_000);
+    const { requests } = client.metrics();
+    await wait(2_000);
+    expect(client.metrics().requests).toBe(requests);
+    expect(await run(queue.request(2))).toBe(2);
   });
 
   test('only the last attempt fails a request', async () => {

@@ -1,0 +1,45 @@
+/** The grants that the guide lists are sufficient, and a missing one is reported. */
+
+import { expect, onTestFinished, test } from 'vitest';
+import { startCluster } from '../../../src/testing/index.ts';
+
+test('a worker needs permissions only on its own queue', async () => {
+  const security = { acls: true, allowEveryoneIfNoAclFound: true };
+  const cluster = await startCluster({ config: { security } });
+  onTestFinished(() => cluster.stop());
+  const admin = cluster.client().admin();
+  const allow = { permission: 'allow', principal: 'User:*' } as const;
+  const topics = ['emails', 'dlq.emails'].map(
+    (name) => ({ ...allow, resource: 'topic', name, pattern: 'prefixed' }) as const,
+  );
+  const group = { ...allow, resource: 'group', name: 'emails' } as const;
+  const setup = [
+    ...topics.map((topic) => ({ ...topic, operation: 'create' }) as const),
+    { ...group, operation: 'alterConfigs' } as const,
+  ];
+  await admin.createAcls([
+    { ...allow, resource: 'cluster', name: 'kafka-cluster', operation: 'alter' },
+    ...topics.flatMap((topic) => (['read', 'write'] as const).map((operation) => ({ ...topic, operation }))),
+    { ...group, operation: 'read' },
+    { ...group, operation: 'describeConfigs' },
+    { ...allow, resource: 'transactionalId', name: 'emails.', pattern: 'prefixed', operation: 'write' },
+    ...setup,
+    // Once a resource has an entry, everything that is not granted is denied.
+    ...(['topic', 'group', 'transactionalId'] as const).map(
+      (resource) => ({ ...allow, principal: 'User:other', resource, name: '*', operation: 'all' }) as const,
+    ),
+  ]);
+  const roundTrip = async (attempts: number) => {
+    const queue = cluster.client().queue('emails');
+    const worker = queue.work((_, { transaction }) => transaction(() => 'sent'), { attempts });
+    worker.on('error', () => {});
+    return worker
+      .ready()
+      .then(() => queue.request(1))
+      .finally(() => queue.close());
+  };
+  expect(await roundTrip(3)).toBe('sent');
+  await admin.createAcls(setup.map((entry) => ({ ...entry, permission: 'deny' })));
+  expect(await roundTrip(3)).toBe('sent');
+  await expect(roundTrip(4)).rejects.toMatchObject({ code: 'GROUP_AUTHORIZATION_FAILED' });
+});
