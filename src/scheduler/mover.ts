@@ -73,10 +73,6 @@ export class Mover {
     log.onChange = () => this.#schedule();
   }
 
-  get isMoving(): boolean {
-    return this.#isMoving;
-  }
-
   /** The lateness of the next record. For one without a delay, it is the time since the last progress. */
   get overdueMs(): number {
     const { clock } = this.#host;

@@ -25,7 +25,6 @@ import { Mover, TICK_MS } from './mover.ts';
 import { TransactionalWriter } from './transactional-writer.ts';
 
 const PAGE_LIMITS = { count: 1_000, bytes: 2 ** 20 };
-const SETTLE_MS_MAX = 10_000;
 
 export interface SchedulerOptions extends Omit<DelayHost, 'meter'> {
   readonly nodeId: number;
@@ -114,20 +113,6 @@ export class Scheduler {
     const { offsets, more } = await log.atEnd(() => log.index.tables[kind].page(after, PAGE_LIMITS));
     const found = await log.read(offsets);
     return { records: offsets.flatMap((offset) => found.get(offset) ?? []), next: more };
-  }
-
-  /** Resolves once the records that are due now on this node are moved or blocked, or after ten seconds. */
-  async settle(): Promise<void> {
-    const nowMs = jobTimeMs(this.#host.clock);
-    this.#tick();
-    await Promise.all(
-      this.#all().map(({ log, mover }) =>
-        log.until(
-          () => !mover.isMoving && !log.index.hasOpenMove && log.index.nextDueMs > nowMs,
-          SETTLE_MS_MAX,
-        ),
-      ),
-    );
   }
 
   close(): void {

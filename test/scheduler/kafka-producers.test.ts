@@ -37,7 +37,7 @@ afterAll(async () => {
 
 test('a Kafka producer delays, replaces, cancels and deduplicates records', async () => {
   const later = (partition: number) => ({ [H.ms]: '3600000', [H.partition]: `${partition}` });
-  await cluster.advanceTime(86_400_000);
+  cluster.advanceTime(86_400_000);
   await send(
     { key: 'a', value: 'replaced', headers: later(0) },
     { key: 'b', value: 'canceled', headers: later(0) },
@@ -49,7 +49,7 @@ test('a Kafka producer delays, replaces, cancels and deduplicates records', asyn
     { key: 'c', value: 'duplicate', headers: { ...later(1), [H.dedupMs]: '1000' } },
     { key: 'd', value: 'new', headers: later(2) },
   );
-  await cluster.advanceTime(3_600_000);
+  cluster.advanceTime(3_600_000);
   const consumer = cluster
     .client()
     .consumer({ value: string, autoOffsetReset: 'earliest', isolationLevel: 'read_committed' });
