@@ -42,7 +42,8 @@ test('the programs of the client guide run as written', async () => {
   }
   await cluster.stop();
   rmSync(dir, { recursive: true });
-  const [produced, consumed, skipped, loaded, shared, invoiced, failed, withSchema, admin, queued] = output;
+  const [produced, consumed, receipts, skipped, loaded, shared, invoiced, failed, withSchema, admin, queued] =
+    output;
   expect(queued).toBe('welcome-ada to ada@example.org\n');
   expect(admin).toContain('offline partitions: 0');
   expect(withSchema).toBe('Ada owes 4000\n');
@@ -53,10 +54,11 @@ test('the programs of the client guide run as written', async () => {
     'bob owes 8',
     'bob owes 9',
   ]);
+  expect(receipts?.match(/(?<=bob gets a receipt for )\d/g)).toEqual(['7', '8', '9']);
   expect(skipped).toBe('event 1\nevent 3\n');
   expect(loaded).toBe('tea costs 4\n');
   expect(shared).toBe('reads 3 partitions\n');
   expect(invoiced).toMatch(/^4 invoices$/m);
   expect(failed).toContain('UNKNOWN_TOPIC_OR_PARTITION is surely not in the log\n');
-  expect(output).toHaveLength(10);
+  expect(output).toHaveLength(11);
 });
