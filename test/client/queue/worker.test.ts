@@ -49,6 +49,13 @@ describe('running jobs', () => {
     expect(idle.started).toEqual(firstAttempts(120).slice(102));
   });
 
+  test("concurrency can exceed Kafka's default of 2,000 record locks", async () => {
+    const { add, work, until } = await simulatedQueue();
+    await add(...range(2_600));
+    const w = work(never, { concurrency: 2_500 });
+    await until(() => w.started.length === 2_500);
+  });
+
   test('slow jobs are taken from all leaders in turn', async () => {
     const { queue, run, work, until, sleep } = await simulatedQueue(3, { partitions: 3 });
     await run(queue.addMany(range(60).map((value) => ({ value, key: `${value}` }))));
