@@ -6,6 +6,8 @@ import { type CompatCluster, startCluster } from './support.ts';
 
 /** Test names from the suite. A suffix after a colon selects one subtest. */
 const SAMPLE = [
+  // Share groups come first, because they wait longest.
+  '0175_share_consumer_groups',
   // Producing
   '0005_order',
   '0008_reqacks',

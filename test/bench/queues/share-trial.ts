@@ -14,7 +14,7 @@ import { type Cluster, KAFKA, ODRADEK, odradekCluster } from './systems.ts';
 const TOPIC = 'jobs';
 const RECORDS = 600_000;
 /** Kafka's rate grows fourfold during its first six million records, while the JVM compiles its code. */
-const WARM_UPS = { [ODRADEK]: 2, [KAFKA]: 12 };
+const WARM_UPS = { [ODRADEK]: 6, [KAFKA]: 12 };
 const PROGRESS = /(\d+), (\d+) for share consumer/g;
 
 /** These settings shorten the wait for the first assignment, and give all groups the same warm coordinators. */

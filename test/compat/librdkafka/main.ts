@@ -1,6 +1,6 @@
 /**
- * `make compat [ONLY=0103] [SKIP=0113]` runs librdkafka's test suite against three nodes. Each test must pass
- * or be listed with a reason in docs/internals/protocol.md. Output and logs are kept in node_modules/.cache.
+ * `make compat [ONLY=0103,share] [SKIP=0113]` runs librdkafka's test suite against three nodes. Each test
+ * must pass or be listed with a reason in docs/internals/protocol.md. Logs are kept in node_modules/.cache.
  */
 import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,6 +14,10 @@ import { builtSuite, kafkaScripts } from './suite.ts';
 const TABLE = 'docs/internals/protocol.md';
 /** The tests are mostly idle, so several run concurrently. */
 const CONCURRENT = 5;
+/** The share consumer tests wait for minutes, so they run at once, beside the others. */
+const isShareTest = (number: string): boolean => number >= '0170' && number <= '0190';
+/** This test flushes thousands of records one by one within a fixed time, so it needs an idle machine. */
+const ALONE = '0174';
 /** This test takes ten minutes, so it starts first. */
 const LONGEST = ['0113'];
 
@@ -50,7 +54,9 @@ try {
 function testNumbers(): string[] {
   const files = readdirSync(join(suite, 'tests'));
   const numbers = new Set(files.flatMap((file) => /^(0\d{3})-.*\.c(pp)?$/.exec(file)?.[1] ?? []));
-  const isWanted = (number: string) => !skip.includes(number) && (only.length === 0 || only.includes(number));
+  const isIn = (list: string[], number: string) =>
+    list.includes(number) || (list.includes('share') && isShareTest(number));
+  const isWanted = (number: string) => !isIn(skip, number) && (only.length === 0 || isIn(only, number));
   const first = LONGEST.filter((number) => numbers.delete(number));
   return [...first, ...[...numbers].sort()].filter(isWanted);
 }
@@ -64,7 +70,11 @@ async function runScenario(scenario: Scenario, numbers: readonly string[]): Prom
   const autoCreateTopics = String(scenario !== 'noautocreate');
   Object.assign(process.env, NODE_SETTINGS, { ODRADEK_AUTO_CREATE_TOPICS: autoCreateTopics });
   await cluster.up();
-  const outcomes = await runAll(scenario, numbers, CONCURRENT);
+  const share = numbers.filter((number) => isShareTest(number) && number !== ALONE);
+  const others = numbers.filter((number) => !isShareTest(number));
+  const runs = [runAll(scenario, share, share.length), runAll(scenario, others, CONCURRENT)];
+  const outcomes = (await Promise.all(runs)).flat();
+  if (numbers.includes(ALONE)) outcomes.push(...(await runAll(scenario, [ALONE], 1)));
   // Many tests assume an idle machine, so rerun the failed ones one at a time.
   const again = numbersOf(outcomes.filter(({ test, state }) => state === 'FAILED' && !known.has(test)));
   const kept = outcomes.filter(({ test }) => !again.includes(test.slice(0, 4)));

@@ -7,8 +7,8 @@ import { type Outcome, readSummary } from './outcomes.ts';
 /** The broker setup that a test expects. `noautocreate` disables automatic topic creation. */
 export type Scenario = 'default' | 'noautocreate';
 
-/** From 4.2 on, the suite expects share groups. */
-const BROKER_VERSION = '4.1.0';
+/** The suite selects its tests by the broker's version. */
+const BROKER_VERSION = '4.3.1';
 /** Excludes local tests, socket emulation tests and known issues. */
 const FLAGS = ['-p1', '-L', '-E', '-K'];
 
