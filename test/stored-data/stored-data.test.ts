@@ -62,6 +62,12 @@ interface StoredData {
     readonly schema: string;
     readonly id: number;
   };
+  /** A queue with its topics, and the next attempt of each unfinished job, since format 9. */
+  readonly queue?: {
+    readonly name: string;
+    readonly topics: readonly string[];
+    readonly attempts: Readonly<Record<string, number>>;
+  };
   /** Base64 file contents by path, such as `node-1/node.json`. */
   readonly files: Readonly<Record<string, string>>;
 }
@@ -142,6 +148,7 @@ describe.each(FORMATS)('%s', (name) => {
     setCodecLoader(nodeCodecs(silentLogger));
     await Promise.all([1, 2, 3, 4].map(loadCodec));
     await import('../../src/client/security.ts');
+    await import('../../src/client/queue/engine.ts');
   });
 
   test('opens with all records, committed offsets and topics', async () => {
@@ -162,6 +169,7 @@ describe.each(FORMATS)('%s', (name) => {
       ...(data.payments ? ['payments'] : []),
       ...(data.table ? ['table'] : []),
       ...(data.streams?.topics ?? []),
+      ...(data.queue?.topics ?? []),
       ...(data.schemas ? [data.schemas.topic, '_schemas'] : []),
     ];
     expect(names.sort()).toEqual([...written, ...others].sort());
@@ -185,7 +193,24 @@ describe.each(FORMATS)('%s', (name) => {
     expect(offset).toBe((last ?? 0) + 1);
   });
 
-  const { payments, table, moving, rights, streams, schemas } = data;
+  const { payments, table, moving, rights, streams, schemas, queue } = data;
+  if (queue)
+    test('a queue delivers only its unfinished jobs, and keeps its configs, ids, schedules and dead letters', async () => {
+      const cluster = await reopened(data);
+      const { world, client, image } = cluster;
+      expect(image()?.groupConfigs.get(queue.name)?.share.rateLimit).toEqual({
+        records: 100,
+        intervalMs: 1000,
+      });
+      const jobs = client.queue<string>(queue.name);
+      expect(await world.settle(jobs.add('again', { id: 'unique' }))).toMatchObject({ duplicate: true });
+      const handled: [string, number][] = [];
+      jobs.work(({ value, attempt }) => void handled.push([value, attempt]));
+      await world.run(world.nowMs + 40_000);
+      expect(handled.sort()).toEqual(Object.entries(queue.attempts).sort());
+      expect((await readAll(cluster, `dlq.${queue.name}`, 1)).records).toMatchObject([{ value: '"dead"' }]);
+      expect(await world.settle(jobs.unschedule('leap-day'))).toBe(true);
+    });
   if (schemas)
     test('a topic still validates its values, and its subject has its schema', async () => {
       const cluster = await reopened(data);

@@ -2,13 +2,14 @@
  * Creates a fixture for `stored-data.test.ts`: the data directories of a small cluster, and the results that
  * a client should read. Run it after `make build` in a clean checkout of the release that changes a format:
  *
- *     node test/stored-data/write.mjs test/stored-data/format-N.json.gz
+ *     node test/stored-data/write.mjs test/stored-data/format-N.json.gz [BASE_PORT]
  *
  * Real processes write the data, which covers:
  * - every codec, several segments, an advanced log start offset and a compacted topic
  * - an idempotent producer, and committed, aborted and open transactions
  * - groups of both protocols, and a Kafka Streams application
  * - a reassignment in progress, a user with an ACL, a client quota and a topic with schema validation
+ * - a queue with finished, running, retrying, dead, delayed and scheduled jobs, and a rate limit
  * - a metadata snapshot followed by more entries
  *
  * Two nodes are killed, which leaves padding in their follower segments, and one shuts down gracefully.
@@ -21,10 +22,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { Kafka } from 'kafkajs';
-import { Odradek } from '../../dist/client/node.js';
+import { Odradek, UnrecoverableError } from '../../dist/client/node.js';
 import { SchemaRegistry } from '../../dist/schema/index.js';
 
-const [out] = process.argv.slice(2);
+const [out, basePort = '7300'] = process.argv.slice(2);
 const dir = mkdtempSync(join(tmpdir(), 'odradek-'));
 const env = {
   ...process.env,
@@ -39,7 +40,7 @@ const env = {
 const cluster = (...words) =>
   execFileSync('bin/cluster', [...words, '--dir', dir, '--json'], { env, encoding: 'utf8' });
 
-const { bootstrap, kafka } = JSON.parse(cluster('up', '--base-port', '7300'));
+const { bootstrap, kafka } = JSON.parse(cluster('up', '--base-port', basePort, '--kafka-base-port', String(Number(basePort) + 10)));
 const client = new Odradek({ bootstrap });
 const admin = client.admin();
 const forever = { 'retention.ms': '-1', 'min.insync.replicas': '2' };
@@ -183,6 +184,34 @@ const schemas = { topic: 'validated', subject: 'validated-value', schema: '"stri
 await admin.createTopic({ name: schemas.topic, partitions: 1, configs: { 'confluent.value.schema.validation': 'true' } });
 schemas.id = await new SchemaRegistry({ url: registry }).register(schemas.subject, { schema: schemas.schema });
 
+// The job `running` is still held when the nodes are killed, so the share state has ranges above its start.
+const queue = { name: 'jobs', attempts: { running: 1, 'short backoff': 2, 'long backoff': 2, delayed: 1 } };
+const jobs = client.queue(queue.name);
+const backoffOf = (delayMs) => ({ backoff: { type: 'fixed', delayMs } });
+let outcomes = 0;
+const worker = jobs.work(
+  async ({ value }) => {
+    if (value === 'running') await new Promise(() => {});
+    if (value === 'dead') throw new UnrecoverableError('hopeless');
+    if (value.endsWith('backoff')) throw new Error('try again');
+  },
+  { concurrency: 5, rateLimit: { jobs: 100, intervalMs: 1000 }, ...backoffOf(30_000) },
+);
+for (const event of ['completed', 'failed']) worker.on(event, () => outcomes++);
+await jobs.add('finished', { id: 'unique' });
+for (const value of ['running', 'finished', 'dead', 'long backoff']) await jobs.add(value);
+await jobs.add('delayed', { delayMs: 30_000 });
+await jobs.add('cancelled', { delayMs: 20_000, id: 'cancelled' });
+await jobs.cancel('cancelled');
+await jobs.schedule('leap-day', 'scheduled', { cron: '0 0 29 2 *', timeZone: 'Europe/Prague' });
+while (outcomes < 4) await sleep(100);
+// A long backoff moves to the delay topic, and a short one stays in the share state.
+await jobs.configure(backoffOf(8000));
+await sleep(2000);
+await jobs.add('short backoff');
+while (outcomes < 5) await sleep(100);
+queue.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes(queue.name));
+
 const { clusterId } = await admin.describeCluster();
 const committed = await admin.fetchOffsets('readers');
 const classics = await admin.describeGroups(['classics']);
@@ -203,6 +232,6 @@ for (const id of [1, 2, 3]) {
     files[`node-${id}${path.slice(data.length)}`] = readFileSync(path, 'base64');
   }
 }
-writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, files }), { level: 9 }));
+writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, queue, files }), { level: 9 }));
 rmSync(dir, { recursive: true });
 process.exit(0);
