@@ -4,6 +4,9 @@ import { QUEUE_WORKLOADS } from '../workloads/queues/index.ts';
 import { type Plan, planArbitrary } from './plan.ts';
 import { aPlan, brief, kind, quickKill, slowDisks } from './scenario-parts.ts';
 
+/** Queues are expensive to simulate, so their plans are a third as long as random plans. */
+const STEPS_MAX = 12;
+
 const aQueue = fc.noBias(fc.constantFrom(...QUEUE_WORKLOADS.map(({ name }) => name)));
 const target = fc.oneof(anyNode, theController);
 
@@ -35,8 +38,9 @@ export const QUEUES = {
   queues: fc.tuple(planArbitrary, aQueue).map(
     ([plan, workload]): Plan => ({
       ...plan,
-      pausesMs: { [workload]: 1000, moves: plan.pausesMs.moves ?? 0, voters: plan.pausesMs.voters ?? 0 },
-      steps: plan.steps.filter(({ fault }) => fault.kind !== 'upgrade'),
+      forMs: 0,
+      pausesMs: { [workload]: 500, moves: plan.pausesMs.moves ?? 0, voters: plan.pausesMs.voters ?? 0 },
+      steps: plan.steps.filter(({ fault }) => fault.kind !== 'upgrade').slice(0, STEPS_MAX),
     }),
   ),
   /** A busy queue whose leaders and controller are killed, stopped, paused or isolated. */

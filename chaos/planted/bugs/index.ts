@@ -4,6 +4,7 @@ import { COMPACTION_BUGS } from './compaction.ts';
 import { CONTENDED_BUGS } from './contended.ts';
 import { GROUP_BUGS } from './groups.ts';
 import { LOGIN_BUGS } from './logins.ts';
+import { QUEUE_BUGS } from './queues.ts';
 import { QUORUM_BUGS } from './quorum.ts';
 import { REPLICATION_BUGS } from './replication.ts';
 import { STORAGE_BUGS } from './storage.ts';
@@ -23,4 +24,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...TRANSACTION_BUGS,
   ...LOGIN_BUGS,
   ...CLIENT_BUGS,
+  ...QUEUE_BUGS,
 ];

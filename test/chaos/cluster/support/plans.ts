@@ -7,14 +7,19 @@ import { runBundle } from '../../../../chaos/sim/run-bundle.ts';
 const CACHE = resolve('node_modules/.cache/odradek');
 
 /**
- * Runs each plan twice, like `make sim SIM_FLAGS=--twice`.
+ * Runs the simulator's command line in one process, and returns its output.
  * @throws Error with the command that reproduces the failure.
  */
-export async function runPlansTwice(base: number, plans: number): Promise<void> {
+export async function simulate(name: string, args: readonly string[]): Promise<string> {
   await mkdir(CACHE, { recursive: true });
-  const bundle = `${CACHE}/plans-${base}.mjs`;
+  const bundle = `${CACHE}/plans-${name}.mjs`;
   await bundleWith(undefined, bundle);
-  const args = ['--base', `${base}`, '--seeds', `${plans}`, '--twice', '--jobs', '1'];
-  const { code, output } = await runBundle(bundle, args);
+  const { code, output } = await runBundle(bundle, [...args, '--jobs', '1']);
   if (code !== 0) throw new Error(output);
+  return output;
+}
+
+/** Runs each plan twice, like `make sim SIM_FLAGS=--twice`. */
+export async function runPlansTwice(base: number, plans: number): Promise<void> {
+  await simulate(`${base}`, ['--base', `${base}`, '--seeds', `${plans}`, '--twice']);
 }

@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import { QUEUE_SITUATIONS } from '../../../chaos/workloads/queues/situations.ts';
+import { simulate } from './support/plans.ts';
+import { TIMEOUT_MS } from './support/schedules.ts';
+
+test('job queues keep their guarantees under random faults', { timeout: TIMEOUT_MS }, async () => {
+  const output = await simulate('queues', ['--scenario', 'queues', '--seeds', '8']);
+  expect(QUEUE_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
+});
+
+test('an ordered queue survives failovers, and the run replays identically', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  await simulate('queues', ['--scenario', 'queueOrder', '--seeds', '1', '--twice']);
+});
