@@ -11,7 +11,8 @@ export const UNSCANNED = -2;
 /** A member that can hold locks. It is shared by all partitions on this node. */
 export interface Holder {
   heldRecords: number;
-  holdsSuspect: boolean;
+  /** The `suspicion` of the one suspect that the member holds, or 0 if it holds none. */
+  suspicion: number;
 }
 
 /** A transaction that has acknowledged records. */

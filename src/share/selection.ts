@@ -65,7 +65,8 @@ export function select(list: RangeList, source: RecordSource, limits: SelectionL
   let weight = 0;
   for (let index = 0; selection.count < recordsWanted && !selection.isSuspect; index++) {
     let range: Range | undefined = list.items[index];
-    const isScanned: boolean = range !== undefined && (range.key !== UNSCANNED || !(limits.isOrdered || isDue(range)));
+    const isScanned: boolean =
+      range !== undefined && (range.key !== UNSCANNED || !(limits.isOrdered || isDue(range)));
     if (!isScanned) {
       const room = range?.deliveryCount ? sizeOf(range) : limits.windowRecordsMax - weight;
       selection.isWindowFull = room <= 0;

@@ -31,7 +31,7 @@ export class ShareSession implements Holder {
   /** The partitions to fetch, by topic id. */
   readonly topics = new Map<string, { priority: number; readonly partitions: Set<number> }>();
   heldRecords = 0;
-  holdsSuspect = false;
+  suspicion = 0;
   /** The sender of the latest fetch. The session ends with its connection. */
   caller: ShareCaller;
   /** The epoch that a Kafka client must send next. */

@@ -15,6 +15,7 @@ import { SHARE_METRICS } from './metrics.ts';
 import type { ShareSession } from './sessions.ts';
 import type { Offer, Room, ShareHost, SharePartition } from './share-partition.ts';
 import type { Permits } from './state-writer.ts';
+import { isIsolated } from './window.ts';
 
 const { servedFetchBytesMax, servedFetchWaitMsMax } = DEFAULT_REPLICATION_LIMITS;
 /** The retry interval while a fetch waits for something that does not wake it, such as a new log. */
@@ -137,12 +138,13 @@ export class WaitingFetch {
     for (const target of this.#targets) {
       const partition = this.#find(target, pass);
       if (!partition || pass.count >= recordsWanted || target.priority > priorityMax) continue;
+      if (isIsolated(session)) continue;
       const offer = this.#offer(target, partition, pass, {
         recordsWanted: recordsWanted - pass.count,
         recordsMax: (isStrict ? recordsWanted : permitted) - pass.count,
         bytesMax: bytesMax - pass.bytes,
         isEmpty: pass.count === 0,
-        acceptsSuspect: pass.count === 0 && !request.excludesSuspects && !session.holdsSuspect,
+        acceptsSuspect: pass.count === 0 && !request.excludesSuspects && session.suspicion === 0,
       });
       if (!partition.isInitialized || offer?.batches.stoppedBy) {
         // Records of a lower priority must not overtake those that are still being read.

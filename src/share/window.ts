@@ -74,6 +74,12 @@ const LOSS_ERRORS = {
   disconnected: 'the consumer crashed or lost its connection while it held the record',
 };
 
+/**
+ * True if the member holds a suspect whose next loss may be final. It then gets no further records, because one
+ * of those could crash it and the suspect would take the blame.
+ */
+export const isIsolated = (holder: Holder): boolean => holder.suspicion >= 2;
+
 export class ShareWindow {
   /** The unfinished records. */
   readonly ranges: RangeList;
@@ -119,7 +125,7 @@ export class ShareWindow {
       range.deliveryCount++;
       const { firstOffset, lastOffset, deliveryCount } = range;
       const isSuspect = range.suspicion > 0;
-      holder.holdsSuspect ||= isSuspect;
+      if (isSuspect) holder.suspicion = range.suspicion;
       holder.heldRecords += sizeOf(range);
       this.#lockedRecords += sizeOf(range);
       const last = acquired.at(-1);
@@ -315,7 +321,7 @@ export class ShareWindow {
   #unlock(range: Range): void {
     const holder = range.holder as Holder;
     holder.heldRecords -= sizeOf(range);
-    if (range.suspicion > 0) holder.holdsSuspect = false;
+    if (range.suspicion > 0) holder.suspicion = 0;
     this.#lockedRecords -= sizeOf(range);
     range.holder = undefined;
     range.state = 'available';
