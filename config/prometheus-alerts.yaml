@@ -32,3 +32,13 @@ groups:
         for: 10m
         annotations:
           summary: 'More than 80% of limits.{{ $labels.limit }} is in use. At the limit, new groups or members are rejected, or idle transactional ids are evicted'
+      - alert: OdradekQueueStalled
+        expr: max by (group) (odradek_share_oldest_record_age_seconds) > 900
+        for: 5m
+        annotations:
+          summary: 'The oldest unfinished job of {{ $labels.group }} is more than 15 minutes old'
+      - alert: OdradekJobsNearRetention
+        expr: sum by (group, topic) (odradek_share_records_near_retention) > 0
+        for: 1m
+        annotations:
+          summary: 'Retention will delete records of {{ $labels.topic }} that {{ $labels.group }} has not finished'

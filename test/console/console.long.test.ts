@@ -6,7 +6,7 @@ import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
-import { Odradek } from '../../src/client/node.ts';
+import { Odradek, UnrecoverableError } from '../../src/client/node.ts';
 import { protobuf, SchemaRegistry } from '../../src/schema/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 
@@ -129,6 +129,34 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await confirm.click();
     await page.getByText('There are no topics yet').waitFor();
     expect(pageErrors).toEqual([]);
+  });
+
+  test('shows a queue, and redrives and purges its dead letters', async () => {
+    const queue = client.queue('emails');
+    const markup = '<img src=x onerror=alert(1)>';
+    for (const id of ['first', 'second']) await queue.add({ to: markup }, { id });
+    await queue.add({}, { delayMs: 3_600_000 });
+    const worker = queue.work(() => Promise.reject(new UnrecoverableError(`no mailbox ${markup}`)));
+    worker.on('failed', () => {});
+    const counts = () => expect.poll(() => queue.describe(), { timeout: STEP_TIMEOUT_MS });
+    await counts().toMatchObject({ dead: 2 });
+    await worker.close();
+
+    await open('queues');
+    await page.getByRole('link', { name: 'emails' }).click();
+    await page.getByText(`no mailbox ${markup}`).nth(1).waitFor();
+    expect(await accessibilityViolations()).toEqual([]);
+    await page.getByLabel('Select second').check();
+    await page.getByRole('button', { name: 'Redrive 1 selected' }).click();
+    await page.getByRole('button', { name: 'Redrive', exact: true }).click();
+    await counts().toMatchObject({ dead: 1, waiting: 1, delayed: 1 });
+    await page.getByRole('button', { name: 'Purge all' }).click();
+    await page.getByRole('dialog').getByRole('textbox').fill('emails');
+    await page.getByRole('button', { name: 'Purge permanently' }).click();
+    await page.getByText('There are no dead letters').waitFor();
+    expect(pageErrors).toEqual([]);
+    await queue.close();
+    await client.admin().deleteQueue('emails');
   });
 
   test('shows, searches and resends records with any content', async () => {

@@ -19,7 +19,7 @@ const letter = (id: string, headers: Record<string, string> = {}) => ({
 });
 
 async function setUp(ids: readonly string[], nodes: 1 | 3 = 1) {
-  const sim = await simulated(nodes, 1, { minInsyncReplicas: nodes === 1 ? 1 : 2 });
+  const sim = await simulated(nodes, 1, { topicDefaults: { minInsyncReplicas: nodes === 1 ? 1 : 2 } });
   const { run } = sim;
   const { client, warnings } = sim.program('operator');
   const admin = client.admin();

@@ -1,6 +1,7 @@
 /** The grants that the guide lists are sufficient, and a missing one is reported. */
 
 import { expect, onTestFinished, test } from 'vitest';
+import { UnrecoverableError } from '../../../src/client/node.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 
 test('a worker needs permissions only on its own queue', async () => {
@@ -39,6 +40,19 @@ test('a worker needs permissions only on its own queue', async () => {
       .finally(() => queue.close());
   };
   expect(await roundTrip(3)).toBe('sent');
+
+  // An operator also needs the transactional id of redrives.
+  const failing = cluster.client().queue('emails');
+  await failing.add(0);
+  failing.work(() => Promise.reject(new UnrecoverableError('no'))).on('failed', () => {});
+  await expect.poll(() => failing.describe(), { timeout: 10_000 }).toMatchObject({ dead: 1 });
+  await failing.close();
+  await expect(admin.redriveDeadLetters('emails', 'all')).rejects.toThrow(/transactional/i);
+  await admin.createAcls([
+    { ...allow, resource: 'transactionalId', name: 'dlq.emails.removed', operation: 'write' },
+  ]);
+  expect(await admin.redriveDeadLetters('emails', 'all')).toMatchObject({ count: 1 });
+
   await admin.createAcls(setup.map((entry) => ({ ...entry, permission: 'deny' })));
   expect(await roundTrip(3)).toBe('sent');
   await expect(roundTrip(4)).rejects.toMatchObject({ code: 'GROUP_AUTHORIZATION_FAILED' });
