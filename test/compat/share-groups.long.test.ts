@@ -165,6 +165,18 @@ for (const [language, isAvailable, start] of [
       expect(await acceptAll(await join(topic), 2)).toEqual(['first', 'last']);
     });
 
+    test.runIf(python)("receives a record that Python's producer has delayed", async () => {
+      const topic = await prepare([], { 'share.isolation.level': 'read_committed' });
+      const name = `${topic}.delayed`;
+      await cluster.client.admin().createTopic({ name, partitions: 1, configs: { 'delay.targets': topic } });
+      const member = await join(topic);
+      const startMs = Date.now();
+      const args = ['test/compat/share/delay_record.py', cluster.kafka, name, '3000'];
+      expect(await run(python ?? '', args)).toMatchObject({ status: 0 });
+      expect(await member.receive()).toEqual([{ value: 'reminder', count: 1 }]);
+      expect(Date.now() - startMs).toBeGreaterThanOrEqual(3_000);
+    });
+
     // librdkafka implements neither the strict record limit (KIP-1206) nor renewals (KIP-1222).
     if (language !== 'Java') return;
 

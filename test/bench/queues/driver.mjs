@@ -85,7 +85,9 @@ const WORKLOADS = {
   /** Adds jobs that are due in 1 to 30 days, in random order. */
   async delay(jobs) {
     const startMs = performance.now();
-    await addAll(jobs, () => Date.now() + Math.round((1 + 29 * Math.random()) * DAY_MS));
+    const dueMs = () => Date.now() + Math.round((1 + 29 * Math.random()) * DAY_MS);
+    // Two callers keep both the client and the server busy.
+    await Promise.all([addAll(Math.floor(jobs / 2), dueMs), addAll(Math.ceil(jobs / 2), dueMs)]);
     return [performance.now() - startMs];
   },
 

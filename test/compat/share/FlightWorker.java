@@ -16,6 +16,7 @@ public final class FlightWorker {
             "group.id", "flights",
             "share.acknowledgement.mode", "explicit",
             "share.acquire.mode", "record_limit",
+            "fetch.max.wait.ms", 50,
             "max.poll.records", 50);
         int retriedDelay = Integer.parseInt(args[1]);
         int rejectedDelay = Integer.parseInt(args[2]);
