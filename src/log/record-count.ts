@@ -7,7 +7,6 @@
 import { firstIndex } from '../platform/binary-search.ts';
 import { ATTRIBUTE, lastOffsetOf, readBatchHeader, splitBatches } from '../protocol/record-batch.ts';
 import type { PartitionLog } from './partition-log.ts';
-import type { AbortedTransaction } from './transactions.ts';
 
 interface Batches {
   readonly records: readonly Uint8Array[];

@@ -16,7 +16,7 @@ export interface Clock {
    */
   monotonicMs(): number;
   /** The time that a test has skipped for delayed jobs. Only `odradek/testing` sets it. */
-  readonly advance?: TimeAdvance | undefined;
+  readonly timeAdvance?: TimeAdvance | undefined;
 }
 
 /** How far job time is ahead of the wall clock. See `time/job-time.ts`. */

@@ -66,7 +66,7 @@ export class TestCluster {
 
   /** Returns the time that queues use, in milliseconds since the epoch: the real time plus all advances. */
   now(): number {
-    return jobTimeMs({ ...nodeClock, advance: this.#skipped });
+    return jobTimeMs({ ...nodeClock, timeAdvance: this.#skipped });
   }
 
   /**

@@ -34,5 +34,5 @@ export function processClock(
   const catchUp = () => own.add(advance.totalMs - own.totalMs);
   catchUp();
   void exited.then(advance.onChange(() => enter(catchUp)));
-  return { ...nodeClock, advance: own };
+  return { ...nodeClock, timeAdvance: own };
 }

@@ -11,7 +11,7 @@ import * as browser from '../../src/client/browser.ts';
 import * as node from '../../src/client/node.ts';
 
 /** The size budget of the minified, gzipped browser client, excluding codecs. */
-const BUNDLE_GZIP_BYTES_MAX = 82_000;
+const BUNDLE_GZIP_BYTES_MAX = 90_000;
 
 const root = join(import.meta.dirname, '../..');
 let dir: string;

@@ -14,6 +14,7 @@ import { openListeners } from '../../src/server/security-settings.ts';
 import { ClusterNode } from '../../src/testing/cluster-node.ts';
 import { holdFreePort } from '../../src/testing/node-sockets.ts';
 import { openStorage } from '../../src/testing/node-storage.ts';
+import { SkippedTime } from '../../src/testing/test-clock.ts';
 import { WsDialer } from '../../src/transport/ws-dialer.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 
@@ -71,7 +72,7 @@ async function startNode(host: string, configOf: (ports: readonly number[]) => P
   const topicDefaults = { replicationFactor: 1 };
   const config = nodeConfig({ ...own, topicDefaults, ...configOf(ports) });
   const parts = { config, ports: held, storage: storage.of(1), logger: silentLogger, startTimeoutMs: 10_000 };
-  const node = new ClusterNode(parts);
+  const node = new ClusterNode({ ...parts, advance: new SkippedTime() });
   await node.start();
   return { node, ports };
 }

@@ -13,6 +13,7 @@ import { Listeners } from '../../src/server/listeners.ts';
 import { ClusterNode } from '../../src/testing/cluster-node.ts';
 import { type HeldPort, holdFreePort } from '../../src/testing/node-sockets.ts';
 import { openStorage } from '../../src/testing/node-storage.ts';
+import { SkippedTime } from '../../src/testing/test-clock.ts';
 import type { RpcServer } from '../../src/transport/rpc-server.ts';
 import { TcpProxy } from '../browser/support/tcp-proxy.ts';
 import { batch, metadataOf, produceOf } from './support/kafka-listener.ts';
@@ -59,6 +60,7 @@ beforeAll(async () => {
     });
     const ports = LISTENERS.map((name) => held[name]);
     return new ClusterNode({
+      advance: new SkippedTime(),
       config,
       ports,
       storage: storage.of(id),

@@ -86,6 +86,7 @@ async function setUp(
   };
   const failOver = async () => {
     const old = leader();
+    old.machine.disk.survival = { kept: 0, torn: 0 };
     cluster.kill(old, 'power');
     await sim.wait(6_000);
     cluster.start(old);

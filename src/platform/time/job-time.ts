@@ -8,7 +8,7 @@ import type { Clock } from '../ports.ts';
 
 /** Returns the job time in milliseconds since the Unix epoch. */
 export function jobTimeMs(clock: Clock): number {
-  return clock.wallMs() + (clock.advance?.totalMs ?? 0);
+  return clock.wallMs() + (clock.timeAdvance?.totalMs ?? 0);
 }
 
 /**
@@ -16,5 +16,5 @@ export function jobTimeMs(clock: Clock): number {
  * function that removes the listener.
  */
 export function onJobTimeAdvanced(clock: Clock, listener: () => void): () => void {
-  return clock.advance?.onChange(listener) ?? (() => {});
+  return clock.timeAdvance?.onChange(listener) ?? (() => {});
 }
