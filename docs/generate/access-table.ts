@@ -23,8 +23,8 @@ export function accessTable(): string {
   return markdownTable(['API', 'required permissions'], rows);
 }
 
-function permissionOf({ operation, on, named, shown, orOnCluster, orOnAnyTopic }: Rule): string {
-  const right = `\`${operation}\` ${RESOURCES[on]}`;
+function permissionOf({ operation, on, named, shown, orOnCluster, orOnAnyTopic, orByKey }: Rule): string {
+  const right = `\`${operation}\` ${RESOURCES[on]}${orByKey ? ' (also by key)' : ''}`;
   const others = [
     ...(orOnCluster ? [`\`${orOnCluster}\` cluster`] : []),
     ...(orOnAnyTopic ? [`\`${orOnAnyTopic}\` any topic`] : []),

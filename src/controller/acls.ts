@@ -5,6 +5,7 @@ import type { MetadataImage } from '../metadata/image.ts';
 import { aclKey } from '../metadata/sections/acls.ts';
 import { PATTERN } from '../protocol/access.ts';
 import { KafkaError } from '../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { CreateAclsRequest, CreateAclsResponse } from '../protocol/messages/create-acls.ts';
 import type { DeleteAclsRequest, DeleteAclsResponse } from '../protocol/messages/delete-acls.ts';
 import { type Decision, Draft } from './draft.ts';
@@ -23,6 +24,11 @@ export function createAcls(
       const acl = { ...rest, patternType };
       const problem = aclProblem(acl);
       if (problem) throw new KafkaError('INVALID_REQUEST', problem);
+      if (acl.keyPattern && image.featureLevel < FEATURE_LEVEL.keyAcls)
+        throw new KafkaError(
+          'UNSUPPORTED_VERSION',
+          `key patterns require feature level ${FEATURE_LEVEL.keyAcls}; upgrade all nodes first`,
+        );
       if (draft.image.acls.has(aclKey(acl))) return;
       if (draft.image.acls.size >= ACLS_MAX)
         throw new KafkaError(

@@ -1,6 +1,7 @@
 /** Matches and validates ACLs for Kafka's admin APIs. */
 
 import { CLUSTER_NAME, OPERATION, PATTERN, PERMISSION, RESOURCE, WILDCARD } from '../protocol/access.ts';
+import { keyPatternProblem } from './key-pattern.ts';
 import type { AclImage } from './sections/acls.ts';
 
 export type { AclImage } from './sections/acls.ts';
@@ -14,6 +15,7 @@ export interface AclFilter {
   readonly hostFilter: string | null;
   readonly operation: number;
   readonly permissionType: number;
+  readonly keyPatternFilter?: string | null | undefined;
 }
 
 /** Returns whether an ACL matches a filter, like Kafka's AclBindingFilter. */
@@ -22,6 +24,7 @@ export function matchesFilter(acl: AclImage, filter: AclFilter): boolean {
     fits(filter.resourceTypeFilter, acl.resourceType, RESOURCE.any) &&
     matchesPatternFilter(acl, filter) &&
     fits(filter.principalFilter, acl.principal, null) &&
+    fits(filter.keyPatternFilter ?? null, acl.keyPattern ?? '', null) &&
     fits(filter.hostFilter, acl.host, null) &&
     fits(filter.operation, acl.operation, OPERATION.any) &&
     fits(filter.permissionType, acl.permissionType, PERMISSION.any)
@@ -77,5 +80,9 @@ export function aclProblem(acl: AclImage): string | undefined {
     return `there is no operation ${operation}`;
   if (permissionType !== PERMISSION.allow && permissionType !== PERMISSION.deny)
     return `the permission type must be deny (2) or allow (3), not ${permissionType}`;
-  return undefined;
+  if (!acl.keyPattern) return undefined;
+  const isReadOrWrite = operation === OPERATION.read || operation === OPERATION.write;
+  if (resourceType !== RESOURCE.topic || permissionType !== PERMISSION.allow || !isReadOrWrite)
+    return 'only an entry that allows read or write on a topic can have a key pattern';
+  return keyPatternProblem(acl.keyPattern);
 }

@@ -79,6 +79,11 @@ export interface Rule<Request = never, RequestPath = string, ResponsePath = stri
    * topic.
    */
   readonly orOnAnyTopic?: Operation;
+  /**
+   * If true, an ACL with a key pattern is enough. A handler that reads or writes records must then restrict them
+   * to `AccessControl.keyScope`.
+   */
+  readonly orByKey?: boolean;
   /** If set, the rule applies only to requests for which this function returns true. */
   when?(request: Request): boolean;
 }

@@ -48,4 +48,6 @@ export const FEATURE_LEVEL = {
   schemaValidation: 11, // An older leader would accept any record.
   /** Share groups (KIP-932), group configs, queues and delay topics. */
   shareGroups: 12,
+  /** ACLs that apply only to some record keys. */
+  keyAcls: 12,
 };

@@ -10,7 +10,8 @@ import { ZERO_UUID } from '../protocol/uuid.ts';
 
 /** Makes the authorization decisions for one caller. */
 export interface Authorizer {
-  may(operation: Operation, resource: Resource, name: string): boolean;
+  /** With `orByKey`, a permission for some record keys is enough. */
+  may(operation: Operation, resource: Resource, name: string, orByKey?: boolean): boolean;
   mayOnAnyTopic(operation: Operation): boolean;
   /** Returns the name of the topic with this id, if it exists. */
   topicName(topicId: string): string | undefined;
@@ -51,8 +52,8 @@ export function admit(
 ): Admission {
   const authorizer: Authorizer = {
     ...delegate,
-    may(operation, resource, name) {
-      const isAllowed = delegate.may(operation, resource, name);
+    may(operation, resource, name, orByKey) {
+      const isAllowed = delegate.may(operation, resource, name, orByKey);
       if (!isAllowed) onDenied(operation, resource, name);
       return isAllowed;
     },
@@ -222,9 +223,13 @@ export function configResourceOf({ resourceType, resourceName }: Fields): {
   return { resourceType: 'cluster', resource: CLUSTER_NAME };
 }
 
-function problemOf({ on, operation }: Rule, item: unknown, authorizer: Authorizer): ErrorName | undefined {
+function problemOf(
+  { on, operation, orByKey }: Rule,
+  item: unknown,
+  authorizer: Authorizer,
+): ErrorName | undefined {
   const problem = (resource: Resource, name: string) =>
-    authorizer.may(operation, resource, name) ? undefined : DENIED[resource];
+    authorizer.may(operation, resource, name, orByKey) ? undefined : DENIED[resource];
   if (typeof item === 'string') return problem(on === 'config' ? 'cluster' : on, item);
   const fields = item as Fields;
   switch (on) {

@@ -47,6 +47,7 @@ export interface Authenticated {
   readonly response: Uint8Array;
   /** The wall-clock time at which the credential expires, if it does. */
   readonly untilMs?: number;
+  readonly claims?: ReadonlyMap<string, string>;
 }
 
 const NONCE_BYTES = 18;

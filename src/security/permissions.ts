@@ -1,6 +1,7 @@
 /** Evaluates ACLs with the semantics of Kafka's StandardAuthorizer. */
 
 import type { AclImage } from '../metadata/acls.ts';
+import { type KeyPattern, parseKeyPattern } from '../metadata/key-pattern.ts';
 import { canonicalAddress } from '../platform/text/address.ts';
 import {
   OPERATION,
@@ -11,6 +12,7 @@ import {
   type Resource,
   WILDCARD,
 } from '../protocol/access.ts';
+import { hasKeys, type KeyScope, NO_KEYS, scopeOf } from './key-scope.ts';
 import { PrefixIndex } from './prefix-index.ts';
 import { type Principal, principalText } from './principal.ts';
 import { escapedTwice, fromJavaSpelling } from './subject-names.ts';
@@ -46,6 +48,8 @@ const IMPLIED_BY: { readonly [operation in Operation]?: readonly Operation[] } =
 interface Grant {
   allowed: number;
   denied: number;
+  /** The operations that are allowed only for some record keys. */
+  readonly byKey: { readonly allowed: number; readonly pattern: KeyPattern }[];
 }
 
 /** The grants of one resource pattern, keyed by `granteeOf(principal, host)`. */
@@ -65,16 +69,26 @@ class Entries {
 
   constructor(acls: readonly AclImage[]) {
     const prefixed = new Map<string, Grants>();
-    for (const { patternType, resourceName, principal, host, operation, permissionType } of acls) {
+    for (const {
+      patternType,
+      resourceName,
+      principal,
+      host,
+      operation,
+      permissionType,
+      keyPattern,
+    } of acls) {
       const isPrefix = patternType === PATTERN.prefixed;
       const grants = obtain(isPrefix ? prefixed : this.#literal, resourceName, (): Grants => new Map());
       const grantee = granteeOf(fromJavaSpelling(principal), canonicalAddress(host));
-      const grant = obtain(grants, grantee, () => ({ allowed: 0, denied: 0 }));
+      const grant = obtain(grants, grantee, (): Grant => ({ allowed: 0, denied: 0, byKey: [] }));
       if (permissionType === PERMISSION.deny) grant.denied |= 1 << operation;
       else {
         const name = isPrefix ? resourceName + UNUSED_CHARACTER : resourceName;
-        if (grant.allowed === 0) obtain(this.allowedTo, grantee, () => []).push({ name, grant });
-        grant.allowed |= 1 << operation;
+        if (grant.allowed === 0 && grant.byKey.length === 0)
+          obtain(this.allowedTo, grantee, () => []).push({ name, grant });
+        if (keyPattern) grant.byKey.push({ allowed: 1 << operation, pattern: parseKeyPattern(keyPattern) });
+        else grant.allowed |= 1 << operation;
       }
     }
     this.#prefixed = new PrefixIndex(prefixed);
@@ -118,14 +132,23 @@ export class Permissions {
     return this.#identitiesOf(sender).isSuperUser;
   }
 
-  /** Returns whether the operation is authorized. DENY takes precedence over ALLOW. */
-  may(sender: Sender, operation: Operation, resource: Resource, name: string): boolean {
+  /** Returns whether the operation is authorized. With `orByKey`, a permission for some record keys is enough. */
+  may(sender: Sender, operation: Operation, resource: Resource, name: string, orByKey = false): boolean {
+    const scope = this.keyScope(sender, operation, resource, name);
+    return scope === undefined || ((orByKey || operation === 'describe') && hasKeys(scope));
+  }
+
+  /**
+   * Returns the record keys for which the operation is authorized, or undefined if it is authorized without
+   * restriction. DENY takes precedence over ALLOW.
+   */
+  keyScope(sender: Sender, operation: Operation, resource: Resource, name: string): KeyScope | undefined {
     const { isSuperUser, grantees } = this.#identitiesOf(sender);
-    if (isSuperUser) return true;
+    if (isSuperUser) return undefined;
     const covering = this.#entriesOf(resource).covering(name);
     // `allowEveryoneIfNoAclFound` never grants `clusterAction`, which would let any client act as a node.
     if (covering.length === 0)
-      return this.#options.allowEveryoneIfNoAclFound && operation !== 'clusterAction';
+      return this.#options.allowEveryoneIfNoAclFound && operation !== 'clusterAction' ? undefined : NO_KEYS;
     let [allowed, denied] = [0, 0];
     for (const grants of covering) {
       for (const grantee of grantees) {
@@ -134,7 +157,19 @@ export class Permissions {
         denied |= grant?.denied ?? 0;
       }
     }
-    return (denied & denying(operation)) === 0 && (allowed & allowing(operation)) !== 0;
+    if ((denied & denying(operation)) !== 0) return NO_KEYS;
+    const wanted = allowing(operation);
+    if ((allowed & wanted) !== 0) return undefined;
+    const byKey = covering.flatMap((grants) =>
+      grantees.flatMap((grantee) => grants.get(grantee)?.byKey ?? []),
+    );
+    if (byKey.length === 0) return NO_KEYS;
+    const granted = byKey.filter((each) => (each.allowed & wanted) !== 0).map(({ pattern }) => pattern);
+    return scopeOf(
+      sender.principal,
+      granted,
+      byKey.map(({ pattern }) => pattern),
+    );
   }
 
   /**
@@ -151,7 +186,9 @@ export class Permissions {
       allowedTo
         .get(grantee)
         ?.some(
-          ({ name, grant }) => (grant.allowed & wanted) !== 0 && this.may(sender, operation, resource, name),
+          ({ name, grant }) =>
+            ((grant.allowed & wanted) !== 0 || grant.byKey.length > 0) &&
+            this.may(sender, operation, resource, name, true),
         ),
     );
   }

@@ -36,9 +36,9 @@ export async function* bearerExchange(check: TokenCheck): AsyncExchange {
   const token = pairs.map((pair) => /^auth=Bearer +(\S+)$/i.exec(pair)?.[1]).find(Boolean);
   if (token === undefined)
     throw new AuthenticationError('', 'the OAUTHBEARER message contains no bearer token');
-  const { user, untilMs } = await verified(token, check);
+  const { user, untilMs, claims } = await verified(token, check);
   checkAuthorizationId(user, /^[ny],a=(.*),$/s.exec(header)?.[1] ?? '');
-  return { user, untilMs, response: new Uint8Array(0) };
+  return { user, untilMs, claims, response: new Uint8Array(0) };
 }
 
 async function verified(token: string, { rules, keys, clock }: TokenCheck) {
@@ -60,13 +60,21 @@ async function verified(token: string, { rules, keys, clock }: TokenCheck) {
     const scopes = [payload[scopeClaimName]].flat().flatMap((scope) => String(scope).split(' '));
     if (requiredScope !== undefined && !scopes.includes(requiredScope))
       throw new Error(`it lacks the scope ${requiredScope}`);
-    return { user: nameIn(payload, subClaimName), untilMs };
+    return { user: nameIn(payload, subClaimName), untilMs, claims: textClaims(payload) };
   } catch (error) {
     throw new AuthenticationError(
       claimed(() => nameIn(decodeJwt(token), subClaimName)),
       reasonOf(error),
     );
   }
+}
+
+/** Returns the claims that have one exact text form. JSON parsing may have rounded a larger number. */
+function textClaims(payload: JWTPayload): Map<string, string> {
+  const exact = Object.entries(payload).filter(
+    ([, value]) => typeof value === 'string' || Number.isSafeInteger(value),
+  );
+  return new Map(exact.map(([name, value]) => [name, String(value)]));
 }
 
 function nameIn(payload: JWTPayload, claim: string): string {

@@ -1,5 +1,7 @@
 /** The config keys for token authentication (SASL/OAUTHBEARER). */
+
 import * as z from 'zod';
+import { publicKeysIn } from '../transport/token-keys.ts';
 import { text } from './listener-config.ts';
 
 export const oauthBearer = z.strictObject({
@@ -8,6 +10,22 @@ export const oauthBearer = z.strictObject({
     .optional()
     .describe(
       "The URL of the token issuer's JSON Web Key Set (JWKS), used to verify token signatures. Setting it enables SASL/OAUTHBEARER, and requires `expectedAudience` or `requiredScope`. Equivalent to Kafka's `sasl.oauthbearer.jwks.endpoint.url`.",
+    ),
+  publicKey: z
+    .string()
+    .max(20_000)
+    .optional()
+    .describe(
+      'The public key or certificate, in PEM format, that verifies token signatures instead of `jwksEndpointUrl`. To rotate keys, concatenate several.',
+    ),
+  secret: z
+    .string()
+    .min(32)
+    .max(1000)
+    .optional()
+    .meta({ writeOnly: true })
+    .describe(
+      'The shared secret that verifies tokens signed with HS256, HS384 or HS512, instead of `jwksEndpointUrl`. Anyone who knows it can act as any user.',
     ),
   expectedAudience: z
     .array(text)
@@ -41,15 +59,30 @@ export const oauthBearer = z.strictObject({
  * key to change.
  */
 export function checkOauthBearer(
-  { jwksEndpointUrl, expectedAudience, requiredScope }: z.output<typeof oauthBearer>,
+  { jwksEndpointUrl, publicKey, secret, expectedAudience, requiredScope }: z.output<typeof oauthBearer>,
   reject: (key: string, message: string) => void,
 ): void {
   const isNarrow = expectedAudience.length > 0 || requiredScope !== undefined;
-  if (jwksEndpointUrl !== undefined && !isNarrow)
+  const sources = [jwksEndpointUrl, publicKey, secret].filter((source) => source !== undefined).length;
+  if (sources > 1)
+    reject(
+      secret === undefined ? 'publicKey' : 'secret',
+      'set only one of jwksEndpointUrl, publicKey and secret',
+    );
+  if (publicKey !== undefined && publicKeysIn(publicKey) === undefined)
+    reject(
+      'publicKey',
+      'must be the PEM text of public keys or certificates, not a private key or a file name',
+    );
+  if (secret?.includes('-----BEGIN ')) reject('secret', 'is a PEM key; set publicKey instead');
+  if (sources > 0 && !isNarrow)
     reject(
       'expectedAudience',
       'set this key or requiredScope; otherwise tokens issued for other services would be accepted',
     );
-  if (jwksEndpointUrl === undefined && isNarrow)
-    reject('jwksEndpointUrl', 'required to verify tokens when expectedAudience or requiredScope is set');
+  if (sources === 0 && isNarrow)
+    reject(
+      'jwksEndpointUrl',
+      'required to verify tokens when expectedAudience or requiredScope is set, unless publicKey or secret is set',
+    );
 }

@@ -9,6 +9,7 @@ import { escapedTwice } from '../security/subject-names.ts';
 import type { TokenCheck } from '../security/tokens.ts';
 import { issuerKeys } from '../transport/issuer-keys.ts';
 import { type ClientAuthenticator, saslAuthenticator } from '../transport/sasl-client.ts';
+import { configuredKeys } from '../transport/token-keys.ts';
 import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
 
@@ -78,9 +79,10 @@ export function authenticationOptions(
   { clock, pbkdf2 }: Pick<Platform, 'clock' | 'pbkdf2'>,
 ) {
   const { clusterSecret, acceptedClusterSecrets, connectionsMaxReauthMs, oauthBearer } = security;
-  const { jwksEndpointUrl, ...rules } = oauthBearer;
-  const tokens: TokenCheck | undefined =
-    jwksEndpointUrl === undefined ? undefined : { rules, keys: issuerKeys(jwksEndpointUrl, clock), clock };
+  const { jwksEndpointUrl, publicKey, secret, ...rules } = oauthBearer;
+  const keys =
+    jwksEndpointUrl === undefined ? configuredKeys(publicKey, secret) : issuerKeys(jwksEndpointUrl, clock);
+  const tokens: TokenCheck | undefined = keys && { rules, keys, clock };
   const clusterSecrets = clusterSecret === undefined ? [] : [clusterSecret, ...acceptedClusterSecrets];
   return { clusterSecrets, connectionsMaxReauthMs, tokens, limits, pbkdf2 };
 }

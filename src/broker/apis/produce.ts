@@ -15,11 +15,13 @@ import {
 import type { ProducedPartition } from '../../replication/partition-leader.ts';
 import { produceRejection } from '../../replication/rejections.ts';
 import type { Verification } from '../../replication/types.ts';
+import { keyRejection } from '../auth/key-access.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
 import { hasPartition } from '../metadata-catch-up.ts';
 import { isAtLeast, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { verifyTransaction } from '../transactions/verification.ts';
+import { sharedOnce } from '../validation/decompression-limiter.ts';
 import { FirstSequence } from '../validation/first-sequences.ts';
 import type { ValidationResult } from '../validation/schema-validator.ts';
 
@@ -54,7 +56,16 @@ export const produce = serves(Produce, async (context, request, from) => {
         if (!topic) return produceRejection(undefined, data.index, unknownTopic(topicId));
         const problem = partitionProblem(context, topic, data, from);
         if (problem) return produceRejection(undefined, data.index, problem.code, problem.message);
-        return append(context, request, topic, data, from, allowAnySequence, validation);
+        const scope = context.access.keyScope(from, 'write', topic.name);
+        if (!scope) return append(context, request, topic, data, from, allowAnySequence, validation);
+        const checked = { ...validation, decompressor: sharedOnce(validation.decompressor) };
+        const error = keyRejection(scope, topic, data.records[0] as Uint8Array, checked.decompressor);
+        if (!error) return append(context, request, topic, data, from, allowAnySequence, checked);
+        if (error.code === 'TOPIC_AUTHORIZATION_FAILED')
+          context.audit.denied(Produce.name, from, [
+            { operation: 'write', resourceType: 'topic', resource: topic.name },
+          ]);
+        return produceRejection(undefined, data.index, error.code, error.message);
       };
       const inSequence = (data: PartitionData, validation: ValidationResult) => {
         // If a partition has no state for a producer id, a Kafka client may start at any sequence number.

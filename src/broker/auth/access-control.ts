@@ -18,6 +18,7 @@ import {
   withoutHidden,
   withRejected,
 } from '../../security/admission.ts';
+import { type KeyScope, NO_KEYS } from '../../security/key-scope.ts';
 import { type PermissionOptions, Permissions, type Sender } from '../../security/permissions.ts';
 import { ANONYMOUS, NODE, type Principal } from '../../security/principal.ts';
 import type { Action, Audit } from '../logging/audit.ts';
@@ -89,6 +90,13 @@ export class AccessControl {
     return this.authorizerFor(from)?.may(operation, resource, name) ?? true;
   }
 
+  /** Returns the keys of a topic that the caller may read or write, or undefined if it may use all of them. */
+  keyScope(from: RequestContext, operation: 'read' | 'write', topic: string): KeyScope | undefined {
+    if (this.mustAuthenticate(from)) return NO_KEYS;
+    if (!this.#options.acls || this.#isNode(from)) return undefined;
+    return this.#current().keyScope(senderOf(from), operation, 'topic', topic);
+  }
+
   /** Returns whether a stored principal, such as that of a group member, may describe a topic. */
   canDescribeTopic(principal: string, host: string, topic: string): boolean {
     const [type = '', name = ''] = principal.split(/:(.*)/s);
@@ -120,7 +128,8 @@ export class AccessControl {
     const sender = senderOf(from);
     if (permissions.isSuperUser(sender)) return undefined;
     return {
-      may: (operation, resource, name) => permissions.may(sender, operation, resource, name),
+      may: (operation, resource, name, orByKey) =>
+        permissions.may(sender, operation, resource, name, orByKey),
       mayOnAnyTopic: (operation) => permissions.mayOnAny(sender, operation, 'topic'),
       topicName: (topicId) => resolveTopic(this.#image(), topicId, '')?.name,
     };

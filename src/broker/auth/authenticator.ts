@@ -189,7 +189,7 @@ export class Authenticator {
   #accept(
     { caller }: RequestContext,
     mechanism: string,
-    { user, response, untilMs }: Authenticated,
+    { user, response, untilMs, claims }: Authenticated,
   ): SaslStep {
     const principal = { type: mechanism === CLUSTER_SECRET ? NODE : USER, name: user };
     const before = this.#sessions.get(caller)?.principal ?? principal;
@@ -203,7 +203,7 @@ export class Authenticator {
         : Number.POSITIVE_INFINITY,
     );
     this.#sessions.set(caller, { principal, expiresAtMs: clock.monotonicMs() + lifetimeMs });
-    caller.identify(principal);
+    caller.identify(claims ? { ...principal, claims } : principal);
     logger.debug({ ...principal, mechanism, remote: caller.remote }, 'A caller authenticated');
     return { response, sessionLifetimeMs: Number.isFinite(lifetimeMs) ? Math.ceil(lifetimeMs) : 0 };
   }

@@ -130,3 +130,24 @@ export class DecompressionLimiter {
     }
   }
 }
+
+/**
+ * Wraps a decompressor so that a batch is decompressed only once. A validation step makes the first call, and
+ * the log's second call gets the same result or error.
+ */
+export function sharedOnce(decompressor: Decompressor): Decompressor {
+  let kept: { readonly records: Uint8Array } | { readonly error: unknown } | undefined;
+  return (compression, body) => {
+    const outcome = kept;
+    kept = undefined;
+    if (outcome && 'error' in outcome) throw outcome.error;
+    if (outcome) return outcome.records;
+    try {
+      kept = { records: decompressor(compression, body) };
+      return kept.records;
+    } catch (error) {
+      kept = { error };
+      throw error;
+    }
+  };
+}

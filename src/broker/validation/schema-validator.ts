@@ -16,7 +16,7 @@ import { RecordBatchError, readBatchHeader } from '../../protocol/record-batch.t
 import { RecordCursor } from '../../protocol/record-cursor.ts';
 import { BROKER_METRICS } from '../metrics.ts';
 import type { RequestContext } from '../request-context.ts';
-import type { DecompressionLimiter } from './decompression-limiter.ts';
+import { type DecompressionLimiter, sharedOnce } from './decompression-limiter.ts';
 import { findSchemaIdFault, type IsRegistered } from './schema-ids.ts';
 
 /** The broker's interface to the schema registry. */
@@ -208,24 +208,3 @@ const unavailable = (outage: string, decompressor: Decompressor): Verdict => ({
     `schema ids cannot be validated while the schema registry is unavailable (${outage}); retry later`,
   ),
 });
-
-/**
- * Wraps a decompressor so that a batch is decompressed only once. Schema validation makes the first call, and
- * the log's second call gets the same result or error.
- */
-function sharedOnce(decompressor: Decompressor): Decompressor {
-  let kept: { readonly records: Uint8Array } | { readonly error: unknown } | undefined;
-  return (compression, body) => {
-    const outcome = kept;
-    kept = undefined;
-    if (outcome && 'error' in outcome) throw outcome.error;
-    if (outcome) return outcome.records;
-    try {
-      kept = { records: decompressor(compression, body) };
-      return kept.records;
-    } catch (error) {
-      kept = { error };
-      throw error;
-    }
-  };
-}

@@ -19,6 +19,7 @@ interface Target {
   readonly cluster: boolean;
   readonly prefix: boolean;
   readonly host: string | undefined;
+  readonly keys: string | undefined;
 }
 
 interface EntryOptions extends Common, Target {
@@ -61,6 +62,12 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
               example(
                 '$0 acls allow User:alice read --group shop- --prefix',
                 'Allow reading with any group whose name starts with shop-',
+              ),
+            )
+            .example(
+              example(
+                "$0 acls allow 'User:*' read --topic notifications --keys '{sub}'",
+                'Allow each user to read their own records',
               ),
             ),
         (options: EntryOptions) => add('allow', options),
@@ -106,7 +113,14 @@ const entry = (command: Argv<Common>) =>
     .option('transactional-id', named('--transactional-id', 'Transactional id, or * for all ids'))
     .option('cluster', { type: 'boolean', default: false, describe: 'Select the cluster resource' })
     .option('prefix', { type: 'boolean', default: false, describe: 'Treat the resource name as a prefix' })
-    .option('host', named('--host', 'Client IP address that the entry applies to'));
+    .option('host', named('--host', 'Client IP address that the entry applies to'))
+    .option(
+      'keys',
+      named(
+        '--keys',
+        'Record keys that the entry allows, such as {sub} or {sub}/*, where sub is a token claim',
+      ),
+    );
 
 const named = (name: string, describe: string) =>
   ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
@@ -119,9 +133,13 @@ function list({ bootstrap, json, principal }: Common & { principal: string | und
   });
 }
 
-const cells = ({ principal, permission, operation, resource, name, pattern, host }: AclEntry) => [
-  ...[principal, permission, operation, resource],
-  ...[pattern === 'prefixed' ? `${name}...` : name, host],
+const cells = ({ principal, permission, operation, resource, name, pattern, host, keys }: AclEntry) => [
+  principal,
+  permission,
+  operation,
+  resource,
+  (pattern === 'prefixed' ? `${name}...` : name) + (keys ? ` (keys ${keys})` : ''),
+  host,
 ];
 
 function add(permission: AclEntry['permission'], options: EntryOptions): Promise<void> {
@@ -158,7 +176,7 @@ function remove(options: EntryOptions): Promise<void> {
 }
 
 /** Returns the resource that the options select. Exactly one is required. */
-function targetOf({ topic, group, transactionalId, cluster, prefix, host }: Target) {
+function targetOf({ topic, group, transactionalId, cluster, prefix, host, keys }: Target) {
   const targets = [
     { resource: 'topic', name: topic } as const,
     { resource: 'group', name: group } as const,
@@ -169,5 +187,5 @@ function targetOf({ topic, group, transactionalId, cluster, prefix, host }: Targ
   if (!target || targets.length > 1)
     throw new UsageError('specify exactly one resource: --topic, --group, --transactional-id or --cluster');
   const pattern = prefix ? ('prefixed' as const) : ('literal' as const);
-  return { ...target, pattern, ...(host !== undefined && { host }) };
+  return { ...target, pattern, ...(host !== undefined && { host }), ...(keys !== undefined && { keys }) };
 }

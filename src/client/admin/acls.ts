@@ -33,6 +33,7 @@ interface Listed {
   readonly host: string;
   readonly operation: number;
   readonly permissionType: number;
+  readonly keyPattern?: string | undefined;
 }
 
 const entryOf = (acl: Listed): AclEntry =>
@@ -44,6 +45,7 @@ const entryOf = (acl: Listed): AclEntry =>
     name: acl.resourceName,
     pattern: wordOf(PATTERN, acl.patternType),
     host: acl.host,
+    ...(acl.keyPattern && { keys: acl.keyPattern }),
   }) as AclEntry;
 
 function filterOf(wanted: Partial<AclEntry>) {
@@ -53,6 +55,7 @@ function filterOf(wanted: Partial<AclEntry>) {
     resourceNameFilter: wanted.name ?? null,
     patternTypeFilter: numberOf(PATTERN, pattern),
     principalFilter: wanted.principal ?? null,
+    keyPatternFilter: wanted.keys ?? null,
     hostFilter: wanted.host ?? null,
     operation: numberOf(OPERATION, operation),
     permissionType: numberOf(PERMISSION, permission),
@@ -65,6 +68,19 @@ export async function listAcls(cluster: Cluster, wanted: Partial<AclEntry>): Pro
   return response.resources.flatMap(({ acls, ...resource }) =>
     acls.map((acl) => entryOf({ ...resource, ...acl })),
   );
+}
+
+/** An empty or misspelled pattern would allow all keys, so both are rejected. */
+function keyPatternOf(entry: NewAclEntry): string {
+  const isMisspelled = Object.keys(entry).some(
+    (name) => name !== 'keys' && /^key(Prefix|Pattern)/.test(name),
+  );
+  if (isMisspelled || (entry.keys !== undefined && !entry.keys))
+    throw new ClientError(
+      'INVALID_CONFIG',
+      'admin: to restrict an ACL entry, set keys to a pattern such as {sub}',
+    );
+  return entry.keys ?? '';
 }
 
 export async function createAcls(
@@ -80,6 +96,7 @@ export async function createAcls(
     host,
     operation: numberOf(OPERATION, entry.operation),
     permissionType: numberOf(PERMISSION, entry.permission),
+    keyPattern: keyPatternOf(entry),
   }));
   const { results } = await cluster.sendAny(CreateAcls, { creations }, attempt);
   for (const result of results) check(result);

@@ -442,6 +442,11 @@ export interface AclEntry {
   readonly pattern: 'literal' | 'prefixed';
   /** The client IP address that the entry applies to, or `*` for any address. */
   readonly host: string;
+  /**
+   * Restricts an entry that allows `read` or `write` on a topic to some record keys, such as `{sub}` or `{sub}/*`.
+   * A name in braces is a claim of the caller's token. In a filter, an empty string selects unrestricted entries.
+   */
+  readonly keys?: string;
 }
 
 /** An ACL entry to create. `pattern` defaults to `literal`, and `host` to `*`. */

@@ -92,7 +92,9 @@ async function removeUser(user: string): Promise<void> {
 }
 
 async function removeEntry(entry: AclEntry): Promise<void> {
-  await admin().deleteAcls(entry);
+  // A filter without `keys` would also remove entries that differ only in their key pattern.
+  const hasKeyPatterns = entries.value.value?.some(({ keys }) => keys);
+  await admin().deleteAcls(hasKeyPatterns ? { keys: '', ...entry } : entry);
   await entries.refresh();
   notify('Removed the entry');
 }
@@ -148,8 +150,10 @@ const ENTRIES: readonly Column<AclEntry>[] = [
     width: 2.4,
     narrowWidth: 2,
     by: ({ resource, name }) => `${resource} ${name}`,
-    cell: ({ resource, name, pattern }) =>
-      resource === 'cluster' ? 'cluster' : `${resource} ${name}${pattern === 'prefixed' ? '…' : ''}`,
+    cell: ({ resource, name, pattern, keys }) =>
+      resource === 'cluster'
+        ? 'cluster'
+        : `${resource} ${name}${pattern === 'prefixed' ? '…' : ''}${keys ? `, keys ${keys}` : ''}`,
   },
   { title: 'Host', isExtra: true, cell: ({ host }) => (host === '*' ? 'any' : host) },
 ];

@@ -20,9 +20,17 @@ const words = (numbers: object) => Object.keys(numbers).filter((word) => word !=
 export function NewEntry({ close }: { readonly close: () => void }) {
   const [entry, setEntry] = useState(EMPTY);
   const set = (change: Partial<AclEntry>) => setEntry({ ...entry, ...change });
+  const [keys, setKeys] = useState('');
+  const isTopic = entry.resource === 'topic';
   const isCluster = entry.resource === 'cluster';
   const add = async () => {
-    await admin().createAcls([{ ...entry, ...(isCluster && { name: CLUSTER, pattern: 'literal' }) }]);
+    await admin().createAcls([
+      {
+        ...entry,
+        ...(isTopic && keys !== '' && { keys }),
+        ...(isCluster && { name: CLUSTER, pattern: 'literal' }),
+      },
+    ]);
     notify('Added the entry');
     close();
   };
@@ -59,6 +67,11 @@ export function NewEntry({ close }: { readonly close: () => void }) {
             </Field>
             <Field label="Pattern type">{choice('pattern', ['literal', 'prefixed'])}</Field>
           </div>
+        )}
+        {isTopic && (
+          <Field label="Record keys" hint="Empty for all; {sub} or {sub}/* for each user's own">
+            <input value={keys} onInput={({ currentTarget }) => setKeys(currentTarget.value)} />
+          </Field>
         )}
         <Field label="Host" hint="The IP address of the client; * for any">
           <input value={entry.host} onInput={({ currentTarget }) => set({ host: currentTarget.value })} />

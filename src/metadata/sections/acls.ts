@@ -15,6 +15,8 @@ const fields = struct({
   host: string(),
   operation: int8(),
   permissionType: int8(),
+  /** Restricts the ACL to some record keys (`key-pattern.ts`). It is empty if the ACL covers all keys. */
+  keyPattern: string().sinceProtocol(FEATURE_LEVEL.keyAcls).optional(),
 });
 
 const records = {
@@ -26,8 +28,14 @@ export type AclImage = FieldsOf<typeof records, 'AccessControlEntry'>;
 
 export const aclKey = (acl: AclImage): string =>
   JSON.stringify([
-    ...[acl.resourceType, acl.resourceName, acl.patternType, acl.principal, acl.host],
-    ...[acl.operation, acl.permissionType],
+    acl.resourceType,
+    acl.resourceName,
+    acl.patternType,
+    acl.principal,
+    acl.host,
+    acl.operation,
+    acl.permissionType,
+    acl.keyPattern ?? '',
   ]);
 
 /** The cluster's ACLs. */
@@ -35,7 +43,10 @@ export const acls = section({
   empty: { acls: persistentMap() as PersistentMap<string, AclImage> },
   records,
   apply: {
-    AccessControlEntry: ({ acls }, { type, ...acl }) => ({ acls: acls.set(aclKey(acl), acl) }),
+    AccessControlEntry: ({ acls }, { type, keyPattern, ...rest }) => {
+      const acl = keyPattern ? { ...rest, keyPattern } : rest;
+      return { acls: acls.set(aclKey(acl), acl) };
+    },
     RemoveAccessControlEntry: ({ acls }, acl) => ({ acls: acls.delete(aclKey(acl)) }),
   },
   *recordsOf({ acls }) {

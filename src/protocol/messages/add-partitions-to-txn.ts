@@ -39,7 +39,7 @@ export const AddPartitionsToTxn = api({
       named: 'v3AndBelowTransactionalId',
       when: ({ transactions }) => transactions.length === 0,
     },
-    { operation: 'write', on: 'topic', named: 'v3AndBelowTopics' },
+    { operation: 'write', on: 'topic', named: 'v3AndBelowTopics', orByKey: true },
     { operation: 'clusterAction', on: 'cluster', when: ({ transactions }) => transactions.length > 0 },
   ],
   distinct: { request: ['v3AndBelowTopics.partitions'] },

@@ -1,5 +1,6 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Creates ACL entries. Creating an entry that already exists succeeds. */
@@ -21,6 +22,8 @@ export const CreateAcls = api({
         host: string(),
         operation: int8(),
         permissionType: int8(),
+        /** Restricts the entry to these record keys, unless it is empty. */
+        keyPattern: string().notInKafka().sinceProtocol(FEATURE_LEVEL.keyAcls).optional(),
       }),
     ),
   }),

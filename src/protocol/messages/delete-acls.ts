@@ -1,5 +1,6 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Deletes the ACL entries that match any of the filters, and returns them. */
@@ -21,6 +22,8 @@ export const DeleteAcls = api({
         hostFilter: string().nullable(),
         operation: int8(),
         permissionType: int8(),
+        /** Null matches every entry, and an empty string those without a key pattern. */
+        keyPatternFilter: string().nullable().notInKafka().sinceProtocol(FEATURE_LEVEL.keyAcls).optional(),
       }),
     ),
   }),
@@ -41,6 +44,10 @@ export const DeleteAcls = api({
             host: string(),
             operation: int8(),
             permissionType: int8(),
+            keyPattern: string()
+              .notInKafka()
+              .sinceProtocol(FEATURE_LEVEL.keyAcls, { ignorable: true })
+              .optional(),
           }),
         ),
       }),

@@ -1,5 +1,6 @@
 import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Lists the ACL entries that match a filter, grouped by resource. */
@@ -19,6 +20,8 @@ export const DescribeAcls = api({
     hostFilter: string().nullable(),
     operation: int8(),
     permissionType: int8(),
+    /** Null matches every entry, and an empty string those without a key pattern. */
+    keyPatternFilter: string().nullable().notInKafka().sinceProtocol(FEATURE_LEVEL.keyAcls).optional(),
   }),
   response: struct({
     throttleTimeMs: int32(),
@@ -30,7 +33,13 @@ export const DescribeAcls = api({
         resourceName: string(),
         patternType: int8().default(3),
         acls: array(
-          struct({ principal: string(), host: string(), operation: int8(), permissionType: int8() }),
+          struct({
+            principal: string(),
+            host: string(),
+            operation: int8(),
+            permissionType: int8(),
+            keyPattern: string().notInKafka().sinceProtocol(FEATURE_LEVEL.keyAcls).optional(),
+          }),
         ),
       }),
     ),

@@ -14,7 +14,7 @@ export const OffsetCommit = api({
   kafka: { versions: [2, 10], flexible: 8 },
   access: [
     { operation: 'read', on: 'group', named: 'groupId' },
-    { operation: 'read', on: 'topic', named: 'topics' },
+    { operation: 'read', on: 'topic', named: 'topics', orByKey: true },
   ],
   distinct: { response: ['topics.partitions'] },
   request: struct({

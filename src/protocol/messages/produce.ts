@@ -18,7 +18,7 @@ export const Produce = api({
   kafka: { versions: [0, 13], flexible: 9, served: [3, 13], advertised: [0, 13] },
   access: [
     { operation: 'write', on: 'transactionalId', named: 'transactionalId' },
-    { operation: 'write', on: 'topic', named: 'topicData' },
+    { operation: 'write', on: 'topic', named: 'topicData', orByKey: true },
   ],
   request: struct({
     transactionalId: string().since(3).nullable(),

@@ -1,0 +1,35 @@
+/** Verifies tokens with keys from the node's config, for applications that have no JWKS endpoint. */
+
+import { createPublicKey, type KeyObject } from 'node:crypto';
+import type { JWTVerifyGetKey } from 'jose';
+
+/** Returns the public keys in PEM text, or undefined if there are none or one is invalid or private. */
+export function publicKeysIn(pem: string): KeyObject[] | undefined {
+  if (pem.includes('PRIVATE KEY')) return undefined;
+  // In an environment variable, line breaks are often written as \n.
+  const blocks = pem.replaceAll('\\n', '\n').match(/-----BEGIN [^-]+-----[^-]+-----END [^-]+-----/g);
+  try {
+    return blocks?.map((block) => createPublicKey(block));
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Returns a resolver for the configured keys, if there are any. jose rejects an algorithm that does not fit the
+ * key's type, so a public key is never used as an HMAC secret (RFC 8725 section 2.1).
+ */
+export function configuredKeys(
+  publicKey: string | undefined,
+  secret: string | undefined,
+): JWTVerifyGetKey | undefined {
+  if (secret !== undefined) return () => new TextEncoder().encode(secret);
+  const [first, ...others] = publicKeysIn(publicKey ?? '') ?? [];
+  if (!first) return undefined;
+  return async (_, token) => {
+    const { flattenedVerify } = await import('jose');
+    // PEM keys have no ids, so the signature itself selects the key.
+    for (const key of others) if (await flattenedVerify(token, key).catch(() => false)) return key;
+    return first;
+  };
+}
