@@ -1,11 +1,12 @@
 import * as fc from 'fast-check';
-import { anyNode, theController } from '../faults/target.ts';
+import { anyNode, pair, theController } from '../faults/target.ts';
 import { QUEUE_WORKLOADS } from '../workloads/queues/index.ts';
 import { type Plan, planArbitrary } from './plan.ts';
-import { aPlan, brief, kind, quickKill, slowDisks } from './scenario-parts.ts';
+import { aPlan, aStep, brief, kind, quickKill, slowDisks } from './scenario-parts.ts';
 
 /** Queues are expensive to simulate, so their plans are a third as long as random plans. */
 const STEPS_MAX = 12;
+const SEVERAL = { minLength: 4, maxLength: 7, size: 'max' } as const;
 
 const aQueue = fc.noBias(fc.constantFrom(...QUEUE_WORKLOADS.map(({ name }) => name)));
 const target = fc.oneof(anyNode, theController);
@@ -25,12 +26,42 @@ const failover = fc.oneof(
 const failovers = aPlan(
   fc.array(
     failover.map((step) => ({ ...step, afterMs: step.afterMs + 1000 })),
-    { minLength: 4, maxLength: 7, size: 'max' },
+    SEVERAL,
   ),
 );
 
 const busy = (workload: string) =>
   failovers.map((plan): Plan => ({ ...plan, pausesMs: { [workload]: 250 } }));
+
+/** The isolation is shorter than a broker session, so a leader can be replaced without being fenced. */
+const handovers = aPlan(
+  fc.array(
+    aStep([1200, 2000], [800, 1500], fc.record({ kind: kind('isolate'), target, direction: kind('in') })),
+    SEVERAL,
+  ),
+);
+
+const badNetwork = aPlan(
+  fc.array(
+    aStep(
+      [300, 1500],
+      [1000, 5000],
+      fc.oneof(
+        fc.record({ kind: kind('repeatedMessages'), duplicateRate: kind(0.2) }),
+        fc.record({ kind: kind('reorderedMessages'), reorderRate: kind(0.1) }),
+        fc.record({ kind: kind('brokenConnections'), resetRate: kind(0.02) }),
+        fc.record({ kind: kind('lateRequests'), between: pair, givesUpMs: kind(100) }),
+        fc.record({ kind: kind('lateClients'), target, givesUpMs: kind(100) }),
+      ),
+    ),
+    SEVERAL,
+  ),
+);
+
+const withAnyQueue = (plans: fc.Arbitrary<Plan>, others: Plan['pausesMs'] = {}) =>
+  fc
+    .tuple(plans, aQueue)
+    .map(([plan, workload]): Plan => ({ ...plan, pausesMs: { [workload]: 150, ...others } }));
 
 /** The scenarios that run job queues. */
 export const QUEUES = {
@@ -49,4 +80,8 @@ export const QUEUES = {
   queueOrder: busy('orderedQueue'),
   /** Like `queueFailovers`, with backoffs that move jobs to the delay topic. */
   queueBackoffs: busy('longBackoffQueue'),
+  /** Reassignments replace leaders that workers can still reach, but that receive no metadata. */
+  queueHandovers: withAnyQueue(handovers, { moves: 100 }),
+  /** Acknowledgements, state writes and moves are duplicated, reordered, interrupted or late. */
+  queueNetwork: withAnyQueue(badNetwork),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;
