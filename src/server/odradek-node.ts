@@ -30,6 +30,7 @@ import { AlterPartition } from '../protocol/messages/alter-partition.ts';
 import { DescribeQuorum } from '../protocol/messages/describe-quorum.ts';
 import { Fetch } from '../protocol/messages/fetch.ts';
 import { ListOffsets } from '../protocol/messages/list-offsets.ts';
+import { Metadata } from '../protocol/messages/metadata.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
 import { WriteTxnMarkers } from '../protocol/messages/write-txn-markers.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
@@ -37,6 +38,7 @@ import { tooOld } from '../raft/errors.ts';
 import { RaftNode } from '../raft/raft-node.ts';
 import { ReplicaManager } from '../replication/replica-manager.ts';
 import { Scheduler } from '../scheduler/scheduler.ts';
+import { FormerLeaders } from '../share/former-leaders.ts';
 import { ShareMover } from '../share/mover.ts';
 import { ShareRetention } from '../share/retention.ts';
 import { ShareService } from '../share/service.ts';
@@ -97,6 +99,7 @@ export class OdradekNode {
   readonly #link: ControllerLink;
   readonly #catchUp: MetadataCatchUp;
   readonly #lifecycle: BrokerLifecycle;
+  readonly #formerLeaders: FormerLeaders;
   readonly #shareRetention: ShareRetention;
   readonly #hangingTransactions: HangingTransactions;
   readonly #server: RpcServer;
@@ -186,13 +189,26 @@ export class OdradekNode {
       sendToCoordinator: (api, request) => this.#link.send(api, request, PEER_TIMEOUT_MS, 'forward'),
       produce: nodeProducer(config.nodeId, this.#peers, () => context),
     });
+    const leaseMs = config.limits.brokerSessionTimeoutMs;
+    this.#formerLeaders = new FormerLeaders({
+      ...this.#ports(),
+      nodeId: config.nodeId,
+      leaseMs,
+      image,
+      appliedIndex: async (id) => {
+        const request = { topics: [], allowAutoTopicCreation: false };
+        return (
+          (await this.#peers.call('control', id, Metadata, request, PEER_TIMEOUT_MS)).metadataOffset ?? -1
+        );
+      },
+    });
     this.shares = new ShareService({
       ...this.#ports(),
       image,
       replicas: this.replicas,
       limits: config.limits,
       mover: new ShareMover({ ...this.#ports(), image, writer: (name) => this.scheduler.writer(name) }),
-      hasLease: () => this.#lifecycle.sessionAgeMs < config.limits.brokerSessionTimeoutMs,
+      hasLease: () => this.#lifecycle.sessionAgeMs < leaseMs && !this.#formerLeaders.mayDeliver,
       writeState: (request) => this.#link.send(WriteShareState, request),
     });
     this.#shareRetention = new ShareRetention({
@@ -228,6 +244,7 @@ export class OdradekNode {
       void this.replicas.applyAssignments(delta);
       this.#onBrokerEpoch();
       this.scheduler.onAssignments(delta.changed);
+      this.#formerLeaders.onApplied(before, after);
       this.shares.onApplied();
       this.#catchUp.onApplied(after);
       if (before.brokerConfigs !== after.brokerConfigs)
@@ -320,6 +337,7 @@ export class OdradekNode {
     this.#hangingTransactions.stop();
     this.#shareRetention.stop();
     this.shares.close();
+    this.#formerLeaders.close();
     this.scheduler.close();
     this.replicas.close();
     this.transactions.onNotLeader();

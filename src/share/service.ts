@@ -46,8 +46,8 @@ interface ShareServiceOptions
   readonly replicas: Pick<ReplicaManager, 'partition' | 'partitions'>;
   readonly limits: ShareHost['limits'] & { readonly shareSessionsMax: number };
   /**
-   * False if this broker's session at the controller may have expired. Another leader could then have finished
-   * the records that this node would deliver.
+   * False if this broker's session at the controller may have expired, or a former leader may still be active.
+   * One of two leaders could then deliver the records that the other has finished.
    */
   hasLease(): boolean;
   /** Sends one request to the controller, without retrying. */
