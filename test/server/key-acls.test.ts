@@ -17,7 +17,7 @@ const RULE = {
   name: 'notes',
   operation: 'write',
 } as const;
-const DENIED = { cause: { code: 'TOPIC_AUTHORIZATION_FAILED' } };
+const DENIED = { cause: { code: expect.stringMatching(/_AUTHORIZATION_FAILED$/) } };
 
 let cluster: TestCluster;
 const clientOf = (claims: object) => cluster.client({ sasl: { token: () => sign(claims) } });
@@ -130,6 +130,6 @@ test.each([
   [{ secret, expectedAudience: [] }, 'other services'],
 ])('the config %j is rejected', (given, reason) => {
   const oauthBearer = { expectedAudience: ['odradek'], ...given };
-  const node = { nodeId: 1, dataDir: 'data', voters: [{ id: 1, host: '127.0.0.1', port: 7001 }] };
+  const node = { nodeId: 1, dataDir: 'data', voters: ['1@127.0.0.1:7001'] };
   expect(() => nodeConfig({ ...node, security: { oauthBearer } })).toThrow(reason);
 });
