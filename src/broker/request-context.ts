@@ -1,3 +1,4 @@
+import type { PushChannel } from '../platform/ports.ts';
 import type { Encoding } from '../protocol/encoding.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';
@@ -45,6 +46,8 @@ export interface RequestContext {
      * coming from that client (`to`) instead of from the node.
      */
     handOver(to: OriginalCaller): void;
+    /** Sends the messages of subscriptions. Callers without an RPC connection lack it. */
+    readonly pushChannel?: PushChannel;
     readonly closed: boolean;
     readonly timedOut?: boolean;
     /** Calls `fn` when the connection closes, or immediately if it is already closed. */

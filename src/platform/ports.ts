@@ -85,6 +85,25 @@ export interface MessageLimit {
   onExceeded(): string;
 }
 
+/** An encoded message that may be sent on many connections. */
+export interface SharedMessage {
+  readonly parts: readonly Uint8Array[];
+  /** The total size of the parts. */
+  readonly bytes: number;
+  /** The message with the transport's framing, cached by the first connection that sends it. */
+  framed: readonly Uint8Array[] | undefined;
+}
+
+/** The server's side of a connection, for messages that are not responses. */
+export interface PushChannel {
+  /** Bytes that the client has not read. */
+  readonly bufferedBytes: number;
+  /** Queues a message. `onSent` is that of `Connection.send`. */
+  push(message: SharedMessage, onSent?: () => void): void;
+  /** Sets the one function that is called whenever a backlog has drained. */
+  onDrain(fn: () => void): void;
+}
+
 /**
  * A message-oriented, ordered, reliable connection, such as a WebSocket. A message is a list of byte arrays
  * (parts). Part boundaries are not preserved in transit, so decoders must not rely on them.
@@ -103,6 +122,8 @@ export interface Connection {
    * modified. `onSent` signals that they can be reused, but is not guaranteed to be called.
    */
   send(parts: readonly Uint8Array[], onSent?: () => void): void;
+  /** Like `send`, but cheaper for a message with many recipients. Messages of both methods stay in order. */
+  sendShared?(message: SharedMessage): void;
   /** Pauses or resumes message delivery. Pausing applies TCP backpressure to the sender. */
   setReading(reading: boolean): void;
   /**

@@ -1,4 +1,10 @@
-import type { Connection, ConnectionHandlers, Logger } from '../platform/ports.ts';
+import type {
+  Connection,
+  ConnectionHandlers,
+  Logger,
+  PushChannel,
+  SharedMessage,
+} from '../platform/ports.ts';
 import type { AnyApi } from '../protocol/api.ts';
 import type { Encoding } from '../protocol/encoding.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../protocol/errors.ts';
@@ -102,7 +108,7 @@ interface InFlightRequest {
 }
 
 /** The server side of a connection. It decodes requests, calls their handlers and sends the responses. */
-export class RpcConnection implements Caller {
+export class RpcConnection implements Caller, PushChannel {
   readonly connectionId: number;
   readonly remote: string;
   readonly listener: string;
@@ -145,6 +151,7 @@ export class RpcConnection implements Caller {
   #successor: ConnectionHandlers | undefined;
   #protocolVersion: number;
   #principal = ANONYMOUS;
+  #onDrain: (() => void) | undefined;
 
   constructor(options: RpcConnectionOptions) {
     this.#options = options;
@@ -159,7 +166,7 @@ export class RpcConnection implements Caller {
     this.handlers = {
       onMessage: (parts) => (this.#successor ? this.#successor.onMessage(parts) : this.#receive(parts)),
       onOversized: (parts, reason) => this.#receive(parts, new KafkaError('MESSAGE_TOO_LARGE', reason)),
-      onDrain: () => (this.#successor ? this.#successor.onDrain?.() : this.#pump()),
+      onDrain: () => (this.#successor ? this.#successor.onDrain?.() : this.#drained()),
       onClose: (reason) => {
         this.timedOut = reason.code === 'timeout';
         this.#ended();
@@ -220,6 +227,21 @@ export class RpcConnection implements Caller {
     return this.#connection.bufferedBytes + this.#unsentBytes;
   }
 
+  get pushChannel(): PushChannel {
+    return this;
+  }
+
+  push(message: SharedMessage, onSent?: () => void): void {
+    if (this.#closed) return;
+    if (onSent || !this.#connection.sendShared) this.#connection.send(message.parts, onSent);
+    else this.#connection.sendShared(message);
+    this.#options.metrics.bytesSent.add(message.bytes);
+  }
+
+  onDrain(fn: () => void): void {
+    this.#onDrain = fn;
+  }
+
   onClose(fn: () => void): void {
     if (this.#closed) fn();
     else this.#closeListeners.push(fn);
@@ -232,6 +254,11 @@ export class RpcConnection implements Caller {
   /** Closes the connection if the client has not authenticated. Called when `loginTimeoutMs` expires. */
   closeIfUnauthenticated(): void {
     if (!this.#closed && this.#principal === ANONYMOUS) this.#refuse('loginTimeoutMs');
+  }
+
+  #drained(): void {
+    if (!this.#reading) this.#pump();
+    this.#onDrain?.();
   }
 
   #refuse(limit: ConnectionLimit): void {

@@ -1,3 +1,4 @@
+import type { PushChannel } from '../platform/ports.ts';
 import type { AnyApi, Api } from '../protocol/api.ts';
 import type { Encoding } from '../protocol/encoding.ts';
 import type { OriginalCaller } from '../protocol/messages/proxy-connection.ts';
@@ -30,6 +31,8 @@ export interface Caller {
    * client's address and TLS identity.
    */
   handOver(to: OriginalCaller): void;
+  /** Sends the messages of subscriptions. Callers without an RPC connection lack it. */
+  readonly pushChannel?: PushChannel;
   readonly closed: boolean;
   /**
    * True if this server closed the connection after a timeout, such as missed pings. That does not mean that

@@ -10,6 +10,12 @@ import { errorFor } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { ApiVersions, type ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
 import {
+  PUSH_CORRELATION_ID,
+  PUSH_KEEPALIVE_MS,
+  Push,
+  type PushMessage,
+} from '../protocol/messages/subscribe.ts';
+import {
   negotiatedVersion,
   OLDEST_PROTOCOL_VERSION,
   PROTOCOL_VERSION,
@@ -43,6 +49,8 @@ export interface RpcSessionOptions {
   readonly login?: ClientAuthenticator | undefined;
   /** Called when the handshake is complete. */
   readonly onOpen?: () => void;
+  /** Receives the messages of subscriptions, which last until the connection closes. It must not throw. */
+  readonly onPush?: (message: PushMessage) => void;
 }
 
 export const SESSION_DEFAULTS = {
@@ -82,6 +90,8 @@ const SILENT_INTERVALS_MAX = 3;
  * a request.
  */
 const RENEWAL_AT = 0.85;
+/** `setTimeout` fires at once for longer delays. */
+const TIMER_MS_MAX = 2 ** 31 - 1;
 
 /** The client side of a connection: version negotiation, authentication and liveness checks. */
 export class RpcSession {
@@ -106,6 +116,11 @@ export class RpcSession {
   /** The size of the send buffer at the last liveness check. */
   #bufferedBytes = 0;
   #silentIntervals = 0;
+  /** Whether the connection has carried a subscription. It then needs attention even without calls. */
+  #hasSubscribed = false;
+  /** The time since the last message, as far as the liveness checks have counted it. */
+  #quietMs = 0;
+  #renewal: Timer | undefined;
   #largestBytes = 0;
   #largestCorrelationId = HELLO_CORRELATION_ID;
 
@@ -186,6 +201,7 @@ export class RpcSession {
   close(reason: string): void {
     this.#connection.close(reason);
     this.#ended = true;
+    this.#scheduleRenewal();
   }
 
   #sendApiVersions(): void {
@@ -207,6 +223,7 @@ export class RpcSession {
     try {
       const frame = decodeResponseHeader(parts);
       if (this.#served === undefined) this.#onApiVersions(frame);
+      else if (frame.correlationId === PUSH_CORRELATION_ID) this.#onPush(frame);
       else this.#handlers.onResponse(frame);
     } catch (error) {
       const message = `${this.#options.url} sent an invalid response: ${(error as Error).message}`;
@@ -214,6 +231,25 @@ export class RpcSession {
       return;
     }
     this.#handlers.onReady();
+  }
+
+  #onPush(frame: ResponseFrame): void {
+    if (!this.#hasSubscribed) {
+      this.#hasSubscribed = true;
+      this.#scheduleRenewal();
+    }
+    this.#options.onPush?.(decodeResponseBody(Push, frame));
+  }
+
+  /** Sets or clears the re-authentication timer of a subscriber, which may make no call before its session expires. */
+  #scheduleRenewal(): void {
+    const { timers, clock, authenticationClock = clock } = this.#options;
+    if (this.#renewal) timers.clear(this.#renewal);
+    if (this.#ended || !this.#hasSubscribed || !Number.isFinite(this.#reauthenticateAtMs)) return;
+    const leftMs = Math.max(1, this.#reauthenticateAtMs - authenticationClock.monotonicMs());
+    this.#renewal = timers.set(Math.min(leftMs, TIMER_MS_MAX), () => {
+      if (!this.awaitsAuthentication()) this.#scheduleRenewal();
+    });
   }
 
   /** Handles the ApiVersions response, then authenticates if necessary and opens the session. */
@@ -254,6 +290,7 @@ export class RpcSession {
           lifetimeMs > 0
             ? authenticationClock.monotonicMs() + lifetimeMs * RENEWAL_AT
             : Number.POSITIVE_INFINITY;
+        this.#scheduleRenewal();
         if (this.#isOpen) this.#handlers.onReady();
         else this.#open();
       },
@@ -274,14 +311,16 @@ export class RpcSession {
     this.#handlers.onReady();
   }
 
-  /** Checks liveness while calls are in flight. A silent server is first probed and then disconnected. */
+  /** Checks liveness while a response or keepalive is due. A silent server is first probed and then disconnected. */
   #watch(silenceMsMax: number): void {
     this.#options.timers.set(silenceMsMax, () => {
       if (this.#ended) return;
       // A shrinking send buffer also shows that the server is alive.
       const { bufferedBytes } = this.#connection;
-      const alive =
-        this.#hasReceived || bufferedBytes < this.#bufferedBytes || !this.#handlers.awaitsResponse();
+      this.#quietMs = this.#hasReceived ? 0 : this.#quietMs + silenceMsMax;
+      const isKeepaliveLate = this.#hasSubscribed && this.#quietMs > 1.25 * PUSH_KEEPALIVE_MS;
+      const expectsData = isKeepaliveLate || this.#handlers.awaitsResponse();
+      const alive = this.#hasReceived || bufferedBytes < this.#bufferedBytes || !expectsData;
       this.#silentIntervals = alive ? 0 : this.#silentIntervals + 1;
       this.#hasReceived = false;
       this.#bufferedBytes = bufferedBytes;
@@ -308,6 +347,7 @@ export class RpcSession {
   #end(reason: CloseReason): void {
     if (this.#ended) return;
     this.#ended = true;
+    this.#scheduleRenewal();
     this.#handlers.onEnd(reason);
   }
 }

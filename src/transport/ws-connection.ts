@@ -6,10 +6,12 @@ import type {
   ConnectionHandlers,
   ConnectionTls,
   MessageLimit,
+  SharedMessage,
 } from '../platform/ports.ts';
 import { nextTick, setImmediate } from '../platform/time/timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
 import { closeText, reasonOfCode, reasonOfSocketError } from './close-reason.ts';
+import { type BroadcastQueue, frameOf } from './ws-broadcast.ts';
 import { mergeSmallParts, totalBytes } from './ws-fragments.ts';
 import type { Heartbeat, MonitoredConnection } from './ws-heartbeat.ts';
 
@@ -49,6 +51,10 @@ export class WsConnection implements Connection, MonitoredConnection {
   #share: BudgetShare | undefined;
   /** The number of received bytes that belong to complete messages, pings or pongs. */
   #wholeBytes = 0;
+  #broadcasts: BroadcastQueue | undefined;
+  /** Frames of `sendShared` that wait for this connection's turn. */
+  #shared: (readonly Uint8Array[])[] | undefined;
+  #sharedBytes = 0;
 
   constructor(
     ws: WebSocket,
@@ -114,8 +120,14 @@ export class WsConnection implements Connection, MonitoredConnection {
     socket.on('data', () => this.#account());
   }
 
+  /** Lets `sendShared` write frames directly to the socket. Only a server may, since clients mask their frames. */
+  broadcastThrough(queue: BroadcastQueue): void {
+    // Bun replaces the `ws` package with an implementation that does not use the socket.
+    if (this.#ws instanceof LimitedWebSocket && this.#ws._receiver) this.#broadcasts = queue;
+  }
+
   get bufferedBytes(): number {
-    let bytes = this.#ws.bufferedAmount;
+    let bytes = this.#ws.bufferedAmount + this.#sharedBytes;
     for (const parts of this.#unsent) bytes += totalBytes(parts);
     return bytes;
   }
@@ -136,6 +148,7 @@ export class WsConnection implements Connection, MonitoredConnection {
     }
     if (this.#ws.readyState !== this.#ws.OPEN) return;
     this.#cork();
+    this.flushShared();
     this.#drainOwed = true;
     this.#messages += 1;
     const written = (error?: Error) => {
@@ -150,6 +163,41 @@ export class WsConnection implements Connection, MonitoredConnection {
       else this.#ws.send(fragment, options);
     }
     this.#account();
+  }
+
+  sendShared(message: SharedMessage): void {
+    if (this.#broadcasts === undefined) {
+      this.send(message.parts);
+      return;
+    }
+    message.framed ??= frameOf(message);
+    this.#messages += 1;
+    this.#sharedBytes += message.bytes;
+    if (this.#shared) this.#shared.push(message.framed);
+    else {
+      this.#shared = [message.framed];
+      this.#broadcasts.add(this);
+    }
+  }
+
+  /**
+   * Writes the frames of `sendShared` with one system call, and returns their size. Bypassing `ws` keeps the
+   * order, because without compression it queues nothing itself.
+   */
+  flushShared(): number {
+    const frames = this.#shared;
+    const bytes = this.#sharedBytes;
+    const socket = this.#socket;
+    this.#shared = undefined;
+    this.#sharedBytes = 0;
+    if (!frames || !socket || this.#ws.readyState !== this.#ws.OPEN) return 0;
+    this.#drainOwed = true;
+    const isVectored = frames.length > 1 || frames[0]?.length !== 1;
+    if (isVectored) socket.cork();
+    for (const frame of frames) for (const part of frame) socket.write(part, this.#sent);
+    if (isVectored) socket.uncork();
+    if (socket.writableLength > 0) this.#account();
+    return bytes;
   }
 
   setReading(reading: boolean): void {
@@ -169,6 +217,7 @@ export class WsConnection implements Connection, MonitoredConnection {
     this.#cause ??= { code: 'closed', message: 'closed by this side' };
     this.#unsent = [];
     this.#undelivered.length = 0;
+    this.flushShared();
     this.#ws.close(1000, closeText(reason));
     // Resume reading, because the closing handshake completes only when the peer's close frame is read.
     if (this.#ws.isPaused) this.#ws.resume();

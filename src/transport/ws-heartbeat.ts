@@ -54,10 +54,16 @@ export class Heartbeat {
   readonly #timers: Timers;
   readonly #idleIntervalsMax: number;
   readonly #silentIntervalsMax: number;
+  /**
+   * A peer is pinged once it has been silent for this many intervals: one for a node, and 19 for a client,
+   * since pings are the main cost of thousands of idle connections.
+   */
+  readonly #pingAfterIntervals: number;
   #timer: Timer | undefined;
 
   constructor(timers: Timers, idleTimeoutMs = Number.POSITIVE_INFINITY, silenceMsMax = NODE_SILENCE_MS_MAX) {
     this.#silentIntervalsMax = Math.ceil(silenceMsMax / PING_INTERVAL_MS);
+    this.#pingAfterIntervals = Math.max(1, Math.floor((this.#silentIntervalsMax * 2) / 3) - 1);
     this.#timers = timers;
     this.#idleIntervalsMax = Math.ceil(idleTimeoutMs / PING_INTERVAL_MS);
   }
@@ -91,9 +97,9 @@ export class Heartbeat {
       observe(connection, state);
       const cause = this.#causeToEnd(connection, state);
       if (cause !== undefined) connection.timedOut(cause);
-      // Ping a peer that was silent during the last interval. Also ping while this side has paused reading:
+      // Ping a peer that has been silent for a while. Also ping while this side has paused reading:
       // it cannot respond to the peer's pings then, so the peer would otherwise consider it dead.
-      else if (state.silentIntervals > 0 || !connection.reading) connection.ping();
+      else if (state.silentIntervals >= this.#pingAfterIntervals || !connection.reading) connection.ping();
     }
   }
 
@@ -119,5 +125,7 @@ function observe(connection: MonitoredConnection, state: State): void {
   state.silentIntervals = isHeard ? 0 : state.silentIntervals + 1;
   state.stalledIntervals = isStalled ? state.stalledIntervals + 1 : 0;
   state.idleIntervals = messages === state.messages ? state.idleIntervals + 1 : 0;
-  Object.assign(state, { receiveProgress, drained, messages });
+  state.receiveProgress = receiveProgress;
+  state.drained = drained;
+  state.messages = messages;
 }

@@ -30,6 +30,7 @@ import type { BufferBudget } from './buffer-budget.ts';
 import { mayConnect, type OriginPolicy, OWN_PAGES_ONLY } from './origin-policy.ts';
 import { limitSockets, type Sockets } from './sockets.ts';
 import { type ListenerTls, tlsFrontServer, tlsOf } from './tls.ts';
+import { BroadcastQueue } from './ws-broadcast.ts';
 import { LimitedWebSocket, WsConnection } from './ws-connection.ts';
 import { WsDialer, type WsDialerOptions, webSocketOptions } from './ws-dialer.ts';
 import { CALLER_SILENCE_MS_MAX, Heartbeat } from './ws-heartbeat.ts';
@@ -106,6 +107,7 @@ class WsListener implements Listener {
   readonly #front: NetServer;
   readonly #webSockets: WebSocketServer;
   readonly #connections = new Set<WsConnection>();
+  readonly #broadcasts = new BroadcastQueue();
 
   constructor(options: ListenOptions, parts: ListenerParts) {
     this.#options = options;
@@ -195,6 +197,7 @@ class WsListener implements Listener {
       askedNodeId: nodeIn(request.url ?? ''),
     });
     this.#connections.add(connection);
+    connection.broadcastThrough(this.#broadcasts);
     if (this.#parts.budget) connection.charge(this.#parts.budget, request.socket);
     connection.attach(this.#withCleanup(connection, this.#options.onConnection(connection)));
     connection.opened(request.socket);
