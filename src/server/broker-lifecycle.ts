@@ -26,6 +26,11 @@ export interface BrokerLifecycleOptions {
   registration(): BrokerRegistrationRequest | undefined;
   /** Returns the index of the last metadata log entry that this node has applied. */
   metadataIndex(): number;
+  /**
+   * If this node is the controller, confirms that with the quorum. A deposed controller still accepts its own
+   * heartbeats, which must not reset `sessionAgeMs`. Returns undefined if no confirmation is needed.
+   */
+  readonly confirmOwnController?: () => Promise<void> | undefined;
   /** Returns the local replicas that are corrupt. */
   corruptReplicas(): BrokerHeartbeatRequest['offlineReplicas'];
   /** The `machine` config: the name of the host that this broker shares with other nodes. */
@@ -183,6 +188,10 @@ export class BrokerLifecycle {
 
   async #heartbeat(): Promise<number> {
     const sentAtMs = this.#options.clock.monotonicMs();
+    const confirmation = this.#options.confirmOwnController?.()?.then(
+      () => true,
+      () => false,
+    );
     const reported = this.#options.metadataIndex();
     const response = await this.#options.controller.send(BrokerHeartbeat, {
       brokerId: this.#options.brokerId,
@@ -196,7 +205,11 @@ export class BrokerLifecycle {
     });
     if (response.errorCode !== 0) throw errorFor(response.errorCode);
     this.#heard();
-    this.#renewedAtMs = sentAtMs;
+    const renew = (isConfirmed: boolean) => {
+      if (isConfirmed) this.#renewedAtMs = Math.max(this.#renewedAtMs, sentAtMs);
+    };
+    if (confirmation) void confirmation.then(renew);
+    else renew(true);
     return this.#applyHeartbeatResponse(response, reported);
   }
 

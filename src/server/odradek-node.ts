@@ -444,6 +444,11 @@ export class OdradekNode {
       // first ends in a split vote.
       isolationTimeoutMs: limits.brokerSessionTimeoutMs + 2 * limits.electionTimeoutMs,
       metadataIndex: () => this.store.image.index,
+      // Only share partitions depend on the session's age.
+      confirmOwnController: () =>
+        this.raft.role === 'leader' && this.store.image.sharePartitionCount > 0
+          ? this.raft.confirmLeadership()
+          : undefined,
       corruptReplicas: () => this.replicas.corruptReplicas(),
       machine: machine ?? null,
       onFenced: (fenced) => this.replicas.setFenced(fenced),
