@@ -37,6 +37,11 @@ groups:
         for: 5m
         annotations:
           summary: 'The oldest unfinished job of {{ $labels.group }} is more than 15 minutes old'
+      - alert: OdradekDelayedJobsStuck
+        expr: odradek_delayed_records{state="blocked"} > 0 or odradek_delay_overdue_seconds > 60
+        for: 5m
+        annotations:
+          summary: 'Due jobs of {{ $labels.topic }} do not enter their queue'
       - alert: OdradekJobsNearRetention
         expr: sum by (group, topic) (odradek_share_records_near_retention) > 0
         for: 1m

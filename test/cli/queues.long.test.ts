@@ -37,6 +37,18 @@ test('a queue is created, inspected, redriven, purged and deleted', { timeout: 1
   expect((await odradek('queues delayed emails')).stdout).toContain('later');
   expect(await odradek('queues cancel emails later')).toMatchObject({ status: 0 });
   expect(await json('queues describe emails')).toMatchObject({ delayed: 0 });
+
+  const admin = cluster.client().admin();
+  expect(await odradek('groups configs emails share.delivery.count.limit=8')).toMatchObject({ status: 0 });
+  expect((await odradek('groups configs emails')).stdout).toMatch(/share.delivery.count.limit\W+8/);
+  await json('groups reset-offsets emails --to-latest');
+  expect(await admin.fetchShareOffsets('emails')).toContainEqual(
+    expect.objectContaining({ topic: 'emails', lag: 0 }),
+  );
+  await admin.deleteShareOffsets('emails', ['emails']);
+  expect(await admin.fetchShareOffsets('emails')).not.toContainEqual(
+    expect.objectContaining({ topic: 'emails' }),
+  );
   expect(await json('queues delete emails')).toMatchObject({ deleted: true });
   expect(await cluster.client().admin().listTopics()).toEqual([]);
   expect(await odradek('queues describe emails')).toMatchObject({ status: 1 });

@@ -1,10 +1,9 @@
 /** The state that the parts of a queue share: its names, serdes and producer, and the creation of its topics. */
 
 import { KafkaError } from '../../protocol/errors.ts';
-import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { Admin } from '../admin/admin.ts';
 import { AdminCalls } from '../admin/calls.ts';
-import { check, only } from '../admin/retry.ts';
+import { createTopic } from '../admin/topic-changes.ts';
 import type { NewTopic } from '../admin/types.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Producer } from '../producer/producer.ts';
@@ -81,7 +80,12 @@ export class QueueContext<V = unknown, R = unknown> {
     if (role !== 'normal') await this.create('normal');
     try {
       const topic = { name, ...this.#layout(role), configs: this.#configs(role) };
-      await this.admin.createTopic(topic).catch((error) => this.#createBesideMain(topic, error));
+      const main = this.cluster.metadata.topic(this.name)?.partitions.slice(0, topic.partitions);
+      await createTopic(
+        new AdminCalls(this.cluster, {}),
+        topic,
+        main?.map(({ replicas }) => replicas),
+      );
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
       // A principal without the CREATE permission can still use a queue that exists.
@@ -89,31 +93,6 @@ export class QueueContext<V = unknown, R = unknown> {
         await this.admin.describeTopics([name]).catch(() => Promise.reject(error));
     }
     await this.cluster.topic(name, runtime.clock.monotonicMs() + limits.requestTimeoutMs);
-  }
-
-  /**
-   * Keeps an existing queue fully usable while a node is down. The controller then finds too few brokers for a new
-   * topic, but accepts the replicas of the main topic as a manual assignment.
-   */
-  async #createBesideMain({ name, partitions, configs = {} }: NewTopic, error: unknown): Promise<void> {
-    const main = this.cluster.metadata.topic(this.name)?.partitions.slice(0, partitions);
-    if (main === undefined || !(error instanceof KafkaError) || error.code !== 'INVALID_REPLICATION_FACTOR')
-      throw error;
-    const topic = {
-      name,
-      numPartitions: -1,
-      replicationFactor: -1,
-      assignments: main.map(({ partition, replicas }) => ({
-        partitionIndex: partition,
-        brokerIds: [...replicas],
-      })),
-      configs: Object.entries(configs).map(([key, value]) => ({ name: key, value: String(value) })),
-    };
-    const calls = new AdminCalls(this.cluster, {});
-    const request = { topics: [topic], timeoutMs: calls.timeoutMs, validateOnly: false };
-    await calls.change('TOPIC_ALREADY_EXISTS', async (attempt) => {
-      check(only((await this.cluster.sendAny(CreateTopics, request, attempt)).topics));
-    });
   }
 
   /** The other topics follow the layout of the main topic, whichever client creates them. */
