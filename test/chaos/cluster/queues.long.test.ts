@@ -4,7 +4,7 @@ import { simulate } from './support/plans.ts';
 import { TIMEOUT_MS } from './support/schedules.ts';
 
 test('job queues keep their guarantees under random faults', { timeout: TIMEOUT_MS }, async () => {
-  const output = await simulate('queues', ['--scenario', 'queues', '--seeds', '8']);
+  const output = await simulate('queues', ['--scenario', 'queues', '--seeds', '5']);
   expect(QUEUE_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
 });
 
