@@ -3,6 +3,7 @@ import type { Machine } from './event.ts';
 import type { LinkConditions, Links } from './links.ts';
 import { End, type SideName, type SimSide } from './pipe-end.ts';
 import type { Prng } from './prng.ts';
+import { reliesOnOrder } from './push-messages.ts';
 import type { Timeline } from './timeline.ts';
 import { checksum, concatenate } from './trace.ts';
 
@@ -199,13 +200,15 @@ export class SimPipe {
     if (end.side?.owner.alive !== true) return;
     if (end.state === 'connecting') end.unsent.push(parts);
     if (end.state !== 'open') return;
-    const { lossRate, resetRate, duplicateRate } = this.#options.network.conditions;
+    const { lossRate, resetRate, duplicateRate, reorderRate } = this.#options.network.conditions;
     const random = this.#options.random;
-    if (random.chance(resetRate)) this.reset('injected reset');
-    if (this.#broken || random.chance(lossRate)) return;
+    const disorderRate = lossRate + reorderRate + (this.#options.mayRepeat ? duplicateRate : 0);
+    const isOrdered = disorderRate > 0 && reliesOnOrder(parts, end === this.#a);
+    if (random.chance(resetRate + (isOrdered ? disorderRate : 0))) this.reset('injected reset');
+    if (this.#broken || (!isOrdered && random.chance(lossRate))) return;
     const sum = checksum(parts);
     const isChecked = this.#sent++ % SENDS_PER_CHECK === 0;
-    const isRepeated = this.#options.mayRepeat && random.chance(duplicateRate);
+    const isRepeated = !isOrdered && this.#options.mayRepeat && random.chance(duplicateRate);
     let inFlight = isRepeated ? 2 : 1;
     const arrive = (bytes: Uint8Array) => {
       if (isChecked && checksum(parts) !== sum) {
@@ -218,7 +221,7 @@ export class SimPipe {
     for (let copies = inFlight; copies > 0; copies -= 1) {
       // Deliver a separate copy each time, because a receiver may modify the buffer.
       const bytes = this.#corruptByChance(concatenate(parts));
-      this.#transmit(end, 'message', bytes.length, () => arrive(bytes), sum);
+      this.#transmit(end, 'message', bytes.length, () => arrive(bytes), sum, isOrdered);
     }
   }
 
@@ -250,14 +253,21 @@ export class SimPipe {
   }
 
   /** Queues a frame for delivery, normally after the earlier frames from this end. */
-  #transmit(end: End, label: string, bytes: number, arrive: () => void, checksum = 0): void {
+  #transmit(
+    end: End,
+    label: string,
+    bytes: number,
+    arrive: () => void,
+    checksum = 0,
+    isOrdered = false,
+  ): void {
     const { reorderRate } = this.#options.network.conditions;
     const random = this.#options.random;
     const linkMs = this.#options.network.links.delayMs(end.nodeName, this.#peer(end).nodeName);
     const dueMs = Math.max(this.#timeline.nowMs + this.#delayMs(bytes) + linkMs, end.lastDueMs);
     end.lastDueMs = dueMs;
     const frame = { label, checksum, bytes, dueMs, arrive };
-    if (bytes > 0 && !this.#hasRepeated && random.chance(reorderRate))
+    if (bytes > 0 && !isOrdered && !this.#hasRepeated && random.chance(reorderRate))
       end.outgoing.splice(random.between(0, end.outgoing.length), 0, frame);
     else end.outgoing.push(frame);
     end.outgoingBytes += bytes;

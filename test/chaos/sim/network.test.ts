@@ -1,6 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import type { CloseReason, Connection, ConnectionHandlers } from '../../../src/platform/ports.ts';
+import { encodeRequest } from '../../../src/protocol/codec.ts';
+import { GrantCredit } from '../../../src/protocol/messages/subscribe.ts';
 
 const LIMITS = { messageBytesMax: 1 << 20, connectTimeoutMs: 1000 };
 
@@ -183,6 +185,20 @@ describe('SimNetwork', () => {
     expect((await outcome({ corruptRate: 0.2 })).got).not.toEqual(inOrder);
     expect(codes((await outcome({ resetRate: 0.1 })).closes)).toEqual(['reset']);
   });
+
+  test.each(['lossRate', 'reorderRate'])(
+    '%s resets the connection of a subscription message',
+    async (rate) => {
+      const world = new SimWorld({ seed: 1 });
+      await echoServer(world, 'b');
+      const client = dial(world, 'a', 'ws://b:9000');
+      await world.run(100);
+      world.network.disturb({ [rate]: 1 });
+      client.connection.send(encodeRequest(GrantCredit, 0, 1, null, { subscriptionId: 1, creditBytes: 1 }));
+      await world.run(1000);
+      expect(codes(client.closes)).toEqual(['reset']);
+    },
+  );
 
   test('a stalled reader loses nothing, and a one-way delay slows responses', async () => {
     const world = new SimWorld({ seed: 1 });

@@ -1,0 +1,20 @@
+/**
+ * Requests and responses tolerate more than TCP ever does, so the simulator drops, repeats and reorders them within
+ * a connection. The messages of a subscription have no response, and rely on the order that WebSocket guarantees.
+ */
+
+import { decodeRequestHeader, decodeResponseHeader } from '../../src/protocol/codec.ts';
+import { GrantCredit, PUSH_CORRELATION_ID, Unsubscribe } from '../../src/protocol/messages/subscribe.ts';
+import { ProtocolError } from '../../src/protocol/protocol-error.ts';
+
+/** Returns true for a message that can be lost only together with its connection. */
+export function reliesOnOrder(parts: readonly Uint8Array[], isFromCaller: boolean): boolean {
+  try {
+    if (!isFromCaller) return decodeResponseHeader(parts).correlationId === PUSH_CORRELATION_ID;
+    const { apiKey } = decodeRequestHeader(parts);
+    return apiKey === GrantCredit.key || apiKey === Unsubscribe.key;
+  } catch (error) {
+    if (error instanceof ProtocolError) return false;
+    throw error;
+  }
+}
