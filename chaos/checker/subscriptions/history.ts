@@ -1,0 +1,96 @@
+/** The history of a run with subscribers: what each reader asked for and received, and the final logs. */
+
+/** A record matches if it has one of the keys or prefixes. A reader without a filter receives all records. */
+export interface Filter {
+  readonly keys: readonly string[];
+  readonly prefixes: readonly string[];
+}
+
+export interface KeyedRecord {
+  readonly offset: number;
+  readonly key: string | null;
+  readonly value: string | null;
+  /** The simulator's time at which the record was sent. */
+  readonly timestamp: number;
+}
+
+export interface LoggedRecord extends KeyedRecord {
+  readonly isAborted: boolean;
+}
+
+/**
+ * A start at a time lies at the first record that was sent at or after `timestamp`. If that record did not exist
+ * yet, the start is the end of the log, which had reached at least `endOffsetMin`.
+ */
+export type Start =
+  | { readonly offset: number }
+  | { readonly timestamp: number; readonly endOffsetMin: number };
+
+/** What one reader received from one partition. A seek or a restart begins a new reading, but a failover does not. */
+export interface Reading {
+  readonly reader: string;
+  readonly partition: number;
+  readonly filter: Filter | undefined;
+  readonly isReadCommitted: boolean;
+  readonly records: KeyedRecord[];
+  start: Start;
+  /** The last position that the reader reported, if it reports any. */
+  position?: number;
+  isOpen: boolean;
+}
+
+/** A write to the compacted topic. Values other than tombstones are unique. */
+export interface TableWrite {
+  readonly key: string;
+  readonly value: string | null;
+  /** Undefined unless the write was acknowledged. */
+  acknowledged?: { readonly offset: number; readonly atMs: number };
+}
+
+/** What one table showed. */
+export interface TableReading {
+  readonly reader: string;
+  readonly filter: Filter | undefined;
+  readonly openedMs: number;
+  /** The contents when `ready` resolved, and after each later change. */
+  readonly snapshots: ReadonlyMap<string, string>[];
+  isOpen: boolean;
+}
+
+export interface FinalLog {
+  readonly records: readonly LoggedRecord[];
+  readonly endOffset: number;
+}
+
+export interface SubscriptionHistory {
+  /** The partitions of the topic that `readings` refer to. */
+  readonly logs: readonly FinalLog[];
+  readonly readings: readonly Reading[];
+  /** The partitions of the compacted topic. */
+  readonly tableLogs: readonly FinalLog[];
+  readonly tableWrites: readonly TableWrite[];
+  readonly tables: readonly TableReading[];
+}
+
+export const SUBSCRIPTION_RULES = [
+  'record of another key',
+  'record not in the log',
+  'aborted record',
+  'record repeated',
+  'record before the start',
+  'gap',
+  'table ready too early',
+  'table goes back',
+] as const;
+
+export interface SubscriptionAnomaly {
+  readonly rule: (typeof SUBSCRIPTION_RULES)[number];
+  readonly message: string;
+}
+
+export function matches(filter: Filter | undefined, key: string | null): boolean {
+  if (filter === undefined) return true;
+  return (
+    key !== null && (filter.keys.includes(key) || filter.prefixes.some((prefix) => key.startsWith(prefix)))
+  );
+}
