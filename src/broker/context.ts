@@ -22,6 +22,7 @@ import type { Audit } from './logging/audit.ts';
 import type { Rejections } from './logging/rejections.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
 import type { RequestContext } from './request-context.ts';
+import type { Subscribers } from './subscribers.ts';
 import type { DecompressionLimiter } from './validation/decompression-limiter.ts';
 import type { SchemaValidator } from './validation/schema-validator.ts';
 import type { VirtualTopic } from './virtual-topics.ts';
@@ -45,6 +46,7 @@ export interface BrokerContext {
   readonly schemaValidator: SchemaValidator;
   readonly shares: ShareService;
   readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list'>;
+  readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find'>;
   readonly slabs: Slabs;
   /** The topics that the broker generates instead of storing, by topic id. */
   readonly virtualTopics: ReadonlyMap<string, VirtualTopic>;

@@ -1,5 +1,5 @@
 import { authenticated, guarded } from '../broker/auth/access-control.ts';
-import { ClientThrottle } from '../broker/client-quotas/throttle.ts';
+import type { ClientThrottle } from '../broker/client-quotas/throttle.ts';
 import type { BrokerContext } from '../broker/context.ts';
 import { FEATURES } from '../broker/features.ts';
 import { isPeerId } from '../broker/request-context.ts';
@@ -22,22 +22,18 @@ interface Served {
   readonly platform: Platform;
   readonly raft: RaftNode;
   readonly peers: Peers;
+  readonly throttle: ClientThrottle;
 }
 
 /** Creates a node's RPC server, which serves both the broker APIs and the Raft APIs. */
-export function apiServer(context: BrokerContext, { config, platform, raft, peers }: Served): RpcServer {
+export function apiServer(
+  context: BrokerContext,
+  { config, platform, raft, peers, throttle }: Served,
+): RpcServer {
   const { network, clock, timers, logger, meter } = platform;
   const { image } = context;
   const { nodeId, limits, catalogueVersion } = config;
   const proxy = new ConnectionProxy(peers, boundedLogger(logger, clock));
-  const throttle = new ClientThrottle({
-    clock,
-    timers,
-    logger,
-    meter,
-    image,
-    defaultPartitions: config.topicDefaults.partitions,
-  });
   const raftRoute = (api: Api<unknown, unknown>) => {
     const handler = authenticated(
       api,

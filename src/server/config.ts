@@ -108,6 +108,21 @@ const limits = z.strictObject({
     .describe(
       'The maximum number of delayed records, schedules and ids within their deduplication window in all delay topics that a node leads. Each needs 50 to 100 bytes of memory. A failover can exceed the limit; new records are then rejected.',
     ),
+  subscriptionEntriesMax: count(1, 1_000_000_000)
+    .default(5_000_000)
+    .describe(
+      'The maximum total size of the push subscriptions on a node. A subscription counts as 10 entries, plus one for each partition, key and key prefix, and one for every 100 bytes of a key. Further subscribers are sent to another node.',
+    ),
+  subscriptionEntriesPerConnectionMax: count(1, 1_000_000_000)
+    .default(200_000)
+    .describe(
+      'The maximum total size of the push subscriptions of one connection, counted as for `subscriptionEntriesMax`.',
+    ),
+  filterReplayBytesPerSecMax: count(1024, 2 ** 31 - 1)
+    .default(64 * 2 ** 20)
+    .describe(
+      'The maximum bytes of history per second, after decompression, that a node scans for subscribers with a key filter. Subscribers that have reached the end of the log are not limited.',
+    ),
   requestEntriesMax: count(1000, 100_000_000)
     .default(MESSAGE_LIMITS.requestEntriesMax)
     .describe(

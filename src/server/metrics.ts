@@ -15,6 +15,7 @@ import type { ReplicaManager } from '../replication/replica-manager.ts';
 import { SCHEDULER_METRICS } from '../scheduler/metrics.ts';
 import { SHARE_METRICS } from '../share/metrics.ts';
 import { MOVE_METRICS } from '../share/move-metrics.ts';
+import { SUBSCRIPTION_METRICS } from '../subscriptions/metrics.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
 import { TRANSPORT_METRICS } from '../transport/metrics.ts';
 import { REGISTRY_METRICS } from '../transport/registry-metrics.ts';
@@ -57,6 +58,7 @@ export function allMetrics(): Metric[] {
     TRANSACTION_METRICS,
     SCHEDULER_METRICS,
     SHARE_METRICS,
+    SUBSCRIPTION_METRICS,
     MOVE_METRICS,
     TRANSPORT_METRICS,
     BROKER_METRICS,

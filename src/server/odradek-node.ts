@@ -9,12 +9,14 @@ import { writeMarkers } from '../broker/apis/write-txn-markers.ts';
 import { AccessControl } from '../broker/auth/access-control.ts';
 import { Authenticator } from '../broker/auth/authenticator.ts';
 import { HttpAccess } from '../broker/auth/http-access.ts';
+import { ClientThrottle } from '../broker/client-quotas/throttle.ts';
 import type { BrokerContext } from '../broker/context.ts';
 import { FetchSessionCache } from '../broker/fetch-sessions/cache.ts';
 import { Audit } from '../broker/logging/audit.ts';
 import { Rejections } from '../broker/logging/rejections.ts';
 import { MetadataCatchUp } from '../broker/metadata-catch-up.ts';
 import { OffsetsLog } from '../broker/offsets-topic/log.ts';
+import { Subscribers } from '../broker/subscribers.ts';
 import { HangingTransactions } from '../broker/transactions/hanging-transactions.ts';
 import { DecompressionLimiter } from '../broker/validation/decompression-limiter.ts';
 import { SchemaValidator } from '../broker/validation/schema-validator.ts';
@@ -42,6 +44,7 @@ import { FormerLeaders } from '../share/former-leaders.ts';
 import { ShareMover } from '../share/mover.ts';
 import { ShareRetention } from '../share/retention.ts';
 import { ShareService } from '../share/service.ts';
+import { SubscriptionService } from '../subscriptions/service.ts';
 import { HttpRouter } from '../transport/http-router.ts';
 import type { HttpListenOptions, RpcServer } from '../transport/rpc-server.ts';
 import { ActiveController } from './active-controller.ts';
@@ -75,6 +78,8 @@ export class OdradekNode {
   readonly scheduler: Scheduler;
   /** Serves share groups for the partitions that this node leads. */
   readonly shares: ShareService;
+  /** The push subscriptions of this node's clients. */
+  readonly subscribers: Subscribers;
   readonly raft: RaftNode;
   readonly logs: LogDirectory;
   readonly controller: Controller;
@@ -223,8 +228,14 @@ export class OdradekNode {
       replicas: this.replicas,
       send: (api, request) => this.#link.send(api, request),
     });
-    const context = this.#brokerContext(access);
-    this.#server = apiServer(context, { config, platform, raft: this.raft, peers: this.#peers });
+    const throttle = new ClientThrottle({
+      ...this.#ports(),
+      image,
+      defaultPartitions: config.topicDefaults.partitions,
+    });
+    const context = this.#brokerContext(access, throttle);
+    this.subscribers = context.subscribers;
+    this.#server = apiServer(context, { config, platform, raft: this.raft, peers: this.#peers, throttle });
     this.schemaValidator = context.schemaValidator;
     this.httpAccess = new HttpAccess(context, platform.clock);
     this.http = new HttpRouter();
@@ -246,6 +257,7 @@ export class OdradekNode {
       this.scheduler.onAssignments(delta.changed);
       this.#formerLeaders.onApplied(before, after);
       this.shares.onApplied();
+      this.subscribers.onApplied(before, after);
       this.#catchUp.onApplied(after);
       if (before.brokerConfigs !== after.brokerConfigs)
         logs.tuneCleaner(cleanerTuningIn(after, config.nodeId));
@@ -337,6 +349,7 @@ export class OdradekNode {
     this.#hangingTransactions.stop();
     this.#shareRetention.stop();
     this.shares.close();
+    this.subscribers.close();
     this.#formerLeaders.close();
     this.scheduler.close();
     this.replicas.close();
@@ -495,7 +508,27 @@ export class OdradekNode {
     });
   }
 
-  #brokerContext(access: AccessControl): BrokerContext {
+  #createSubscriptions(): SubscriptionService {
+    const { nodeId, limits } = this.config;
+    const image = () => this.store.image;
+    return new SubscriptionService({
+      ...this.#ports(),
+      image,
+      limits,
+      slabs: this.logs.slabs,
+      isFenced: () => this.#lifecycle.fenced,
+      fetch: (leaderId, request, timeoutMs) =>
+        leaderId === nodeId
+          ? this.replicas.fetch(request)
+          : this.#peers.call('subscriptions', leaderId, Fetch, request, timeoutMs),
+      listOffsets: (leaderId, request, timeoutMs) =>
+        leaderId === nodeId
+          ? listLocalOffsets({ image, replicas: this.replicas }, request)
+          : this.#peers.call('subscriptions', leaderId, ListOffsets, request, timeoutMs),
+    });
+  }
+
+  #brokerContext(access: AccessControl, quota: ClientThrottle): BrokerContext & { subscribers: Subscribers } {
     const { nodeId } = this.config;
     const { random, meter } = this.#platform;
     const fetchSessions = new FetchSessionCache(random);
@@ -503,6 +536,12 @@ export class OdradekNode {
     const decompression = new DecompressionLimiter({
       ...this.#ports(),
       bytesMax: this.config.limits.decompressedBytesMax,
+    });
+    const audit = new Audit(this.#ports());
+    const authenticator = new Authenticator({
+      ...this.#ports(),
+      ...authenticationOptions(this.config, this.#platform),
+      image: () => this.store.image,
     });
     return {
       ...this.#ports(),
@@ -518,11 +557,18 @@ export class OdradekNode {
         [OFFSETS_TOPIC_ID, new OffsetsLog(() => this.store.image, this.#platform.clock)],
       ]),
       rejections: new Rejections(this.#ports()),
-      audit: new Audit(this.#ports()),
+      audit,
       access,
-      authenticator: new Authenticator({
+      authenticator,
+      subscribers: new Subscribers({
         ...this.#ports(),
-        ...authenticationOptions(this.config, this.#platform),
+        service: this.#createSubscriptions(),
+        access,
+        authenticator,
+        audit,
+        quota,
+        catchUp: this.#catchUp,
+        limits: this.config.limits,
         image: () => this.store.image,
       }),
       nodeId,

@@ -22,9 +22,10 @@ import { addressOf } from './voter-addresses.ts';
  * Each channel has its own connections, so that large or slow requests never delay urgent ones. `control`
  * carries small, latency-sensitive requests (votes, log entries, heartbeats), `fetch` carries follower
  * fetches, and `forward` carries client requests forwarded to the controller, which can be slow. `produce`
- * carries the records that a node writes itself, such as delayed records that are due.
+ * carries the records that a node writes itself, such as delayed records that are due. `subscriptions` carries the
+ * reads for this node's subscribers.
  */
-export type Channel = 'control' | 'fetch' | 'forward' | 'produce';
+export type Channel = 'control' | 'fetch' | 'forward' | 'produce' | 'subscriptions';
 
 export interface PeersOptions {
   /** The client id that this node sends to other nodes, such as `node-3`. */

@@ -2,9 +2,9 @@
 
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { AbortedBatches } from '../../src/client/consumer/aborted-batches.ts';
 import type { LogDirectory } from '../../src/log/log-directory.ts';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
+import { AbortedBatches } from '../../src/protocol/aborted-batches.ts';
 import { ATTRIBUTE, verifyBatch } from '../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';

@@ -29,6 +29,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'transport',
     'broker',
     'share',
+    'subscriptions',
     'scheduler',
     'coordinator',
     'controller',
@@ -42,6 +43,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   ],
   transport: ['security', 'protocol', 'platform'],
   broker: [
+    'subscriptions',
     'share',
     'scheduler',
     'coordinator',
@@ -53,6 +55,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
     'platform',
   ],
   share: ['scheduler', 'metadata', 'replication', 'log', 'protocol', 'platform'],
+  subscriptions: ['metadata', 'replication', 'protocol', 'platform'],
   scheduler: ['metadata', 'replication', 'log', 'protocol', 'platform'],
   coordinator: ['metadata', 'protocol', 'platform'],
   security: ['metadata', 'protocol', 'platform'],

@@ -50,6 +50,7 @@ export { saslHandshake } from './sasl-handshake.ts';
 export { shareAcknowledge, shareFetch } from './share-fetch.ts';
 export * from './share-groups.ts';
 export { streamsGroupHeartbeat } from './streams-group-heartbeat.ts';
+export * from './subscribe.ts';
 export { syncGroup } from './sync-group.ts';
 export { txnOffsetCommit } from './txn-offset-commit.ts';
 export { updateFeatures } from './update-features.ts';

@@ -83,6 +83,19 @@ export class ClientThrottle {
     };
   }
 
+  /** Returns the bytes that a subscriber may be sent now, or the time to wait. Undefined if it has no quota. */
+  pushAllowance(from: RequestContext): { bytes: number; waitMs: number } | undefined {
+    const balance = this.#options.image().clientQuotas.size > 0 && this.#balance(from, 'consumer_byte_rate');
+    if (!balance) return undefined;
+    const waitMs = Math.ceil(Math.min(balance.debtMs, WAIT_MS_MAX));
+    return { bytes: waitMs > 0 ? 0 : Math.ceil((balance.quota * BURST_MS) / 1000), waitMs };
+  }
+
+  /** Charges pushed records to the same quota as fetched ones. */
+  chargePush(from: RequestContext, bytes: number): void {
+    if (this.#options.image().clientQuotas.size > 0) this.#charge(from, { consumer_byte_rate: bytes });
+  }
+
   async #serve(
     api: AnyApi,
     handler: BrokerRoute['handler'],

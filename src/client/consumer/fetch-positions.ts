@@ -7,6 +7,7 @@
  * Automatic commits use `done`, and manual commits use `next`.
  */
 
+import { AbortedBatches } from '../../protocol/aborted-batches.ts';
 import { COMPRESSION, codecOf } from '../../protocol/compression.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import {
@@ -30,7 +31,6 @@ import {
   type UnreadableData,
 } from '../errors.ts';
 import { keyOf, type TopicPartition } from '../topic-partition.ts';
-import { AbortedBatches } from './aborted-batches.ts';
 import {
   ConsumedEpochs,
   type OffsetAndEpoch,

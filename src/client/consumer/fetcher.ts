@@ -3,6 +3,7 @@
  * rack.
  */
 
+import { AbortedBatches } from '../../protocol/aborted-batches.ts';
 import { hasCodec, loadCodec } from '../../protocol/compression.ts';
 import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
@@ -11,7 +12,6 @@ import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import { ResponseLimitError } from '../cluster/node-links.ts';
 import { addTo, topicsOf } from '../grouping.ts';
-import { AbortedBatches } from './aborted-batches.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import { type ConsumerLimits, type ConsumerSettings, ISOLATION } from './options.ts';
 import type { PartitionState } from './partition-state.ts';

@@ -178,6 +178,11 @@ export function resetWorld(): void {
       list: () => Promise.reject(new Error('the fake broker has no delay topics')),
       stats: () => undefined,
     },
+    subscribers: {
+      subscribe: () => Promise.reject(new Error('the fake broker has no subscriptions')),
+      open: () => Promise.reject(new Error('the fake broker has no subscriptions')),
+      find: () => undefined,
+    },
     fetchSessions: new FetchSessionCache(fakeRandom),
     virtualTopics: new Map([[OFFSETS_TOPIC_ID, new OffsetsLog(() => world.image, time)]]),
     catchUp: { until: () => undefined },

@@ -3,6 +3,7 @@
  * wasteful for one page of dead letters.
  */
 
+import { AbortedBatches } from '../../../protocol/aborted-batches.ts';
 import { loadCodec } from '../../../protocol/compression.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
 import { Fetch } from '../../../protocol/messages/fetch.ts';
@@ -15,7 +16,6 @@ import {
 } from '../../../protocol/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../protocol/record-decoder.ts';
 import type { PartitionMetadata } from '../../cluster/metadata-cache.ts';
-import { AbortedBatches } from '../../consumer/aborted-batches.ts';
 import { EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, listOffset } from '../../consumer/offset-resolver.ts';
 import { ISOLATION } from '../../consumer/options.ts';
 import type { TopicPartition } from '../../topic-partition.ts';

@@ -3,7 +3,7 @@
  * skips (KIP-98). The broker lists these transactions, and each ends at its producer's next control batch.
  */
 
-import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
+import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from './record-batch.ts';
 
 interface AbortedTransaction {
   readonly producerId: number;

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { AbortedBatches } from '../../src/client/consumer/aborted-batches.ts';
+import { AbortedBatches } from '../../src/protocol/aborted-batches.ts';
 import { readBatchHeader, stampBatch } from '../../src/protocol/record-batch.ts';
 import { encodeMarker } from '../../src/protocol/transaction-marker.ts';
 import { batch } from '../log/support.ts';

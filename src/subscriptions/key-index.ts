@@ -1,0 +1,73 @@
+/** Finds the filters that match a record key, at a cost that does not depend on the number of filters. */
+
+/** Exact keys and key prefixes, as returned by `keyText`. */
+export interface KeyFilter {
+  readonly keys: readonly string[];
+  readonly prefixes: readonly string[];
+}
+
+/** The readers that have the same filter, and therefore share their deliveries. */
+export interface FilterGroup<Reader = unknown> extends KeyFilter {
+  readonly readers: Set<Reader>;
+}
+
+export const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer =>
+  Buffer.from(buffer, byteOffset, length);
+
+/** Returns a string with one character per byte, so that binary keys are compared exactly. */
+export const keyText = (key: Uint8Array): string => bufferOf(key).toString('latin1');
+
+/** Returns a text that is equal for filters with the same keys and prefixes. */
+export const filterId = ({ keys, prefixes }: KeyFilter): string =>
+  JSON.stringify([keys.toSorted(), prefixes.toSorted()]);
+
+export class KeyIndex<Reader> {
+  readonly #groups = new Map<string, FilterGroup<Reader>>();
+  readonly #byKey = new Map<string, Set<FilterGroup<Reader>>>();
+  /** The prefixes by their length. A key requires one lookup per length. */
+  readonly #byPrefix = new Map<number, Map<string, Set<FilterGroup<Reader>>>>();
+
+  /** Returns the group of a filter. The caller adds its reader to it. */
+  groupOf(filter: KeyFilter): FilterGroup<Reader> {
+    const id = filterId(filter);
+    const known = this.#groups.get(id);
+    if (known) return known;
+    const group = { keys: filter.keys, prefixes: filter.prefixes, readers: new Set<Reader>() };
+    this.#groups.set(id, group);
+    for (const key of group.keys) link(this.#byKey, key, group);
+    for (const prefix of group.prefixes) {
+      const ofLength = this.#byPrefix.get(prefix.length) ?? new Map();
+      this.#byPrefix.set(prefix.length, ofLength);
+      link(ofLength, prefix, group);
+    }
+    return group;
+  }
+
+  /** Removes a reader, and its group with the last one. */
+  remove(group: FilterGroup<Reader>, reader: Reader): void {
+    if (!group.readers.delete(reader) || group.readers.size > 0) return;
+    this.#groups.delete(filterId(group));
+    for (const key of group.keys) unlink(this.#byKey, key, group);
+    for (const prefix of group.prefixes) {
+      const ofLength = this.#byPrefix.get(prefix.length);
+      if (ofLength) unlink(ofLength, prefix, group);
+      if (ofLength?.size === 0) this.#byPrefix.delete(prefix.length);
+    }
+  }
+
+  /** Visits a group once for each of its keys and prefixes that matches. */
+  match(key: string, visit: (group: FilterGroup<Reader>) => void): void {
+    this.#byKey.get(key)?.forEach(visit);
+    for (const [length, prefixes] of this.#byPrefix)
+      if (length <= key.length) prefixes.get(key.slice(0, length))?.forEach(visit);
+  }
+}
+
+function link<Group>(groups: Map<string, Set<Group>>, text: string, group: Group): void {
+  groups.set(text, (groups.get(text) ?? new Set<Group>()).add(group));
+}
+
+function unlink<Group>(groups: Map<string, Set<Group>>, text: string, group: Group): void {
+  const linked = groups.get(text);
+  if (linked?.delete(group) && linked.size === 0) groups.delete(text);
+}

@@ -1,0 +1,174 @@
+/** Reads from partition leaders, local or remote, with the requests of an ordinary consumer. */
+
+import type { MetadataImage } from '../metadata/image.ts';
+import { asError } from '../platform/as-error.ts';
+import { boundedLogger } from '../platform/logging/bounded-logger.ts';
+import { silentMeter } from '../platform/metrics/silent-meter.ts';
+import type { Clock, Counter, Logger, Meter, Timers } from '../platform/ports.ts';
+import type { Slabs } from '../platform/slabs.ts';
+import { hasCodec, loadCodec } from '../protocol/compression.ts';
+import { ERROR_CODE, errorDefinition } from '../protocol/errors.ts';
+import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
+import type { ListOffsetsRequest, ListOffsetsResponse } from '../protocol/messages/list-offsets.ts';
+import { compressionsIn } from '../protocol/record-batch.ts';
+import type { FetchedPartition } from '../replication/partition-follower-core.ts';
+import type { ListedOffset } from '../replication/partition-reader.ts';
+import { CHUNK_BYTES } from './chunk.ts';
+import type { Position } from './delivery.ts';
+import type { Feed } from './feed.ts';
+import { SUBSCRIPTION_METRICS } from './metrics.ts';
+
+/** The services of the node that subscriptions use. */
+export interface SubscriptionHost {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly logger: Logger;
+  readonly meter?: Meter | undefined;
+  readonly slabs: Slabs;
+  readonly limits: { readonly filterReplayBytesPerSecMax: number };
+  crash(error: Error): never;
+  image(): MetadataImage;
+  /** True while the node is starting, stopping or isolated from the controller. */
+  isFenced(): boolean;
+  fetch(leaderId: number, request: FetchRequest, timeoutMs: number): Promise<FetchResponse>;
+  listOffsets(leaderId: number, request: ListOffsetsRequest, timeoutMs: number): Promise<ListOffsetsResponse>;
+}
+
+export const RETRY_MS = 100;
+const TIMEOUT_MS = 5000;
+const RESPONSE_BYTES_MAX = 8 * CHUNK_BYTES;
+/** A node is unreachable once all requests to it have failed for this long. */
+const UNREACHABLE_MS = 10_000;
+
+/** True if repeating the read cannot help, because the position is not in the leader's log. */
+export const isOutOfRange = ({ errorCode, divergingEpoch }: FetchedPartition): boolean =>
+  errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE || divergingEpoch.endOffset >= 0;
+
+export class Leaders {
+  readonly #host: SubscriptionHost;
+  readonly #logger: Logger;
+  readonly #retries: Counter;
+  /** The times of the first and the latest of each node's consecutive failures to respond. */
+  readonly #failing = new Map<number, { readonly firstMs: number; readonly lastMs: number }>();
+
+  constructor(host: SubscriptionHost) {
+    this.#host = host;
+    this.#logger = boundedLogger(host.logger, host.clock);
+    this.#retries = (host.meter ?? silentMeter).counter(SUBSCRIPTION_METRICS.retries);
+  }
+
+  /** Returns the id of a partition's leader, or -1. */
+  of({ topic, partition }: Feed): number {
+    return this.#host.image().partition(topic.id, partition)?.leader ?? -1;
+  }
+
+  /** Returns and forgets the nodes that have not responded for longer than a failover takes. */
+  takeUnreachable(): number[] {
+    const ids = [...this.#failing]
+      .filter(([, { firstMs, lastMs }]) => lastMs - firstMs >= UNREACHABLE_MS)
+      .map(([id]) => id);
+    for (const id of ids) this.#failing.delete(id);
+    return ids;
+  }
+
+  /** Reads feeds of one isolation level. The result omits the feeds whose read must be retried. */
+  async fetch(
+    leaderId: number,
+    positions: ReadonlyMap<Feed, Position>,
+    partitionMaxBytes: number,
+    maxWaitMs: number,
+  ): Promise<Map<Feed, FetchedPartition>> {
+    const topics = new Map<string, Map<number, Feed>>();
+    let isolationLevel = 0;
+    for (const feed of positions.keys()) {
+      topics.set(feed.topic.id, (topics.get(feed.topic.id) ?? new Map()).set(feed.partition, feed));
+      isolationLevel = feed.topic.isolationLevel;
+    }
+    const entryOf = (feed: Feed) => {
+      const { offset, leaderEpoch } = positions.get(feed) as Position;
+      return {
+        partition: feed.partition,
+        currentLeaderEpoch: this.#epochOf(feed),
+        fetchOffset: offset,
+        lastFetchedEpoch: leaderEpoch,
+        logStartOffset: -1,
+        partitionMaxBytes,
+      };
+    };
+    const request = {
+      replicaState: { replicaId: -1, replicaEpoch: -1 },
+      maxWaitMs,
+      minBytes: 1,
+      maxBytes: Math.min(RESPONSE_BYTES_MAX, positions.size * partitionMaxBytes),
+      isolationLevel,
+      topics: [...topics].map(([topicId, feeds]) => ({
+        topicId,
+        partitions: [...feeds.values()].map(entryOf),
+      })),
+      rackId: '',
+    };
+    const response = await this.#call(leaderId, () =>
+      this.#host.fetch(leaderId, request, maxWaitMs + TIMEOUT_MS),
+    );
+    const results = new Map<Feed, FetchedPartition>();
+    for (const { topicId, partitions } of response?.responses ?? []) {
+      for (const fetched of partitions) {
+        const feed = topics.get(topicId)?.get(fetched.partitionIndex);
+        if (feed && (fetched.errorCode === ERROR_CODE.NONE || isOutOfRange(fetched)))
+          results.set(feed, fetched);
+        else this.#retrying(leaderId, errorDefinition(fetched.errorCode).name);
+      }
+    }
+    const missing = missingCodecs(results.values());
+    // A codec that fails to load makes its batches unreadable for filters, which report that.
+    if (missing.length > 0) await Promise.allSettled(missing.map(loadCodec));
+    return results;
+  }
+
+  /** Looks up a ListOffsets timestamp. Returns undefined if the lookup must be retried. */
+  async listOffset(feed: Feed, timestamp: number): Promise<ListedOffset | undefined> {
+    const { name, isolationLevel } = feed.topic;
+    const leaderId = this.of(feed);
+    const partitions = [
+      { partitionIndex: feed.partition, currentLeaderEpoch: this.#epochOf(feed), timestamp },
+    ];
+    const request = { replicaId: -1, isolationLevel, topics: [{ name, partitions }] };
+    const response = await this.#call(leaderId, () => this.#host.listOffsets(leaderId, request, TIMEOUT_MS));
+    const listed = response?.topics[0]?.partitions[0];
+    if (listed === undefined || listed.errorCode === ERROR_CODE.NONE) return listed;
+    this.#retrying(leaderId, errorDefinition(listed.errorCode).name);
+    return undefined;
+  }
+
+  #epochOf({ topic, partition }: Feed): number {
+    return this.#host.image().partition(topic.id, partition)?.leaderEpoch ?? -1;
+  }
+
+  async #call<Response>(leaderId: number, send: () => Promise<Response>): Promise<Response | undefined> {
+    if (leaderId < 0) return undefined;
+    try {
+      const response = await send();
+      this.#failing.delete(leaderId);
+      return response;
+    } catch (error) {
+      const lastMs = this.#host.clock.monotonicMs();
+      const known = this.#failing.get(leaderId);
+      const firstMs = known && lastMs - known.lastMs < UNREACHABLE_MS ? known.firstMs : lastMs;
+      this.#failing.set(leaderId, { firstMs, lastMs });
+      this.#retrying(leaderId, asError(error).message);
+      return undefined;
+    }
+  }
+
+  #retrying(leaderId: number, reason: string): void {
+    this.#retries.add();
+    this.#logger.info({ leaderId, reason }, 'Retrying a read for subscriptions');
+  }
+}
+
+function missingCodecs(results: Iterable<FetchedPartition>): number[] {
+  const missing = new Set<number>();
+  for (const { records } of results)
+    for (const run of records) for (const id of compressionsIn(run)) if (!hasCodec(id)) missing.add(id);
+  return [...missing];
+}
