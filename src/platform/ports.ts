@@ -165,11 +165,25 @@ export interface HttpRequest {
    * (413) or times out (408).
    */
   readBody(bytesMax: number): Promise<Uint8Array | 408 | 413>;
+  /** Reads a body of any length as it arrives, instead of `readBody`. */
+  readChunks?(): AsyncIterable<Uint8Array>;
+  /** The subject of the caller's verified certificate, if it sent one. */
+  readonly subject?: string | undefined;
+  /**
+   * `listed`: the origin, or without one the host, is the cluster's own or is named in `allowedOrigins`.
+   * `wildcard`: only `*` allows the origin. `foreign`: nothing does. `unknownHost`: there is no origin, and a
+   * page on the request's host would be foreign.
+   */
+  readonly originTrust?: 'listed' | 'wildcard' | 'foreign' | 'unknownHost';
+  /** Calls `fn` once the response is complete or the connection has closed. */
+  onClose?(fn: () => void): void;
 }
 
 export interface HttpResponse {
   readonly status: number;
   readonly body: string | Uint8Array;
+  /** Writes the body in parts, instead of `body`. `write` resolves when the connection can take more or has closed. */
+  readonly stream?: (write: (text: string) => Promise<void>) => Promise<void>;
   /** The value of the Content-Type header. Defaults to plain text. */
   readonly contentType?: string;
   readonly headers?: Readonly<Record<string, string>>;

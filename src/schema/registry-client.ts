@@ -88,6 +88,8 @@ export interface RegistryOptions {
   readonly url: string;
   /** HTTP headers to send with every request, such as `authorization`. */
   readonly headers?: Readonly<Record<string, string>>;
+  /** Sends the HTTP requests. The default is the global `fetch`. */
+  readonly fetch?: (url: string, init: RequestInit) => Promise<Response>;
 }
 
 const CONTENT_TYPE = 'application/vnd.schemaregistry.v1+json';
@@ -104,11 +106,13 @@ const TIMEOUT_MS = 15_000;
  * responses. Requests time out after 15 seconds per URL, and fail with a `SchemaRegistryError`.
  */
 export class SchemaRegistry {
+  readonly #fetch: RegistryOptions['fetch'];
   readonly #urls: readonly string[];
   readonly #headers: Readonly<Record<string, string>>;
 
   /** Creates a client without connecting. Throws a `TypeError` if a URL is not a valid HTTP or HTTPS URL. */
-  constructor({ url, headers = {} }: RegistryOptions) {
+  constructor({ url, headers = {}, fetch: send }: RegistryOptions) {
+    this.#fetch = send;
     const urls = url.split(',').map((each) => urlOf(each.trim()));
     const { username, password } = urls[0] as URL;
     this.#urls = urls.map(
@@ -170,8 +174,12 @@ export class SchemaRegistry {
    * schema
    */
   async idOf(subject: string, schema: SchemaText): Promise<number> {
-    const { id } = await this.#request<{ id: number }>('POST', path(subject), schema);
-    return id;
+    return (await this.lookUp(subject, schema)).id;
+  }
+
+  /** Returns the version of a subject that has this schema. */
+  lookUp(subject: string, schema: SchemaText): Promise<SchemaVersion> {
+    return this.#request('POST', path(subject), schema);
   }
 
   /**
@@ -308,7 +316,7 @@ export class SchemaRegistry {
     for (const url of this.#urls) {
       let response: Response;
       try {
-        response = await fetch(`${url}${route}`, {
+        response = await (this.#fetch ?? fetch)(`${url}${route}`, {
           method,
           headers: this.#headers,
           signal: AbortSignal.timeout(TIMEOUT_MS),

@@ -123,6 +123,21 @@ const limits = z.strictObject({
     .describe(
       'The maximum bytes of history per second, after decompression, that a node scans for subscribers with a key filter. Subscribers that have reached the end of the log are not limited.',
     ),
+  httpBodyBytesMax: count(1024, 2 ** 27)
+    .default(4 * 2 ** 20)
+    .describe(
+      'The maximum size of a request body in the HTTP API, or of one record in a REST Proxy v3 stream.',
+    ),
+  httpInFlightBytesMax: count(2 ** 16, 2 ** 31 - 1)
+    .default(64 * 2 ** 20)
+    .describe(
+      'The maximum total size of the HTTP API bodies that a node processes at once. Each counts as at least 64 KiB, and one principal can use half of the limit. Further requests get the status 429.',
+    ),
+  idempotencyKeysMax: count(1, 10_000_000)
+    .default(1_000_000)
+    .describe(
+      'The maximum number of unexpired `Idempotency-Key` values in the cluster. One principal can use half of them. Every node that receives such requests keeps an index of all keys in memory. Requests with further keys get the status 429.',
+    ),
   requestEntriesMax: count(1000, 100_000_000)
     .default(MESSAGE_LIMITS.requestEntriesMax)
     .describe(

@@ -5,6 +5,7 @@ import { kafkaWire } from '../transport/kafka-wire.ts';
 import { msgpackWire } from '../transport/msgpack-wire.ts';
 import type { RpcServer } from '../transport/rpc-server.ts';
 import type { NodeConfig } from './config.ts';
+import type { ListenerHttpHandler } from './http-api.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
 import { openListeners } from './security-settings.ts';
 
@@ -32,13 +33,16 @@ export class Listeners {
   }
 
   /** Opens all listeners, or none if one fails. @throws Error if a port cannot be bound */
-  async open({ onHttp, ...options }: HttpOptions): Promise<void> {
+  async open({
+    onHttp,
+    ...options
+  }: Omit<HttpOptions, 'onHttp'> & { onHttp?: ListenerHttpHandler }): Promise<void> {
     try {
       for (const config of this.#configs) {
         const { name, encoding, host } = config;
         const listener = await this.#listen(config, {
           ...options,
-          ...(name === NODE_LISTENER && onHttp && { onHttp }),
+          ...(onHttp && { onHttp: (request) => onHttp(request, name) }),
         });
         this.#open.set(name, listener);
         this.#platform.logger.info({ listener: name, encoding, host, port: listener.port }, 'Listening');

@@ -4,6 +4,7 @@ import { CONTROLLER_METRICS } from '../controller/metrics.ts';
 import { COORDINATOR_METRICS } from '../coordinator/metrics.ts';
 import { TRANSACTION_METRICS } from '../coordinator/transactions/metrics.ts';
 import { sampledGroups } from '../coordinator/usage.ts';
+import { HTTP_API_METRICS } from '../http-api/metrics.ts';
 import { LOG_METRICS } from '../log/metrics.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { PROCESS_METRICS } from '../platform/metrics/process-metrics.ts';
@@ -60,6 +61,7 @@ export function allMetrics(): Metric[] {
     SHARE_METRICS,
     SUBSCRIPTION_METRICS,
     MOVE_METRICS,
+    HTTP_API_METRICS,
     TRANSPORT_METRICS,
     BROKER_METRICS,
     REGISTRY_METRICS,

@@ -14,8 +14,17 @@ export function nodeProducer(
   peers: Peers,
   context: () => BrokerContext,
 ): WriterHost['produce'] {
+  const self = localCaller(nodeId);
+  return async (leaderId, request) =>
+    leaderId === nodeId
+      ? ((await produce.handler(context(), request, self)) as ProduceResponse)
+      : await peers.call('produce', leaderId, Produce, request, request.timeoutMs);
+}
+
+/** Returns the identity with which a node calls its own handlers. */
+export function localCaller(nodeId: number): RequestContext {
   const clientId = `node-${nodeId}`;
-  const self: RequestContext = {
+  return {
     clientId,
     apiVersion: Produce.maxVersion,
     reserveResponse: (bytesMax) => bytesMax,
@@ -33,8 +42,4 @@ export function nodeProducer(
       close() {},
     },
   };
-  return async (leaderId, request) =>
-    leaderId === nodeId
-      ? ((await produce.handler(context(), request, self)) as ProduceResponse)
-      : await peers.call('produce', leaderId, Produce, request, request.timeoutMs);
 }

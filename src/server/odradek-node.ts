@@ -55,6 +55,7 @@ import { BrokerLifecycle } from './broker-lifecycle.ts';
 import type { NodeConfig } from './config.ts';
 import { ControllerLink } from './controller-link.ts';
 import { type Health, healthRoutes } from './health.ts';
+import { httpHandler, type ListenerHttpHandler } from './http-api.ts';
 import { type Identity, loadIdentity, makeDataDirectory, saveIdentity } from './identity.ts';
 import { addressesIn, Listeners } from './listeners.ts';
 import { cleanerTuningIn, openLogs } from './logs.ts';
@@ -109,6 +110,7 @@ export class OdradekNode {
   readonly #hangingTransactions: HangingTransactions;
   readonly #server: RpcServer;
   readonly #listeners: Listeners;
+  readonly #onHttp: ListenerHttpHandler;
   /** The router for the health checks that are served on `healthPort`. */
   readonly #probes = new HttpRouter();
 
@@ -239,6 +241,16 @@ export class OdradekNode {
     this.schemaValidator = context.schemaValidator;
     this.httpAccess = new HttpAccess(context, platform.clock);
     this.http = new HttpRouter();
+    this.#onHttp = httpHandler({
+      config,
+      platform,
+      context,
+      throttle,
+      access: this.httpAccess,
+      peers: this.#peers,
+      server: this.#server,
+      router: this.http,
+    });
     const voteReturns = config.replaceWipedVoters ? 'automatically' : 'from an operator';
     const health = (): Health => ({
       nodeId: config.nodeId,
@@ -307,7 +319,7 @@ export class OdradekNode {
    */
   async start(): Promise<{ readonly joined: Promise<void> }> {
     await this.#listeners.open({
-      onHttp: (request) => this.http.handle(request),
+      onHttp: this.#onHttp,
       clusterAddresses: () => addressesIn(this.store.image),
     });
     const { host, healthPort: port } = this.config;

@@ -23,9 +23,9 @@ import { addressOf } from './voter-addresses.ts';
  * carries small, latency-sensitive requests (votes, log entries, heartbeats), `fetch` carries follower
  * fetches, and `forward` carries client requests forwarded to the controller, which can be slow. `produce`
  * carries the records that a node writes itself, such as delayed records that are due. `subscriptions` carries the
- * reads for this node's subscribers.
+ * reads for this node's subscribers, and `http` the writes of the HTTP API.
  */
-export type Channel = 'control' | 'fetch' | 'forward' | 'produce' | 'subscriptions';
+export type Channel = 'control' | 'fetch' | 'forward' | 'produce' | 'subscriptions' | 'http';
 
 export interface PeersOptions {
   /** The client id that this node sends to other nodes, such as `node-3`. */

@@ -86,6 +86,12 @@ function segmentsOf(path: string): string[] | undefined {
   }
 }
 
+/** Returns the decoded parameters of a path, or undefined unless it matches the segments of a pattern. */
+export function matchPath(pattern: readonly string[], path: string): HttpCall['params'] | undefined {
+  const segments = segmentsOf(path);
+  return segments && matches(pattern, segments) ? paramsOf(pattern, segments) : undefined;
+}
+
 /** Matches a path against a pattern. A parameter matches any non-empty segment. */
 function matches(pattern: readonly string[], segments: readonly string[]): boolean {
   if (pattern.length !== segments.length) return false;

@@ -1,4 +1,5 @@
 import { isIP } from 'node:net';
+import type { HttpRequest } from '../platform/ports.ts';
 
 const DEFAULT_PORTS: Readonly<Record<string, string>> = { 'http:': '80', 'https:': '443' };
 
@@ -27,6 +28,25 @@ export function mayConnect(
     return false;
   const name = url.hostname.replace(/^\[|\]$/g, '');
   return isIP(name) !== 0 || name === 'localhost' || ownNames.includes(name);
+}
+
+/** Classifies an HTTP request by the rules of `mayConnect`. */
+export function originTrustOf(
+  { origin, host }: Parameters<typeof mayConnect>[0],
+  policy: OriginPolicy,
+  clusterAddresses?: Iterable<string>,
+): NonNullable<HttpRequest['originTrust']> {
+  const { allowedOrigins, ownNames } = policy;
+  if (origin === undefined) {
+    // A reverse proxy may have terminated TLS.
+    const isKnown =
+      allowedOrigins.includes(`https://${host}`) ||
+      mayConnect({ origin: host && `http://${host}`, host }, policy, clusterAddresses);
+    return isKnown ? 'listed' : 'unknownHost';
+  }
+  const listed = { allowedOrigins: allowedOrigins.filter((each) => each !== '*'), ownNames };
+  if (mayConnect({ origin, host }, listed, clusterAddresses)) return 'listed';
+  return allowedOrigins.includes('*') ? 'wildcard' : 'foreign';
 }
 
 export interface OriginPolicy {

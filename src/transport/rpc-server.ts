@@ -34,7 +34,7 @@ import { limitedProxy, originalOf } from './proxied-connection.ts';
 import { RequestSizes } from './request-sizes.ts';
 import { type PeerRules, RpcConnection, type RpcLimits } from './rpc-connection.ts';
 import { RpcMetrics } from './rpc-metrics.ts';
-import { type Route, route } from './rpc-route.ts';
+import { type Caller, type Route, route } from './rpc-route.ts';
 import { CLIENT_SOFTWARE_NAME } from './rpc-session.ts';
 import type { Wire } from './wire.ts';
 
@@ -241,6 +241,18 @@ export class RpcServer {
     });
     this.#listeners.push(listener);
     return listener;
+  }
+
+  /** Counts an HTTP stream as a connection of its principal until it closes. Returns the exceeded limit, if any. */
+  countConnection(caller: Pick<Caller, 'principal' | 'remote' | 'onClose'>): ConnectionLimit | undefined {
+    const { principal, remote } = caller;
+    const exceeded = this.#limiter.identified(
+      principal,
+      this.#connectionLimits(remote),
+      this.#options.clock.monotonicMs(),
+    );
+    caller.onClose(() => this.#limiter.left(principal));
+    return exceeded;
   }
 
   #gateOf(metrics: RpcMetrics, hasProbation: boolean): ConnectionGate {

@@ -27,7 +27,8 @@ import type {
 } from '../platform/ports.ts';
 import { nodeIn } from '../platform/text/address.ts';
 import type { BufferBudget } from './buffer-budget.ts';
-import { mayConnect, type OriginPolicy, OWN_PAGES_ONLY } from './origin-policy.ts';
+import { chunksOf, limitDiscarding, sendStream } from './http-streams.ts';
+import { mayConnect, type OriginPolicy, OWN_PAGES_ONLY, originTrustOf } from './origin-policy.ts';
 import { limitSockets, type Sockets } from './sockets.ts';
 import { type ListenerTls, tlsFrontServer, tlsOf } from './tls.ts';
 import { BroadcastQueue } from './ws-broadcast.ts';
@@ -115,7 +116,8 @@ class WsListener implements Listener {
     this.#logger = parts.logger;
     const timeouts = {
       headersTimeout: UPGRADE_TIMEOUT_MS,
-      requestTimeout: UPGRADE_TIMEOUT_MS + BODY_TIMEOUT_MS,
+      // A body may be an endless stream, so the code that reads or discards it sets the timeout.
+      requestTimeout: 0,
       connectionsCheckingInterval: UPGRADE_CHECK_INTERVAL_MS,
     };
     const pipelines = new HttpPipelines();
@@ -227,18 +229,23 @@ class WsListener implements Listener {
   /** Handles an HTTP request and sends the response. Resolves to true if the connection stays open. */
   async #serveHttp(request: IncomingMessage, response: ServerResponse): Promise<boolean> {
     try {
-      const result = await this.#httpResponse(request);
+      const result = await this.#httpResponse(request, response);
       respond(response, result);
+      if (result.stream) await sendStream(response, result.stream, this.#parts);
       return result.headers?.connection !== 'close';
     } catch (err) {
-      const { method, url } = request;
-      this.#logger.error({ method, url, err }, 'An HTTP request handler failed');
-      respond(response, { status: 500, body: "internal error; see the node's log\n" });
+      // The query may hold a token.
+      const url = request.url?.split('?', 1)[0];
+      this.#logger.error({ method: request.method, url, err }, 'An HTTP request handler failed');
+      if (response.headersSent) response.destroy();
+      else respond(response, { status: 500, body: "internal error; see the node's log\n" });
       return true;
+    } finally {
+      limitDiscarding(request, this.#parts.timers, BODY_TIMEOUT_MS);
     }
   }
 
-  async #httpResponse(request: IncomingMessage): Promise<HttpResponse> {
+  async #httpResponse(request: IncomingMessage, response: ServerResponse): Promise<HttpResponse> {
     const { method = '', url = '' } = request;
     const { onHttp } = this.#options;
     if (!onHttp) return { status: 404, body: 'not found\n' };
@@ -246,7 +253,9 @@ class WsListener implements Listener {
     // array, and that header belongs in responses.
     const headers = request.headers as Readonly<Record<string, string>>;
     const { origin } = headers;
-    const isAllowedOrigin = this.#mayConnect(request);
+    const originTrust = originTrustOf(headers, this.#parts.origins, this.#options.clusterAddresses?.());
+    const isAllowedOrigin = originTrust !== 'foreign';
+    const tls = tlsOf(request.socket);
     // Prevent cross-site request forgery (CSRF). A page from a disallowed origin cannot read the response,
     // but the browser still sends its request, so reject methods that can change state.
     if (!isAllowedOrigin && !/^(GET|HEAD)$/.test(method))
@@ -258,20 +267,27 @@ class WsListener implements Listener {
         url,
         headers,
         remote: `${request.socket.remoteAddress}:${request.socket.remotePort}`,
-        isEncrypted: tlsOf(request.socket) !== undefined,
+        isEncrypted: tls !== undefined,
+        subject: tls?.subject,
+        originTrust,
+        onClose: (fn) => (request.socket.destroyed ? fn() : void response.once('close', fn)),
+        readChunks: () => chunksOf(request, this.#parts.timers),
         readBody: (bytesMax) => readBody(request, bytesMax, this.#parts),
       }));
     return isAllowedOrigin && origin !== undefined ? withCorsHeaders(origin, result) : result;
   }
 }
 
-function respond(response: ServerResponse, { status, body, contentType, headers }: HttpResponse): void {
+function respond(
+  response: ServerResponse,
+  { status, body, stream, contentType, headers }: HttpResponse,
+): void {
   response.writeHead(status, {
     'content-type': contentType ?? 'text/plain; charset=utf-8',
-    'content-length': Buffer.byteLength(body),
+    ...(!stream && { 'content-length': Buffer.byteLength(body) }),
     ...headers,
   });
-  response.end(body);
+  if (!stream) response.end(body);
 }
 
 function refuse(socket: Duplex, status: string): void {

@@ -47,7 +47,7 @@ const bans: readonly Ban[] = [
   {
     pattern: /\bBuffer\b/,
     instead: 'Uint8Array, DataView and TextEncoder: this code also runs in browsers',
-    allowed: ['platform', 'transport', 'cli', 'sinks', 'server', 'log', 'raft'],
+    allowed: ['platform', 'transport', 'cli', 'sinks', 'server', 'http-api', 'log', 'raft'],
   },
 ];
 

@@ -8,7 +8,16 @@ import type { Action } from '../logging/audit.ts';
 import type { RequestContext } from '../request-context.ts';
 import { TooManyFailuresError } from './failure-limiter.ts';
 
-type HttpCaller = Pick<HttpRequest, 'remote' | 'isEncrypted' | 'headers'>;
+interface HttpCaller extends Pick<HttpRequest, 'remote' | 'isEncrypted' | 'headers'> {
+  /** The principal that applies without an Authorization header, such as that of a client certificate. */
+  readonly principal?: Principal | undefined;
+}
+
+export interface HttpSession {
+  readonly from: RequestContext;
+  /** The time until the credentials expire, or infinity. */
+  readonly lifetimeMs: number;
+}
 
 const API = 'HTTP';
 /**
@@ -33,6 +42,8 @@ interface CachedCredentials {
   readonly credentials: MetadataImage['scramCredentials'];
   readonly principal: Principal;
   readonly untilMs: number;
+  /** The time at which the credentials themselves expire. */
+  readonly expiresAtMs: number;
 }
 
 type Context = Pick<BrokerContext, 'access' | 'audit' | 'authenticator' | 'image'>;
@@ -53,6 +64,14 @@ export class HttpAccess {
   constructor(context: Context, clock: Clock) {
     this.#context = context;
     this.#clock = clock;
+  }
+
+  /** Authenticates a request of the HTTP API, or returns an error response. Its client id for quotas is `http`. */
+  async open(request: HttpCaller, listener: string): Promise<HttpSession | HttpResponse> {
+    const from = { ...senderOf(request, listener), clientId: 'http' };
+    const result = await this.#authenticate(from, request.headers.authorization);
+    if (typeof result === 'number') return { from, lifetimeMs: result - this.#clock.monotonicMs() };
+    return result;
   }
 
   /** Returns an error response if the caller is unauthenticated or unauthorized, and undefined otherwise. */
@@ -100,8 +119,8 @@ export class HttpAccess {
   ): Promise<HttpResponse | undefined> {
     const { access, audit } = this.#context;
     const { operation, resourceType, resource } = action;
-    const failure =
-      headers.authorization === undefined ? undefined : await this.#authenticate(from, headers.authorization);
+    const result = await this.#authenticate(from, headers.authorization);
+    const failure = typeof result === 'number' ? undefined : result;
     if (!failure && access.may(from, operation, resourceType, resource)) return undefined;
     audit.denied(API, from, [action]);
     if (failure) return { ...failure, headers: { ...failure.headers, connection: 'close' } };
@@ -112,8 +131,12 @@ export class HttpAccess {
     };
   }
 
-  /** Authenticates the caller. Returns an error response on failure. */
-  async #authenticate(from: RequestContext, authorization: string): Promise<HttpResponse | undefined> {
+  /** Authenticates the caller. Returns the time at which its credentials expire, or an error response. */
+  async #authenticate(
+    from: RequestContext,
+    authorization: string | undefined,
+  ): Promise<HttpResponse | number> {
+    if (authorization === undefined) return Number.POSITIVE_INFINITY;
     const { caller } = from;
     const { authenticator, image } = this.#context;
     const { scramCredentials } = image();
@@ -125,14 +148,14 @@ export class HttpAccess {
       nowMs < known.untilMs
     ) {
       caller.identify(known.principal);
-      return undefined;
+      return known.expiresAtMs;
     }
     let lifetimeMs: number;
     try {
       const isToken = /^Bearer /i.test(authorization);
       authenticator.begin(from, isToken ? BEARER : 'PLAIN');
       const message = isToken ? bearerMessage(authorization) : plainMessage(authorization);
-      lifetimeMs = (await authenticator.next(from, message)).sessionLifetimeMs || CACHE_TTL_MS;
+      lifetimeMs = (await authenticator.next(from, message)).sessionLifetimeMs || Number.POSITIVE_INFINITY;
     } catch (error) {
       if (!(error instanceof TooManyFailuresError)) return UNAUTHORIZED;
       return { status: 429, body: `${error.message}\n`, headers: { 'retry-after': '1' } };
@@ -144,8 +167,9 @@ export class HttpAccess {
       credentials: scramCredentials,
       principal: caller.principal,
       untilMs,
+      expiresAtMs: nowMs + lifetimeMs,
     });
-    return undefined;
+    return nowMs + lifetimeMs;
   }
 }
 
@@ -164,8 +188,11 @@ function split(bytes: string): readonly [name: string, password: string] {
 }
 
 /** Adapts an HTTP request to the `RequestContext` that authentication and authorization expect. */
-function senderOf({ remote, isEncrypted }: HttpCaller): RequestContext {
-  let principal = ANONYMOUS;
+function senderOf(request: HttpCaller, listener = 'http'): RequestContext {
+  const { remote, isEncrypted } = request;
+  let { principal = ANONYMOUS } = request;
+  let isClosed = false;
+  const closeListeners: (() => void)[] = [];
   return {
     clientId: null,
     apiVersion: 0,
@@ -174,9 +201,12 @@ function senderOf({ remote, isEncrypted }: HttpCaller): RequestContext {
       connectionId: 0,
       remote,
       isEncrypted,
-      listener: 'http',
-      encoding: 'kafka',
-      closed: false,
+      listener,
+      encoding: 'websocket',
+      isClient: true,
+      get closed() {
+        return isClosed;
+      },
       get principal() {
         return principal;
       },
@@ -184,8 +214,11 @@ function senderOf({ remote, isEncrypted }: HttpCaller): RequestContext {
         principal = verified;
       },
       handOver: () => {},
-      onClose: () => {},
-      close: () => {},
+      onClose: (fn) => (isClosed ? fn() : void closeListeners.push(fn)),
+      close: () => {
+        isClosed = true;
+        for (const fn of closeListeners.splice(0)) fn();
+      },
     },
   };
 }

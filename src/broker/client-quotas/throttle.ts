@@ -96,6 +96,20 @@ export class ClientThrottle {
     if (this.#options.image().clientQuotas.size > 0) this.#charge(from, { consumer_byte_rate: bytes });
   }
 
+  /**
+   * Charges a request that has no connection to pause, such as an HTTP request. If the client is still over one
+   * of these quotas, nothing is charged, and the throttle is returned.
+   */
+  chargeUnlessExhausted(from: RequestContext, usage: Usage): Throttle | undefined {
+    if (this.#options.image().clientQuotas.size === 0) return undefined;
+    for (const key of Object.keys(usage) as ClientQuotaKey[]) {
+      const { quota = 0, debtMs = 0 } = this.#balance(from, key) ?? {};
+      if (debtMs > 0) return { key, quota, waitMs: Math.ceil(debtMs), isFirst: false };
+    }
+    this.#charge(from, usage);
+    return undefined;
+  }
+
   async #serve(
     api: AnyApi,
     handler: BrokerRoute['handler'],

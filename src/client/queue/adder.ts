@@ -4,8 +4,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
-import { DELAY_HEADER, DELAY_HEADER_PREFIX, positionalJobId } from '../../protocol/delay-headers.ts';
-import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { DELAY_HEADER, positionalJobId } from '../../protocol/delay-headers.ts';
 import { uuidFrom } from '../../protocol/uuid.ts';
 import { ClientError } from '../errors.ts';
 import { Producer } from '../producer/producer.ts';
@@ -27,7 +26,9 @@ import { AddManyError } from './add-types.ts';
 import type { QueueContext } from './context.ts';
 import { listDelayed, listSchedules } from './delayed-jobs.ts';
 import {
+  checkHeaders,
   checkOptions,
+  delayedContent,
   delayKey,
   type Instructions,
   invalidJob,
@@ -40,7 +41,6 @@ import {
 const DELAY_BATCH_BYTES = 16_384;
 /** The default delivery timeout of a producer. */
 const CLOSE_TIMEOUT_MS = 120_000;
-const EMPTY = new Uint8Array(0);
 const NO_OPTIONS = {};
 
 interface Write<V> {
@@ -200,21 +200,12 @@ export class JobAdder<V> {
       const message = `a job for ${name} cannot be serialized: ${asError(cause).message}`;
       throw new ClientError('SERIALIZATION_FAILED', message, { cause });
     }
-    if (plain.headers?.some(({ key }) => key.startsWith(DELAY_HEADER_PREFIX)))
-      throw invalidJob(
-        `headers that start with "${DELAY_HEADER_PREFIX}" are reserved; use the job's options`,
-      );
+    checkHeaders(plain.headers ?? []);
     if (!delay) return { topic, key: plain.key, value: plain.value, serializedHeaders: plain.headers ?? [] };
     const key = string.serialize(delay.key, name);
     if (value === undefined) return { topic: topics.delayed, key, value: null, serializedHeaders: [] };
-    const headers: RecordHeader[] = [...(plain.headers ?? [])];
-    const put = (header: string, text: string) =>
-      headers.push({ key: header, value: string.serialize(text, name) });
-    for (const header in delay.instructions) put(header, delay.instructions[header] as string);
-    if (topic !== name) put(DELAY_HEADER.target, topic);
-    if (plain.key) headers.push({ key: DELAY_HEADER.key, value: plain.key });
-    if (plain.value === null) put(DELAY_HEADER.nullValue, 'true');
-    return { topic: topics.delayed, key, value: plain.value ?? EMPTY, serializedHeaders: headers };
+    const delayed = delayedContent(plain, delay.instructions, topic === name ? undefined : topic);
+    return { topic: topics.delayed, key, value: delayed.value, serializedHeaders: delayed.headers };
   }
 
   /**

@@ -8,13 +8,10 @@ import type { NewTopic } from '../admin/types.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Producer } from '../producer/producer.ts';
 import { json, type Serde } from '../serde.ts';
-import { type QueueTopicNames, queueTopicNames, REPLY_RETENTION_MS } from './names.ts';
+import { type QueueTopicNames, queueTopicConfigs, queueTopicNames } from './names.ts';
 import type { QueueOptions } from './types.ts';
 
 type TopicRole = keyof QueueTopicNames;
-
-/** The default `max.message.bytes`, plus room for the headers that a job gains when it fails. */
-const MOVED_JOB_BYTES_MAX = 1_048_588 + 16_384;
 
 export class QueueContext<V = unknown, R = unknown> {
   readonly cluster: Cluster;
@@ -79,7 +76,7 @@ export class QueueContext<V = unknown, R = unknown> {
     const name = this.topics[role];
     if (role !== 'normal') await this.create('normal');
     try {
-      const topic = { name, ...this.#layout(role), configs: this.#configs(role) };
+      const topic = { name, ...this.#layout(role), configs: queueTopicConfigs(this.name, role) };
       const main = this.cluster.metadata.topic(this.name)?.partitions.slice(0, topic.partitions);
       await createTopic(
         new AdminCalls(this.cluster, {}),
@@ -104,21 +101,5 @@ export class QueueContext<V = unknown, R = unknown> {
         role === 'normal' ? partitions : role === 'high' || role === 'low' ? (main?.length ?? 1) : 1,
       replicationFactor,
     };
-  }
-
-  #configs(role: TopicRole): NonNullable<NewTopic['configs']> {
-    const unlimited = { 'retention.ms': -1, 'retention.bytes': -1 };
-    const roomy = { 'max.message.bytes': MOVED_JOB_BYTES_MAX };
-    const { normal, high, low } = this.topics;
-    switch (role) {
-      case 'delayed':
-        return { ...roomy, 'delay.targets': [normal, high, low].join(',') };
-      case 'replies':
-        return { 'retention.ms': REPLY_RETENTION_MS, 'segment.ms': REPLY_RETENTION_MS };
-      case 'dead':
-        return { ...unlimited, ...roomy, 'errors.deadletterqueue.group.enable': true };
-      default:
-        return { ...unlimited, 'queue.group': this.name };
-    }
   }
 }

@@ -3,13 +3,16 @@
 import { nearest } from '../../platform/text/nearest.ts';
 import {
   DELAY_HEADER,
+  DELAY_HEADER_PREFIX,
   DELAY_ID_BYTES_MAX,
   DELAY_MS_MAX,
   JOB_ID_HEADER,
 } from '../../protocol/delay-headers.ts';
+import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
 import { utf8Bytes } from '../../protocol/utf8.ts';
 import { ClientError } from '../errors.ts';
 import { shown } from '../limits.ts';
+import { string } from '../serde.ts';
 import type { JobOptions, ScheduleOptions } from './add-types.ts';
 import { PRIORITIES } from './names.ts';
 
@@ -101,6 +104,27 @@ export function scheduleInstructions(id: string, { cron, timeZone = 'UTC' }: Sch
   if (typeof timeZone !== 'string')
     throw invalidJob(`timeZone must be a string such as 'Europe/Berlin', not ${shown(timeZone)}`);
   return { [DELAY_HEADER.cron]: cron, [DELAY_HEADER.timeZone]: timeZone, [JOB_ID_HEADER]: id };
+}
+
+/** Rejects headers that the scheduler would read as instructions. */
+export function checkHeaders(headers: readonly RecordHeader[]): void {
+  if (headers.some(({ key }) => key.startsWith(DELAY_HEADER_PREFIX)))
+    throw invalidJob(`headers that start with "${DELAY_HEADER_PREFIX}" are reserved; use the job's options`);
+}
+
+/** Returns a job's value and headers in the delay topic. The `target` is omitted for the queue's main topic. */
+export function delayedContent(
+  job: Omit<RecordInput, 'timestamp'>,
+  instructions: Instructions,
+  target: string | undefined,
+): { value: Uint8Array; headers: RecordHeader[] } {
+  const headers = [...(job.headers ?? [])];
+  const put = (key: string, text: string) => headers.push({ key, value: string.serialize(text, '') });
+  for (const header in instructions) put(header, instructions[header] as string);
+  if (target !== undefined) put(DELAY_HEADER.target, target);
+  if (job.key) headers.push({ key: DELAY_HEADER.key, value: job.key });
+  if (job.value === null) put(DELAY_HEADER.nullValue, 'true');
+  return { value: job.value ?? new Uint8Array(0), headers };
 }
 
 /** Fractions are rounded up, so that no job is early. */

@@ -38,3 +38,26 @@ export function checkQueueName(name: string): void {
   if (reserved !== undefined)
     throw invalid(`uses "${reserved}", which is reserved for a queue's other topics`);
 }
+
+/** The default `max.message.bytes`, plus room for the headers that a job gains when it fails. */
+const MOVED_JOB_BYTES_MAX = 1_048_588 + 16_384;
+
+/** Returns the configs with which a topic of a queue is created. */
+export function queueTopicConfigs(
+  queue: string,
+  role: keyof QueueTopicNames,
+): Record<string, string | number | boolean> {
+  const unlimited = { 'retention.ms': -1, 'retention.bytes': -1 };
+  const roomy = { 'max.message.bytes': MOVED_JOB_BYTES_MAX };
+  const { normal, high, low } = queueTopicNames(queue);
+  switch (role) {
+    case 'delayed':
+      return { ...roomy, 'delay.targets': [normal, high, low].join(',') };
+    case 'replies':
+      return { 'retention.ms': REPLY_RETENTION_MS, 'segment.ms': REPLY_RETENTION_MS };
+    case 'dead':
+      return { ...unlimited, ...roomy, 'errors.deadletterqueue.group.enable': true };
+    default:
+      return { ...unlimited, 'queue.group': queue };
+  }
+}

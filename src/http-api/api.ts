@@ -1,0 +1,180 @@
+/**
+ * The HTTP API layer produces and reads records, and adds jobs, for callers without a Kafka or Odradek client.
+ * This file routes, authenticates and accounts for requests; `operations.ts` lists what they can do. A node
+ * loads the layer at its first such request.
+ */
+
+import { loggable } from '../broker/logging/loggable.ts';
+import { boundedLogger } from '../platform/logging/bounded-logger.ts';
+import type { HttpRequest, HttpResponse, Logger } from '../platform/ports.ts';
+import { ANONYMOUS, principalText } from '../security/principal.ts';
+import { matchPath } from '../transport/http-router.ts';
+import { authenticate, TOKEN_PARAMETER, unauthenticated } from './authentication.ts';
+import { HttpError, httpErrorOf, unavailable } from './errors.ts';
+import { FairShare } from './fair-share.ts';
+import { type Call, type HttpApiHost, jsonResponse } from './host.ts';
+import { Leaders } from './leaders.ts';
+import { HTTP_API_METRICS } from './metrics.ts';
+import { openApiDocument } from './openapi.ts';
+import { isRestProxyPath, OPERATIONS, type Operation } from './operations.ts';
+import type { Services } from './produce.ts';
+import { Query } from './query.ts';
+import { EVENTS_TYPE, reconnectResponse } from './read.ts';
+import { restProxyError } from './rest-proxy/formats.ts';
+import { Schemas } from './schemas.ts';
+import { RecordWriter } from './writer.ts';
+
+const OPENAPI_PATH = '/v1/openapi.json';
+/** The minimum charge for a request. It limits the concurrent writes, each of which needs a producer id. */
+const HELD_BYTES_MIN = 2 ** 16;
+const TIMER_MS_MAX = 2 ** 31 - 1;
+
+const ROUTES = OPERATIONS.map((operation) => ({
+  operation,
+  pattern: operation.path.replace(/\{(\w+)\}/g, ':$1').split('/'),
+}));
+
+export class HttpApi {
+  readonly #host: HttpApiHost;
+  readonly #services: Services;
+  readonly #logger: Logger;
+  readonly #inFlight: FairShare;
+  /** Until the node has applied its own registration, its users, ACLs and topics may be stale. */
+  #isRegistered = false;
+
+  constructor(host: HttpApiHost) {
+    const leaders = new Leaders(host);
+    this.#host = host;
+    this.#services = { leaders, writer: new RecordWriter(host, leaders), schemas: new Schemas() };
+    this.#logger = boundedLogger(host.context.logger, host.context.clock);
+    this.#inFlight = new FairShare(host.limits.httpInFlightBytesMax);
+  }
+
+  async handle(request: HttpRequest, listener: string): Promise<HttpResponse> {
+    const [path = ''] = request.url.split('?', 1);
+    if (path === OPENAPI_PATH && /^(GET|HEAD)$/.test(request.method)) return jsonResponse(openApiDocument());
+    let operationId = 'unknown';
+    let response: HttpResponse;
+    try {
+      const { operation, params } = routeOf(request.method, path);
+      operationId = operation.id;
+      const query = new Query(request.url.slice(path.length), [...(operation.query ?? []), TOKEN_PARAMETER]);
+      response = await this.#run(operation, await this.#begin(request, listener, params, query));
+    } catch (thrown) {
+      const error = this.#report(request, thrown);
+      const body = isRestProxyPath(path) ? restProxyError(error) : { error };
+      const isReconnecting =
+        error.retriable && operationId === 'followEvents' && request.headers.accept === EVENTS_TYPE;
+      response = {
+        ...(isReconnecting ? reconnectResponse(this.#host, error) : jsonResponse(body, error.status)),
+        headers: error.headers,
+      };
+    }
+    this.#host.meter.counter(HTTP_API_METRICS.requests, operationId, `${response.status}`).add();
+    return { ...response, headers: { ...commonHeaders(request), ...response.headers } };
+  }
+
+  async #begin(request: HttpRequest, listener: string, params: Call['params'], query: Query): Promise<Call> {
+    const host = this.#host;
+    const { image, nodeId, brokerEpoch, timers } = host.context;
+    this.#isRegistered ||= image().brokers.get(nodeId)?.epoch === brokerEpoch();
+    if (!this.#isRegistered) throw unavailable('the node is starting');
+    const { from, lifetimeMs } = await authenticate(host, request, listener, query);
+    const { caller } = from;
+    request.onClose?.(() => caller.close('the request has ended'));
+    if (lifetimeMs < TIMER_MS_MAX) {
+      const expiry = timers.set(lifetimeMs, () => caller.close('the credentials have expired'));
+      caller.onClose(() => timers.clear(expiry));
+    }
+    const owner = principalText(caller.principal);
+    let heldBytes = 0;
+    const hold = (bytes: number) => {
+      this.#inFlight.add(owner, -heldBytes);
+      heldBytes = 0;
+      if (bytes === 0) return;
+      if (!this.#inFlight.hasRoomFor(owner))
+        throw new HttpError(
+          429,
+          'THROTTLING_QUOTA_EXCEEDED',
+          `the caller has used its share of limits.httpInFlightBytesMax (${host.limits.httpInFlightBytesMax}); send fewer requests at once`,
+        );
+      heldBytes = Math.max(bytes, HELD_BYTES_MIN);
+      this.#inFlight.add(owner, heldBytes);
+    };
+    const name = params.topic ?? params.queue ?? '';
+    return {
+      host,
+      request,
+      from,
+      name,
+      params,
+      query,
+      busyMs: 0,
+      hold,
+      report: (error) => this.#report(request, error),
+    };
+  }
+
+  async #run(operation: Operation, call: Call): Promise<HttpResponse> {
+    try {
+      const response = await operation.handle(call, this.#services);
+      const { stream } = response;
+      return stream
+        ? { ...response, stream: (write) => stream(write).finally(() => call.hold(0)) }
+        : response;
+    } catch (error) {
+      // Some clients send their credentials only after a challenge.
+      const known = httpErrorOf(error);
+      throw known?.status === 403 && call.from.caller.principal === ANONYMOUS
+        ? unauthenticated(call.request, known.message)
+        : error;
+    } finally {
+      call.hold(0);
+    }
+  }
+
+  /** The log gets no query, which may hold a token, and no message that may quote a record. */
+  #report({ method, url, remote }: HttpRequest, thrown: unknown): HttpError {
+    const known = httpErrorOf(thrown);
+    const error = known ?? new HttpError(500, 'UNKNOWN_SERVER_ERROR', "internal error; see the node's log");
+    const { status, code, message } = error;
+    const fields = loggable({
+      method,
+      path: url.split(/[?&]/, 1)[0],
+      remote,
+      status,
+      code,
+      ...(status !== 400 && status !== 422 && { reason: message }),
+    });
+    if (known) this.#logger.info(fields, 'An HTTP request was rejected');
+    else this.#logger.error({ ...fields, err: thrown }, 'An HTTP request handler failed');
+    this.#host.meter.counter(HTTP_API_METRICS.errors, code).add();
+    return error;
+  }
+}
+
+function routeOf(method: string, given: string): { operation: Operation; params: Call['params'] } {
+  // Confluent Server and Confluent Cloud serve version 3 under `/kafka`.
+  const path = given.replace(/^\/kafka(?=\/v3\/)|\/$/g, '');
+  const allowed: string[] = [];
+  for (const { operation, pattern } of ROUTES) {
+    const params = matchPath(pattern, path);
+    if (params && operation.method === (method === 'HEAD' ? 'GET' : method)) return { operation, params };
+    if (params) allowed.push(operation.method);
+  }
+  if (allowed.length === 0)
+    throw new HttpError(404, 'NOT_FOUND', `there is no such path; see ${OPENAPI_PATH}`);
+  throw new HttpError(405, 'METHOD_NOT_ALLOWED', `only ${allowed.join(' or ')} is allowed`, {
+    allow: allowed.join(', '),
+  });
+}
+
+function commonHeaders({ headers, originTrust }: HttpRequest): Record<string, string> {
+  const isPage = headers.origin !== undefined;
+  return {
+    'cache-control': 'no-store, no-transform',
+    'x-content-type-options': 'nosniff',
+    ...(isPage && { 'access-control-expose-headers': 'idempotent-replayed, retry-after' }),
+    ...(isPage && originTrust === 'listed' && { 'access-control-allow-credentials': 'true' }),
+  };
+}

@@ -1,0 +1,96 @@
+/** What the HTTP API needs from its node, and the state of one request. */
+
+import type { HttpAccess } from '../broker/auth/http-access.ts';
+import type { ClientThrottle } from '../broker/client-quotas/throttle.ts';
+import type { BrokerContext } from '../broker/context.ts';
+import type { RequestContext } from '../broker/request-context.ts';
+import type { Subscribers } from '../broker/subscribers.ts';
+import type { HttpRequest, HttpResponse, Meter, Random, Timers } from '../platform/ports.ts';
+import type { Api } from '../protocol/api.ts';
+import type { Principal } from '../security/principal.ts';
+import type { HttpError } from './errors.ts';
+import type { Query } from './query.ts';
+
+export interface HttpApiHost {
+  readonly context: BrokerContext & { readonly subscribers: Subscribers };
+  readonly access: HttpAccess;
+  readonly throttle: Pick<ClientThrottle, 'chargeUnlessExhausted'>;
+  readonly random: Random;
+  readonly meter: Meter;
+  readonly limits: {
+    readonly requestBytesMax: number;
+    readonly requestEntriesMax: number;
+    readonly httpBodyBytesMax: number;
+    readonly httpInFlightBytesMax: number;
+    readonly idempotencyKeysMax: number;
+  };
+  /** The node's own identity, to which neither ACLs nor quotas apply. */
+  readonly self: RequestContext;
+  /** Maps the subject of a client certificate to a principal. */
+  principalOf(subject: string): Principal | undefined;
+  /** Counts a caller as a connection of its principal until it closes. Returns the exceeded limit, if any. */
+  countConnection(caller: RequestContext['caller']): string | undefined;
+  /** Handles a request on this node, with all checks that apply to `from`. */
+  handle<Request, Response>(
+    api: Api<Request, Response>,
+    request: NoInfer<Request>,
+    from: RequestContext,
+  ): Promise<Response>;
+  /** Sends a request with the node's identity to any node, including this one, without retrying. */
+  send<Request, Response>(
+    nodeId: number,
+    api: Api<Request, Response>,
+    request: NoInfer<Request>,
+  ): Promise<Response>;
+  /** Handles a request to this node's schema registry for an authenticated principal. */
+  registry(request: HttpRequest & { readonly principal: Principal }): Promise<HttpResponse>;
+}
+
+/** An authenticated request. */
+export interface Call {
+  readonly from: RequestContext;
+  readonly host: HttpApiHost;
+  readonly request: HttpRequest;
+  /** The topic or queue in the path. */
+  readonly name: string;
+  readonly params: Readonly<Record<string, string>>;
+  readonly query: Query;
+  /** The time spent on parsing and encoding that has yet to be charged to the `request_percentage` quota. */
+  busyMs: number;
+  /** Counts bytes against `limits.httpInFlightBytesMax`, in place of the earlier count. @throws HttpError */
+  hold(bytes: number): void;
+  /** Logs and counts an error, and converts it for the response. */
+  report(error: unknown): HttpError;
+}
+
+export const sleep = (timers: Timers, ms: number): Promise<void> =>
+  new Promise((resolve) => timers.set(ms, resolve));
+
+/** A request yields the event loop after this long, because heartbeats and replication share it. */
+export const SLICE_MS = 10;
+
+/** Maps items in slices of time, and adds that time to `busyMs`. */
+export async function mapInSlices<T, R>(
+  call: Call,
+  items: Iterable<T>,
+  fn: (item: T, index: number) => R,
+): Promise<R[]> {
+  const { clock, timers } = call.host.context;
+  const results: R[] = [];
+  let startMs = clock.monotonicMs();
+  for (const item of items) {
+    results.push(fn(item, results.length));
+    if (clock.monotonicMs() - startMs < SLICE_MS) continue;
+    call.busyMs += clock.monotonicMs() - startMs;
+    await sleep(timers, 0);
+    startMs = clock.monotonicMs();
+  }
+  call.busyMs += clock.monotonicMs() - startMs;
+  return results;
+}
+
+export const jsonResponse = (body: unknown, status = 200): HttpResponse => ({
+  status,
+  contentType: 'application/json',
+  body: `${JSON.stringify(body)}\n`,
+});

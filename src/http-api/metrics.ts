@@ -1,0 +1,32 @@
+import type { Metric } from '../platform/ports.ts';
+
+export const HTTP_API_METRICS = {
+  requests: {
+    name: 'odradek_http_requests_total',
+    type: 'counter',
+    labels: ['operation', 'status'],
+    help: 'Requests to the HTTP API, by OpenAPI operation id and HTTP status',
+    worry: 'the statuses 429 or 503 keep growing',
+  },
+  errors: {
+    name: 'odradek_http_errors_total',
+    type: 'counter',
+    labels: ['code'],
+    help: 'Errors of the HTTP API, including those that it reports within a response of status 200',
+    worry: 'it keeps growing',
+  },
+  retries: {
+    name: 'odradek_http_retries_total',
+    type: 'counter',
+    labels: [],
+    help: 'Requests to partition leaders that the HTTP API retried',
+    worry: 'it grows without a failover',
+  },
+  idempotencyKeys: {
+    name: 'odradek_http_idempotency_keys',
+    type: 'gauge',
+    labels: [],
+    help: "The cluster's idempotency keys that this node holds in memory",
+    worry: 'it nears half of `limits.idempotencyKeysMax`',
+  },
+} as const satisfies Record<string, Metric>;

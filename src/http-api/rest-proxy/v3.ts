@@ -1,0 +1,189 @@
+/**
+ * The produce requests of version 3 of Confluent's REST Proxy API. Each record succeeds or fails by itself.
+ * As in the REST Proxy, the cluster id in the path is not checked, so configured URLs keep working.
+ */
+
+import type { HttpResponse } from '../../platform/ports.ts';
+import { printJson } from '../../values/json.ts';
+import { isFields, type Value } from '../../values/value.ts';
+import type { NewRecord } from '../batches.ts';
+import {
+  bodyLimit,
+  checkCount,
+  itemsOf,
+  JSON_TYPE,
+  jsonOf,
+  mediaTypeOf,
+  readBody,
+  readJson,
+  textOf,
+} from '../body.ts';
+import { badRequest, HttpError } from '../errors.ts';
+import { base64Bytes, listOf, Members, stringOf, timestampOf } from '../fields.ts';
+import { type Call, jsonResponse, mapInSlices } from '../host.ts';
+import type { Services } from '../produce.ts';
+import { findTopic, noTopic, openForWriting } from '../topics.ts';
+import { recordCheck, type Written } from '../writer.ts';
+import { restProxyError, serialize } from './formats.ts';
+import { JsonSplitter } from './json-splitter.ts';
+import { type ResolvedFormat, resolveFormat, SCHEMA_FIELDS } from './v3-schemas.ts';
+
+const RECORD_FIELDS = ['partition_id', 'headers', 'key', 'value', 'timestamp'];
+const FORMAT_FIELDS = ['type', ...SCHEMA_FIELDS];
+
+interface Part {
+  readonly part: 'key' | 'value';
+  readonly data: Members;
+  /** Equal for parts that name their format in the same way. */
+  readonly formatKey: string;
+}
+
+/** Reads concatenated records, and streams a delivery report for each while the request is still open. */
+export async function produceV3(call: Call, services: Services): Promise<HttpResponse> {
+  mediaTypeOf(call, [JSON_TYPE]);
+  await openForWriting(call);
+  const { request, from } = call;
+  const { bytesMax, error: tooLarge } = bodyLimit(call);
+  // An Idempotency-Key covers the whole request, so its body is read first.
+  const isStreamed = request.headers['idempotency-key'] === undefined;
+  const chunks = (isStreamed && request.readChunks?.()) || [await readBody(call)];
+  const line = (report: object) =>
+    `${JSON.stringify(report instanceof HttpError ? errorReport(report) : { error_code: 200, ...report })}\r\n`;
+  const parse = (bytes: Uint8Array) => {
+    if (bytes.length > bytesMax) throw tooLarge();
+    return new Members(jsonOf(textOf(bytes)), RECORD_FIELDS);
+  };
+  const stream: HttpResponse['stream'] = async (write) => {
+    const splitter = new JsonSplitter();
+    let count = 0;
+    try {
+      for await (const chunk of chunks) {
+        if (from.caller.closed)
+          throw new HttpError(401, 'SASL_AUTHENTICATION_FAILED', 'the session has ended');
+        call.hold(splitter.pending.length + chunk.length);
+        const objects = splitter.push(chunk);
+        count += objects.length;
+        if (objects.length > 0)
+          await write((await produce(call, services, objects, parse)).map(line).join(''));
+        if (splitter.pending.length > bytesMax) throw tooLarge();
+        call.hold(splitter.pending.length);
+      }
+      if (splitter.pending.length > 0 || count === 0)
+        throw badRequest('the body ends without a complete JSON object');
+    } catch (error) {
+      await write(line(call.report(error)));
+    }
+  };
+  return { status: 200, contentType: JSON_TYPE, body: '', stream };
+}
+
+export async function produceBatchV3(call: Call, services: Services): Promise<HttpResponse> {
+  mediaTypeOf(call, [JSON_TYPE]);
+  await openForWriting(call);
+  const entries = new Members(await readJson(call), ['entries']).as('entries', listOf) ?? [];
+  const ids = itemsOf(call, entries, 'entry').map(({ value }) =>
+    isFields(value) ? value.get('id') : undefined,
+  );
+  if (ids.some((id) => typeof id !== 'string') || new Set(ids).size < ids.length)
+    throw badRequest('every entry requires a distinct string as its id');
+  const reports = await produce(
+    call,
+    services,
+    entries,
+    (entry) => new Members(entry, ['id', ...RECORD_FIELDS]),
+  );
+  const [successes, failures]: [object[], object[]] = [[], []];
+  for (const [index, report] of reports.entries()) {
+    if (report instanceof HttpError) failures.push({ id: ids[index], ...errorReport(report) });
+    else successes.push({ id: ids[index], ...report });
+  }
+  return jsonResponse({ successes, failures }, 207);
+}
+
+/** Clients of the REST Proxy read the cluster id from this list before they produce. */
+export function listClustersV3({ host }: Call): Promise<HttpResponse> {
+  const data = [{ kind: 'KafkaCluster', cluster_id: host.context.clusterId() }];
+  return Promise.resolve(jsonResponse({ kind: 'KafkaClusterList', metadata: { next: null }, data }));
+}
+
+const errorReport = (error: HttpError): object =>
+  error.code === 'INVALID_RECORD' ? { error_code: 400, message: error.message } : restProxyError(error);
+
+/** Returns a delivery report or an HttpError for each input. */
+async function produce<T>(
+  call: Call,
+  { writer, schemas }: Services,
+  inputs: readonly T[],
+  parse: (input: T) => Members,
+): Promise<object[]> {
+  checkCount(call, inputs.length);
+  const attempt = <R>(fn: () => R): R | HttpError => {
+    try {
+      return fn();
+    } catch (error) {
+      return call.report(error);
+    }
+  };
+  const rows = await mapInSlices(call, inputs, (input) => attempt(() => rowOf(parse(input))));
+  const formats = new Map<string, ResolvedFormat | HttpError>();
+  for (const { part, data, formatKey } of rows.flatMap((row) => (row instanceof HttpError ? [] : row.parts)))
+    if (!formats.has(formatKey))
+      formats.set(formatKey, await resolveFormat(call, schemas, data, part).catch(call.report));
+  const topic = await findTopic(call.host, call.name);
+  if (!topic) throw noTopic(call.name);
+  const check = recordCheck(call, topic);
+  const records: NewRecord[] = [];
+  const accepted = await mapInSlices(call, rows, (row) =>
+    attempt(() => {
+      if (row instanceof HttpError) return row;
+      const record = { topic: call.name, ...row.record };
+      const described: Record<string, object> = {};
+      for (const { part, data, formatKey } of row.parts) {
+        const resolved = formats.get(formatKey) as ResolvedFormat | HttpError;
+        if (resolved instanceof HttpError) return resolved;
+        record[part] = serialize(data.get('data') ?? null, resolved.format, part, record.headers);
+        described[part] = { ...resolved.report, size: record[part]?.length ?? 0 };
+      }
+      check(record);
+      return { described, index: records.push(record) - 1 };
+    }),
+  );
+  if (records.length === 0) return accepted;
+  const result = await writer.write(call, records).catch(call.report);
+  return accepted.map((each) => {
+    if (each instanceof HttpError) return each;
+    const outcome =
+      result instanceof HttpError ? result : (result.outcomes[each.index] as Written | HttpError);
+    if (outcome instanceof HttpError) return outcome;
+    return {
+      cluster_id: call.params.cluster,
+      topic_name: call.name,
+      partition_id: outcome.partition,
+      offset: outcome.offset,
+      timestamp: new Date(outcome.timestamp).toISOString(),
+      ...each.described,
+    };
+  });
+}
+
+function rowOf(members: Members) {
+  const parts = (['key', 'value'] as const).flatMap((part): Part[] => {
+    const data = members.as(part, (value) => new Members(value, ['data', ...FORMAT_FIELDS]));
+    return data
+      ? [{ part, data, formatKey: part + printJson(FORMAT_FIELDS.map((name) => data.get(name) ?? null)) }]
+      : [];
+  });
+  const record = {
+    key: null as Uint8Array | null,
+    value: null as Uint8Array | null,
+    partition: members.integer('partition_id'),
+    timestamp: members.as('timestamp', timestampOf),
+    headers: members.as('headers', (headers) => listOf(headers).map(headerOf)) ?? [],
+  };
+  return { parts, record };
+}
+
+function headerOf(value: Value) {
+  const header = new Members(value, ['name', 'value']);
+  return { key: stringOf(header.get('name') ?? null), value: header.as('value', base64Bytes) ?? null };
+}
