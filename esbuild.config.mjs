@@ -6,7 +6,7 @@ import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileS
 import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { build } from 'esbuild';
+import { build, transform } from 'esbuild';
 
 /** ES modules have no `require`, so a CommonJS package's `require` of a built-in module becomes an import. */
 const requiredBuiltins = {
@@ -36,23 +36,42 @@ const plainStringWidth = {
 };
 
 /**
- * Stubs msgpackr's unpacker, which would be a fifth of the browser bundle. The packer inherits from it, but
- * the client decodes messages with its own bounded reader.
+ * Removes the default messages and the advice of errors, which would be a fifth of `odradek/live`. Errors keep
+ * their codes, and the messages that nodes send.
  */
-const packerOnly = {
-  name: 'packer-only',
+const terseErrors = {
+  name: 'terse-errors',
   setup({ onLoad }) {
-    onLoad({ filter: /[\\/]msgpackr[\\/]unpack\.js$/ }, () => ({
-      contents: `
-        export class Unpackr {
-          constructor(options) { Object.assign(this, options); }
-        }
-        export class C1Type {}
-        export const typedArrays = [];
-        export const mult10 = [];
-        export const addExtension = () => {};
-        export const FLOAT32_OPTIONS = { NEVER: 0, ALWAYS: 1, DECIMAL_ROUND: 3, DECIMAL_FIT: 4 };
-      `,
+    onLoad({ filter: /[\\/](protocol|client)[\\/]error-advice\.ts$/ }, () => ({
+      contents: `export const adviceFor = (code) => 'See ' + code + ' in docs/reference/errors.md.';`,
+    }));
+    onLoad({ filter: /[\\/]error-table\.ts$/ }, async ({ path }) => {
+      const { code } = await transform(readFileSync(path), { loader: 'ts' });
+      const { ERROR_TABLE } = await import(`data:text/javascript,${encodeURIComponent(code)}`);
+      // Columns compress better than rows, and a code usually differs from its index by a constant.
+      const column = (of) => JSON.stringify(Object.values(ERROR_TABLE).map(of));
+      return {
+        contents: `
+          const [gaps, retriable, actions] = [
+            ${column((row, i) => row.code - i)}, ${column((row) => row.retriable)}, ${column((row) => row.action)}];
+          export const ERROR_TABLE = Object.fromEntries(
+            '${Object.keys(ERROR_TABLE).join().toLowerCase().replaceAll('_', ' ')}'.split(',').map((message, i) => [
+              message.toUpperCase().replaceAll(' ', '_'),
+              { code: gaps[i] + i, retriable: retriable[i], action: actions[i], message },
+            ]));`,
+      };
+    });
+  },
+};
+
+/** Removes the members of API declarations that only nodes use. It relies on the formatter's indentation. */
+const clientSideMessages = {
+  name: 'client-side-messages',
+  setup({ onLoad }) {
+    const member = /^ {2}(errorResponse|access|kafka|distinct): .*\n( {2}[ )\]}].*\n)*/gm;
+    onLoad({ filter: /[\\/]protocol[\\/]messages[\\/]/ }, ({ path }) => ({
+      contents: readFileSync(path, 'utf8').replace(member, ''),
+      loader: 'ts',
     }));
   },
 };
@@ -104,6 +123,7 @@ async function bundleNode(outdir = 'dist') {
     ...options,
     entryPoints: [
       'src/client/node.ts',
+      'src/client/live/node.ts',
       'src/schema/index.ts',
       'src/sinks/index.ts',
       'src/testing/index.ts',
@@ -154,7 +174,7 @@ const browserOptions = {
   platform: 'browser',
   target: 'es2022',
   legalComments: 'none',
-  plugins: [browserFiles, packerOnly],
+  plugins: [browserFiles],
   metafile: true,
   logLevel: 'warning',
 };
@@ -166,7 +186,18 @@ async function bundleBrowser(outdir = 'dist/browser') {
     chunkNames: 'chunks/[name]-[hash]',
     outdir,
   });
-  return metafile;
+  // A separate build, because chunks shared with the full client would contain code that it does not use.
+  const { metafile: live } = await build({
+    ...browserOptions,
+    entryPoints: { live: 'src/client/live/browser.ts' },
+    plugins: [terseErrors, clientSideMessages, browserFiles],
+    chunkNames: 'chunks/[name]-[hash]',
+    outdir,
+  });
+  return {
+    inputs: { ...live.inputs, ...metafile.inputs },
+    outputs: { ...live.outputs, ...metafile.outputs },
+  };
 }
 
 async function bundleConsole(outdir = 'dist/console') {

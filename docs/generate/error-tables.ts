@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CLIENT_ADVICE, type ClientErrorCode } from '../../src/client/errors.ts';
+import { CLIENT_ADVICE, type ClientErrorCode } from '../../src/client/error-advice.ts';
 import { adviceFor } from '../../src/protocol/error-advice.ts';
 import { ERRORS } from '../../src/protocol/errors.ts';
 import { markdownTable } from './markdown.ts';

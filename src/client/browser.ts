@@ -1,6 +1,6 @@
 /** The client for browsers, in pages and workers: `OdradekClient` with the browser's WebSocket and timers. */
 
-import { browserClock, browserRandom, browserTimers } from '../platform/browser.ts';
+import { browserClock, browserRandom, browserTimers, onOnline } from '../platform/browser.ts';
 import { javascriptCodecs } from '../protocol/codecs/javascript.ts';
 import { WebSocketDialer } from '../transport/web-socket-dialer.ts';
 import { OdradekClient } from './index.ts';
@@ -35,6 +35,7 @@ export class Odradek extends OdradekClient {
         timers: browserTimers,
         random: browserRandom,
         codecs: javascriptCodecs,
+        onOnline,
         ...(options?.logger && { logger: options.logger }),
       },
     );

@@ -26,8 +26,12 @@ import type { ConsumerOptions } from './consumer/options.ts';
 import { ClientError, closedError } from './errors.ts';
 import { addKafkaJsStubs } from './kafkajs-hints.ts';
 import { withLimits } from './limits.ts';
+import { LiveConnection, type LiveRuntime } from './live/connection.ts';
+import type { SubscribeOptions, TableOptions } from './live/options.ts';
+import { Subscription } from './live/subscription.ts';
+import { Table } from './live/table.ts';
 import type { ClientMetrics } from './metrics.ts';
-import type { ClientOptions } from './options.ts';
+import { addressesOf, type ClientOptions } from './options.ts';
 import type { ProducerOptions } from './producer/options.ts';
 import { Producer } from './producer/producer.ts';
 import { TransactionalProducer } from './producer/transactional-producer.ts';
@@ -73,6 +77,10 @@ export {
   OffsetResetError,
   UnrecoverableError,
 } from './errors.ts';
+export type { KeyFilterOptions } from './key-filter.ts';
+export type { LiveStatus, SubscribeOptions, SubscriptionPosition, TableOptions } from './live/options.ts';
+export type { Subscription, SubscriptionEvents } from './live/subscription.ts';
+export type { Table, TableEvents } from './live/table.ts';
 export type { ClientMetrics, ConsumerMetrics, Distribution, ProducerMetrics } from './metrics.ts';
 export type { ClientOptions, OdradekOptions, SaslOptions, SaslTokenOptions } from './options.ts';
 export { SendManyError } from './producer/delivery.ts';
@@ -121,11 +129,13 @@ export interface ClientPorts {
   readonly digests?: Digests;
   /** Loads the compression codecs. Without it, only uncompressed batches can be written and read. */
   readonly codecs?: CodecLoader;
+  /** Calls a listener whenever the device regains a network, until the returned function is called. */
+  readonly onOnline?: (listener: () => void) => () => void;
 }
 
 interface Closable {
   readonly closed: boolean;
-  close(options?: { readonly timeoutMs?: number }): Promise<void>;
+  close(options?: { readonly timeoutMs?: number }): Promise<void> | void;
 }
 
 const TIMEOUT_MS_MAX = 2 ** 31 - 1;
@@ -139,6 +149,8 @@ export class OdradekClient {
   readonly #cluster: Cluster;
   readonly #runningTime: RunningTime | undefined;
   readonly #open = new Set<Closable>();
+  readonly #liveRuntime: LiveRuntime;
+  #live: LiveConnection | undefined;
 
   /** @internal */
   constructor(options: ClientOptions, ports: ClientPorts) {
@@ -184,6 +196,16 @@ export class OdradekClient {
       logger,
       warnings,
     });
+    this.#liveRuntime = {
+      ...ports,
+      ...link,
+      bootstrap,
+      oneAddress,
+      clientId,
+      login,
+      warnings,
+      requestTimeoutMs: limits.requestTimeoutMs,
+    };
     for (const problem of problems) this.#cluster.warnOnce(problem);
   }
 
@@ -216,6 +238,25 @@ export class OdradekClient {
   consumer(options?: ConsumerOptions): Consumer;
   consumer(options: ConsumerOptions = {}): Consumer {
     return this.#track(new Consumer(this.#ready('consumer', options), options));
+  }
+
+  /**
+   * Follows a topic, or the records with certain keys, without a consumer group. All subscriptions and tables of
+   * a client share one connection to any node.
+   *
+   * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
+   */
+  subscribe<K = string, V = string>(topic: string, options: SubscribeOptions<K, V> = {}): Subscription<K, V> {
+    return this.#track(new Subscription(this.#liveConnection(), topic, options));
+  }
+
+  /**
+   * Returns a live map of the latest value of each key of a compacted topic.
+   *
+   * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
+   */
+  table<V = string>(topic: string, options: TableOptions<V> = {}): Table<V> {
+    return this.#track(new Table(this.#liveConnection(), topic, options));
   }
 
   /**
@@ -285,6 +326,7 @@ export class OdradekClient {
     } finally {
       this.#open.clear();
       this.#cluster.close();
+      this.#live?.close();
       this.#runningTime?.close();
     }
   }
@@ -308,6 +350,12 @@ export class OdradekClient {
     if (this.#cluster.closed) throw closedError('client');
     for (const problem of unknownOptions(what, options)) this.#cluster.warnOnce(problem);
     return this.#cluster;
+  }
+
+  #liveConnection(): LiveConnection {
+    if (this.#cluster.closed) throw closedError('client');
+    this.#live ??= new LiveConnection(this.#liveRuntime);
+    return this.#live;
   }
 
   #track<T extends Closable>(made: T): T {
@@ -364,27 +412,3 @@ function authenticatorOf(
 }
 
 const isText = (value: unknown) => typeof value === 'string';
-
-/**
- * Validates and normalizes the bootstrap addresses. If they are missing, the error includes `problems`,
- * because the caller may have used a wrong option name such as `brokers`.
- */
-function addressesOf(
-  bootstrap: string | readonly string[] | undefined,
-  problems: readonly string[],
-): string[] {
-  if (typeof bootstrap !== 'string' && !Array.isArray(bootstrap)) {
-    const message = "client: the address of a node is required, { bootstrap: 'ws://host:port' }";
-    throw new ClientError('INVALID_CONFIG', [message, ...problems].join('. '));
-  }
-  const list = (typeof bootstrap === 'string' ? bootstrap.split(',') : bootstrap)
-    .map((address) => String(address).trim())
-    .filter((address) => address !== '');
-  return list.map((address) => {
-    const url = URL.canParse(address) ? new URL(address) : undefined;
-    if (url?.protocol !== 'ws:' && url?.protocol !== 'wss:') {
-      throw new ClientError('INVALID_CONFIG', `bootstrap: ${JSON.stringify(address)} is not ws://host:port`);
-    }
-    return `${url.protocol}//${url.host}${url.pathname.replace(/\/+$/, '')}`;
-  });
-}

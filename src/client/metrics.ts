@@ -125,13 +125,12 @@ export interface ConsumerMetrics {
   readonly bytesConsumed: number;
   /** The total size of fetched batches before decompression, in bytes. */
   readonly bytesFetched: number;
-  /** The number of Fetch requests sent. */
+  /** The number of Fetch requests sent. A consumer that has caught up uses push and sends none. */
   readonly fetches: number;
   /** The number of Fetch requests currently awaiting a response. */
   readonly fetchesInFlight: number;
   /**
-   * The fetch latency in milliseconds. It includes long polling, so it is about `fetchWaitMs` for an idle
-   * consumer.
+   * The fetch latency in milliseconds. It includes long polling, for up to `fetchWaitMs`.
    */
   readonly fetchLatencyMs: Distribution;
   /** The current size of prefetched batches, in bytes. */

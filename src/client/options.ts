@@ -1,5 +1,6 @@
 import type { Logger } from '../platform/ports.ts';
 import type { ClusterLimits } from './cluster/cluster.ts';
+import { ClientError } from './errors.ts';
 
 /** The credentials for SASL/SCRAM authentication. */
 export interface SaslOptions {
@@ -60,4 +61,29 @@ export interface OdradekOptions extends ClientOptions {
    * console, such as an unknown option, or delayed records when there is no `waiting` listener.
    */
   readonly logger?: Logger;
+}
+
+/**
+ * Validates and normalizes the bootstrap addresses. If they are missing, the error includes `problems`,
+ * because the caller may have used a wrong option name such as `brokers`.
+ */
+export function addressesOf(
+  bootstrap: string | readonly string[] | undefined,
+  problems: readonly string[],
+): string[] {
+  if (typeof bootstrap !== 'string' && !Array.isArray(bootstrap)) {
+    const message = "client: the address of a node is required, { bootstrap: 'ws://host:port' }";
+    throw new ClientError('INVALID_CONFIG', [message, ...problems].join('. '));
+  }
+  const list = (typeof bootstrap === 'string' ? bootstrap.split(',') : bootstrap)
+    .map((address) => String(address).trim())
+    .filter((address) => address !== '');
+  if (list.length === 0) throw new ClientError('INVALID_CONFIG', 'bootstrap: give the address of a node');
+  return list.map((address) => {
+    const url = URL.canParse(address) ? new URL(address) : undefined;
+    if (url?.protocol !== 'ws:' && url?.protocol !== 'wss:') {
+      throw new ClientError('INVALID_CONFIG', `bootstrap: ${JSON.stringify(address)} is not ws://host:port`);
+    }
+    return `${url.protocol}//${url.host}${url.pathname.replace(/\/+$/, '')}`;
+  });
 }

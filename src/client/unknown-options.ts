@@ -45,6 +45,8 @@ const consumer: Names<ConsumerOptions> = {
   groupInstanceId: 0,
   rackId: 0,
   assignor: 0,
+  keys: 0,
+  keyPrefix: 0,
   key: 0,
   value: 0,
   isolationLevel: 0,

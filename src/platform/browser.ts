@@ -44,3 +44,10 @@ export const browserTimers: Timers = {
     channel.port2.postMessage(null);
   },
 };
+
+/** Calls `listener` whenever the browser regains a network, until the returned function is called. */
+export function onOnline(listener: () => void): () => void {
+  const scope = globalThis as Partial<EventTarget>;
+  scope.addEventListener?.('online', listener);
+  return () => scope.removeEventListener?.('online', listener);
+}

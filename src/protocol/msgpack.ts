@@ -4,10 +4,11 @@
  * and size, rejects maps and extensions, and validates each length before allocating.
  */
 
-import { Packr, RESET_BUFFER_MODE } from 'msgpackr/pack';
 import { readInt8, readInt16, readInt32, readInt64, readUint32 } from './bytes.ts';
 import { ProtocolError } from './protocol-error.ts';
 import { readUtf8 } from './utf8.ts';
+
+export { packArrays } from './msgpack-packer.ts';
 
 /** The nesting limit. The deepest schema has about ten levels. */
 export const DEPTH_MAX = 32;
@@ -26,26 +27,6 @@ const FIXED_ARRAY = 0x90;
 const FIXED_STRING = 0xa0;
 const NIL = 0xc0;
 const NEGATIVE = 0xe0;
-
-const PACKR_OPTIONS = { useRecords: false, moreTypes: false } as const;
-/**
- * The msgpack encoder (`Packr`) never shrinks its internal buffer. After a message larger than this, the
- * encoder is replaced so that the buffer can be freed.
- */
-const KEPT_BUFFER_BYTES_MAX = 1024 * 1024;
-
-let packr = new Packr(PACKR_OPTIONS);
-
-/** Encodes nested arrays into a new buffer that starts with `reservedBytes` zero bytes. */
-export function packArrays(tree: unknown, reservedBytes = 0): Uint8Array {
-  // Copy the result, since the next `pack` overwrites it. An exact-size copy also avoids pinning a larger
-  // buffer.
-  const packed = packr.pack(tree, RESET_BUFFER_MODE);
-  const bytes = new Uint8Array(reservedBytes + packed.length);
-  bytes.set(packed, reservedBytes);
-  if (packed.length > KEPT_BUFFER_BYTES_MAX) packr = new Packr(PACKR_OPTIONS);
-  return bytes;
-}
 
 /**
  * Reads exactly one value. Byte arrays in it are copies, so that they keep no larger buffer alive.

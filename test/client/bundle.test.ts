@@ -6,12 +6,16 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { gzipSync } from 'node:zlib';
 import type { Metafile } from 'esbuild';
+import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import * as browser from '../../src/client/browser.ts';
 import * as node from '../../src/client/node.ts';
+import { ERRORS } from '../../src/protocol/errors.ts';
+import { readMsgpack } from '../../src/protocol/msgpack.ts';
+import { packArrays } from '../../src/protocol/msgpack-packer.browser.ts';
 
-/** The size budget of the minified, gzipped browser client, excluding codecs. */
-const BUNDLE_GZIP_BYTES_MAX = 90_000;
+/** The size budgets of the minified, gzipped browser clients, excluding codecs. */
+const GZIP_BYTES_MAX = { 'odradek.js': 90_000, 'live.js': 25_000 };
 
 const root = join(import.meta.dirname, '../..');
 let dir: string;
@@ -35,12 +39,43 @@ test('the client bundles for browsers: nothing of Node.js is reachable from its 
   expect(foreign.map(({ text }) => text)).toEqual([]);
 });
 
-test(`a page loads at most ${BUNDLE_GZIP_BYTES_MAX} bytes of it, compressed`, () => {
-  const bytes = [...loadedAtOnce('odradek.js')]
-    .map((path) => gzipSync(readFileSync(join(root, path)), { level: 9 }).length)
-    .reduce((sum, each) => sum + each, 0);
-  console.info(`The client's browser bundle has ${bytes} bytes, minified and compressed`);
-  expect(bytes).toBeLessThan(BUNDLE_GZIP_BYTES_MAX);
+test.each(Object.entries(GZIP_BYTES_MAX))(
+  'a page loads %s in at most %i compressed bytes',
+  (entry, bytesMax) => {
+    const bytes = [...loadedAtOnce(entry)]
+      .map((path) => gzipSync(readFileSync(join(root, path)), { level: 9 }).length)
+      .reduce((sum, each) => sum + each, 0);
+    console.info(`${entry} has ${bytes} bytes, minified and compressed`);
+    expect(bytes).toBeGreaterThan(0);
+    expect(bytes).toBeLessThan(bytesMax);
+  },
+);
+
+test('the shortened error table of odradek/live agrees with the full one', async () => {
+  const { KafkaError } = await import(join(dir, 'out/live.js'));
+  for (const { name, code, retriable, action } of ERRORS)
+    expect(new KafkaError(name)).toMatchObject({ code: name, errorCode: code, retriable, action });
+});
+
+test('a node reads what the msgpack encoder of browsers writes', () => {
+  const numbers = [
+    fc.integer({ min: -200, max: 200 }),
+    fc.integer(),
+    fc.maxSafeInteger(),
+    fc.double({ min: 0 }),
+  ];
+  const scalar = fc.oneof(
+    fc.constant(null),
+    fc.boolean(),
+    fc.string({ unit: 'grapheme' }),
+    fc.uint8Array(),
+    ...numbers,
+  );
+  fc.assert(
+    fc.property(fc.array(fc.array(scalar, { maxLength: 20, size: 'max' })), (tree) => {
+      expect(readMsgpack(packArrays(tree, 4).subarray(4))).toEqual(tree);
+    }),
+  );
 });
 
 test('both entry points export the same names, and package.json resolves to each', () => {

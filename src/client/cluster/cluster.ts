@@ -78,8 +78,6 @@ export class Cluster {
   #closed = false;
 
   constructor(bootstrap: readonly string[], limits: ClusterLimits, runtime: ClientRuntime) {
-    if (bootstrap.length === 0)
-      throw new ClientError('INVALID_CONFIG', 'bootstrap: give the address of a node');
     this.limits = limits;
     this.runtime = runtime;
     this.events = new Emitter(runtime.logger);

@@ -18,8 +18,9 @@ import { RpcError } from '../../transport/rpc-error.ts';
 import type { ClientAuthenticator } from '../../transport/sasl-client.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Emitter } from '../emitter.ts';
-import { closedError } from '../errors.ts';
+import { closedError, isRetriable } from '../errors.ts';
 import type { BrokerAddress } from './metadata-cache.ts';
+import { PushStreams } from './push-streams.ts';
 import type { ClientRuntime, NodeLink, SendOptions } from './rpc.ts';
 import type { ClientStats } from './stats.ts';
 
@@ -132,7 +133,7 @@ export class NodeLinks {
         slow = watchOn(watch, watch.slowMs / 2);
       });
     let slow = watch && watchOn(watch, watch.slowMs);
-    const name = api.key === Fetch.key ? 'fetches' : options.channel;
+    const name = api.key === Fetch.key || options.push ? 'fetches' : options.channel;
     const channel = name === undefined ? url : `${url} ${name}`;
     const sentAtMs = clock.monotonicMs();
     this.#stats.requests++;
@@ -143,6 +144,8 @@ export class NodeLinks {
       this.#onResponse(channel, url, api, response, clock.monotonicMs() - sentAtMs);
       return response;
     } catch (error) {
+      // A node that rejects a subscription, for example because it is too old, has not failed.
+      if (options.push && !isRetriable(error)) throw error;
       this.#stats.requestsFailed++;
       const isNew = !this.#failedAtMs.has(url);
       this.#failedAtMs.set(url, clock.monotonicMs());
@@ -230,6 +233,7 @@ export class ResponseLimitError extends KafkaError {
 /** A connection to one node that uses the transport's `RpcClient` and converts its errors to `KafkaError`s. */
 export class RpcLink implements NodeLink {
   readonly #options: RpcLinkOptions;
+  readonly #streams = new PushStreams();
   #client: RpcClient;
   #lastResponseMs = Number.NEGATIVE_INFINITY;
   #closed = false;
@@ -246,15 +250,22 @@ export class RpcLink implements NodeLink {
   ): Promise<Response> {
     const client = this.#client;
     const sentAtMs = this.#options.clock.monotonicMs();
+    const stream = options.push && this.#streams.add(client, options.push);
     try {
       if (options.oneWay) {
         await client.send(api, request, options);
         return undefined as Response;
       }
-      const response = await client.call(api, request, options);
+      const response = await client.call(
+        api,
+        stream ? { ...request, subscriptionId: stream.id } : request,
+        options,
+      );
+      if (stream) options.push?.onOpen(stream);
       this.#lastResponseMs = this.#options.clock.monotonicMs();
       return response;
     } catch (error) {
+      stream?.close();
       if (error instanceof RpcError && error.code === 'timeout' && this.#lastResponseMs < sentAtMs) {
         this.#renew(client);
       }
@@ -272,12 +283,23 @@ export class RpcLink implements NodeLink {
     if (client !== this.#client || this.#closed) return;
     this.#client = this.#open();
     client.close();
-    this.#options.onDisconnected('no response within the request timeout');
+    this.#onDisconnected('no response within the request timeout');
   }
 
   #open(): RpcClient {
-    const { onDisconnected, ...options } = this.#options;
-    return new RpcClient({ ...options, isClient: true, onClose: ({ message }) => onDisconnected(message) });
+    return new RpcClient({
+      ...this.#options,
+      isClient: true,
+      onPush: (message) => this.#streams.onPush(message),
+      onClose: ({ message }) => this.#onDisconnected(message),
+    });
+  }
+
+  #onDisconnected(reason: string): void {
+    this.#options.onDisconnected(reason);
+    this.#streams.onDisconnected(
+      new KafkaError('NETWORK_EXCEPTION', `no connection to ${this.#options.url}: ${reason}`),
+    );
   }
 
   #translate(error: unknown): unknown {

@@ -2,6 +2,7 @@
 
 import type { Clock, Logger, Random, Timers } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
+import type { PushListener, PushStream } from './push-streams.ts';
 
 export interface SendOptions {
   readonly timeoutMs: number;
@@ -9,6 +10,8 @@ export interface SendOptions {
   readonly oneWay?: boolean;
   /** Sends the request on a separate connection, which all requests with this name share. */
   readonly channel?: string;
+  /** Receives the messages of a Subscribe request. The link assigns the id, and calls `onOpen` after the response. */
+  readonly push?: PushListener & { onOpen(stream: PushStream): void };
 }
 
 /**

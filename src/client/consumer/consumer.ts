@@ -166,7 +166,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     /** The maximum time to wait, in milliseconds. Default 10,000. */
     readonly timeoutMs?: number;
   } = {}): Promise<void> {
-    return this.#subscription.unsubscribe(this.#nowMs() + timeoutMs);
+    return this.#subscription.unsubscribe(this.#nowMs() + timeoutMs).finally(() => this.#fetcher.push.pump());
   }
 
   /**
@@ -445,6 +445,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
       await this.#subscription.close(this.#nowMs() + timeoutMs);
     } finally {
       this.#commits.close();
+      this.#fetcher.push.pump();
       for (const stop of this.#stopListening) stop();
       this.#workAlarm.clear();
     }

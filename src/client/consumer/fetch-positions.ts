@@ -73,6 +73,10 @@ export class FetchPositions {
     return this.#bufferedBytes;
   }
 
+  get size(): number {
+    return this.#partitions.size;
+  }
+
   all(): IterableIterator<PartitionState> {
     return this.#partitions.values();
   }
@@ -271,6 +275,13 @@ export class FetchPositions {
     }
   }
 
+  /** Buffers pushed batches. `position` also covers the markers and records that the node has removed. */
+  onPushed(state: PartitionState, runs: readonly Uint8Array[], position: OffsetAndEpoch): void {
+    this.onFetched(state, runs);
+    if (position.offset > state.fetch.offset) state.fetch = position;
+    state.pushed = state.fetch;
+  }
+
   fail(state: PartitionState, error: Error): void {
     this.#dropBuffer(state);
     state.error = error;
@@ -308,7 +319,12 @@ export class FetchPositions {
     for (let i = 0; i < this.#rotation.length; i++) {
       const state = this.#rotation[this.#turn] as PartitionState;
       const hasRecord = !state.paused && !state.suspended && !state.inProgress?.isFull && this.#open(state);
-      if (hasRecord && state.next.offset < state.untilOffset) return state;
+      if (hasRecord && state.next.offset < state.untilOffset) {
+        const { offset } = this.peek(state);
+        if (offset < state.untilOffset) return state;
+        // The end lies in a gap before this record.
+        this.#advance(state, offset, state.recordsEpoch);
+      }
       this.#nextTurn();
     }
     return undefined;
@@ -373,7 +389,11 @@ export class FetchPositions {
         return false;
       }
       const batch = state.batches.shift();
-      if (batch === undefined) return false;
+      if (batch === undefined) {
+        const { offset, leaderEpoch } = state.pushed;
+        if (offset > state.next.offset) this.#advance(state, offset, leaderEpoch);
+        return false;
+      }
       state.bufferedBytes -= batch.length;
       this.#bufferedBytes -= batch.length;
       const header = this.#verify(state, batch);
@@ -512,6 +532,7 @@ export class FetchPositions {
     this.#bufferedBytes -= state.bufferedBytes;
     state.bufferedBytes = 0;
     state.batches.length = 0;
+    state.pushed = UNKNOWN;
     state.aborted.clear();
     state.unreadable = undefined;
     state.records = [];

@@ -1,6 +1,6 @@
 /**
  * Prefetches records, up to `prefetchBytesMax`, from partition leaders or from followers in the consumer's
- * rack.
+ * rack. Partitions that have caught up are handed to `push-receiver.ts`.
  */
 
 import { AbortedBatches } from '../../protocol/aborted-batches.ts';
@@ -8,6 +8,7 @@ import { hasCodec, loadCodec } from '../../protocol/compression.ts';
 import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { compressionsIn } from '../../protocol/record-batch.ts';
+import { totalBytes } from '../../transport/ws-fragments.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import { ResponseLimitError } from '../cluster/node-links.ts';
@@ -16,6 +17,7 @@ import type { FetchPositions } from './fetch-positions.ts';
 import { type ConsumerLimits, type ConsumerSettings, ISOLATION } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
 import { retryOrFail } from './position-retry.ts';
+import { PushReceiver } from './push-receiver.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 
 /**
@@ -37,6 +39,7 @@ const FETCHES_PER_NODE_MAX = 2;
 const CONSUMER = { replicaId: -1, replicaEpoch: -1 };
 
 export class Fetcher {
+  readonly push: PushReceiver;
   readonly #cluster: Cluster;
   readonly #positions: FetchPositions;
   readonly #telemetry: ConsumerTelemetry;
@@ -52,9 +55,11 @@ export class Fetcher {
     cluster: Cluster,
     positions: FetchPositions,
     telemetry: ConsumerTelemetry,
-    { limits, rackId, isolationLevel }: ConsumerSettings,
+    settings: ConsumerSettings,
     onChange: () => void,
   ) {
+    const { limits, rackId, isolationLevel } = settings;
+    this.push = new PushReceiver(cluster, positions, telemetry, settings, onChange);
     this.#cluster = cluster;
     this.#positions = positions;
     this.#telemetry = telemetry;
@@ -68,6 +73,7 @@ export class Fetcher {
    * Starts all fetches that are possible now. Returns the time (monotonic) at which the next backoff expires.
    */
   pump(nowMs: number): number {
+    this.push.pump();
     let wakeAtMs = Number.POSITIVE_INFINITY;
     const byNode = new Map<number, PartitionState[]>();
     for (const state of this.#positions.all()) {
@@ -79,7 +85,10 @@ export class Fetcher {
       }
       this.#positions.onLeaderEpoch(state, partition.leaderEpoch);
       if (nowMs < state.retryAtMs) wakeAtMs = Math.min(wakeAtMs, state.retryAtMs);
-      else if (state.phase === 'fetching') {
+      else if (state.phase !== 'fetching') continue;
+      else if (this.push.wants(state, nowMs))
+        this.push.subscribe(state, partition.leaderId, partition.leaderEpoch);
+      else {
         if (!this.#hasReadReplica(state, partition, nowMs)) state.follower = undefined;
         addTo(byNode, state.follower?.id ?? partition.leaderId, state);
       }
@@ -222,11 +231,13 @@ export class Fetcher {
       this.#positions.onDiverged(state, { offset: endOffset, leaderEpoch: epoch });
       return;
     }
-    for (const { length } of result.records) this.#telemetry.stats.bytesFetched += length;
+    const bytes = totalBytes(result.records);
+    this.#telemetry.stats.bytesFetched += bytes;
     state.fetchedWallMs = this.#cluster.runtime.clock.wallMs();
     const { highWatermark, lastStableOffset, abortedTransactions, records } = result;
     state.endOffset = this.#isolationLevel === ISOLATION.read_committed ? lastStableOffset : highWatermark;
     this.#positions.onFetched(state, records, new AbortedBatches(abortedTransactions ?? []));
+    this.push.onFetched(state, bytes);
   }
 
   #onFailure(state: PartitionState, error: Error): void {

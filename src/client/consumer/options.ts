@@ -4,6 +4,7 @@ import { parseDuration } from '../../platform/time/duration.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { DEFAULT_DECODE_LIMITS } from '../../protocol/record-decoder.ts';
 import { ClientError, type DeserializationError } from '../errors.ts';
+import { type KeyFilter, type KeyFilterOptions, keyFilterOf } from '../key-filter.ts';
 import { shown, withLimits } from '../limits.ts';
 import type { Deserializer } from '../serde.ts';
 import type { TopicPartition } from '../topic-partition.ts';
@@ -217,6 +218,7 @@ type Deserializers<K, V> = (Uint8Array extends K
  * them, keys and values are returned as bytes.
  */
 export type ConsumerOptions<K = Uint8Array, V = Uint8Array> = Partial<ConsumerLimits> &
+  KeyFilterOptions &
   Deserializers<K, V> & {
     /** The consumer group id (Kafka: `group.id`). Required for `subscribe` and for committing offsets. */
     readonly group?: string;
@@ -289,6 +291,7 @@ export interface ConsumerSettings {
   readonly groupInstanceId: string | null;
   readonly rackId: string | null;
   readonly assignor: string | null;
+  readonly filter: KeyFilter;
   readonly limits: ConsumerLimits;
 }
 
@@ -343,6 +346,7 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
     groupInstanceId: options.groupInstanceId ?? null,
     rackId: options.rackId ?? null,
     assignor: options.assignor ?? null,
+    filter: keyFilterOf(options),
     limits,
   };
 }

@@ -123,8 +123,14 @@ export class PartitionState implements TopicPartition {
   suspended = false;
   /** The offset (exclusive) at which `untilEnd` stops returning records. */
   untilOffset = Number.POSITIVE_INFINITY;
-  /** True while a fetch or offset lookup for the partition is in flight. */
+  /** True while a fetch or offset lookup for the partition is in flight, or a push subscription is open. */
   busy = false;
+  /** The `generation` in which the last fetch reached the end of the log, or -1 if it did not. */
+  caughtUpGeneration = -1;
+  /** The time (monotonic) until which the partition is fetched, because its leader rejected a subscription. */
+  pushRetryAtMs = 0;
+  /** The position after the last Push. `next` moves there once the buffered records have been returned. */
+  pushed: OffsetAndEpoch = UNKNOWN;
   /** The leader epoch when the in-flight request was sent. The request is abandoned if the epoch increases. */
   requestEpoch = -1;
   /** The preferred read replica (KIP-392), valid for this leader epoch until `untilMs`. */

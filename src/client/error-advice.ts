@@ -1,0 +1,64 @@
+/** The codes of the client's errors, and the advice attached to each. */
+
+/** The codes of `ClientError`. Errors from brokers are `KafkaError`s and use Kafka's error names. */
+export type ClientErrorCode =
+  | 'ABORTED'
+  | 'BUFFER_EXHAUSTED'
+  | 'CLOSED'
+  | 'COMMIT_FAILED'
+  | 'DELIVERY_FAILED'
+  | 'DELIVERY_TIMEOUT'
+  | 'END_OFFSET_CHANGED'
+  | 'INVALID_CONFIG'
+  | 'INVALID_RECORD'
+  | 'INVALID_STATE'
+  | 'JOB_FAILED'
+  | 'LOCK_LOST'
+  | 'LOG_TRUNCATED'
+  | 'MAX_POLL_INTERVAL_EXCEEDED'
+  | 'NO_OFFSET'
+  | 'OFFSET_OUT_OF_RANGE'
+  | 'SERIALIZATION_FAILED'
+  | 'TIMED_OUT'
+  | 'TRANSACTION_FAILED'
+  | 'TRANSACTION_FENCED'
+  | 'TRANSACTION_UNFINISHED';
+
+/** The suggested remedy for each error code, exposed as `ClientError.advice`. */
+export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
+  ABORTED:
+    'No action is needed if the abort was intended. Requests that were already sent may still take effect.',
+  BUFFER_EXHAUSTED:
+    'Await each send(), or await ready() before each one. Alternatively, raise bufferBytesMax or maxBlockMs.',
+  CLOSED: 'Create a new instance. Call close() only after all other calls have settled.',
+  COMMIT_FAILED:
+    'Poll again to rejoin the group and resume from the committed offsets. Process records faster, or raise maxPollIntervalMs.',
+  DELIVERY_FAILED: 'See the cause and its advice. If maybeWritten is true, the record may be in the log.',
+  DELIVERY_TIMEOUT:
+    'Check that the partition has a leader and enough in-sync replicas. If maybeWritten is true, resending may write a duplicate.',
+  END_OFFSET_CHANGED:
+    'Another producer wrote to the partition first. Read the new records, then retry with the new end offset.',
+  INVALID_CONFIG: 'Correct the option that the message names.',
+  INVALID_RECORD: 'Correct the record, or add partitions to the topic.',
+  INVALID_STATE: 'Correct the call, or the order of the calls, as the message says.',
+  JOB_FAILED: "See the worker's error in the message, and the queue's dead letters.",
+  LOCK_LOST:
+    'Stop working on the record. If locks expire, avoid blocking the event loop or raise the lock duration.',
+  LOG_TRUNCATED:
+    'The log lost records that were already consumed. Seek to divergentOffset or another valid offset.',
+  MAX_POLL_INTERVAL_EXCEEDED:
+    'Raise maxPollIntervalMs or lower pollRecordsMax. Poll again to rejoin the group.',
+  NO_OFFSET: 'Seek, or set autoOffsetReset to earliest or latest.',
+  OFFSET_OUT_OF_RANGE: 'Seek, or set autoOffsetReset to earliest or latest.',
+  SERIALIZATION_FAILED:
+    'See the cause. To skip the record in a consumer, seek to nextOffset of the error or set onDeserializationError.',
+  TIMED_OUT: 'Check the addresses and that brokers are up; try again, or allow more time.',
+  TRANSACTION_FAILED:
+    'See the cause. Abort the transaction and retry it; transaction() aborts automatically.',
+  TRANSACTION_FENCED:
+    'Close this producer, create a new one and resume from the committed offsets. Give each running instance its own transactionalId.',
+  TRANSACTION_UNFINISHED:
+    'The outcome is unknown. Repeat the same commit() or abort() call until the coordinator responds.',
+};
+
+export const adviceFor = (code: ClientErrorCode): string => CLIENT_ADVICE[code];

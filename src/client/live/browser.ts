@@ -1,0 +1,23 @@
+/** The entry point `odradek/live` for browsers, in pages and workers. */
+
+import { browserClock, browserRandom, browserTimers, onOnline } from '../../platform/browser.ts';
+import { javascriptCodecs } from '../../protocol/codecs/javascript.ts';
+import { WebSocketDialer } from '../../transport/web-socket-dialer.ts';
+import { LiveClient, type LiveOptions } from './live-client.ts';
+
+export * from './live-client.ts';
+
+/** The small client, which subscribes, keeps tables and sends. */
+export class OdradekLive extends LiveClient {
+  /** Creates a client, which connects when it is first used. Throws `INVALID_CONFIG` for an invalid option. */
+  constructor(options: LiveOptions) {
+    super(options, {
+      dialer: new WebSocketDialer(),
+      clock: browserClock,
+      timers: browserTimers,
+      random: browserRandom,
+      codecs: javascriptCodecs,
+      onOnline,
+    });
+  }
+}

@@ -1,0 +1,178 @@
+/** The small client of `odradek/live`. A test limits its bundle to 25 kB, so it does not use `cluster/cluster.ts`. */
+
+import { consoleLogger } from '../../platform/logging/console-logger.ts';
+import { setCodecLoader } from '../../protocol/compression.ts';
+import { type RecordInput, sizeAsBatch } from '../../protocol/record-batch-builder.ts';
+import { BEARER, tokenMessages } from '../../security/token-client.ts';
+import { saslAuthenticator } from '../../transport/sasl-client.ts';
+import { ClientError, closedError } from '../errors.ts';
+import type { ClientPorts } from '../index.ts';
+import { addressesOf, type ClientOptions, type SaslTokenOptions } from '../options.ts';
+import type { ProducerRecord, RecordMetadata } from '../producer/record.ts';
+import { headersOf } from '../producer/record-serializer.ts';
+import { type TextOrBytes, tagOf, textOrBytes } from '../serde.ts';
+import { LiveConnection } from './connection.ts';
+import {
+  checkedLater,
+  checkOptions,
+  isNatural,
+  type SubscribeOptions,
+  type TableOptions,
+} from './options.ts';
+import { Subscription } from './subscription.ts';
+import { Table } from './table.ts';
+import { TopicSender } from './topic-sender.ts';
+
+export { KafkaError } from '../../protocol/errors.ts';
+export type { ConsumerRecord } from '../consumer/options.ts';
+export { ClientError, DeliveryError } from '../errors.ts';
+export type { RecordMetadata } from '../producer/record.ts';
+export { bytes, type Deserializer, json, string } from '../serde.ts';
+export type { LiveStatus, SubscribeOptions, SubscriptionPosition, TableOptions } from './options.ts';
+export type { Subscription, SubscriptionEvents } from './subscription.ts';
+export type { Table, TableEvents } from './table.ts';
+
+/** The options of `new OdradekLive`. */
+export interface LiveOptions extends Pick<ClientOptions, 'bootstrap' | 'clientId'> {
+  /** Opens all connections to the bootstrap address, such as a load balancer. Default false. */
+  readonly oneAddress?: boolean;
+  /** The token provider. Authentication with a password requires the full client. */
+  readonly sasl?: SaslTokenOptions;
+  /** The time after which `send` starts no further attempt, in milliseconds. Default 30,000. */
+  readonly deliveryTimeoutMs?: number;
+  /** The maximum size of the unacknowledged records, in bytes. Default 8 MiB. */
+  readonly bufferBytesMax?: number;
+}
+
+/** A record for `send`. Strings are sent as UTF-8. */
+export type LiveRecord = Pick<
+  ProducerRecord<TextOrBytes, TextOrBytes>,
+  'topic' | 'key' | 'value' | 'headers'
+>;
+
+const OPTION_CHECKS = {
+  bootstrap: checkedLater,
+  clientId: (value: unknown) => typeof value === 'string',
+  oneAddress: (value: unknown) => typeof value === 'boolean',
+  sasl: (value: SaslTokenOptions | null) => typeof value?.token === 'function',
+  deliveryTimeoutMs: isNatural,
+  bufferBytesMax: isNatural,
+};
+
+/** A client that subscribes, keeps tables and sends. */
+export class LiveClient {
+  readonly #connection: LiveConnection;
+  readonly #options: LiveOptions;
+  readonly #readers = new Set<Pick<Subscription, 'close'>>();
+  readonly #senders = new Map<string, TopicSender>();
+  #bufferedBytes = 0;
+  #closed = false;
+
+  /** @internal */
+  constructor(options: LiveOptions, ports: ClientPorts) {
+    const bootstrap = addressesOf(options?.bootstrap, []);
+    checkOptions(options, OPTION_CHECKS);
+    const { sasl, oneAddress = false, clientId = 'odradek-live' } = options;
+    if (ports.codecs) setCodecLoader(ports.codecs);
+    this.#options = options;
+    this.#connection = new LiveConnection({
+      ...ports,
+      bootstrap,
+      oneAddress,
+      clientId,
+      // A browser delays new WebSockets by up to 5 s after failed connections.
+      connectTimeoutMs: 7_000,
+      requestTimeoutMs: 15_000,
+      warnings: ports.logger ?? consoleLogger,
+      login: sasl && saslAuthenticator({ mechanism: BEARER, messages: () => tokenMessages(sasl.token) }),
+    });
+  }
+
+  /**
+   * Follows a topic, or the records with certain keys.
+   *
+   * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
+   */
+  subscribe<K = string, V = string>(topic: string, options: SubscribeOptions<K, V> = {}): Subscription<K, V> {
+    return this.#track(new Subscription(this.#open(), topic, options));
+  }
+
+  /**
+   * Returns a live map of the latest value of each key of a compacted topic.
+   *
+   * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
+   */
+  table<V = string>(topic: string, options: TableOptions<V> = {}): Table<V> {
+    return this.#track(new Table(this.#open(), topic, options));
+  }
+
+  /**
+   * Writes a record, and resolves once all in-sync replicas have it. Retries write no duplicates, and records with
+   * the same key keep the order of the calls.
+   *
+   * @throws DeliveryError if the record was rejected or `deliveryTimeoutMs` has passed
+   * @throws ClientError `INVALID_RECORD`, `BUFFER_EXHAUSTED` or `CLOSED`
+   */
+  async send(record: LiveRecord): Promise<RecordMetadata> {
+    const connection = this.#open();
+    const { deliveryTimeoutMs = 30_000, bufferBytesMax = 8_388_608 } = this.#options;
+    const input = serialize(record, Math.floor(connection.runtime.clock.wallMs()));
+    const size = sizeAsBatch(input);
+    if (this.#bufferedBytes + size > bufferBytesMax)
+      throw new ClientError(
+        'BUFFER_EXHAUSTED',
+        `the unsent records exceed bufferBytesMax (${bufferBytesMax})`,
+      );
+    const sender = this.#senders.get(record.topic) ?? new TopicSender(connection, record.topic);
+    this.#senders.set(record.topic, sender);
+    this.#bufferedBytes += size;
+    try {
+      return await sender.send(input, deliveryTimeoutMs);
+    } finally {
+      this.#bufferedBytes -= size;
+    }
+  }
+
+  /** Closes the subscriptions and tables, waits for pending sends, and closes the connections. */
+  async close(): Promise<void> {
+    this.#closed = true;
+    for (const reader of this.#readers) reader.close();
+    for (const { flushed } of this.#senders.values()) await flushed;
+    this.#connection.close();
+  }
+
+  #open(): LiveConnection {
+    if (this.#closed) throw closedError('client');
+    return this.#connection;
+  }
+
+  #track<T extends Pick<Subscription, 'on' | 'close'>>(reader: T): T {
+    this.#readers.add(reader);
+    reader.on('status', ({ status }) => status === 'closed' && this.#readers.delete(reader));
+    return reader;
+  }
+}
+
+function serialize(record: LiveRecord, timestamp: number): RecordInput {
+  try {
+    const { topic, key = null, value, headers = [], ...others } = record;
+    if (typeof topic !== 'string' || Object.keys(others).length > 0)
+      throw new TypeError('a record must be { topic, key, value, headers }');
+    return {
+      timestamp,
+      key: copyOf(key),
+      value: copyOf(value),
+      headers: headersOf(headers).map((header) => ({ ...header, value: copyOf(header.value) })),
+    };
+  } catch (cause) {
+    throw new ClientError('INVALID_RECORD', (cause as Error).message, { cause });
+  }
+}
+
+/** Copies the bytes, because the application may reuse its buffer while the record is queued. */
+function copyOf(data: TextOrBytes | null): Uint8Array | null {
+  if (data === null) return null;
+  const bytes = textOrBytes.serialize(data, '');
+  if (tagOf(bytes) === '[object Uint8Array]') return new Uint8Array(bytes);
+  throw new TypeError(`${tagOf(data)} is not a string, bytes or null; use JSON.stringify`);
+}

@@ -1,0 +1,398 @@
+/**
+ * Follows one topic across connections. The position moves only when the application takes a record. After a
+ * reconnect, the subscription discards what it has buffered and resumes there, so it neither skips nor repeats.
+ */
+
+import { loadCodec } from '../../protocol/compression.ts';
+import { ERROR_CODE, errorFor, type KafkaError } from '../../protocol/errors.ts';
+import { FROM, type PushedPartition } from '../../protocol/messages/subscribe.ts';
+import { ATTRIBUTE, splitBatches, verifyBatch } from '../../protocol/record-batch.ts';
+import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
+import { totalBytes } from '../../transport/ws-fragments.ts';
+import type { PushStream } from '../cluster/push-streams.ts';
+import type { ConsumerRecord } from '../consumer/options.ts';
+import { Emitter } from '../emitter.ts';
+import {
+  ClientError,
+  closedError,
+  DeserializationError,
+  isRetriable,
+  LogTruncationError,
+  OffsetResetError,
+} from '../errors.ts';
+import { type KeyFilter, keyFilterOf } from '../key-filter.ts';
+import { string } from '../serde.ts';
+import type { LiveConnection } from './connection.ts';
+import {
+  checkOptions,
+  type LiveStatus,
+  SUBSCRIBE_CHECKS,
+  type SubscribeOptions,
+  type SubscriptionPosition,
+  startOf,
+} from './options.ts';
+
+/** The credit of a subscription, which bounds its buffer. */
+const WINDOW_BYTES = 1_048_576;
+/** The number of retries after an error that another node, or the same node a moment later, may not return. */
+const DOUBTFUL_RETRIES = 3;
+
+/** The events of a subscription. */
+export type SubscriptionEvents = {
+  /** The status has changed, or another attempt to connect has failed. */
+  readonly status: {
+    /** The current status. */
+    readonly status: LiveStatus;
+    /** The reason why the reader is not live, if there is one. */
+    readonly error: Error | undefined;
+  };
+};
+
+/** Lets a table follow the progress of its subscription. */
+interface Observer {
+  /** Called when all received records were taken, once they include those that existed at the start. */
+  onCaughtUp(): void;
+  /** Called before resuming, with the time since the last message. It may close the subscription. */
+  onResume(awayMs: number): void;
+}
+
+/** One attempt to subscribe, with the messages that the application has not taken yet. */
+interface Attempt {
+  readonly queue: PushedPartition[];
+  /** The end offset of each partition when it started. */
+  readonly ends: Map<number, number>;
+  partitionCount: number;
+  owedBytes: number;
+  stream?: PushStream;
+}
+
+const newAttempt = (): Attempt => ({
+  queue: [],
+  ends: new Map(),
+  partitionCount: Number.POSITIVE_INFINITY,
+  owedBytes: 0,
+});
+
+/**
+ * The records of a topic, pushed by any node. Create one with `client.subscribe()`, and read it with `for await`.
+ * Leaving the loop closes the subscription.
+ */
+export class Subscription<K = string, V = string> implements AsyncIterable<ConsumerRecord<K, V>> {
+  /** Resolves once every partition has its start position, and rejects if the subscription closes before that. */
+  readonly ready: Promise<void>;
+  readonly #connection: LiveConnection;
+  readonly #topic: string;
+  readonly #options: SubscribeOptions<K, V>;
+  readonly #filter: KeyFilter;
+  readonly #observer: Observer | undefined;
+  readonly #events: Emitter<SubscriptionEvents>;
+  readonly #positions = new Map<number, { partition: number; offset: number; leaderEpoch: number }>();
+  readonly #records = this.#read();
+  #from: number;
+  #topicId: string | undefined;
+  #attempt = newAttempt();
+  #status: LiveStatus = 'connecting';
+  #error: Error | undefined;
+  #failures = 0;
+  #doubts = 0;
+  #wakeReader: (() => void) | undefined;
+
+  /** @internal Use `client.subscribe()`. */
+  constructor(
+    connection: LiveConnection,
+    topic: string,
+    options: SubscribeOptions<K, V>,
+    observer?: Observer,
+  ) {
+    if (typeof topic !== 'string' || typeof options !== 'object')
+      throw new ClientError(
+        'INVALID_CONFIG',
+        'the arguments must be a topic name and an object with options',
+      );
+    checkOptions(options, SUBSCRIBE_CHECKS);
+    const [from, positions] = startOf(options.from);
+    this.#connection = connection;
+    this.#topic = topic;
+    this.#options = options;
+    this.#filter = keyFilterOf(options);
+    this.#observer = observer;
+    this.#events = new Emitter(connection.runtime.warnings);
+    this.#from = from;
+    this.#topicId = positions[0]?.topicId;
+    for (const { partition, offset, leaderEpoch = -1 } of positions)
+      this.#advance(partition, offset, leaderEpoch);
+    this.ready = whenLive(this);
+    void this.#run();
+  }
+
+  /** Whether the subscription is connected. */
+  get status(): LiveStatus {
+    return this.#status;
+  }
+
+  /** The reason why the subscription is reconnecting or has failed. */
+  get error(): Error | undefined {
+    return this.#error;
+  }
+
+  /** True after `close` or a fatal error. */
+  get closed(): boolean {
+    return this.#status === 'closed';
+  }
+
+  /** Adds a listener, and returns a function that removes it. */
+  on(name: 'status', listener: (event: SubscriptionEvents['status']) => void): () => void {
+    return this.#events.on(name, listener);
+  }
+
+  /** Returns the positions after the records returned so far, for the option `from`. They are complete after `ready`. */
+  positions(): SubscriptionPosition[] {
+    return [...this.#positions.values()].map((each) => ({ ...each, topicId: this.#topicId }));
+  }
+
+  /**
+   * Yields the records of each partition in order, until the subscription is closed.
+   *
+   * @throws ClientError `OFFSET_OUT_OF_RANGE` or `LOG_TRUNCATED` if it cannot continue without a gap
+   * @throws KafkaError if authentication or authorization fails, or the topic is missing or was recreated
+   * @throws DeserializationError for an unreadable record, unless `onDeserializationError` skips it
+   */
+  [Symbol.asyncIterator](): AsyncIterator<ConsumerRecord<K, V>> {
+    return this.#records;
+  }
+
+  /** Stops the subscription at once. A `for await` loop over it ends. */
+  close(): void {
+    this.#finish();
+  }
+
+  #finish(error?: Error): void {
+    this.#attempt.stream?.close();
+    this.#attempt = newAttempt();
+    this.#setStatus('closed', error);
+  }
+
+  #setStatus(status: LiveStatus, error?: Error): void {
+    if (this.closed) return;
+    this.#status = status;
+    this.#error = error;
+    this.#wakeReader?.();
+    this.#events.emit('status', { status, error });
+  }
+
+  async #run(): Promise<void> {
+    const connection = this.#connection;
+    let resets: number | undefined;
+    let heardAtMs = connection.runtime.clock.wallMs();
+    while (!this.closed) {
+      try {
+        await connection.connect();
+        if (resets !== undefined) this.#observer?.onResume(connection.runtime.clock.wallMs() - heardAtMs);
+        resets ??= connection.history.resets;
+        if (resets !== connection.history.resets)
+          throw new ClientError('LOG_TRUNCATED', 'the cluster was restored from a backup or replaced');
+        if (!this.closed) await this.#subscribe();
+      } catch (error) {
+        if (this.#status === 'live') heardAtMs = connection.pushedAtMs;
+        this.#attempt.stream?.close();
+        if (!this.closed) await this.#recover(error as KafkaError);
+      }
+    }
+  }
+
+  /** Closes the subscription if the error is fatal, and otherwise waits until the next attempt is due. */
+  async #recover(error: KafkaError): Promise<void> {
+    const { code } = error;
+    const isNew = this.#status === 'connecting';
+    // A node may lag behind in the metadata log or in a rolling upgrade, or may not have the token keys yet.
+    const isDoubtful =
+      /^UNKNOWN_TOPIC|^UNSUPPORTED_VERSION/.test(code) || (code === 'SASL_AUTHENTICATION_FAILED' && !isNew);
+    const mayRetry = isDoubtful
+      ? this.#doubts++ < DOUBTFUL_RETRIES
+      : isRetriable(error) || code === 'REBALANCE_IN_PROGRESS';
+    if (!mayRetry) return this.#finish(error);
+    this.#setStatus(isNew ? 'connecting' : 'reconnecting', error);
+    // A lost connection has its own backoff, which all subscriptions share.
+    if (code === 'NETWORK_EXCEPTION') return;
+    const { losses } = this.#connection;
+    await this.#connection.backOff(++this.#failures);
+    const needsOtherNode = code === 'BROKER_NOT_AVAILABLE' || code === 'UNSUPPORTED_VERSION';
+    if (needsOtherNode && !this.closed && losses === this.#connection.losses) this.#connection.move();
+  }
+
+  /** Subscribes at the current positions, and rejects when that subscription ends. */
+  #subscribe(): Promise<never> {
+    const attempt = newAttempt();
+    this.#attempt = attempt;
+    return new Promise((_, onEnd) => {
+      const [stream, response] = this.#connection.subscribe(
+        {
+          ...this.#filter,
+          topic: this.#topic,
+          ...(this.#topicId && { topicId: this.#topicId }),
+          partitions: [...this.#positions.values()],
+          from: this.#from,
+          isolationLevel: this.#options.isolationLevel === 'read_uncommitted' ? 0 : 1,
+          creditBytes: WINDOW_BYTES,
+        },
+        { onPartition: (entry) => this.#onPartition(attempt, entry), onEnd },
+      );
+      attempt.stream = stream;
+      response.then(({ topicId, partitionCount }) => {
+        this.#topicId = topicId;
+        attempt.partitionCount = partitionCount;
+        this.#checkStarted();
+      }, onEnd);
+    });
+  }
+
+  #onPartition({ queue, ends }: Attempt, entry: PushedPartition): void {
+    const { partition, errorCode, records, nextOffset, leaderEpoch, endOffset } = entry;
+    if (!ends.has(partition)) {
+      if (errorCode !== 0) this.#finish(this.#errorOf(entry));
+      else this.#advance(partition, nextOffset, leaderEpoch);
+      ends.set(partition, endOffset);
+      this.#checkStarted();
+      return;
+    }
+    // Messages without records cost no credit, so they must not accumulate while the application is not reading.
+    const previous =
+      errorCode === 0 && records.length === 0 && queue.findLast((each) => each.partition === partition);
+    if (previous) Object.assign(previous, { nextOffset, leaderEpoch });
+    else queue.push(entry);
+    this.#wakeReader?.();
+  }
+
+  #checkStarted(): void {
+    const { ends, partitionCount } = this.#attempt;
+    if (ends.size < partitionCount || this.#status === 'live') return;
+    // From now on, a partition without a position is newer than the subscription.
+    this.#from = FROM.earliest;
+    this.#failures = 0;
+    this.#doubts = 0;
+    this.#setStatus('live');
+  }
+
+  #errorOf({ partition, errorCode, divergingEpoch }: PushedPartition): Error {
+    const topic = this.#topic;
+    const offset = this.#offsetOf(partition);
+    if (divergingEpoch) return new LogTruncationError(topic, partition, offset, divergingEpoch.endOffset);
+    if (errorCode !== ERROR_CODE.OFFSET_OUT_OF_RANGE) return errorFor(errorCode);
+    const message = `${topic}-${partition} has no offset ${offset}; subscribe again from earliest or latest`;
+    return new OffsetResetError('OFFSET_OUT_OF_RANGE', topic, partition, message);
+  }
+
+  async *#read(): AsyncGenerator<ConsumerRecord<K, V>, void, undefined> {
+    try {
+      while (!this.closed) {
+        const attempt = this.#attempt;
+        const entry = attempt.queue.shift();
+        if (entry) yield* this.#recordsOf(attempt, entry);
+        else
+          await new Promise<void>((resolve) => {
+            this.#wakeReader = resolve;
+            if (this.#observer && this.#isCaughtUp) this.#observer.onCaughtUp();
+          });
+      }
+    } catch (error) {
+      this.#finish(error as Error);
+    } finally {
+      this.#finish();
+    }
+    if (this.#error) throw this.#error;
+  }
+
+  get #isCaughtUp(): boolean {
+    return (
+      this.#status === 'live' &&
+      [...this.#attempt.ends].every(([partition, end]) => this.#offsetOf(partition) >= end)
+    );
+  }
+
+  /** Yields the records of one message. It stops if a new attempt has begun, because that one repeats the rest. */
+  async *#recordsOf(attempt: Attempt, entry: PushedPartition): AsyncGenerator<ConsumerRecord<K, V>> {
+    const { partition, records } = entry;
+    if (entry.errorCode !== 0) throw this.#errorOf(entry);
+    for (const batch of records.flatMap((run) => [...splitBatches(run)])) {
+      const { attributes, partitionLeaderEpoch } = verifyBatch(batch);
+      await loadCodec(attributes & ATTRIBUTE.compressionMask);
+      for (const data of decodeRecords(batch)) {
+        if (data.offset < this.#offsetOf(partition)) continue;
+        const record = await this.#deserialize(data, partition, partitionLeaderEpoch);
+        if (attempt !== this.#attempt) return;
+        this.#advance(partition, data.offset + 1, partitionLeaderEpoch);
+        if (record) yield record;
+      }
+    }
+    if (attempt !== this.#attempt) return;
+    this.#advance(partition, entry.nextOffset, entry.leaderEpoch);
+    attempt.owedBytes += totalBytes(records);
+    if (attempt.owedBytes < WINDOW_BYTES / 2) return;
+    attempt.stream?.grant(attempt.owedBytes);
+    attempt.owedBytes = 0;
+  }
+
+  /** Returns undefined for a record that is skipped. */
+  async #deserialize(
+    data: RecordData,
+    partition: number,
+    leaderEpoch: number,
+  ): Promise<ConsumerRecord<K, V> | undefined> {
+    const topic = this.#topic;
+    const { offset, timestamp, headers } = data;
+    const record = {
+      topic,
+      partition,
+      offset,
+      timestamp,
+      key: null as unknown,
+      value: null as unknown,
+      headers,
+      leaderEpoch,
+    };
+    for (const part of ['key', 'value'] as const) {
+      const bytes = data[part];
+      if (bytes === null) continue;
+      const deserializer = this.#options[part] ?? string;
+      let retriable = false;
+      try {
+        const preparing = deserializer.prepareFor?.(bytes, topic, headers)?.catch((cause) => {
+          // The record may be valid if only its schema could not be loaded, so it must not be skipped.
+          retriable = cause?.retriable !== false;
+          throw cause;
+        });
+        if (preparing) await preparing;
+        record[part] = deserializer.deserialize(bytes, topic, headers);
+      } catch (cause) {
+        const unreadable = { ...data, topic, partition, nextOffset: offset + 1, part, batch: null };
+        const error = new DeserializationError(unreadable, cause, retriable);
+        const { onDeserializationError: policy = 'throw' } = this.#options;
+        if (policy === 'throw' || retriable) throw error;
+        if (policy !== 'skip') await policy(error);
+        return undefined;
+      }
+    }
+    return record as ConsumerRecord<K, V>;
+  }
+
+  #offsetOf(partition: number): number {
+    return this.#positions.get(partition)?.offset ?? -1;
+  }
+
+  #advance(partition: number, offset: number, leaderEpoch: number): void {
+    if (offset > this.#offsetOf(partition))
+      this.#positions.set(partition, { partition, offset, leaderEpoch });
+  }
+}
+
+/** Returns the `ready` promise of a subscription or table. The application does not have to await it. */
+export function whenLive(reader: Pick<Subscription, 'on'>): Promise<void> {
+  const ready = new Promise<void>((resolve, reject) => {
+    reader.on('status', ({ status, error }) => {
+      if (status === 'live') resolve();
+      if (status === 'closed') reject(error ?? closedError('subscription'));
+    });
+  });
+  ready.catch(() => {});
+  return ready;
+}

@@ -1,0 +1,187 @@
+/** A live map of a compacted topic. Where a subscription would fail with a gap, a table loads the topic again. */
+
+import type { KafkaError } from '../../protocol/errors.ts';
+import { Emitter } from '../emitter.ts';
+import type { LiveConnection } from './connection.ts';
+import { checkOptions, type LiveStatus, TABLE_CHECKS, type TableOptions } from './options.ts';
+import { Subscription, type SubscriptionEvents, whenLive } from './subscription.ts';
+
+/** After a longer absence the table reloads, because compaction may have removed tombstones that it has not seen. */
+const AWAY_MS_MAX = 300_000;
+const RELOAD_ON = ['OFFSET_OUT_OF_RANGE', 'LOG_TRUNCATED', 'UNKNOWN_TOPIC_ID', 'REBALANCE_IN_PROGRESS'];
+
+/** The events of a table. */
+export type TableEvents<V> = SubscriptionEvents & {
+  /** A key was set or deleted. A load or reload emits one event for each key. */
+  readonly change: {
+    /** The key. */
+    readonly key: string;
+    /** The new value, or undefined if the key was deleted. */
+    readonly value: V | undefined;
+    /** The value before the change, or undefined if the key is new. */
+    readonly previous: V | undefined;
+  };
+};
+
+/**
+ * The latest value of each key of a topic. Create one with `client.table()`. A tombstone deletes its key, and
+ * records without a key are ignored. The table is empty until `ready`, and keeps its contents while it reconnects.
+ */
+export class Table<V = string> implements Iterable<[string, V]> {
+  /** Resolves once the table has all records that existed when it was created. Rejects if it closes before that. */
+  readonly ready: Promise<void>;
+  readonly #connection: LiveConnection;
+  readonly #events: Emitter<TableEvents<V> & { readonly update: object }>;
+  #subscription: Subscription<string, V>;
+  #rows = new Map<string, V>();
+  /** The rows of a load in progress. They replace `#rows` in one step, so that old values never reappear. */
+  #loading: Map<string, V> | undefined;
+  #snapshot: ReadonlyMap<string, V> | undefined;
+  #hasChanged = false;
+  #status: LiveStatus = 'connecting';
+  #error: Error | undefined;
+
+  /** @internal Use `client.table()`. */
+  constructor(connection: LiveConnection, topic: string, options: TableOptions<V>) {
+    checkOptions(options, TABLE_CHECKS);
+    this.#connection = connection;
+    this.#events = new Emitter(connection.runtime.warnings);
+    this.#subscription = this.#load(topic, options);
+    this.ready = whenLive(this);
+    void this.#run(topic, options);
+  }
+
+  /** `live` while the table is connected and has caught up. */
+  get status(): LiveStatus {
+    return this.#status;
+  }
+
+  /** The reason why the table is reconnecting or has failed. */
+  get error(): Error | undefined {
+    return this.#error;
+  }
+
+  /** True after `close` or a fatal error. */
+  get closed(): boolean {
+    return this.#status === 'closed';
+  }
+
+  /** The number of keys. */
+  get size(): number {
+    return this.#rows.size;
+  }
+
+  /** Returns the latest value of a key, or undefined if there is none. */
+  get(key: string): V | undefined {
+    return this.#rows.get(key);
+  }
+
+  /** Returns whether the key has a value. */
+  has(key: string): boolean {
+    return this.#rows.has(key);
+  }
+
+  /** Iterates over the `[key, value]` pairs. */
+  [Symbol.iterator](): IterableIterator<[string, V]> {
+    return this.#rows.entries();
+  }
+
+  /** Adds a listener, and returns a function that removes it. */
+  on<N extends keyof TableEvents<V>>(name: N, listener: (event: TableEvents<V>[N]) => void): () => void {
+    return this.#events.on(name, listener);
+  }
+
+  /**
+   * Calls `listener` after each group of changes and each change of `status`, until the returned function is
+   * called. It is bound to the table, for `useSyncExternalStore(table.subscribe, table.getSnapshot)`.
+   */
+  readonly subscribe = (listener: () => void): (() => void) => this.#events.on('update', () => listener());
+
+  /** Returns a copy of the contents, which is the same object until the table changes. It is bound to the table. */
+  readonly getSnapshot = (): ReadonlyMap<string, V> => {
+    this.#snapshot ??= new Map(this.#rows);
+    return this.#snapshot;
+  };
+
+  /** Stops updating the table. Its contents stay readable. */
+  close(): void {
+    this.#setStatus('closed');
+    this.#subscription.close();
+  }
+
+  #load(topic: string, options: TableOptions<V>): Subscription<string, V> {
+    this.#loading = new Map();
+    const subscription: Subscription<string, V> = new Subscription(
+      this.#connection,
+      topic,
+      { ...options, from: 'earliest' },
+      {
+        onCaughtUp: () => this.#publish(),
+        onResume: (awayMs) => awayMs > AWAY_MS_MAX && subscription.close(),
+      },
+    );
+    subscription.on('status', ({ status, error }) => {
+      if (error === undefined) return;
+      const mustReload = RELOAD_ON.includes((error as KafkaError).code);
+      if (mustReload) subscription.close();
+      if (status === 'closed' && !mustReload) {
+        // Nothing else would report the failure to an application that only reads the contents.
+        this.#connection.runtime.warnings.warn(
+          { topic, err: error },
+          `The table of ${topic} failed: ${error.message}`,
+        );
+        this.#setStatus(status, error);
+      } else this.#setStatus(this.#status === 'connecting' ? 'connecting' : 'reconnecting', error);
+    });
+    return subscription;
+  }
+
+  async #run(topic: string, options: TableOptions<V>): Promise<void> {
+    while (!this.closed) {
+      try {
+        for await (const { key, value } of this.#subscription)
+          if (key !== null) this.#set(key, value ?? undefined);
+      } catch {
+        // The subscription's status listener has handled the error.
+      }
+      if (!this.closed) await this.#connection.backOff(1);
+      if (!this.closed) this.#subscription = this.#load(topic, options);
+    }
+  }
+
+  #set(key: string, value: V | undefined): void {
+    const rows = this.#loading ?? this.#rows;
+    const previous = rows.get(key);
+    if (value === undefined) rows.delete(key);
+    else rows.set(key, value);
+    if (!this.#loading) this.#onChange(key, value, previous);
+  }
+
+  #onChange(key: string, value: V | undefined, previous: V | undefined): void {
+    if (value === previous) return;
+    this.#snapshot = undefined;
+    this.#hasChanged = true;
+    this.#events.emit('change', { key, value, previous });
+  }
+
+  #publish(): void {
+    const [before, loaded] = [this.#rows, this.#loading];
+    if (loaded) {
+      this.#rows = loaded;
+      this.#loading = undefined;
+      for (const key of new Set([...before.keys(), ...loaded.keys()]))
+        this.#onChange(key, loaded.get(key), before.get(key));
+    }
+    if (this.#status !== 'live') this.#setStatus('live');
+    else if (this.#hasChanged) this.#events.emit('update', {});
+    this.#hasChanged = false;
+  }
+
+  #setStatus(status: LiveStatus, error?: Error): void {
+    if (this.closed) return;
+    this.#status = status;
+    this.#error = error;
+    this.#events.emit('status', { status, error });
+    this.#events.emit('update', {});
+  }
+}

@@ -1,0 +1,174 @@
+/**
+ * The small client's idempotent producer for one topic. It has one batch in flight, which keeps the order without
+ * the full producer's recovery of pipelined batches. Records that arrive meanwhile share the next batches.
+ */
+
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
+import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
+import { Produce } from '../../protocol/messages/produce.ts';
+import { partitionOfKey } from '../../protocol/murmur2.ts';
+import { RecordBatchBuilder, type RecordInput } from '../../protocol/record-batch-builder.ts';
+import { DeliveryError, isRetriable } from '../errors.ts';
+import type { RecordMetadata } from '../producer/record.ts';
+import type { LiveConnection } from './connection.ts';
+
+const BATCH_BYTES_MAX = 65_536;
+const METADATA_AGE_MS_MAX = 300_000;
+const ACKS_TIMEOUT_MS = 10_000;
+
+interface Pending {
+  readonly record: RecordInput;
+  readonly deadlineMs: number;
+  resolve(metadata: RecordMetadata): void;
+  reject(error: Error): void;
+}
+
+interface Identity {
+  readonly producerId: number;
+  readonly producerEpoch: number;
+  /** The number of cluster restores when the id was issued. A restored cluster may issue the same id again. */
+  readonly resets: number;
+  /** The next sequence number of each partition. */
+  readonly sequences: number[];
+}
+
+/** A batch and what its attempts have established. */
+interface Delivery {
+  records: Pending[];
+  partition: number;
+  builder?: RecordBatchBuilder;
+  maybeWritten: boolean;
+}
+
+type Topic = MetadataResponse['topics'][number];
+
+export class TopicSender {
+  /** Resolves when all records sent so far have succeeded or failed. */
+  flushed: Promise<void> = Promise.resolve();
+  readonly #connection: LiveConnection;
+  readonly #topic: string;
+  readonly #queue = new Set<Pending>();
+  #cached: { readonly topic: Topic; readonly losses: number; readonly untilMs: number } | undefined;
+  #identity: Identity | undefined;
+
+  constructor(connection: LiveConnection, topic: string) {
+    this.#connection = connection;
+    this.#topic = topic;
+  }
+
+  send(record: RecordInput, timeoutMs: number): Promise<RecordMetadata> {
+    return new Promise((resolve, reject) => {
+      const pending = { record, deadlineMs: this.#nowMs() + timeoutMs, resolve, reject };
+      this.#queue.add(pending);
+      this.flushed = this.flushed.then(() => (this.#queue.has(pending) ? this.#deliver(pending) : undefined));
+    });
+  }
+
+  /** Delivers the oldest record, together with the later ones that fit into its batch. */
+  async #deliver(first: Pending): Promise<void> {
+    const delivery: Delivery = { records: [first], partition: -1, maybeWritten: false };
+    let cause: KafkaError | undefined;
+    let retriable = true;
+    for (let failures = 0; retriable && this.#nowMs() < first.deadlineMs; failures++) {
+      try {
+        return await this.#attempt(delivery);
+      } catch (error) {
+        cause = error as KafkaError;
+        const { losses } = this.#connection;
+        this.#cached = undefined;
+        // The leader has forgotten an idle producer. A new id is safe unless an earlier attempt may be in the log.
+        const needsNewId = /^UNKNOWN_PRODUCER|^OUT_OF_ORDER/.test(cause.code);
+        if (needsNewId) this.#identity = undefined;
+        retriable = needsNewId ? !delivery.maybeWritten : isRetriable(cause);
+        if (retriable) await this.#connection.backOff(Math.min(failures, 2));
+        // A node that is cut off from the quorum would keep naming the former leader.
+        if (failures % 8 === 7 && losses === this.#connection.losses) this.#connection.move();
+      }
+    }
+    // The next batch must not reuse these sequence numbers, or the leader could discard it as a duplicate.
+    const { records, partition, maybeWritten } = delivery;
+    if (maybeWritten) this.#identity = undefined;
+    const topic = this.#topic;
+    const error = new DeliveryError(
+      retriable ? 'DELIVERY_TIMEOUT' : 'DELIVERY_FAILED',
+      `cannot send to ${topic}: ${cause?.message ?? 'deliveryTimeoutMs has passed'}`,
+      { topic, partition, maybeWritten, retriable, cause },
+    );
+    this.#queue.delete(first);
+    for (const { reject } of records) reject(error);
+  }
+
+  async #attempt(delivery: Delivery): Promise<void> {
+    const { topicId, partitions } = await this.#metadata();
+    const { producerId, producerEpoch, sequences } = await this.#identify();
+    delivery.builder ??= this.#fill(delivery, partitions.length);
+    const { partition, records, maybeWritten } = delivery;
+    const url = this.#connection.urlOf(partitions[partition]?.leaderId ?? -1);
+    if (url === undefined) throw new KafkaError('LEADER_NOT_AVAILABLE');
+    const baseSequence = sequences[partition] ?? 0;
+    const batch = delivery.builder.build({ producerId, producerEpoch, baseSequence });
+    const topicData = [{ topicId, partitionData: [{ index: partition, records: [batch] }] }];
+    const request = { transactionalId: null, acks: -1, timeoutMs: ACKS_TIMEOUT_MS, topicData };
+    delivery.maybeWritten = true;
+    const result = (await this.#connection.call(Produce, request, url)).responses[0]?.partitionResponses[0];
+    if (result?.errorCode !== ERROR_CODE.NONE) {
+      const error = errorFor(result?.errorCode ?? -1, result?.errorMessage);
+      // A leader may return a retriable or unknown error after it has appended the batch.
+      delivery.maybeWritten = maybeWritten || error.retriable || error.errorCode < 0;
+      throw error;
+    }
+    sequences[partition] = (baseSequence + records.length) % 2 ** 31;
+    let offset = result.baseOffset;
+    for (const [i, { record, resolve, reject }] of records.entries()) {
+      const timestamp = result.logAppendTimeMs < 0 ? record.timestamp : result.logAppendTimeMs;
+      const metadata = { topic: this.#topic, partition, timestamp };
+      const skipped = result.skippedRecords?.find(({ batchIndex }) => batchIndex === i);
+      if (skipped?.errorCode) reject(errorFor(skipped.errorCode, skipped.errorMessage));
+      else if (skipped) resolve({ ...metadata, offset: -1, ignored: true });
+      else resolve({ ...metadata, offset: offset < 0 ? -1 : offset++ });
+    }
+  }
+
+  /** Moves the queued records that belong to the partition of the oldest one into a batch. */
+  #fill(delivery: Delivery, partitionCount: number): RecordBatchBuilder {
+    const builder = new RecordBatchBuilder({ sizeBytesMax: BATCH_BYTES_MAX });
+    const keyless = Math.floor(this.#connection.runtime.random.float() * partitionCount);
+    delivery.records = [];
+    for (const pending of this.#queue) {
+      const { key } = pending.record;
+      const partition = key === null ? keyless : partitionOfKey(key, partitionCount);
+      if (delivery.partition < 0) delivery.partition = partition;
+      if (partition !== delivery.partition) continue;
+      if (!builder.tryAppend(pending.record)) break;
+      delivery.records.push(pending);
+      this.#queue.delete(pending);
+    }
+    return builder;
+  }
+
+  async #metadata(): Promise<Topic> {
+    const connection = this.#connection;
+    if (this.#cached?.losses !== connection.losses || this.#nowMs() > this.#cached.untilMs) {
+      const [topic] = (await connection.metadata(this.#topic)).topics;
+      if (topic?.errorCode !== ERROR_CODE.NONE) throw errorFor(topic?.errorCode ?? -1);
+      this.#cached = { topic, losses: connection.losses, untilMs: this.#nowMs() + METADATA_AGE_MS_MAX };
+    }
+    return this.#cached.topic;
+  }
+
+  async #identify(): Promise<Identity> {
+    const { resets } = this.#connection.history;
+    if (this.#identity?.resets !== resets) {
+      const request = { transactionalId: null, transactionTimeoutMs: 0, producerId: -1, producerEpoch: -1 };
+      const response = await this.#connection.call(InitProducerId, request);
+      if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode);
+      this.#identity = { ...response, resets, sequences: [] };
+    }
+    return this.#identity;
+  }
+
+  #nowMs(): number {
+    return this.#connection.runtime.clock.monotonicMs();
+  }
+}
