@@ -118,7 +118,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 
 ##@ Measure
 
-BENCHMARKS = throughput background browser compaction console failover figures groups limits logins members partitions profile \
+BENCHMARKS = throughput background browser compaction console failover fanout figures groups limits logins members partitions profile \
 	queues registry sinks transactions validation
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
@@ -131,6 +131,7 @@ transactions.args = --only transactions $(compare_args)
 throughput.args = $(RECORDS)
 background.args = $(or $(MEBIBYTES),1024) $(RATE)
 failover.args = $(or $(ROUNDS),20) '$(STRIKE)'
+fanout.args = --parts '$(PARTS)' --systems '$(SYSTEMS)'
 groups.args = $(GROUPS)
 partitions.args = $(or $(PARTITIONS),10000) $(PROFILES)
 queues.args = --parts '$(PARTS)' --nodes '$(NODES)' --scale '$(SCALE)'

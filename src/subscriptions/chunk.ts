@@ -1,6 +1,7 @@
 /** The result of one read of a partition, from which the deliveries of all its readers are built. */
 
 import { asError } from '../platform/as-error.ts';
+import { latin1Reader, pooledBytes } from '../platform/node-bytes.ts';
 import { AbortedBatches } from '../protocol/aborted-batches.ts';
 import { writeInt16, writeInt32 } from '../protocol/bytes.ts';
 import { crc32c } from '../protocol/crc32c.ts';
@@ -17,7 +18,7 @@ import {
 import { RecordCursor } from '../protocol/record-cursor.ts';
 import type { FetchedPartition } from '../replication/partition-follower-core.ts';
 import { Delivery, entryAt, type Position } from './delivery.ts';
-import { bufferOf, type FilterGroup, type KeyIndex } from './key-index.ts';
+import type { FilterGroup, KeyIndex } from './key-index.ts';
 
 /** The size of one read, like Kafka's default `max.partition.fetch.bytes`. */
 export const CHUNK_BYTES = 2 ** 20;
@@ -31,7 +32,7 @@ interface Batch {
 
 /** The records of one batch that match one filter. */
 interface Selection extends Batch {
-  readonly decompressed: Buffer;
+  readonly decompressed: Uint8Array;
   readonly ranges: { readonly start: number; readonly end: number }[];
 }
 
@@ -113,7 +114,8 @@ export class Chunk<Reader> {
     // Filtered batches get a new checksum, which must not hide corruption.
     const header = verifyBatch(bytes);
     const cursor = new RecordCursor(bytes, header);
-    const decompressed = bufferOf(cursor.bytes);
+    const decompressed = cursor.bytes;
+    const textAt = latin1Reader(decompressed);
     let start = cursor.end;
     const select = (group: FilterGroup<Reader>) => {
       const range = { start, end: cursor.end };
@@ -126,7 +128,7 @@ export class Chunk<Reader> {
       } else if (last.ranges.at(-1)?.start !== start) last.ranges.push(range);
     };
     for (; cursor.next(); start = cursor.end)
-      if (cursor.hasKey) index.match(decompressed.toString('latin1', cursor.keyStart, cursor.keyEnd), select);
+      if (cursor.hasKey) index.match(textAt(cursor.keyStart, cursor.keyEnd), select);
     return decompressed.length;
   }
 }
@@ -134,10 +136,13 @@ export class Chunk<Reader> {
 /** Builds an uncompressed batch of the selected records. Like a compacted batch, it keeps its offset range. */
 function batchOf({ bytes, header, decompressed, ranges }: Selection): Uint8Array {
   const size = ranges.reduce((sum, { start, end }) => sum + end - start, RECORD_BATCH_HEADER_BYTES);
-  const batch = Buffer.allocUnsafe(size);
+  const batch = pooledBytes(size);
   batch.set(bytes.subarray(0, RECORD_BATCH_HEADER_BYTES));
   let position = RECORD_BATCH_HEADER_BYTES;
-  for (const { start, end } of ranges) position += decompressed.copy(batch, position, start, end);
+  for (const { start, end } of ranges) {
+    batch.set(decompressed.subarray(start, end), position);
+    position += end - start;
+  }
   writeInt32(batch, FIELD.length, size - FIELD.partitionLeaderEpoch);
   writeInt16(batch, FIELD.attributes, header.attributes & ~ATTRIBUTE.compressionMask);
   writeInt32(batch, FIELD.recordCount, ranges.length);

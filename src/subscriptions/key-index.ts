@@ -1,5 +1,7 @@
 /** Finds the filters that match a record key, at a cost that does not depend on the number of filters. */
 
+import { latin1Reader } from '../platform/node-bytes.ts';
+
 /** Exact keys and key prefixes, as returned by `keyText`. */
 export interface KeyFilter {
   readonly keys: readonly string[];
@@ -11,11 +13,8 @@ export interface FilterGroup<Reader = unknown> extends KeyFilter {
   readonly readers: Set<Reader>;
 }
 
-export const bufferOf = ({ buffer, byteOffset, length }: Uint8Array): Buffer =>
-  Buffer.from(buffer, byteOffset, length);
-
 /** Returns a string with one character per byte, so that binary keys are compared exactly. */
-export const keyText = (key: Uint8Array): string => bufferOf(key).toString('latin1');
+export const keyText = (key: Uint8Array): string => latin1Reader(key)(0, key.length);
 
 /** Returns a text that is equal for filters with the same keys and prefixes. */
 export const filterId = ({ keys, prefixes }: KeyFilter): string =>

@@ -19,6 +19,9 @@ import { isOutOfRange, type Leaders, type SubscriptionHost } from './leaders.ts'
 import { SUBSCRIPTION_METRICS } from './metrics.ts';
 import { type Cursor, moveTo, type Subscription } from './subscription.ts';
 
+/** An unreadable batch is read again, because it may have been corrupted on its way from the leader. */
+const CORRUPT_READS_MAX = 3;
+
 export class Replay {
   readonly #host: SubscriptionHost;
   readonly #leaders: Leaders;
@@ -29,6 +32,7 @@ export class Replay {
   /** Filtered readers have their own queue, so that their rate limit delays nobody else. */
   readonly #filtered: CursorQueue;
   readonly #scanBudget = new TokenBucket();
+  readonly #corruptReads = new WeakMap<Position, number>();
 
   constructor(host: SubscriptionHost, leaders: Leaders) {
     this.#host = host;
@@ -132,7 +136,11 @@ export class Replay {
     const chunk = new Chunk(fetched, from, feed.endOffset, index);
     const isEmpty = chunk.next === from;
     if (index) this.#chargeScan(chunk.scannedBytes);
-    if (isEmpty && chunk.unreadable) return this.#fail(feed, waiting, from, fetched, 'CORRUPT_MESSAGE');
+    if (isEmpty && chunk.unreadable) {
+      const attempts = (this.#corruptReads.get(from) ?? 0) + 1;
+      this.#corruptReads.set(from, attempts);
+      return attempts >= CORRUPT_READS_MAX && this.#fail(feed, waiting, from, fetched, 'CORRUPT_MESSAGE');
+    }
     const served = waiting.filter(({ position }) => chunk.covers(position));
     const last = fetched.records.at(-1);
     const release = () => last && this.#host.slabs.release(last);

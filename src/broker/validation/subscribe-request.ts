@@ -16,6 +16,7 @@ const PREFIX_BYTES_MAX = 256;
 const ENTRY_BYTES = 100;
 const ENTRIES_PER_SUBSCRIPTION = 10;
 
+const encoder = new TextEncoder();
 const invalid = (message: string) => new KafkaError('INVALID_REQUEST', message);
 
 /** Checks the fields that do not depend on the topic, and returns the requested filter. @throws KafkaError */
@@ -59,8 +60,8 @@ export function permittedFilter(
 ): KeyFilter | undefined | 'denied' {
   if (scope === undefined) return requested;
   if (!hasKeys(scope)) return 'denied';
-  const keys = scope.keys.map((key) => keyText(Buffer.from(key)));
-  const prefixes = scope.prefixes.map((prefix) => keyText(Buffer.from(prefix)));
+  const keys = scope.keys.map((key) => keyText(encoder.encode(key)));
+  const prefixes = scope.prefixes.map((prefix) => keyText(encoder.encode(prefix)));
   if (requested === undefined) return { keys, prefixes };
   const hasPrefix = (text: string) => prefixes.some((prefix) => text.startsWith(prefix));
   const isWithin =

@@ -1,0 +1,116 @@
+/** The compared servers. Readers are plain WebSockets that, like browsers, send no pings of their own. */
+import { once } from 'node:events';
+import { resolve } from 'node:path';
+import { WebSocket } from 'ws';
+import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
+import { Odradek } from '../../../src/client/node.ts';
+import { encodeRequest } from '../../../src/protocol/codec.ts';
+import { FROM, GrantCredit, Subscribe } from '../../../src/protocol/messages/subscribe.ts';
+import { Nats } from '../../counterparts/nats.ts';
+import { Servers } from '../../counterparts/servers.ts';
+import { temporaryCluster } from '../temporary-cluster.ts';
+
+/** The key of the records that every reader gets. */
+export const EVERYBODY = 'all';
+const CREDIT_BYTES = 256 * 1024;
+
+export interface System {
+  readonly pids: number[];
+  subscribe(key: string): Promise<WebSocket>;
+  publish(key: string, value: string): void;
+  stop(): Promise<void>;
+}
+
+async function open(url: string): Promise<WebSocket> {
+  const socket = new WebSocket(url, { perMessageDeflate: false });
+  await once(socket, 'open');
+  return socket;
+}
+
+async function odradek(partitions: number): Promise<System> {
+  process.env.ODRADEK_LIMITS_CONNECTIONS_MAX = '20000';
+  const { cluster } = await temporaryCluster([], 1);
+  await cluster.up();
+  const topic = 'fanout';
+  const client = new Odradek({ bootstrap: cluster.bootstrap });
+  await client.admin().createTopic({ name: topic, partitions, replicationFactor: 1 });
+  const producer = client.producer({ compression: 'none' });
+  return {
+    pids: cluster.nodes.flatMap(({ pid }) => pid ?? []),
+    async subscribe(key) {
+      const socket = await open(cluster.bootstrap);
+      const keys = key === EVERYBODY ? [] : [Buffer.from(key)];
+      const request = {
+        subscriptionId: 1,
+        topic,
+        partitions: [],
+        from: FROM.earliest,
+        isolationLevel: 0,
+        keys,
+        keyPrefixes: [],
+        creditBytes: CREDIT_BYTES,
+      };
+      socket.send(Buffer.concat(encodeRequest(Subscribe, 0, 1, 'reader', request)));
+      await once(socket, 'message');
+      let creditBytes = 0;
+      return socket.on('message', (data: Buffer) => {
+        creditBytes += data.length;
+        if (creditBytes < CREDIT_BYTES / 2) return;
+        socket.send(
+          Buffer.concat(encodeRequest(GrantCredit, 0, 2, 'reader', { subscriptionId: 1, creditBytes })),
+        );
+        creditBytes = 0;
+      });
+    },
+    publish: (key, value) => void producer.send({ topic, key, value }),
+    async stop() {
+      await client.close();
+      await cluster.down();
+    },
+  };
+}
+
+class BareWs extends Servers {
+  static async start(): Promise<System> {
+    const server = new BareWs();
+    const port = (await freeBasePort(1)) + 1;
+    server.spawn(process.execPath, [resolve('test/bench/fanout/bare-ws.mjs'), `${port}`]);
+    await server.untilLogged(/ready/);
+    const subscribe = (key: string) => open(`ws://127.0.0.1:${port}/${key}`);
+    const publisher = await subscribe('');
+    return {
+      pids: server.pids,
+      subscribe,
+      publish: (key, value) => publisher.send(`${key} ${value}`),
+      stop: () => server.stop(),
+    };
+  }
+}
+
+/** Core NATS, which stores nothing, with one subject per key. */
+async function nats(): Promise<System> {
+  const server = await Nats.start();
+  const subscribe = async (key: string) => {
+    const socket = await open(server.webSocketUrls[0] ?? '');
+    socket.send(`CONNECT {"verbose":false}\r\nSUB ${key} 1\r\nPING\r\n`);
+    return new Promise<WebSocket>((subscribed) =>
+      socket.on('message', (data: Buffer) => {
+        if (data.includes('PING\r\n')) socket.send('PONG\r\n');
+        if (data.includes('PONG\r\n')) subscribed(socket);
+      }),
+    );
+  };
+  const publisher = await subscribe('unused');
+  return {
+    pids: server.pids,
+    subscribe,
+    publish: (key, value) => publisher.send(`PUB ${key} ${value.length}\r\n${value}\r\n`),
+    stop: () => server.stop(),
+  };
+}
+
+export const SYSTEMS: Readonly<Record<string, (partitions: number) => Promise<System>>> = {
+  odradek,
+  ws: BareWs.start,
+  nats,
+};
