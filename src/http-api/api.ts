@@ -63,10 +63,11 @@ export class HttpApi {
     } catch (thrown) {
       const error = this.#report(request, thrown);
       const body = isRestProxyPath(path) ? restProxyError(error) : { error };
+      const status = isRestProxyPath(path) && error.code === 'INVALID_RECORD' ? 400 : error.status;
       const isReconnecting =
         error.retriable && operationId === 'followEvents' && request.headers.accept === EVENTS_TYPE;
       response = {
-        ...(isReconnecting ? reconnectResponse(this.#host, error) : jsonResponse(body, error.status)),
+        ...(isReconnecting ? reconnectResponse(this.#host, error) : jsonResponse(body, status)),
         headers: error.headers,
       };
     }

@@ -127,6 +127,13 @@ async function openReader(call: Call, { schemas, leaders }: Services, defaultSta
     const found = await findTopic(host, topic, partition);
     if (!found) throw noTopic(topic);
     if (partition >= found.partitions.length) throw noPartition(topic, partition);
+    // The subscription would report this only after the page has ended.
+    if (offset !== undefined && offset > (await leaders.offsetAt(found.id, partition, FROM.latest, 0)))
+      throw new HttpError(
+        410,
+        'OFFSET_OUT_OF_RANGE',
+        `the offset ${offset} is beyond the end of partition ${partition}`,
+      );
     partitions = [
       {
         partition,

@@ -31,7 +31,9 @@ let url: string;
 let count = 0;
 
 beforeAll(async () => {
-  cluster = await startCluster({ config: { limits: { httpBodyBytesMax: 2_000_000 } } });
+  cluster = await startCluster({
+    config: { autoCreateTopics: false, limits: { httpBodyBytesMax: 2_000_000 } },
+  });
   client = cluster.client();
   origin = originOf(cluster);
   await import('../../src/http-api/api.ts');

@@ -90,7 +90,10 @@ test('a key is free again once its claim has left the log', async () => {
   const offsetAt = async (nodeId: number) =>
     (await send(nodeId, 'expired', { partition: 0, value: 1 }, 'old')).body.records;
   expect(await offsetAt(1)).toMatchObject([{ offset: 0 }]);
-  await admin.deleteRecords([{ topic: IDEMPOTENCY_TOPIC, partition: 0, offset: -1 }]);
+  const { body } = await http(`${urlOf(1, IDEMPOTENCY_TOPIC)}/records`, undefined, { authorization });
+  await admin.deleteRecords([
+    { topic: IDEMPOTENCY_TOPIC, partition: 0, offset: body.records.at(-1).offset + 1 },
+  ]);
   for (const nodeId of [1, 2, 3]) expect(await offsetAt(nodeId)).toMatchObject([{ offset: 1 }]);
 }, 60_000);
 

@@ -48,7 +48,7 @@ export async function produceV3(call: Call, services: Services): Promise<HttpRes
   const isStreamed = request.headers['idempotency-key'] === undefined;
   const chunks = (isStreamed && request.readChunks?.()) || [await readBody(call)];
   const line = (report: object) =>
-    `${JSON.stringify(report instanceof HttpError ? errorReport(report) : { error_code: 200, ...report })}\r\n`;
+    `${JSON.stringify(report instanceof HttpError ? restProxyError(report) : { error_code: 200, ...report })}\r\n`;
   const parse = (bytes: Uint8Array) => {
     if (bytes.length > bytesMax) throw tooLarge();
     return new Members(jsonOf(textOf(bytes)), RECORD_FIELDS);
@@ -94,7 +94,7 @@ export async function produceBatchV3(call: Call, services: Services): Promise<Ht
   );
   const [successes, failures]: [object[], object[]] = [[], []];
   for (const [index, report] of reports.entries()) {
-    if (report instanceof HttpError) failures.push({ id: ids[index], ...errorReport(report) });
+    if (report instanceof HttpError) failures.push({ id: ids[index], ...restProxyError(report) });
     else successes.push({ id: ids[index], ...report });
   }
   return jsonResponse({ successes, failures }, 207);
@@ -105,9 +105,6 @@ export function listClustersV3({ host }: Call): Promise<HttpResponse> {
   const data = [{ kind: 'KafkaCluster', cluster_id: host.context.clusterId() }];
   return Promise.resolve(jsonResponse({ kind: 'KafkaClusterList', metadata: { next: null }, data }));
 }
-
-const errorReport = (error: HttpError): object =>
-  error.code === 'INVALID_RECORD' ? { error_code: 400, message: error.message } : restProxyError(error);
 
 /** Returns a delivery report or an HttpError for each input. */
 async function produce<T>(
