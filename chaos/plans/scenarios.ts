@@ -17,6 +17,7 @@ import {
   quickKill,
   slowDisks,
 } from './scenario-parts.ts';
+import { SUBSCRIPTIONS } from './subscriptions.ts';
 
 const SHORT_STEPS_MAX = 8;
 
@@ -242,6 +243,7 @@ export const SCENARIOS = {
   ...FOCUSED,
   ...RACES,
   ...QUEUES,
+  ...SUBSCRIPTIONS,
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;
 
 export type ScenarioName = keyof typeof SCENARIOS;

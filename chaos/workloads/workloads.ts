@@ -9,6 +9,7 @@ import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
 import { QUEUE_WORKLOADS } from './queues/index.ts';
 import type { Recorder } from './recorder.ts';
+import { SUBSCRIPTION_WORKLOADS } from './subscriptions/index.ts';
 import type { Workload, WorkloadContext, WorkTopic } from './workload.ts';
 
 const DEFAULT_CONFIGS = { 'min.insync.replicas': '2', 'segment.bytes': '4096' };
@@ -86,7 +87,8 @@ export class Workloads {
     const { world, cluster, image, mayHaveLost, sasl } = this.#o;
     const random = new Prng(`${workloadSeed}`);
     const [intrusionMs] = intruder.pausesMs;
-    for (const { name, start } of [...WORKLOADS, ...QUEUE_WORKLOADS, ...(sasl ? [intruder] : [])]) {
+    const kinds = [...WORKLOADS, ...QUEUE_WORKLOADS, ...SUBSCRIPTION_WORKLOADS, ...(sasl ? [intruder] : [])];
+    for (const { name, start } of kinds) {
       const pauseMs = (name === intruder.name ? intrusionMs : pausesMs[name]) ?? 0;
       if (pauseMs === 0) continue;
       const context: WorkloadContext = {

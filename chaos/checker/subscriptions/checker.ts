@@ -1,6 +1,7 @@
 /** The checker for subscriptions. It is a pure function of a history, and imports nothing from `src/`. */
 
 import {
+  type AcknowledgedSend,
   type FinalLog,
   type LoggedRecord,
   matches,
@@ -16,11 +17,13 @@ const EMPTY: FinalLog = { records: [], endOffset: 0 };
 /** Returns the violations of safety. A reader that is merely behind has none. */
 export function checkSubscriptionHistory({
   logs,
+  sends,
   readings,
   tables,
   tableWrites,
 }: SubscriptionHistory): SubscriptionAnomaly[] {
   return [
+    ...checkSends(sends, logs),
     ...readings.flatMap((reading) => [...checkReading(reading, logs[reading.partition] ?? EMPTY)]),
     ...tables.flatMap((table) => [...checkTable(table, tableWrites)]),
   ];
@@ -34,6 +37,21 @@ export function readersBehind({ logs, readings, tables, tableLogs }: Subscriptio
     ),
     ...tables.flatMap((table) => (table.isOpen ? tableBehind(table, tableLogs) : [])),
   ];
+}
+
+function* checkSends(
+  sends: readonly AcknowledgedSend[],
+  logs: readonly FinalLog[],
+): Generator<SubscriptionAnomaly> {
+  const places = new Map<string | null, string>();
+  for (const [partition, { records }] of logs.entries())
+    for (const { offset, value } of records) {
+      if (places.has(value)) yield { rule: 'duplicate', message: `${value} was written twice` };
+      places.set(value, `${partition}@${offset}`);
+    }
+  for (const { partition, offset, value } of sends)
+    if (places.get(value) !== `${partition}@${offset}`)
+      yield { rule: 'lost write', message: `${value} is not at offset ${offset} of partition ${partition}` };
 }
 
 function* checkReading(reading: Reading, log: FinalLog): Generator<SubscriptionAnomaly> {

@@ -39,6 +39,12 @@ export interface Reading {
   isOpen: boolean;
 }
 
+export interface AcknowledgedSend {
+  readonly partition: number;
+  readonly offset: number;
+  readonly value: string;
+}
+
 /** A write to the compacted topic. Values other than tombstones are unique. */
 export interface TableWrite {
   readonly key: string;
@@ -65,6 +71,7 @@ export interface FinalLog {
 export interface SubscriptionHistory {
   /** The partitions of the topic that `readings` refer to. */
   readonly logs: readonly FinalLog[];
+  readonly sends: readonly AcknowledgedSend[];
   readonly readings: readonly Reading[];
   /** The partitions of the compacted topic. */
   readonly tableLogs: readonly FinalLog[];
@@ -73,6 +80,8 @@ export interface SubscriptionHistory {
 }
 
 export const SUBSCRIPTION_RULES = [
+  'lost write',
+  'duplicate',
   'record of another key',
   'record not in the log',
   'aborted record',

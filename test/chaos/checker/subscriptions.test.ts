@@ -21,6 +21,7 @@ const filter = { keys: ['user-1'], prefixes: ['user-1/'] };
 
 const UNREAD: SubscriptionHistory = {
   logs: [{ records: [0, 1, 2, 3, 4].map(recordAt), endOffset: 6 }],
+  sends: [{ partition: 0, offset: 1, value: 'v1' }],
   readings: [],
   tableLogs: [{ records: [{ ...recordAt(3), key: 'k', value: 'c', isAborted: false }], endOffset: 4 }],
   tableWrites: [
@@ -55,6 +56,8 @@ function shown(values: (string | null)[], overrides: Partial<TableReading> = {})
 }
 
 const VIOLATIONS: Record<(typeof SUBSCRIPTION_RULES)[number], SubscriptionHistory[]> = {
+  'lost write': [{ ...UNREAD, sends: [{ partition: 0, offset: 2, value: 'v1' }] }],
+  duplicate: [{ ...UNREAD, logs: [...UNREAD.logs, { records: [recordAt(0)], endOffset: 1 }] }],
   'record of another key': [read([0, 1], { filter }), read([0, 2], { filter }), shown(['a'], { filter })],
   'record not in the log': [
     ...[{ value: 'x' }, { key: 'x' }, { timestamp: 1 }].map((change) =>

@@ -3,10 +3,14 @@ import { runPlan } from '../../../chaos/cluster/run.ts';
 import type { Plan } from '../../../chaos/plans/plan.ts';
 import type { QUEUES } from '../../../chaos/plans/queues.ts';
 import { SCENARIOS, type ScenarioName } from '../../../chaos/plans/scenarios.ts';
+import type { SUBSCRIPTIONS } from '../../../chaos/plans/subscriptions.ts';
 import { checkSchedules, TIMEOUT_MS } from './support/schedules.ts';
 
-/** The queue scenarios run in `queues.long.test.ts`. */
-const RUNS: Record<Exclude<ScenarioName, 'any' | keyof typeof QUEUES>, number> = {
+/** The other scenarios run in `queues.long.test.ts` and `subscriptions.long.test.ts`. */
+const RUNS: Record<
+  Exclude<ScenarioName, 'any' | keyof typeof QUEUES | keyof typeof SUBSCRIPTIONS>,
+  number
+> = {
   steady: 2,
   short: 3,
   elections: 5,

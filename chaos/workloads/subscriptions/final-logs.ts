@@ -1,0 +1,48 @@
+/** Reads logs directly from their leaders, so that the expected records do not depend on the code under test. */
+
+import type { PartitionLog } from '../../../src/log/partition-log.ts';
+import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../../src/protocol/record-batch.ts';
+import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
+import { readMarker } from '../../../src/protocol/transaction-marker.ts';
+import { readUtf8 } from '../../../src/protocol/utf8.ts';
+import type { FinalLog, LoggedRecord } from '../../checker/subscriptions/history.ts';
+import type { WorkloadContext } from '../workload.ts';
+
+const READ_BYTES = 1_000_000;
+
+/** Reads each partition of a topic. The cluster must have converged. */
+export function readFinalLogs({ cluster, image }: WorkloadContext, topic: string): Promise<FinalLog[]> {
+  const logs = (image().topicByName(topic)?.partitions ?? []).map(
+    ({ topicId, partition, leader }) =>
+      cluster.member(leader).node?.logs.get(topicId, partition) as PartitionLog,
+  );
+  return Promise.all(logs.map(readLog));
+}
+
+async function readLog(log: PartitionLog): Promise<FinalLog> {
+  const endOffset = log.highWatermark;
+  const batches: Uint8Array[] = [];
+  for (let offset = log.logStartOffset; offset < endOffset; ) {
+    const { records, nextOffset } = await log.read(offset, READ_BYTES, endOffset);
+    batches.push(...records.flatMap(splitBatches));
+    offset = nextOffset;
+  }
+  const records: LoggedRecord[] = [];
+  // Going backwards, each marker comes before the records that it decides.
+  const commits = new Map<number, boolean | undefined>();
+  for (const batch of batches.reverse()) {
+    const { attributes, producerId } = readBatchHeader(batch);
+    const isAborted = (attributes & ATTRIBUTE.transactional) !== 0 && !commits.get(producerId);
+    if ((attributes & ATTRIBUTE.control) !== 0) commits.set(producerId, readMarker(batch)?.isCommit);
+    else
+      for (const { offset, key, value, timestamp } of decodeRecords(batch))
+        records.push({
+          offset,
+          key: key && readUtf8(key),
+          value: value && readUtf8(value).trimEnd(),
+          timestamp,
+          isAborted,
+        });
+  }
+  return { records: records.sort((a, b) => a.offset - b.offset), endOffset };
+}
