@@ -4,6 +4,9 @@ import { pollAgain } from './poll-again.ts';
 import type { TextRecord } from './recorder.ts';
 import type { WorkloadContext, WorkTopic } from './workload.ts';
 
+/** The share of consumers that use long polling, as Kafka's clients and older releases do. */
+const FETCH_CHANCE = 1 / 3;
+
 export type TextConsumer = Consumer<Uint8Array, string>;
 
 export interface ConsumerLoopOptions {
@@ -70,7 +73,13 @@ export class ConsumerLoop {
 
   #connect(): TextConsumer {
     const { pollRecordsMax, isolationLevel = 'read_uncommitted', onTruncated, rackId } = this.#options;
-    const options = { ...(pollRecordsMax && { pollRecordsMax }), ...(rackId && { rackId }) };
+    // A consumer that waits for a minimum size never uses push.
+    const onlyFetches = this.#context.random.fork(`${this.#client.processName} fetches`).chance(FETCH_CHANCE);
+    const options = {
+      fetchBytesMin: onlyFetches ? 2 : 1,
+      ...(pollRecordsMax && { pollRecordsMax }),
+      ...(rackId && { rackId }),
+    };
     const consumer = this.#client
       .client()
       .consumer({ value: string, autoOffsetReset: 'earliest', isolationLevel, ...options });

@@ -8,6 +8,7 @@ import { QUEUE_BUGS } from './queues.ts';
 import { QUORUM_BUGS } from './quorum.ts';
 import { REPLICATION_BUGS } from './replication.ts';
 import { STORAGE_BUGS } from './storage.ts';
+import { SUBSCRIPTION_BUGS } from './subscriptions.ts';
 import { TRANSACTION_BUGS } from './transactions.ts';
 import { UPGRADE_BUGS } from './upgrades.ts';
 import { VOTER_BUGS } from './voters.ts';
@@ -25,4 +26,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LOGIN_BUGS,
   ...CLIENT_BUGS,
   ...QUEUE_BUGS,
+  ...SUBSCRIPTION_BUGS,
 ];

@@ -1,0 +1,55 @@
+import type { PlantedBug } from '../planted-bug.ts';
+
+/** Bugs in push subscriptions, on the node and in the client. */
+export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'subscriber resumes at the end after a failover',
+    row: 'a position of an earlier leader epoch is validated, not reset (KIP-320)',
+    file: 'src/subscriptions/replay.ts',
+    replace: 'const isAtEnd =',
+    by: 'const isAtEnd = (leaderEpoch >= 0 && leaderEpoch < end.leaderEpoch) ||',
+    scenario: 'subscriberFailovers',
+    seedsMax: 10,
+    trips: 'gap:',
+  },
+  {
+    name: 'subscriber key matched as a prefix',
+    row: 'user-1 never matches user-12',
+    file: 'src/subscriptions/key-index.ts',
+    replace: 'prefixes: filter.prefixes,',
+    by: 'prefixes: [...filter.prefixes, ...filter.keys],',
+    scenario: 'subscriberFailovers',
+    seedsMax: 10,
+    trips: 'record of another key',
+  },
+  {
+    name: 'subscriber credit never returned by a consumer',
+    row: 'credit-based flow control',
+    file: 'src/client/consumer/push-receiver.ts',
+    replace: 'stream.grant(owedBytes);',
+    by: '',
+    scenario: 'subscriberFailovers',
+    seedsMax: 10,
+    trips: 'reader stalled',
+  },
+  {
+    name: 'subscriber receives aborted batches',
+    row: 'read_committed (KIP-98)',
+    file: 'src/subscriptions/chunk.ts',
+    replace: '!aborted.has(header) && ',
+    by: '',
+    scenario: 'subscriberFailovers',
+    seedsMax: 10,
+    trips: 'aborted record',
+  },
+  {
+    name: 'subscriber credit never returned by client.subscribe',
+    row: 'credit-based flow control',
+    file: 'src/client/live/subscription.ts',
+    replace: 'attempt.stream?.grant(attempt.owedBytes);',
+    by: '',
+    scenario: 'subscriberBacklogs',
+    seedsMax: 20,
+    trips: 'reader stalled',
+  },
+];

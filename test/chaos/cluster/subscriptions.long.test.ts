@@ -1,0 +1,15 @@
+import { expect, test } from 'vitest';
+import { SUBSCRIPTION_SITUATIONS } from '../../../chaos/workloads/subscriptions/subscription-run.ts';
+import { simulate } from './support/plans.ts';
+import { TIMEOUT_MS } from './support/schedules.ts';
+
+test('subscribers receive exactly their records across failovers', { timeout: TIMEOUT_MS }, async () => {
+  const output = await simulate('subscriptions', ['--scenario', 'subscriberFailovers', '--seeds', '3']);
+  expect(SUBSCRIPTION_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
+});
+
+test('subscribers survive a bad network, and the run replays identically', {
+  timeout: TIMEOUT_MS,
+}, async () => {
+  await simulate('subscriptions', ['--scenario', 'subscriberNetwork', '--seed', '3', '--twice']);
+});
