@@ -49,6 +49,8 @@ export const SITUATIONS: readonly string[] = [
   'start after an unclean stop',
   'repeated batch recognised',
   'repeated batch recognised by a new leader',
+  'consumer switched to push',
+  'consumer that only fetches',
   'ISR shrank',
   'ISR grew',
   'ISR of one',
@@ -94,6 +96,12 @@ export class Situations implements Invariant {
 
   attach(_: ClusterNode, node: OdradekNode): void {
     this.#note(`start after ${node.logs.cleanShutdown ? 'a clean' : 'an unclean'} stop`);
+    const subscribe = node.subscribers.subscribe.bind(node.subscribers);
+    node.subscribers.subscribe = async (from, request) => {
+      const response = await subscribe(from, request);
+      this.#note('consumer switched to push');
+      return response;
+    };
   }
 
   check(_: ClusterNode, node: OdradekNode): void {

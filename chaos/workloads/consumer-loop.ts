@@ -75,6 +75,7 @@ export class ConsumerLoop {
     const { pollRecordsMax, isolationLevel = 'read_uncommitted', onTruncated, rackId } = this.#options;
     // A consumer that waits for a minimum size never uses push.
     const onlyFetches = this.#context.random.fork(`${this.#client.processName} fetches`).chance(FETCH_CHANCE);
+    if (onlyFetches) this.#context.coverage.note('situation', 'consumer that only fetches');
     const options = {
       fetchBytesMin: onlyFetches ? 2 : 1,
       ...(pollRecordsMax && { pollRecordsMax }),
