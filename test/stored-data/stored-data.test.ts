@@ -48,7 +48,11 @@ interface StoredData {
   /** The partition reassignment that was in progress, since format 4. */
   readonly moving?: readonly { readonly addingReplicas: readonly number[] }[];
   /** The users, ACLs and quotas, since format 4. */
-  readonly rights?: { readonly users: object[]; readonly acls: object[]; readonly quotas: object[] };
+  readonly rights?: {
+    readonly users: object[];
+    readonly acls: { keys?: string }[];
+    readonly quotas: object[];
+  };
   /** An application of Kafka Streams that was running, with its topics, since format 5. */
   readonly streams?: {
     readonly group: string;
@@ -235,7 +239,8 @@ describe.each(FORMATS)('%s', (name) => {
       const admin = client.admin();
       expect(await world.settle(admin.listUsers())).toEqual(rights.users);
       // Read the metadata image, because nodes describe ACLs only if authorization is enabled.
-      expect([...(image()?.acls.values() ?? [])]).toHaveLength(rights.acls.length);
+      const patterns = [...(image()?.acls.values() ?? [])].map(({ keyPattern }) => keyPattern);
+      expect(patterns.sort()).toEqual(rights.acls.map(({ keys }) => keys).sort());
       expect(await world.settle(admin.describeQuotas())).toEqual(rights.quotas);
     });
   if (table && moving)

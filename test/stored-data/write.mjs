@@ -174,6 +174,7 @@ for (const { name, topicId, partitions } of await admin.describeTopics(names)) {
 }
 await admin.setPassword('alice', 'secret');
 await admin.createAcls([
+  { permission: 'allow', principal: 'User:*', operation: 'read', resource: 'topic', name: 'notifications', keys: '{sub}/*' },
   { permission: 'allow', principal: 'User:alice', operation: 'read', resource: 'topic', name: 'codecs' },
 ]);
 await admin.alterQuotas({ clientId: 'reports' }, { consumer_byte_rate: 1_000_000 });
