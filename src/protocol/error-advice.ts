@@ -81,6 +81,9 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   GROUP_MAX_SIZE_REACHED: 'Stop members, or raise limits.groupMembersMax.',
   POLICY_VIOLATION:
     "See the message or the broker's log. If a new group or transactional id is rejected, delete unused groups or raise limits.groupsMax, limits.transactionalIdsMax or their limits per principal. If ListTransactions is rejected, add a filter or raise limits.transactionsListedMax.",
+  INVALID_RECORD_STATE:
+    'The lock has expired or the leader has changed, so the record will be delivered again. Renew locks, or raise share.record.lock.duration.ms.',
+  SHARE_SESSION_LIMIT_REACHED: 'Stop unused workers, or raise limits.shareSessionsMax.',
   FENCED_INSTANCE_ID: ONE_MEMBER,
   UNRELEASED_INSTANCE_ID: ONE_MEMBER,
   GROUP_SUBSCRIBED_TO_TOPIC: 'Unsubscribe the group from the topic first.',

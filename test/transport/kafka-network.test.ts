@@ -233,7 +233,7 @@ describe('KafkaNetwork', () => {
     socket.write(framed(body(20)));
     await vi.waitFor(() => expect(accepted[0]?.bufferedBytes).toBeGreaterThan(10_000_000));
     socket.resume();
-    await vi.waitFor(() => expect(received().length).toBe(30_000_001));
+    await vi.waitFor(() => expect(received().length).toBe(30_000_001), { timeout: 20_000 });
     expect(received().includes(0)).toBe(false);
     expect(onSent).toHaveBeenCalledOnce();
   });

@@ -282,7 +282,7 @@ export class Admin {
     }
   }
 
-  /** @internal Returns whether a share group with this id exists. */
+  /** Returns whether a share group with this id exists. */
   async isShareGroup(groupId: string): Promise<boolean> {
     return (await (await operations()).findShareGroup(this.#calls, groupId)) !== undefined;
   }
