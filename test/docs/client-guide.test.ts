@@ -19,6 +19,7 @@ function programs(): string[] {
     'schemas',
     'admin',
     'queues',
+    'live-data',
   ]
     .map((name) => readFileSync(join(root, `docs/guides/${name}.md`), 'utf8'))
     .join();
@@ -33,6 +34,7 @@ test('the programs of the client guide run as written', async () => {
     const file = join(dir, 'program.mjs');
     const source = program
       .replace("'odradek'", JSON.stringify(join(root, 'dist/client/node.js')))
+      .replace("'odradek/live'", JSON.stringify(join(root, 'dist/client/live/node.js')))
       .replace("'odradek/schema'", JSON.stringify(join(root, 'dist/schema/index.js')))
       .replace('ws://127.0.0.1:7001', cluster.bootstrap)
       .replace('http://127.0.0.1:8081', `${cluster.node(1).url.replace('ws', 'http')}/registry`);
@@ -44,6 +46,7 @@ test('the programs of the client guide run as written', async () => {
   rmSync(dir, { recursive: true });
   const [produced, consumed, receipts, skipped, loaded, shared, invoiced, failed, withSchema, admin, queued] =
     output;
+  expect(output.at(-1)).toBe('ada/1 tea\n');
   expect(queued).toBe('welcome-ada to ada@example.org\n');
   expect(admin).toContain('offline partitions: 0');
   expect(withSchema).toBe('Ada owes 4000\n');

@@ -168,7 +168,11 @@ export class PushReceiver {
       this.#positions.onDiverged(state, { offset: diverging.endOffset, leaderEpoch: diverging.epoch });
     else if (errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE)
       this.#positions.onOutOfRange(state, logStartOffset);
-    else this.#positions.fail(state, errorFor(errorCode));
+    else {
+      // As with a fetched batch that is corrupt, `poll` throws the error and the consumer reads the batch again.
+      this.#positions.report(errorFor(errorCode));
+      this.#onError(state, errorFor(errorCode));
+    }
   }
 
   #onError(state: PartitionState, error: Error): void {

@@ -7,6 +7,7 @@ import { loadCodec } from '../../protocol/compression.ts';
 import { ERROR_CODE, errorFor, type KafkaError } from '../../protocol/errors.ts';
 import { FROM, type PushedPartition } from '../../protocol/messages/subscribe.ts';
 import { ATTRIBUTE, splitBatches, verifyBatch } from '../../protocol/record-batch.ts';
+import { RecordBatchError } from '../../protocol/record-batch-error.ts';
 import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
 import { totalBytes } from '../../transport/ws-fragments.ts';
 import type { PushStream } from '../cluster/push-streams.ts';
@@ -59,11 +60,16 @@ interface Observer {
 /** One attempt to subscribe, with the messages that the application has not taken yet. */
 interface Attempt {
   readonly queue: PushedPartition[];
-  /** The end offset of each partition when it started. */
+  /**
+   * The latest end offset of each started partition. The first one would not do for a table, because compaction
+   * may replace a record below it with one above it.
+   */
   readonly ends: Map<number, number>;
   partitionCount: number;
   owedBytes: number;
+  hasCaughtUp?: boolean;
   stream?: PushStream;
+  fail?(error: unknown): void;
 }
 
 const newAttempt = (): Attempt => ({
@@ -95,6 +101,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
   #error: Error | undefined;
   #failures = 0;
   #doubts = 0;
+  #corruptions = 0;
   #wakeReader: (() => void) | undefined;
 
   /** @internal Use `client.subscribe()`. */
@@ -185,6 +192,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     let resets: number | undefined;
     let heardAtMs = connection.runtime.clock.wallMs();
     while (!this.closed) {
+      const { losses } = connection;
       try {
         await connection.connect();
         if (resets !== undefined) this.#observer?.onResume(connection.runtime.clock.wallMs() - heardAtMs);
@@ -195,13 +203,13 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
       } catch (error) {
         if (this.#status === 'live') heardAtMs = connection.pushedAtMs;
         this.#attempt.stream?.close();
-        if (!this.closed) await this.#recover(error as KafkaError);
+        if (!this.closed) await this.#recover(error as KafkaError, losses !== connection.losses);
       }
     }
   }
 
   /** Closes the subscription if the error is fatal, and otherwise waits until the next attempt is due. */
-  async #recover(error: KafkaError): Promise<void> {
+  async #recover(error: KafkaError, isDisconnected: boolean): Promise<void> {
     const { code } = error;
     const isNew = this.#status === 'connecting';
     // A node may lag behind in the metadata log or in a rolling upgrade, or may not have the token keys yet.
@@ -213,10 +221,10 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     if (!mayRetry) return this.#finish(error);
     this.#setStatus(isNew ? 'connecting' : 'reconnecting', error);
     // A lost connection has its own backoff, which all subscriptions share.
-    if (code === 'NETWORK_EXCEPTION') return;
+    if (isDisconnected) return;
     const { losses } = this.#connection;
     await this.#connection.backOff(++this.#failures);
-    const needsOtherNode = code === 'BROKER_NOT_AVAILABLE' || code === 'UNSUPPORTED_VERSION';
+    const needsOtherNode = code === 'BROKER_NOT_AVAILABLE' || this.#doubts > 1;
     if (needsOtherNode && !this.closed && losses === this.#connection.losses) this.#connection.move();
   }
 
@@ -238,6 +246,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
         { onPartition: (entry) => this.#onPartition(attempt, entry), onEnd },
       );
       attempt.stream = stream;
+      attempt.fail = onEnd;
       response.then(({ topicId, partitionCount }) => {
         this.#topicId = topicId;
         attempt.partitionCount = partitionCount;
@@ -248,10 +257,11 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
 
   #onPartition({ queue, ends }: Attempt, entry: PushedPartition): void {
     const { partition, errorCode, records, nextOffset, leaderEpoch, endOffset } = entry;
-    if (!ends.has(partition)) {
+    const isFirst = !ends.has(partition);
+    ends.set(partition, endOffset);
+    if (isFirst) {
       if (errorCode !== 0) this.#finish(this.#errorOf(entry));
       else this.#advance(partition, nextOffset, leaderEpoch);
-      ends.set(partition, endOffset);
       this.#checkStarted();
       return;
     }
@@ -291,7 +301,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
         else
           await new Promise<void>((resolve) => {
             this.#wakeReader = resolve;
-            if (this.#observer && this.#isCaughtUp) this.#observer.onCaughtUp();
+            if (this.#observer && this.#hasCaughtUp(attempt)) this.#observer.onCaughtUp();
           });
       }
     } catch (error) {
@@ -302,20 +312,38 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     if (this.#error) throw this.#error;
   }
 
-  get #isCaughtUp(): boolean {
-    return (
-      this.#status === 'live' &&
-      [...this.#attempt.ends].every(([partition, end]) => this.#offsetOf(partition) >= end)
-    );
+  #hasCaughtUp(attempt: Attempt): boolean {
+    if (this.#status !== 'live' || attempt.ends.size < attempt.partitionCount) return false;
+    attempt.hasCaughtUp ||= [...attempt.ends].every(([partition, end]) => this.#offsetOf(partition) >= end);
+    return attempt.hasCaughtUp;
+  }
+
+  /** Verifies the batches of a message and loads their codecs. After a failure that may pass, it starts a new attempt. */
+  async #batchesOf(attempt: Attempt, entry: PushedPartition): Promise<[Uint8Array, leaderEpoch: number][]> {
+    const batches: [Uint8Array, number][] = [];
+    try {
+      if (entry.errorCode !== 0) throw this.#errorOf(entry);
+      for (const batch of entry.records.flatMap((run) => [...splitBatches(run)])) {
+        const { attributes, partitionLeaderEpoch } = verifyBatch(batch);
+        await loadCodec(attributes & ATTRIBUTE.compressionMask);
+        batches.push([batch, partitionLeaderEpoch]);
+      }
+      if (batches.length > 0) this.#corruptions = 0;
+    } catch (cause) {
+      const error = cause instanceof RecordBatchError ? errorFor(cause.errorCode, cause.message) : cause;
+      // A batch may have been corrupted in transit.
+      if (!isRetriable(error) || this.#corruptions++ >= DOUBTFUL_RETRIES) throw error;
+      attempt.stream?.close();
+      attempt.fail?.(error);
+      if (attempt === this.#attempt) this.#attempt = newAttempt();
+    }
+    return batches;
   }
 
   /** Yields the records of one message. It stops if a new attempt has begun, because that one repeats the rest. */
   async *#recordsOf(attempt: Attempt, entry: PushedPartition): AsyncGenerator<ConsumerRecord<K, V>> {
     const { partition, records } = entry;
-    if (entry.errorCode !== 0) throw this.#errorOf(entry);
-    for (const batch of records.flatMap((run) => [...splitBatches(run)])) {
-      const { attributes, partitionLeaderEpoch } = verifyBatch(batch);
-      await loadCodec(attributes & ATTRIBUTE.compressionMask);
+    for (const [batch, partitionLeaderEpoch] of await this.#batchesOf(attempt, entry)) {
       for (const data of decodeRecords(batch)) {
         if (data.offset < this.#offsetOf(partition)) continue;
         const record = await this.#deserialize(data, partition, partitionLeaderEpoch);

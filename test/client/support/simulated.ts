@@ -4,7 +4,6 @@ import { expect } from 'vitest';
 import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import type { Consumer } from '../../../src/client/index.ts';
 import { OdradekClient } from '../../../src/client/index.ts';
 import type { NodeConfigInput } from '../../../src/server/config.ts';
 
@@ -42,7 +41,7 @@ export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConf
   const run = <T>(promise: Promise<T>): Promise<T> => world.settle(promise, 600_000);
   const wait = (durationMs: number) => world.run(world.nowMs + durationMs);
   /** Reads in the background until the consumer is closed, and returns the list that the values are added to. */
-  const follow = <K, V>(consumer: Consumer<K, V>): (V | null | Error)[] => {
+  const follow = <V>(consumer: AsyncIterable<{ readonly value: V | null }>): (V | null | Error)[] => {
     const values: (V | null | Error)[] = [];
     const read = async () => {
       for await (const { value } of consumer) values.push(value);
