@@ -243,11 +243,10 @@ export class WsConnection implements Connection, MonitoredConnection {
 
   drainedBytes(): number {
     const buffered = this.#ws.bufferedAmount;
-    const written = (this.#socket?.bytesWritten ?? 0) - buffered;
     // Written bytes show that the peer is reading only if the kernel's send buffer was full, since until then
     // the kernel accepts data even for a dead peer. So advance the counter only if unsent data was waiting at
     // the previous check.
-    if (this.#stalledBytes > 0) this.#drainedBytes = written;
+    if (this.#stalledBytes > 0) this.#drainedBytes = (this.#socket?.bytesWritten ?? 0) - buffered;
     this.#stalledBytes = buffered;
     return this.#drainedBytes;
   }

@@ -55,7 +55,7 @@ export class Heartbeat {
   readonly #idleIntervalsMax: number;
   readonly #silentIntervalsMax: number;
   /**
-   * A peer is pinged once it has been silent for this many intervals: one for a node, and 19 for a client,
+   * A peer is pinged once it has been silent for this many intervals: one for a node, and 24 for a client,
    * since pings are the main cost of thousands of idle connections.
    */
   readonly #pingAfterIntervals: number;
@@ -63,7 +63,7 @@ export class Heartbeat {
 
   constructor(timers: Timers, idleTimeoutMs = Number.POSITIVE_INFINITY, silenceMsMax = NODE_SILENCE_MS_MAX) {
     this.#silentIntervalsMax = Math.ceil(silenceMsMax / PING_INTERVAL_MS);
-    this.#pingAfterIntervals = Math.max(1, Math.floor((this.#silentIntervalsMax * 2) / 3) - 1);
+    this.#pingAfterIntervals = Math.max(1, Math.floor((this.#silentIntervalsMax * 5) / 6) - 1);
     this.#timers = timers;
     this.#idleIntervalsMax = Math.ceil(idleTimeoutMs / PING_INTERVAL_MS);
   }

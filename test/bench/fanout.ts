@@ -119,7 +119,7 @@ const PARTS: Readonly<Record<string, (name: string) => Promise<void>>> = {
       await audience.growTo(10_000, () => EVERYBODY);
       await sleep(WARM_UP_SECONDS * 1000);
       // Odradek's period includes one ping and two keepalives for every reader.
-      const seconds = name === 'odradek' ? 40 : MEASURED_SECONDS;
+      const seconds = name === 'odradek' ? 50 : MEASURED_SECONDS;
       const before = cpuSeconds(system);
       await sleep(seconds * 1000);
       record(IDLE_CPU, name, (100 * (cpuSeconds(system) - before)) / seconds);

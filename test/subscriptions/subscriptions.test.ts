@@ -162,7 +162,7 @@ test(
     ];
     await admin.createPartitions(TOPIC, 2);
     await send('k', 'added', 1);
-    await sleep(21_000);
+    await sleep(26_000);
     expect([whole.values, listed.values, listed.messages]).toEqual([['added'], [], 2]);
     await admin.deleteTopics([TOPIC]);
     await sleep();

@@ -10,7 +10,7 @@ export const FROM = { latest: -1, earliest: -2, listedOnly: -3 } as const;
 export const PUSH_CORRELATION_ID = 2 ** 31 - 1;
 
 /** A quiet subscription gets an empty Push at this interval, because a page cannot observe WebSocket pings. */
-export const PUSH_KEEPALIVE_MS = 20_000;
+export const PUSH_KEEPALIVE_MS = 25_000;
 
 /** Opens a subscription to one topic on any node. The first Push may arrive before the response. */
 export const Subscribe = api({
