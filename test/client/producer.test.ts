@@ -184,6 +184,22 @@ describe('producer', () => {
     expect(producer.bufferedBytes).toBe(0);
   });
 
+  test.each([
+    [{}, 1],
+    [{ lingerMs: 0 }, 3],
+    [{ lingerMs: 5 }, 0],
+  ])('with the options %j, three sends in a row start %i requests at once', async (options, requests) => {
+    const { fake, cluster } = setUp(1, 1);
+    const producer = new Producer(cluster, options);
+    await fake.world.settle(producer.send({ topic: 't', value: 'first' }));
+    for (const value of ['a', 'b', 'c']) {
+      void producer.send({ topic: 't', value });
+      await new Promise(setImmediate);
+    }
+    expect(producer.metrics().requestsInFlight).toBe(requests);
+    await fake.world.settle(producer.close());
+  });
+
   test('flush sends without lingering and resolves when all is acknowledged', async () => {
     const { fake, cluster } = setUp();
     const producer = new Producer(cluster, { lingerMs: 10_000 });

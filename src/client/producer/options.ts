@@ -18,7 +18,8 @@ export type Acks = 'all' | 1 | 0;
 export type ProducerLimits = {
   /**
    * The time to wait for more records before sending a batch that is not full, in milliseconds (Kafka:
-   * `linger.ms`). 0 disables the wait. Default 5.
+   * `linger.ms`). 0 disables the wait. By default, a batch is sent at once if no request to its leader is in
+   * flight, and otherwise waits for at most 5 ms. With `acks: 0`, the default is 5.
    */
   lingerMs: number;
   /**
@@ -131,6 +132,7 @@ export interface ProducerSettings {
   readonly transactionalId: string | null;
   readonly compression: CompressionId;
   readonly compressionLevel: number | undefined;
+  readonly sendsWhenIdle: boolean;
   readonly limits: ProducerLimits;
 }
 
@@ -166,7 +168,16 @@ export function producerSettings(options: ProducerOptions<never, never>): Produc
     transactionTimeoutMs: { min: 1, max: 0x7fff_ffff },
     requestsInFlightMax: { min: 1, max: 5 },
   });
-  return { acks: acks === 'all' ? -1 : acks, idempotent, transactionalId, ...compressionOf(options), limits };
+  // With `acks: 0`, no request stays in flight, so only the linger can collect records into batches.
+  const sendsWhenIdle = options.lingerMs === undefined && acks !== 0;
+  return {
+    acks: acks === 'all' ? -1 : acks,
+    idempotent,
+    sendsWhenIdle,
+    transactionalId,
+    ...compressionOf(options),
+    limits,
+  };
 }
 
 const LEVEL_MAX: { readonly [name in CompressionName]?: number } = { gzip: 9, zstd: 22 };

@@ -74,14 +74,14 @@ export class SenderLoop {
     this.#stats = telemetry.stats;
     this.#buffer = buffer;
     this.#onSettled = onSettled;
-    const { limits, idempotent, compression, compressionLevel, transactionalId } = settings;
+    const { limits, idempotent, compression, compressionLevel, transactionalId, sendsWhenIdle } = settings;
     const transactional = transactionalId !== null;
     const format = {
       compression,
       transactional,
       ...(compressionLevel !== undefined && { compressionLevel }),
     };
-    this.core = new SenderCore({ ...limits, idempotent, transactional, format });
+    this.core = new SenderCore({ ...limits, idempotent, transactional, sendsWhenIdle, format });
     this.#leaders = {
       leaderOf: (topic, partition) => cluster.metadata.partition(topic, partition)?.leaderId,
       whyNone: (topic, partition) => cluster.whyNoLeader(topic, partition),

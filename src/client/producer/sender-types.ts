@@ -7,6 +7,8 @@ import type { BatchFormat, ProducerBatch } from './accumulator.ts';
 export interface SenderLimits {
   readonly batchBytes: number;
   readonly lingerMs: number;
+  /** If true, a batch lingers only while a request to its leader is in flight. */
+  readonly sendsWhenIdle?: boolean;
   readonly requestBytesMax: number;
   /**
    * The maximum number of in-flight requests per node and of in-flight batches per partition. It is at most

@@ -149,7 +149,7 @@ export class SenderCore {
       } else if (this.#limits.idempotent && !this.#sequences.canNumber(queue)) {
         needsProducerId = true;
       } else {
-        wakeAtMs = Math.min(wakeAtMs, this.#lingerEndOf(queue, nowMs));
+        wakeAtMs = Math.min(wakeAtMs, this.#lingerEndOf(queue, nodeId, nowMs));
         addTo(byNode, nodeId, queue);
       }
     }
@@ -268,11 +268,12 @@ export class SenderCore {
     const ahead =
       this.#limits.idempotent && inFlight[0] ? queue.nextOrdinal - inFlight[0].ordinal : inFlight.length;
     if (ahead >= this.#limits.requestsInFlightMax) return undefined;
-    return this.#isReady(batch, nowMs) ? batch : undefined;
+    return this.#isReady(batch, nodeId, nowMs) ? batch : undefined;
   }
 
-  #isReady(batch: ProducerBatch, nowMs: number): boolean {
+  #isReady(batch: ProducerBatch, nodeId: number, nowMs: number): boolean {
     return (
+      (this.#limits.sendsWhenIdle === true && !this.#inFlightByNode.has(nodeId)) ||
       this.accumulator.isFull(batch) ||
       nowMs >= batch.createdAtMs + this.#limits.lingerMs ||
       batch.firstRecordNumber <= this.#flushUpTo
@@ -390,9 +391,9 @@ export class SenderCore {
   }
 
   /** Returns the time at which the next unsent batch stops lingering, or infinity if no batch is lingering. */
-  #lingerEndOf(queue: PartitionQueue, nowMs: number): number {
+  #lingerEndOf(queue: PartitionQueue, nodeId: number, nowMs: number): number {
     const batch = queue.waiting[0];
-    if (batch === undefined || this.#isReady(batch, nowMs)) return Number.POSITIVE_INFINITY;
+    if (batch === undefined || this.#isReady(batch, nodeId, nowMs)) return Number.POSITIVE_INFINITY;
     return batch.createdAtMs + this.#limits.lingerMs;
   }
 
