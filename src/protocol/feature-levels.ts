@@ -50,4 +50,6 @@ export const FEATURE_LEVEL = {
   shareGroups: 12,
   /** ACLs that apply only to some record keys. */
   keyAcls: 12,
+  /** Followers of idle partitions fetch only twice a minute. */
+  idleFetches: 12, // An older leader would remove them from the ISR at the next write.
 };

@@ -85,6 +85,8 @@ class Fetch implements ParkedFetch {
   isWoken = false;
   /** The time at which the fetch started waiting in the purgatory, on the clock used for metrics. */
   parkedAt = 0;
+  /** For the long fetch of an idle follower, the next time at which to check that it may keep waiting. */
+  idleCheckAtMs = Number.POSITIVE_INFINITY;
   /** True once the wait has expired. The fetch then returns whatever records are available. */
   isExpired: boolean;
 
@@ -143,10 +145,25 @@ export class FetchPurgatory {
       this.#admit(fetch, request);
       if (this.#isClosed || this.#parked.size >= limits.parkedFetchesMax) fetch.isExpired = true;
       const waitMs = Math.min(request.maxWaitMs, limits.servedFetchWaitMsMax);
+      if (session && waitMs > limits.fetchWaitMsMax)
+        fetch.idleCheckAtMs = this.#options.clock.monotonicMs() + limits.fetchWaitMsMax;
       const mayLinger = !fetch.isExpired && fetch.named.length === 0;
       if (mayLinger && session?.linger.begin()) this.#park(fetch, false, waitMs);
       else this.#read(fetch, waitMs);
     });
+  }
+
+  /**
+   * Checks the long fetches of idle followers whenever an ordinary fetch would have expired. A follower thus
+   * learns of a new high watermark or log start, and can rejoin the ISR, as soon as if it were polling.
+   */
+  tick(nowMs: number): void {
+    for (const [brokerId, session] of this.#sessions) {
+      const { fetch } = session;
+      if (!(fetch instanceof Fetch) || fetch.isExpired || nowMs < fetch.idleCheckAtMs) continue;
+      fetch.idleCheckAtMs = nowMs + this.#options.limits.fetchWaitMsMax;
+      if (!session.confirmIdle(brokerId, nowMs)) this.#expire(fetch);
+    }
   }
 
   sample(sample: Sample): void {

@@ -30,8 +30,8 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
    * truncating after a leader change.
    */
   #isCurrent = false;
-  /** The time of the leader's last response, or of the start of the epoch. */
-  #heardAtMs: number;
+  /** The time after which the leader counts as lost, unless it responds again. */
+  #lostAtMs: number;
   #readAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(host: PartitionHost, owner: PartitionOwner, log: ReplicaLog) {
@@ -40,7 +40,7 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
     this.#host = host;
     this.#owner = owner;
     this.#log = log;
-    this.#heardAtMs = host.clock.monotonicMs();
+    this.#lostAtMs = host.clock.monotonicMs() + host.limits.replicaLagTimeMaxMs;
   }
 
   /** Returns an error response if the consumer must fetch from the leader, or undefined if it may read here. */
@@ -50,7 +50,8 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
     this.#readAtMs = nowMs;
     if (!this.#isCurrent) this.#host.fetchFromLeader(this.#owner);
     const { logStartOffset, logEndOffset } = this.#log;
-    const hasLostLeader = nowMs - this.#heardAtMs > this.#host.limits.replicaLagTimeMaxMs;
+    this.#lostAtMs = Math.min(this.#lostAtMs, nowMs + this.#host.limits.replicaLagTimeMaxMs);
+    const hasLostLeader = nowMs > this.#lostAtMs;
     const isHeld =
       fetchOffset >= logStartOffset &&
       fetchOffset <= logEndOffset &&
@@ -76,7 +77,11 @@ export class FollowerReader extends PartitionReader implements FollowerReaders {
   }
 
   onResponse(hasNewHighWatermark: boolean): boolean {
-    this.#heardAtMs = this.#host.clock.monotonicMs();
+    const { clock, limits } = this.#host;
+    const nowMs = clock.monotonicMs();
+    // While no consumer reads here, the leader of an idle partition responds only rarely.
+    const idleMs = this.#isInUse(nowMs) ? 0 : limits.idleFetchWaitMsMax;
+    this.#lostAtMs = nowMs + limits.replicaLagTimeMaxMs + idleMs;
     if (this.#isCurrent && !hasNewHighWatermark) return false;
     this.#isCurrent = true;
     this.#owner.waiters.wakeConsumers();

@@ -58,6 +58,8 @@ export class Watch implements FollowerFetch {
    * response (`due`), or waiting for the follower to send a new position (`spent`).
    */
   state: 'quiet' | 'due' | 'spent' = 'spent';
+  /** The high watermark in the latest response for this partition. */
+  sentHighWatermark = -1;
   readonly #session: FollowerSession;
   #led: PartitionLeader | undefined;
 
@@ -78,6 +80,19 @@ export class Watch implements FollowerFetch {
     const { log } = this.partition;
     if (this.isEpochOver || log === undefined) return true;
     return log.logEndOffset > this.entry.fetchOffset || log.highWatermark > knownHighWatermark(this.entry);
+  }
+
+  /** Returns true if neither side would learn anything from another fetch. The follower then stays caught up. */
+  confirmIdle(brokerId: number, nowMs: number): boolean {
+    const { log } = this.partition;
+    return (
+      !this.isEpochOver &&
+      this.#led?.core.confirmIdle(brokerId, nowMs) === true &&
+      log?.highWatermark === this.sentHighWatermark &&
+      log.logStartOffset <= this.entry.logStartOffset &&
+      // A follower with consumers relies on regular responses to notice that it has lost its leader.
+      knownHighWatermark(this.entry) === UNWATCHED
+    );
   }
 
   moveTo(entry: FetchEntry): void {
@@ -160,11 +175,18 @@ export class FollowerSession {
     responses.forEach((response, index) => {
       const watch = read[index];
       if (!(watch instanceof Watch)) return;
+      watch.sentHighWatermark = response.highWatermark;
       if (!endsWatch(response)) watch.state = watch.hasUpdates ? 'due' : 'quiet';
       else if (watch.isEpochOver) this.forget(watch.partition);
       else watch.state = 'spent';
     });
     this.#due = this.#due.filter(isDue);
+  }
+
+  /** Returns true if all partitions are idle, so that the follower's fetch can keep waiting. */
+  confirmIdle(brokerId: number, nowMs: number): boolean {
+    for (const watch of this.#watches.values()) if (!watch.confirmIdle(brokerId, nowMs)) return false;
+    return true;
   }
 
   close(): void {

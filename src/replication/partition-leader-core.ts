@@ -218,6 +218,17 @@ export class PartitionLeaderCore {
     return 'recorded';
   }
 
+  /**
+   * Called while a follower's fetch waits for records. If the follower is in sync and has the whole log, it
+   * counts as caught up now, as if it had fetched again. Otherwise returns false: a new fetch is required.
+   */
+  confirmIdle(brokerId: number, nowMs: number): boolean {
+    const follower = this.#follower(brokerId);
+    if (follower?.fetchOffset !== this.#log.logEndOffset || !this.#isr.committed.has(brokerId)) return false;
+    follower.lastCaughtUpMs = nowMs;
+    return true;
+  }
+
   /** Called periodically. Proposes to remove lagging followers from the ISR. */
   tick(nowMs: number): void {
     if (!this.#isr.isPending) this.#maybeProposeShrink(nowMs);

@@ -24,6 +24,8 @@ export interface ReplicaFetcherOptions {
   readonly logger: Logger;
   readonly limits: ReplicationLimits;
   readonly crash: (error: Error) => never;
+  /** Returns false while a leader may run a release that would treat a long wait as lag. */
+  readonly hasIdleFetches: () => boolean;
   /** Called each time a fetch fails and the fetcher backs off. */
   readonly onFailure: () => void;
 }
@@ -46,6 +48,8 @@ const RENEWAL_MS_MAX = 4_000;
  * failover.
  */
 const PARTITIONS_AFTER_FAILURE_MAX = 100;
+/** After this many empty responses in a row, fetches may wait for `idleFetchWaitMsMax`. */
+const IDLE_RESPONSES = 3;
 
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions;
@@ -62,6 +66,7 @@ export class ReplicaFetcher {
    */
   #cycle = 0;
   #failures = 0;
+  #emptyResponses = 0;
   /**
    * The current size limit for a fetch response, in bytes. It is halved after each failure, because on a slow
    * link a full-size response might time out on every attempt.
@@ -116,6 +121,7 @@ export class ReplicaFetcher {
 
   /** Sends a fetch at the end of this event loop iteration, replacing one that is waiting at the leader. */
   #fetchSoon(): void {
+    this.#emptyResponses = 0;
     if (this.#isFetchScheduled) return;
     this.#isFetchScheduled = true;
     this.#options.timers.soon(() => {
@@ -150,14 +156,15 @@ export class ReplicaFetcher {
 
   async #exchange(cycle: number, request: FetchRequest, startMs: number): Promise<void> {
     const { leaderId, fetchFrom, clock, limits } = this.#options;
+    const idleMs = Math.max(0, request.maxWaitMs - limits.fetchWaitMsMax);
     let response: FetchResponse;
     try {
-      response = await fetchFrom(leaderId, request, this.#timeoutMs);
+      response = await fetchFrom(leaderId, request, this.#timeoutMs + idleMs);
     } catch (error) {
       if (cycle === this.#cycle) this.#backOff(error);
       return;
     } finally {
-      const tookMs = clock.monotonicMs() - startMs;
+      const tookMs = clock.monotonicMs() - startMs - idleMs;
       this.#timeoutMs = Math.min(Math.max(TIMEOUT_MS_MIN, 2 * tookMs), TIMEOUT_MS_MAX);
     }
     if (cycle !== this.#cycle) return;
@@ -173,8 +180,9 @@ export class ReplicaFetcher {
     if (cycle !== this.#cycle) return;
     this.#state = 'idle';
     this.#sessionId = Math.min(response.sessionId ?? 0, NEW_SESSION);
+    this.#emptyResponses = progressed ? 0 : this.#emptyResponses + 1;
     // If the leader returned an empty response without waiting, delay the next fetch to avoid a busy loop.
-    const isTooEarly = !progressed && clock.monotonicMs() - startMs < request.maxWaitMs / 2;
+    const isTooEarly = !progressed && clock.monotonicMs() - startMs < (request.maxWaitMs - idleMs) / 2;
     if (isTooEarly) this.#fetchLater(limits.fetchBackoffMsMin);
     else this.#sendFetch();
   }
@@ -220,7 +228,9 @@ export class ReplicaFetcher {
   }
 
   #request(topics: FetchRequest['topics'], nowMs: number): FetchRequest {
-    const { nodeId, brokerEpoch, limits } = this.#options;
+    const { nodeId, brokerEpoch, limits, hasIdleFetches } = this.#options;
+    const isIdle = this.#emptyResponses >= IDLE_RESPONSES && hasIdleFetches();
+    const waitMsMax = isIdle ? limits.idleFetchWaitMsMax : limits.fetchWaitMsMax;
     // Limit the fetch's wait at the leader to the earliest end of a partition's backoff, so that the
     // partition is retried on time.
     const untilRetryMs = this.#followed.earliestRetryMs(nowMs) - nowMs;
@@ -229,7 +239,7 @@ export class ReplicaFetcher {
     );
     return {
       replicaState: { replicaId: nodeId, replicaEpoch: brokerEpoch() },
-      maxWaitMs: this.#isBehind ? 0 : Math.max(0, Math.min(limits.fetchWaitMsMax, untilDueMs)),
+      maxWaitMs: this.#isBehind ? 0 : Math.max(0, Math.min(waitMsMax, untilDueMs)),
       minBytes: 1,
       maxBytes: this.#bytesMax,
       isolationLevel: 0,
@@ -260,6 +270,7 @@ export class ReplicaFetcher {
       limits.fetchBackoffMsMin * 2 ** Math.min(this.#failures, 10),
     );
     this.#failures++;
+    this.#emptyResponses = 0;
     this.#bytesMax = Math.min(limits.fetchBytesMax, Math.max(BYTES_MIN, Math.ceil(this.#bytesMax / 2)));
     this.#isBehind = true;
     this.#options.onFailure();

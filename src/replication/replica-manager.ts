@@ -62,6 +62,8 @@ export interface ReplicaManagerOptions extends ReplicationPeers {
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
   readonly crash: (error: Error) => never;
+  /** Returns true if all leaders can serve the long fetches of idle followers. */
+  readonly hasIdleFetches?: () => boolean;
   /** Called when this broker cannot lead a partition, so that the controller elects another replica. */
   readonly onCannotLead?: (partition: PartitionId, leaderEpoch: number) => void;
   /** True if all nodes support reports of corrupt replicas. Defaults to true. */
@@ -419,6 +421,7 @@ export class ReplicaManager {
       crash,
       fetchFrom,
       limits: this.#limits,
+      hasIdleFetches: () => this.#options.hasIdleFetches?.() ?? false,
       onFailure: () => this.#events.fetchFailures.add(),
       brokerEpoch: () => this.#brokerEpoch,
     });
@@ -443,6 +446,7 @@ export class ReplicaManager {
   #scheduleTick(): void {
     this.#tickTimer = this.#options.timers.set(this.#limits.tickIntervalMs, () => {
       const nowMs = this.#options.clock.monotonicMs();
+      this.#purgatory.tick(nowMs);
       const partitions = this.partitions();
       const interval = Math.ceil(partitions.length / TICKED_MAX);
       for (let i = this.#tickCount++ % interval; i < partitions.length; i += interval)

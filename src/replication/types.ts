@@ -175,6 +175,8 @@ export interface ReplicationLimits {
   readonly alterBackoffMsMax: number;
   /** `replica.fetch.wait.max.ms`: a follower's fetch waits at the leader for at most this long. */
   readonly fetchWaitMsMax: number;
+  /** Replaces `fetchWaitMsMax` while all partitions of a fetch are idle, and the follower is up to date. */
+  readonly idleFetchWaitMsMax: number;
   /** `replica.fetch.response.max.bytes`: the size limit of a follower's fetch response. */
   readonly fetchBytesMax: number;
   /**
@@ -205,6 +207,7 @@ export const DEFAULT_REPLICATION_LIMITS: ReplicationLimits = {
   alterBackoffMsMin: 100,
   alterBackoffMsMax: 1_000,
   fetchWaitMsMax: 1_000,
+  idleFetchWaitMsMax: 30_000,
   fetchBytesMax: 8 * 2 ** 20,
   fetchPartitionBytesMax: 2 * 2 ** 20,
   fetchBackoffMsMin: 50,

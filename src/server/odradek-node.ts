@@ -509,6 +509,7 @@ export class OdradekNode {
       fetchFrom: (brokerId, request, timeoutMs) =>
         this.#peers.call('fetch', brokerId, Fetch, request, timeoutMs),
       onCannotLead: () => this.#lifecycle.goOffline(),
+      hasIdleFetches: () => this.store.featureLevel() >= FEATURE_LEVEL.idleFetches,
       canReportCorruption: () => this.store.featureLevel() >= FEATURE_LEVEL.offlineReplicas,
       isCorruptionKnown: (partition) => this.store.image.isCorrupt(nodeId, partition),
       rackOf: (brokerId) =>

@@ -42,6 +42,7 @@ function setUp({ failures = 0, responseMs = 0, sessionId = 0 } = {}) {
     fetchFrom,
     limits: DEFAULT_REPLICATION_LIMITS,
     brokerEpoch: () => 1,
+    hasIdleFetches: () => false,
     onFailure: () => {},
     crash: (error) => {
       throw error;

@@ -33,6 +33,7 @@ export interface Broker {
 export interface SimClusterOptions {
   /** If true, the clock advances by fractions of a millisecond while code runs, like a real clock. */
   readonly clockCreeps?: boolean;
+  readonly hasIdleFetches?: boolean;
   readonly seed?: number;
   readonly brokers?: number;
   readonly partitions?: number;
@@ -117,6 +118,7 @@ export class SimCluster {
       ...(this.#options.rackOf ? { rackOf: this.#options.rackOf } : {}),
       alterPartition: (request) => this.#call(id, 0, () => Promise.resolve(this.#alter(id, request))),
       fetchFrom: (to, request) => this.#fetchFrom(id, to, request),
+      hasIdleFetches: () => this.#options.hasIdleFetches ?? false,
       onCannotLead: () => this.cannotLead.push(id),
       isCorruptionKnown: () => this.isCorruptionKnown,
     });
@@ -223,7 +225,8 @@ export class SimCluster {
 
   async #fetchFrom(from: number, to: number, request: FetchRequest): Promise<FetchResponse> {
     encodeRequest(Fetch, 0, 0, null, request); // Encode the request, so that one which is invalid on the wire throws.
-    const response = await this.#call(from, to, () => this.broker(to).manager.fetch(request));
+    const timeoutMs = Math.max(REQUEST_TIMEOUT_MS, request.maxWaitMs + 1_000);
+    const response = await this.#call(from, to, () => this.broker(to).manager.fetch(request), timeoutMs);
     this.fetches.push({ from, to, request, response });
     return response;
   }
@@ -242,13 +245,13 @@ export class SimCluster {
   }
 
   /** Simulates a request with latency in both directions. It times out if the link or either node is down. */
-  #call<T>(from: number, to: number, serve: () => Promise<T>): Promise<T> {
+  #call<T>(from: number, to: number, serve: () => Promise<T>, timeoutMs = REQUEST_TIMEOUT_MS): Promise<T> {
     const caller = this.brokers.get(from);
     return new Promise((resolve, reject) => {
       const timeOut = () => reject(new Error('timed out'));
       const isLost = () =>
         this.cut.has(`${from}>${to}`) || (to === 0 ? !this.isControllerReachable : !this.brokers.has(to));
-      this.world.schedule(REQUEST_TIMEOUT_MS, 'timeout', timeOut);
+      this.world.schedule(timeoutMs, 'timeout', timeOut);
       this.world.schedule(DELAY_MS, 'call', () => {
         if (isLost() || this.brokers.get(from) !== caller) return;
         serve().then(
