@@ -118,8 +118,8 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 
 ##@ Measure
 
-BENCHMARKS = throughput background browser compaction console failover fanout figures groups limits logins members partitions profile \
-	queues registry sinks transactions validation
+BENCHMARKS = throughput background browser compaction console failover fanout figures groups idle limits logins members \
+	partitions profile queues registry sends sinks transactions validation
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
 limits.file = coordinator-limits
@@ -135,6 +135,8 @@ fanout.args = --parts '$(PARTS)' --systems '$(SYSTEMS)'
 groups.args = $(GROUPS)
 partitions.args = $(or $(PARTITIONS),10000) $(PROFILES)
 queues.args = --parts '$(PARTS)' --nodes '$(NODES)' --scale '$(SCALE)'
+idle.args = $(or $(NODES),30) $(or $(PARTITIONS),600) $(BEFORE)
+sends.args = $(or $(RECORDS),1000) $(BEFORE)
 sinks.args = '$(or $(STORE),$(filter-out sinks,$(ONLY)))'
 
 define benchmark

@@ -5,7 +5,7 @@ import { resolve } from 'node:path';
 import type { LocalCluster } from '../../../src/cli/cluster/local-cluster.ts';
 import { npmProject } from '../../compat/client-packages.ts';
 import { kafkaVersion } from '../../compat/kafka-jars.ts';
-import { NATS_VERSION, Nats } from '../../counterparts/nats.ts';
+import { NATS_VERSION, Nats, natsClientProject } from '../../counterparts/nats.ts';
 import { VALKEY_VERSION, Valkey } from '../../counterparts/valkey.ts';
 import { temporaryCluster } from '../temporary-cluster.ts';
 
@@ -54,21 +54,16 @@ export async function startOdradek(nodes: number): Promise<QueueSystem> {
 }
 
 export async function startBullMq(nodes: number): Promise<QueueSystem> {
-  const packages = install(`bullmq@${BULLMQ_VERSION}`, 'ioredis@6.2.0');
+  const packages = npmProject(`bullmq@${BULLMQ_VERSION}`, 'ioredis@6.2.0');
+  if (packages === undefined) throw new Error('npm could not install BullMQ');
   const valkey = await Valkey.start(nodes);
   return withClient(BULLMQ, valkey, ['bullmq', packages, `${valkey.port}`]);
 }
 
 export async function startJetStream(nodes: number): Promise<QueueSystem> {
-  const packages = install('@nats-io/transport-node@3.5.0', '@nats-io/jetstream@3.4.0');
+  const packages = natsClientProject();
   const nats = await Nats.start(nodes);
   return withClient(JETSTREAM, nats, ['jetstream', packages, nats.urls.join(','), `${nodes}`]);
-}
-
-function install(...packages: string[]): string {
-  const directory = npmProject(...packages);
-  if (directory === undefined) throw new Error(`npm could not install ${packages.join(' and ')}`);
-  return directory;
 }
 
 async function withClient(name: string, cluster: Cluster, args: readonly string[]): Promise<QueueSystem> {

@@ -1,0 +1,68 @@
+/** Starts clusters of any build, and reads from /proc what their processes cost. */
+import { execFile } from 'node:child_process';
+import { readdirSync, readFileSync } from 'node:fs';
+import { resolve } from 'node:path';
+import { promisify } from 'node:util';
+import type { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
+import { temporaryCluster } from './temporary-cluster.ts';
+
+export const COST_TITLES: readonly string[] = ['CPU, ms', 'Wake-ups', 'Read and write calls'];
+
+/** Starts a temporary cluster with the `bin/cluster` of a built checkout. */
+export async function clusterOf(
+  checkout: string,
+  nodes: number,
+): Promise<{ cluster: LocalCluster; pids: number[] }> {
+  const { cluster, dir } = await temporaryCluster([], nodes);
+  // The nodes are stopped by an exit handler, which a signal would skip.
+  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
+  await promisify(execFile)(process.execPath, [
+    ...process.execArgv,
+    resolve(checkout, 'bin/cluster'),
+    'up',
+    '--dir',
+    dir,
+  ]);
+  return { cluster, pids: cluster.nodes.flatMap(({ pid }) => pid ?? []) };
+}
+
+/** Returns what all threads of the processes cost while `work` runs, in the order of `COST_TITLES`. */
+export async function costsOf(pids: readonly number[], work: () => Promise<unknown>): Promise<number[]> {
+  const before = totals(pids);
+  await work();
+  return totals(pids).map((total, index) => total - (before[index] ?? 0));
+}
+
+function totals(pids: readonly number[]): number[] {
+  const threads = pids.flatMap((pid) =>
+    readdirSync(`/proc/${pid}/task`).map((id) => `/proc/${pid}/task/${id}`),
+  );
+  const sum = (file: string, pattern: RegExp) =>
+    threads
+      .flatMap((thread) => [...readFileSync(`${thread}/${file}`, 'utf8').matchAll(pattern)])
+      .reduce((total, [, count]) => total + Number(count), 0);
+  return [
+    sum('schedstat', /^(\d+)/g) / 1e6,
+    sum('status', /^voluntary_ctxt_switches:\s+(\d+)/gm),
+    sum('io', /^sysc[rw]: (\d+)/gm),
+  ];
+}
+
+/** Starts counting the requests that the nodes serve. The returned function lists them by API, divided by `per`. */
+export async function countRequests(cluster: LocalCluster): Promise<(per: number) => Promise<string>> {
+  const counts = new Map<string, number>();
+  const add = async (sign: number) => {
+    const scrapes = cluster.nodes.map(async ({ url }) =>
+      (await fetch(`${url.replace('ws', 'http')}/metrics`)).text(),
+    );
+    const text = (await Promise.all(scrapes)).join('\n');
+    for (const [, api = '', count] of text.matchAll(/^odradek_requests_total\{api="(\w+)".* (\d+)$/gm))
+      counts.set(api, (counts.get(api) ?? 0) + sign * Number(count));
+  };
+  await add(-1);
+  return async (per) => {
+    await add(1);
+    const frequent = [...counts].filter(([, count]) => count / per >= 0.01);
+    return frequent.map(([api, count]) => `${api} ${(count / per).toFixed(2)}`).join(', ');
+  };
+}
