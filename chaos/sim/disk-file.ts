@@ -17,7 +17,13 @@ export interface DurableFile {
 }
 
 type Change =
-  | { readonly kind: 'write'; readonly id: number; readonly position: number; readonly bytes: Uint8Array }
+  | {
+      readonly kind: 'write';
+      readonly id: number;
+      readonly position: number;
+      readonly bytes: Uint8Array;
+      readonly isExtending: boolean;
+    }
   | { readonly kind: 'truncate'; readonly id: number; readonly length: number };
 
 /** The original bytes of the corrupted ranges, kept so that they can be restored. */
@@ -58,8 +64,9 @@ export class SimFile {
 
   write(position: number, bytes: Uint8Array): void {
     this.#isReplaced(position, position + bytes.length);
+    const isExtending = position + bytes.length > this.#cache.length;
     this.#cache.write(position, bytes);
-    this.#unsynced.push({ kind: 'write', id: this.#takeId(), position, bytes });
+    this.#unsynced.push({ kind: 'write', id: this.#takeId(), position, bytes, isExtending });
   }
 
   truncate(length: number): void {
@@ -72,6 +79,9 @@ export class SimFile {
   sync(lastChangeId: number): void {
     this.#settle(lastChangeId, (change) => {
       apply(this.#durable, change);
+      // The new file size is stored too, even if a failed sync has lost an earlier truncation.
+      if (change.kind === 'write' && change.isExtending)
+        this.#durable.truncate(change.position + change.bytes.length);
       this.#lie?.claimed.push(change);
     });
   }

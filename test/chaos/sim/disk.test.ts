@@ -1,5 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
+import { SimFile } from '../../../chaos/sim/disk-file.ts';
+import { Prng } from '../../../chaos/sim/prng.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import type { Disk } from '../../../src/platform/ports.ts';
 
@@ -240,4 +242,16 @@ describe('SimDisk', () => {
     part[0] = 0;
     await expect(world.settle(write)).rejects.toThrow(/changed while/);
   });
+});
+
+test('a synced append stores the file size, even after a failed sync has lost a truncation', () => {
+  const file = new SimFile();
+  file.write(0, new Uint8Array(100));
+  file.sync(file.lastChangeId);
+  file.truncate(10);
+  file.failSync(file.lastChangeId, new Prng('1'), { kept: 0, torn: 0 });
+  expect(file.durable.length).toBe(100);
+  file.write(10, new Uint8Array(5));
+  file.sync(file.lastChangeId);
+  expect(file.durable.length).toBe(15);
 });
