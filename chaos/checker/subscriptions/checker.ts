@@ -55,10 +55,9 @@ function* checkSends(
 }
 
 function* checkReading(reading: Reading, log: FinalLog): Generator<SubscriptionAnomaly> {
-  const { reader, partition, filter, isReadCommitted, start, position = 0 } = reading;
+  const { reader, partition, filter, isReadCommitted, position = 0 } = reading;
   const byOffset = new Map(log.records.map((record) => [record.offset, record]));
-  const offsetMin =
-    'offset' in start ? start.offset : Math.min(start.endOffsetMin, latestStart(reading, log));
+  const offsetMin = earliestStart(reading, log);
   let previous = -1;
   for (const { offset, key, value, timestamp } of reading.records) {
     const message = `${reader} received ${key}=${value} at offset ${offset} of partition ${partition}`;
@@ -84,6 +83,14 @@ function readingBehind(reading: Reading, log: FinalLog): string[] {
   return position < log.endOffset
     ? [`${reader} stays at ${position} of ${log.endOffset} in partition ${partition}`]
     : [];
+}
+
+/** Returns the lowest offset at which a reading may start. */
+function earliestStart(reading: Reading, log: FinalLog): number {
+  const { start } = reading;
+  if ('offset' in start) return start.offset;
+  const marker = log.markers?.find(({ timestamp }) => timestamp >= start.timestamp);
+  return Math.min(start.endOffsetMin, latestStart(reading, log), marker?.offset ?? log.endOffset);
 }
 
 /** Returns the highest offset at which a reading may start. */

@@ -65,6 +65,8 @@ export interface TableReading {
 
 export interface FinalLog {
   readonly records: readonly LoggedRecord[];
+  /** Transaction markers carry the leader's time, and a lookup by timestamp finds them too. */
+  readonly markers?: readonly Pick<KeyedRecord, 'offset' | 'timestamp'>[];
   readonly endOffset: number;
 }
 

@@ -27,6 +27,10 @@ async function readLog(log: PartitionLog): Promise<FinalLog> {
     batches.push(...records.flatMap(splitBatches));
     offset = nextOffset;
   }
+  const markers = batches
+    .map((batch) => readBatchHeader(batch))
+    .filter(({ attributes }) => (attributes & ATTRIBUTE.control) !== 0)
+    .map(({ baseOffset, maxTimestamp }) => ({ offset: baseOffset, timestamp: maxTimestamp }));
   const records: LoggedRecord[] = [];
   // Going backwards, each marker comes before the records that it decides.
   const commits = new Map<number, boolean | undefined>();
@@ -44,5 +48,5 @@ async function readLog(log: PartitionLog): Promise<FinalLog> {
           isAborted,
         });
   }
-  return { records: records.sort((a, b) => a.offset - b.offset), endOffset };
+  return { records: records.sort((a, b) => a.offset - b.offset), markers, endOffset };
 }
