@@ -19,6 +19,7 @@ const LONE_SURROGATE = /\p{Surrogate}/u;
 /**
  * Fills a principal's claims into the `granted` patterns. A claim grants nothing if it contains a separator that
  * follows it in any of the `related` patterns: a user named `alice/x` would otherwise get keys of `alice`.
+ * Nor may a claim spell the fixed start of another pattern, as a user named `public` would for `public/...`.
  */
 export function scopeOf(
   principal: Principal,
@@ -32,9 +33,20 @@ export function scopeOf(
   for (const { start, claims, isPrefix } of granted) {
     if (claims.some(({ name }) => ambiguous.has(name) || claimOf(principal, name) === '')) continue;
     const text = start + claims.map(({ name, after }) => claimOf(principal, name) + after).join('');
+    const isReserved = (other: KeyPattern) =>
+      other.start.length > start.length && overlaps(text, isPrefix, other);
+    if (claims.length > 0 && related.some(isReserved)) continue;
     if (!LONE_SURROGATE.test(text)) (isPrefix ? prefixes : keys).add(text);
   }
   return { keys: [...keys], prefixes: [...prefixes] };
+}
+
+/** Returns whether a key or prefix can match a key of the pattern, judging by the pattern's fixed start. */
+function overlaps(text: string, isPrefix: boolean, pattern: KeyPattern): boolean {
+  if (isPrefix && pattern.start.startsWith(text)) return true;
+  return pattern.isPrefix || pattern.claims.length > 0
+    ? text.startsWith(pattern.start)
+    : text === pattern.start;
 }
 
 /** Returns a claim, or an empty string if it is missing. Without a token, `sub` is the user's name. */

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { keyPatternProblem, parseKeyPattern } from '../../src/metadata/key-pattern.ts';
-import { keyMatcher, NO_KEYS, scopeOf } from '../../src/security/key-scope.ts';
+import { hasKeys, keyMatcher, NO_KEYS, scopeOf } from '../../src/security/key-scope.ts';
 import { ANONYMOUS } from '../../src/security/principal.ts';
 
 const user = (claims: Record<string, string>) => ({
@@ -61,4 +61,16 @@ test('parsing loses no character of any pattern', () => {
       ).toBe(text);
     }),
   );
+});
+
+test.each([
+  ['public', '{sub}/*', 'public/*', false],
+  ['org', '{sub}/*', 'org/a/{org}/*', false],
+  ['public/news', '{sub}', 'public/*', false],
+  ['news', '{sub}', 'news', false],
+  ['newsreader', '{sub}', 'news', true],
+  ['publicist', '{sub}/*', 'public/*', true],
+])('the user %s gets %s beside %s: %s', (sub, own, other, isGranted) => {
+  const scope = scopeOf(user({ sub }), [parseKeyPattern(own)], [own, other].map(parseKeyPattern));
+  expect(hasKeys(scope)).toBe(isGranted);
 });

@@ -13,7 +13,7 @@ export const TxnOffsetCommit = api({
   access: [
     { operation: 'write', on: 'transactionalId', named: 'transactionalId' },
     { operation: 'read', on: 'group', named: 'groupId' },
-    { operation: 'read', on: 'topic', named: 'topics' },
+    { operation: 'read', on: 'topic', named: 'topics', orByKey: true },
   ],
   distinct: { response: ['topics.partitions'] },
   request: struct({
