@@ -13,8 +13,8 @@ import { COST_TITLES, clusterOf, costsOf, countRequests } from './node-costs.ts'
 
 const NODES = 3;
 const VALUE = 'x'.repeat(100);
-/** V8 needs several thousand requests to optimize a node's code. */
-const WARM_UPS = 8;
+/** After 8,000 requests, much of a node's code is still not optimized. */
+const WARM_UPS = 20;
 const ROUNDS = 5;
 
 interface Sender {
