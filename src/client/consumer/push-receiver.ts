@@ -2,7 +2,7 @@
  * Receives a consumer's records through push subscriptions, one per partition, at the partition's leader.
  *
  * A partition uses push once it has caught up, so an idle consumer sends no fetches. It returns to fetching for
- * a backlog, where one large response serves many partitions, and after any error, so that both paths report
+ * bulk reads, where one large response serves many partitions, and after any error, so that both paths report
  * errors alike. A consumer with a key filter always uses push, because Fetch has no filter.
  */
 
@@ -21,8 +21,14 @@ import type { PartitionState } from './partition-state.ts';
 import { retryOrFail } from './position-retry.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 
-/** A partition that receives this many bytes at once is being read in bulk. */
-const BULK_BYTES = 65_536;
+/**
+ * A consumer that receives this many bytes within one interval fetches for the next two. Deciding per response
+ * would make a fast reader switch back and forth, because it often catches up for a moment.
+ */
+const BULK_BYTES = 1_048_576;
+const BULK_INTERVAL_MS = 1_000;
+/** The time for which a partition is fetched after its leader could not serve a subscription. */
+const UNAVAILABLE_MS = 30_000;
 const CREDIT_BYTES_MAX = 2 ** 30;
 
 interface Subscribed {
@@ -40,6 +46,8 @@ export class PushReceiver {
   readonly #settings: ConsumerSettings;
   readonly #onChange: () => void;
   readonly #subscribed = new Map<PartitionState, Subscribed>();
+  #interval = { endMs: 0, bytes: 0 };
+  #bulkUntilMs = 0;
 
   constructor(
     cluster: Cluster,
@@ -61,7 +69,8 @@ export class PushReceiver {
 
   /** Notes whether a fetch has brought the partition to the end of its log. */
   onFetched(state: PartitionState, bytes: number): void {
-    const isCaughtUp = state.fetch.offset >= state.endOffset && bytes < BULK_BYTES;
+    const isBulk = this.#measure(bytes);
+    const isCaughtUp = !isBulk && state.fetch.offset >= state.endOffset;
     state.caughtUpGeneration = isCaughtUp ? state.generation : -1;
   }
 
@@ -154,7 +163,16 @@ export class PushReceiver {
     state.fetchedWallMs = this.#cluster.runtime.clock.wallMs();
     state.endOffset = endOffset;
     this.#positions.onPushed(state, records, { offset: nextOffset, leaderEpoch });
-    if (!this.#isFiltered && bytes >= BULK_BYTES) this.#close(state);
+    if (!this.#isFiltered && this.#measure(bytes)) this.#close(state);
+  }
+
+  /** Counts received bytes, and returns true while the consumer is reading in bulk. */
+  #measure(bytes: number): boolean {
+    const nowMs = this.#cluster.runtime.clock.monotonicMs();
+    if (nowMs >= this.#interval.endMs) this.#interval = { endMs: nowMs + BULK_INTERVAL_MS, bytes: 0 };
+    this.#interval.bytes += bytes;
+    if (this.#interval.bytes >= BULK_BYTES) this.#bulkUntilMs = nowMs + 2 * BULK_INTERVAL_MS;
+    return nowMs < this.#bulkUntilMs;
   }
 
   #onPartitionError(state: PartitionState, entry: PushedPartition): void {
@@ -178,9 +196,13 @@ export class PushReceiver {
   #onError(state: PartitionState, error: Error): void {
     this.#close(state);
     const { runtime, limits } = this.#cluster;
-    if (this.#isFiltered || isRetriable(error) || mustRejoin(error))
+    const code = error instanceof KafkaError ? error.code : undefined;
+    // A node that has reached its limit of subscriptions still serves fetches.
+    if (!this.#isFiltered && code === 'BROKER_NOT_AVAILABLE')
+      state.pushRetryAtMs = runtime.clock.monotonicMs() + UNAVAILABLE_MS;
+    else if (this.#isFiltered || isRetriable(error) || mustRejoin(error))
       retryOrFail(this.#cluster, this.#positions, this.#telemetry, state, error);
-    else if (!(error instanceof KafkaError && error.code === 'OFFSET_OUT_OF_RANGE')) {
+    else if (code !== 'OFFSET_OUT_OF_RANGE') {
       // The node is too old or rejects this subscription. That may change, for example with an upgrade.
       state.pushRetryAtMs = runtime.clock.monotonicMs() + limits.metadataMaxAgeMs;
       const { topic, partition } = state;

@@ -174,9 +174,15 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
   }
 
   #finish(error?: Error): void {
-    this.#attempt.stream?.close();
-    this.#attempt = newAttempt();
+    this.#abandon(error);
     this.#setStatus('closed', error);
+  }
+
+  /** Discards the current attempt. Unless the subscription closes, the next one starts at the same positions. */
+  #abandon(error: unknown): void {
+    this.#attempt.stream?.close();
+    this.#attempt.fail?.(error);
+    this.#attempt = newAttempt();
   }
 
   #setStatus(status: LiveStatus, error?: Error): void {
@@ -333,9 +339,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
       const error = cause instanceof RecordBatchError ? errorFor(cause.errorCode, cause.message) : cause;
       // A batch may have been corrupted in transit.
       if (!isRetriable(error) || this.#corruptions++ >= DOUBTFUL_RETRIES) throw error;
-      attempt.stream?.close();
-      attempt.fail?.(error);
-      if (attempt === this.#attempt) this.#attempt = newAttempt();
+      if (attempt === this.#attempt) this.#abandon(error);
     }
     return batches;
   }
@@ -360,7 +364,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     attempt.owedBytes = 0;
   }
 
-  /** Returns undefined for a record that is skipped. */
+  /** Returns undefined for a record that is skipped, or that a new attempt will read again. */
   async #deserialize(
     data: RecordData,
     partition: number,
@@ -395,8 +399,9 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
         const unreadable = { ...data, topic, partition, nextOffset: offset + 1, part, batch: null };
         const error = new DeserializationError(unreadable, cause, retriable);
         const { onDeserializationError: policy = 'throw' } = this.#options;
-        if (policy === 'throw' || retriable) throw error;
-        if (policy !== 'skip') await policy(error);
+        if (retriable) this.#abandon(error);
+        else if (policy === 'throw') throw error;
+        else if (policy !== 'skip') await policy(error);
         return undefined;
       }
     }

@@ -111,13 +111,15 @@ export class Table<V = string> implements Iterable<[string, V]> {
 
   #load(topic: string, options: TableOptions<V>): Subscription<string, V> {
     this.#loading = new Map();
+    // Without a filter, the permissions select the keys, and they may differ on the next connection.
+    const mayChangeKeys = this.#connection.runtime.login && !options.keys && !options.keyPrefix;
     const subscription: Subscription<string, V> = new Subscription(
       this.#connection,
       topic,
       { ...options, from: 'earliest' },
       {
         onCaughtUp: () => this.#publish(),
-        onResume: (awayMs) => awayMs > AWAY_MS_MAX && subscription.close(),
+        onResume: (awayMs) => (mayChangeKeys || awayMs > AWAY_MS_MAX) && subscription.close(),
       },
     );
     subscription.on('status', ({ status, error }) => {

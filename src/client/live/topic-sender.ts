@@ -75,7 +75,6 @@ export class TopicSender {
         return await this.#attempt(delivery);
       } catch (error) {
         cause = error as KafkaError;
-        const { losses } = this.#connection;
         this.#cached = undefined;
         // The leader has forgotten an idle producer. A new id is safe unless an earlier attempt may be in the log.
         const needsNewId = /^UNKNOWN_PRODUCER|^OUT_OF_ORDER/.test(cause.code);
@@ -83,7 +82,7 @@ export class TopicSender {
         retriable = needsNewId ? !delivery.maybeWritten : isRetriable(cause);
         if (retriable) await this.#connection.backOff(Math.min(failures, 2));
         // A node that is cut off from the quorum would keep naming the former leader.
-        if (failures % 8 === 7 && losses === this.#connection.losses) this.#connection.move();
+        if (failures % 8 === 7 && !/^UNKNOWN_TOPIC/.test(cause.code)) this.#connection.move();
       }
     }
     // The next batch must not reuse these sequence numbers, or the leader could discard it as a duplicate.
@@ -119,14 +118,14 @@ export class TopicSender {
       throw error;
     }
     sequences[partition] = (baseSequence + records.length) % 2 ** 31;
-    let offset = result.baseOffset;
+    const { baseOffset } = result;
     for (const [i, { record, resolve, reject }] of records.entries()) {
       const timestamp = result.logAppendTimeMs < 0 ? record.timestamp : result.logAppendTimeMs;
       const metadata = { topic: this.#topic, partition, timestamp };
       const skipped = result.skippedRecords?.find(({ batchIndex }) => batchIndex === i);
       if (skipped?.errorCode) reject(errorFor(skipped.errorCode, skipped.errorMessage));
       else if (skipped) resolve({ ...metadata, offset: -1, ignored: true });
-      else resolve({ ...metadata, offset: offset < 0 ? -1 : offset++ });
+      else resolve({ ...metadata, offset: baseOffset < 0 ? -1 : baseOffset + i });
     }
   }
 

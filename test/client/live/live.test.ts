@@ -73,6 +73,21 @@ describe('a subscription', () => {
     expect(values).toEqual([expected]);
   });
 
+  test('waits for a schema that cannot be loaded yet', async () => {
+    const { page, write, wait, follow } = await simulatedLive(1);
+    await write('a', '0', '1');
+    let calls = 0;
+    const value = {
+      ...string,
+      prepareFor: () => (++calls === 2 ? Promise.reject(new Error('offline')) : undefined),
+    };
+    const values = follow(
+      page().live.subscribe('t', { from: 'earliest', value, onDeserializationError: 'skip' }),
+    );
+    await wait(3_000);
+    expect(values).toEqual(['0', '1']);
+  });
+
   test('rejects bad options, a missing topic and unreadable records', async () => {
     const { page, write, run, wait, follow } = await simulatedLive(1);
     const { live } = page();

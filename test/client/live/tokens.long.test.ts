@@ -83,6 +83,16 @@ test('an idle reader renews its token, and recovers when the token provider fail
   await eventually(() => [table.status, table.size]).toEqual(['live', 1]);
 }, 60_000);
 
+test('a table has only the keys of the new user if the token changes during a reconnect', async () => {
+  await Promise.all([write('cem/1'), write('dot/1')]);
+  let user = 'cem';
+  const table = clientOf(() => sign(user)).table('t');
+  await table.ready;
+  user = 'dot';
+  await cluster.node(1).restart();
+  await eventually(() => [...table]).toEqual([['dot/1', 'v']]);
+}, 60_000);
+
 test('a rejected token fails the reader', async () => {
   const { ready } = clientOf(() => sign('ada', '-1h')).subscribe('t');
   await expect(ready).rejects.toMatchObject({ code: 'SASL_AUTHENTICATION_FAILED' });
