@@ -9,6 +9,7 @@
  * A transaction would not do: `read_uncommitted` consumers would see the records of aborted attempts.
  */
 
+import { IDEMPOTENCY_TOPIC } from '../broker/auth/http-access.ts';
 import type { TopicImage } from '../metadata/image.ts';
 import { nodeDigests } from '../platform/crypto/digests.ts';
 import { lastOffsetOf, readBatchHeader, splitBatches } from '../protocol/record-batch.ts';
@@ -24,7 +25,6 @@ import type { Appended, Leaders } from './leaders.ts';
 import { HTTP_API_METRICS } from './metrics.ts';
 import { ensureTopic } from './topics.ts';
 
-export const IDEMPOTENCY_TOPIC = '__idempotency_keys';
 const RETENTION_MS = 3_600_000;
 /** A claim lists every duplicate among the jobs of its request, so it can be large. */
 const CLAIM_BYTES_MAX = 8 * 2 ** 20;
@@ -32,7 +32,7 @@ const KEY_LENGTH_MAX = 255;
 const OWNER_LENGTH = 10;
 const FETCH_BYTES = 2 ** 19;
 
-export interface Claim {
+interface Claim {
   readonly id: string;
   readonly fingerprint: string;
   readonly layout: Layout;
@@ -227,8 +227,10 @@ class KeyLog {
   }
 }
 
-/** Returns undefined for a batch that a client wrote to the topic by mistake. */
+/** Returns undefined for any other batch. */
 function claimIn(batch: Uint8Array): Claim | undefined {
+  // Nodes also write delayed records and dead letters, whose content clients control. Those have a producer id.
+  if (readBatchHeader(batch).producerId >= 0) return undefined;
   try {
     const claim = JSON.parse(readUtf8(decodeRecords(batch)[0]?.value ?? new Uint8Array(0)));
     return typeof claim.id === 'string' && typeof claim.expiresAtMs === 'number' ? claim : undefined;

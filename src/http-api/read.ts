@@ -20,6 +20,9 @@ export const PAGE = { recordsDefault: 1000, recordsMax: 100_000, waitMsMax: 60_0
 const PAGE_CHARS = 2 ** 20;
 /** A page ends after this long even if a key filter has matched nothing yet, so that it reports its progress. */
 const SCAN_MS_MAX = 5000;
+const CREDIT_BYTES = 2 ** 18;
+/** The id after a position was out of range. An EventSource reconnects with it, gets a 410, and gives up. */
+const LOST_ID = 'out-of-range';
 const CHUNK_CHARS = 2 ** 15;
 const RECONNECT_MS = { min: 500, jitter: 2500 };
 
@@ -28,7 +31,9 @@ export async function readRecords(call: Call, services: Services): Promise<HttpR
   const { clock } = host.context;
   const limit = query.integer('limit', PAGE.recordsMax, 1) ?? PAGE.recordsDefault;
   const waitMs = query.integer('waitMs', PAGE.waitMsMax) ?? 0;
-  const reader = await openReader(call, services, 'earliest');
+  if (waitMs > 0) countConnection(call);
+  // Pushed bytes count against the quota even if the page has no room for them.
+  const reader = await openReader(call, services, 'earliest', Math.min(CREDIT_BYTES, limit * 1024));
   const startMs = clock.monotonicMs();
   const records: string[] = [];
   let chars = 0;
@@ -57,10 +62,8 @@ export async function followEvents(call: Call, services: Services): Promise<Http
     host,
     from: { caller },
   } = call;
-  const exceeded = host.countConnection(caller);
-  if (exceeded)
-    throw new HttpError(429, 'THROTTLING_QUOTA_EXCEEDED', `the caller exceeds limits.${exceeded}`);
-  const reader = await openReader(call, services, 'latest');
+  countConnection(call);
+  const reader = await openReader(call, services, 'latest', CREDIT_BYTES);
   const stream: HttpResponse['stream'] = async (write) => {
     let sentCursor = reader.cursor;
     // An id without data moves the position from which an EventSource resumes, and fires no event.
@@ -83,7 +86,9 @@ export async function followEvents(call: Call, services: Services): Promise<Http
         await reader.wait();
       }
     } catch (error) {
-      await write(text + failureEvent(call.report(error)));
+      const failure = call.report(error);
+      if (failure.code === 'OFFSET_OUT_OF_RANGE') text += `id: ${LOST_ID}\n`;
+      await write(text + failureEvent(failure));
     }
   };
   return { status: 200, contentType: EVENTS_TYPE, body: '', headers: { 'x-accel-buffering': 'no' }, stream };
@@ -102,7 +107,12 @@ const retryField = ({ random }: HttpApiHost): string =>
 
 const failureEvent = (error: HttpError): string => `event: failure\ndata: ${JSON.stringify(error)}\n\n`;
 
-async function openReader(call: Call, { schemas, leaders }: Services, defaultStart: string): Promise<Reader> {
+async function openReader(
+  call: Call,
+  { schemas, leaders }: Services,
+  defaultStart: string,
+  creditBytes: number,
+): Promise<Reader> {
   const { query, request, name: topic, host } = call;
   authorize(call, 'read', topic);
   query.exclusive('from', 'offset');
@@ -115,6 +125,7 @@ async function openReader(call: Call, { schemas, leaders }: Services, defaultSta
     throw badRequest('offset and endOffset require the parameter partition');
   // An EventSource reconnects with its original URL, so the header overrides the query.
   const resumed = request.headers['last-event-id'] || query.text('cursor');
+  if (resumed === LOST_ID) throw outOfRange('the position is no longer in the log');
   const cursor = resumed ? parseCursor(resumed) : undefined;
   let partitions = Array.from(cursor?.positions ?? [], ([index, position]) => ({
     partition: index,
@@ -127,13 +138,6 @@ async function openReader(call: Call, { schemas, leaders }: Services, defaultSta
     const found = await findTopic(host, topic, partition);
     if (!found) throw noTopic(topic);
     if (partition >= found.partitions.length) throw noPartition(topic, partition);
-    // The subscription would report this only after the page has ended.
-    if (offset !== undefined && offset > (await leaders.offsetAt(found.id, partition, FROM.latest, 0)))
-      throw new HttpError(
-        410,
-        'OFFSET_OUT_OF_RANGE',
-        `the offset ${offset} is beyond the end of partition ${partition}`,
-      );
     partitions = [
       {
         partition,
@@ -156,10 +160,24 @@ async function openReader(call: Call, { schemas, leaders }: Services, defaultSta
     // A partition that is not in the cursor was created later, so it is read from its beginning.
     from: partition !== undefined ? FROM.listedOnly : cursor ? FROM.earliest : start,
     isolationLevel,
+    creditBytes,
     keys: query.all('key').map(textBytes),
     keyPrefixes: query.all('keyPrefix').map(textBytes),
   });
+  // The subscription would report this only after a page has ended.
+  for (const [index, position] of reader.beyondEnd)
+    if (position.offset > (await leaders.offsetAt(parseCursor(reader.cursor).topicId, index, FROM.latest, 0)))
+      throw outOfRange(`the offset ${position.offset} is beyond the end of partition ${index}`);
   return reader;
+}
+
+const outOfRange = (cause: string): HttpError =>
+  new HttpError(410, 'OFFSET_OUT_OF_RANGE', `${cause}; start again with the parameter from`);
+
+function countConnection({ host, from }: Call): void {
+  const exceeded = host.countConnection(from.caller);
+  if (exceeded)
+    throw new HttpError(429, 'THROTTLING_QUOTA_EXCEEDED', `the caller exceeds limits.${exceeded}`);
 }
 
 function startOf(text: string): number {

@@ -11,13 +11,12 @@ import { badRequest, unavailable } from './errors.ts';
 import { type Call, SLICE_MS, sleep } from './host.ts';
 import type { Format, RecordPrinter } from './record-text.ts';
 
-const CREDIT_BYTES = 2 ** 18;
 const START_TIMEOUT_MS = 15_000;
 /** Readers at the end of the log get the same small batches, so each of their records is printed only once. */
 const SHARED_BYTES_MAX = 2 ** 16;
 const shared = new WeakMap<PushedPartition, Map<`${Format} ${number}`, Promise<string>>>();
 
-type ReadRequest = Omit<SubscribeRequest, 'subscriptionId' | 'creditBytes'>;
+type ReadRequest = Omit<SubscribeRequest, 'subscriptionId'>;
 
 export class Reader {
   readonly #call: Call;
@@ -29,6 +28,7 @@ export class Reader {
   readonly #ends = new Map<number, number>();
   readonly #deliveries: Delivery[] = [];
   #subscription: { readonly topicId: string; grant(bytes: number): void } | undefined;
+  #sliceStartMs = 0;
   #wake: (() => void) | undefined;
 
   constructor(call: Call, printer: RecordPrinter, endOffset = Number.POSITIVE_INFINITY) {
@@ -50,6 +50,13 @@ export class Reader {
     );
   }
 
+  /** The positions that were beyond the readable end of their partition when the request began. */
+  get beyondEnd(): [partition: number, position: Position][] {
+    return [...this.#positions].filter(
+      ([partition, { offset }]) => offset > (this.#ends.get(partition) ?? 0),
+    );
+  }
+
   /**
    * Subscribes until the request ends. It waits for the start of every partition, because a cursor without one
    * of them could not be resumed.
@@ -57,9 +64,7 @@ export class Reader {
   async open(request: ReadRequest): Promise<void> {
     const { host, from } = this.#call;
     const { subscribers, clock } = host.context;
-    const subscription = await subscribers.open(from, { ...request, creditBytes: CREDIT_BYTES }, (delivery) =>
-      this.#receive(delivery),
-    );
+    const subscription = await subscribers.open(from, request, (delivery) => this.#receive(delivery));
     this.#subscription = subscription;
     const count = request.from === FROM.listedOnly ? request.partitions.length : subscription.partitionCount;
     if (count > CURSOR_PARTITIONS_MAX)
@@ -88,6 +93,7 @@ export class Reader {
 
   /** Yields the records that have arrived. Credit is returned only as they are consumed. */
   async *available(): AsyncGenerator<string> {
+    this.#sliceStartMs = this.#call.host.context.clock.monotonicMs();
     for (const { partitions, bytes, error } of this.#deliveries.splice(0)) {
       for (const entry of partitions) {
         checkPartition(entry);
@@ -115,7 +121,6 @@ export class Reader {
       shared.set(entry, new Map());
     const printed = compression === 0 ? shared.get(entry) : undefined;
     const leaderEpoch = readBatchHeader(batch).partitionLeaderEpoch;
-    let startMs = clock.monotonicMs();
     for (const record of iterateRecords(batch)) {
       const { offset } = record;
       if (offset >= this.#endOffset) return;
@@ -127,9 +132,9 @@ export class Reader {
       const text = await printing;
       this.#positions.set(partition, { offset: offset + 1, leaderEpoch });
       yield text;
-      if (clock.monotonicMs() - startMs < SLICE_MS) continue;
+      if (clock.monotonicMs() - this.#sliceStartMs < SLICE_MS) continue;
       await sleep(timers, 0);
-      startMs = clock.monotonicMs();
+      this.#sliceStartMs = clock.monotonicMs();
     }
   }
 

@@ -7,13 +7,15 @@ import type { RecordData } from '../protocol/record-decoder.ts';
 import { SchemaRegistryError } from '../schema/registry-client.ts';
 import type { TypedSchemas } from '../schema/typed.ts';
 import { tagIn } from '../schema/wire-format.ts';
-import { base64Of } from '../values/base64.ts';
 import { parseJson, printJson } from '../values/json.ts';
 
 export const FORMATS = ['json', 'text', 'base64', 'schema'] as const;
 export type Format = (typeof FORMATS)[number];
 
 const utf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+
+/** The portable encoder in `values/` appends one character at a time, which is too slow for large records. */
+const base64Of = (bytes: Uint8Array): string => Buffer.from(bytes).toString('base64');
 
 export class RecordPrinter {
   readonly format: Format;

@@ -3,6 +3,7 @@
  * an idempotent producer, and the partition leaders validate the batches as they do for any client.
  */
 
+import { IDEMPOTENCY_TOPIC } from '../broker/auth/http-access.ts';
 import type { TopicImage } from '../metadata/image.ts';
 import { ERROR_CODE, errorFor } from '../protocol/errors.ts';
 import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
@@ -11,7 +12,7 @@ import { keyMatcher } from '../security/key-scope.ts';
 import { type Batch, batchesOf, type Layout, layoutOf, type NewRecord, sizeOf } from './batches.ts';
 import { at, badRequest, HttpError, invalidRecord, tooLarge, unavailable } from './errors.ts';
 import { type Call, type HttpApiHost, sleep } from './host.ts';
-import { fingerprintOf, IDEMPOTENCY_TOPIC, IdempotencyKeys, idempotencyIdOf } from './idempotency.ts';
+import { fingerprintOf, IdempotencyKeys, idempotencyIdOf } from './idempotency.ts';
 import type { Appended, Leaders } from './leaders.ts';
 import { authorize, denial, findTopic, noPartition, noTopic } from './topics.ts';
 
@@ -66,7 +67,8 @@ export class RecordWriter {
     if (id !== undefined) return this.#writeOnce(call, id, records, layout, topics[0] as TopicImage);
     const batches = batchesOf(records, layout);
     const results = await this.#append(call, batches);
-    this.#release(layout);
+    // After a failure the id may be fenced.
+    if (results.every(isAppended)) this.#release(layout);
     return { outcomes: outcomesOf(call, records, layout, batches, results), headers: {} };
   }
 
@@ -94,6 +96,13 @@ export class RecordWriter {
         422,
         'IDEMPOTENCY_KEY_REUSED',
         'this Idempotency-Key was used for other records; use a new key for each new request',
+      );
+    // Only the topics of `own` were authorized.
+    if (topicsOf(layout) !== topicsOf(own))
+      throw new HttpError(
+        410,
+        'UNKNOWN_TOPIC_ID',
+        'the topic was recreated after this Idempotency-Key was used; use a new key',
       );
     if (!isFirst) batches = batchesOf(records, layout);
     let results: readonly BatchResult[] = claim.appended ?? (await this.#append(call, batches));
@@ -140,6 +149,8 @@ export class RecordWriter {
     if (producerEpoch < PRODUCER_EPOCH_MAX) this.#idle.push({ producerId, producerEpoch: producerEpoch + 1 });
   }
 }
+
+const topicsOf = ({ topics }: Layout): string => JSON.stringify(topics.map(({ name, id }) => [name, id]));
 
 const isAppended = (result: BatchResult): result is Appended => !(result instanceof HttpError);
 

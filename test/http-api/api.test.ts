@@ -129,7 +129,28 @@ describe('producing', () => {
   });
 });
 
+test('clients cannot write idempotency keys, and a key does not outlive its topic', async () => {
+  const send = async () => (await http(`${url}/values`, {}, { 'idempotency-key': 'once' })).status;
+  expect(await send()).toBe(200);
+  await expect(client.producer().send({ topic: '__idempotency_keys', value: '{}' })).rejects.toThrow(
+    'read-only',
+  );
+  await client.admin().deleteTopics([topic]);
+  await client.admin().createTopic({ name: topic });
+  expect(await send()).toBe(410);
+});
+
 describe('reading', () => {
+  test('a cursor outside the log leads to a 410, which stops an EventSource', async () => {
+    const { cursor } = (await http(`${url}/records`)).body;
+    expect((await http(`${url}/records?cursor=${cursor.replace('~0.0.', '~0.9.')}`)).status).toBe(410);
+    await http(`${url}/values`, {});
+    await client.admin().deleteRecords([{ topic, partition: 0, offset: 1 }]);
+    const text = await (await fetch(`${url}/events?cursor=${cursor}`)).text();
+    const id = [...text.matchAll(/^id: (.*)/gm)].at(-1)?.[1] ?? cursor;
+    expect((await http(`${url}/events`, undefined, { 'last-event-id': id })).status).toBe(410);
+  });
+
   test('pages through compressed batches of all partitions without gaps or duplicates', async () => {
     await useTopic(3);
     const producer = client.producer({ compression: 'gzip', lingerMs: 5 });

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
+import { IDEMPOTENCY_TOPIC } from '../../src/broker/auth/http-access.ts';
 import { unavailable } from '../../src/http-api/errors.ts';
-import { IDEMPOTENCY_TOPIC } from '../../src/http-api/idempotency.ts';
 import { Leaders } from '../../src/http-api/leaders.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { chromium, launch } from '../browser/support/chromium.ts';

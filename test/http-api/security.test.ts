@@ -115,6 +115,7 @@ test('quotas and connection limits apply to the principal', async () => {
   expect(await send()).toMatchObject({ status: 429, text: expect.stringContaining('producer_byte_rate') });
   for (let index = 0; index < 4; index++) await follow(`${url}/events`, busy);
   expect((await http(`${url}/events`, undefined, busy)).status).toBe(429);
+  expect((await http(`${url}/records?waitMs=1`, undefined, busy)).status).toBe(429);
   const next = await follow(`${url}/events`, { ...busy, accept: 'text/event-stream' });
   expect(await next()).toMatchObject({ event: 'failure', retriable: true });
 });

@@ -15,10 +15,12 @@ import {
 import type { ProducedPartition } from '../../replication/partition-leader.ts';
 import { produceRejection } from '../../replication/rejections.ts';
 import type { Verification } from '../../replication/types.ts';
+import { NODE } from '../../security/principal.ts';
+import { IDEMPOTENCY_TOPIC } from '../auth/http-access.ts';
 import { keyRejection } from '../auth/key-access.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
 import { hasPartition } from '../metadata-catch-up.ts';
-import { isAtLeast, type RequestContext } from '../request-context.ts';
+import { isAtLeast, isPeer, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { verifyTransaction } from '../transactions/verification.ts';
 import { sharedOnce } from '../validation/decompression-limiter.ts';
@@ -149,7 +151,8 @@ function partitionProblem(
   { index, records }: PartitionData,
   from: RequestContext,
 ): Problem | undefined {
-  if (virtualTopics.has(topic.id))
+  const isReserved = topic.name === IDEMPOTENCY_TOPIC && from.caller.principal.type !== NODE && !isPeer(from);
+  if (isReserved || virtualTopics.has(topic.id))
     return { code: 'INVALID_TOPIC_EXCEPTION', message: `${topic.name} is read-only` };
   const { length: partitions } = topic.partitions;
   if (index < 0 || index >= partitions)

@@ -19,6 +19,9 @@ export interface HttpSession {
   readonly lifetimeMs: number;
 }
 
+/** Stores the idempotency keys of the HTTP API. Nodes act on its records, so no client may write it. */
+export const IDEMPOTENCY_TOPIC = '__idempotency_keys';
+
 const API = 'HTTP';
 /**
  * Verified credentials are cached per connection for this long, because password hashing is deliberately

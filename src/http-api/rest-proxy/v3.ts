@@ -44,8 +44,11 @@ export async function produceV3(call: Call, services: Services): Promise<HttpRes
   await openForWriting(call);
   const { request, from } = call;
   const { bytesMax, error: tooLarge } = bodyLimit(call);
-  // An Idempotency-Key covers the whole request, so its body is read first.
-  const isStreamed = request.headers['idempotency-key'] === undefined;
+  // An Idempotency-Key covers the whole request, so its body is read first. So is a body of a known, permitted
+  // length, because most HTTP clients do not read a response while they are still sending.
+  const isStreamed =
+    request.headers['idempotency-key'] === undefined &&
+    !(Number(request.headers['content-length']) <= bytesMax);
   const chunks = (isStreamed && request.readChunks?.()) || [await readBody(call)];
   const line = (report: object) =>
     `${JSON.stringify(report instanceof HttpError ? restProxyError(report) : { error_code: 200, ...report })}\r\n`;
