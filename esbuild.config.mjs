@@ -64,13 +64,14 @@ const terseErrors = {
   },
 };
 
-/** Removes the members of API declarations that only nodes use. It relies on the formatter's indentation. */
+/** Removes the parts of API declarations that only nodes use. It relies on the formatter's indentation. */
 const clientSideMessages = {
   name: 'client-side-messages',
   setup({ onLoad }) {
+    const kafkaMark = /\.(since|until|tagged|notInKafka)\(\d*\)/g;
     const member = /^ {2}(errorResponse|access|kafka|distinct): .*\n( {2}[ )\]}].*\n)*/gm;
     onLoad({ filter: /[\\/]protocol[\\/]messages[\\/]/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace(member, ''),
+      contents: readFileSync(path, 'utf8').replace(member, '').replace(kafkaMark, ''),
       loader: 'ts',
     }));
   },
