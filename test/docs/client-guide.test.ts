@@ -63,5 +63,5 @@ test('the programs of the client guide run as written', async () => {
   expect(shared).toBe('reads 3 partitions\n');
   expect(invoiced).toMatch(/^4 invoices$/m);
   expect(failed).toContain('UNKNOWN_TOPIC_OR_PARTITION is surely not in the log\n');
-  expect(output).toHaveLength(11);
+  expect(output).toHaveLength(12);
 });
