@@ -7,12 +7,12 @@ import type { Clock, Counter, Logger, Meter, Timers } from '../platform/ports.ts
 import type { ResponseOf } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { Subscribe, type SubscribeRequest } from '../protocol/messages/subscribe.ts';
-import type { Principal } from '../security/principal.ts';
+import { ANONYMOUS, type Principal, principalText } from '../security/principal.ts';
 import type { Delivery } from '../subscriptions/delivery.ts';
 import { filterId, type KeyFilter } from '../subscriptions/key-index.ts';
 import { SUBSCRIPTION_METRICS } from '../subscriptions/metrics.ts';
 import type { SubscriptionService } from '../subscriptions/service.ts';
-import type { Outlet, Subscription } from '../subscriptions/subscription.ts';
+import type { Outlet, Owner, Subscription } from '../subscriptions/subscription.ts';
 import type { AccessControl } from './auth/access-control.ts';
 import type { Authenticator } from './auth/authenticator.ts';
 import type { Audit } from './logging/audit.ts';
@@ -63,10 +63,17 @@ export interface OpenSubscription {
   close(): void;
 }
 
+/** The usage of one principal, or of one anonymous connection. */
+interface Account extends Owner {
+  readonly key: string | Session;
+  entries: number;
+}
+
 /** The state that all subscribers of a node share. */
 interface Shared extends SubscribersOptions {
   readonly messages: Counter;
   readonly bytes: Counter;
+  readonly accounts: Map<Account['key'], Account>;
   entries: number;
 }
 
@@ -93,6 +100,7 @@ export class Subscribers {
       logger: boundedLogger(logger, clock),
       messages: meter.counter(SUBSCRIPTION_METRICS.messages),
       bytes: meter.counter(SUBSCRIPTION_METRICS.bytes),
+      accounts: new Map(),
       entries: 0,
     };
     meter.onScrape((sample) => sample(SUBSCRIPTION_METRICS.entries, this.#shared.entries));
@@ -171,6 +179,7 @@ class Subscriber implements OpenSubscription, Outlet {
   partitionCount = 0;
   /** The session's delivery count when this subscriber last got records. */
   servedAt = 0;
+  owner: Account;
   readonly #shared: Shared;
   readonly #session: Session;
   readonly #from: RequestContext;
@@ -192,6 +201,11 @@ class Subscriber implements OpenSubscription, Outlet {
     const { caller, clientId, apiVersion } = from;
     this.#from = { caller, clientId, apiVersion, reserveResponse: NO_RESPONSE };
     this.#target = target;
+    this.owner = {
+      key: caller.principal === ANONYMOUS ? session : principalText(caller.principal),
+      entries: 0,
+      lastRead: 0,
+    };
     this.#topic = request.topic;
     this.#requested = requestedFilter(request);
     session.subscribers.set(this.#key, this);
@@ -284,6 +298,8 @@ class Subscriber implements OpenSubscription, Outlet {
     this.#session.subscribers.delete(this.#key);
     this.#session.entries -= this.#entries;
     this.#shared.entries -= this.#entries;
+    this.owner.entries -= this.#entries;
+    if (this.#entries > 0 && this.owner.entries === 0) this.#shared.accounts.delete(this.owner.key);
   }
 
   #authorize(): KeyFilter | undefined | KafkaError {
@@ -308,12 +324,16 @@ class Subscriber implements OpenSubscription, Outlet {
         'POLICY_VIOLATION',
         `this connection would exceed limits.subscriptionEntriesPerConnectionMax (${subscriptionEntriesPerConnectionMax}); subscribe to fewer partitions or keys`,
       );
-    if (this.#shared.entries + entries > subscriptionEntriesMax)
+    this.owner = this.#shared.accounts.get(this.owner.key) ?? this.owner;
+    // A principal must leave as many entries free as it holds, so that it cannot lock out the others.
+    if (this.#shared.entries + entries + this.owner.entries > subscriptionEntriesMax)
       throw new KafkaError(
         'BROKER_NOT_AVAILABLE',
-        `this node would exceed limits.subscriptionEntriesMax (${subscriptionEntriesMax}); subscribe at another node`,
+        `this principal would exceed its share of limits.subscriptionEntriesMax (${subscriptionEntriesMax}); subscribe at another node`,
       );
     this.#entries = entries;
+    this.owner.entries += entries;
+    this.#shared.accounts.set(this.owner.key, this.owner);
     this.#session.entries += entries;
     this.#shared.entries += entries;
   }

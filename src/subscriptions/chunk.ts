@@ -4,7 +4,6 @@ import { asError } from '../platform/as-error.ts';
 import { latin1Reader, pooledBytes } from '../platform/node-bytes.ts';
 import { AbortedBatches } from '../protocol/aborted-batches.ts';
 import { writeInt16, writeInt32 } from '../protocol/bytes.ts';
-import { crc32c } from '../protocol/crc32c.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -13,6 +12,7 @@ import {
   type RecordBatchHeader,
   readBatchHeader,
   splitBatches,
+  stampProducer,
   verifyBatch,
 } from '../protocol/record-batch.ts';
 import { RecordCursor } from '../protocol/record-cursor.ts';
@@ -24,16 +24,27 @@ import type { FilterGroup, KeyIndex } from './key-index.ts';
 export const CHUNK_BYTES = 2 ** 20;
 /** A chunk ends with the batch that brings its decompressed size to this, so that filters never block for long. */
 const SCANNED_BYTES_MAX = 4 * CHUNK_BYTES;
+/** The filtered copies of one chunk. Further readers are served by replay, which is rate-limited. */
+const COPIED_BYTES_MAX = 16 * CHUNK_BYTES;
+/** Handling a record costs at least as much as copying this many bytes. */
+const RECORD_COST_BYTES_MIN = 100;
 
 interface Batch {
   readonly bytes: Uint8Array;
   readonly header: RecordBatchHeader;
 }
 
-/** The records of one batch that match one filter. */
-interface Selection extends Batch {
-  readonly decompressed: Uint8Array;
-  readonly ranges: { readonly start: number; readonly end: number }[];
+/** The place of one record in its decompressed batch. */
+interface Selected {
+  readonly batch: Batch & { readonly decompressed: Uint8Array };
+  readonly start: number;
+  readonly end: number;
+}
+
+/** The records that match one key or prefix, however many filters name it. */
+interface Hit {
+  readonly id: number;
+  readonly records: Selected[];
 }
 
 export class Chunk<Reader> {
@@ -41,24 +52,22 @@ export class Chunk<Reader> {
   readonly next: Position;
   readonly endOffset: number;
   /** The records that each filter selects. Filters without a match are absent. */
-  readonly matches: Map<FilterGroup<Reader>, Selection[]> = new Map();
+  readonly matches: Map<FilterGroup<Reader>, Hit[]> = new Map();
   /** Set if the chunk ends early, before a batch whose keys cannot be read. */
   readonly unreadable: Error | undefined;
   /** The size of the batches, after decompression if they were filtered. */
   readonly scannedBytes: number = 0;
+  /** The cost of the filtered batches that were built so far. */
+  copiedBytes = 0;
   readonly #fetched: FetchedPartition;
   readonly #visible: Batch[] = [];
   /** The position after the last batch of each leader epoch. */
   readonly #epochEnds: Position[] = [];
-  readonly #deliveries = new Map<FilterGroup<Reader> | undefined, Delivery>();
+  readonly #deliveries = new Map<string, Delivery>();
+  readonly #hits = new Map<ReadonlySet<FilterGroup<Reader>>, Hit>();
 
   /** Without `index`, the records are not parsed, and the chunk serves only unfiltered readers. */
-  constructor(
-    fetched: FetchedPartition,
-    from: Position,
-    endOffset: number,
-    index?: Pick<KeyIndex<Reader>, 'match'>,
-  ) {
+  constructor(fetched: FetchedPartition, from: Position, endOffset: number, index?: KeyIndex<Reader>) {
     this.#fetched = fetched;
     this.from = from;
     this.endOffset = endOffset;
@@ -71,8 +80,6 @@ export class Chunk<Reader> {
         this.scannedBytes += isVisible && index ? this.#scan(bytes, index) : bytes.length;
       } catch (error) {
         this.unreadable = asError(error);
-        for (const selections of this.matches.values())
-          if (selections.at(-1)?.bytes === bytes) selections.pop();
         break;
       }
       if (isVisible) this.#visible.push({ bytes, header });
@@ -92,49 +99,84 @@ export class Chunk<Reader> {
     return leaderEpoch < 0 || leaderEpoch === before?.leaderEpoch;
   }
 
-  /** Returns the delivery for the readers of a filter, or for unfiltered readers, from an offset on. */
-  deliveryFor(group: FilterGroup<Reader> | undefined, offset: number): Delivery {
-    const isWhole = offset === this.from.offset;
-    const known = isWhole && this.#deliveries.get(group);
+  /**
+   * Returns the delivery for the readers of a filter, or for unfiltered readers, from an offset on. Filters that
+   * match through the same keys and prefixes share it. Returns undefined once the chunk has copied too much.
+   */
+  deliveryFor(group: FilterGroup<Reader> | undefined, offset: number): Delivery | undefined {
+    const hits = group && (this.matches.get(group) ?? []);
+    const id = `${offset} ${hits?.map((hit) => hit.id) ?? 'all'}`;
+    const known = this.#deliveries.get(id);
     if (known) return known;
-    const isUnread = ({ header }: Batch) => lastOffsetOf(header) >= offset;
-    const records = group
-      ? (this.matches.get(group) ?? []).filter(isUnread).map(batchOf)
-      : this.#visible.filter(isUnread).map(({ bytes }) => bytes);
+    if (hits?.length && this.copiedBytes >= COPIED_BYTES_MAX) return undefined;
+    const records = hits
+      ? this.#copy(hits, offset)
+      : this.#visible.filter(({ header }) => lastOffsetOf(header) >= offset).map(({ bytes }) => bytes);
     const { partitionIndex, logStartOffset } = this.#fetched;
     const delivery = new Delivery([
       entryAt(partitionIndex, this.next, this.endOffset, logStartOffset, records),
     ]);
-    if (isWhole) this.#deliveries.set(group, delivery);
+    this.#deliveries.set(id, delivery);
     return delivery;
   }
 
+  #copy(hits: readonly Hit[], offset: number): Uint8Array[] {
+    const byBatch = new Map<Selected['batch'], Set<Selected>>();
+    for (const { records } of hits) {
+      for (const record of records) {
+        this.copiedBytes += Math.max(RECORD_COST_BYTES_MIN, record.end - record.start);
+        const lastOffset = lastOffsetOf(record.batch.header);
+        // An unreadable batch, which lies beyond the chunk's end, may have been scanned in part.
+        if (lastOffset >= offset && lastOffset < this.next.offset)
+          byBatch.set(record.batch, (byBatch.get(record.batch) ?? new Set<Selected>()).add(record));
+      }
+    }
+    return [...byBatch]
+      .sort(([left], [right]) => left.header.baseOffset - right.header.baseOffset)
+      .map(([batch, records]) =>
+        batchOf(
+          batch,
+          [...records].sort((left, right) => left.start - right.start),
+        ),
+      );
+  }
+
   /** Looks up each key of a batch once, and returns the batch's decompressed size. */
-  #scan(bytes: Uint8Array, index: Pick<KeyIndex<Reader>, 'match'>): number {
+  #scan(bytes: Uint8Array, index: KeyIndex<Reader>): number {
     // Filtered batches get a new checksum, which must not hide corruption.
     const header = verifyBatch(bytes);
     const cursor = new RecordCursor(bytes, header);
     const decompressed = cursor.bytes;
     const textAt = latin1Reader(decompressed);
-    let start = cursor.end;
-    const select = (group: FilterGroup<Reader>) => {
-      const range = { start, end: cursor.end };
-      const selections = this.matches.get(group);
-      const last = selections?.at(-1);
-      if (last?.bytes !== bytes) {
-        const selection = { bytes, header, decompressed, ranges: [range] };
-        if (selections) selections.push(selection);
-        else this.matches.set(group, [selection]);
-      } else if (last.ranges.at(-1)?.start !== start) last.ranges.push(range);
-    };
-    for (; cursor.next(); start = cursor.end)
+    const batch = { bytes, header, decompressed };
+    let record: Selected;
+    const select = (groups: ReadonlySet<FilterGroup<Reader>>) => this.#hitOf(groups).records.push(record);
+    for (let start = cursor.end; cursor.next(); start = cursor.end) {
+      record = { batch, start, end: cursor.end };
       if (cursor.hasKey) index.match(textAt(cursor.keyStart, cursor.keyEnd), select);
+    }
     return decompressed.length;
+  }
+
+  #hitOf(groups: ReadonlySet<FilterGroup<Reader>>): Hit {
+    const known = this.#hits.get(groups);
+    if (known) return known;
+    const hit = { id: this.#hits.size, records: [] };
+    this.#hits.set(groups, hit);
+    for (const group of groups) {
+      const hits = this.matches.get(group);
+      if (hits) hits.push(hit);
+      else this.matches.set(group, [hit]);
+    }
+    return hit;
   }
 }
 
 /** Builds an uncompressed batch of the selected records. Like a compacted batch, it keeps its offset range. */
-function batchOf({ bytes, header, decompressed, ranges }: Selection): Uint8Array {
+function batchOf(
+  { bytes, header, decompressed }: Selected['batch'],
+  ranges: readonly Selected[],
+): Uint8Array {
   const size = ranges.reduce((sum, { start, end }) => sum + end - start, RECORD_BATCH_HEADER_BYTES);
   const batch = pooledBytes(size);
   batch.set(bytes.subarray(0, RECORD_BATCH_HEADER_BYTES));
@@ -144,8 +186,13 @@ function batchOf({ bytes, header, decompressed, ranges }: Selection): Uint8Array
     position += end - start;
   }
   writeInt32(batch, FIELD.length, size - FIELD.partitionLeaderEpoch);
-  writeInt16(batch, FIELD.attributes, header.attributes & ~ATTRIBUTE.compressionMask);
+  writeInt16(
+    batch,
+    FIELD.attributes,
+    header.attributes & ~(ATTRIBUTE.compressionMask | ATTRIBUTE.transactional),
+  );
   writeInt32(batch, FIELD.recordCount, ranges.length);
-  writeInt32(batch, FIELD.crc, crc32c(batch, FIELD.attributes, size));
+  // A key-scoped reader must not learn the ids of other producers. This also sets the checksum.
+  stampProducer(batch, 0, { producerId: -1, producerEpoch: -1, baseSequence: -1 });
   return batch;
 }

@@ -101,7 +101,11 @@ export class Feed {
     for (const group of chunk.matches.keys())
       for (const subscription of group.readers)
         if (subscription.isLive(partition))
-          this.#deliver(subscription, chunk.deliveryFor(group, from.offset), from);
+          this.#deliver(
+            subscription,
+            subscription.hasCredit ? chunk.deliveryFor(group, from.offset) : undefined,
+            from,
+          );
     for (const cursor of ahead) {
       if (chunk.covers(cursor.position)) this.advance(cursor, chunk);
       else if (cursor.position.offset <= chunk.next.offset) topic.replay(cursor);
@@ -112,7 +116,8 @@ export class Feed {
   advance(cursor: Cursor, chunk: Chunk<Subscription>, onSent?: () => void): void {
     const { subscription, position } = cursor;
     if (position.offset < chunk.next.offset) {
-      const sent = subscription.offer(chunk.deliveryFor(subscription.group, position.offset), onSent);
+      const delivery = subscription.hasCredit && chunk.deliveryFor(subscription.group, position.offset);
+      const sent = delivery && subscription.offer(delivery, onSent);
       if (sent) cursor.position = positionAfter(sent);
     }
     this.place(cursor);
@@ -135,9 +140,9 @@ export class Feed {
     this.topic.follow(this);
   }
 
-  #deliver(subscription: Subscription, delivery: Delivery, from: Position): void {
-    const sent = subscription.offer(delivery);
-    if (sent !== delivery && !subscription.isClosed)
+  #deliver(subscription: Subscription, delivery: Delivery | undefined, from: Position): void {
+    const sent = delivery && subscription.offer(delivery);
+    if ((!sent || sent !== delivery) && !subscription.isClosed)
       this.#evict(subscription, sent ? positionAfter(sent) : from);
   }
 

@@ -54,11 +54,14 @@ export class KeyIndex<Reader> {
     }
   }
 
-  /** Visits a group once for each of its keys and prefixes that matches. */
-  match(key: string, visit: (group: FilterGroup<Reader>) => void): void {
-    this.#byKey.get(key)?.forEach(visit);
-    for (const [length, prefixes] of this.#byPrefix)
-      if (length <= key.length) prefixes.get(key.slice(0, length))?.forEach(visit);
+  /** Visits the groups of each key and prefix that matches. A key or prefix always has the same set. */
+  match(key: string, visit: (groups: ReadonlySet<FilterGroup<Reader>>) => void): void {
+    const exact = this.#byKey.get(key);
+    if (exact) visit(exact);
+    for (const [length, prefixes] of this.#byPrefix) {
+      const groups = length <= key.length && prefixes.get(key.slice(0, length));
+      if (groups) visit(groups);
+    }
   }
 }
 

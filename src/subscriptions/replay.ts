@@ -14,10 +14,9 @@ import { CHUNK_BYTES, Chunk } from './chunk.ts';
 import { CursorQueue } from './cursor-queue.ts';
 import { entryAt, type Position } from './delivery.ts';
 import type { Feed } from './feed.ts';
-import type { KeyIndex } from './key-index.ts';
 import { isOutOfRange, type Leaders, type SubscriptionHost } from './leaders.ts';
 import { SUBSCRIPTION_METRICS } from './metrics.ts';
-import { type Cursor, moveTo, type Subscription } from './subscription.ts';
+import { type Cursor, moveTo } from './subscription.ts';
 
 /** An unreadable batch is read again, because it may have been corrupted on its way from the leader. */
 const CORRUPT_READS_MAX = 3;
@@ -33,6 +32,7 @@ export class Replay {
   readonly #filtered: CursorQueue;
   readonly #scanBudget = new TokenBucket();
   readonly #corruptReads = new WeakMap<Position, number>();
+  #reads = 0;
 
   constructor(host: SubscriptionHost, leaders: Leaders) {
     this.#host = host;
@@ -65,16 +65,23 @@ export class Replay {
   async #resolve(feed: Feed, waiting: ReadonlySet<Cursor>): Promise<boolean> {
     // Later arrivals wait for the next lookup: their end offset must include all that was acknowledged before.
     const cursors = [...waiting];
-    const lookup = cursors.find(({ timestamp = FROM.latest }) => timestamp !== FROM.latest)?.timestamp;
+    const timed = inTurn(waiting).find(({ timestamp = FROM.latest }) => timestamp >= 0);
+    const earliest = cursors.find(({ timestamp }) => timestamp === FROM.earliest);
+    if (timed) timed.subscription.owner.lastRead = ++this.#reads;
     // The end comes first, so that a record that is appended between the two lookups is not skipped.
     const end = await this.#leaders.listOffset(feed, FROM.latest);
     if (!end) return this.#resolveByFetch(feed, cursors);
-    const found = lookup === undefined ? end : await this.#leaders.listOffset(feed, lookup);
+    const lookups = new Map<number, Position | undefined>();
+    for (const timestamp of [earliest?.timestamp, timed?.timestamp])
+      if (timestamp !== undefined) lookups.set(timestamp, await this.#leaders.listOffset(feed, timestamp));
     feed.endOffset = end.offset;
     for (const cursor of cursors) {
       if (cursor.timestamp === FROM.latest) cursor.position = end;
       else if (cursor.timestamp !== undefined) {
-        if (cursor.timestamp !== lookup || !found) continue;
+        const found = lookups.get(cursor.timestamp);
+        // A lookup that keeps failing must not block the others.
+        if (!found && lookups.has(cursor.timestamp)) this.start(feed, cursor);
+        if (!found) continue;
         cursor.position = found.offset < 0 ? end : { offset: found.offset, leaderEpoch: -1 };
       }
       const { offset, leaderEpoch } = cursor.position;
@@ -84,7 +91,7 @@ export class Replay {
       if (isAtEnd) feed.place(cursor);
       else this.continue(feed, cursor);
     }
-    return found !== undefined;
+    return ![...lookups.values()].includes(undefined);
   }
 
   /**
@@ -103,7 +110,7 @@ export class Replay {
   }
 
   async #read(feed: Feed, waiting: ReadonlySet<Cursor>): Promise<boolean> {
-    for (const cursor of waiting) {
+    for (const cursor of inTurn(waiting)) {
       const { subscription } = cursor;
       const bytes = Math.min(CHUNK_BYTES, subscription.readableBytes());
       if (bytes <= 0) {
@@ -114,7 +121,9 @@ export class Replay {
       const fetched = await this.#fetch(feed, cursor.position, subscription.group ? CHUNK_BYTES : bytes);
       subscription.reservedBytes -= bytes;
       subscription.resume();
-      if (fetched) return this.#distribute(feed, cursor, fetched, [...waiting]);
+      const cursors = [cursor, ...inTurn(waiting).filter((other) => other !== cursor)];
+      subscription.owner.lastRead = ++this.#reads;
+      if (fetched) return this.#distribute(feed, cursor, fetched, cursors);
       // The cursor moves to the back, since the failure may concern only its part of the log.
       this.continue(feed, cursor);
       return false;
@@ -131,7 +140,7 @@ export class Replay {
   #distribute(feed: Feed, first: Cursor, fetched: FetchedPartition, waiting: readonly Cursor[]): boolean {
     const { position: from, queue } = first;
     if (isOutOfRange(fetched)) return this.#fail(feed, waiting, from, fetched, 'OFFSET_OUT_OF_RANGE');
-    const index = first.subscription.group && indexFor(feed, waiting);
+    const index = first.subscription.group && feed.topic.index;
     feed.endOffset = feed.endIn(fetched);
     const chunk = new Chunk(fetched, from, feed.endOffset, index);
     const isEmpty = chunk.next === from;
@@ -155,6 +164,7 @@ export class Replay {
     }
     // Filtered batches are copies.
     if (index) release();
+    if (index) this.#chargeScan(Math.max(0, chunk.copiedBytes - chunk.scannedBytes));
     return !isEmpty || !queue?.has(first);
   }
 
@@ -198,13 +208,11 @@ export class Replay {
   }
 }
 
+/** Orders cursors so that a user with many of them does not keep other users waiting. */
+const inTurn = (cursors: ReadonlySet<Cursor>): Cursor[] =>
+  [...cursors].sort((left, right) => left.subscription.owner.lastRead - right.subscription.owner.lastRead);
+
 function announce(cursor: Cursor, endOffset: number): void {
   cursor.targetOffset = endOffset;
   cursor.subscription.notify(entryAt(cursor.partition, cursor.position, endOffset));
-}
-
-/** Narrows a topic's index to the filters of some cursors, so that no records are collected for live readers. */
-function indexFor({ topic }: Feed, cursors: readonly Cursor[]): Pick<KeyIndex<Subscription>, 'match'> {
-  const groups = new Set(cursors.map(({ subscription }) => subscription.group));
-  return { match: (key, visit) => topic.index.match(key, (group) => groups.has(group) && visit(group)) };
 }

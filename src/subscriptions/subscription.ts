@@ -6,8 +6,15 @@ import type { PushedPartition } from '../protocol/messages/subscribe.ts';
 import { Delivery, type Position } from './delivery.ts';
 import type { FilterGroup } from './key-index.ts';
 
+/** The user behind any number of subscriptions. Users take turns at reading the log. */
+export interface Owner {
+  /** The number of the last read that was made for this user. */
+  lastRead: number;
+}
+
 /** The receiving end of a subscription. Any of its methods may close the subscription. */
 export interface Outlet {
+  readonly owner: Owner;
   /** The bytes that the connection and the quota allow now. After returning 0, the outlet must call `resume`. */
   allowance(): number;
   /** Sends a delivery. `onSent` may be called once its buffers are no longer in use. */
@@ -72,6 +79,14 @@ export class Subscription {
     this.listed = options.listed;
     this.#outlet = options.outlet;
     this.#creditBytes = options.creditBytes;
+  }
+
+  get owner(): Owner {
+    return this.#outlet.owner;
+  }
+
+  get hasCredit(): boolean {
+    return this.#creditBytes > 0;
   }
 
   isLive(partition: number): boolean {

@@ -12,9 +12,11 @@ test('the index finds the same readers as a comparison with every filter', () =>
       for (const each of readers) index.groupOf(each).readers.add(each);
       for (const each of readers) if (each.leaves) index.remove(index.groupOf(each), each);
       const found = new Set<object>();
-      index.match(key, (group) => {
-        expect(group.readers.size).toBeGreaterThan(0);
-        for (const each of group.readers) found.add(each);
+      index.match(key, (groups) => {
+        for (const group of groups) {
+          expect(group.readers.size).toBeGreaterThan(0);
+          for (const each of group.readers) found.add(each);
+        }
       });
       const matching = readers.filter(
         ({ keys, prefixes, leaves }) =>

@@ -268,3 +268,21 @@ test(
     expect([reader.values, reader.errors]).toEqual([['first'], ['CORRUPT_MESSAGE']]);
   }),
 );
+
+test(
+  'one user cannot take all entries, or all turns at the log',
+  simulated(
+    async ({ subscribe, send, sleep }) => {
+      for (let i = 0; i < 10; i++) await send('k', KILOBYTE);
+      const keys = keysOf('k');
+      const greedy = await subscribe({ ...at(8), keys });
+      const more = (offset: number) => greedy.subscribe({ ...at(offset), keys, subscriptionId: 10 + offset });
+      for (let offset = 7; offset > 0; offset--) await more(offset);
+      await expect(more(0)).rejects.toThrow('its share of limits.subscriptionEntriesMax');
+      const modest = await subscribe({ keys });
+      await sleep(2500);
+      expect(modest.values).toHaveLength(10);
+    },
+    { config: { limits: { filterReplayBytesPerSecMax: 1024, subscriptionEntriesMax: 200 } } },
+  ),
+);
