@@ -20,7 +20,7 @@ const MACHINES = 4;
 const DISTURB_MS = 700;
 const NEW_PARTITION_MS_MAX = 8000;
 const CHECK_MS = 100;
-/** Allows for a missed keepalive, the probe that follows it and the longest reconnect backoff. */
+/** Allows for a request timeout and several reconnect backoffs. */
 const CATCH_UP_MS_MAX = 55_000;
 
 export const SUBSCRIPTION_WORKLOADS: readonly WorkloadKind[] = [
