@@ -17,7 +17,7 @@ export const CLIENT_REFERENCE = 'docs/reference/client';
 
 const OPTIONS: TypeDocOptions & PluginOptions = {
   name: 'Client API reference',
-  entryPoints: ['client/node', 'schema/index', 'sinks/index', 'testing/index'].map(
+  entryPoints: ['client/node', 'client/live/node', 'schema/index', 'sinks/index', 'testing/index'].map(
     (name) => `dist/${name}.d.ts`,
   ),
   tsconfig: 'docs/generate/tsconfig.reference.json',

@@ -30,7 +30,7 @@ import {
 const BUFFERED_BYTES_MAX = 2 * 2 ** 20;
 
 /** The `consumer_byte_rate` quota, as it applies to pushed records. */
-export interface PushQuota {
+interface PushQuota {
   /** Returns the bytes that may be pushed now, or the time to wait. Undefined if the client has no quota. */
   pushAllowance(from: RequestContext): { readonly bytes: number; readonly waitMs: number } | undefined;
   chargePush(from: RequestContext, bytes: number): void;

@@ -32,7 +32,7 @@ export function entryAt(
   };
 }
 
-export const sizeOf = (parts: readonly Uint8Array[]): number =>
+const sizeOf = (parts: readonly Uint8Array[]): number =>
   parts.reduce((sum, { length }) => sum + length, 0);
 
 /** One immutable message. All readers with the same position and filter get the same object. */
