@@ -2,11 +2,6 @@ import type { MetadataImage } from '../../src/metadata/image.ts';
 import type { Workloads } from '../workloads/workloads.ts';
 import type { SimCluster } from './sim-cluster.ts';
 
-/** A liveness failure: the cluster did not converge after all faults were healed. */
-export class Stuck extends Error {
-  override readonly name = 'Stuck';
-}
-
 /** Lists the reasons why the cluster has not converged yet. The list is empty once it has. */
 export function waitingFor(cluster: SimCluster, image: MetadataImage, workloads: Workloads): string[] {
   return [

@@ -16,9 +16,10 @@ import { SimWorld } from '../sim/world.ts';
 import { Situations } from '../situations.ts';
 import { Intrusion } from '../workloads/intruder.ts';
 import { Recorder } from '../workloads/recorder.ts';
+import { Stuck } from '../workloads/workload.ts';
 import { Workloads } from '../workloads/workloads.ts';
 import { readFinalState } from './final-state.ts';
-import { Stuck, waitingFor } from './liveness.ts';
+import { waitingFor } from './liveness.ts';
 import { addClient, CLIENT, SECURITY } from './logins.ts';
 import { SimCluster } from './sim-cluster.ts';
 

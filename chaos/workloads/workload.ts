@@ -6,6 +6,11 @@ import type { SimWorld } from '../sim/world.ts';
 import type { ClientMachine } from './client-machine.ts';
 import type { Recorder } from './recorder.ts';
 
+/** A liveness failure: the cluster or a workload did not converge after all faults were healed. */
+export class Stuck extends Error {
+  override readonly name = 'Stuck';
+}
+
 /** A topic that clients work on. */
 export interface WorkTopic {
   readonly name: string;

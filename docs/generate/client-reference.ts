@@ -45,7 +45,7 @@ export async function writeClientReference(out: string): Promise<string[]> {
   const app = await Application.bootstrapWithPlugins({ ...OPTIONS, out }, [new TSConfigReader()]);
   app.converter.on(Converter.EVENT_RESOLVE_END, ({ project }) => {
     for (const module of project.children ?? [])
-      module.name = module.name === 'client/node' ? 'odradek' : `odradek/${module.name}`;
+      module.name = `odradek/${module.name}`.replace(/\/(client|node)/g, '');
   });
   const project = await app.convert();
   if (project) await app.generateOutputs(project);
@@ -57,7 +57,8 @@ export async function writeClientReference(out: string): Promise<string[]> {
 
 function lacksDocstring(reflection: Reflection): boolean {
   if (!(reflection instanceof DeclarationReflection)) return false;
-  if (reflection.kindOf([ReflectionKind.Constructor, ReflectionKind.TypeLiteral])) return false;
+  if (reflection.kindOf([ReflectionKind.Constructor, ReflectionKind.Reference, ReflectionKind.TypeLiteral]))
+    return false;
   // Inline fields need docstrings in a type alias such as `ProducerOptions`, but not in a method's signature or in
   // the patterns of a conditional type.
   const { parent } = reflection;

@@ -5,11 +5,11 @@
 
 import { checkSubscriptionHistory, readersBehind } from '../../checker/subscriptions/checker.ts';
 import { matches, type SubscriptionHistory } from '../../checker/subscriptions/history.ts';
-import { Stuck } from '../../cluster/liveness.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';
 import { persist, tolerate } from '../queues/queue-run.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from '../workload.ts';
+import { Stuck } from '../workload.ts';
 import { readFinalLogs } from './final-logs.ts';
 import { ReaderMachine, SCOPED_KEYS, SCOPED_USER } from './reader-machine.ts';
 import { EVENTS, PARTITIONS, STATE, SubscriptionRun } from './subscription-run.ts';
