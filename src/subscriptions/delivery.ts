@@ -32,8 +32,7 @@ export function entryAt(
   };
 }
 
-const sizeOf = (parts: readonly Uint8Array[]): number =>
-  parts.reduce((sum, { length }) => sum + length, 0);
+const sizeOf = (parts: readonly Uint8Array[]): number => parts.reduce((sum, { length }) => sum + length, 0);
 
 /** One immutable message. All readers with the same position and filter get the same object. */
 export class Delivery {
