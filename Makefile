@@ -119,7 +119,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 ##@ Measure
 
 BENCHMARKS = throughput background browser compaction console failover fanout figures groups idle limits logins members \
-	partitions profile queues registry sends sinks transactions validation
+	partitions profile queues reconnects registry sends sinks transactions validation
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
 limits.file = coordinator-limits
@@ -136,6 +136,7 @@ groups.args = $(GROUPS)
 partitions.args = $(or $(PARTITIONS),10000) $(PROFILES)
 queues.args = --parts '$(PARTS)' --nodes '$(NODES)' --scale '$(SCALE)'
 idle.args = $(or $(NODES),30) $(or $(PARTITIONS),600) $(BEFORE)
+reconnects.args = $(READERS)
 sends.args = $(or $(RECORDS),1000) $(BEFORE)
 sinks.args = '$(or $(STORE),$(filter-out sinks,$(ONLY)))'
 
