@@ -1,0 +1,333 @@
+/** The config keys under `limits`, and the numeric types that other keys share with them. */
+import * as z from 'zod';
+import { GROUP_LIMITS } from '../coordinator/limits.ts';
+import { TRANSACTION_LIMITS } from '../coordinator/transactions/limits.ts';
+import { REGEX_SIZE_MAX } from '../platform/text/patterns.ts';
+import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
+
+const integer = (low: number, high: number) => z.int().min(low).max(high);
+export const count = integer;
+/** A duration in milliseconds. The key's name must end in `Ms` for values with a unit (`10s`) to be accepted. */
+export const ms = integer;
+/** A size in bytes. The key's name must contain `Bytes` for values with a unit (`16MiB`) to be accepted. */
+const bytes = (low: number) => integer(low, 2_000_000_000);
+
+export const limits = z.strictObject({
+  requestBytesMax: bytes(1024)
+    .default(100 * 1024 * 1024)
+    .describe(
+      "The maximum size of a request. A request must also fit within `limits.connectionBuffersBytesMax`. Equivalent to Kafka's `socket.request.max.bytes`.",
+    ),
+  decompressedBytesMax: bytes(1024 * 1024)
+    .default(100 * 1024 * 1024)
+    .describe(
+      'The maximum total size to which the batches of one produce request may decompress during validation. A single batch is also limited to 64 MiB. To contain decompression bombs, output beyond 64 times the compressed size is also limited to this many bytes per second on each node.',
+    ),
+  delayedRecordsMax: count(0, 50_000_000)
+    .default(10_000_000)
+    .describe(
+      'The maximum number of delayed records, schedules and ids within their deduplication window in all delay topics that a node leads. Each needs 50 to 100 bytes of memory. A failover can exceed the limit; new records are then rejected.',
+    ),
+  subscriptionEntriesMax: count(1, 1_000_000_000)
+    .default(5_000_000)
+    .describe(
+      'The maximum total size of the push subscriptions on a node. A subscription counts as 10 entries, plus one for each partition, key and key prefix, and one for every 100 bytes of a key. Further subscribers are sent to another node.',
+    ),
+  subscriptionEntriesPerConnectionMax: count(1, 1_000_000_000)
+    .default(200_000)
+    .describe(
+      'The maximum total size of the push subscriptions of one connection, counted as for `subscriptionEntriesMax`.',
+    ),
+  filterReplayBytesPerSecMax: count(1024, 2 ** 31 - 1)
+    .default(64 * 2 ** 20)
+    .describe(
+      'The maximum bytes of history per second, after decompression, that a node scans for subscribers with a key filter. Subscribers that have reached the end of the log are not limited.',
+    ),
+  httpBodyBytesMax: count(1024, 2 ** 27)
+    .default(4 * 2 ** 20)
+    .describe(
+      'The maximum size of a request body in the HTTP API, or of one record in a REST Proxy v3 stream.',
+    ),
+  httpInFlightBytesMax: count(2 ** 16, 2 ** 31 - 1)
+    .default(64 * 2 ** 20)
+    .describe(
+      'The maximum total size of the HTTP API bodies that a node processes at once. Each counts as at least 64 KiB, and one principal can use half of the limit. Further requests get the status 429.',
+    ),
+  idempotencyKeysMax: count(1, 10_000_000)
+    .default(1_000_000)
+    .describe(
+      'The maximum number of unexpired `Idempotency-Key` values in the cluster. One principal can use half of them. Every node that receives such requests keeps an index of all keys in memory. Requests with further keys get the status 429.',
+    ),
+  requestEntriesMax: count(1000, 100_000_000)
+    .default(MESSAGE_LIMITS.requestEntriesMax)
+    .describe(
+      'The maximum total number of topics, partitions and other list entries in one client request. Every 100 bytes of a string count as one additional entry. Records are not counted.',
+    ),
+  responseBytesMax: bytes(64 * 1024)
+    .default(MESSAGE_LIMITS.responseBytesMax)
+    .describe(
+      'The maximum size of a response to a client, excluding fetched records. A larger response is replaced by an error.',
+    ),
+  regexSizeMax: count(100, 1_000_000)
+    .default(REGEX_SIZE_MAX)
+    .describe(
+      'The maximum size of a regular expression sent by a client, in characters after repetitions are expanded: `a{1000}` counts as 1,000. This also bounds the cost of matching.',
+    ),
+  connectionsMax: count(1, 1_000_000)
+    .default(10_000)
+    .describe(
+      "The maximum number of open connections per listener. Further client connections are refused; other nodes are exempt. Corresponds to Kafka's `max.connections`.",
+    ),
+  connectionsPerAddressMax: count(1, 1_000_000)
+    .default(1_000_000)
+    .describe(
+      "The maximum number of open connections from one IP address, across all ports. Further client connections are refused; other nodes are exempt. Equivalent to Kafka's `max.connections.per.ip`.",
+    ),
+  connectionRateMax: count(1, 1_000_000)
+    .default(1_000_000)
+    .describe(
+      "The maximum number of new connections per second. Further client connections are refused; other nodes are exempt. Corresponds to Kafka's `max.connection.creation.rate`.",
+    ),
+  connectionRatePerAddressMax: count(1, 1_000_000)
+    .default(1_000_000)
+    .describe(
+      'The maximum number of new connections per second from one IP address. Further client connections are refused; other nodes are exempt.',
+    ),
+  connectionsPerPrincipalMax: count(1, 1_000_000)
+    .default(1_000_000)
+    .describe(
+      'The maximum number of open connections per authenticated user. Further connections are refused.',
+    ),
+  connectionRatePerPrincipalMax: count(1, 1_000_000)
+    .default(1_000_000)
+    .describe(
+      'The maximum number of connections per second that may authenticate as the same user. Further connections are refused.',
+    ),
+  loginTimeoutMs: ms(100, 3600 * 1000)
+    .default(10_000)
+    .describe(
+      'The time that a client has to authenticate on a listener that requires authentication. After that, its connection is closed.',
+    ),
+  bytesBeforeLoginMax: bytes(1024)
+    .default(1024 * 1024)
+    .describe(
+      'The maximum number of bytes that a client may send before it authenticates, on a listener that requires authentication. This is also the maximum size of a SASL message.',
+    ),
+  loginFailureRatePerAddressMax: count(1, 1_000_000)
+    .default(10)
+    .describe(
+      'The maximum number of failed SASL and HTTP authentications per second from one IP address. Further attempts are rejected without checking their credentials.',
+    ),
+  inFlightRequestsMax: count(1, 10_000)
+    .default(100)
+    .describe(
+      'The maximum number of requests in progress per connection. At the limit, the node stops reading from the connection (backpressure).',
+    ),
+  connectionIdleTimeoutMs: ms(60_000, 24 * 3600 * 1000)
+    .default(10 * 60 * 1000)
+    .describe(
+      'The time after which an idle connection is closed. A connection is idle while no message is sent in either direction.',
+    ),
+  connectionBuffersBytesMax: bytes(1024 * 1024)
+    .default(256 * 1024 * 1024)
+    .describe(
+      'The maximum memory that all connections together may use for unsent responses and partly received requests. When it is exceeded, the connection that uses the most is closed.',
+    ),
+  tailCacheBytesMax: bytes(0)
+    .default(8 * 1024 * 1024)
+    .describe(
+      'The maximum memory for caching the newest batches of all partitions. Within this limit, the cache grows with the lag of consumers and followers.',
+    ),
+  directBytesPerSecondMin: bytes(0)
+    .default(32 * 1024)
+    .describe(
+      'The write rate per partition, in bytes per second, at which a follower switches to direct I/O (`O_DIRECT`) and bypasses the page cache. Requires Linux 6.7 or later. 0 disables direct I/O.',
+    ),
+  fetchBytesMax: bytes(1024)
+    .default(8 * 1024 * 1024)
+    .describe(
+      'The maximum size of the records that a follower requests in one fetch. A larger batch is still replicated.',
+    ),
+  diskFreeBytesMin: bytes(0)
+    .default(1024 * 1024 * 1024)
+    .describe(
+      'The free disk space below which the node rejects new records, to reserve the rest for the metadata log. The reserve is capped at 5% of the disk. With 0, records are accepted until the disk is full.',
+    ),
+  retentionCheckMs: ms(100, 24 * 3600 * 1000)
+    .default(60_000)
+    .describe(
+      "The interval at which each topic's `retention.ms` and `retention.bytes` are enforced. Equivalent to Kafka's `log.retention.check.interval.ms`.",
+    ),
+  trashDelayMs: ms(0, 24 * 3600 * 1000)
+    .default(60_000)
+    .describe(
+      'The time for which the files of a deleted or reassigned partition stay in `log/.trash` before their disk space is reclaimed.',
+    ),
+  compactionCheckMs: ms(100, 24 * 3600 * 1000)
+    .default(15_000)
+    .describe(
+      "The interval at which the log cleaner checks topics with `cleanup.policy=compact` for logs to compact. Equivalent to Kafka's `log.cleaner.backoff.ms`.",
+    ),
+  scrubIntervalMs: ms(1000, 400 * 24 * 3600 * 1000)
+    .default(7 * 24 * 3600 * 1000)
+    .describe(
+      'The interval at which the background scrubber reads and verifies each closed segment. Scrubbing finds corruption so that it can be repaired from other replicas before a consumer reaches it.',
+    ),
+  scrubBytesPerSecondMax: bytes(0)
+    .default(4 * 1024 * 1024)
+    .describe(
+      'The maximum rate, in bytes per second, at which the background scrubber reads segments. 0 disables scrubbing.',
+    ),
+  electionTimeoutMs: ms(50, 60_000)
+    .default(1000)
+    .describe(
+      'The Raft election timeout of the metadata quorum. A voter starts an election after hearing nothing from the leader for between one and two times this value.',
+    ),
+  raftHeartbeatMs: ms(10, 10_000)
+    .default(250)
+    .describe(
+      'The interval between heartbeats from the leader of the metadata quorum. Must be at most a third of `limits.electionTimeoutMs`.',
+    ),
+  raftSnapshotEntries: count(10, 10_000_000)
+    .default(20_000)
+    .describe(
+      'The number of metadata log entries after which a snapshot is written to replace them. If the previous snapshot exceeds 16 MiB, the number increases proportionally.',
+    ),
+  wipedVoterTimeoutMs: ms(1000, 24 * 3600 * 1000)
+    .default(10_000)
+    .describe(
+      "How long a voter's old disk must be unreachable before its new disk replaces it in the metadata quorum. See `replaceWipedVoters`.",
+    ),
+  brokerSessionTimeoutMs: ms(100, 600_000)
+    .default(1800)
+    .describe(
+      "The time without a heartbeat after which the controller fences a broker and elects new leaders for its partitions. Equivalent to Kafka's `broker.session.timeout.ms`.",
+    ),
+  brokerHeartbeatMs: ms(10, 60_000)
+    .default(300)
+    .describe(
+      "The interval between a broker's heartbeats to the controller. Must be at most a third of `limits.brokerSessionTimeoutMs`. Equivalent to Kafka's `broker.heartbeat.interval.ms`.",
+    ),
+  replicaLagTimeMaxMs: ms(100, 600_000)
+    .default(10_000)
+    .describe(
+      "The time after which a follower that has not caught up with its leader is removed from the in-sync replicas (ISR). Equivalent to Kafka's `replica.lag.time.max.ms`.",
+    ),
+  controlledShutdownTimeoutMs: ms(0, 600_000)
+    .default(10_000)
+    .describe(
+      'The maximum time that a graceful shutdown waits for partition leadership to move to other nodes. Keep it below the termination grace period of your service manager or orchestrator.',
+    ),
+  groupsMax: count(1, 10_000_000)
+    .default(GROUP_LIMITS.groupsMax)
+    .describe(
+      'The maximum number of groups in the cluster, including empty groups that only have committed offsets. Creating another group fails with POLICY_VIOLATION.',
+    ),
+  groupsPerPrincipalMax: count(1, 10_000_000)
+    .default(GROUP_LIMITS.groupsPerPrincipalMax)
+    .describe(
+      'The maximum number of groups created by one principal. Unauthenticated clients count as one principal if `security.acls` is enabled, and are exempt otherwise.',
+    ),
+  groupMembersMax: count(1, 100_000)
+    .default(GROUP_LIMITS.groupMembersMax)
+    .describe(
+      "The maximum number of members in a group. Further members are rejected with GROUP_MAX_SIZE_REACHED. Equivalent to Kafka's `group.max.size`.",
+    ),
+  sharePartitionsMax: count(1, 10_000_000)
+    .default(GROUP_LIMITS.sharePartitionsMax)
+    .describe(
+      'The maximum number of partitions that share groups read, counted once for each group. A subscription beyond it fails with POLICY_VIOLATION.',
+    ),
+  sharePartitionsPerGroupMax: count(1, 40_000)
+    .default(GROUP_LIMITS.sharePartitionsPerGroupMax)
+    .describe('The maximum number of partitions that one share group reads.'),
+  shareSessionsMax: count(1, 1_000_000)
+    .default(2_000)
+    .describe(
+      "The maximum number of share sessions on a node, one for each member that fetches from it. Equivalent to Kafka's `group.share.max.share.sessions`.",
+    ),
+  shareWindowRecordsMax: count(100, 30_000)
+    .default(20_000)
+    .describe(
+      'The maximum number of records that a share group has read from one partition and not finished, including those that wait for a retry or for their key. With key order, consecutive records with the same key count as one. At the limit, the group reads no new records.',
+    ),
+  shareRangesMax: count(1, 100_000_000)
+    .default(GROUP_LIMITS.shareRangesMax)
+    .describe(
+      'The number of offset ranges in the state of all share groups above which each partition may have only 100 delivered but unfinished records. Such a record needs up to two ranges, which every node keeps in memory.',
+    ),
+  groupMinSessionTimeoutMs: ms(1, 24 * 3600 * 1000)
+    .default(GROUP_LIMITS.groupMinSessionTimeoutMs)
+    .describe(
+      "The minimum session timeout that a group member may request. Equivalent to Kafka's `group.min.session.timeout.ms`.",
+    ),
+  groupMaxSessionTimeoutMs: ms(1, 24 * 3600 * 1000)
+    .default(GROUP_LIMITS.groupMaxSessionTimeoutMs)
+    .describe(
+      "The maximum session timeout that a group member may request. Equivalent to Kafka's `group.max.session.timeout.ms`.",
+    ),
+  groupRebalanceTimeoutMsMax: ms(1000, 24 * 3600 * 1000)
+    .default(GROUP_LIMITS.groupRebalanceTimeoutMsMax)
+    .describe(
+      'The maximum time that a member of a `consumer` or `streams` group has to revoke its partitions in a rebalance. A longer `max.poll.interval.ms` is capped at this value.',
+    ),
+  groupIdBytesMax: count(1, 32_767)
+    .default(GROUP_LIMITS.groupIdBytesMax)
+    .describe('The maximum length of a group id.'),
+  memberIdBytesMax: count(64, 32_767)
+    .default(GROUP_LIMITS.memberIdBytesMax)
+    .describe('The maximum length of a member id or `group.instance.id`.'),
+  memberMetadataBytesMax: bytes(1024)
+    .default(GROUP_LIMITS.memberMetadataBytesMax)
+    .describe(
+      'The maximum size of the subscription metadata of one classic group member, summed over all of its assignors.',
+    ),
+  subscribedTopicsMax: count(1, 1_000_000)
+    .default(GROUP_LIMITS.subscribedTopicsMax)
+    .describe(
+      'The maximum number of topics that one member of a `consumer` or `share` group may subscribe to by name.',
+    ),
+  offsetMetadataBytesMax: count(0, 32_767)
+    .default(GROUP_LIMITS.offsetMetadataBytesMax)
+    .describe(
+      "The maximum length of the metadata string of a committed offset. Equivalent to Kafka's `offset.metadata.max.bytes`.",
+    ),
+  commitsPendingMax: count(1, 10_000_000)
+    .default(GROUP_LIMITS.commitsPendingMax)
+    .describe(
+      'The maximum number of offset commits, counted per partition, that may wait to be written to the metadata log. Further commits are rejected with a retriable error.',
+    ),
+  offsetsRetentionMs: ms(60_000, 400 * 24 * 3600 * 1000)
+    .default(7 * 24 * 3600 * 1000)
+    .describe(
+      "The retention time of committed offsets. A group's offsets expire this long after its last member leaves. Offsets of a topic that no member subscribes to expire this long after their last commit.",
+    ),
+  transactionMaxTimeoutMs: ms(1000, 24 * 3600 * 1000)
+    .default(15 * 60 * 1000)
+    .describe(
+      "The maximum `transaction.timeout.ms` that a producer may request. A transaction that stays open beyond its timeout is aborted. Equivalent to Kafka's `transaction.max.timeout.ms`.",
+    ),
+  transactionalIdsMax: count(1, 100_000_000)
+    .default(TRANSACTION_LIMITS.transactionalIdsMax)
+    .describe(
+      'The maximum number of transactional ids in the cluster. A long id counts once per 128 characters. At the limit, a new id evicts the least recently used id that has no open transaction.',
+    ),
+  transactionalIdsPerPrincipalMax: count(1, 100_000_000)
+    .default(TRANSACTION_LIMITS.transactionalIdsPerPrincipalMax)
+    .describe(
+      "The maximum number of transactional ids created by one principal. At the limit, a new id evicts one of that principal's own ids. Unauthenticated clients are counted as for `limits.groupsPerPrincipalMax`.",
+    ),
+  transactionalIdLengthMax: count(1, 32_767)
+    .default(TRANSACTION_LIMITS.transactionalIdLengthMax)
+    .describe('The maximum length of a transactional id, in characters.'),
+  transactionsListedMax: count(1, 10_000_000)
+    .default(TRANSACTION_LIMITS.transactionsListedMax)
+    .describe(
+      'The maximum number of transactional ids in a ListTransactions response. If more ids match its filters, the request fails with POLICY_VIOLATION.',
+    ),
+  transactionalIdExpirationMs: ms(60_000, 400 * 24 * 3600 * 1000)
+    .default(7 * 24 * 3600 * 1000)
+    .describe(
+      "The time after which an unused transactional id expires. Equivalent to Kafka's `transactional.id.expiration.ms`.",
+    ),
+});
