@@ -99,7 +99,13 @@ export interface RunOptions {
  */
 export async function runPlan(plan: Plan, options: RunOptions = {}): Promise<RunResult> {
   // Modules load in real time, which the simulation does not wait for.
-  await loadCron();
+  await Promise.all([
+    loadCron(),
+    import('../../src/client/security.ts'),
+    import('../../src/client/admin/operations.ts'),
+    import('../../src/client/admin/queues/queues.ts'),
+    import('../../src/client/queue/engine.ts'),
+  ]);
   const { seed, diskSeed, networkSeed } = plan;
   const world = new SimWorld({ seed, diskSeed, networkSeed, ...options });
   try {

@@ -52,7 +52,11 @@ async function fanOut(table, order) {
 const random = (below) => Math.floor(Math.random() * below);
 // Each user's follow list is written three times. The last record for a key wins.
 const follows = [...PEOPLE, ...PEOPLE, ...PEOPLE].map((name) => {
-  return { topic: 'follows', key: name, value: PEOPLE.filter((other) => other !== name && random(2)) };
+  return {
+    topic: 'follows',
+    key: name,
+    value: PEOPLE.filter((other) => other !== name && (other === PEOPLE[1] || random(2))),
+  };
 });
 const posts = Array.from({ length: POSTS }, (_, id) => {
   return { topic: 'posts', key: PEOPLE[random(PEOPLE.length)], value: { id, likes: random(1000) } };
