@@ -31,6 +31,8 @@ const DENIALS = [
 
 /** The APIs that require no permission, because clients need them to bootstrap and authenticate. */
 const OPEN = ['ApiVersions', 'DescribeCluster', 'SaslAuthenticate', 'SaslHandshake'];
+/** The messages of a subscription, which the same connection must have opened with Subscribe. */
+const SUBSCRIBED = ['GrantCredit', 'Push', 'Unsubscribe'];
 /** The APIs that filter their response instead of rejecting the request. */
 const LISTS = ['ListGroups', 'ListTransactions'];
 
@@ -109,11 +111,11 @@ describe('permissions', () => {
   const served = Object.values(apis).map(({ api }) => api);
   const ruled = served.filter(({ access }) => access !== 'everybody');
 
-  test('only the bootstrap APIs require no permission', () => {
+  test('only the bootstrap APIs and the messages of a subscription require no permission', () => {
     const open = [...declaredApis.values()].filter(
       ({ access }) => access === 'everybody' || access.length === 0,
     );
-    expect(open.map(({ name }) => name).sort()).toEqual(OPEN);
+    expect(open.map(({ name }) => name).sort()).toEqual([...OPEN, ...SUBSCRIBED].sort());
   });
 
   test.each(ruled.filter(({ name }) => !LISTS.includes(name)))('$name', async (api) => {
@@ -154,7 +156,7 @@ test('before authentication, only the handlers of open APIs run', async () => {
       return allowed[name] ?? Reflect.get(all, name);
     },
   });
-  const routes = brokerRoutes(context).filter(({ api }) => !OPEN.includes(api.name));
+  const routes = brokerRoutes(context).filter(({ api }) => ![...OPEN, ...SUBSCRIBED].includes(api.name));
   reached.length = 0;
   for (const { api, handler } of routes)
     await expect(handler(sampleOf(api.request), CLIENT), api.name).rejects.toThrow('requires authentication');

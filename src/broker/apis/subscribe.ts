@@ -2,10 +2,8 @@ import { GrantCredit, Subscribe, Unsubscribe } from '../../protocol/messages/sub
 import { serves } from '../serves.ts';
 
 /** Opens a push subscription, whichever nodes lead its partitions. */
-export const subscribe = serves(
-  Subscribe,
-  ({ subscribers }, request, from) => subscribers.subscribe(from, request),
-  { authorizesItself: true },
+export const subscribe = serves(Subscribe, ({ subscribers }, request, from) =>
+  subscribers.subscribe(from, request),
 );
 
 export const grantCredit = serves(GrantCredit, ({ subscribers }, { subscriptionId, creditBytes }, from) => {

@@ -21,7 +21,7 @@ import type { DiskSpace } from '../../../src/platform/ports.ts';
 import { Slabs } from '../../../src/platform/slabs.ts';
 import type { Api } from '../../../src/protocol/api.ts';
 import { decodeRequestBody, decodeRequestHeader, encodeRequest } from '../../../src/protocol/codec.ts';
-import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors.ts';
 import type { DescribeQuorumResponse } from '../../../src/protocol/messages/describe-quorum.ts';
 import type { FetchRequest, FetchResponse } from '../../../src/protocol/messages/fetch.ts';
 import type { ProduceResponse } from '../../../src/protocol/messages/produce.ts';
@@ -179,8 +179,10 @@ export function resetWorld(): void {
       stats: () => undefined,
     },
     subscribers: {
-      subscribe: () => Promise.reject(new Error('the fake broker has no subscriptions')),
-      open: () => Promise.reject(new Error('the fake broker has no subscriptions')),
+      subscribe: () =>
+        Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE', 'the fake broker has no subscriptions')),
+      open: () =>
+        Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE', 'the fake broker has no subscriptions')),
       find: () => undefined,
     },
     fetchSessions: new FetchSessionCache(fakeRandom),
