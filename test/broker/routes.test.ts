@@ -4,14 +4,15 @@ import { MetadataImage } from '../../src/metadata/image.ts';
 import type { AnyApi } from '../../src/protocol/api.ts';
 import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
+import { Push } from '../../src/protocol/messages/subscribe.ts';
 import { RAFT_APIS } from '../../src/raft/wire.ts';
 import { declaredApis } from '../protocol/support/declared-apis.ts';
 import { ask, CLIENT, resetWorld, world } from './support/fake-broker.ts';
 
 beforeEach(resetWorld);
 
-/** Served below the broker: by the RPC server itself and by the Raft node. */
-const ELSEWHERE: readonly AnyApi[] = [ApiVersions, ...RAFT_APIS];
+/** Served below the broker: by the RPC server itself and by the Raft node. Clients receive Push. */
+const ELSEWHERE: readonly AnyApi[] = [ApiVersions, ...RAFT_APIS, Push];
 
 test.each([...declaredApis.values()].filter((api) => !ELSEWHERE.includes(api)))('$name is served', (api) => {
   const advice =

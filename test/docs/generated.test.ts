@@ -18,7 +18,7 @@ test('the error table lists only codes that a broker returns', () => {
   for (const name of ['NOT_ENOUGH_REPLICAS', 'INVALID_TIMESTAMP', 'UNKNOWN_SERVER_ERROR', 'CORRUPT_MESSAGE'])
     expect(table).toContain(`\`${name}\``);
   // No node returns these codes. A code appears in the table once server code uses it.
-  for (const name of ['NONE', 'SHARE_SESSION_NOT_FOUND', 'DELEGATION_TOKEN_EXPIRED', 'NETWORK_EXCEPTION'])
+  for (const name of ['NONE', 'DELEGATION_TOKEN_EXPIRED', 'NETWORK_EXCEPTION'])
     expect(table).not.toContain(`\`${name}\``);
 });
 
