@@ -42,3 +42,6 @@ export const DELAY_MS_MAX = 253_402_300_799_999;
 /** Returns the id of a job that has no id header. */
 export const positionalJobId = (topic: string, partition: number, offset: number): string =>
   `${topic}-${partition}-${offset}`;
+
+/** The number of attempts that a job had used before a long backoff moved it to the delay topic. */
+export const ATTEMPTS_HEADER = 'odradek.attempts';

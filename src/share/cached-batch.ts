@@ -4,6 +4,7 @@ import type { OffsetRange } from '../metadata/share-ranges.ts';
 import { writeInt16, writeInt32 } from '../protocol/bytes.ts';
 import { crc32c } from '../protocol/crc32c.ts';
 import { decompress, decompressIfCheap } from '../protocol/decompression.ts';
+import { ATTEMPTS_HEADER } from '../protocol/delay-headers.ts';
 import {
   ATTRIBUTE,
   FIELD,
@@ -14,7 +15,6 @@ import {
 } from '../protocol/record-batch.ts';
 import { RecordCursor } from '../protocol/record-cursor.ts';
 import { readUtf8 } from '../protocol/utf8.ts';
-import { ATTEMPTS_HEADER } from './moved-records.ts';
 import { NO_KEY, sizeOf } from './range-list.ts';
 import type { Run } from './selection.ts';
 

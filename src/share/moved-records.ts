@@ -5,6 +5,7 @@ import { shareConfigOf } from '../metadata/sections/group-configs.ts';
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
 import { DEAD_LETTER_HEADER, DEAD_LETTER_HEADER_PREFIX } from '../protocol/dead-letter-headers.ts';
 import {
+  ATTEMPTS_HEADER,
   DELAY_HEADER,
   DELAY_HEADER_PREFIX,
   JOB_ID_HEADER,
@@ -19,7 +20,6 @@ import { readUtf8 } from '../protocol/utf8.ts';
 import type { OutgoingRecord } from '../scheduler/routing.ts';
 import type { MovableRecord, MoveKind, MoveSource } from './move-source.ts';
 
-export const ATTEMPTS_HEADER = 'odradek.attempts';
 const READ_BYTES = 64 * 1024;
 /** Reading stops after this many decompressed bytes, which bounds the memory of one transaction. */
 const TRANSACTION_BYTES = 2 ** 20;

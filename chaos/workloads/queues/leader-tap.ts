@@ -4,7 +4,7 @@
  */
 
 import type { OffsetRange } from '../../../src/metadata/share-ranges.ts';
-import { JOB_DUE_HEADER, JOB_ID_HEADER } from '../../../src/protocol/delay-headers.ts';
+import { ATTEMPTS_HEADER, JOB_DUE_HEADER, JOB_ID_HEADER } from '../../../src/protocol/delay-headers.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
@@ -15,7 +15,6 @@ import { splitBatches } from '../../../src/protocol/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../src/protocol/record-decoder.ts';
 import { readUtf8 } from '../../../src/protocol/utf8.ts';
 import type { OdradekNode } from '../../../src/server/odradek-node.ts';
-import { ATTEMPTS_HEADER } from '../../../src/share/moved-records.ts';
 import type { Acknowledge } from '../../checker/queues/history.ts';
 import { jobName, type QueueRun, SCHEDULE } from './queue-run.ts';
 

@@ -66,7 +66,7 @@ export class JobAdder<V> {
   readonly #paths = new Map<string, KeyPath>();
   /** A separate producer, so that a slow delay topic does not use up the in-flight requests of plain jobs. */
   readonly #delayProducer: Producer;
-  /** Resolves once every write that waits for a topic or a schema has been passed on. */
+  /** Resolves once every write that waits for a topic or a schema has reached its producer. */
   #preparing: Promise<unknown> | undefined;
   #idPrefix: string | undefined;
   #idCount = 0;

@@ -2,7 +2,12 @@
 
 import { firstIndex } from '../../../platform/binary-search.ts';
 import { DEAD_LETTER_HEADER, DEAD_LETTER_HEADER_PREFIX } from '../../../protocol/dead-letter-headers.ts';
-import { JOB_DUE_HEADER, JOB_ID_HEADER, positionalJobId } from '../../../protocol/delay-headers.ts';
+import {
+  ATTEMPTS_HEADER,
+  JOB_DUE_HEADER,
+  JOB_ID_HEADER,
+  positionalJobId,
+} from '../../../protocol/delay-headers.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
 import { shown } from '../../limits.ts';
@@ -12,7 +17,7 @@ import type { DeadLetter, DeadLetterFilter, DeadLetterSelection } from './types.
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 /** A redriven job starts again with its first attempt. */
-const REPLACED_HEADERS: readonly string[] = ['odradek.attempts', JOB_DUE_HEADER, JOB_ID_HEADER];
+const REPLACED_HEADERS: readonly string[] = [ATTEMPTS_HEADER, JOB_DUE_HEADER, JOB_ID_HEADER];
 
 export const invalid = (problem: string): ClientError =>
   new ClientError('INVALID_CONFIG', `dead letters: ${problem}`);
