@@ -1,97 +1,128 @@
+import { readFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import { cyclesOf, importsOf } from './imports.ts';
 import { sources } from './sources.ts';
 
-/** The directories of src/ that each directory may import (see docs/internals/architecture.md). */
-const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
-  cli: [
-    'sinks',
-    'backup',
-    'object-store',
-    'schema',
-    'values',
-    'registry',
-    'client',
-    'server',
-    'security',
-    'metadata',
-    'raft',
-    'log',
-    'object-store',
-    'protocol',
-    'platform',
-  ],
-  nest: ['client', 'protocol', 'platform'],
-  sinks: ['schema', 'values', 'client', 'object-store', 'protocol', 'platform'],
-  backup: ['client', 'metadata', 'log', 'object-store', 'protocol', 'platform'],
-  streams: ['values', 'client', 'transport', 'protocol', 'platform'],
-  console: ['schema', 'values', 'client', 'protocol', 'platform'],
-  testing: ['registry', 'client', 'server', 'transport', 'metadata', 'object-store', 'protocol', 'platform'],
-  registry: ['client', 'transport', 'security', 'protocol', 'platform'],
-  client: ['transport', 'security', 'protocol', 'platform'],
-  schema: ['values', 'registry', 'client', 'protocol', 'platform'],
-  otel: ['client', 'protocol'],
-  values: ['platform'],
-  'http-api': [
-    'schema',
-    'values',
-    'client',
-    'transport',
-    'broker',
-    'subscriptions',
-    'scheduler',
-    'security',
-    'metadata',
-    'protocol',
-    'platform',
-  ],
-  server: [
-    'tiering',
-    'http-api',
-    'transport',
-    'broker',
-    'share',
-    'subscriptions',
-    'scheduler',
-    'coordinator',
-    'controller',
-    'metadata',
-    'replication',
-    'raft',
-    'log',
-    'security',
-    'object-store',
-    'protocol',
-    'platform',
-  ],
-  transport: ['security', 'protocol', 'platform'],
-  broker: [
-    'subscriptions',
-    'share',
-    'scheduler',
-    'coordinator',
-    'security',
-    'controller',
-    'metadata',
-    'replication',
-    'protocol',
-    'platform',
-  ],
-  share: ['scheduler', 'metadata', 'replication', 'log', 'protocol', 'platform'],
-  subscriptions: ['metadata', 'replication', 'protocol', 'platform'],
-  scheduler: ['metadata', 'replication', 'log', 'protocol', 'platform'],
-  tiering: ['metadata', 'replication', 'log', 'object-store', 'protocol', 'platform'],
-  coordinator: ['metadata', 'protocol', 'platform'],
-  security: ['metadata', 'protocol', 'platform'],
-  controller: ['metadata', 'protocol', 'platform'],
-  metadata: ['protocol', 'platform'],
-  replication: ['log', 'protocol', 'platform'],
-  raft: ['protocol', 'platform'],
-  log: ['object-store', 'protocol', 'platform'],
-  'object-store': ['platform'],
-  protocol: ['platform'],
-  platform: [],
+/**
+ * The groups of docs/internals/architecture.md, from the top down. Each lists its directories of src/, and the
+ * directories that each of those may import.
+ */
+const GROUPS: Readonly<Record<string, Readonly<Record<string, readonly string[]>>>> = {
+  tools: {
+    cli: [
+      'sinks',
+      'backup',
+      'object-store',
+      'schema',
+      'values',
+      'registry',
+      'client',
+      'server',
+      'security',
+      'metadata',
+      'raft',
+      'log',
+      'protocol',
+      'platform',
+    ],
+    console: ['schema', 'values', 'client', 'protocol', 'platform'],
+    backup: ['client', 'metadata', 'log', 'object-store', 'protocol', 'platform'],
+  },
+  sdk: {
+    testing: [
+      'registry',
+      'client',
+      'server',
+      'transport',
+      'metadata',
+      'object-store',
+      'protocol',
+      'platform',
+    ],
+    nest: ['client', 'protocol', 'platform'],
+    sinks: ['schema', 'values', 'client', 'object-store', 'protocol', 'platform'],
+    otel: ['client', 'protocol'],
+    streams: ['values', 'client', 'transport', 'protocol', 'platform'],
+    client: ['transport', 'security', 'protocol', 'platform'],
+  },
+  node: {
+    server: [
+      'tiering',
+      'http-api',
+      'transport',
+      'broker',
+      'share',
+      'subscriptions',
+      'scheduler',
+      'coordinator',
+      'controller',
+      'metadata',
+      'replication',
+      'raft',
+      'log',
+      'security',
+      'object-store',
+      'protocol',
+      'platform',
+    ],
+    'http-api': [
+      'schema',
+      'values',
+      'client',
+      'transport',
+      'broker',
+      'subscriptions',
+      'scheduler',
+      'security',
+      'metadata',
+      'protocol',
+      'platform',
+    ],
+    registry: ['client', 'transport', 'security', 'protocol', 'platform'],
+    broker: [
+      'subscriptions',
+      'share',
+      'scheduler',
+      'coordinator',
+      'security',
+      'controller',
+      'metadata',
+      'replication',
+      'protocol',
+      'platform',
+    ],
+    share: ['scheduler', 'metadata', 'replication', 'log', 'protocol', 'platform'],
+    subscriptions: ['metadata', 'replication', 'protocol', 'platform'],
+    scheduler: ['metadata', 'replication', 'log', 'protocol', 'platform'],
+  },
+  data: {
+    schema: ['values', 'registry', 'client', 'protocol', 'platform'],
+    values: ['platform'],
+  },
+  storage: {
+    tiering: ['metadata', 'replication', 'log', 'object-store', 'protocol', 'platform'],
+    replication: ['log', 'protocol', 'platform'],
+    raft: ['protocol', 'platform'],
+    log: ['object-store', 'protocol', 'platform'],
+  },
+  cluster: {
+    coordinator: ['metadata', 'protocol', 'platform'],
+    controller: ['metadata', 'protocol', 'platform'],
+    metadata: ['protocol', 'platform'],
+  },
+  base: {
+    transport: ['security', 'protocol', 'platform'],
+    security: ['metadata', 'protocol', 'platform'],
+    'object-store': ['platform'],
+    protocol: ['platform'],
+    platform: [],
+  },
 };
+
+const MAY_IMPORT = Object.fromEntries(Object.values(GROUPS).flatMap((group) => Object.entries(group)));
+const depthOf = (layer: string): number => Object.values(GROUPS).findIndex((group) => layer in group);
+
+const page = readFileSync(new URL('../../docs/internals/architecture.md', import.meta.url), 'utf8');
 
 const layerOf = (path: string): string => path.split('/')[1] ?? '';
 
@@ -111,6 +142,23 @@ test('every directory of src/ is a declared layer', () => {
 
 test('each layer imports only the layers that it may', () => {
   expect(sources().flatMap((file) => layerViolations(file.path, file.lines))).toEqual([]);
+});
+
+test('the architecture page lists the same groups and directories', () => {
+  const rows = page.matchAll(/^\| (?:\*\*(\w+)\*\* )?\| `([a-z-]+)\/` \|/gm);
+  expect(Array.from(rows, ([, group, layer]) => [group, layer])).toEqual(
+    Object.entries(GROUPS).flatMap(([group, layers]) =>
+      Object.keys(layers).map((layer, index) => [index === 0 ? group : undefined, layer]),
+    ),
+  );
+});
+
+test('a layer may import from a higher group only if the architecture page gives the reason', () => {
+  const upward = Object.entries(MAY_IMPORT).flatMap(([from, targets]) =>
+    targets.filter((to) => depthOf(to) < depthOf(from)).map((to) => `${from} -> ${to}`),
+  );
+  const rows = page.matchAll(/^\| `([a-z-]+)\/` imports `([a-z-]+)\/` \|/gm);
+  expect(Array.from(rows, ([, from, to]) => `${from} -> ${to}`)).toEqual(upward);
 });
 
 test('there are no import cycles', () => {
