@@ -6,7 +6,7 @@ import { copyFileSync, existsSync, readdirSync, readFileSync, rmSync, writeFileS
 import { isBuiltin } from 'node:module';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
-import { build, transform } from 'esbuild';
+import { build } from 'esbuild';
 
 /** ES modules have no `require`, so a CommonJS package's `require` of a built-in module becomes an import. */
 const requiredBuiltins = {
@@ -31,48 +31,6 @@ const plainStringWidth = {
     onResolve({ filter: /^string-width$/ }, ({ path }) => ({ path, namespace: 'plain-string-width' }));
     onLoad({ filter: /^/, namespace: 'plain-string-width' }, () => ({
       contents: 'export default (text) => text.length;',
-    }));
-  },
-};
-
-/**
- * Removes the default messages and the advice of errors, which would be a fifth of `odradek/live`. Errors keep
- * their codes, and the messages that nodes send.
- */
-const terseErrors = {
-  name: 'terse-errors',
-  setup({ onLoad }) {
-    onLoad({ filter: /[\\/](protocol|client)[\\/]error-advice\.ts$/ }, () => ({
-      contents: `export const adviceFor = (code) => 'See ' + code + ' in docs/reference/errors.md.';`,
-    }));
-    onLoad({ filter: /[\\/]error-table\.ts$/ }, async ({ path }) => {
-      const { code } = await transform(readFileSync(path), { loader: 'ts' });
-      const { ERROR_TABLE } = await import(`data:text/javascript,${encodeURIComponent(code)}`);
-      // Columns compress better than rows, and a code usually differs from its index by a constant.
-      const column = (of) => JSON.stringify(Object.values(ERROR_TABLE).map(of));
-      return {
-        contents: `
-          const [gaps, retriable, actions] = [
-            ${column((row, i) => row.code - i)}, ${column((row) => row.retriable)}, ${column((row) => row.action)}];
-          export const ERROR_TABLE = Object.fromEntries(
-            '${Object.keys(ERROR_TABLE).join().toLowerCase().replaceAll('_', ' ')}'.split(',').map((message, i) => [
-              message.toUpperCase().replaceAll(' ', '_'),
-              { code: gaps[i] + i, retriable: retriable[i], action: actions[i], message },
-            ]));`,
-      };
-    });
-  },
-};
-
-/** Removes the parts of API declarations that only nodes use. It relies on the formatter's indentation. */
-const clientSideMessages = {
-  name: 'client-side-messages',
-  setup({ onLoad }) {
-    const kafkaMark = /\.(since|until|tagged|notInKafka)\(\d*\)|(?<=\.nullable\()\{[^}]*\}/g;
-    const member = /^ {2}(errorResponse|access|kafka|distinct): .*\n( {2}[ )\]}].*\n)*/gm;
-    onLoad({ filter: /[\\/]protocol[\\/]messages[\\/]/ }, ({ path }) => ({
-      contents: readFileSync(path, 'utf8').replace(member, '').replace(kafkaMark, ''),
-      loader: 'ts',
     }));
   },
 };
@@ -202,7 +160,6 @@ async function bundleBrowser(outdir = 'dist/browser') {
   const { metafile: live } = await build({
     ...browserOptions,
     entryPoints: { live: 'src/client/live/browser.ts' },
-    plugins: [terseErrors, clientSideMessages, browserFiles],
     chunkNames: 'chunks/[name]-[hash]',
     outdir,
   });

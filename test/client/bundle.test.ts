@@ -10,12 +10,12 @@ import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import * as browser from '../../src/client/browser.ts';
 import * as node from '../../src/client/node.ts';
-import { ERRORS } from '../../src/protocol/errors.ts';
+import { ERRORS, KafkaError } from '../../src/protocol/errors.ts';
 import { readMsgpack } from '../../src/protocol/msgpack.ts';
 import { packArrays } from '../../src/protocol/msgpack-packer.browser.ts';
 
 /** The size budgets of the minified, gzipped browser clients, excluding codecs. */
-const GZIP_BYTES_MAX = { 'odradek.js': 90_000, 'live.js': 25_000 };
+const GZIP_BYTES_MAX = { 'odradek.js': 90_000, 'live.js': 35_000 };
 
 const root = join(import.meta.dirname, '../..');
 let dir: string;
@@ -51,10 +51,12 @@ test.each(Object.entries(GZIP_BYTES_MAX))(
   },
 );
 
-test('the shortened error table of odradek/live agrees with the full one', async () => {
-  const { KafkaError } = await import(join(dir, 'out/live.js'));
-  for (const { name, code, retriable, action } of ERRORS)
-    expect(new KafkaError(name)).toMatchObject({ code: name, errorCode: code, retriable, action });
+test('the errors of odradek/live have the same messages and advice in a browser as in Node.js', async () => {
+  const live = await import(join(dir, 'out/live.js'));
+  for (const { name } of ERRORS) {
+    const error = new KafkaError(name);
+    expect(new live.KafkaError(name)).toMatchObject({ ...error, message: error.message });
+  }
 });
 
 test('a node reads what the msgpack encoder of browsers writes', () => {

@@ -1,4 +1,4 @@
-/** The small client of `odradek/live`. A test limits its bundle to 25 kB, so it does not use `cluster/cluster.ts`. */
+/** The small client of `odradek/live`. A test limits its bundle to 35 kB, so it does not use `cluster/cluster.ts`. */
 
 import { consoleLogger } from '../../platform/logging/console-logger.ts';
 import { setCodecLoader } from '../../protocol/compression.ts';
