@@ -17,9 +17,16 @@ export function recordFilter(
   return (record) => parts.some((part) => isFound(textAt(record, part)));
 }
 
+/** Distinguishes `/source/flags` from a path such as `/api/users` or `/api/v`. */
+function isExpression(source: string, flags: string): boolean {
+  // `d` and `v` are of no use without operators, so after plain text they are the end of a path.
+  const allowed = /[\\[(|^$*+?{]/.test(source) ? /^[dgimsuvy]*$/ : /^[gimsuy]*$/;
+  return allowed.test(flags) && new Set(flags).size === flags.length;
+}
+
 function finder(pattern: string): (text: string) => boolean {
-  const [, source, flags] = /^\/(.+)\/([a-z]*)$/s.exec(pattern) ?? [];
-  if (source === undefined) return (text) => text.includes(pattern);
+  const [, source, flags = ''] = /^\/(.+)\/([a-z]*)$/s.exec(pattern) ?? [];
+  if (source === undefined || !isExpression(source, flags)) return (text) => text.includes(pattern);
   let regex: RegExp;
   try {
     regex = new RegExp(source, flags);

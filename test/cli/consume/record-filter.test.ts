@@ -40,3 +40,28 @@ test('a pattern between slashes is a regular expression with flags', () => {
   expect([filter(record), filter(record)]).toEqual([true, true]);
   expect(() => recordFilter('/(/')).toThrow('--grep');
 });
+
+const findsIn = (value: string, pattern: string) =>
+  recordFilter(pattern, ['value'])({ ...record, value: Buffer.from(value) });
+
+test.each(['/api/v', '/api/users', '/api/ids', '/api/v1.2/d', '/api/miss', '/api/uv', '/wiki/C++/faq'])(
+  'the path %s is searched as text',
+  (path) => {
+    expect(findsIn(`GET ${path} 200`, path)).toBe(true);
+    expect(findsIn(`GET ${path.slice(1, path.lastIndexOf('/'))} 200`, path)).toBe(false);
+  },
+);
+
+test.each([
+  ['/api/', 'rapid'],
+  ['/API/gim', 'rapid'],
+  ['/rap/y', 'rapid'],
+  ['/a.b/s', 'a\nb'],
+  ['/^b/m', 'a\nb'],
+  ['/\\p{Lu}/u', 'É'],
+  ['/[\\p{L}--[a-z]]/v', 'É'],
+  ['/(a)/d', 'a'],
+  ['/\\/api\\/img/', 'GET /api/img'],
+])('%s is a regular expression', (pattern, value) => {
+  expect([findsIn(value, pattern), findsIn('-', pattern)]).toEqual([true, false]);
+});
