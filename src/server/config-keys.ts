@@ -134,6 +134,13 @@ function envOf(name: string): string {
   return ENV_PREFIX + words.toUpperCase();
 }
 
+/** Returns the unit of a plain number, which is a word anywhere in the last part of the key's name. */
+export function baseUnitOf(name: string): 'milliseconds' | 'bytes' | undefined {
+  const words = envOf(name.slice(name.lastIndexOf('.') + 1)).split('_');
+  if (words.includes('MS')) return 'milliseconds';
+  return words.includes('BYTES') ? 'bytes' : undefined;
+}
+
 function keyOf(name: string, schema: JsonSchema, required: boolean): ConfigKey {
   const { minimum: min = Number.MIN_SAFE_INTEGER, maximum: max = Number.MAX_SAFE_INTEGER } = schema;
   const common = {
@@ -147,13 +154,17 @@ function keyOf(name: string, schema: JsonSchema, required: boolean): ConfigKey {
     max,
     choices: schema.type === 'boolean' ? ['true', 'false'] : (schema.enum ?? []).map(String),
   };
-  const unit = name.endsWith('Ms') ? ' of milliseconds' : name.includes('Bytes') ? ' of bytes' : '';
+  const unit = baseUnitOf(name);
   if (common.choices.length > 0) {
     const type = schema.type === 'boolean' ? 'flag' : 'choice';
     return { ...common, type, expects: common.choices.join(' or ') };
   }
   if (schema.type === 'integer')
-    return { ...common, type: 'integer', expects: `an integer${unit} from ${min} to ${max}` };
+    return {
+      ...common,
+      type: 'integer',
+      expects: `an integer${unit ? ` of ${unit}` : ''} from ${min} to ${max}`,
+    };
   if (schema.type === 'array') return { ...common, type: 'list', expects: 'a list' };
   return { ...common, type: 'text', expects: 'a string' };
 }

@@ -2,7 +2,7 @@
  * Parses config values given as strings (in the environment, `--set` or a file) according to their key's
  * type.
  */
-import type { ConfigKey } from './config-keys.ts';
+import { baseUnitOf, type ConfigKey } from './config-keys.ts';
 
 const BYTES = new Map([
   ['B', 1],
@@ -44,8 +44,8 @@ export function expandHome(text: string, home: string | undefined): string {
 
 /** Returns the unit suffixes that a key accepts and their factors, or undefined for a unitless number. */
 export function unitsOf({ name }: Pick<ConfigKey, 'name'>): ReadonlyMap<string, number> | undefined {
-  if (name.endsWith('Ms')) return MILLISECONDS;
-  return name.includes('Bytes') ? BYTES : undefined;
+  const unit = baseUnitOf(name);
+  return unit && { milliseconds: MILLISECONDS, bytes: BYTES }[unit];
 }
 
 /** Formats a value in the largest unit that divides it, such as `16 MiB`. Returns undefined if no unit does. */

@@ -113,6 +113,41 @@ test('sizes and times may have a unit', () => {
   expect(withUnit({ name: 'port' }, 7000)).toBeUndefined();
 });
 
+test('every duration and size accepts a unit in a file, in the environment and in --set', () => {
+  const keys = [...configKeys().values()].filter(({ type }) => type === 'integer');
+  const withUnits = keys.flatMap((key) => {
+    const words = key.env.split('_');
+    if (words.includes('MS')) return { key, text: `${key.default}ms` };
+    return words.includes('BYTES') ? { key, text: `${key.default} B` } : [];
+  });
+  expect(withUnits.map(({ key }) => key.name)).toEqual(
+    expect.arrayContaining(['limits.groupRebalanceTimeoutMsMax', 'limits.bytesBeforeLoginMax']),
+  );
+  const sections = ['limits', 'security', 'tieredStorage'].map((section) => {
+    const own = withUnits.filter(({ key }) => key.name.startsWith(`${section}.`));
+    return `${section}: { ${own.map(({ key, text }) => `${key.name.split('.')[1]}: ${text}`).join(', ')} }\n`;
+  });
+  const { config: defaults } = resolveConfig({ file: minimalFile });
+  for (const sources of [
+    { file: file(minimalFile.text + sections.join('')) },
+    { env: Object.fromEntries(withUnits.map(({ key, text }) => [key.env, text])) },
+    { set: withUnits.map(({ key, text }) => `${key.name}=${text}`) },
+  ]) {
+    const { config, origins } = resolveConfig({ file: minimalFile, ...sources });
+    expect(config).toEqual(defaults);
+    expect(withUnits.filter(({ key }) => !origins.has(key.name))).toEqual([]);
+  }
+  for (const { key } of withUnits) expect(key.expects, key.name).toMatch(/of (milliseconds|bytes)/);
+});
+
+test('a unit of the wrong kind is rejected, and the name of a listener implies no unit', () => {
+  const complaint = (...set: string[]) => complaints({ file: minimalFile, set }).join();
+  expect(complaint('limits.groupRebalanceTimeoutMsMax=5MiB')).toContain('valid units are ms, s, m, h, d');
+  expect(complaint('listeners.rawBytes.encoding=kafka', 'listeners.rawBytes.port=9KiB')).toContain(
+    'port must be an integer from 0 to 65535, not "9KiB"',
+  );
+});
+
 test('a file may quote a boolean or a list, and use yes and no', () => {
   const { config } = resolveConfig({
     file: file(
