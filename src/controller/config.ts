@@ -21,9 +21,10 @@ export interface ControllerConfig {
   readonly defaultReplicationFactor: number;
   /**
    * The `min.insync.replicas` given to a new topic that does not set this config. A value of 1, which is
-   * Kafka's default, is not stored in the topic's configs.
+   * Kafka's default, is not stored in the topic's configs. If undefined, the value depends on the topic's
+   * replication factor (`minIsrForReplicas`).
    */
-  readonly defaultMinInsyncReplicas: number;
+  readonly defaultMinInsyncReplicas: number | undefined;
   /** True if this node has an object store, without which topics cannot enable tiered storage. */
   readonly hasObjectStore: boolean;
   /** The maximum number of partitions that one request may create. */
@@ -52,7 +53,7 @@ export const CONTROLLER_DEFAULTS: ControllerConfig = {
   leaderRebalancePartitionsMax: 1_000,
   defaultPartitions: 1,
   defaultReplicationFactor: 1,
-  defaultMinInsyncReplicas: 1,
+  defaultMinInsyncReplicas: undefined,
   hasObjectStore: false,
   partitionsPerRequestMax: 10_000,
   partitionsMax: 40_000,

@@ -1,8 +1,8 @@
 /** Sets the configs of new topics, and handles AlterConfigs and IncrementalAlterConfigs. */
 
-import type { MetadataImage, TopicImage } from '../metadata/image.ts';
+import { type MetadataImage, replicationFactorOf, type TopicImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
-import { TOPIC_CONFIGS, topicConfigProblem } from '../metadata/topic-config.ts';
+import { minIsrForReplicas, TOPIC_CONFIGS, topicConfigProblem } from '../metadata/topic-config.ts';
 import { itemsOf } from '../metadata/topic-config-definition.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -34,14 +34,16 @@ const MIN_INSYNC_REPLICAS = 'min.insync.replicas';
 /**
  * Copies the cluster's defaults into a new topic's configs, so that changing the defaults later does not
  * affect it.
+ * @param fallbackMinIsr the `min.insync.replicas` to use if the cluster configures no default
  */
 export function withDefaults(
   configs: readonly NewConfig[],
   { defaultMinInsyncReplicas }: Pick<ControllerConfig, 'defaultMinInsyncReplicas'>,
+  fallbackMinIsr: number,
 ): readonly NewConfig[] {
-  if (defaultMinInsyncReplicas === 1 || configs.some(({ name }) => name === MIN_INSYNC_REPLICAS))
-    return configs;
-  return [...configs, { name: MIN_INSYNC_REPLICAS, value: String(defaultMinInsyncReplicas) }];
+  const minIsr = defaultMinInsyncReplicas ?? fallbackMinIsr;
+  if (minIsr === 1 || configs.some(({ name }) => name === MIN_INSYNC_REPLICAS)) return configs;
+  return [...configs, { name: MIN_INSYNC_REPLICAS, value: String(minIsr) }];
 }
 
 /**
@@ -107,7 +109,13 @@ export function replaceConfigs(
   config: ControllerConfig,
 ): Decision<AlterConfigsResponse> {
   const changesOf = (topic: TopicImage, configs: readonly NewConfig[]) => {
-    const wanted = withDefaults(withDelayDefaults(configs), config);
+    // The fallback never raises the value, so a topic that was created without it keeps accepting the same writes.
+    const [first] = topic.partitions;
+    const fallbackMinIsr = Math.min(
+      topic.config.minInsyncReplicas,
+      minIsrForReplicas(first ? replicationFactorOf(first) : 1),
+    );
+    const wanted = withDefaults(withDelayDefaults(configs), config, fallbackMinIsr);
     const removed = [...topic.configs.keys()].filter((own) => !wanted.some(({ name }) => name === own));
     return [
       ...removed.sort().map((name) => ({ name, configOperation: OPERATION.delete, value: null })),

@@ -3,7 +3,11 @@
 import { type MetadataImage, type TopicImage, targetReplicasOf } from '../metadata/image.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
 import type { RecordOf } from '../metadata/records.ts';
-import { type EffectiveTopicConfig, effectiveTopicConfigs } from '../metadata/topic-config.ts';
+import {
+  type EffectiveTopicConfig,
+  effectiveTopicConfigs,
+  minIsrForReplicas,
+} from '../metadata/topic-config.ts';
 import { topicNameProblem } from '../metadata/topic-name.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type {
@@ -113,8 +117,11 @@ export class Topics {
   }
 
   #configsOf(draft: Draft, topic: NewTopic, topicId: string): RecordOf<'Config'>[] {
-    const configs = withDefaults(withDelayDefaults(topic.configs), this.#config).map((config) =>
-      configRecord(draft.image, topicId, config),
+    // A restored topic is not new: if its backup has no min.insync.replicas, it ran with 1.
+    const fallbackMinIsr =
+      topic.restoreId === undefined ? minIsrForReplicas(this.#replicationFactorOf(topic)) : 1;
+    const configs = withDefaults(withDelayDefaults(topic.configs), this.#config, fallbackMinIsr).map(
+      (config) => configRecord(draft.image, topicId, config),
     );
     checkDelayConfigs(configs);
     checkTieringConfigs(draft.image, this.#config, configs);
@@ -149,13 +156,16 @@ export class Topics {
     );
   }
 
+  #replicationFactorOf({ assignments: [manual], replicationFactor }: NewTopic): number {
+    if (manual) return manual.brokerIds.length;
+    return replicationFactor === -1 ? this.#config.defaultReplicationFactor : replicationFactor;
+  }
+
   #assignmentsOf(image: MetadataImage, topic: NewTopic, budget: Budget, start: number): number[][] {
     if (topic.assignments.length > 0) return this.#manualAssignments(image, topic, budget);
-    const { defaultReplicationFactor } = this.#config;
     const defaultPartitions = hasDelayTargets(topic.configs) ? 1 : this.#config.defaultPartitions;
     const count = topic.numPartitions === -1 ? defaultPartitions : topic.numPartitions;
-    const replicationFactor =
-      topic.replicationFactor === -1 ? defaultReplicationFactor : topic.replicationFactor;
+    const replicationFactor = this.#replicationFactorOf(topic);
     if (count < 1)
       throw new KafkaError('INVALID_PARTITIONS', `the partition count must be at least 1, not ${count}`);
     if (replicationFactor < 1)

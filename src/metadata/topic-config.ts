@@ -98,7 +98,7 @@ const TABLE = {
     default: '1',
     min: 1,
     max: INT_MAX,
-    doc: 'The minimum number of in-sync replicas that must have a record before a write with acks=all is acknowledged.',
+    doc: 'The minimum number of in-sync replicas that must have a record before a write with acks=all is acknowledged. A topic that is created with three or more replicas gets 2, unless `topicDefaults.minInsyncReplicas` is set.',
     brokerConfig: 'min.insync.replicas',
   },
   flush: {
@@ -273,6 +273,12 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, TopicConfigDefinition> = new Map
  * all existing topics that do not override it, which for these configs could lose data.
  */
 const PER_TOPIC_ONLY = new Set(['min.insync.replicas', 'unclean.leader.election.enable', 'cleanup.policy']);
+
+/**
+ * Returns the `min.insync.replicas` of a new topic if nothing configures it. From three replicas on, a write
+ * can require two disks and still succeed while a node is down.
+ */
+export const minIsrForReplicas = (replicationFactor: number): number => (replicationFactor >= 3 ? 2 : 1);
 
 /** Topic configs that have a dynamic cluster-wide default, keyed by the Kafka broker config that sets it. */
 export const TOPIC_DEFAULTS: ReadonlyMap<string, TopicConfigDefinition> = new Map(

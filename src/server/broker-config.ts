@@ -3,13 +3,15 @@ import { METADATA_VERSION } from '../broker/features.ts';
 import { brokerConfigIn, CONNECTION_LIMITS } from '../metadata/broker-configs.ts';
 import { connectionRateOf } from '../metadata/client-quotas.ts';
 import type { MetadataImage } from '../metadata/image.ts';
-import { TOPIC_CONFIGS } from '../metadata/topic-config.ts';
+import { minIsrForReplicas, TOPIC_CONFIGS } from '../metadata/topic-config.ts';
 import { OPEN_LISTENERS } from '../protocol/messages/describe-configs.ts';
 import type { ConnectionLimits } from '../transport/connection-limiter.ts';
 import type { NodeConfig } from './config.ts';
 import { type ConfigKey, configKey } from './config-keys.ts';
 import { openListeners } from './security-settings.ts';
 import { writtenConfig } from './written-config.ts';
+
+const MIN_ISR_KEY = 'topicDefaults.minInsyncReplicas';
 
 const SHOWN_TYPE: Readonly<Record<ConfigKey['type'], ShownConfig['type']>> = {
   text: 'string',
@@ -38,13 +40,19 @@ export function brokerConfig(config: NodeConfig): BrokerConfig {
 }
 
 function shownConfig(config: NodeConfig, logDir: string): ShownConfig[] {
-  const shown = writtenConfig(config).map(([name, value]) => {
+  // Tools expect a min.insync.replicas. If it is unset, show that of a topic with the default replication factor.
+  const { replicationFactor, minInsyncReplicas } = config.topicDefaults;
+  const topicDefaults = {
+    ...config.topicDefaults,
+    minInsyncReplicas: minInsyncReplicas ?? minIsrForReplicas(replicationFactor),
+  };
+  const shown = writtenConfig({ ...config, topicDefaults }).map(([name, value]) => {
     const key = configKey(name);
     return {
       name,
       value,
       type: SHOWN_TYPE[key?.type ?? 'text'],
-      isDefault: String(key?.default) === value,
+      isDefault: name === MIN_ISR_KEY ? minInsyncReplicas === undefined : String(key?.default) === value,
       documentation: key?.description ?? null,
     };
   });
@@ -92,7 +100,7 @@ const KEYS_BY_KAFKA_NAME: Readonly<Record<string, string>> = {
   'broker.rack': 'rack',
   'num.partitions': 'topicDefaults.partitions',
   'default.replication.factor': 'topicDefaults.replicationFactor',
-  'min.insync.replicas': 'topicDefaults.minInsyncReplicas',
+  'min.insync.replicas': MIN_ISR_KEY,
   'auto.create.topics.enable': 'autoCreateTopics',
   'socket.request.max.bytes': 'limits.requestBytesMax',
   'max.connections': 'limits.connectionsMax',

@@ -79,9 +79,9 @@ const topicDefaults = z.strictObject({
       "The default replication factor of new topics. Equivalent to Kafka's `default.replication.factor`.",
     ),
   minInsyncReplicas: count(1, 100)
-    .default(1)
+    .optional()
     .describe(
-      'The default `min.insync.replicas` of new topics: the number of in-sync replicas that a write with `acks=all` requires.',
+      'The default `min.insync.replicas` of new topics: the number of in-sync replicas that a write with `acks=all` requires. If unset, a topic with three or more replicas gets 2, and any other topic 1.',
     ),
 });
 

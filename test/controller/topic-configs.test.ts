@@ -109,6 +109,18 @@ describe('AlterConfigs', () => {
     expect(own()).toEqual({ 'min.insync.replicas': '2' });
   });
 
+  test.each([
+    ['3', '2'],
+    ['2', '2'],
+    ['1', undefined],
+    [null, undefined],
+  ])('without a configured default, resets a min.insync.replicas of %s to %s', async (before, after) => {
+    const { h, own } = await withTopic({ defaultMinInsyncReplicas: undefined });
+    await h.alterConfig('t', 'min.insync.replicas', before);
+    await h.call(AlterConfigs, request({}));
+    expect(own()['min.insync.replicas']).toBe(after);
+  });
+
   test('changes nothing for an invalid value, a duplicate resource or validateOnly', async () => {
     const { h, own } = await withTopic({}, { 'retention.ms': '5' });
     const codes = async (...args: Parameters<typeof request>) =>

@@ -39,6 +39,24 @@ describe('create', () => {
     expect(h.image.topicByName('named')?.config.minInsyncReplicas).toBe(3);
   });
 
+  test.each([
+    ['one replica', {}, { replicationFactor: 1 }, undefined],
+    ['two replicas', {}, { replicationFactor: 2 }, undefined],
+    ['three replicas', {}, { replicationFactor: 3 }, '2'],
+    ['four replicas', {}, { replicationFactor: 4 }, '2'],
+    ['three replicas by default', { defaultReplicationFactor: 3 }, { replicationFactor: -1 }, '2'],
+    ['three assigned replicas', {}, manual([1, 2, 3]), '2'],
+    ['two assigned replicas', { defaultReplicationFactor: 3 }, manual([1, 2]), undefined],
+    ['its own value', {}, { configs: [{ name: 'min.insync.replicas', value: '1' }] }, '1'],
+    ['a configured default of 1', { defaultMinInsyncReplicas: 1 }, { replicationFactor: 3 }, undefined],
+    ['two replicas and a configured default', { defaultMinInsyncReplicas: 2 }, { replicationFactor: 2 }, '2'],
+  ])('the stored min.insync.replicas of a topic with %s', async (_, config, topic, stored) => {
+    const h = new Harness({ defaultMinInsyncReplicas: undefined, ...config });
+    await h.startAll(1, 2, 3, 4);
+    expect((await h.createTopic('t', topic)).errorCode).toBe(0);
+    expect(h.image.topicByName('t')?.configs.get('min.insync.replicas')).toBe(stored);
+  });
+
   test('a replication factor above the broker count is rejected, and the message gives the count', async () => {
     const h = await three();
     const result = await h.createTopic('t', { replicationFactor: 4 });

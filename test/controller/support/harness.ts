@@ -145,7 +145,8 @@ export class Harness {
         this.crashed = error;
         throw error;
       },
-      config: { leaderRebalanceIntervalMs: 1e9, ...config },
+      // Many tests shrink an ISR to one member. Those about min.insync.replicas set it themselves.
+      config: { leaderRebalanceIntervalMs: 1e9, defaultMinInsyncReplicas: 1, ...config },
     });
     this.elect();
   }
