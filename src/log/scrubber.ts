@@ -3,7 +3,8 @@
  * goes offline and is rebuilt from its peers, just as if a fetch had found the corruption.
  */
 
-import type { Clock, Counter, Logger, Random, Timer, Timers } from '../platform/ports.ts';
+import type { Clock, Counter, Logger, Random, Timers } from '../platform/ports.ts';
+import { sleep } from '../platform/time/retry.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type { LogEvents } from './log-events.ts';
 import { LOG_METRICS } from './metrics.ts';
@@ -24,8 +25,7 @@ export interface ScrubberOptions {
 export class Scrubber implements Throttle {
   readonly #options: ScrubberOptions;
   readonly #bytesRead: Counter;
-  #wait: { readonly timer: Timer; readonly end: () => void } | undefined;
-  #isStopped = false;
+  readonly #stopping = new AbortController();
 
   constructor(options: ScrubberOptions) {
     this.#options = options;
@@ -40,7 +40,7 @@ export class Scrubber implements Throttle {
     const first = Math.floor(random.float() * logs.length);
     let bytes = 0;
     for (const log of [...logs.slice(first), ...logs.slice(0, first)]) {
-      if (this.#isStopped) return;
+      if (this.#stopping.signal.aborted) return;
       const nowWallMs = clock.wallMs();
       try {
         bytes += await log.scrub.run(this, nowWallMs, nowWallMs - intervalMs);
@@ -55,18 +55,11 @@ export class Scrubber implements Throttle {
   after(bytes: number): Promise<void> {
     const { timers, bytesPerSecondMax } = this.#options;
     this.#bytesRead.add(bytes);
-    if (this.#isStopped) return Promise.resolve();
-    return new Promise((resolve) => {
-      const timer = timers.set((bytes / bytesPerSecondMax) * 1000, resolve);
-      this.#wait = { timer, end: resolve };
-    });
+    return sleep(timers, (bytes / bytesPerSecondMax) * 1000, this.#stopping.signal);
   }
 
   /** Stops the scrubber and cancels its current throttle delay. */
   stop(): void {
-    this.#isStopped = true;
-    if (this.#wait === undefined) return;
-    this.#options.timers.clear(this.#wait.timer);
-    this.#wait.end();
+    this.#stopping.abort();
   }
 }

@@ -4,6 +4,7 @@
  * the high watermark must wait for the union of both sets, the maximal ISR. This class does no I/O.
  */
 
+import { backoffMs } from '../platform/time/retry.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 
 /** One attempt to change the ISR, to be sent to the controller. `id` comes back with its outcome. */
@@ -180,11 +181,7 @@ export class IsrState {
   }
 
   #retry(pending: Pending, nowMs: number): Settled {
-    const backoffMs = Math.min(
-      this.#backoffMsMax,
-      this.#backoffMsMin * 2 ** Math.min(pending.attempts - 1, 10),
-    );
-    pending.retryAtMs = nowMs + backoffMs;
+    pending.retryAtMs = nowMs + backoffMs(pending.attempts, this.#backoffMsMin, this.#backoffMsMax);
     return 'retry';
   }
 

@@ -4,6 +4,7 @@
  */
 
 import type { Clock, Logger } from '../platform/ports.ts';
+import { backoffMs } from '../platform/time/retry.ts';
 import { errorDefinition, KafkaError } from '../protocol/errors.ts';
 import type { CopyThrottle } from './copy-throttle.ts';
 import {
@@ -258,7 +259,7 @@ export class PartitionFollower {
 
   #backOff(errorCode: number): void {
     const { fetchBackoffMsMax } = this.#host.limits;
-    const delayMs = Math.min(fetchBackoffMsMax, BACKOFF_MS_MIN * 2 ** Math.min(this.#failures++, 10));
+    const delayMs = backoffMs(++this.#failures, BACKOFF_MS_MIN, fetchBackoffMsMax);
     this.#host.events.fetchFailures.add();
     this.#host.copies.end(this);
     this.#retryAtMs = this.#host.clock.monotonicMs() + delayMs;

@@ -7,6 +7,7 @@
 
 import { asError } from '../platform/as-error.ts';
 import type { Clock, Logger, Timer, Timers } from '../platform/ports.ts';
+import { backoffMs } from '../platform/time/retry.ts';
 import { errorDefinition } from '../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
 import { FollowedPartitions } from './followed-partitions.ts';
@@ -265,11 +266,7 @@ export class ReplicaFetcher {
 
   #backOff(error: unknown): void {
     const { leaderId, limits, logger } = this.#options;
-    const delayMs = Math.min(
-      limits.fetchBackoffMsMax,
-      limits.fetchBackoffMsMin * 2 ** Math.min(this.#failures, 10),
-    );
-    this.#failures++;
+    const delayMs = backoffMs(++this.#failures, limits.fetchBackoffMsMin, limits.fetchBackoffMsMax);
     this.#emptyResponses = 0;
     this.#bytesMax = Math.min(limits.fetchBytesMax, Math.max(BYTES_MIN, Math.ceil(this.#bytesMax / 2)));
     this.#isBehind = true;

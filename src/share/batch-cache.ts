@@ -6,6 +6,7 @@
 import type { AbortedTransaction } from '../log/transactions.ts';
 import type { OffsetRange } from '../metadata/share-ranges.ts';
 import type { Timers } from '../platform/ports.ts';
+import { sleep } from '../platform/time/retry.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { readBatchHeader } from '../protocol/record-batch.ts';
 import type { FetchedRecords, ReplicaLog } from '../replication/types.ts';
@@ -129,8 +130,7 @@ export class BatchCache {
     } catch (error) {
       const code = error instanceof KafkaError ? error.code : undefined;
       // Members see an outage of tiered storage as latency, and keep receiving from their other partitions.
-      if (code === 'REPLICA_NOT_AVAILABLE')
-        await new Promise<void>((resume) => this.#timers.set(REMOTE_RETRY_MS, resume));
+      if (code === 'REPLICA_NOT_AVAILABLE') await sleep(this.#timers, REMOTE_RETRY_MS);
       // If retention deleted the records during the read, the next selection skips them.
       else if (code !== 'OFFSET_OUT_OF_RANGE') this.#failure = error;
     }

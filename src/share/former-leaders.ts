@@ -8,6 +8,7 @@
 import { deltaOf } from '../metadata/delta.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import type { Platform } from '../platform/ports.ts';
+import { sleep } from '../platform/time/retry.ts';
 import type { PartitionId } from '../replication/types.ts';
 
 const RETRY_MS = 20;
@@ -87,7 +88,7 @@ export class FormerLeaders {
     while (this.#pending(brokerId)) {
       const applied = await appliedIndex(brokerId).catch(() => -1);
       if (applied >= (this.#pending(brokerId)?.index ?? -1)) break;
-      await new Promise<void>((resolve) => timers.set(RETRY_MS, resolve));
+      await sleep(timers, RETRY_MS);
     }
     this.#handovers.delete(brokerId);
   }

@@ -4,6 +4,7 @@
  */
 
 import type { Timers } from '../../platform/ports.ts';
+import { sleep } from '../../platform/time/retry.ts';
 import type { PartitionLog } from '../partition-log.ts';
 import { bytesOf, type DirtyPart } from './dirty-part.ts';
 
@@ -47,7 +48,7 @@ export class CleanerThrottle {
     const { timers, bytesPerSecondMax } = this.#options;
     this.#doneBytes += bytes;
     const delayMs = (bytes / bytesPerSecondMax()) * 1000 * (this.#isBehind() ? 1 : SLOWDOWN_FACTOR);
-    return new Promise((resolve) => timers.set(delayMs, resolve));
+    return sleep(timers, delayMs);
   }
 
   /** Returns whether more records were appended to compacted logs than were cleaned since `begin`. */
