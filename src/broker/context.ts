@@ -1,8 +1,8 @@
 /**
  * The broker layer. `apis/` has one file per API, which validates the request, calls the layer below and
  * builds the response. Start with `apis/index.ts`, which lists them, and `routes.ts`, which adds the checks
- * common to all requests. This layer may import coordinator/, controller/, metadata/, replication/,
- * security/, protocol/ and platform/. It has no access to sockets.
+ * common to all requests. The layer has no access to sockets. docs/internals/architecture.md lists the
+ * layers that it may import, and a test enforces that list.
  */
 
 import type { GroupCoordinator } from '../coordinator/coordinator.ts';

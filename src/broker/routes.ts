@@ -8,7 +8,6 @@ import type { Fields } from '../security/admission.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
 import * as apis from './apis/index.ts';
 import { authenticated, guarded } from './auth/access-control.ts';
-import { protectingScheduler } from './auth/scheduler-access.ts';
 import type { BrokerContext } from './context.ts';
 import { administrativeRuleOf, changesIn } from './logging/administrative-changes.ts';
 import { deduplicated } from './repeated-names.ts';
@@ -27,8 +26,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   const isUpToDate = untilRegistered(context);
   const served: readonly ServedApi[] = Object.values(apis);
   return served.map(({ api, handler, isForwarded, authorizesItself }) => {
-    const inner = protectingScheduler(api, handler);
-    const checked = authorizesItself ? inner : guarded(api, inner);
+    const checked = authorizesItself ? handler : guarded(api, handler);
     const permitted = authenticated(api, deduplicated(api, audited(api, checked)));
     return {
       api,

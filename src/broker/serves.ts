@@ -9,7 +9,7 @@ interface ServesOptions {
   readonly isForwarded?: boolean;
   /**
    * True if the handler calls `guarded` itself, because the request alone does not list all affected
-   * resources.
+   * resources, or because a denied item changes the outcome of the others.
    */
   readonly authorizesItself?: boolean;
 }

@@ -41,6 +41,18 @@ export const WILDCARD = '*';
 /** The name of the only resource of the type `cluster`. */
 export const CLUSTER_NAME = 'kafka-cluster';
 
+/** The prefix of the transactional ids of nodes. No client may `write` such an id, even without ACLs. */
+export const NODE_TRANSACTION_PREFIX = '__odradek.';
+
+/**
+ * The topics that a config makes the nodes use. Nodes are not subject to ACLs, so the principal that sets the
+ * config must have the permissions itself.
+ * - `delayTargets`: the topics in `delay.targets`, to which the scheduler moves due records.
+ * - `deadLetterTopic`: a share group's `errors.deadletterqueue.topic.name`.
+ * - `deadLetterSources`: the topics of a share group whose dead-letter topic is being set.
+ */
+export type ConfigReference = 'delayTargets' | 'deadLetterTopic' | 'deadLetterSources';
+
 /** A dotted path to a message field. A path through an array refers to that field in every element. */
 export type Path<T> = { [K in keyof T & string]: K | `${K}.${Inner<NonNullable<T[K]>>}` }[keyof T & string];
 type Inner<T> = T extends Uint8Array
@@ -66,6 +78,16 @@ export interface Rule<Request = never, RequestPath = string, ResponsePath = stri
    * response has no per-item error codes. A path with more than one dot is allowed only in such a rule.
    */
   readonly isWhole?: boolean;
+  /**
+   * If set, the resources are not the items in `named`, but the topics that their `configs` refer to. One
+   * unauthorized topic causes the whole request to be rejected.
+   */
+  readonly inConfigs?: ConfigReference;
+  /**
+   * If true, the request does not name the resources, such as the topics of a group. The handler checks them with
+   * `deferredPermission` before it reveals them.
+   */
+  readonly isDeferred?: boolean;
   /** Whether an empty list in the request means all resources. */
   readonly isAllIfEmpty?: boolean;
   /** The response field that lists resources. Unauthorized resources are filtered out of it. */
@@ -95,6 +117,21 @@ export type Access = 'everybody' | readonly Rule[];
 export type AccessTo<Request, Response> =
   | 'everybody'
   | readonly Rule<Complete<Request>, Path<Complete<Request>>, Path<Complete<Response>>>[];
+
+/** The access rules of the APIs that change configs. */
+export const ALTERING_CONFIGS = [
+  { operation: 'alterConfigs', on: 'config', named: 'resources' },
+  { operation: 'write', on: 'topic', named: 'resources', inConfigs: 'delayTargets' },
+  { operation: 'write', on: 'topic', named: 'resources', inConfigs: 'deadLetterTopic' },
+  { operation: 'read', on: 'topic', named: 'resources', inConfigs: 'deadLetterSources' },
+] as const satisfies Access;
+
+/** As in Kafka, a response that reveals the topics of a group requires `describe` on all of them. */
+export const TOPICS_OF_GROUP = {
+  operation: 'describe',
+  on: 'topic',
+  isDeferred: true,
+} as const satisfies Rule;
 
 /** The access rule of inter-node APIs. */
 export const NODES_ONLY = [{ operation: 'clusterAction', on: 'cluster' }] as const satisfies Access;

@@ -5,6 +5,7 @@
 
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import type { Clock, Timers } from '../platform/ports.ts';
+import { NODE_TRANSACTION_PREFIX } from '../protocol/access.ts';
 import type { Api } from '../protocol/api.ts';
 import { ERROR_CODE, type ErrorName, errorFor, KafkaError } from '../protocol/errors.ts';
 import { AddPartitionsToTxn } from '../protocol/messages/add-partitions-to-txn.ts';
@@ -12,9 +13,6 @@ import { EndTxn } from '../protocol/messages/end-txn.ts';
 import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
 import type { ProduceRequest, ProduceResponse } from '../protocol/messages/produce.ts';
 import { isWritable, notWritable, type OutgoingRecord, route, transactionalBatches } from './routing.ts';
-
-/** The prefix of the transactional ids of nodes. Clients cannot use such ids. */
-export const NODE_TRANSACTION_PREFIX = '__odradek.';
 
 /** An open transaction holds up `read_committed` consumers, so an abandoned one must expire soon. */
 const TRANSACTION_TIMEOUT_MS = 15_000;

@@ -7,6 +7,7 @@
 import { CLUSTER_NAME, type Operation, type Resource, type Rule } from '../protocol/access.ts';
 import { type ErrorName, KafkaError } from '../protocol/errors.ts';
 import { ZERO_UUID } from '../protocol/uuid.ts';
+import { CONFIG_REFERENCES, CONFIGS_OF_GROUP, type Configured } from './config-references.ts';
 
 /** Makes the authorization decisions for one caller. */
 export interface Authorizer {
@@ -15,6 +16,8 @@ export interface Authorizer {
   mayOnAnyTopic(operation: Operation): boolean;
   /** Returns the name of the topic with this id, if it exists. */
   topicName(topicId: string): string | undefined;
+  /** Returns the names of the topics for which a share group has state. */
+  topicsOfShareGroup(groupId: string): string[];
 }
 
 /** A request, a response or a nested struct, treated as untyped fields. */
@@ -70,6 +73,13 @@ export function admit(
     }
     if (rule.named === undefined) continue;
     const [field = '', ...inner] = rule.named.split('.');
+    if (rule.inConfigs) {
+      const { topics, denial } = CONFIG_REFERENCES[rule.inConfigs];
+      const referenced = topics(admitted[field] as readonly Configured[], delegate.topicsOfShareGroup);
+      const denied = referenced.find((topic) => !authorizer.may(rule.operation, 'topic', topic));
+      if (denied !== undefined) throw new KafkaError(DENIED.topic, denial(denied));
+      continue;
+    }
     if (rule.isWhole) {
       const problems = valuesAt(admitted, [field, ...inner]).map((item) => problemOf(rule, item, authorizer));
       const problem = problems.find(Boolean);
@@ -206,14 +216,10 @@ function withoutLists(request: Fields, rules: readonly Rule[]): Fields {
   return { ...request, ...Object.fromEntries(lists) };
 }
 
-/**
- * Kafka's ConfigResource.Type of topics and groups. All other types are authorized against the cluster
- * resource.
- */
+/** Kafka's ConfigResource.Type of topics. */
 const CONFIGS_OF_TOPIC = 2;
-const CONFIGS_OF_GROUP = 32;
 
-/** The resource whose ACLs cover the configs that an item of a request names. */
+/** Returns the resource whose ACLs cover an item's configs: its topic, its group, or else the cluster. */
 export function configResourceOf({ resourceType, resourceName }: Fields): {
   readonly resourceType: Resource;
   readonly resource: string;

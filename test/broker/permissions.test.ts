@@ -1,7 +1,7 @@
 /** Calls every API without permissions, with the required permissions, and with one of them denied. */
 import { beforeEach, describe, expect, test } from 'vitest';
 import * as apis from '../../src/broker/apis/index.ts';
-import { AccessControl } from '../../src/broker/auth/access-control.ts';
+import { AccessControl, deferredPermission } from '../../src/broker/auth/access-control.ts';
 import { brokerRoutes } from '../../src/broker/routes.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
 import {
@@ -19,6 +19,7 @@ import type { Schema } from '../../src/protocol/schema.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { NODE } from '../../src/security/principal.ts';
 import { declaredApis } from '../protocol/support/declared-apis.ts';
+import { sources } from '../tidy/sources.ts';
 import { ask, CLIENT, OPEN_ACCESS, PEER, resetWorld, world } from './support/fake-broker.ts';
 
 const NAME = 'mine';
@@ -161,4 +162,32 @@ test('before authentication, only the handlers of open APIs run', async () => {
   for (const { api, handler } of routes)
     await expect(handler(sampleOf(api.request), CLIENT), api.name).rejects.toThrow('requires authentication');
   expect(reached).toEqual([]);
+});
+
+test('no client can add __consumer_offsets to a transaction', async () => {
+  resetWorld();
+  const route = brokerRoutes(world.context).find(({ api }) => api.name === 'AddPartitionsToTxn');
+  const request = {
+    transactions: [],
+    v3AndBelowTransactionalId: NAME,
+    v3AndBelowProducerId: 1,
+    v3AndBelowProducerEpoch: 0,
+    v3AndBelowTopics: ['t', '__consumer_offsets'].map((name) => ({ name, partitions: [0] })),
+  };
+  const from = { ...CLIENT, apiVersion: 3, caller: { ...CLIENT.caller, encoding: 'kafka' as const } };
+  expect(await route?.handler(request, from)).toMatchObject({
+    resultsByTopicV3AndBelow: [ERROR_CODE.OPERATION_NOT_ATTEMPTED, ERROR_CODE.TOPIC_AUTHORIZATION_FAILED].map(
+      (partitionErrorCode) => ({ resultsByPartition: [{ partitionErrorCode }] }),
+    ),
+  });
+});
+
+test('handlers check no permission that their API does not declare', () => {
+  const direct = sources('src/broker/apis').filter(({ lines }) =>
+    lines.some((line) => /\.(may|authorizerFor)\(/.test(line)),
+  );
+  expect(direct.map(({ path }) => path)).toEqual([]);
+  expect(() => deferredPermission(ProxyConnection, 'describe', world.context, CLIENT)).toThrow(
+    'does not declare',
+  );
 });

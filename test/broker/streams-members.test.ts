@@ -1,5 +1,7 @@
 import { beforeEach, expect, test, vi } from 'vitest';
 import { AccessControl } from '../../src/broker/auth/access-control.ts';
+import type { MetadataRecord } from '../../src/metadata/records.ts';
+import { OPERATION, PATTERN, PERMISSION, RESOURCE } from '../../src/protocol/access.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
 import {
   failedStreamsGroup,
@@ -117,4 +119,37 @@ test('a description is denied unless the caller may describe every topic', async
   expect(await describe()).toMatchObject([
     { errorCode: ERROR_CODE.TOPIC_AUTHORIZATION_FAILED, topology: null },
   ]);
+});
+
+test('an internal topic may name only delay targets that the member may write', async () => {
+  const allow = (resourceType: number, resourceName: string, operation: number): MetadataRecord => ({
+    type: 'AccessControlEntry',
+    resourceType,
+    resourceName,
+    patternType: PATTERN.literal,
+    principal: 'User:ANONYMOUS',
+    host: '*',
+    operation,
+    permissionType: PERMISSION.allow,
+  });
+  const give = (...records: MetadataRecord[]) => {
+    world.image = world.image.apply(records, world.image.index + 1);
+  };
+  const access = new AccessControl({ ...OPEN_ACCESS, acls: true }, () => world.image, world.logger);
+  world.context = { ...world.context, access };
+  world.onController = async () => ({ topics: [] });
+  give(
+    allow(RESOURCE.group, 'g', OPERATION.read),
+    allow(RESOURCE.topic, 't', OPERATION.read),
+    allow(RESOURCE.topic, 'counts', OPERATION.all),
+  );
+  const request = structuredClone(REQUEST);
+  const topicConfigs = [{ key: 'delay.targets', value: 'payments' }];
+  Object.assign(request.topology?.subtopologies[0]?.stateChangelogTopics[0] ?? {}, { topicConfigs });
+  const { status } = await ask(StreamsGroupHeartbeat, request, CLIENT);
+  expect(world.calls).toEqual([]);
+  expect(status).toMatchObject([{ statusDetail: 'not authorized to write payments' }]);
+  give(allow(RESOURCE.topic, 'payments', OPERATION.write));
+  await ask(StreamsGroupHeartbeat, request, CLIENT);
+  expect(world.calls).toMatchObject([{ api: 'CreateTopics' }]);
 });

@@ -25,6 +25,7 @@ const authorizer: Authorizer = {
   may: (_, resource, name) => resource !== 'cluster' && name.startsWith('mine'),
   mayOnAnyTopic: () => false,
   topicName: (id) => ({ [MINE]: 'mine', [THEIRS]: 'theirs' })[id],
+  topicsOfShareGroup: () => [],
 };
 const onCluster: Authorizer = { ...authorizer, may: (_, resource) => resource === 'cluster' };
 

@@ -5,6 +5,7 @@ import { AddPartitionsToTxn } from '../../src/protocol/messages/add-partitions-t
 import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
 import { DescribeGroups } from '../../src/protocol/messages/describe-groups.ts';
 import { DescribeTransactions } from '../../src/protocol/messages/describe-transactions.ts';
+import { InitProducerId } from '../../src/protocol/messages/init-producer-id.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { batch } from '../log/support.ts';
@@ -164,4 +165,43 @@ test('only nodes send AddPartitionsToTxn from version 4 on', async () => {
   };
   const { errorCode } = await peer.call(AddPartitionsToTxn, 4, { transactions: [transaction] });
   expect(errorName(errorCode)).toBe('CLUSTER_AUTHORIZATION_FAILED');
+});
+
+test('AddPartitionsToTxn adds no partition unless it can add all of them', async () => {
+  const transactionalId = 'mine';
+  const init = { transactionalId, transactionTimeoutMs: 60_000, producerId: -1, producerEpoch: -1 };
+  const { producerId, producerEpoch } = await peer.call(InitProducerId, 2, init);
+  const add = async (topics: Record<string, number[]>) => {
+    const { resultsByTopicV3AndBelow = [] } = await peer.call(AddPartitionsToTxn, 3, {
+      transactions: [],
+      v3AndBelowTransactionalId: transactionalId,
+      v3AndBelowProducerId: producerId,
+      v3AndBelowProducerEpoch: producerEpoch,
+      v3AndBelowTopics: Object.entries(topics).map(([name, partitions]) => ({ name, partitions })),
+    });
+    return Object.fromEntries(
+      resultsByTopicV3AndBelow.map(({ name, resultsByPartition }) => [
+        name,
+        resultsByPartition.map(({ partitionErrorCode }) => errorName(partitionErrorCode)),
+      ]),
+    );
+  };
+  const [skipped, denied, unknown] = [
+    'OPERATION_NOT_ATTEMPTED',
+    'TOPIC_AUTHORIZATION_FAILED',
+    'UNKNOWN_TOPIC_OR_PARTITION',
+  ];
+  expect(await add({ open: [0], secret: [0] })).toEqual({ open: [skipped], secret: [denied] });
+  expect(await add({ open: [0, 999] })).toEqual({ open: [skipped, unknown] });
+  expect(await add({ open: [0, 999], secret: [0, 999] })).toEqual({
+    open: [skipped, unknown],
+    secret: [denied, denied],
+  });
+  const state = async () => {
+    const described = await peer.call(DescribeTransactions, 0, { transactionalIds: [transactionalId] });
+    return described.transactionStates[0]?.transactionState;
+  };
+  expect(await state()).toBe('Empty');
+  expect(await add({ open: [0] })).toEqual({ open: ['NONE'] });
+  expect(await state()).toBe('Ongoing');
 });

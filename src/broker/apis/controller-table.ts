@@ -19,13 +19,12 @@ import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alt
 import { ListPartitionReassignments } from '../../protocol/messages/list-partition-reassignments.ts';
 import { RemoveRaftVoter } from '../../protocol/messages/remove-raft-voter.ts';
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
-import { authorizingDeadLetters } from '../auth/dead-letter-access.ts';
 import { controllerOnly, forwardedToController } from '../forward.ts';
 export const createPartitions = forwardedToController(CreatePartitions);
 export const alterClientQuotas = forwardedToController(AlterClientQuotas);
 export const alterUserScramCredentials = forwardedToController(AlterUserScramCredentials);
-export const alterConfigs = authorizingDeadLetters(forwardedToController(AlterConfigs));
-export const incrementalAlterConfigs = authorizingDeadLetters(forwardedToController(IncrementalAlterConfigs));
+export const alterConfigs = forwardedToController(AlterConfigs);
+export const incrementalAlterConfigs = forwardedToController(IncrementalAlterConfigs);
 export const electLeaders = forwardedToController(ElectLeaders);
 export const alterPartitionReassignments = forwardedToController(AlterPartitionReassignments);
 export const listPartitionReassignments = forwardedToController(ListPartitionReassignments);

@@ -8,6 +8,7 @@ import {
   type DescribeTopicPartitionsResponse,
 } from '../../protocol/messages/describe-topic-partitions.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { deferredPermission } from '../auth/access-control.ts';
 import { authorizedOperations } from '../auth/authorized-operations.ts';
 import { type ClusterView, describePartition, viewOf } from '../cluster-view.ts';
 import { serves } from '../serves.ts';
@@ -30,8 +31,8 @@ export const describeTopicPartitions = serves(DescribeTopicPartitions, (context,
     return { throttleTimeMs: 0, topics, nextCursor };
   };
   let left = limit;
-  const isShown = (name: string) =>
-    requested.length > 0 || context.access.may(from, 'describe', 'topic', name);
+  const mayDescribe = deferredPermission(DescribeTopicPartitions, 'describe', context, from);
+  const isShown = (name: string) => requested.length > 0 || !mayDescribe || mayDescribe(name);
   for (const topicName of namesFrom(view, request).filter(isShown)) {
     if (left === 0) return respond({ topicName, partitionIndex: 0 });
     const topic = resolveTopic(view.image, ZERO_UUID, topicName);

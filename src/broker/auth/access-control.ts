@@ -4,8 +4,8 @@ import type { MetadataImage } from '../../metadata/image.ts';
 import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { canonicalAddress } from '../../platform/text/address.ts';
-import type { Operation, Resource, Rule } from '../../protocol/access.ts';
-import type { Api } from '../../protocol/api.ts';
+import { NODE_TRANSACTION_PREFIX, type Operation, type Resource, type Rule } from '../../protocol/access.ts';
+import type { AnyApi, Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { rejectionFor } from '../../protocol/rejection.ts';
 import type { Complete } from '../../protocol/schema.ts';
@@ -43,13 +43,19 @@ export interface AccessControlOptions extends PermissionOptions {
   readonly acceptUnprovenNodes: boolean;
 }
 
-const DENY_ALL: Authorizer = { may: () => false, mayOnAnyTopic: () => false, topicName: () => undefined };
+const DENY_ALL: Authorizer = {
+  may: () => false,
+  mayOnAnyTopic: () => false,
+  topicName: () => undefined,
+  topicsOfShareGroup: () => [],
+};
 
 /** Allows every operation except `clusterAction`, which is reserved for nodes. */
 const ALLOW_CLIENT_OPERATIONS: Authorizer = {
   may: (operation) => operation !== 'clusterAction',
   mayOnAnyTopic: () => true,
   topicName: (topicId) => topicId,
+  topicsOfShareGroup: () => [],
 };
 
 /** Authorizes callers against the ACLs in the cluster metadata. */
@@ -85,7 +91,7 @@ export class AccessControl {
     return type === NODE || !(acls || required.includes(true));
   }
 
-  /** Checks a single permission, for handlers that need more than their API's declared access rules. */
+  /** Checks a single permission, for HTTP requests and for reporting a caller's authorized operations. */
   may(from: RequestContext, operation: Operation, resource: Resource, name: string): boolean {
     return this.authorizerFor(from)?.may(operation, resource, name) ?? true;
   }
@@ -136,6 +142,10 @@ export class AccessControl {
         // The ACLs of a topic do not match its name while it is being restored, so it must stay unknown.
         return topic?.restoreId === undefined ? topic?.name : undefined;
       },
+      topicsOfShareGroup: (groupId) => {
+        const { shareStates, topics } = this.#image();
+        return Array.from(shareStates.get(groupId)?.keys() ?? [], (id) => topics.get(id)?.name ?? '');
+      },
     };
   }
 
@@ -181,16 +191,53 @@ interface GuardContext {
  */
 export function guarded<Context extends GuardContext, Request, Response>(
   api: Api<Request, Response>,
-  handler: Handler<Context, Complete<Request>, Response>,
+  unguarded: Handler<Context, Complete<Request>, Response>,
 ): Handler<Context, Complete<Request>, Response> {
   const { access } = api;
-  if (access === 'everybody') return handler;
+  if (access === 'everybody') return unguarded;
+  const handler = reservingNodeTransactions(access, unguarded);
   return (context, request, from) => {
     const authorizer = context.access.authorizerFor(from);
     return authorizer
       ? handleAuthorized({ api, access, handler, authorizer }, context, request, from)
       : handler(context, request, from);
   };
+}
+
+/** Keeps clients out of the transactions of nodes. No ACL grants them, and they are reserved without ACLs too. */
+function reservingNodeTransactions<Context, Request, Response>(
+  rules: readonly Rule[],
+  handler: Handler<Context, Request, Response>,
+): Handler<Context, Request, Response> {
+  const field = rules.find(({ on, operation }) => on === 'transactionalId' && operation === 'write')?.named;
+  if (field === undefined) return handler;
+  return (context, request, from) => {
+    const id = (request as Fields)[field];
+    if (typeof id === 'string' && id.startsWith(NODE_TRANSACTION_PREFIX) && !isPeer(from))
+      throw new KafkaError(
+        DENIED.transactionalId,
+        `transactional ids that start with ${NODE_TRANSACTION_PREFIX} are reserved for nodes`,
+      );
+    return handler(context, request, from);
+  };
+}
+
+/**
+ * Returns the check of a permission on topics that only the handler can name, or undefined if the caller is
+ * unrestricted. The API must declare the permission, with `isDeferred` or `isAllIfEmpty`.
+ */
+export function deferredPermission(
+  { name, access }: AnyApi,
+  operation: Operation,
+  context: GuardContext,
+  from: RequestContext,
+): ((topic: string) => boolean) | undefined {
+  const isDeclared = (rule: Rule) =>
+    rule.on === 'topic' && rule.operation === operation && (rule.isDeferred || rule.isAllIfEmpty);
+  if (access === 'everybody' || !access.some(isDeclared))
+    throw new Error(`${name} does not declare that its handler checks ${operation} on topics`);
+  const authorizer = context.access.isEnabled ? context.access.authorizerFor(from) : undefined;
+  return authorizer && ((topic) => authorizer.may(operation, 'topic', topic));
 }
 
 /**

@@ -3,6 +3,7 @@
  * them.
  */
 
+import type { AnyApi } from '../../protocol/api.ts';
 import {
   CONSUMER_PROTOCOL_TYPE,
   readAssignment,
@@ -13,18 +14,19 @@ import type { DescribeGroupsResponse } from '../../protocol/messages/describe-gr
 import { ProtocolError } from '../../protocol/protocol-error.ts';
 import type { BrokerContext } from '../context.ts';
 import type { RequestContext } from '../request-context.ts';
+import { deferredPermission } from './access-control.ts';
 
 /** Returns whether the caller may not describe one of the topics, and logs that denial. */
 export function hasHiddenTopic(
-  api: { readonly name: string },
-  { access, audit }: BrokerContext,
+  api: AnyApi,
+  context: BrokerContext,
   from: RequestContext,
   topics: () => readonly string[],
 ): boolean {
-  const authorizer = access.isEnabled ? access.authorizerFor(from) : undefined;
-  const resource = authorizer && topics().find((name) => !authorizer.may('describe', 'topic', name));
+  const mayDescribe = deferredPermission(api, 'describe', context, from);
+  const resource = mayDescribe && topics().find((name) => !mayDescribe(name));
   if (resource === undefined) return false;
-  audit.denied(api.name, from, [{ operation: 'describe', resourceType: 'topic', resource }]);
+  context.audit.denied(api.name, from, [{ operation: 'describe', resourceType: 'topic', resource }]);
   return true;
 }
 

@@ -1,3 +1,4 @@
+import { ALTERING_CONFIGS } from '../access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int8, string, struct } from '../schema.ts';
@@ -11,7 +12,7 @@ export const AlterConfigs = api({
   minVersion: 0,
   maxVersion: 0,
   kafka: { versions: [0, 2], flexible: 2 },
-  access: [{ operation: 'alterConfigs', on: 'config', named: 'resources' }],
+  access: ALTERING_CONFIGS,
   distinct: { response: ['responses'] },
   request: struct({
     resources: array(

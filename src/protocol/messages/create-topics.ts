@@ -10,7 +10,13 @@ export const CreateTopics = api({
   minVersion: 0,
   maxVersion: 0,
   kafka: { versions: [2, 7], flexible: 5 },
-  access: [{ operation: 'create', on: 'topic', named: 'topics', orOnCluster: 'create' }],
+  access: [
+    { operation: 'create', on: 'topic', named: 'topics', orOnCluster: 'create' },
+    { operation: 'write', on: 'topic', named: 'topics', inConfigs: 'delayTargets' },
+    // Without these two, the response omits a topic's configs, and the size of a topic that it did not create.
+    { operation: 'describeConfigs', on: 'topic', isDeferred: true },
+    { operation: 'describe', on: 'topic', isDeferred: true },
+  ],
   distinct: { response: ['topics'] },
   request: struct({
     topics: array(

@@ -1,3 +1,4 @@
+import { TOPICS_OF_GROUP } from '../access.ts';
 import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, bytes, int16, int32, string, struct } from '../schema.ts';
@@ -11,7 +12,7 @@ export const DescribeGroups = api({
   minVersion: 0,
   maxVersion: 0,
   kafka: { versions: [0, 6], flexible: 5 },
-  access: [{ operation: 'describe', on: 'group', named: 'groups' }],
+  access: [{ operation: 'describe', on: 'group', named: 'groups' }, TOPICS_OF_GROUP],
   distinct: { request: ['groups'] },
   request: struct({
     groups: array(string()),

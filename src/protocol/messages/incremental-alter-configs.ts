@@ -1,3 +1,4 @@
+import { ALTERING_CONFIGS } from '../access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int8, string, struct } from '../schema.ts';
@@ -13,7 +14,7 @@ export const IncrementalAlterConfigs = api({
   minVersion: 0,
   maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 1 },
-  access: [{ operation: 'alterConfigs', on: 'config', named: 'resources' }],
+  access: ALTERING_CONFIGS,
   distinct: { response: ['responses'] },
   request: struct({
     resources: array(

@@ -1,3 +1,4 @@
+import { TOPICS_OF_GROUP } from '../access.ts';
 import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int16, int32, string, struct, uuid } from '../schema.ts';
@@ -11,7 +12,7 @@ export const ShareGroupDescribe = api({
   minVersion: 0,
   maxVersion: 0,
   kafka: { versions: [1, 1], flexible: 0 },
-  access: [{ operation: 'describe', on: 'group', named: 'groupIds' }],
+  access: [{ operation: 'describe', on: 'group', named: 'groupIds' }, TOPICS_OF_GROUP],
   distinct: { request: ['groupIds'] },
   request: struct({ groupIds: array(string()), includeAuthorizedOperations: bool().optional() }),
   response: struct({

@@ -1,3 +1,4 @@
+import { TOPICS_OF_GROUP } from '../access.ts';
 import { api } from '../api.ts';
 import { array, bool, type Infer, int8, int16, int32, string, struct } from '../schema.ts';
 import { authorizedOperations } from './authorized-operations.ts';
@@ -75,7 +76,7 @@ export const StreamsGroupDescribe = api({
   minVersion: 0,
   maxVersion: 0,
   kafka: { versions: [0, 1], flexible: 0 },
-  access: [{ operation: 'describe', on: 'group', named: 'groupIds' }],
+  access: [{ operation: 'describe', on: 'group', named: 'groupIds' }, TOPICS_OF_GROUP],
   distinct: { request: ['groupIds'] },
   request: struct({
     groupIds: array(string()),

@@ -1,3 +1,4 @@
+import { TOPICS_OF_GROUP } from '../access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { ERROR_CODE } from '../errors.ts';
@@ -71,6 +72,7 @@ export const StreamsGroupHeartbeat = api({
   access: [
     { operation: 'read', on: 'group', named: 'groupId' },
     { operation: 'describe', on: 'topic', named: 'topology.subtopologies.sourceTopics', isWhole: true },
+    TOPICS_OF_GROUP,
   ],
   request: struct({
     groupId: string(),
