@@ -2,6 +2,7 @@
 
 import type { RequestContext } from '../broker/request-context.ts';
 import { asError } from '../platform/as-error.ts';
+import { LruMap } from '../platform/lru-map.ts';
 import { SchemaRegistry, SchemaRegistryError, type SchemaText } from '../schema/registry-client.ts';
 import type { SubjectEncoder, TypedSchemas } from '../schema/typed.ts';
 import type { SchemaId } from '../schema/wire-format.ts';
@@ -47,7 +48,7 @@ export function registryFor(host: HttpApiHost, { caller }: RequestContext): Sche
 
 /** Caches compiled schemas for all callers that may read the registry. */
 export class Schemas {
-  readonly #encoders = new Map<string, Encoder>();
+  readonly #encoders = new LruMap<string, Encoder>(ENCODERS_MAX);
   #typed: Promise<TypedSchemas> | undefined;
 
   /** The codecs are loaded on demand, because they are large and most requests need none. */
@@ -73,10 +74,7 @@ export class Schemas {
           ? error
           : new HttpError(422, 'INVALID_SCHEMA', asError(error).message);
       }));
-    this.#encoders.delete(key);
     this.#encoders.set(key, encoder);
-    if (this.#encoders.size > ENCODERS_MAX)
-      this.#encoders.delete(this.#encoders.keys().next().value as string);
     return encoder;
   }
 

@@ -1,5 +1,6 @@
 /** Bounded caches of what is loaded from a schema registry. */
 
+import { LruMap } from '../platform/lru-map.ts';
 import type { SchemaId } from './wire-format.ts';
 
 /**
@@ -16,8 +17,7 @@ const ENTRY_SIZE_MIN = 2_000;
 export class Cache<K, V> {
   readonly #load: (key: K) => Promise<V>;
   readonly #sizeOf: (value: V) => number;
-  readonly #values = new Map<K, V>();
-  #size = 0;
+  readonly #values = new LruMap<K, V>(CACHE_SIZE_MAX);
   readonly #loading = new Map<K, Promise<void>>();
   /** The last entry used. Consecutive records usually share a schema, so this saves a map lookup. */
   #latest: { readonly key: K; readonly value: V } | undefined;
@@ -40,26 +40,17 @@ export class Cache<K, V> {
     let loading = this.#loading.get(key);
     if (!loading) {
       loading = this.#load(key)
-        .then((value) => this.#add(key, value))
+        .then((value) => this.#values.set(key, value, this.#sizeOf(value)))
         .finally(() => this.#loading.delete(key));
       this.#loading.set(key, loading);
     }
     return loading;
   }
 
-  #add(key: K, value: V): void {
-    this.#size += this.#sizeOf(value);
-    for (const [oldKey, old] of this.#values) {
-      if (this.#size <= CACHE_SIZE_MAX) break;
-      this.#values.delete(oldKey);
-      this.#size -= this.#sizeOf(old);
-    }
-    this.#values.set(key, value);
-  }
-
   get(key: K): V {
     if (this.#latest?.key === key) return this.#latest.value;
-    const value = this.#values.get(key);
+    // This runs for each record, so it does not reorder the entries.
+    const value = this.#values.peek(key);
     if (value === undefined)
       throw new Error('the schema is not loaded: call prepare first, as producers and consumers do');
     this.#latest = { key, value };

@@ -5,6 +5,7 @@ import type { RecordIn } from '../metadata/section.ts';
 import type { RemoteEntry } from '../metadata/sections/remote-logs.ts';
 import { corruptObject, type ObjectStore } from '../object-store/object-store.ts';
 import { asError } from '../platform/as-error.ts';
+import { LruMap } from '../platform/lru-map.ts';
 import { crc32c } from '../protocol/crc32c.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { remoteEntry } from '../protocol/messages/alter-remote-log.ts';
@@ -23,7 +24,7 @@ const CACHED_MAX = 8192;
 export class Manifests {
   readonly #store: ObjectStore;
   readonly #signal: AbortSignal | undefined;
-  readonly #cache = new Map<string, Promise<readonly RemoteEntry[]>>();
+  readonly #cache = new LruMap<string, Promise<readonly RemoteEntry[]>>(CACHED_MAX);
 
   constructor(store: ObjectStore, signal?: AbortSignal) {
     this.#store = store;
@@ -54,15 +55,13 @@ export class Manifests {
   under(prefix: string): ChildrenOf {
     return (manifest) => {
       const name = nameOf(prefix, manifest);
-      const entries =
-        this.#cache.get(name) ??
-        this.#load(name, manifest).catch((error: unknown) => {
-          this.#cache.delete(name);
-          throw error;
-        });
-      this.#cache.delete(name);
+      const cached = this.#cache.get(name);
+      if (cached) return cached;
+      const entries = this.#load(name, manifest).catch((error: unknown) => {
+        this.#cache.delete(name);
+        throw error;
+      });
       this.#cache.set(name, entries);
-      if (this.#cache.size > CACHED_MAX) this.#cache.delete(this.#cache.keys().next().value ?? name);
       return entries;
     };
   }

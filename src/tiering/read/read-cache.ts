@@ -1,5 +1,7 @@
 /** A least-recently-used cache that also limits the loads that fill it. */
 
+import { LruMap } from '../../platform/lru-map.ts';
+
 /** A value that can be loaded. A key must always stand for the same value. */
 export interface Loadable<Value> {
   readonly key: string;
@@ -8,11 +10,6 @@ export interface Loadable<Value> {
   load(): Promise<Value>;
   /** The memory of the loaded value, if `bytes` is only an estimate. */
   bytesOf?(value: Value): number;
-}
-
-interface Loaded {
-  readonly value: unknown;
-  readonly bytes: number;
 }
 
 /** The share of the cache for values that nobody has requested yet, so that they cannot displace the rest. */
@@ -25,26 +22,25 @@ const PREFETCH_SHARE = 1 / 4;
 export class ReadCache {
   readonly #bytesMax: number;
   readonly #loadsMax: number;
-  /** The least recently used value comes first. */
-  readonly #loaded = new Map<string, Loaded>();
+  readonly #loaded: LruMap<string, unknown>;
   /** The loads that are waiting or running. */
   readonly #pending = new Map<string, Promise<unknown>>();
   readonly #waiting: { readonly bytes: number; start(): void }[] = [];
   /** The sizes of the prefetched values that have not been requested. */
   readonly #unrequested = new Map<string, number>();
   #unrequestedBytes = 0;
-  #loadedBytes = 0;
   #reservedBytes = 0;
   #running = 0;
 
   constructor(bytesMax: number, loadsMax: number) {
     this.#bytesMax = bytesMax;
     this.#loadsMax = loadsMax;
+    this.#loaded = new LruMap(bytesMax, (key) => this.#clearUnrequested(key));
   }
 
   /** The memory in use, including reservations. */
   get bytes(): number {
-    return this.#loadedBytes + this.#reservedBytes;
+    return this.#loaded.weight + this.#reservedBytes;
   }
 
   /** The number of loads that have not started. */
@@ -61,17 +57,14 @@ export class ReadCache {
   get<Value>(item: Loadable<Value>): Promise<Value> {
     const { key } = item;
     this.#clearUnrequested(key);
-    const loaded = this.#loaded.get(key);
-    if (!loaded) return (this.#pending.get(key) as Promise<Value> | undefined) ?? this.#enqueue(item);
-    this.#loaded.delete(key);
-    this.#loaded.set(key, loaded);
-    return Promise.resolve(loaded.value as Value);
+    if (this.#loaded.has(key)) return Promise.resolve(this.#loaded.get(key) as Value);
+    return (this.#pending.get(key) as Promise<Value> | undefined) ?? this.#enqueue(item);
   }
 
   /** Returns the value if it is loaded. Otherwise starts loading it, unless that could delay a `get`. */
   prefetch<Value>(item: Loadable<Value>): Value | undefined {
     const { key, bytes } = item;
-    if (this.has(key)) return this.#loaded.get(key)?.value as Value | undefined;
+    if (this.has(key)) return this.#loaded.peek(key) as Value | undefined;
     if (this.waiting > 0 || this.#running + 1 >= this.#loadsMax || !this.#canStart(bytes)) return undefined;
     if (this.#unrequestedBytes + bytes > this.#bytesMax * PREFETCH_SHARE) return undefined;
     this.#unrequested.set(key, bytes);
@@ -82,7 +75,6 @@ export class ReadCache {
 
   /** Removes a loaded value. */
   evict(key: string): void {
-    this.#loadedBytes -= this.#loaded.get(key)?.bytes ?? 0;
     this.#loaded.delete(key);
     this.#clearUnrequested(key);
   }
@@ -103,9 +95,7 @@ export class ReadCache {
   async #load<Value>(item: Loadable<Value>): Promise<Value> {
     try {
       const value = await item.load();
-      const bytes = item.bytesOf?.(value) ?? item.bytes;
-      this.#loaded.set(item.key, { value, bytes });
-      this.#loadedBytes += bytes;
+      this.#loaded.set(item.key, value, item.bytesOf?.(value) ?? item.bytes);
       return value;
     } catch (error) {
       this.#clearUnrequested(item.key);
@@ -130,9 +120,6 @@ export class ReadCache {
       this.#running++;
       next.start();
     }
-    for (const key of this.#loaded.keys()) {
-      if (this.bytes <= this.#bytesMax) break;
-      this.evict(key);
-    }
+    this.#loaded.evictTo(this.#bytesMax - this.#reservedBytes);
   }
 }
