@@ -7,6 +7,9 @@ import type { Cluster } from '../client/cluster/cluster.ts';
 import { abortedError } from '../client/waiting.ts';
 import { isStoreError, type ObjectStore } from '../object-store/object-store.ts';
 import { asError } from '../platform/as-error.ts';
+import { backoffMs, retry, sleep } from '../platform/time/retry.ts';
+import { TokenBucket } from '../platform/time/token-bucket.ts';
+import { forEachConcurrently } from '../platform/worker-pool.ts';
 import { crc32c } from '../protocol/crc32c.ts';
 import type { Cut } from '../protocol/messages/backups.ts';
 import {
@@ -19,7 +22,6 @@ import {
   newBackupId,
   readEntry,
 } from './catalog.ts';
-import { forEachConcurrently, RateLimiter, sleep } from './concurrency.ts';
 import { BackupError } from './errors.ts';
 import {
   bytesOf,
@@ -40,6 +42,8 @@ const CONCURRENCY = 4;
 const RENEWALS_PER_LEASE = 30;
 const CHECKPOINT_INTERVAL_MS = 10_000;
 const PROGRESS_INTERVAL_MS = 250;
+/** Unused time counts towards later bytes up to this limit, so that latency does not lower the rate. */
+const BURST_MS = 250;
 const STORE_BACKOFF_MS = 200;
 const STORE_BACKOFF_MS_MAX = 5_000;
 
@@ -97,24 +101,21 @@ export async function createBackup(options: CreateOptions): Promise<Manifest> {
 }
 
 /** Repeats a request while the store is unavailable. */
-async function retrying<T>(
+function retrying<T>(
   { cluster, onWarning }: CreateOptions,
   signal: AbortSignal,
   request: () => Promise<T>,
 ): Promise<T> {
-  const { runtime } = cluster;
+  const { clock, timers } = cluster.runtime;
   let deadlineMs: number | undefined;
-  for (let backoffMs = STORE_BACKOFF_MS; ; backoffMs = Math.min(2 * backoffMs, STORE_BACKOFF_MS_MAX)) {
-    try {
-      return await request();
-    } catch (error) {
-      if (!isStoreError(error, 'unavailable') || signal.aborted) throw error;
-      if (deadlineMs === undefined) onWarning?.(`${error.message}; retrying`);
-      deadlineMs ??= runtime.clock.monotonicMs() + RETRY_MS;
-      if (runtime.clock.monotonicMs() >= deadlineMs) throw error;
-    }
-    await sleep(runtime, backoffMs, signal);
-  }
+  const onFailure = (error: unknown, failures: number): number => {
+    if (!isStoreError(error, 'unavailable') || signal.aborted) throw error;
+    if (deadlineMs === undefined) onWarning?.(`${error.message}; retrying`);
+    deadlineMs ??= clock.monotonicMs() + RETRY_MS;
+    if (clock.monotonicMs() >= deadlineMs) throw error;
+    return backoffMs(failures, STORE_BACKOFF_MS, STORE_BACKOFF_MS_MAX);
+  };
+  return retry(timers, request, onFailure, signal);
 }
 
 /** The earlier backup with which an attempt shares objects. */
@@ -249,7 +250,9 @@ class Attempt {
       bytesPerSecondMax = Number.POSITIVE_INFINITY,
     } = this.#options;
     const { signal } = this.#stop;
-    const limiter = new RateLimiter(cluster.runtime, bytesPerSecondMax);
+    const { clock, timers } = cluster.runtime;
+    const budget = Number.isFinite(bytesPerSecondMax) ? new TokenBucket(BURST_MS) : undefined;
+    budget?.empty(clock.monotonicMs());
     let objects = 0;
     return {
       store,
@@ -268,7 +271,8 @@ class Attempt {
         const request = { topic, topicId, partition, offset, bytesMax, metadataIndex, endOffset, lastEpoch };
         const chunk = await this.#source.readRecords(leaderId, request);
         const bytes = chunk.records.reduce((sum, { length }) => sum + length, 0);
-        await limiter.pass(bytes, signal);
+        const waitMs = budget?.take(bytes, bytesPerSecondMax, clock.monotonicMs()) ?? 0;
+        if (waitMs > 0) await sleep(timers, waitMs, signal);
         this.#copiedBytes += bytes;
         return chunk;
       },
@@ -280,10 +284,15 @@ class Attempt {
     const ordered = Array.from(this.#copies.values(), (copies) => ({ copies, bytes: remainingIn(copies) }))
       .sort((a, b) => a.bytes - b.bytes)
       .flatMap(({ copies }) => copies);
-    await forEachConcurrently(ordered, this.#options.concurrency ?? CONCURRENCY, async (copy) => {
-      await copy.run().catch((error: unknown) => this.#stop.abort(error));
-      this.#stop.signal.throwIfAborted();
-    });
+    await forEachConcurrently(
+      ordered,
+      this.#options.concurrency ?? CONCURRENCY,
+      async (copy) => {
+        await copy.run();
+        this.#stop.signal.throwIfAborted();
+      },
+      (error) => this.#stop.abort(error),
+    );
     this.#report();
   }
 
@@ -329,7 +338,7 @@ class Attempt {
     const { signal } = this.#stop;
     const repeat = async (): Promise<void> => {
       for (;;) {
-        await sleep(this.#options.cluster.runtime, intervalMs, signal);
+        await sleep(this.#options.cluster.runtime.timers, intervalMs, signal);
         if (signal.aborted) return;
         await work();
       }

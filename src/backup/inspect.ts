@@ -2,6 +2,7 @@
 
 import { readFooter, verifySegmentObject } from '../log/segment-object/reader.ts';
 import { isStoreError, type ReadableObjectStore } from '../object-store/object-store.ts';
+import { forEachConcurrently } from '../platform/worker-pool.ts';
 import {
   type CatalogEntry,
   isUnreadable,
@@ -11,7 +12,6 @@ import {
   readImage,
   readManifest,
 } from './catalog.ts';
-import { forEachConcurrently } from './concurrency.ts';
 import { bytesOf, type Checkpoint, type Manifest, objectsOf, segmentsOf } from './manifest.ts';
 
 const CONCURRENCY = 4;

@@ -4,6 +4,7 @@
  */
 
 import type { ObjectStore } from '../object-store/object-store.ts';
+import { forEachConcurrently } from '../platform/worker-pool.ts';
 import {
   type CatalogEntry,
   DATA,
@@ -13,7 +14,6 @@ import {
   ownerOf,
   readEntry,
 } from './catalog.ts';
-import { forEachConcurrently } from './concurrency.ts';
 import { BackupError } from './errors.ts';
 import { type Checkpoint, type Manifest, objectsOf } from './manifest.ts';
 

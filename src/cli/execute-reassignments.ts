@@ -1,10 +1,11 @@
 /** Prints a reassignment plan, or executes it and waits for it to complete. */
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import { fetchBrokerLogs } from '../client/admin/health/cluster-health.ts';
 import { ReplicaLogs } from '../client/admin/health/partition-health.ts';
 import type { PlannedReassignment, ReassignmentResult } from '../client/node.ts';
 import { partitionName } from '../client/topic-partition.ts';
+import { sleep } from '../platform/time/retry.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 import type { Connection } from './connection.ts';
 import { interruption } from './interrupt.ts';
 import { say, sayJson, table } from './output.ts';
@@ -146,7 +147,7 @@ async function watch(
       const text = `${names.size - left.length} of ${partitions(names.size)}, ${sizeText(copied)} of ${sizeText(bytes)}`;
       process.stderr.write(`${CLEAR_LINE}${text}`);
     }
-    await sleep(POLL_MS, undefined, { signal }).catch(() => {});
+    await sleep(nodeTimers, POLL_MS, signal);
   }
   if (process.stderr.isTTY) process.stderr.write(CLEAR_LINE);
   await checkCompleted(connection, moves);

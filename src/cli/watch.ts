@@ -1,9 +1,10 @@
 /** `--watch` refreshes the output periodically. It redraws in place on a terminal, and appends otherwise. */
 
-import { setTimeout as sleep } from 'node:timers/promises';
 import type { Argv } from 'yargs';
 import { asError } from '../platform/as-error.ts';
 import { printable } from '../platform/text/printable.ts';
+import { sleep } from '../platform/time/retry.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 import { interruption } from './interrupt.ts';
 import { integer, NUMERIC } from './options.ts';
 import { forTerminal, say, sayJson } from './output.ts';
@@ -76,7 +77,7 @@ export async function show(options: WatchOptions, loadView: () => Promise<View>)
     if (options.json) sayJson(view.json);
     else if (inPlace) process.stdout.write(screenful(forTerminal(view.text)));
     else say(`${new Date().toISOString()}\n${view.text}\n`);
-    await sleep(intervalMs, undefined, { signal }).catch(() => {});
+    await sleep(nodeTimers, intervalMs, signal);
   }
 }
 

@@ -1,33 +1,20 @@
-/** Helpers for delays, deadlines and cancellation. */
+/** Helpers for deadlines and cancellation. */
 
-import type { Timer, Timers } from '../platform/ports.ts';
+import type { Timer } from '../platform/ports.ts';
+import { atMost } from '../platform/time/retry.ts';
 import type { Time } from './cluster/rpc.ts';
 import { ClientError } from './errors.ts';
-
-export function delay(timers: Timers, delayMs: number): Promise<void> {
-  return new Promise((resolve) => {
-    timers.set(delayMs, resolve);
-  });
-}
 
 /**
  * Waits for `promise`, but resolves at the deadline (monotonic) if it is still pending. The underlying work
  * is not cancelled.
  */
-export async function atMostUntil(
+export function atMostUntil(
   { clock, timers }: Time,
   deadlineMs: number,
   promise: Promise<unknown>,
 ): Promise<void> {
-  let timer: Timer | undefined;
-  const late = new Promise<void>((resolve) => {
-    timer = timers.set(Math.max(0, deadlineMs - clock.monotonicMs()), resolve);
-  });
-  try {
-    await Promise.race([promise, late]);
-  } finally {
-    if (timer !== undefined) timers.clear(timer);
-  }
+  return atMost(timers, Math.max(0, deadlineMs - clock.monotonicMs()), promise);
 }
 
 export function abortedError(signal: AbortSignal | undefined): ClientError {

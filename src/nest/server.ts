@@ -13,8 +13,8 @@ import {
 } from '../client/node.ts';
 import { lenientText } from '../client/queue/replies.ts';
 import { errorText } from '../client/share/delivery.ts';
-import { ChangeSignal } from '../client/waiting.ts';
 import { nodeClock } from '../platform/time/clock.ts';
+import { backoffMs, sleep } from '../platform/time/retry.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 import { DEAD_LETTER_BYTES_MAX, DEAD_LETTER_HEADER_PREFIX } from '../protocol/dead-letter-headers.ts';
 import { ensureTopic, OdradekContext, queueOf, type Reply, type Request, topicOf } from './messages.ts';
@@ -41,9 +41,6 @@ const ERROR_CHARS_MAX = 1_000;
 const JSON_VALUE = json();
 
 type EventRecord = ConsumerRecord<Uint8Array, Uint8Array>;
-
-const sleep = (delayMs: number, signal: AbortSignal): Promise<unknown> =>
-  new ChangeSignal({ clock: nodeClock, timers: nodeTimers }).next(nodeClock.monotonicMs() + delayMs, signal);
 
 /** The server side of the transport. Pass it to Nest as `strategy`. */
 export class ServerOdradek extends Server implements CustomTransportStrategy {
@@ -150,7 +147,7 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
         // The next run resumes at the first unfinished event.
         if (closing.aborted) return;
         this.logger.error(error);
-        await sleep(retryBackoffMs, closing);
+        await sleep(nodeTimers, retryBackoffMs, closing);
       }
     }
   }
@@ -175,10 +172,10 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
       const { err } = await this.#invoke(data, new OdradekContext([pattern, { ...metadata, attempt }]));
       if (err === undefined) return;
       if (attempt >= this.#limits.attempts) return this.#deadLetter(record, err);
-      const delayMs = Math.min(this.#limits.retryBackoffMs * 2 ** (attempt - 1), BACKOFF_MS_MAX);
+      const delayMs = backoffMs(attempt, this.#limits.retryBackoffMs, BACKOFF_MS_MAX);
       this.logger.warn(`The event ${topic}-${partition}@${offset} failed; retrying in ${delayMs} ms`);
       const interrupted = AbortSignal.any([revoked, this.#closing.signal]);
-      if (!interrupted.aborted) await sleep(delayMs, interrupted);
+      await sleep(nodeTimers, delayMs, interrupted);
       // The event stays uncommitted, so the partition's next owner retries it.
       interrupted.throwIfAborted();
     }

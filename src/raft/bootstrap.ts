@@ -1,5 +1,6 @@
 import { asError } from '../platform/as-error.ts';
-import type { Logger, Random, Timer, Timers } from '../platform/ports.ts';
+import type { Logger, Random, Timers } from '../platform/ports.ts';
+import { backoffMs, sleep } from '../platform/time/retry.ts';
 import type { RequestOf, ResponseOf } from '../protocol/api.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import { QuorumHello } from '../protocol/messages/quorum-hello.ts';
@@ -114,8 +115,8 @@ export class Bootstrap {
   #blockedOn: string | undefined;
   #stopped = false;
   #isTooOld = false;
-  #timer: Timer | undefined;
-  #wake: (() => void) | undefined;
+  /** Ends the latest delay between probes early. */
+  #wake: AbortController | undefined;
 
   constructor(options: BootstrapOptions) {
     this.#options = options;
@@ -128,11 +129,11 @@ export class Bootstrap {
 
   /** Resolves with the node's cluster. Throws RaftError (FOREIGN_CLUSTER, CATALOGUE_TOO_OLD, STOPPED). */
   async run(): Promise<Membership> {
-    const { self, voters: configured, alone, logger, random } = this.#options;
+    const { self, voters: configured, alone, logger, random, timers } = this.#options;
     const voterIds = configured.map(({ id }) => id);
     if (alone) return this.#create([self]);
     const { catalogueVersion } = this.#options;
-    for (let delayMs = PROBE_DELAY_MS_MIN; ; delayMs = Math.min(2 * delayMs, PROBE_DELAY_MS_MAX)) {
+    for (let probes = 1; ; probes++) {
       await Promise.all(voterIds.filter((id) => id !== self.id).map((id) => this.#probe(id)));
       if (this.#stopped) throw new RaftError('STOPPED', 'stopped before the node joined a cluster');
       if (this.#isTooOld) throw tooOld(catalogueVersion);
@@ -145,7 +146,9 @@ export class Bootstrap {
         return decision.membership;
       }
       this.#wait(decision.reason);
-      await this.#sleep(delayMs * (0.5 + random.float() / 2));
+      const delayMs = backoffMs(probes, PROBE_DELAY_MS_MIN, PROBE_DELAY_MS_MAX);
+      this.#wake = new AbortController();
+      await sleep(timers, delayMs * (0.5 + random.float() / 2), this.#wake.signal);
     }
   }
 
@@ -165,7 +168,7 @@ export class Bootstrap {
 
   /** Probes the voters again immediately, for example because a cluster member has contacted this node. */
   probeNow(): void {
-    this.#wake?.();
+    this.#wake?.abort();
   }
 
   /**
@@ -224,16 +227,5 @@ export class Bootstrap {
     } catch (error) {
       this.#failures.set(id, asError(error).message);
     }
-  }
-
-  #sleep(delayMs: number): Promise<void> {
-    return new Promise((resolve) => {
-      this.#wake = () => {
-        if (this.#timer) this.#options.timers.clear(this.#timer);
-        this.#wake = undefined;
-        resolve();
-      };
-      this.#timer = this.#options.timers.set(delayMs, this.#wake);
-    });
   }
 }

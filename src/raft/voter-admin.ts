@@ -1,4 +1,5 @@
 import type { Platform } from '../platform/ports.ts';
+import { sleep } from '../platform/time/retry.ts';
 import { type ErrorName, KafkaError } from '../protocol/errors.ts';
 import type { RaftCore } from './core.ts';
 import type { Input, VoterChange, VoterRejection } from './types.ts';
@@ -65,7 +66,7 @@ export class VoterAdmin {
         );
         throw rejectionError(rejection, change);
       }
-      await this.#sleep();
+      await sleep(platform.timers, POLL_MS);
       checkedMs = clock.monotonicMs();
     }
     input({ kind: 'changeVoters', change, checkedMs });
@@ -88,12 +89,8 @@ export class VoterAdmin {
           'the change was appended, but its commit was not confirmed in time; run "odradek quorum describe" to see whether it took effect',
         );
       }
-      await this.#sleep();
+      await sleep(platform.timers, POLL_MS);
     }
-  }
-
-  #sleep(): Promise<void> {
-    return new Promise((resolve) => this.#options.platform.timers.set(POLL_MS, resolve));
   }
 }
 

@@ -8,6 +8,7 @@ import { ClientError, type Consumer, type OdradekClient, type Producer, string }
 import { TOO_LARGE } from '../client/producer/sender-types.ts';
 import { asError } from '../platform/as-error.ts';
 import type { Logger, Platform, Timers } from '../platform/ports.ts';
+import { atMost } from '../platform/time/retry.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { BatchLimitError } from '../protocol/record-decoder.ts';
 import { RegistryError, registryErrors } from './errors.ts';
@@ -101,14 +102,8 @@ export class SchemasTopic {
     const found = await this.read(find);
     if (!isFallback(found)) return found;
     const [state, nextOffset] = [this.#state, this.#nextOffset];
-    await new Promise<void>((resolve) => {
-      const timer = this.#timers.set(CATCH_UP_MS, resolve);
-      const done = (): void => {
-        this.#timers.clear(timer);
-        resolve();
-      };
-      this.refresh().then(done, done);
-    });
+    const refreshed = this.refresh().catch(() => {});
+    await atMost(this.#timers, CATCH_UP_MS, refreshed);
     return this.#state === state && this.#nextOffset === nextOffset ? found : this.read(find);
   }
 

@@ -2,6 +2,7 @@ import { mustRejoin } from '../client/errors.ts';
 import { ClientError } from '../client/node.ts';
 import { asError } from '../platform/as-error.ts';
 import { nodeClock } from '../platform/time/clock.ts';
+import { backoffMs, retry } from '../platform/time/retry.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 import { SinkError } from './errors.ts';
 
@@ -24,35 +25,21 @@ export function hasLostMembership(error: unknown): boolean {
  * @throws SinkError `STORE_UNAVAILABLE` after `retryMs`
  * @throws ClientError `ABORTED` if the signal is aborted
  */
-export async function retrying<T>(
+export function retrying<T>(
   work: () => Promise<T>,
   retryMs: number,
   signal: AbortSignal,
   onRetry: (error: unknown, waitMs: number) => void,
 ): Promise<T> {
   const deadlineMs = nodeClock.monotonicMs() + retryMs;
-  for (let waitMs = FIRST_WAIT_MS; ; waitMs = Math.min(waitMs * 2, WAIT_MS_MAX)) {
-    try {
-      return await work();
-    } catch (error) {
-      if (error instanceof SinkError || hasLostMembership(error)) throw error;
-      const leftMs = deadlineMs - nodeClock.monotonicMs();
-      if (leftMs <= 0) throw new SinkError('STORE_UNAVAILABLE', asError(error).message, { cause: error });
-      if (signal.aborted) throw new ClientError('ABORTED', 'the sink was stopped', { cause: error });
-      onRetry(error, Math.min(waitMs, leftMs));
-      await wait(Math.min(waitMs, leftMs), signal);
-    }
-  }
-}
-
-function wait(waitMs: number, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const timer = nodeTimers.set(waitMs, end);
-    signal.addEventListener('abort', end);
-    function end(): void {
-      nodeTimers.clear(timer);
-      signal.removeEventListener('abort', end);
-      resolve();
-    }
-  });
+  const onFailure = (error: unknown, failures: number): number => {
+    if (error instanceof SinkError || hasLostMembership(error)) throw error;
+    const leftMs = deadlineMs - nodeClock.monotonicMs();
+    if (leftMs <= 0) throw new SinkError('STORE_UNAVAILABLE', asError(error).message, { cause: error });
+    if (signal.aborted) throw new ClientError('ABORTED', 'the sink was stopped', { cause: error });
+    const waitMs = Math.min(backoffMs(failures, FIRST_WAIT_MS, WAIT_MS_MAX), leftMs);
+    onRetry(error, waitMs);
+    return waitMs;
+  };
+  return retry(nodeTimers, () => work(), onFailure, signal);
 }

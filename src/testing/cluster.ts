@@ -3,11 +3,13 @@ import type { MetadataImage, PartitionImage } from '../metadata/image.ts';
 import { NO_LEADER } from '../metadata/image.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { jobTimeMs } from '../platform/time/job-time.ts';
+import { atMost } from '../platform/time/retry.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 import type { ClusterNode } from './cluster-node.ts';
 import type { ClusterStorage } from './node-storage.ts';
 import type { SkippedTime } from './test-clock.ts';
 import { TrackedTimers } from './tracked-timers.ts';
-import { atMost, waitUntil } from './wait.ts';
+import { waitUntil } from './wait.ts';
 
 /**
  * The time in milliseconds that `stop` gives the cluster's clients to close gracefully. If a node is down,
@@ -155,7 +157,7 @@ export class TestCluster {
     const closing = Promise.allSettled([...this.#clients].map((client) => client.close({ timeoutMs })));
     // Wait only briefly for the clients to close. A client with a request to an unresponsive node cannot
     // finish closing until that node is killed below.
-    await atMost(timeoutMs, closing);
+    await atMost(nodeTimers, timeoutMs, closing);
     const failures = this.nodes.flatMap(({ failure }) => failure ?? []);
     await Promise.all(this.nodes.map((node) => node.dispose()));
     await closing;

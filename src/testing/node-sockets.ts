@@ -1,7 +1,8 @@
 import { createServer, type Server, type Socket } from 'node:net';
 import { nodeRandom } from '../platform/crypto/random.ts';
+import { retry } from '../platform/time/retry.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 import type { ListenAddress, Sockets } from '../transport/sockets.ts';
-import { pause } from './wait.ts';
 
 /**
  * Ports are chosen below the ephemeral range, so that an outgoing connection cannot take the port of a
@@ -54,15 +55,15 @@ export async function holdPorts(host: string, ports: readonly number[]): Promise
   }
 }
 
-async function holdPort(host: string, port: number): Promise<HeldPort> {
-  for (let waitedMs = 0; ; waitedMs += PORT_RETRY_MS) {
-    try {
-      return await bind(host, port);
-    } catch (error) {
-      if (waitedMs >= PORT_TIMEOUT_MS) throw error;
-      await pause(PORT_RETRY_MS);
-    }
-  }
+function holdPort(host: string, port: number): Promise<HeldPort> {
+  return retry(
+    nodeTimers,
+    () => bind(host, port),
+    (error, failures) => {
+      if (failures * PORT_RETRY_MS > PORT_TIMEOUT_MS) throw error;
+      return PORT_RETRY_MS;
+    },
+  );
 }
 
 /** Reserves the given port. @throws Error if it is in use */

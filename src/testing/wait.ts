@@ -1,4 +1,5 @@
 import { nodeClock } from '../platform/time/clock.ts';
+import { sleep } from '../platform/time/retry.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 
 const POLL_MS = 2;
@@ -15,23 +16,6 @@ export async function waitUntil(
   const deadlineMs = nodeClock.monotonicMs() + timeoutMs;
   for (let reason = missing(); reason !== undefined; reason = missing()) {
     if (nodeClock.monotonicMs() > deadlineMs) throw new Error(`${what} after ${timeoutMs} ms: ${reason}`);
-    await pause(POLL_MS);
+    await sleep(nodeTimers, POLL_MS);
   }
-}
-
-export async function pause(delayMs: number): Promise<void> {
-  await new Promise<void>((resolve) => {
-    nodeTimers.set(delayMs, resolve);
-  });
-}
-
-/** Waits for `work`, which must not reject, for at most `timeoutMs`. */
-export async function atMost(timeoutMs: number, work: Promise<unknown>): Promise<void> {
-  await new Promise<void>((resolve) => {
-    const timer = nodeTimers.set(timeoutMs, resolve);
-    void work.then(() => {
-      nodeTimers.clear(timer);
-      resolve();
-    });
-  });
 }

@@ -2,6 +2,7 @@
 
 import { isHeldForBackup } from '../metadata/sections/backups.ts';
 import type { RemoteContent } from '../metadata/sections/remote-logs.ts';
+import { backoffMs } from '../platform/time/retry.ts';
 import type { TieringContext } from './context.ts';
 import { startBySize, startByTime, summaryOf, trimmed, withoutDeleted } from './entry-tree.ts';
 import { type LedPartition, objectBytesOf, Upload, type UploadResources } from './upload.ts';
@@ -67,8 +68,8 @@ export class PartitionUploader {
     } catch (error) {
       // A new leader, or DeleteRecords overtaking the upload, is no failure.
       if (!remote.isLedIn(leaderEpoch) || remote.startOffset > fromOffset) return false;
-      const backoffMs = Math.min(BACKOFF_MS_MAX, BACKOFF_MS_MIN * 2 ** this.#failures++);
-      this.#retryAtMs = clock.monotonicMs() + backoffMs * (0.5 + random.float() / 2);
+      const delayMs = backoffMs(++this.#failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+      this.#retryAtMs = clock.monotonicMs() + delayMs * (0.5 + random.float() / 2);
       this.#context.failed('upload', { topicId: log.topicId, partition: log.partition }, error);
       return false;
     }

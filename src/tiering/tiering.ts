@@ -9,6 +9,7 @@ import { brokerConfigIn, UPLOAD_RATE } from '../metadata/broker-configs.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { asError } from '../platform/as-error.ts';
 import type { Platform, Sample } from '../platform/ports.ts';
+import { forEachConcurrently } from '../platform/worker-pool.ts';
 import { CopyThrottle } from '../replication/copy-throttle.ts';
 import { TieringContext, type TieringHost } from './context.ts';
 import { TIERING_METRICS } from './metrics.ts';
@@ -139,12 +140,9 @@ export class Tiering {
     }
   }
 
-  async #applyRetention(): Promise<void> {
-    const shared = this.#uploaders.values();
-    const work = async () => {
-      for (const uploader of shared) await uploader.applyRetention();
-    };
-    await Promise.all(Array.from({ length: CONCURRENT_RETENTION_CHECKS }, work));
+  #applyRetention(): Promise<void> {
+    const uploaders = [...this.#uploaders.values()];
+    return forEachConcurrently(uploaders, CONCURRENT_RETENTION_CHECKS, (each) => each.applyRetention());
   }
 
   async #sample(sample: Sample): Promise<void> {

@@ -8,8 +8,8 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { promisify } from 'node:util';
 import { GetObjectCommand, PutObjectCommand } from '@aws-sdk/client-s3';
-import { forEachConcurrently } from '../../src/backup/concurrency.ts';
 import { Odradek } from '../../src/client/node.ts';
+import { forEachConcurrently } from '../../src/platform/worker-pool.ts';
 import { S3 } from '../counterparts/s3.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 

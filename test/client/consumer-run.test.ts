@@ -2,7 +2,7 @@ import { expect, test, vi } from 'vitest';
 import { Consumer } from '../../src/client/consumer/consumer.ts';
 import type { RecordHandler, RunOptions } from '../../src/client/consumer/options.ts';
 import { string } from '../../src/client/serde.ts';
-import { delay } from '../../src/client/waiting.ts';
+import { sleep } from '../../src/platform/time/retry.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { P0, setUp } from './support/consuming.ts';
 import { simulated } from './support/simulated.ts';
@@ -162,7 +162,7 @@ test.each([1, 2, 3])(
       void consumer.run(
         async ({ key, value }) => {
           events.push({ key, value, member });
-          await delay(timers, random.float() * 1_000);
+          await sleep(timers, random.float() * 1_000);
           events.push({ key, value, member });
         },
         { concurrency: 4, orderBy: 'key' },

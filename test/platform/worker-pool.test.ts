@@ -27,3 +27,12 @@ test('after a failure no item starts, and the first error is thrown once the run
   expect(started).toEqual([30, 10, 20]);
   expect(await outcome).toBe('item 10 at 1030');
 });
+
+test('onFailure can interrupt the running items, whose errors do not hide the first', async () => {
+  const stopping = new AbortController();
+  const work = async (item: string) => {
+    if (item === 'slow') await sleep(new FakeTime(), 1000, stopping.signal);
+    throw new Error(item);
+  };
+  await expect(forEachConcurrently(['slow', 'bad'], 2, work, () => stopping.abort())).rejects.toThrow('bad');
+});

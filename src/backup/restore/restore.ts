@@ -9,6 +9,7 @@ import { removalTopicOf } from '../../client/admin/queues/removal-log.ts';
 import type { Cluster } from '../../client/cluster/cluster.ts';
 import { queueTopicNames } from '../../client/queue/names.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
+import { forEachConcurrently } from '../../platform/worker-pool.ts';
 import { EndRestore, type StagedTopic } from '../../protocol/messages/restore.ts';
 import { bytesOf } from '../manifest.ts';
 import { replaceText } from './batch-rewriter.ts';
@@ -54,11 +55,11 @@ export async function runRestore(
     onRetry,
     signal: signal ? AbortSignal.any([signal, ended.signal]) : ended.signal,
   });
+  const stop = () => ended.abort();
   try {
-    return await run(target, plan, onProgress);
+    return await run(target, plan, onProgress, stop);
   } finally {
-    // Stops the other partitions after one has failed.
-    ended.abort();
+    stop();
   }
 }
 
@@ -84,6 +85,7 @@ async function run(
   target: Target,
   plan: RestorePlan,
   onProgress: RunOptions['onProgress'],
+  stop: () => void,
 ): Promise<RestoreResult> {
   const { store, image, isWholeCluster } = plan;
   const staged = await stageTopics(target, plan);
@@ -103,7 +105,7 @@ async function run(
     );
     return { ...planned, topicId: topic.topicId, copies };
   });
-  await copyAll(topics, image);
+  await copyAll(topics, image, stop);
   const copied = topics.map((topic) => ({
     ...topic,
     endOffsets: topic.copies.map(({ selection }) => selection.endOffset),
@@ -122,9 +124,11 @@ async function run(
   return { topics: copied.map(({ name, topicId, endOffsets }) => ({ name, topicId, endOffsets })), groups };
 }
 
+/** After one partition has failed, `stop` interrupts the others. */
 async function copyAll(
   topics: readonly (TopicPlan & { readonly copies: readonly PartitionCopy[] })[],
   image: MetadataImage,
+  stop: () => void,
 ): Promise<void> {
   const commitTimes = new Map<number, number>();
   for (const { state, marker, producerId, changedMs } of image.openTransactions.values())
@@ -134,18 +138,12 @@ async function copyAll(
     if (untilMs !== undefined) await copy.limitTo(untilMs, commitTimes);
     await copy.complete();
   };
-  await inParallel(
-    all.filter(({ copy }) => copy.sizeBytes <= SMALL_BYTES_MAX),
-    SMALL_AT_ONCE,
-    restore,
-  );
-  await inParallel(
-    all.filter(({ copy }) => copy.sizeBytes > SMALL_BYTES_MAX),
-    LARGE_AT_ONCE,
-    restore,
-  );
+  const small = all.filter(({ copy }) => copy.sizeBytes <= SMALL_BYTES_MAX);
+  const large = all.filter(({ copy }) => copy.sizeBytes > SMALL_BYTES_MAX);
+  await forEachConcurrently(small, SMALL_AT_ONCE, restore, stop);
+  await forEachConcurrently(large, LARGE_AT_ONCE, restore, stop);
   // A partition with one replica or with flush=os may have lost records since it was copied.
-  await inParallel(all, SMALL_AT_ONCE, ({ copy }) => copy.complete());
+  await forEachConcurrently(all, SMALL_AT_ONCE, ({ copy }) => copy.complete(), stop);
 }
 
 /**
@@ -162,16 +160,4 @@ function editOf(
   const { dead } = queueTopicNames(queue);
   const [oldId, newId] = [image.topicIds.get(dead), staged.get(dead)?.topicId];
   return oldId && newId ? (batches) => replaceText(batches, oldId, newId) : undefined;
-}
-
-async function inParallel<T>(
-  items: readonly T[],
-  limit: number,
-  work: (item: T) => Promise<void>,
-): Promise<void> {
-  const remaining = items.values();
-  const worker = async () => {
-    for (const item of remaining) await work(item);
-  };
-  await Promise.all(Array.from({ length: limit }, worker));
 }

@@ -1,12 +1,13 @@
 /** The connection to the cluster that receives a restore, and the retries of all restore steps. */
 
 import { Admin } from '../../client/admin/admin.ts';
-import { backoffMs } from '../../client/cluster/backoff.ts';
+import { retryDelayMs } from '../../client/cluster/backoff.ts';
 import type { Cluster } from '../../client/cluster/cluster.ts';
 import { isRetriable } from '../../client/errors.ts';
-import { abortable, abortedError, delay } from '../../client/waiting.ts';
+import { abortable, abortedError } from '../../client/waiting.ts';
 import { isStoreError } from '../../object-store/object-store.ts';
 import { asError } from '../../platform/as-error.ts';
+import { retry } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
@@ -44,24 +45,28 @@ export class Target {
   }
 
   /** Repeats `step` while the cluster or the store is unavailable. The step calls `progressed` to renew its time. */
-  async retry<T>(step: (attempt: number, progressed: () => void) => Promise<T>): Promise<T> {
+  retry<T>(step: (attempt: number, progressed: () => void) => Promise<T>): Promise<T> {
     const { clock, timers, random } = this.cluster.runtime;
     let progressMs = clock.monotonicMs();
     const progressed = () => {
       progressMs = clock.monotonicMs();
     };
-    for (let attempt = 0; ; attempt++) {
-      this.checkRunning();
-      try {
-        return await abortable(step(attempt, progressed), this.newSignal());
-      } catch (error) {
+    const signal = this.newSignal();
+    return retry(
+      timers,
+      (failures) => {
+        this.checkRunning();
+        return abortable(step(failures, progressed), signal);
+      },
+      (error, failures) => {
         this.checkRunning();
         if (!isTemporary(error) || clock.monotonicMs() - progressMs > STALLED_MS_MAX) throw error;
-        // A first failure is routine: for example, a leader learns of a new topic slightly after the client.
-        if (attempt > 2) this.#onRetry?.(asError(error));
-        await delay(timers, backoffMs(this.cluster.limits, attempt + 1, random));
-      }
-    }
+        // The first failures are routine: for example, a leader learns of a new topic slightly after the client.
+        if (failures > 3) this.#onRetry?.(asError(error));
+        return retryDelayMs(this.cluster.limits, failures, random);
+      },
+      signal,
+    );
   }
 
   /** Returns a signal for one step, because Node.js warns if many concurrent steps listen to the same one. */

@@ -1,9 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, openSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { packageRoot } from '../../platform/process/package.ts';
 import { addressText } from '../../platform/text/address.ts';
+import { sleep } from '../../platform/time/retry.ts';
+import { nodeTimers } from '../../platform/time/timers.ts';
 import { makeDirectory } from './make-directory.ts';
 import { isListening, probeReadiness } from './readiness.ts';
 
@@ -202,7 +203,8 @@ export class NodeProcess {
   /** Waits until the log file grows beyond `loggedBytes`, for at most `QUIET_MS_MAX`. */
   async #untilLogGrows(loggedBytes: number | undefined): Promise<void> {
     const sinceMs = Date.now();
-    while (this.#loggedBytes === loggedBytes && Date.now() - sinceMs < QUIET_MS_MAX) await sleep(POLL_MS);
+    while (this.#loggedBytes === loggedBytes && Date.now() - sinceMs < QUIET_MS_MAX)
+      await sleep(nodeTimers, POLL_MS);
   }
 
   /**
@@ -216,7 +218,7 @@ export class NodeProcess {
     const deadlineMs = Date.now() + STOP_TIMEOUT_MS;
     while (this.#isOurs(pid)) {
       if (Date.now() > deadlineMs) signal(pid, 'SIGKILL');
-      await sleep(POLL_MS);
+      await sleep(nodeTimers, POLL_MS);
     }
     await this.#untilClosed();
     rmSync(join(this.#dir, 'pid'), { force: true });
@@ -231,7 +233,8 @@ export class NodeProcess {
   async #untilClosed(): Promise<void> {
     const deadlineMs = Date.now() + CLOSE_TIMEOUT_MS;
     for (const port of [this.port, this.kafkaPort]) {
-      while (Date.now() < deadlineMs && (await isListening(this.host, port))) await sleep(POLL_MS);
+      while (Date.now() < deadlineMs && (await isListening(this.host, port)))
+        await sleep(nodeTimers, POLL_MS);
     }
   }
 

@@ -1,13 +1,15 @@
 /** `odradek start --nodes N` runs each node in a child process, and restarts those that exit. */
+
 import { type ChildProcess, fork } from 'node:child_process';
 import { setMaxListeners } from 'node:events';
 import { readdir } from 'node:fs/promises';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { createLogger, prettyStream } from '../../platform/logging/logger.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { packageRoot } from '../../platform/process/package.ts';
+import { backoffMs, sleep } from '../../platform/time/retry.ts';
+import { nodeTimers } from '../../platform/time/timers.ts';
 import { type ConfigArguments, loadConfig } from '../node-config.ts';
 import { type MachineNode, machineLayout } from './layout.ts';
 
@@ -82,7 +84,7 @@ class SupervisedNode {
   }
 
   async keepRunning(signal: AbortSignal, onExit: () => void): Promise<void> {
-    for (let delayMs = RESTART_MS_MIN; !signal.aborted; delayMs = Math.min(2 * delayMs, RESTART_MS_MAX)) {
+    for (let failures = 1; !signal.aborted; failures++) {
       const startedMs = performance.now();
       this.cannotStart = false;
       this.#exited = this.#run();
@@ -91,9 +93,10 @@ class SupervisedNode {
       this.cannotStart = START_FAILURES.includes(status);
       onExit();
       if (signal.aborted) return;
-      if (performance.now() - startedMs > RESTART_MS_MAX) delayMs = RESTART_MS_MIN;
+      if (performance.now() - startedMs > RESTART_MS_MAX) failures = 1;
+      const delayMs = backoffMs(failures, RESTART_MS_MIN, RESTART_MS_MAX);
       this.#logger.warn({ status, delayMs }, 'A node exited and will be restarted');
-      await sleep(delayMs, undefined, { signal }).catch(() => {});
+      await sleep(nodeTimers, delayMs, signal);
     }
   }
 

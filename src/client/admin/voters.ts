@@ -1,5 +1,6 @@
 /** Changes the voters of the metadata quorum, one at a time, and unregisters brokers. */
 
+import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { AddRaftVoter } from '../../protocol/messages/add-raft-voter.ts';
 import { DescribeQuorum, type DescribeQuorumResponse } from '../../protocol/messages/describe-quorum.ts';
@@ -78,7 +79,7 @@ async function directoryToAdd(cluster: Cluster, voter: VoterKey, options: VoterC
         `node ${voter.id} is not an observer of the metadata quorum; start it first, with the voters of this cluster`,
       );
     }
-    await new Promise<void>((resolve) => timers.set(OBSERVER_POLL_MS, resolve));
+    await sleep(timers, OBSERVER_POLL_MS);
   }
 }
 

@@ -1,6 +1,7 @@
 /** Exponential retry backoff with jitter, which keeps clients from overloading a cluster that is recovering. */
 
 import type { Random } from '../../platform/ports.ts';
+import { backoffMs } from '../../platform/time/retry.ts';
 
 export interface BackoffLimits {
   readonly retryBackoffMs: number;
@@ -11,8 +12,7 @@ export interface BackoffLimits {
 const JITTER = 0.2;
 
 /** Returns the backoff after `attempt` failures, in milliseconds. An `attempt` of 0 is treated as 1. */
-export function backoffMs(limits: BackoffLimits, attempt: number, random: Random): number {
-  const exponent = Math.min(Math.max(attempt - 1, 0), 30);
-  const nominal = Math.min(limits.retryBackoffMs * 2 ** exponent, limits.retryBackoffMaxMs);
+export function retryDelayMs(limits: BackoffLimits, attempt: number, random: Random): number {
+  const nominal = backoffMs(attempt, limits.retryBackoffMs, limits.retryBackoffMaxMs);
   return nominal * (1 - JITTER + 2 * JITTER * random.float());
 }

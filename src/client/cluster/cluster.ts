@@ -6,14 +6,15 @@
 
 import { asError } from '../../platform/as-error.ts';
 import type { Timer } from '../../platform/ports.ts';
+import { retry } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Metadata, type MetadataRequest } from '../../protocol/messages/metadata.ts';
 import type { ClientEvents } from '../client-events.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
-import { abortable, abortedError, delay } from '../waiting.ts';
-import { backoffMs } from './backoff.ts';
+import { abortable, abortedError } from '../waiting.ts';
+import { retryDelayMs } from './backoff.ts';
 import { Coordinators } from './coordinators.ts';
 import { MetadataCache, type TopicMetadata } from './metadata-cache.ts';
 import { MetadataRefresh } from './metadata-refresh.ts';
@@ -345,27 +346,22 @@ export class Cluster {
     attempt: (number: number) => Promise<T>,
     signal?: AbortSignal | undefined,
   ): Promise<T> {
-    return abortable(this.#retry(deadlineMs, attempt, signal), signal);
-  }
-
-  async #retry<T>(
-    deadlineMs: number,
-    attempt: (number: number) => Promise<T>,
-    signal: AbortSignal | undefined,
-  ): Promise<T> {
     const { clock, timers, random } = this.runtime;
-    for (let number = 0; ; number++) {
-      if (this.#closed) throw closedError('client');
-      if (signal?.aborted) throw abortedError(signal);
-      try {
-        return await attempt(number);
-      } catch (error) {
-        const pauseMs = backoffMs(this.limits, number + 1, random);
-        if (!isRetriable(error) || clock.monotonicMs() + pauseMs >= deadlineMs) throw error;
-        this.noteRetry('call', error, number + 1);
-        await delay(timers, pauseMs);
-      }
-    }
+    const result = retry(
+      timers,
+      (failures) => {
+        if (this.#closed) throw closedError('client');
+        if (signal?.aborted) throw abortedError(signal);
+        return attempt(failures);
+      },
+      (error, failures) => {
+        const delayMs = retryDelayMs(this.limits, failures, random);
+        if (!isRetriable(error) || clock.monotonicMs() + delayMs >= deadlineMs) throw error;
+        this.noteRetry('call', error, failures);
+        return delayMs;
+      },
+    );
+    return abortable(result, signal);
   }
 
   close(): void {

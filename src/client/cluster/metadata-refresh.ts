@@ -9,7 +9,7 @@ import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { ClientEvents } from '../client-events.ts';
 import type { Emitter } from '../emitter.ts';
 import { Alarm } from '../waiting.ts';
-import { type BackoffLimits, backoffMs } from './backoff.ts';
+import { type BackoffLimits, retryDelayMs } from './backoff.ts';
 import type { MetadataCache } from './metadata-cache.ts';
 import type { NodeLinks } from './node-links.ts';
 import type { ClientRuntime } from './rpc.ts';
@@ -135,7 +135,7 @@ export class MetadataRefresh {
     const { runtime, limits, metadata } = this.#cluster;
     const attempt = Math.max(this.#failures, this.#consecutiveRefreshes - QUICK_REFRESHES);
     const pauseMs =
-      backoffMs(limits, attempt, runtime.random) + metadata.partitionCount / PARTITIONS_PER_PAUSE_MS;
+      retryDelayMs(limits, attempt, runtime.random) + metadata.partitionCount / PARTITIONS_PER_PAUSE_MS;
     const dueMs = this.#lastRefreshMs + pauseMs;
     this.#state = 'pausing';
     if (dueMs > runtime.clock.monotonicMs()) this.#alarm.set(dueMs);
@@ -173,7 +173,8 @@ export class MetadataRefresh {
     }
     if (this.#cluster.closed) return;
     this.#alarm.set(
-      clock.monotonicMs() + (isFresh ? limits.metadataMaxAgeMs : backoffMs(limits, this.#failures, random)),
+      clock.monotonicMs() +
+        (isFresh ? limits.metadataMaxAgeMs : retryDelayMs(limits, this.#failures, random)),
     );
     // Reset the state before the listeners run, because a listener may request another refresh.
     this.#state = 'idle';

@@ -8,7 +8,7 @@ import {
   type ConsumerGroupHeartbeatRequest,
   type ConsumerGroupHeartbeatResponse,
 } from '../../protocol/messages/consumer-group-heartbeat.ts';
-import { backoffMs } from '../cluster/backoff.ts';
+import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { Alarm } from '../waiting.ts';
 import type { MemberStateMachine } from './member-state-machine.ts';
@@ -85,7 +85,8 @@ export class HeartbeatSender {
   async #send(request: ConsumerGroupHeartbeatRequest): Promise<void> {
     const { realTime, random, logger } = this.#cluster.runtime;
     const { clock } = realTime;
-    const retryAtMs = () => clock.monotonicMs() + backoffMs(this.#cluster.limits, ++this.#failures, random);
+    const retryAtMs = () =>
+      clock.monotonicMs() + retryDelayMs(this.#cluster.limits, ++this.#failures, random);
     try {
       const response = await this.#exchange(request);
       if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);

@@ -1,6 +1,6 @@
 /** Handles a failed fetch or offset lookup: schedules a retry, or fails the partition if the error is fatal. */
 
-import { backoffMs } from '../cluster/backoff.ts';
+import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { isRetriable, mustRejoin } from '../errors.ts';
 import type { FetchPositions } from './fetch-positions.ts';
@@ -23,7 +23,7 @@ export function retryOrFail(
     return;
   }
   state.failures++;
-  state.retryAtMs = clock.monotonicMs() + backoffMs(cluster.limits, state.failures, random);
+  state.retryAtMs = clock.monotonicMs() + retryDelayMs(cluster.limits, state.failures, random);
   const { topic, partition, phase, failures } = state;
   stats.retries++;
   cluster.noteRetry(phase === 'fetching' ? 'fetch' : 'offset', error, failures, { topic, partition }, events);

@@ -5,6 +5,7 @@
 
 import type { Random } from '../../platform/ports.ts';
 import { addressOfNode, addressText } from '../../platform/text/address.ts';
+import { backoffMs } from '../../platform/time/retry.ts';
 import type { Api, ResponseOf } from '../../protocol/api.ts';
 import { errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
@@ -185,9 +186,9 @@ export class LiveConnection {
 
   /** Uses full jitter, because thousands of readers lose their node at the same instant. */
   #backoffEndMs(failures: number): number {
-    return (
-      this.#nowMs() + this.runtime.random.float() * Math.min(BACKOFF_MS * 2 ** (failures - 1), BACKOFF_MS_MAX)
-    );
+    // A sender passes 0 for its first retry, which waits half as long.
+    const delayMs = backoffMs(failures + 1, BACKOFF_MS / 2, BACKOFF_MS_MAX);
+    return this.#nowMs() + this.runtime.random.float() * delayMs;
   }
 
   #nowMs(): number {

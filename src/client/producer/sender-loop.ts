@@ -11,7 +11,7 @@ import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { Produce, type ProduceRequest, type ProduceResponse } from '../../protocol/messages/produce.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { ClientEvents } from '../client-events.ts';
-import { backoffMs } from '../cluster/backoff.ts';
+import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Emitter } from '../emitter.ts';
 import { closedError, DeliveryError } from '../errors.ts';
@@ -265,7 +265,7 @@ export class SenderLoop {
     // Count only attempts on the same node, so that a new leader does not inherit the old leader's backoff
     // (KIP-951).
     const attempts = Math.max(...work.batches.map((batch) => batch.attemptsOnNode));
-    return clock.monotonicMs() + backoffMs(this.#cluster.limits, attempts, random);
+    return clock.monotonicMs() + retryDelayMs(this.#cluster.limits, attempts, random);
   }
 }
 

@@ -1,6 +1,7 @@
 /** The implementation of `Worker`. It prepares the queue, and starts an attempt whenever a slot and a job are available. */
 
 import { asError } from '../../platform/as-error.ts';
+import { sleep } from '../../platform/time/retry.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import type { Time } from '../cluster/rpc.ts';
 import type { Emitter } from '../emitter.ts';
@@ -8,7 +9,7 @@ import { closedError, isRetriable } from '../errors.ts';
 import { type Delivery, errorText } from '../share/delivery.ts';
 import { ShareMember } from '../share/member.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
-import { Alarm, ChangeSignal, delay } from '../waiting.ts';
+import { Alarm, ChangeSignal } from '../waiting.ts';
 import { Attempt, type AttemptHost, startJobSpan } from './attempt.ts';
 import type { QueueContext } from './context.ts';
 import { PRIORITIES, REPLY_ID_HEADER } from './names.ts';
@@ -244,7 +245,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R> {
       if (isRetriable(error)) {
         // An outage of the schema registry is not the job's fault, so it costs no attempt.
         this.#onFailure(asError(error));
-        await delay(this.time.timers, RETRY_MS);
+        await sleep(this.time.timers, RETRY_MS);
         delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
       } else this.#rejectUndecodable(delivery, asError(error));
     }

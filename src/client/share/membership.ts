@@ -9,7 +9,7 @@ import {
   ShareGroupHeartbeat,
   type ShareGroupHeartbeatResponse,
 } from '../../protocol/messages/share-group-heartbeat.ts';
-import { backoffMs } from '../cluster/backoff.ts';
+import { retryDelayMs } from '../cluster/backoff.ts';
 import { mustRejoin } from '../errors.ts';
 import { Alarm } from '../waiting.ts';
 import { isWorthReporting, type SessionHost } from './session.ts';
@@ -62,7 +62,7 @@ export class Membership {
       pauseMs = response.heartbeatIntervalMs;
     } catch (error) {
       if (this.#isStopped) return;
-      pauseMs = backoffMs(cluster.limits, ++this.#failures, cluster.runtime.random);
+      pauseMs = retryDelayMs(cluster.limits, ++this.#failures, cluster.runtime.random);
       cluster.noteRetry('heartbeat', error, this.#failures);
       if (mustRejoin(error)) this.#epoch = MEMBER_EPOCH.join;
       else if (isWorthReporting(asError(error), this.#failures)) this.#host.onError(asError(error));

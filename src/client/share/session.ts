@@ -12,7 +12,7 @@ import {
   type ShareFetchResponse,
 } from '../../protocol/messages/share-fetch.ts';
 import { compressionsIn } from '../../protocol/record-batch.ts';
-import { backoffMs } from '../cluster/backoff.ts';
+import { retryDelayMs } from '../cluster/backoff.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { isRetriable } from '../errors.ts';
 import { addTo, topicsOf } from '../grouping.ts';
@@ -205,7 +205,8 @@ export class ShareSession {
 
   #backOff(error: Error): void {
     const { cluster } = this.#host;
-    this.pausedUntilMs = this.#nowMs() + backoffMs(cluster.limits, ++this.#failures, cluster.runtime.random);
+    this.pausedUntilMs =
+      this.#nowMs() + retryDelayMs(cluster.limits, ++this.#failures, cluster.runtime.random);
     if (cluster.closed) return;
     cluster.noteRetry('fetch', error, this.#failures);
     if (isWorthReporting(error, this.#failures)) this.#host.onError(error);

@@ -2,6 +2,8 @@ import { signal } from '@preact/signals';
 import { type LogEnds, type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
 import { EndWatch } from '../../client/consumer/end-watch.ts';
 import type { ConsumerRecord, KafkaError, TopicPartition } from '../../client/index.ts';
+import { browserTimers } from '../../platform/browser.ts';
+import { sleep } from '../../platform/time/retry.ts';
 import { admin, theClient } from '../session.ts';
 import { type Row, rowOf, SearchedRecord, type View } from './row.ts';
 import { loadSchemas } from './schema-values.ts';
@@ -98,7 +100,7 @@ export class RecordReader {
         const isOver = !(error as Partial<KafkaError>).retriable || this.#read > 0;
         this.#show(isOver ? 'stopped' : 'reading');
         if (isOver) return;
-        await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+        await sleep(browserTimers, RETRY_MS, signal);
       }
     }
   }

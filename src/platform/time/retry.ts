@@ -1,6 +1,6 @@
 /** Delays, exponential backoff and retries on the `Timers` port, so that they run in virtual time too. */
 
-import type { Timers } from '../ports.ts';
+import type { Timer, Timers } from '../ports.ts';
 
 /** Resolves after `delayMs`, or as soon as `signal` is aborted. It never rejects. */
 export function sleep(timers: Timers, delayMs: number, signal?: AbortSignal): Promise<void> {
@@ -16,6 +16,19 @@ export function sleep(timers: Timers, delayMs: number, signal?: AbortSignal): Pr
     });
     signal?.addEventListener('abort', onAbort, { once: true });
   });
+}
+
+/** Waits for `work`, but resolves after `timeoutMs` if it is still pending. The work is not cancelled. */
+export async function atMost(timers: Timers, timeoutMs: number, work: Promise<unknown>): Promise<void> {
+  let timer: Timer | undefined;
+  const late = new Promise<void>((resolve) => {
+    timer = timers.set(timeoutMs, resolve);
+  });
+  try {
+    await Promise.race([work, late]);
+  } finally {
+    if (timer !== undefined) timers.clear(timer);
+  }
 }
 
 /** Keeps the factor finite, because a minimum of 0 ms times infinity would be NaN. */

@@ -1,5 +1,5 @@
 /**
- * A token bucket holds at most the tokens that accumulate in this many milliseconds. A client that has been
+ * By default, a token bucket holds at most the tokens that accumulate in this many milliseconds. A client that has been
  * idle can spend them at once, and so briefly exceed its rate.
  */
 export const BURST_MS = 1000;
@@ -9,15 +9,27 @@ export const BURST_MS = 1000;
  * afterwards. The caller must then wait until the debt is repaid.
  */
 export class TokenBucket {
+  readonly #burstMs: number;
   #tokens = Number.POSITIVE_INFINITY;
   #atMs = 0;
+
+  /** The bucket starts full. */
+  constructor(burstMs = BURST_MS) {
+    this.#burstMs = burstMs;
+  }
+
+  /** Discards the balance, so that only the time after `nowMs` earns tokens. */
+  empty(nowMs: number): void {
+    this.#tokens = 0;
+    this.#atMs = nowMs;
+  }
 
   /**
    * Consumes `amount` tokens and returns the milliseconds to wait before the next operation. The rate may
    * differ between calls.
    */
   take(amount: number, ratePerSec: number, nowMs: number): number {
-    const most = (ratePerSec * BURST_MS) / 1000;
+    const most = (ratePerSec * this.#burstMs) / 1000;
     const flowed = (Math.max(0, nowMs - this.#atMs) * ratePerSec) / 1000;
     this.#tokens = Math.min(most, this.#tokens + flowed) - amount;
     this.#atMs = nowMs;

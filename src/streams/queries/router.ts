@@ -1,7 +1,8 @@
 /** Runs a query on the instances whose active tasks have the store, and merges their committed rows. */
 
 import { addTo } from '../../client/grouping.ts';
-import { abortable, delay } from '../../client/waiting.ts';
+import { abortable } from '../../client/waiting.ts';
+import { retry } from '../../platform/time/retry.ts';
 import { partitionOfKey } from '../../protocol/murmur2.ts';
 import { type Context, reasonOf } from '../runtime/context.ts';
 import { StreamsError } from '../runtime/failures.ts';
@@ -47,18 +48,16 @@ export class QueryRouter implements QueryHandler {
     const { clock, timers } = cluster.runtime;
     this.#check(query);
     const deadlineMs = clock.monotonicMs() + settings.queryTimeoutMs;
-    for (;;) {
-      try {
-        return await this.#attempt(store, query, Math.min(deadlineMs, clock.monotonicMs() + ATTEMPT_MS));
-      } catch (cause) {
+    return retry(
+      timers,
+      () => this.#attempt(store, query, Math.min(deadlineMs, clock.monotonicMs() + ATTEMPT_MS)),
+      (cause) => {
         if (cause instanceof StreamsError) throw cause;
-        if (telemetry.state === 'stopped' || clock.monotonicMs() + RETRY_MS >= deadlineMs) {
-          const message = `the store "${store}" was not available within queryTimeoutMs: ${reasonOf(cause)}`;
-          throw new StreamsError('STORE_UNAVAILABLE', message, { cause });
-        }
-      }
-      await delay(timers, RETRY_MS);
-    }
+        if (telemetry.state !== 'stopped' && clock.monotonicMs() + RETRY_MS < deadlineMs) return RETRY_MS;
+        const message = `the store "${store}" was not available within queryTimeoutMs: ${reasonOf(cause)}`;
+        throw new StreamsError('STORE_UNAVAILABLE', message, { cause });
+      },
+    );
   }
 
   respond(text: string): string {

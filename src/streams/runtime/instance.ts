@@ -1,6 +1,6 @@
 /** One running instance of an application: its group membership, and one session after another. */
 
-import { backoffMs } from '../../client/cluster/backoff.ts';
+import { retryDelayMs } from '../../client/cluster/backoff.ts';
 import { ClientError, closedError } from '../../client/errors.ts';
 import { abortable, atMostUntil, ChangeSignal } from '../../client/waiting.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -85,7 +85,7 @@ export class Instance {
         telemetry.events.emit('recovery', { error: asError(error) });
       }
       if (telemetry.counts.recordsProcessed > recordsProcessed) failures = 1;
-      const pauseMs = backoffMs(cluster.limits, failures, cluster.runtime.random);
+      const pauseMs = retryDelayMs(cluster.limits, failures, cluster.runtime.random);
       if (!signal.aborted) await new ChangeSignal(cluster.runtime).next(this.#nowMs() + pauseMs, signal);
     }
   }

@@ -1,6 +1,6 @@
 /** Keeps an instance in its streams group (KIP-1071). Heartbeats continue while tasks restore or commit. */
 
-import { backoffMs } from '../../client/cluster/backoff.ts';
+import { retryDelayMs } from '../../client/cluster/backoff.ts';
 import type { Cluster } from '../../client/cluster/cluster.ts';
 import { type CommitIdentity, notMemberError } from '../../client/consumer/offset-committer.ts';
 import { isRetriable, mustRejoin } from '../../client/errors.ts';
@@ -124,7 +124,7 @@ export class Member {
       this.#onResponse(response);
       pauseMs = response.heartbeatIntervalMs;
     } catch (error) {
-      pauseMs = backoffMs(this.#cluster.limits, ++this.#failures, this.#cluster.runtime.random);
+      pauseMs = retryDelayMs(this.#cluster.limits, ++this.#failures, this.#cluster.runtime.random);
       if (!this.#isStopped) this.#onFailure(asError(error));
     }
     this.#inFlight = undefined;

@@ -1,6 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { expect, test, vi } from 'vitest';
-import { backoffMs, retry, sleep } from '../../../src/platform/time/retry.ts';
+import { atMost, backoffMs, retry, sleep } from '../../../src/platform/time/retry.ts';
 import { FakeTime } from '../../coordinator/support/fakes.ts';
 
 test('sleep resolves after the delay, and leaves no listener on its signal', async () => {
@@ -25,6 +25,16 @@ test('an abort ends a sleep and clears its timer, and a later sleep sets none', 
   await sleep(time, 100, stopping.signal);
   expect(set).toHaveBeenCalledOnce();
   expect(clear).toHaveBeenCalledExactlyOnceWith(set.mock.results[0]?.value);
+});
+
+test('atMost resolves at the timeout, or settles earlier with the work and clears its timer', async () => {
+  const time = new FakeTime();
+  const clear = vi.spyOn(time, 'clear');
+  await expect(atMost(time, 100, Promise.reject(new Error('failed')))).rejects.toThrow('failed');
+  expect(clear).toHaveBeenCalledOnce();
+  const endedAtMs = atMost(time, 100, new Promise(() => {})).then(() => time.nowMs);
+  await time.pass(500);
+  expect(await endedAtMs).toBe(1100);
 });
 
 test('the backoff doubles from the minimum to the maximum', () => {

@@ -12,6 +12,13 @@ describe('a token bucket', () => {
     expect(bucket.take(100, 100, 60_000)).toBe(0);
   });
 
+  test('can start empty and have a shorter burst', () => {
+    const bucket = new TokenBucket(250);
+    bucket.empty(5000);
+    expect(bucket.take(10, 100, 5000)).toBe(100);
+    expect(bucket.take(35, 100, 60_000)).toBe(100);
+  });
+
   test('applies a changed rate from the next call', () => {
     const bucket = new TokenBucket();
     expect(bucket.take(200, 100, 0)).toBe(1000);

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { text } from '../../../src/client/index.ts';
-import { delay } from '../../../src/client/waiting.ts';
+import { sleep } from '../../../src/platform/time/retry.ts';
 import { count, json, type StreamsApp, streams, tumbling } from '../../../src/streams/index.ts';
 import { counting, each, KEYS, setUp } from './support.ts';
 
@@ -79,7 +79,7 @@ test('a commit waits for mapAsync, and a call that hangs stops the application w
   const calling = (ms: number) => (app: StreamsApp) =>
     app
       .stream('in')
-      .mapAsync((value) => delay(timers, ms).then(() => value), { concurrency: 3 })
+      .mapAsync((value) => sleep(timers, ms).then(() => value), { concurrency: 3 })
       .to('out');
   await t.send();
   expect(await t.launch(calling(60_000), { transactionTimeoutMs: 500 }).failure()).toMatchObject(

@@ -5,13 +5,14 @@
  */
 
 import { asError } from '../../../platform/as-error.ts';
+import { backoffMs, retry } from '../../../platform/time/retry.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
 import { TransactionalProducer } from '../../producer/transactional-producer.ts';
 import { queueTopicNames } from '../../queue/names.ts';
-import { abortedError, delay } from '../../waiting.ts';
+import { abortedError } from '../../waiting.ts';
 import type { AdminCalls } from '../calls.ts';
 import { deleteRecords } from '../logs.ts';
 import { only } from '../retry.ts';
@@ -95,21 +96,20 @@ export class RemovalLog {
     const { clock, timers, random } = this.#calls.cluster.runtime;
     const own = await this.#create();
     let { deadlineMs } = this.#calls.limits();
-    for (
-      let backoffMs = CONFLICT_BACKOFF_MS_MIN;
-      ;
-      backoffMs = Math.min(2 * backoffMs, CONFLICT_BACKOFF_MS_MAX)
-    ) {
-      const seen = this.#stateOffset;
-      try {
-        return await this.#attempt(own, plan);
-      } catch (error) {
+    let seen = this.#stateOffset;
+    return retry(
+      timers,
+      () => {
+        seen = this.#stateOffset;
+        return this.#attempt(own, plan);
+      },
+      (error, failures) => {
         // Keep trying for as long as the other operator makes progress.
         if (this.#stateOffset > seen) ({ deadlineMs } = this.#calls.limits());
         if (!isConflict(error) || clock.monotonicMs() >= deadlineMs) throw error;
-      }
-      await delay(timers, backoffMs * (0.5 + random.float()));
-    }
+        return backoffMs(failures, CONFLICT_BACKOFF_MS_MIN, CONFLICT_BACKOFF_MS_MAX) * (0.5 + random.float());
+      },
+    );
   }
 
   /** Deletes the removed prefix of each partition, and the superseded states. The next call makes up for a failure. */
