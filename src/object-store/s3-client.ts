@@ -15,8 +15,11 @@ export function createS3Client(settings: S3Settings, overrides: S3ClientConfig =
     accessKeyId,
     secretAccessKey,
   } = settings;
+  // Most compatible servers have no regions, but a signature requires one.
+  const fallback = region === undefined && endpoint !== undefined ? configuredRegion('us-east-1') : undefined;
   return new S3Client({
     ...(region !== undefined && { region }),
+    ...(fallback && { region: () => fallback }),
     ...(endpoint !== undefined && { endpoint }),
     ...(accessKeyId && secretAccessKey && { credentials: { accessKeyId, secretAccessKey } }),
     forcePathStyle,
@@ -31,3 +34,7 @@ export function createS3Client(settings: S3Settings, overrides: S3ClientConfig =
     ...overrides,
   });
 }
+
+/** Returns the region in the AWS environment variables or profile, which only a client can look up. */
+const configuredRegion = (otherwise: string): Promise<string> =>
+  new S3Client().config.region().catch(() => otherwise);

@@ -21,6 +21,7 @@ const REMEDIES: ReadonlyMap<number, string> = new Map([
   [401, 'check the credentials'],
   [403, 'check the credentials and their permissions'],
   [404, 'check the endpoint and that the bucket exists'],
+  [501, 'check that the server supports the request and its headers, such as If-None-Match'],
 ]);
 const REASON_LENGTH_MAX = 300;
 
@@ -28,6 +29,9 @@ const REASON_LENGTH_MAX = 300;
 export function statusOf(error: unknown): number {
   return (error as { $metadata?: { httpStatusCode?: number } }).$metadata?.httpStatusCode ?? 0;
 }
+
+/** Whether an HTTP status means that the endpoint, region, bucket or credentials are wrong. */
+export const isMisconfigured = (status: number): boolean => REMEDIES.has(status);
 
 /**
  * Returns the kind of a failure, and a description without credentials. The SDK's error must not be kept as a

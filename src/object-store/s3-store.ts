@@ -81,14 +81,8 @@ export class S3Store implements ObjectStore {
     this.#settings = settings;
     this.#timers = timers;
     this.#onRetry = onRetry;
-    // Most compatible servers have no regions, but a signature requires one.
-    const configured = settings.endpoint === undefined ? undefined : createS3Client(settings).config.region;
-    const region = configured?.().catch(() => 'us-east-1');
     // With `Expect: 100-continue`, each part would cost a round trip and a new connection.
-    this.#client = createS3Client(settings, {
-      expectContinueHeader: false,
-      ...(region && { region: () => region }),
-    });
+    this.#client = createS3Client(settings, { expectContinueHeader: false });
   }
 
   async put(name: string, body: ObjectBody, { signal }: StoreRequestOptions = {}): Promise<void> {

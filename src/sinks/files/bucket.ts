@@ -1,9 +1,14 @@
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
-import { AccessDenied } from './object-store.ts';
+import { AccessDenied } from './write-once-store.ts';
 
-/** The HTTP status of a failed request, and a reason if the failure is permanent. */
-export type Rejection = readonly [status: unknown, reason: string | undefined];
+/** A failed request. */
+export interface Rejection {
+  readonly status: unknown;
+  readonly isPermanent: boolean;
+  /** The error to report, which must be safe to log. */
+  readonly cause: Error;
+}
 
 /**
  * Returns a wrapper for bucket requests that converts permanent failures to a `SinkError`. An `expected`
@@ -18,11 +23,11 @@ export const bucketRequester =
     try {
       return await request();
     } catch (error) {
-      const [status, reason] = rejectionOf(asError(error));
+      const { status, isPermanent, cause } = rejectionOf(asError(error));
       if (status === expected && expected !== undefined) return expected;
-      if (reason === undefined) throw error;
-      const message = `bucket ${bucket}: ${reason}`;
-      if (status === 403) throw new AccessDenied(message, { cause: error });
-      throw new SinkError('STORE_REFUSES', message, { cause: error });
+      if (!isPermanent) throw cause;
+      const message = `bucket ${bucket}: ${cause.message}`;
+      if (status === 403) throw new AccessDenied(message, { cause });
+      throw new SinkError('STORE_REFUSES', message, { cause });
     }
   };

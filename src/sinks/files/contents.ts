@@ -6,7 +6,7 @@
 import { SinkError } from '../errors.ts';
 import type { SinkPartition } from '../store.ts';
 import type { Directory } from './format.ts';
-import type { Metadata } from './object-store.ts';
+import type { Metadata } from './write-once-store.ts';
 
 export interface Contents {
   readonly group: string;

@@ -11,8 +11,8 @@ import type { Content, Directory, Format } from './format.ts';
 import { jsonLines } from './json-lines.ts';
 import { LegacyValues } from './legacy-values.ts';
 import { topicDirectory } from './names.ts';
-import { AccessDenied, type ObjectStore } from './object-store.ts';
 import type { FileSinkSettings } from './settings.ts';
+import { AccessDenied, type WriteOnceStore } from './write-once-store.ts';
 
 const JSON_EXTENSIONS = { none: '.jsonl', gzip: '.jsonl.gz', zstd: '.jsonl.zst' };
 const JSON_TYPES = { none: 'application/x-ndjson', gzip: 'application/gzip', zstd: 'application/zstd' };
@@ -27,7 +27,7 @@ export const contentTypeOf = ({ format, compression }: FileSinkSettings): string
 export const parquetLibrary = () => loadPeerDependency('hyparquet-writer', () => import('hyparquet-writer'));
 
 export async function directoryOf(
-  objectStore: ObjectStore,
+  objectStore: WriteOnceStore,
   topic: string,
   settings: FileSinkSettings,
   logger: Logger,
@@ -57,7 +57,7 @@ export async function directoryOf(
 }
 
 /** Finds the topic's first sink file in this format. Query engines take their schema from that file too. */
-async function firstFile(objectStore: ObjectStore, topic: string, { folder, format }: FileSinkSettings) {
+async function firstFile(objectStore: WriteOnceStore, topic: string, { folder, format }: FileSinkSettings) {
   const extension = format === 'json' ? /\.jsonl(\.gz|\.zst)?$/ : /\.parquet$/;
   for await (const name of objectStore.list(topicDirectory(folder, topic))) {
     if (!name.includes(`/${topic}+`) || !extension.test(name)) continue;
@@ -74,7 +74,7 @@ const TRAILER_BYTES = 8;
  * Lists the DOUBLE columns of a Parquet file. An unreadable file, such as one in an S3 archive storage class,
  * only causes a warning.
  */
-async function doubleColumnsOf(objectStore: ObjectStore, name: string, logger: Logger): Promise<string[]> {
+async function doubleColumnsOf(objectStore: WriteOnceStore, name: string, logger: Logger): Promise<string[]> {
   const { parquetMetadata, parquetSchema } = await import('hyparquet');
   const unknown = (error: unknown): string[] => {
     logger.warn({ name, error }, 'The sink cannot read the columns of the first file in the directory');

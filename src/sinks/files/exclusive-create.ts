@@ -6,8 +6,8 @@
 import type { Logger } from '../../platform/ports.ts';
 import { SinkError } from '../errors.ts';
 import { pathIn } from './names.ts';
-import { AccessDenied, type Metadata, type ObjectStore } from './object-store.ts';
 import { ScratchFile } from './scratch-file.ts';
+import { AccessDenied, type Metadata, type WriteOnceStore } from './write-once-store.ts';
 
 /**
  * The name of the probe file that tests the object store. Hive, Spark and pyarrow skip names with a leading
@@ -27,7 +27,7 @@ const ATTEMPTS_MAX = 8;
  * @throws SinkError `STORE_REFUSES`
  */
 export async function checkExclusiveCreate(
-  objectStore: ObjectStore,
+  objectStore: WriteOnceStore,
   folder: string,
   logger: Logger,
 ): Promise<void> {
@@ -64,7 +64,10 @@ export async function checkExclusiveCreate(
  * Creates the probe file until the store rejects it, and returns its metadata. Returns undefined if every
  * attempt succeeds.
  */
-async function metadataOnceRejected(objectStore: ObjectStore, name: string): Promise<Metadata | undefined> {
+async function metadataOnceRejected(
+  objectStore: WriteOnceStore,
+  name: string,
+): Promise<Metadata | undefined> {
   const content = await ScratchFile.create();
   try {
     await content.append(Buffer.from('\n'));

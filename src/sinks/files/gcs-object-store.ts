@@ -1,11 +1,11 @@
 import { pipeline } from 'node:stream/promises';
 import type { Bucket, GetFilesOptions, Storage } from '@google-cloud/storage';
 import { bucketRequester, type Rejection } from './bucket.ts';
-import type { Metadata, ObjectStore } from './object-store.ts';
 import type { ScratchFile } from './scratch-file.ts';
+import type { Metadata, WriteOnceStore } from './write-once-store.ts';
 
 /** A bucket of Google Cloud Storage. */
-export class GcsObjectStore implements ObjectStore {
+export class GcsObjectStore implements WriteOnceStore {
   readonly #bucket: Bucket;
   readonly #contentType: string;
   readonly #request;
@@ -70,5 +70,6 @@ const NO_CREDENTIALS = 'Could not load the default credentials';
 
 function rejectionOf(error: Error): Rejection {
   const { code } = error as { readonly code?: unknown };
-  return [code, REJECTIONS.has(code) || error.message.includes(NO_CREDENTIALS) ? error.message : undefined];
+  const isPermanent = REJECTIONS.has(code) || error.message.includes(NO_CREDENTIALS);
+  return { status: code, isPermanent, cause: error };
 }

@@ -6,8 +6,8 @@ import { pipeline } from 'node:stream/promises';
 import { asError } from '../../platform/as-error.ts';
 import { nodeRandom } from '../../platform/crypto/random.ts';
 import { SinkError } from '../errors.ts';
-import { AccessDenied, type Metadata, type ObjectStore } from './object-store.ts';
 import type { ScratchFile } from './scratch-file.ts';
+import { AccessDenied, type Metadata, type WriteOnceStore } from './write-once-store.ts';
 
 /** The extended attribute that stores a file's metadata as JSON. */
 const ATTRIBUTE = 'user.odradek';
@@ -41,7 +41,7 @@ interface Listing {
  * An object store on HDFS, accessed through WebHDFS. Uploads are not atomic, so a file is written to a
  * temporary directory that readers ignore, and then renamed. The rename fails if the target exists.
  */
-export class HdfsObjectStore implements ObjectStore {
+export class HdfsObjectStore implements WriteOnceStore {
   readonly #options: Options;
   #active = 0;
 

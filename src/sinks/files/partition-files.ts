@@ -6,8 +6,8 @@ import type { RejectedRecord, SinkPartition, SinkRecord, Written } from '../stor
 import { announcedIn, announcementOf, contentsOf, metadataOf } from './contents.ts';
 import type { Directory, FileWriter, Format } from './format.ts';
 import { endOf, nameOf, type Span, timeOf, topicDirectory } from './names.ts';
-import type { ObjectStore } from './object-store.ts';
 import type { ScratchFile } from './scratch-file.ts';
+import type { WriteOnceStore } from './write-once-store.ts';
 
 interface FileSettings {
   readonly group: string;
@@ -43,7 +43,7 @@ interface Upload {
 
 export class PartitionFiles {
   readonly #partition: SinkPartition;
-  readonly #objectStore: ObjectStore;
+  readonly #objectStore: WriteOnceStore;
   readonly #directory: Directory;
   readonly #settings: FileSettings;
   /** The path, without extension, that the previous owner of the partition was about to upload. */
@@ -57,7 +57,7 @@ export class PartitionFiles {
 
   constructor(
     partition: SinkPartition,
-    objectStore: ObjectStore,
+    objectStore: WriteOnceStore,
     directory: Directory,
     settings: FileSettings,
   ) {

@@ -8,35 +8,74 @@ import {
   PutObjectCommand,
   type S3Client,
 } from '@aws-sdk/client-s3';
+import type { S3Settings } from '../../object-store/location.ts';
+import { createS3Client } from '../../object-store/s3-client.ts';
+import { describeFailure, isMisconfigured, statusOf } from '../../object-store/s3-errors.ts';
 import { asError } from '../../platform/as-error.ts';
 import { SinkError } from '../errors.ts';
 import { bucketRequester, type Rejection } from './bucket.ts';
-import type { Metadata, ObjectStore } from './object-store.ts';
 import type { ScratchFile } from './scratch-file.ts';
+import type { Metadata, WriteOnceStore } from './write-once-store.ts';
 
 /** The names of directory buckets (S3 Express One Zone) and of their access points, as the SDK recognizes them. */
 const DIRECTORY_BUCKET = /--xa?-s3$/;
 
+interface BucketSettings extends S3Settings {
+  readonly bucket: string;
+}
+
+/** A response with an error status that a retry may fix. */
+class TransientResponse extends Error {}
+
 /** A bucket in Amazon S3, or in an S3-compatible store that supports `If-None-Match`. */
-export class S3ObjectStore implements ObjectStore {
+export class S3ObjectStore implements WriteOnceStore {
   readonly #client: S3Client;
   readonly #bucket: string;
   readonly #contentType: string;
   readonly #request;
 
-  constructor(client: S3Client, bucket: string, contentType: string) {
-    this.#client = client;
-    this.#bucket = bucket;
+  constructor(settings: BucketSettings, contentType: string) {
+    this.#client = createS3Client(settings);
+    this.#bucket = settings.bucket;
     this.#contentType = contentType;
-    this.#request = bucketRequester(bucket, rejectionOf);
+    this.#request = bucketRequester(settings.bucket, rejectionOf);
   }
 
-  /** @throws SinkError if the bucket cannot be used */
-  async check(): Promise<void> {
+  /**
+   * Opens a bucket. With an `endpoint` and no `forcePathStyle`, it tries path-style URLs, as backups do, and
+   * then virtual-hosted URLs, because existing configs of stores that support only those do not set the key.
+   * @throws SinkError if the bucket cannot be used
+   */
+  static async open(settings: BucketSettings, contentType: string): Promise<S3ObjectStore> {
+    const store = new S3ObjectStore(settings, contentType);
+    try {
+      await store.#check();
+      return store;
+    } catch (error) {
+      await store.close();
+      if (settings.endpoint === undefined || settings.forcePathStyle !== undefined) throw error;
+      const hosted = new S3ObjectStore({ ...settings, forcePathStyle: false }, contentType);
+      const failure = await hosted.#listsBucket().then(
+        (isListed) => (isListed ? undefined : error),
+        (second: unknown) => (second instanceof TransientResponse ? second : error),
+      );
+      if (failure === undefined) return hosted;
+      await hosted.close();
+      throw failure;
+    }
+  }
+
+  async #check(): Promise<void> {
     // Resolve the region and credentials first. If either is missing, retrying cannot help.
     await this.#client.config.region().catch(throwFatal);
     await this.#client.config.credentials().catch(throwFatal);
     await this.#request(() => this.#client.send(new HeadBucketCommand({ Bucket: this.#bucket })));
+  }
+
+  /** A server that ignores the host name also responds to `HEAD /`, so only a listing proves that it found the bucket. */
+  async #listsBucket(): Promise<boolean> {
+    const list = new ListObjectsV2Command({ Bucket: this.#bucket, MaxKeys: 1 });
+    return (await this.#request(() => this.#client.send(list))).Name === this.#bucket;
   }
 
   async create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean> {
@@ -114,19 +153,14 @@ async function crc32Of(content: ScratchFile): Promise<string> {
   return bytes.toString('base64');
 }
 
-const REJECTIONS: ReadonlyMap<number, string> = new Map([
-  [301, 'it is in another region'],
-  [401, 'these credentials may not use it'],
-  [403, 'these credentials may not use it'],
-  [404, 'it does not exist'],
-  [501, 'the store does not implement a header of the request, such as If-None-Match'],
-]);
-
 function rejectionOf(error: Error): Rejection {
-  const { $metadata } = error as { readonly $metadata?: { readonly httpStatusCode?: number } };
-  const status = $metadata?.httpStatusCode;
-  const reason = REJECTIONS.get(status ?? 0);
-  return [status, reason && `${reason} (${error.name})`];
+  const status = statusOf(error);
+  if (status === 0) return { status, isPermanent: false, cause: error };
+  // Other 4xx responses are retried for `retryMs`. A response to HEAD has no body, so an expired token looks
+  // like any other bad request.
+  const isPermanent = isMisconfigured(status);
+  const cause = new (isPermanent ? Error : TransientResponse)(describeFailure(error, {}).reason);
+  return { status, isPermanent, cause: Object.assign(cause, { name: error.name }) };
 }
 
 function throwFatal(cause: unknown): never {

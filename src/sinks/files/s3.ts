@@ -9,13 +9,15 @@ const keys = {
   region: z
     .string()
     .optional()
-    .describe('The region of the bucket; defaults to the region in the environment or in `~/.aws`'),
+    .describe(
+      'The region of the bucket; defaults to the region in the environment or in `~/.aws`, and otherwise to `us-east-1` if `endpoint` is set',
+    ),
   endpoint: z.string().optional().describe('The URL of an S3-compatible store; defaults to Amazon S3'),
   forcePathStyle: z
     .boolean()
-    .default(false)
+    .optional()
     .describe(
-      'Puts the bucket name in the URL path instead of the host name, as most S3-compatible stores require',
+      'Puts the bucket name in the URL path instead of the host name; if `endpoint` is set, the sink tries the path first and then the host name',
     ),
   ...fileKeys,
 };
@@ -24,14 +26,11 @@ const keys = {
 export const s3 = kindOf({
   keys,
   async open(settings, logger) {
-    const { createS3Client } = await loadPeerDependency(
+    const { S3ObjectStore } = await loadPeerDependency(
       '@aws-sdk/client-s3',
-      () => import('../../object-store/s3-client.ts'),
+      () => import('./s3-object-store.ts'),
     );
-    const { S3ObjectStore } = await import('./s3-object-store.ts');
-    const client = createS3Client(settings);
-    const objectStore = new S3ObjectStore(client, settings.bucket, contentTypeOf(settings));
-    await objectStore.check();
+    const objectStore = await S3ObjectStore.open(settings, contentTypeOf(settings));
     return FileStore.open(objectStore, settings, logger);
   },
   preview: previewOf,

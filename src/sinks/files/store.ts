@@ -8,19 +8,19 @@ import type { SinkPartition, SinkRecord, Store, Written } from '../store.ts';
 import { directoryOf, parquetLibrary } from './directory.ts';
 import { checkExclusiveCreate } from './exclusive-create.ts';
 import type { Directory } from './format.ts';
-import type { ObjectStore } from './object-store.ts';
 import { PartitionFiles } from './partition-files.ts';
 import type { FileSinkSettings } from './settings.ts';
+import type { WriteOnceStore } from './write-once-store.ts';
 
 export class FileStore implements Store {
   readonly forwardsJson: boolean;
-  readonly #objectStore: ObjectStore;
+  readonly #objectStore: WriteOnceStore;
   readonly #settings: FileSinkSettings;
   readonly #logger: Logger;
   readonly #files = new Map<string, PartitionFiles>();
   readonly #directories = new Map<string, Promise<Directory>>();
 
-  constructor(objectStore: ObjectStore, settings: FileSinkSettings, logger: Logger) {
+  constructor(objectStore: WriteOnceStore, settings: FileSinkSettings, logger: Logger) {
     this.forwardsJson = settings.format === 'json';
     this.#objectStore = objectStore;
     this.#settings = settings;
@@ -29,7 +29,7 @@ export class FileStore implements Store {
 
   /** @throws SinkError if a package is missing, or the store cannot deliver exactly once */
   static async open(
-    objectStore: ObjectStore,
+    objectStore: WriteOnceStore,
     settings: FileSinkSettings,
     logger: Logger,
   ): Promise<FileStore> {

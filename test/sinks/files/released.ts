@@ -8,7 +8,7 @@ import { readFileSync } from 'node:fs';
 import { SchemaRegistry, type SchemaText } from '../../../src/schema/registry-client.ts';
 import { TypedSchemas } from '../../../src/schema/typed.ts';
 import { Decoder } from '../../../src/sinks/decoding.ts';
-import type { Metadata } from '../../../src/sinks/files/object-store.ts';
+import type { Metadata } from '../../../src/sinks/files/write-once-store.ts';
 import type { CommonSettings } from '../../../src/sinks/settings.ts';
 import type { SinkRecord } from '../../../src/sinks/store.ts';
 import { parseJson } from '../../../src/values/json.ts';

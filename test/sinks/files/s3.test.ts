@@ -1,9 +1,13 @@
+import dns from 'node:dns';
 import type { IncomingHttpHeaders } from 'node:http';
-import { afterEach, beforeEach, expect, test, vi } from 'vitest';
+import { inspect } from 'node:util';
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { SinkError } from '../../../src/sinks/errors.ts';
 import { s3 } from '../../../src/sinks/files/s3.ts';
+import { S3ObjectStore } from '../../../src/sinks/files/s3-object-store.ts';
 import { checkedSettings } from '../../../src/sinks/settings.ts';
-import { serve } from './http-server.ts';
+import { type Handler, serve } from './http-server.ts';
 import { Group, recordsOf } from './support.ts';
 
 beforeEach(() => {
@@ -87,4 +91,75 @@ test('the probe file is removed, because programs that list the bucket would rea
     expect.anything(),
     expect.stringContaining('could not remove'),
   );
+});
+
+const { lookup } = dns;
+
+/** Serves under a host name, because the SDK always uses path-style URLs for an IP address. */
+async function serveByName(handler: Handler): Promise<string> {
+  const spy = vi
+    .spyOn(dns, 'lookup')
+    .mockImplementation(((_name: string, options: dns.LookupAllOptions, callback: never) =>
+      lookup('127.0.0.1', options, callback)) as never);
+  onTestFinished(() => spy.mockRestore());
+  return (await serve(handler)).replace('127.0.0.1', 'store.localhost');
+}
+
+/** Opens a sink on a server that responds to each URL style with a fixed status. Returns the style in use. */
+async function styleOn(statuses: { path: number; host: number }, config: object = {}): Promise<string> {
+  let style: keyof typeof statuses = 'path';
+  const endpoint = await serveByName((_, response, url) => {
+    style = url.hostname.startsWith('archive.') ? 'host' : 'path';
+    if (url.pathname.includes('write-check')) return response.writeHead(403).end();
+    const listing = '<ListBucketResult><Name>archive</Name></ListBucketResult>';
+    return response.writeHead(statuses[style]).end(statuses[style] === 200 ? listing : undefined);
+  });
+  const settings = { topics: 'orders', group: 'g', bucket: 'archive', region: 'r', endpoint, ...config };
+  await (await s3.open(checkedSettings(s3.keys, settings), silentLogger)).close();
+  return style;
+}
+
+test('with an endpoint, the sink uses path-style URLs by default, as backups do', async () => {
+  expect(await styleOn({ path: 200, host: 404 })).toBe('path');
+  expect(await styleOn({ path: 200, host: 200 })).toBe('path');
+  expect(await styleOn({ path: 200, host: 200 }, { forcePathStyle: false })).toBe('host');
+});
+
+test('with an endpoint, the sink needs no region, as backups do not', async () => {
+  vi.stubEnv('AWS_REGION', undefined).stubEnv('AWS_CONFIG_FILE', '/dev/null');
+  expect(await styleOn({ path: 200, host: 200 }, { region: undefined })).toBe('path');
+});
+
+test('a store that only supports virtual-hosted URLs works without forcePathStyle', async () => {
+  for (const path of [400, 403, 404]) expect(await styleOn({ path, host: 200 })).toBe('host');
+  await expect(styleOn({ path: 403, host: 200 }, { forcePathStyle: true })).rejects.toThrow('HTTP 403');
+  await expect(styleOn({ path: 403, host: 404 })).rejects.toThrow('HTTP 403');
+  // The sink retries every error that is not a SinkError.
+  await expect(styleOn({ path: 403, host: 503 })).rejects.not.toBeInstanceOf(SinkError);
+});
+
+test('a server that ignores the host name does not pass for a missing bucket', async () => {
+  const endpoint = await serveByName((_, response, { pathname }) =>
+    pathname === '/' ? response.end('<ListAllMyBucketsResult/>') : response.writeHead(404).end(),
+  );
+  const settings = { topics: 'orders', group: 'g', bucket: 'archive', region: 'r', endpoint };
+  await expect(s3.open(checkedSettings(s3.keys, settings), silentLogger)).rejects.toMatchObject({
+    code: 'STORE_REFUSES',
+    message: expect.stringContaining('that the bucket exists'),
+  });
+});
+
+test.each([
+  [403, 'InvalidToken', 'STORE_REFUSES'],
+  [400, 'ExpiredToken', undefined],
+])('the error for HTTP %i %s does not hold the token that S3 repeats', async (status, name, code) => {
+  const endpoint = await serve((_, response) => {
+    const body = `<Error><Code>${name}</Code><Message>No.</Message><Token-0>s3cret</Token-0></Error>`;
+    return response.writeHead(status).end(body);
+  });
+  const store = new S3ObjectStore({ endpoint, region: 'r', bucket: 'archive' }, '');
+  onTestFinished(() => store.close());
+  const error = await store.tail('file', 1).catch((thrown) => thrown);
+  expect([error.code, error.message]).toEqual([code, expect.stringContaining(`HTTP ${status} ${name}`)]);
+  expect(inspect(error, { depth: null })).not.toContain('s3cret');
 });

@@ -1,10 +1,10 @@
 import { buffer } from 'node:stream/consumers';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import type { Logger } from '../../../src/platform/ports.ts';
-import type { Metadata, ObjectStore } from '../../../src/sinks/files/object-store.ts';
 import type { ScratchFile } from '../../../src/sinks/files/scratch-file.ts';
 import { type FileSinkSettings, fileKeys } from '../../../src/sinks/files/settings.ts';
 import { FileStore } from '../../../src/sinks/files/store.ts';
+import type { Metadata, WriteOnceStore } from '../../../src/sinks/files/write-once-store.ts';
 import { checkedSettings } from '../../../src/sinks/settings.ts';
 import type { SinkPartition, SinkRecord } from '../../../src/sinks/store.ts';
 import { sinkRecord } from '../records.ts';
@@ -15,7 +15,7 @@ interface StoredFile {
 }
 
 /** An in-memory object store. */
-export class MemoryObjectStore implements ObjectStore {
+export class MemoryObjectStore implements WriteOnceStore {
   readonly files = new Map<string, StoredFile>();
   /** The number of upcoming calls that fail. */
   failures = 0;
@@ -109,7 +109,7 @@ export const settingsOf = (config: Config): FileSinkSettings =>
 
 /** Creates the store of one sink process. By default it writes values as uncompressed JSON Lines. */
 export const storeOn = (
-  objectStore: ObjectStore,
+  objectStore: WriteOnceStore,
   config: Config = {},
   logger: Logger = silentLogger,
 ): FileStore => new FileStore(objectStore, settingsOf(config), logger);

@@ -5,7 +5,8 @@ import type { ScratchFile } from './scratch-file.ts';
 
 export type Metadata = Readonly<Record<string, string>>;
 
-export interface ObjectStore {
+/** Unlike the `ObjectStore` of backups and tiers, it never overwrites a file, which fences a stalled sink. */
+export interface WriteOnceStore {
   /** Creates a file atomically. Returns false, and changes nothing, if the name already exists. */
   create(name: string, content: ScratchFile, metadata: Metadata): Promise<boolean>;
   /** Returns the metadata of a file, or undefined if the file does not exist. */
