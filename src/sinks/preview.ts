@@ -7,6 +7,7 @@ import type { Consumer, Odradek, TopicPartition } from '../client/node.ts';
 import { Decoder } from './decoding.ts';
 import type { SinkKind } from './kind.ts';
 import type { CommonSettings } from './settings.ts';
+import { topicsOf } from './sink.ts';
 import type { SinkRecord } from './store.ts';
 
 /** Yields the preview text, up to the current end of each partition. */
@@ -43,18 +44,9 @@ export async function* previewOf(
   }
 }
 
-async function partitionsOf(
-  client: Odradek,
-  { topics, deadLetterTopic }: CommonSettings,
-): Promise<TopicPartition[]> {
-  const admin = client.admin();
-  const names =
-    topics instanceof RegExp
-      ? (await admin.listTopics())
-          .map(({ name }) => name)
-          .filter((name) => topics.test(name) && name !== deadLetterTopic)
-      : topics;
-  return (await admin.describeTopics(names)).flatMap(({ name, partitions }) =>
+async function partitionsOf(client: Odradek, settings: CommonSettings): Promise<TopicPartition[]> {
+  const names = await topicsOf(client, settings);
+  return (await client.admin().describeTopics(names)).flatMap(({ name, partitions }) =>
     partitions.map(({ partition }) => ({ topic: name, partition })),
   );
 }

@@ -157,7 +157,8 @@ export class Sink {
   }
 
   async #onAssigned(assigned: readonly TopicPartition[]): Promise<void> {
-    const { logger, store } = this.#ports;
+    const { client, logger, store } = this.#ports;
+    if (store.checkTopics) store.checkTopics(await this.#retrying(() => topicsOf(client, this.#settings)));
     // Pause the dead-letter topic's partitions. A subscription pattern may match that topic, and RE2 has no
     // negative lookahead with which to exclude it.
     const isDeadLetters = ({ topic }: TopicPartition): boolean => topic === this.#settings.deadLetterTopic;
@@ -371,6 +372,16 @@ export class Sink {
   #warn(error: unknown, message: string): void {
     this.#ports.logger.warn({ group: this.#settings.group, error: asError(error) }, message);
   }
+}
+
+/** Returns the topics that a sink copies at present. */
+export async function topicsOf(
+  client: Odradek,
+  { topics, deadLetterTopic }: CommonSettings,
+): Promise<string[]> {
+  if (!(topics instanceof RegExp)) return topics;
+  const names = (await client.admin().listTopics()).map(({ name }) => name);
+  return names.filter((name) => topics.test(name) && name !== deadLetterTopic);
 }
 
 /** Like `Promise.all`, but waits for every promise to settle, so that nothing is in flight when it throws. */

@@ -87,6 +87,11 @@ export interface Store {
    */
   readonly forwardsJson?: boolean;
   /**
+   * Checks all topics of the sink, including those of other processes, before each assignment.
+   * @throws SinkError if the store cannot keep them apart
+   */
+  checkTopics?(topics: readonly string[]): void;
+  /**
    * Returns the offset to resume at, for stores that keep it with their data. If undefined, the group's
    * committed offset is used.
    */

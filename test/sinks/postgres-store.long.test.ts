@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { avro } from '../../src/schema/index.ts';
 import { sink } from '../../src/sinks/index.ts';
@@ -37,10 +37,10 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
     await server?.stop();
   });
 
-  const open = async (config: object) => {
+  const open = async (config: object, logger = silentLogger) => {
     const group = `group-${groups++}`;
     const settings = checkedSettings(postgres.keys, { topics: 'orders', group, url: server.url, ...config });
-    const store = await postgres.open(settings, silentLogger);
+    const store = await postgres.open(settings, logger);
     stores.push(store);
     await store.position?.(partition);
     return store;
@@ -62,6 +62,66 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
       '12.50|||',
       '9007199254740993|||x',
     ]);
+  });
+
+  test('continues in a table and a schema whose names PostgreSQL truncates, and warns once for each', async () => {
+    // Byte 63 is the first half of a character, so PostgreSQL keeps 62 bytes.
+    const [schema, table] = ['s'.repeat(70), 'ä'.repeat(40)];
+    await server.sql(`CREATE SCHEMA ${schema}`);
+    const warn = vi.fn();
+    const config = { schema, table, group: 'long-names' };
+    const first = await open(config, { ...silentLogger, warn });
+    await first.write(partition, records(0, '{"id":1}'));
+    await first.write(partition, records(1, '{"id":2,"items":[]}'));
+    expect(warn.mock.calls.map(([fields]) => fields)).toEqual([
+      { name: schema, truncated: 's'.repeat(63) },
+      { name: table, truncated: 'ä'.repeat(31) },
+    ]);
+    const second = await open(config);
+    expect(await second.position?.(partition)).toBe(2);
+    await second.write(partition, records(1, '{"id":2}', '{"id":3}'));
+    expect(await server.sql(`SELECT id FROM ${'s'.repeat(63)}."${'ä'.repeat(31)}"`)).toEqual(['1', '2', '3']);
+  });
+
+  test('leaves a name whole that fits in the encoding of the database', async () => {
+    await server.sql("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
+    const [url, table, warn] = [server.url.replace(/postgres$/, 'latin'), 'ä'.repeat(40), vi.fn()];
+    const store = await open({ url, table }, { ...silentLogger, warn });
+    await store.write(partition, records(0, '{"id":1}'));
+    const lengths = "SELECT length(relname) FROM pg_class WHERE ascii(relname) > 127 AND relkind = 'r'";
+    expect(await server.sql(lengths, url)).toEqual(['40']);
+    expect(warn).not.toHaveBeenCalled();
+  });
+
+  test('names a table after a long topic, unless another topic of the sink would share it', async () => {
+    const cluster = await startCluster();
+    onTestFinished(() => cluster.stop());
+    const client = cluster.client();
+    const table = 't'.repeat(63);
+    const [eu, us] = [`${table}-eu`, `${table}-us`];
+    for (const topic of [eu, us, table]) {
+      await client.admin().createTopic({ name: topic });
+      await client.producer().send({ topic, value: JSON.stringify({ topic }) });
+    }
+    const start = (config: { topics: string | string[]; table?: string }) =>
+      sink(client, { kind: 'postgres', url: server.url, group: `group-${groups++}`, ...config });
+    const rows = (name: string) => server.sql(`SELECT topic FROM ${name} ORDER BY 1`).catch(() => 'no table');
+
+    for (const topics of [[eu, us], [us, table], '/^t+-/']) {
+      await expect((await start({ topics })).done).rejects.toMatchObject({
+        code: 'STORE_REFUSES',
+        message: expect.stringContaining(`would share the table ${table}`),
+      });
+    }
+    expect(await rows(table)).toBe('no table');
+
+    const [alone, merged] = [
+      await start({ topics: '/-eu$/' }),
+      await start({ topics: [eu, us], table: 'both_regions' }),
+    ];
+    await expect.poll(() => rows(table), { timeout: 30_000 }).toEqual([eu]);
+    await expect.poll(() => rows('both_regions'), { timeout: 30_000 }).toEqual([eu, us]);
+    await Promise.all([alone.stop(), merged.stop()]);
   });
 
   test('reads fields by the types of the table, and leaves defaults to it', async () => {

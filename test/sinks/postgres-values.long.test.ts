@@ -2,7 +2,6 @@
 import { beforeAll, describe, expect, test } from 'vitest';
 import { hasPostgres } from '../counterparts/postgres.ts';
 import { type Given, usePostgres } from './postgres-support.ts';
-import { sinkRecord } from './records.ts';
 
 const REJECTED = Symbol('rejected');
 const containing = (...parts: string[]): unknown[] => parts.map((part) => expect.stringContaining(part));
@@ -173,7 +172,7 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
       ),
       rows: ['1|2|3|4|5'],
     });
-    await expect(writer({ table: long })).rejects.toThrow('table: PostgreSQL would truncate');
+    await expect(writer({ columns: [long] })).rejects.toThrow('columns.0: PostgreSQL would truncate');
   });
 
   test('a record with too many fields is rejected', async () => {
@@ -283,12 +282,6 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
     expect(await sql('SELECT * FROM low')).toEqual(['1', '1']);
     const forbidden = await writer({ table: 'low', url: asInserter });
     await expect(forbidden.write('{"id":1}', '{"id":2}')).rejects.toMatchObject({ code: 'STORE_REFUSES' });
-  });
-
-  test('a topic whose name PostgreSQL would truncate names no table', async () => {
-    const table = await writer({});
-    const record = sinkRecord({ topic: 'a'.repeat(64), value: '{}' });
-    await expect(table.writeRecords([record])).rejects.toThrow('set table');
   });
 
   test('a tombstone finds a row by a UUID, a time and bytes', async () => {

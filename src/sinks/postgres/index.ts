@@ -12,7 +12,7 @@ import { rethrowClassified } from './sql-states.ts';
 import { connectionsFor } from './ssl-modes.ts';
 import { PostgresStore } from './store.ts';
 import type { TableSettings } from './table.ts';
-import { identifierFault } from './table.ts';
+import { exactNameFault, identifierFault } from './table.ts';
 
 /**
  * The size of the connection pool. It is small because hosted databases allow few connections, and each
@@ -26,11 +26,13 @@ const CONNECT_TIMEOUT_MS = 10_000;
  */
 const STATEMENT_TIMEOUT_MS = 60_000;
 
-const name = z.string().superRefine((given, context) => {
-  const message = identifierFault(given);
-  if (message) context.addIssue({ code: 'custom', message });
-});
-const names = z.array(name).min(1);
+const nameWithout = (faultOf: (name: string) => string | undefined) =>
+  z.string().superRefine((given, context) => {
+    const message = faultOf(given);
+    if (message) context.addIssue({ code: 'custom', message });
+  });
+const name = nameWithout(identifierFault);
+const names = z.array(nameWithout(exactNameFault)).min(1);
 
 const keys = {
   url: z.string().min(1).describe('The database: `postgres://user:password@host:5432/name?sslmode=require`'),

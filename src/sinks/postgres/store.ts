@@ -44,7 +44,7 @@ export class PostgresStore implements Store {
     this.#database = database;
     this.#settings = settings;
     this.#logger = logger;
-    this.#tables = new Tables(database, settings);
+    this.#tables = new Tables(database, settings, logger);
     this.#positionsTable = this.#tables.qualified('odradek_positions');
   }
 
@@ -57,6 +57,10 @@ export class PostgresStore implements Store {
     const columns = `sink text, topic_id text, partition integer, next_offset bigint NOT NULL,
       PRIMARY KEY (sink, topic_id, partition)`;
     await createTable(this.#database, this.#positionsTable, columns);
+  }
+
+  checkTopics(topics: readonly string[]): void {
+    this.#tables.checkDistinct(topics);
   }
 
   async position(partition: SinkPartition): Promise<number | undefined> {

@@ -53,13 +53,16 @@ export const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"
 
 const SYSTEM_COLUMNS = ['tableoid', 'xmin', 'cmin', 'xmax', 'cmax', 'ctid'];
 
-/** Returns the reason why PostgreSQL would reject or truncate an identifier, or undefined if it is valid. */
-export function identifierFault(name: string): string | undefined {
-  if (name === '' || !isStorable(name)) return 'PostgreSQL does not allow this name';
-  if (Buffer.byteLength(name) > NAME_BYTES_MAX)
-    return `PostgreSQL would truncate this name to ${NAME_BYTES_MAX} bytes`;
-  return undefined;
-}
+/** Returns the reason why PostgreSQL would reject an identifier, or undefined if it is valid. */
+export const identifierFault = (name: string): string | undefined =>
+  name === '' || !isStorable(name) ? 'PostgreSQL does not allow this name' : undefined;
+
+/** Also rejects a name that PostgreSQL would truncate, because the sink matches fields to columns by name. */
+export const exactNameFault = (name: string): string | undefined =>
+  identifierFault(name) ??
+  (Buffer.byteLength(name) > NAME_BYTES_MAX
+    ? `PostgreSQL would truncate this name to ${NAME_BYTES_MAX} bytes`
+    : undefined);
 
 export const columnNameFault = (name: string): string | undefined =>
-  SYSTEM_COLUMNS.includes(name) ? 'PostgreSQL reserves this name for a system column' : identifierFault(name);
+  SYSTEM_COLUMNS.includes(name) ? 'PostgreSQL reserves this name for a system column' : exactNameFault(name);

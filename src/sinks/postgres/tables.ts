@@ -1,12 +1,13 @@
 /** Reads the table of each topic from PostgreSQL's catalog, creates it, and adds columns to it. */
 
+import type { Logger } from '../../platform/ports.ts';
 import { SinkError } from '../errors.ts';
 import { type CatalogType, columnTypeOf } from './column-types.ts';
 import { isDuplicate } from './create-table.ts';
 import type { Database } from './database.ts';
-import { isJson } from './literals.ts';
+import { isJson, NAME_BYTES_MAX } from './literals.ts';
 import { fingerprintOf } from './statement.ts';
-import { type Column, identifierFault, quoted, type Table, type TableSettings } from './table.ts';
+import { type Column, quoted, type Table, type TableSettings } from './table.ts';
 
 /** The comment on tables that the sink created. The sink adds columns only to such tables. */
 const SINK_TABLE_COMMENT = 'Made by odradek sink';
@@ -63,8 +64,11 @@ export class Tables {
   readonly #database: Database;
   readonly #settings: TableSettings;
   readonly #known = new Map<string, Table>();
+  readonly #logger: Logger;
+  readonly #longNames = new Set<string>();
 
-  constructor(database: Database, settings: TableSettings) {
+  constructor(database: Database, settings: TableSettings, logger: Logger) {
+    this.#logger = logger;
     this.#database = database;
     this.#settings = settings;
   }
@@ -83,8 +87,7 @@ export class Tables {
    */
   async reload(topic: string): Promise<Table> {
     const bareName = this.#settings.table ?? topic;
-    const fault = identifierFault(bareName);
-    if (fault) throw fatalError(`the topic ${topic} cannot name a table: ${fault}; set table`);
+    for (const part of [this.#settings.schema ?? '', bareName]) await this.#warnIfTruncated(part);
     const name = this.qualified(bareName);
     const [found] = await this.#database.query<CatalogTable>(TABLE, [name]);
     const table = found ? await this.#existing(name, found) : plannedTable(name, this.#settings);
@@ -130,6 +133,38 @@ export class Tables {
   qualified(table: string): string {
     const { schema } = this.#settings;
     return schema === undefined ? quoted(table) : `${quoted(schema)}.${quoted(table)}`;
+  }
+
+  /** @throws SinkError if PostgreSQL would truncate the names of two topics to the name of one table */
+  checkDistinct(topics: readonly string[]): void {
+    if (this.#settings.table !== undefined) return;
+    const owners = new Map<string, string>();
+    for (const topic of topics) {
+      // Topic names are ASCII.
+      const table = topic.slice(0, NAME_BYTES_MAX);
+      const owner = owners.get(table) ?? topic;
+      if (owner !== topic)
+        throw fatalError(
+          `the topics ${owner} and ${topic} would share the table ${table}, because PostgreSQL truncates names to ${NAME_BYTES_MAX} bytes; run a sink with its own table for each, or set table to merge them`,
+        );
+      owners.set(table, topic);
+    }
+  }
+
+  /** Statements contain the whole name, and PostgreSQL truncates it: the result depends on the database's encoding. */
+  async #warnIfTruncated(name: string): Promise<void> {
+    if (Buffer.byteLength(name) <= NAME_BYTES_MAX || this.#longNames.has(name)) return;
+    const [row] = await this.#database.query<{ readonly truncated: string }>(
+      'SELECT $1::text::name AS truncated',
+      [name],
+    );
+    // Another partition may have logged the warning during the query.
+    if (row && row.truncated !== name && !this.#longNames.has(name))
+      this.#logger.warn(
+        { name, truncated: row.truncated },
+        `PostgreSQL truncates this name to ${NAME_BYTES_MAX} bytes; the sink uses the truncated name`,
+      );
+    this.#longNames.add(name);
   }
 
   async #existing(name: string, found: CatalogTable): Promise<Table> {
