@@ -2,7 +2,12 @@
 
 import { asError } from '../platform/as-error.ts';
 import { KafkaError } from '../protocol/errors.ts';
-import { lastOffsetOf, type RecordBatchHeader } from '../protocol/record-batch.ts';
+import {
+  lastOffsetOf,
+  RECORD_BATCH_HEADER_BYTES,
+  type RecordBatchHeader,
+  readBatchHeader,
+} from '../protocol/record-batch.ts';
 import { scanBatches } from './batch-scan.ts';
 import type { ProducerSnapshot } from './checkpoint-format.ts';
 import type { LogConfig } from './log-config.ts';
@@ -108,6 +113,33 @@ export class LogReader {
     const isWritten = segment.endOffset <= this.#state.writtenOffset;
     if (isWritten && segment !== this.#state.active) this.#context.indexCache.touch(segment);
     return segment.index;
+  }
+
+  /**
+   * Returns the time from which a non-empty segment's age counts: the timestamp of its first batch, or
+   * `createdWallMs` if that is earlier or the batch has no timestamp.
+   */
+  async firstBatchMs(segment: Segment): Promise<number> {
+    const timestamp = await this.within(segment, async () => {
+      const header = await this.#files.read(segment.baseOffset, 0, RECORD_BATCH_HEADER_BYTES);
+      return readBatchHeader(header).maxTimestamp;
+    });
+    return timestamp === undefined || timestamp < 0
+      ? segment.createdWallMs
+      : Math.min(timestamp, segment.createdWallMs);
+  }
+
+  /**
+   * Dates a recovered active segment by its first batch, as Kafka does. Otherwise a node that restarts more
+   * often than `segment.ms` would never roll it, and neither retention nor compaction would remove its records.
+   */
+  async loadCreationTime(): Promise<void> {
+    const { active } = this.#state;
+    if (!active.isAgeUnknown || active.sizeBytes === 0) return;
+    // If the read fails, the log has gone offline.
+    const createdWallMs = await this.firstBatchMs(active).catch(() => active.createdWallMs);
+    if (active.isAgeUnknown) active.createdWallMs = createdWallMs;
+    active.isAgeUnknown = false;
   }
 
   /** Loads the max timestamps of the oldest segments, up to the first segment that `retention.ms` retains. */

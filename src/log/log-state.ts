@@ -160,6 +160,7 @@ export class LogState {
   /** Installs the segments that recovery found on disk and treats them as durable. */
   restore(segments: Segment[], endOffset: number): void {
     this.segments = segments;
+    this.active.isAgeUnknown = true;
     this.#setEnd(endOffset);
   }
 

@@ -412,15 +412,25 @@ export class PartitionLog {
     await this.writer.deleteDropped();
   }
 
+  /** @internal Rolls the active segment of a compacted log after `segment.ms`. For use by the cleaner only. */
+  async rollIfIdle(nowWallMs: number): Promise<void> {
+    const isUsable = () => this.#state.failed === undefined && !this.isTruncating && !this.#isClosed;
+    if (isUsable()) await this.#reader.loadCreationTime();
+    if (isUsable() && this.#state.rollIfIdle(nowWallMs)) this.flusher.request();
+  }
+
   /** Applies time-based and size-based retention once. */
   async applyRetention(nowWallMs: number): Promise<void> {
     const state = this.#state;
     state.producers.expire(nowWallMs - this.#context.limits.producerExpirationMs);
     if (state.failed !== undefined || this.isTruncating || this.#isClosed) return;
     const rules = this.tiers.localRetention().config;
-    if (rules.retentionMs >= 0) await this.#reader.loadTimestamps(nowWallMs, rules);
+    if (rules.retentionMs >= 0) {
+      await this.#reader.loadCreationTime();
+      await this.#reader.loadTimestamps(nowWallMs, rules);
+    }
     if (this.isTruncating || this.#isClosed) return;
-    if (state.rollIfIdle(nowWallMs) || state.rollIfPartlyDeleted(nowWallMs)) this.flusher.request();
+    if (state.rollIfPartlyDeleted(nowWallMs)) this.flusher.request();
     if (this.tiers.rollIfPastLocalRetention(nowWallMs)) this.flusher.request();
     this.tiers.followRemoteStart();
     const { config, endOffset } = this.tiers.localRetention(

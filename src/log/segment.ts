@@ -14,6 +14,8 @@ export class Segment {
   sizeBytes = 0;
   /** The wall-clock time at which the first batch was appended; for rolling by time. */
   createdWallMs: number;
+  /** True while `createdWallMs` is only the time at which the node started. See `LogReader.loadCreationTime`. */
+  isAgeUnknown = false;
   /**
    * The wall-clock time of the last append, or the time at which an existing segment was loaded. Retention
    * uses it instead of the record timestamps if those are missing or too far in the future.
@@ -86,8 +88,11 @@ export class Segment {
   /** Adds a batch to the end of the segment; returns its position. */
   add(batch: IndexedBatch, nowWallMs: number, indexIntervalBytes: number): number {
     const position = this.sizeBytes;
-    if (position === 0) this.createdWallMs = nowWallMs;
-    if (position === 0) this.index = new SegmentIndex(this.baseOffset, indexIntervalBytes);
+    if (position === 0) {
+      this.createdWallMs = nowWallMs;
+      this.isAgeUnknown = false;
+      this.index = new SegmentIndex(this.baseOffset, indexIntervalBytes);
+    }
     if (this.index === undefined)
       throw new Error(`cannot append to segment ${this.baseOffset}: its index is not loaded`);
     this.index.add(batch);

@@ -122,6 +122,52 @@ test('a tombstone is removed only after its retention time and when all replicas
   expect(await deletions()).toEqual([]);
 });
 
+/** Runs the cleaner twice: once to roll the active segment, and once to compact it. */
+async function rollAndCompact(node: TestNode, directory: LogDirectory, log: PartitionLog, nowMs: number) {
+  await compact(node, directory, log, nowMs);
+  await compact(node, directory, log, nowMs);
+}
+
+const IDLE = { segmentBytes: 2 ** 20, segmentMs: 100, maxCompactionLagMs: 100, minCleanableDirtyRatio: 0.5 };
+
+test('a single update is compacted after a batch with many keys', async () => {
+  const { node, directory, log } = await start(IDLE);
+  put(log, Object.fromEntries(Array.from({ length: 1000 }, (_, i) => [`key ${i}`, 'old'])));
+  await rollAndCompact(node, directory, log, 2000);
+  put(log, { 'key 0': 'new' }, 2000);
+  await rollAndCompact(node, directory, log, 3000);
+  expect((await recordsIn(node, log)).filter(([, key]) => key === 'key 0')).toEqual([[1000, 'key 0', 'new']]);
+});
+
+test('a timestamp in the future does not postpone max.compaction.lag.ms', async () => {
+  const { node, directory, log } = await start({ ...IDLE, minCleanableDirtyRatio: 1 });
+  for (const value of ['old', 'new'])
+    log.appendAsLeader(batch([value], { key: 'k', timestamp: 9000 }), 1, 1000);
+  await rollAndCompact(node, directory, log, 2000);
+  expect(await recordsIn(node, log)).toEqual([[1, 'k', 'new']]);
+});
+
+test('an idle log drops its tombstones once all replicas have them, and then causes no more work', async () => {
+  const { node, directory, log } = await start(IDLE);
+  const compactions = () => node.world.log.filter(({ message }) => message === 'Compacted a log').length;
+  const files = () => [...node.node.disk.files().keys()].filter((path) => path.startsWith(PARTITION_DIR));
+  const empty = files();
+  await rollAndCompact(node, directory, log, 1e12);
+  expect([files(), compactions()]).toEqual([empty, 0]);
+  put(log, { gone: null, last: null });
+  await rollAndCompact(node, directory, log, 2000);
+  log.setOnAllReplicas(false);
+  await compact(node, directory, log, 4000);
+  expect([(await recordsIn(node, log)).length, compactions()]).toEqual([2, 1]);
+  log.setOnAllReplicas(true);
+  await compact(node, directory, log, 4000);
+  // The last record stays, so that a fetch from any offset returns a record.
+  expect(await recordsIn(node, log)).toEqual([[1, 'last', null]]);
+  const settled = files();
+  await rollAndCompact(node, directory, log, 1e12);
+  expect([files(), compactions()]).toEqual([settled, 2]);
+});
+
 test('retained transactional records need no marker, and later transactions are not treated as aborted', async () => {
   const { node, directory, log } = await start();
   const write = (baseSequence: number, key: string) => {

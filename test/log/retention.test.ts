@@ -39,6 +39,23 @@ describe('the log start', () => {
     }
   });
 
+  test('segment.ms counts from the first batch after a restart, so that a slow log expires', async () => {
+    const node = new TestNode(1, { segmentMs: 5000, retentionMs: 10_000 });
+    const startMs = node.node.platform.clock.wallMs();
+    const append = async (log: Awaited<ReturnType<TestNode['openLog']>>, timestamp: number) => {
+      log.appendAsLeader(batch(['a'], { timestamp }), 1, timestamp);
+      await node.sync(log);
+      log.setHighWatermark(log.logEndOffset);
+    };
+    await append(await node.openLog(), startMs);
+    await node.world.run(node.world.nowMs + 4000);
+    const log = await node.reopenLog('process');
+    await node.settle(log.applyRetention(startMs + 5000));
+    await append(log, startMs + 6000);
+    await node.settle(log.applyRetention(startMs + 11_000));
+    expect(log.logStartOffset).toBe(1);
+  });
+
   test('a log emptied by retention keeps its leader epoch and producer states', async () => {
     const node = new TestNode(5, { retentionMs: 1000 });
     const directory = await node.open();

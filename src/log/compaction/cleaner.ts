@@ -154,13 +154,17 @@ export class Cleaner implements CleanerHost {
     for (const log of this.#failed.keys()) if (!logs.has(log)) this.#failed.delete(log);
     for (const log of logs) {
       if (cleaned.has(log) || nowWallMs < (this.#failed.get(log) ?? 0)) continue;
-      const part = await log.cleaner.survey(nowWallMs).catch((error) => {
-        // A KafkaError means that the log is corrupt and has gone offline, so it is skipped.
-        if (!(error instanceof KafkaError)) throw error;
-      });
+      // The next run compacts a segment that is rolled here, because the writer must finish it first.
+      const part = await log
+        .rollIfIdle(nowWallMs)
+        .then(() => log.cleaner.survey(nowWallMs))
+        .catch((error) => {
+          // A KafkaError means that the log is corrupt and has gone offline, so it is skipped.
+          if (!(error instanceof KafkaError)) throw error;
+        });
       if (part === undefined) continue;
       this.#dirtyRatioMax = Math.max(this.#dirtyRatioMax, part.dirtyRatio);
-      if (part.isDue && part.dirtyRatio > 0) due.push({ log, part });
+      if (part.isDue) due.push({ log, part });
     }
     return due.sort((a, b) => b.part.dirtyRatio - a.part.dirtyRatio);
   }

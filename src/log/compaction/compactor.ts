@@ -21,9 +21,9 @@ import type { OffsetMap } from './offset-map.ts';
 export interface CompactionRules {
   readonly newest: OffsetMap;
   /**
-   * The end of the offset range whose keys are in the offset map. The batch that ends here and all later
-   * batches are copied unchanged, so a consumer that fetches from a removed offset always finds a later
-   * record.
+   * The end of the offset range whose keys are in the offset map. The last record before it is always
+   * retained, so a consumer that fetches from a removed offset always finds a later record. Later batches are
+   * copied unchanged.
    */
   readonly endOffset: number;
   readonly nowWallMs: number;
@@ -64,6 +64,8 @@ export class Compactor {
   recordsRead = 0;
   recordsKept = 0;
   keylessRecords = 0;
+  /** The latest delete horizon of the retained tombstones that a later pass can remove, or -1 if there are none. */
+  deleteHorizonMs = -1;
   /**
    * Counts changes to batch contents, such as removed records. Regrouping the same records into other batches
    * does not count. The cleaner uses this to avoid replacing a segment with an equivalent copy.
@@ -80,12 +82,34 @@ export class Compactor {
     packer.enter(header);
     this.recordsRead += header.recordCount;
     const keptBefore = this.recordsKept;
-    if (lastOffsetOf(header) + 1 >= this.#rules.endOffset) {
+    const endOffset = lastOffsetOf(header) + 1;
+    if (endOffset === this.#rules.endOffset && this.#isWorthTrimming(header, batch))
+      this.#addLastBatch(header, batch, packer);
+    else if (endOffset >= this.#rules.endOffset) {
       packer.copy(batch, indexedBatch(header, batch, this.#rules.nowWallMs));
       this.recordsKept += header.recordCount;
     } else if (isControl(header)) this.#addMarker(header, batch, packer);
     else this.#addRecords(header, batch, packer);
     if (this.recordsKept - keptBefore < header.recordCount) this.changes++;
+  }
+
+  /**
+   * Returns whether the last batch has superseded records or tombstones before its last record. In an idle log
+   * it stays the last batch, so they would never be removed. A transactional batch is followed by its marker.
+   */
+  #isWorthTrimming(header: RecordBatchHeader, batch: Uint8Array): boolean {
+    if ((header.attributes & (ATTRIBUTE.transactional | ATTRIBUTE.control)) !== 0) return false;
+    const cursor = new RecordCursor(batch, header);
+    for (let left = header.recordCount; left > 1 && cursor.next(); left--)
+      if (!cursor.hasKey || !cursor.hasValue || this.#isSuperseded(cursor)) return true;
+    return false;
+  }
+
+  #addLastBatch(header: RecordBatchHeader, batch: Uint8Array, packer: BatchPacker): void {
+    const cursor = new RecordCursor(batch, header);
+    let left = header.recordCount;
+    this.#rebuild(cursor, batch, packer, () => --left === 0 || this.#keeps(cursor));
+    this.recordsKept++;
   }
 
   #addRecords(header: RecordBatchHeader, batch: Uint8Array, packer: BatchPacker): void {
@@ -102,8 +126,18 @@ export class Compactor {
       while (cursor.next()) if (keeps()) packer.add(cursor, cursor.hasValue ? -1 : horizonMs);
       return;
     }
-    const plain = attributes & (ATTRIBUTE.compressionMask | ATTRIBUTE.logAppendTime);
-    packer.rebuild(cursor, plain, hasTombstone(header, batch) ? horizonMs : -1, keeps);
+    this.#rebuild(cursor, batch, packer, keeps);
+  }
+
+  /** Rewrites a batch with its offset range and its producer's sequence numbers. */
+  #rebuild(cursor: RecordCursor, batch: Uint8Array, packer: BatchPacker, keeps: () => boolean): void {
+    const { header } = cursor;
+    const plain = header.attributes & (ATTRIBUTE.compressionMask | ATTRIBUTE.logAppendTime);
+    packer.rebuild(cursor, plain, hasTombstone(header, batch) ? this.#horizonOf(header) : -1, keeps);
+  }
+
+  #isSuperseded({ bytes, keyStart, keyEnd, offset }: RecordCursor): boolean {
+    return this.#rules.newest.get(bytes, keyStart, keyEnd) > offset;
   }
 
   #keeps(cursor: RecordCursor): boolean {
@@ -111,11 +145,12 @@ export class Compactor {
       this.keylessRecords++;
       return false;
     }
-    const { bytes, keyStart, keyEnd, offset, header } = cursor;
-    if (this.#rules.newest.get(bytes, keyStart, keyEnd) > offset) return false;
+    const { header } = cursor;
+    if (this.#isSuperseded(cursor)) return false;
     if (!cursor.hasValue) {
       if (this.#isPastDeleteHorizon(header)) return false;
       if (!hasHorizon(header)) this.changes++;
+      this.deleteHorizonMs = Math.max(this.deleteHorizonMs, this.#horizonOf(header));
     }
     this.recordsKept++;
     return true;

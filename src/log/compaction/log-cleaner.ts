@@ -5,7 +5,6 @@
  */
 
 import { KafkaError } from '../../protocol/errors.ts';
-import { RECORD_BATCH_HEADER_BYTES, readBatchHeader } from '../../protocol/record-batch.ts';
 import { encodeProducers } from '../checkpoint-format.ts';
 import { isDiskFull } from '../file-helpers.ts';
 import type { LogContext } from '../log-context.ts';
@@ -61,6 +60,11 @@ export class LogCleaner {
   #running: Promise<unknown> = Promise.resolve();
   /** The log's generation at the last survey, whose result a truncation invalidates. */
   #surveyedGeneration = 0;
+  /**
+   * The time from which all tombstones that the last compaction retained can be removed. It is -1 if there are
+   * none, and undefined before the first compaction since startup.
+   */
+  #deleteHorizonMs: number | undefined;
 
   constructor(
     state: LogState,
@@ -97,8 +101,9 @@ export class LogCleaner {
     const settled = Math.min(state.lastStableOffset, state.durableOffset, unfinished);
     const part = dirtyPartOf(closed, config, state.cleanedOffset, settled, nowWallMs);
     const isDue =
-      part.dirtyBytes > 0 &&
-      (part.dirtyRatio > config.minCleanableDirtyRatio || (await this.#isOverdue(part, nowWallMs)));
+      part.dirtyBytes > 0
+        ? part.dirtyRatio > config.minCleanableDirtyRatio || (await this.#isOverdue(part, nowWallMs))
+        : this.#hasExpiredTombstones(part, nowWallMs);
     return { ...part, isDue };
   }
 
@@ -134,17 +139,26 @@ export class LogCleaner {
     const { cleanedOffset, config } = this.#state;
     const oldest = segments.find(({ endOffset }) => endOffset > cleanedOffset);
     if (oldest === undefined || !Number.isSafeInteger(config.maxCompactionLagMs)) return false;
-    const batch = await this.#reader.within(oldest, () =>
-      this.#files.read(oldest.baseOffset, 0, RECORD_BATCH_HEADER_BYTES),
-    );
-    return batch !== undefined && nowWallMs - readBatchHeader(batch).maxTimestamp > config.maxCompactionLagMs;
+    return nowWallMs - (await this.#reader.firstBatchMs(oldest)) > config.maxCompactionLagMs;
+  }
+
+  /** Returns whether a log without new records must be compacted again to remove its tombstones. */
+  #hasExpiredTombstones({ segments, endOffset }: DirtyPart, nowWallMs: number): boolean {
+    const { cleanedOffset, isOnAllReplicas, config } = this.#state;
+    if (segments.length === 0 || endOffset !== cleanedOffset || !isOnAllReplicas) return false;
+    // After a restart, only a pass over the whole log finds the tombstones. That is worth its cost only for a
+    // topic that sets a deadline for compaction.
+    if (this.#deleteHorizonMs === undefined) return Number.isSafeInteger(config.maxCompactionLagMs);
+    return this.#deleteHorizonMs >= 0 && nowWallMs >= this.#deleteHorizonMs;
   }
 
   async #clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport> {
     const { directory } = this.#files;
     const startOffset = part.segments[0]?.baseOffset ?? 0;
     const aborted = await this.#reader.abortedBetween(startOffset, part.endOffset);
-    const mapBytesMax = Math.min(part.dirtyBytes * MAP_BYTES_PER_BYTE, MAP_BYTES_MAX);
+    // The map also holds the keys of the last compacted batch: see `#mapKeys`.
+    const mapped = part.segments.filter(({ endOffset }) => endOffset >= this.#state.cleanedOffset);
+    const mapBytesMax = Math.min(bytesOf(mapped) * MAP_BYTES_PER_BYTE, MAP_BYTES_MAX);
     const work = await host.begin({ directory, aborted, mapBytesMax, secret: host.secret() });
     try {
       return await this.#cleanBy(work, part, nowWallMs, host);
@@ -165,7 +179,7 @@ export class LogCleaner {
     const isCancelled = () => host.isStopping() || !host.hasRoom() || this.#isCancelled(generation);
     const walk = new Walk(this.#reader, host, isCancelled);
     const endOffset = await this.#mapKeys(part, work, walk);
-    if (endOffset <= fromOffset)
+    if (endOffset < part.endOffset && endOffset <= fromOffset)
       throw new KafkaError('RECORD_LIST_TOO_LARGE', `the batch at ${fromOffset} has too many keys`);
     await work.decide({
       endOffset,
@@ -180,6 +194,7 @@ export class LogCleaner {
     await this.#context.persistOffsets();
     const sum = { bytesRead: 0, bytesKept: 0, recordsRead: 0, recordsKept: 0, keylessRecords: 0 };
     const cleaned = part.segments.filter(({ baseOffset }) => baseOffset < endOffset);
+    let deleteHorizonMs = -1;
     for (const group of groupsOf(cleaned, config.segmentBytes)) {
       const written = await this.#cleanGroup(group, work, walk, host);
       sum.bytesRead += bytesOf(group);
@@ -187,7 +202,9 @@ export class LogCleaner {
       sum.recordsRead += written.recordsRead;
       sum.recordsKept += written.recordsKept;
       sum.keylessRecords += written.keylessRecords;
+      deleteHorizonMs = Math.max(deleteHorizonMs, written.deleteHorizonMs);
     }
+    this.#deleteHorizonMs = deleteHorizonMs;
     state.cleanedOffset = endOffset;
     return { fromOffset, endOffset, ...sum };
   }
@@ -197,8 +214,8 @@ export class LogCleaner {
    * reached.
    */
   async #mapKeys({ segments, endOffset }: DirtyPart, work: CompactionWork, walk: Walk): Promise<number> {
-    // Start one batch before the end of the previous compaction. That compaction copied its last batch
-    // unchanged, so the batch may still contain superseded records.
+    // Start one batch before the end of the previous compaction. That compaction may have copied its
+    // last batch unchanged, so the batch may still contain superseded records.
     const fromOffset = Math.max(this.#state.cleanedOffset - 1, segments[0]?.baseOffset ?? 0);
     for (const segment of segments) {
       if (segment.endOffset <= fromOffset) continue;

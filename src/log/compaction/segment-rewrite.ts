@@ -25,6 +25,8 @@ export interface WrittenSegment {
   readonly recordsRead: number;
   readonly recordsKept: number;
   readonly keylessRecords: number;
+  /** From `Compactor.deleteHorizonMs`. */
+  readonly deleteHorizonMs: number;
 }
 
 export class SegmentRewrite {
@@ -68,8 +70,9 @@ export class SegmentRewrite {
     this.#packer.coverTo(this.#endOffset);
     await this.#write();
     const { sizeBytes, maxTimestamp } = this.#index;
-    const { changes, removedMarkers, recordsRead, recordsKept, keylessRecords } = this.#compactor;
-    const counts = { changes, removedMarkers, recordsRead, recordsKept, keylessRecords };
+    const { changes, removedMarkers, recordsRead, recordsKept, keylessRecords, deleteHorizonMs } =
+      this.#compactor;
+    const counts = { changes, removedMarkers, recordsRead, recordsKept, keylessRecords, deleteHorizonMs };
     return { sizeBytes, maxTimestamp, index: this.#index.encode(), ...counts };
   }
 
