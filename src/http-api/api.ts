@@ -8,7 +8,7 @@ import { loggable } from '../broker/logging/loggable.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { HttpRequest, HttpResponse, Logger } from '../platform/ports.ts';
 import { ANONYMOUS, principalText } from '../security/principal.ts';
-import { matchPath } from '../transport/http-router.ts';
+import { matchRoute } from '../transport/http-router.ts';
 import { authenticate, TOKEN_PARAMETER, unauthenticated } from './authentication.ts';
 import { HttpError, httpErrorOf, unavailable } from './errors.ts';
 import { FairShare } from './fair-share.ts';
@@ -30,7 +30,7 @@ const HELD_BYTES_MIN = 2 ** 16;
 const TIMER_MS_MAX = 2 ** 31 - 1;
 
 const ROUTES = OPERATIONS.map((operation) => ({
-  operation,
+  route: operation,
   pattern: operation.path.replace(/\{(\w+)\}/g, ':$1').split('/'),
 }));
 
@@ -157,12 +157,9 @@ export class HttpApi {
 function routeOf(method: string, given: string): { operation: Operation; params: Call['params'] } {
   // Confluent Server and Confluent Cloud serve version 3 under `/kafka`.
   const path = given.replace(/^\/kafka(?=\/v3\/)|\/$/g, '');
-  const allowed: string[] = [];
-  for (const { operation, pattern } of ROUTES) {
-    const params = matchPath(pattern, path);
-    if (params && operation.method === (method === 'HEAD' ? 'GET' : method)) return { operation, params };
-    if (params) allowed.push(operation.method);
-  }
+  const match = matchRoute(ROUTES, method, path) ?? { allowed: [] };
+  if ('route' in match) return { operation: match.route, params: match.params };
+  const { allowed } = match;
   if (allowed.length === 0)
     throw new HttpError(404, 'NOT_FOUND', `there is no such path; see ${OPENAPI_PATH}`);
   throw new HttpError(405, 'METHOD_NOT_ALLOWED', `only ${allowed.join(' or ')} is allowed`, {

@@ -20,10 +20,16 @@ export interface HttpRoute {
   handle(call: HttpCall): HttpResponse | Promise<HttpResponse>;
 }
 
-interface KnownRoute {
-  readonly route: HttpRoute;
+interface KnownRoute<Route> {
+  readonly route: Route;
+  /** The segments of the route's path. */
   readonly pattern: readonly string[];
 }
+
+/** The route of a request, or else the methods that its path allows. Without any, the path is unknown. */
+type Match<Route> =
+  | { readonly route: Route; readonly params: HttpCall['params'] }
+  | { readonly allowed: string[] };
 
 const NO_BODY = new Uint8Array(0);
 
@@ -31,7 +37,7 @@ type HttpHandler = (request: HttpRequest) => Promise<HttpResponse>;
 
 /** Dispatches HTTP requests to routes. If several routes match, the one added first wins. */
 export class HttpRouter {
-  readonly #routes: KnownRoute[] = [];
+  readonly #routes: KnownRoute<HttpRoute>[] = [];
   readonly #mounted = new Map<string, HttpHandler>();
 
   add(...routes: readonly HttpRoute[]): void {
@@ -49,15 +55,11 @@ export class HttpRouter {
     const mounted = this.#mounted.get(segment);
     if (mounted) return mounted({ ...request, url: rest.startsWith('/') ? rest : `/${rest}` });
     const [path = ''] = url.split('?', 1);
-    const segments = segmentsOf(path);
-    if (!segments) return { status: 400, body: 'the path is not percent-encoded UTF-8\n' };
-    const matching = this.#routes.filter(({ pattern }) => matches(pattern, segments));
-    if (matching.length === 0) return { status: 404, body: 'not found\n' };
-    const requestedMethod = method === 'HEAD' ? 'GET' : method;
-    const found = matching.find(({ route }) => route.method === requestedMethod);
-    if (!found) return notAllowed(matching.map(({ route }) => route.method));
-    const { route, pattern } = found;
-    const params = paramsOf(pattern, segments);
+    const match = matchRoute(this.#routes, method, path);
+    if (!match) return { status: 400, body: 'the path is not percent-encoded UTF-8\n' };
+    if ('allowed' in match)
+      return match.allowed.length > 0 ? notAllowed(match.allowed) : { status: 404, body: 'not found\n' };
+    const { route, params } = match;
     const { bodyBytesMax } = route;
     const body = bodyBytesMax === undefined ? NO_BODY : await readBody(bodyBytesMax);
     if (body === 413) return { status: 413, body: `the body is larger than ${bodyBytesMax} bytes\n` };
@@ -69,9 +71,8 @@ export class HttpRouter {
 
 /** A 405 response must list the allowed methods (RFC 9110, section 15.5.6). */
 function notAllowed(methods: readonly string[]): HttpResponse {
-  const unique = [...new Set(methods)];
-  const allow = unique.flatMap((each) => (each === 'GET' ? ['GET', 'HEAD'] : [each])).join(', ');
-  return { status: 405, body: `only ${unique.join(' or ')} is allowed\n`, headers: { allow } };
+  const allow = methods.flatMap((each) => (each === 'GET' ? ['GET', 'HEAD'] : [each])).join(', ');
+  return { status: 405, body: `only ${methods.join(' or ')} is allowed\n`, headers: { allow } };
 }
 
 /**
@@ -86,10 +87,18 @@ function segmentsOf(path: string): string[] | undefined {
   }
 }
 
-/** Returns the decoded parameters of a path, or undefined unless it matches the segments of a pattern. */
-export function matchPath(pattern: readonly string[], path: string): HttpCall['params'] | undefined {
+/** Finds the first route for a request. A GET route also serves HEAD. Returns undefined if the path is malformed. */
+export function matchRoute<Route extends { readonly method: string }>(
+  routes: readonly KnownRoute<Route>[],
+  method: string,
+  path: string,
+): Match<Route> | undefined {
   const segments = segmentsOf(path);
-  return segments && matches(pattern, segments) ? paramsOf(pattern, segments) : undefined;
+  if (!segments) return undefined;
+  const matching = routes.filter(({ pattern }) => matches(pattern, segments));
+  const found = matching.find(({ route }) => route.method === (method === 'HEAD' ? 'GET' : method));
+  if (found) return { route: found.route, params: paramsOf(found.pattern, segments) };
+  return { allowed: [...new Set(matching.map(({ route }) => route.method))] };
 }
 
 /** Matches a path against a pattern. A parameter matches any non-empty segment. */
