@@ -1,4 +1,5 @@
 import { UnknownOutcomeError } from '../controller/pending-replies.ts';
+import { sleep } from '../platform/time/retry.ts';
 import type { AnyApi, Api } from '../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import type { Complete } from '../protocol/schema.ts';
@@ -56,7 +57,7 @@ export async function sendToController<Request, Response>(
     if (clock.monotonicMs() + config.controllerRetryIntervalMs >= deadlineMs) {
       throw new KafkaError('REQUEST_TIMED_OUT', `no active controller responded within ${waitMs} ms`);
     }
-    await new Promise<void>((resolve) => context.timers.set(config.controllerRetryIntervalMs, resolve));
+    await sleep(context.timers, config.controllerRetryIntervalMs);
   }
 }
 

@@ -6,8 +6,8 @@
 import type { TopicImage } from '../metadata/image.ts';
 import { partitionOfKey } from '../protocol/murmur2.ts';
 import { RECORD_BATCH_HEADER_BYTES } from '../protocol/record-batch.ts';
-import { RecordBatchBuilder, sizeAsBatch } from '../protocol/record-batch-builder.ts';
-import { isWritable, type OutgoingRecord } from '../scheduler/routing.ts';
+import { sizeAsBatch } from '../protocol/record-batch-builder.ts';
+import { isWritable, type OutgoingRecord, packBatch } from '../scheduler/routing.ts';
 
 export interface NewRecord extends OutgoingRecord {
   readonly timestamp?: number | undefined;
@@ -79,24 +79,18 @@ export function batchesOf(
     });
     return Array.from(byPartition, ([partition, indexes]) => {
       const { producerId, producerEpoch } = layout;
-      const pack = (source: readonly NewRecord[], start: number, limit: number) => {
-        const builder = new RecordBatchBuilder({ sizeBytesMax: topic.batchBytes });
-        let end = start;
-        for (; end < limit; end++) {
-          const {
-            key,
-            value,
-            headers = [],
-            timestamp = layout.timestamp,
-          } = source[indexes[end] as number] as NewRecord;
-          if (!builder.tryAppend({ timestamp, key, value, headers })) break;
-        }
-        return { end, bytes: builder.build({ producerId, producerEpoch, baseSequence: start }) };
+      const select = (source: readonly NewRecord[]) => indexes.map((index) => source[index] as NewRecord);
+      const [plainRecords, tracedRecords] = [select(records), traced && select(traced)];
+      const packing = {
+        sizeBytesMax: topic.batchBytes,
+        transactional: false,
+        first: { producerId, producerEpoch, baseSequence: 0 },
+        timestampOf: (index: number) => plainRecords[index]?.timestamp ?? layout.timestamp,
       };
       const batches: Batch[] = [];
       for (let start = 0; start < indexes.length; ) {
-        const plain = pack(records, start, indexes.length);
-        const larger = traced && pack(traced, start, plain.end);
+        const plain = packBatch(plainRecords, packing, start);
+        const larger = tracedRecords && packBatch(tracedRecords, packing, start, plain.end);
         const { bytes, end } =
           larger?.end === plain.end && larger.bytes.length <= topic.batchBytes ? larger : plain;
         batches.push({ topicId: topic.id, partition, bytes, indexes: indexes.slice(start, end) });

@@ -5,7 +5,9 @@ import type { ClientThrottle } from '../broker/client-quotas/throttle.ts';
 import type { BrokerContext } from '../broker/context.ts';
 import type { RequestContext } from '../broker/request-context.ts';
 import type { Subscribers } from '../broker/subscribers.ts';
-import type { HttpRequest, HttpResponse, Meter, Random, Timers } from '../platform/ports.ts';
+import type { LeaderClient } from '../metadata/leader-client.ts';
+import type { HttpRequest, HttpResponse, Meter, Random } from '../platform/ports.ts';
+import { sleep } from '../platform/time/retry.ts';
 import type { Api } from '../protocol/api.ts';
 import type { Principal } from '../security/principal.ts';
 import type { HttpError } from './errors.ts';
@@ -15,6 +17,7 @@ export interface HttpApiHost {
   readonly context: BrokerContext & { readonly subscribers: Subscribers };
   readonly access: HttpAccess;
   readonly throttle: Pick<ClientThrottle, 'chargeUnlessExhausted'>;
+  readonly leaders: LeaderClient;
   readonly random: Random;
   readonly meter: Meter;
   readonly limits: {
@@ -36,12 +39,6 @@ export interface HttpApiHost {
     request: NoInfer<Request>,
     from: RequestContext,
   ): Promise<Response>;
-  /** Sends a request with the node's identity to any node, including this one, without retrying. */
-  send<Request, Response>(
-    nodeId: number,
-    api: Api<Request, Response>,
-    request: NoInfer<Request>,
-  ): Promise<Response>;
   /** Handles a request to this node's schema registry for an authenticated principal. */
   registry(request: HttpRequest & { readonly principal: Principal }): Promise<HttpResponse>;
 }
@@ -62,9 +59,6 @@ export interface Call {
   /** Logs and counts an error, and converts it for the response. */
   report(error: unknown): HttpError;
 }
-
-export const sleep = (timers: Timers, ms: number): Promise<void> =>
-  new Promise((resolve) => timers.set(ms, resolve));
 
 /** A request yields the event loop after this long, because heartbeats and replication share it. */
 export const SLICE_MS = 10;

@@ -12,6 +12,7 @@
 import { IDEMPOTENCY_TOPIC } from '../broker/auth/http-access.ts';
 import type { TopicImage } from '../metadata/image.ts';
 import { nodeDigests } from '../platform/crypto/digests.ts';
+import { sleep } from '../platform/time/retry.ts';
 import { lastOffsetOf, readBatchHeader, splitBatches } from '../protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../protocol/record-batch-builder.ts';
 import { decodeRecords } from '../protocol/record-decoder.ts';
@@ -20,7 +21,7 @@ import { principalText } from '../security/principal.ts';
 import type { Layout, NewRecord } from './batches.ts';
 import { badRequest, HttpError, unavailable } from './errors.ts';
 import { FairShare } from './fair-share.ts';
-import { type Call, type HttpApiHost, sleep } from './host.ts';
+import type { Call, HttpApiHost } from './host.ts';
 import type { Appended, Leaders } from './leaders.ts';
 import { HTTP_API_METRICS } from './metrics.ts';
 import { ensureTopic } from './topics.ts';

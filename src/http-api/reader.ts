@@ -1,5 +1,6 @@
 /** Turns a push subscription into printed records that a request pulls one by one, and tracks its cursor. */
 
+import { sleep } from '../platform/time/retry.ts';
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../protocol/errors.ts';
 import { FROM, type PushedPartition, type SubscribeRequest } from '../protocol/messages/subscribe.ts';
@@ -8,7 +9,7 @@ import { iterateRecords } from '../protocol/record-decoder.ts';
 import type { Delivery, Position } from '../subscriptions/delivery.ts';
 import { CURSOR_PARTITIONS_MAX, cursorText } from './cursor.ts';
 import { badRequest, unavailable } from './errors.ts';
-import { type Call, SLICE_MS, sleep } from './host.ts';
+import { type Call, SLICE_MS } from './host.ts';
 import type { Format, RecordPrinter } from './record-text.ts';
 
 const START_TIMEOUT_MS = 15_000;

@@ -5,13 +5,14 @@
 
 import { IDEMPOTENCY_TOPIC } from '../broker/auth/http-access.ts';
 import type { TopicImage } from '../metadata/image.ts';
+import { sleep } from '../platform/time/retry.ts';
 import { ERROR_CODE, errorFor } from '../protocol/errors.ts';
 import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
 import { sizeAsBatch } from '../protocol/record-batch-builder.ts';
 import { keyMatcher } from '../security/key-scope.ts';
 import { type Batch, batchesOf, type Layout, layoutOf, type NewRecord, sizeOf } from './batches.ts';
 import { at, badRequest, HttpError, invalidRecord, tooLarge, unavailable } from './errors.ts';
-import { type Call, type HttpApiHost, sleep } from './host.ts';
+import type { Call, HttpApiHost } from './host.ts';
 import { fingerprintOf, IdempotencyKeys, idempotencyIdOf } from './idempotency.ts';
 import type { Appended, Leaders } from './leaders.ts';
 import { authorize, denial, findTopic, noPartition, noTopic } from './topics.ts';

@@ -20,6 +20,7 @@ import type {
   Timers,
 } from '../platform/ports.ts';
 import { Slabs } from '../platform/slabs.ts';
+import { sleep } from '../platform/time/retry.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { Cleaner } from './compaction/cleaner.ts';
 import { Coalesced, forEachConcurrently, isDiskFull, makeDirectory } from './file-helpers.ts';
@@ -281,7 +282,7 @@ export class LogDirectory {
         // Stop retrying at shutdown. The log's remaining files are removed after the next startup.
         if (this.#isClosing) return;
         const { timers } = this.#options;
-        await new Promise<void>((resolve) => timers.set(this.#limits.diskFullRetryMs, resolve));
+        await sleep(timers, this.#limits.diskFullRetryMs);
       }
       this.#context.events.diskHasRoom(name);
       this.#options.logger.info({ name }, 'Removed a log');
@@ -491,7 +492,7 @@ export class LogDirectory {
     const end = () => crash(new Error(`disk failure in ${dir}: ${error.message}`, { cause: error }));
     // Limit the time spent recording the failure on disk. A failed disk may never respond, and this broker's
     // partitions do not fail over until the process exits.
-    const waited = new Promise<void>((resolve) => timers.set(FAILED_MARK_MS_MAX, resolve));
+    const waited = sleep(timers, FAILED_MARK_MS_MAX);
     // Exit whether or not the failure could be recorded. The final `catch` is needed because `crash` throws
     // on platforms where it cannot exit the process immediately.
     await Promise.race([this.#marks.failed(), waited])

@@ -58,6 +58,30 @@ export function whyUndeliverable(image: MetadataImage, record: OutgoingRecord): 
   return typeof routed === 'number' ? undefined : routed;
 }
 
+export interface Packing {
+  readonly sizeBytesMax: number;
+  readonly transactional: boolean;
+  /** The producer, and the sequence number of the record at index 0. */
+  readonly first: ProducerStamp;
+  timestampOf(index: number): number;
+}
+
+/** Packs as many records from `start` to before `limit` into one batch as fit. `end` is the first that did not. */
+export function packBatch(
+  records: readonly RecordContent[],
+  { sizeBytesMax, transactional, first, timestampOf }: Packing,
+  start: number,
+  limit = records.length,
+): { readonly bytes: Uint8Array; readonly end: number } {
+  const builder = new RecordBatchBuilder({ sizeBytesMax, transactional });
+  let end = start;
+  for (; end < limit; end++) {
+    const { key, value, headers = [] } = records[end] as RecordContent;
+    if (!builder.tryAppend({ timestamp: timestampOf(end), key, value, headers })) break;
+  }
+  return { bytes: builder.build({ ...first, baseSequence: first.baseSequence + start }), end };
+}
+
 /** Packs the records of one partition into transactional batches with consecutive sequence numbers. */
 export function* transactionalBatches<R extends RecordContent>(
   records: readonly R[],
@@ -66,14 +90,9 @@ export function* transactionalBatches<R extends RecordContent>(
   timestamp: number,
 ): Generator<{ readonly bytes: Uint8Array; readonly records: readonly R[] }> {
   const sizeBytesMax = Math.min(BATCH_BYTES, topic.config.maxMessageBytes);
+  const packing = { sizeBytesMax, transactional: true, first, timestampOf: () => timestamp };
   for (let start = 0; start < records.length; ) {
-    const builder = new RecordBatchBuilder({ sizeBytesMax, transactional: true });
-    let end = start;
-    for (; end < records.length; end++) {
-      const { key, value, headers = [] } = records[end] as R;
-      if (!builder.tryAppend({ timestamp, key, value, headers })) break;
-    }
-    const bytes = builder.build({ ...first, baseSequence: first.baseSequence + start });
+    const { bytes, end } = packBatch(records, packing, start);
     yield { bytes, records: records.slice(start, end) };
     start = end;
   }

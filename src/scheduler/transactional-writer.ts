@@ -4,6 +4,7 @@
  */
 
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
+import type { LeaderClient } from '../metadata/leader-client.ts';
 import type { Clock, Timers } from '../platform/ports.ts';
 import { NODE_TRANSACTION_PREFIX } from '../protocol/access.ts';
 import type { Api } from '../protocol/api.ts';
@@ -11,14 +12,11 @@ import { ERROR_CODE, type ErrorName, errorFor, KafkaError } from '../protocol/er
 import { AddPartitionsToTxn } from '../protocol/messages/add-partitions-to-txn.ts';
 import { EndTxn } from '../protocol/messages/end-txn.ts';
 import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
-import type { ProduceRequest, ProduceResponse } from '../protocol/messages/produce.ts';
 import { isWritable, notWritable, type OutgoingRecord, route, transactionalBatches } from './routing.ts';
 
 /** An open transaction holds up `read_committed` consumers, so an abandoned one must expire soon. */
 const TRANSACTION_TIMEOUT_MS = 15_000;
 const RETRY_FOR_MS = 5_000;
-const RETRY_INTERVAL_MS = 50;
-const PRODUCE_TIMEOUT_MS = 3_000;
 
 /** The errors with which a partition rejects the records, as opposed to the transaction. */
 const REJECTIONS: ReadonlySet<ErrorName> = new Set<ErrorName>([
@@ -32,11 +30,10 @@ const REJECTIONS: ReadonlySet<ErrorName> = new Set<ErrorName>([
 export interface WriterHost {
   readonly clock: Clock;
   readonly timers: Timers;
+  readonly leaders: LeaderClient;
   image(): MetadataImage;
   /** Sends a request to the transaction coordinator, without retrying. */
   sendToCoordinator<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
-  /** Sends a request to a partition leader, which may be this node, without retrying. */
-  produce(leaderId: number, request: ProduceRequest): Promise<ProduceResponse>;
 }
 
 export interface TransactionProducer {
@@ -237,38 +234,20 @@ export class TransactionalWriter {
     // Waiting for the partition would hold up the transaction's other partitions.
     if (!current || !isWritable(current, partition))
       throw new UndeliverableRecords(notWritable(`${topic.name}-${partition}`), write.records);
-    const leaderId = current.partitions[partition]?.leader ?? -1;
-    const partitionData = [{ index: partition, records: [batch], expectedEndOffset: -1 }];
-    const { responses } = await this.#host.produce(leaderId, {
-      transactionalId: this.#transactionalId,
-      acks: -1,
-      timeoutMs: PRODUCE_TIMEOUT_MS,
-      topicData: [{ name: topic.name, topicId: topic.id, partitionData }],
-    });
-    const result = responses[0]?.partitionResponses[0];
-    if (result?.errorCode === ERROR_CODE.NONE) return;
-    const error = errorFor(result?.errorCode ?? ERROR_CODE.UNKNOWN_SERVER_ERROR, result?.errorMessage);
+    const result = await this.#host.leaders.produce(topic.id, partition, batch, this.#transactionalId);
+    if (result.errorCode === ERROR_CODE.NONE) return;
+    const error = errorFor(result.errorCode, result.errorMessage);
     if (error.code === 'KAFKA_STORAGE_ERROR') throw new UndeliverableRecords(error, write.records);
     if (!REJECTIONS.has(error.code)) throw error;
-    const named = result?.recordErrors?.flatMap(({ batchIndex }) => records[batchIndex] ?? []) ?? [];
+    const named = result.recordErrors?.flatMap(({ batchIndex }) => records[batchIndex] ?? []) ?? [];
     throw new UndeliverableRecords(error, named.length > 0 ? named : records);
   }
 
-  async #retry<T>(attempt: () => Promise<T>): Promise<T> {
-    const { clock, timers } = this.#host;
-    const deadlineMs = clock.monotonicMs() + RETRY_FOR_MS;
-    for (;;) {
-      try {
-        return await attempt();
-      } catch (error) {
-        // Errors other than a KafkaError come from the connection.
-        const isFinal =
-          error instanceof UndeliverableRecords || (error instanceof KafkaError && !error.retriable);
-        if (isFinal || this.#isClosed || clock.monotonicMs() >= deadlineMs) throw error;
-        await new Promise<void>((resolve) => timers.set(RETRY_INTERVAL_MS, resolve));
-        if (this.#isClosed) throw error;
-      }
-    }
+  #retry<T>(attempt: () => Promise<T>): Promise<T> {
+    return this.#host.leaders.retry(attempt, {
+      forMs: RETRY_FOR_MS,
+      isFinal: (error) => this.#isClosed || error instanceof UndeliverableRecords,
+    });
   }
 }
 

@@ -1,6 +1,5 @@
 /** Assembles the context through which request handlers reach a node. */
 
-import { listLocalOffsets } from '../broker/apis/list-offsets.ts';
 import type { AccessControl } from '../broker/auth/access-control.ts';
 import { Authenticator } from '../broker/auth/authenticator.ts';
 import type { ClientThrottle } from '../broker/client-quotas/throttle.ts';
@@ -17,8 +16,6 @@ import type { Controller } from '../controller/controller.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import { OFFSETS_TOPIC_ID } from '../metadata/offsets-topic.ts';
 import type { Platform } from '../platform/ports.ts';
-import { Fetch } from '../protocol/messages/fetch.ts';
-import { ListOffsets } from '../protocol/messages/list-offsets.ts';
 import type { RaftNode } from '../raft/raft-node.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import { SubscriptionService } from '../subscriptions/service.ts';
@@ -28,10 +25,12 @@ import type { BrokerLifecycle } from './broker-lifecycle.ts';
 import type { NodeConfig } from './config.ts';
 import type { ControllerLink } from './controller-link.ts';
 import type { MetadataStore } from './metadata-store.ts';
-import type { Peers } from './peers.ts';
+import type { NodeSender } from './node-sender.ts';
 import { quorumResponse } from './quorum.ts';
 import type { StoredAddresses } from './relocation.ts';
 import { authenticationOptions } from './security-settings.ts';
+
+const LEADER_TIMEOUT_MS = 5000;
 
 /** The public members of the node. */
 interface Services extends Pick<BrokerContext, 'scheduler' | 'shares' | 'coordinator' | 'transactions'> {
@@ -51,7 +50,7 @@ interface Parts {
   };
   readonly access: AccessControl;
   readonly quota: ClientThrottle;
-  readonly peers: Peers;
+  readonly sender: NodeSender;
   readonly link: ControllerLink;
   readonly active: ActiveController;
   readonly lifecycle: BrokerLifecycle;
@@ -121,21 +120,12 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
 }
 
 function subscriptionService(node: Services, parts: Parts): SubscriptionService {
-  const { nodeId, limits } = node.config;
-  const image = () => node.store.image;
   return new SubscriptionService({
     ...parts.ports,
-    image,
-    limits,
+    image: () => node.store.image,
+    limits: node.config.limits,
     slabs: node.logs.slabs,
     isFenced: () => parts.lifecycle.fenced,
-    fetch: (leaderId, request, timeoutMs) =>
-      leaderId === nodeId
-        ? node.replicas.fetch(request)
-        : parts.peers.call('subscriptions', leaderId, Fetch, request, timeoutMs),
-    listOffsets: (leaderId, request, timeoutMs) =>
-      leaderId === nodeId
-        ? listLocalOffsets({ image, replicas: node.replicas }, request)
-        : parts.peers.call('subscriptions', leaderId, ListOffsets, request, timeoutMs),
+    leaders: parts.sender.leaders('subscriptions', LEADER_TIMEOUT_MS),
   });
 }

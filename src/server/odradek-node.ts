@@ -4,9 +4,6 @@
  * here; `main.ts` adds the parts that a real process needs.
  */
 
-import { localBackupOffsets } from '../broker/apis/backups.ts';
-import { listLocalOffsets } from '../broker/apis/list-offsets.ts';
-import { writeMarkers } from '../broker/apis/write-txn-markers.ts';
 import { AccessControl } from '../broker/auth/access-control.ts';
 import { HttpAccess } from '../broker/auth/http-access.ts';
 import { ClientThrottle } from '../broker/client-quotas/throttle.ts';
@@ -56,7 +53,7 @@ import { addressesIn, Listeners } from './listeners.ts';
 import { cleanerTuningIn, openLogs } from './logs.ts';
 import { MetadataStore } from './metadata-store.ts';
 import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
-import { nodeProducer } from './node-producer.ts';
+import { NodeSender } from './node-sender.ts';
 import { Peers } from './peers.ts';
 import { quorumLimits } from './quorum.ts';
 import { locate, StoredAddresses, type StoredLog } from './relocation.ts';
@@ -149,24 +146,24 @@ export class OdradekNode {
     const image = () => this.store.image;
     this.#voterAddresses = new VoterAddresses({ raft: this.raft, image, logger: platform.logger });
     const access = new AccessControl(authorizationOptions(config), image, platform.logger);
+    const sender: NodeSender = new NodeSender({
+      config,
+      platform,
+      peers: this.#peers,
+      image,
+      context: () => context,
+    });
+    const send = sender.on('control');
     this.#active = new ActiveController({
       config,
       platform,
       raft: this.raft,
       image,
       access,
-      writeMarkers: (leaderId, request, timeoutMs) =>
-        leaderId === config.nodeId
-          ? writeMarkers({ image, replicas: this.replicas }, request)
-          : this.#peers.call('control', leaderId, WriteTxnMarkers, request, timeoutMs),
+      writeMarkers: (leaderId, request, timeoutMs) => send(leaderId, WriteTxnMarkers, request, timeoutMs),
       listBackupOffsets: (leaderId, request, timeoutMs) =>
-        leaderId === config.nodeId
-          ? localBackupOffsets(context, request)
-          : this.#peers.call('control', leaderId, ListBackupOffsets, request, timeoutMs),
-      listOffsets: (leaderId, request, timeoutMs) =>
-        leaderId === config.nodeId
-          ? listLocalOffsets({ image, replicas: this.replicas }, request)
-          : this.#peers.call('control', leaderId, ListOffsets, request, timeoutMs),
+        send(leaderId, ListBackupOffsets, request, timeoutMs),
+      listOffsets: (leaderId, request, timeoutMs) => send(leaderId, ListOffsets, request, timeoutMs),
     });
     this.controller = this.#active.controller;
     this.coordinator = this.#active.coordinator;
@@ -198,7 +195,7 @@ export class OdradekNode {
       slabs: logs.slabs,
       delayedRecordsMax: config.limits.delayedRecordsMax,
       sendToCoordinator: (api, request) => this.#link.send(api, request, PEER_TIMEOUT_MS, 'forward'),
-      produce: nodeProducer(config.nodeId, this.#peers, () => context),
+      leaders: sender.leaders('produce', PEER_TIMEOUT_MS),
     });
     const leaseMs = config.limits.brokerSessionTimeoutMs;
     this.#formerLeaders = new FormerLeaders({
@@ -243,7 +240,7 @@ export class OdradekNode {
       ports: this.#ports(),
       access,
       quota: throttle,
-      peers: this.#peers,
+      sender,
       link: this.#link,
       active: this.#active,
       lifecycle: this.#lifecycle,
@@ -261,7 +258,7 @@ export class OdradekNode {
       context,
       throttle,
       access: this.httpAccess,
-      peers: this.#peers,
+      sender,
       server: this.#server,
       router: this.http,
     });

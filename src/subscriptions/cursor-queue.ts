@@ -1,5 +1,6 @@
 /** Schedules the requests of readers that are not live: one at a time per partition, and a few per leader. */
 
+import { sleep } from '../platform/time/retry.ts';
 import type { Feed } from './feed.ts';
 import { type Leaders, RETRY_MS, type SubscriptionHost } from './leaders.ts';
 import { type Cursor, moveTo } from './subscription.ts';
@@ -65,7 +66,7 @@ export class CursorQueue {
     this.#waiting.set(feed, cursors);
     if (!isServed) {
       this.#schedule();
-      await new Promise<void>((resolve) => this.#host.timers.set(RETRY_MS, resolve));
+      await sleep(this.#host.timers, RETRY_MS);
     }
     this.#busy.delete(feed);
     this.#schedule();

@@ -1,6 +1,7 @@
-/** Reads from partition leaders, local or remote, with the requests of an ordinary consumer. */
+/** Reads feeds from their partition leaders, and tracks which nodes have stopped responding. */
 
 import type { MetadataImage } from '../metadata/image.ts';
+import type { LeaderClient } from '../metadata/leader-client.ts';
 import { asError } from '../platform/as-error.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
@@ -8,8 +9,6 @@ import type { Clock, Counter, Logger, Meter, Timers } from '../platform/ports.ts
 import type { Slabs } from '../platform/slabs.ts';
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
 import { ERROR_CODE, errorDefinition } from '../protocol/errors.ts';
-import type { FetchRequest, FetchResponse } from '../protocol/messages/fetch.ts';
-import type { ListOffsetsRequest, ListOffsetsResponse } from '../protocol/messages/list-offsets.ts';
 import { compressionsIn } from '../protocol/record-batch.ts';
 import type { FetchedPartition } from '../replication/partition-follower-core.ts';
 import type { ListedOffset } from '../replication/partition-reader.ts';
@@ -25,17 +24,15 @@ export interface SubscriptionHost {
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
   readonly slabs: Slabs;
+  readonly leaders: LeaderClient;
   readonly limits: { readonly filterReplayBytesPerSecMax: number };
   crash(error: Error): never;
   image(): MetadataImage;
   /** True while the node is starting, stopping or isolated from the controller. */
   isFenced(): boolean;
-  fetch(leaderId: number, request: FetchRequest, timeoutMs: number): Promise<FetchResponse>;
-  listOffsets(leaderId: number, request: ListOffsetsRequest, timeoutMs: number): Promise<ListOffsetsResponse>;
 }
 
 export const RETRY_MS = 100;
-const TIMEOUT_MS = 5000;
 const RESPONSE_BYTES_MAX = 8 * CHUNK_BYTES;
 /** A node is unreachable once all requests to it have failed for this long. */
 const UNREACHABLE_MS = 10_000;
@@ -59,7 +56,7 @@ export class Leaders {
 
   /** Returns the id of a partition's leader, or -1. */
   of({ topic, partition }: Feed): number {
-    return this.#host.image().partition(topic.id, partition)?.leader ?? -1;
+    return this.#host.leaders.leaderOf(topic.id, partition);
   }
 
   /** Returns and forgets the nodes that have not responded for longer than a failover takes. */
@@ -84,31 +81,15 @@ export class Leaders {
       topics.set(feed.topic.id, (topics.get(feed.topic.id) ?? new Map()).set(feed.partition, feed));
       isolationLevel = feed.topic.isolationLevel;
     }
-    const entryOf = (feed: Feed) => {
-      const { offset, leaderEpoch } = positions.get(feed) as Position;
-      return {
-        partition: feed.partition,
-        currentLeaderEpoch: this.#epochOf(feed),
-        fetchOffset: offset,
-        lastFetchedEpoch: leaderEpoch,
-        logStartOffset: -1,
-        partitionMaxBytes,
-      };
-    };
-    const request = {
-      replicaState: { replicaId: -1, replicaEpoch: -1 },
-      maxWaitMs,
-      minBytes: 1,
-      maxBytes: Math.min(RESPONSE_BYTES_MAX, positions.size * partitionMaxBytes),
-      isolationLevel,
-      topics: [...topics].map(([topicId, feeds]) => ({
-        topicId,
-        partitions: [...feeds.values()].map(entryOf),
-      })),
-      rackId: '',
-    };
+    const reads = Array.from(positions, ([{ topic, partition }, { offset, leaderEpoch }]) => ({
+      topicId: topic.id,
+      partition,
+      offset,
+      lastFetchedEpoch: leaderEpoch,
+    }));
+    const maxBytes = Math.min(RESPONSE_BYTES_MAX, positions.size * partitionMaxBytes);
     const response = await this.#call(leaderId, () =>
-      this.#host.fetch(leaderId, request, maxWaitMs + TIMEOUT_MS),
+      this.#host.leaders.fetch(leaderId, reads, { isolationLevel, maxWaitMs, maxBytes, partitionMaxBytes }),
     );
     const results = new Map<Feed, FetchedPartition>();
     for (const { topicId, partitions } of response?.responses ?? []) {
@@ -127,21 +108,14 @@ export class Leaders {
 
   /** Looks up a ListOffsets timestamp. Returns undefined if the lookup must be retried. */
   async listOffset(feed: Feed, timestamp: number): Promise<ListedOffset | undefined> {
-    const { name, isolationLevel } = feed.topic;
+    const { id, isolationLevel } = feed.topic;
     const leaderId = this.of(feed);
-    const partitions = [
-      { partitionIndex: feed.partition, currentLeaderEpoch: this.#epochOf(feed), timestamp },
-    ];
-    const request = { replicaId: -1, isolationLevel, topics: [{ name, partitions }] };
-    const response = await this.#call(leaderId, () => this.#host.listOffsets(leaderId, request, TIMEOUT_MS));
-    const listed = response?.topics[0]?.partitions[0];
+    const listed = await this.#call(leaderId, () =>
+      this.#host.leaders.listOffset(id, feed.partition, timestamp, isolationLevel),
+    );
     if (listed === undefined || listed.errorCode === ERROR_CODE.NONE) return listed;
     this.#retrying(leaderId, errorDefinition(listed.errorCode).name);
     return undefined;
-  }
-
-  #epochOf({ topic, partition }: Feed): number {
-    return this.#host.image().partition(topic.id, partition)?.leaderEpoch ?? -1;
   }
 
   async #call<Response>(leaderId: number, send: () => Promise<Response>): Promise<Response | undefined> {

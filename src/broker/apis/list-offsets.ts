@@ -1,10 +1,6 @@
 import { resolveTopic } from '../../metadata/resolve-topic.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
-import {
-  ListOffsets,
-  type ListOffsetsRequest,
-  type ListOffsetsResponse,
-} from '../../protocol/messages/list-offsets.ts';
+import { ListOffsets, type ListOffsetsRequest } from '../../protocol/messages/list-offsets.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { ListedOffset } from '../../replication/partition-reader.ts';
 import type { BrokerContext } from '../context.ts';
@@ -47,21 +43,6 @@ export const listOffsets = serves(ListOffsets, async (context, request, from) =>
   );
   return { throttleTimeMs: 0, topics };
 });
-
-/** Handles a request that this node's own coordinator makes for stored topics. */
-export async function listLocalOffsets(
-  { image, replicas }: Pick<BrokerContext, 'image' | 'replicas'>,
-  { topics, isolationLevel }: ListOffsetsRequest,
-): Promise<ListOffsetsResponse> {
-  const listed = topics.map(async ({ name, partitions }) => {
-    const topicId = image().topicIds.get(name) ?? ZERO_UUID;
-    const offsets = partitions.map(({ partitionIndex, timestamp, currentLeaderEpoch }) =>
-      replicas.listOffset(topicId, partitionIndex, timestamp, currentLeaderEpoch, isolationLevel),
-    );
-    return { name, partitions: await Promise.all(offsets) };
-  });
-  return { throttleTimeMs: 0, topics: await Promise.all(listed) };
-}
 
 async function find(
   context: BrokerContext,

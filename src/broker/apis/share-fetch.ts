@@ -2,6 +2,7 @@
 
 import type { MetadataImage } from '../../metadata/image.ts';
 import { sharePartitionOf } from '../../metadata/sections/share-state.ts';
+import { sleep } from '../../platform/time/retry.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import {
@@ -53,7 +54,7 @@ async function fetchInSession(context: BrokerContext, request: Request, from: Re
   } catch (error) {
     const delayMs = Math.min(request.maxWaitMs, SESSION_LIMIT_DELAY_MS_MAX);
     if (error instanceof KafkaError && error.code === 'SHARE_SESSION_LIMIT_REACHED' && delayMs > 0)
-      await new Promise<void>((resolve) => timers.set(delayMs, resolve));
+      await sleep(timers, delayMs);
     throw error;
   }
   const { fetchNumber, groupId } = session;

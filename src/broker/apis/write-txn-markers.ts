@@ -17,7 +17,7 @@ const REPLICATION_MS_MAX = 2_000;
  * Writes transaction markers to partitions that this broker leads. Resolves once all in-sync replicas have
  * them.
  */
-export async function writeMarkers(
+async function writeMarkers(
   context: Pick<BrokerContext, 'image' | 'replicas'>,
   request: RequestOf<typeof WriteTxnMarkers>,
 ): Promise<ResponseOf<typeof WriteTxnMarkers>> {

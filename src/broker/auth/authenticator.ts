@@ -4,6 +4,7 @@ import { nodeDigests } from '../../platform/crypto/digests.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, HashName, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
+import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import {
   SCRAM_MECHANISMS,
@@ -253,7 +254,7 @@ export class Authenticator {
       fields,
       isUnchecked ? 'Authentication was rejected by the rate limit' : 'Authentication failed',
     );
-    await new Promise<void>((resolve) => timers.set(FAILURE_DELAY_MS, resolve));
+    await sleep(timers, FAILURE_DELAY_MS);
     // A rate-limited attempt may have valid credentials, so disconnect: clients retry after a disconnect, but
     // give up after an error response.
     if (isUnchecked) caller.close(reason);

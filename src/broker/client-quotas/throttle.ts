@@ -10,6 +10,7 @@ import type { MetadataImage } from '../../metadata/image.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter, Timers } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
+import { sleep } from '../../platform/time/retry.ts';
 import { BURST_MS } from '../../platform/time/token-bucket.ts';
 import type { AnyApi } from '../../protocol/api.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
@@ -169,8 +170,7 @@ export class ClientThrottle {
     const holdMsMax = request.acks === 0 ? HOLD_MS_MAX : Math.min(request.timeoutMs, HOLD_MS_MAX);
     if (holdMs > Math.max(holdMsMax, WAIT_MS_MAX))
       return { key, quota, waitMs: this.#charge(from, { [key]: 0 }), isFirst: false };
-    const over =
-      holdMs > 0 ? new Promise<void>((resolve) => this.#options.timers.set(holdMs, resolve)) : undefined;
+    const over = holdMs > 0 ? sleep(this.#options.timers, holdMs) : undefined;
     // Pause the connection 1 ms longer than this request is held, so that its next request cannot run first.
     if (over) this.#pause(from.caller, holdMs + 1);
     const throttleTimeMs = this.#charge(from, written(request));
