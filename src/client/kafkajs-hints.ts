@@ -19,7 +19,7 @@ export const OTHER_OPTIONS = {
     groupId: 'client.consumer({ group })',
     logLevel: 'logger',
     retry: 'retryBackoffMs',
-    ssl: "a bootstrap of 'wss://...'",
+    ssl: "a bootstrap of 'wss://...', and in Node.js tls: { ca, cert, key }",
   },
   producer: { maxInFlightRequests: 'requestsInFlightMax', retry: RETRY },
   consumer: {

@@ -7,12 +7,19 @@ import { nodeClock } from '../platform/time/clock.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
 import { crc32cJs, setCrc32c } from '../protocol/crc32c.ts';
-import { WsDialer } from '../transport/ws-dialer.ts';
 import { silentLogger } from './cluster/rpc.ts';
 import { type ClientPorts, OdradekClient } from './index.ts';
-import type { OdradekOptions } from './options.ts';
+import type { OdradekOptions as PortableOptions } from './options.ts';
+import { splitTls, type TlsOptions } from './tls.ts';
 
 export * from './index.ts';
+export type { TlsOptions } from './tls.ts';
+
+/** The options of `new Odradek`. Browsers have all of them except `tls`. */
+export interface OdradekOptions extends PortableOptions {
+  /** A private certificate authority, and a client certificate for mTLS. Requires `wss://` addresses. */
+  readonly tls?: TlsOptions | undefined;
+}
 
 let triedNativeCrc32c = false;
 
@@ -37,8 +44,9 @@ export class Odradek extends OdradekClient {
       const install = { js: crc32cJs, install: setCrc32c };
       void installNativeCrc32c(install, options?.logger ?? silentLogger);
     }
-    super(options, {
-      dialer: new WsDialer(),
+    const [dialer, portable] = splitTls(options);
+    super(portable, {
+      dialer,
       clock: nodeClock,
       timers: nodeTimers,
       hasPunctualTimers: true,

@@ -20,6 +20,11 @@ export interface Pem {
   readonly ca?: string;
 }
 
+/** @throws Error if the certificate or key cannot be parsed, or if they do not match */
+export function checkPem(pem: Pem): void {
+  createSecureContext(pem);
+}
+
 const RELOAD_INTERVAL_MS = 10_000;
 
 /** The TLS certificate and key of this process. Changed files are reloaded and apply to new connections. */
@@ -59,7 +64,7 @@ export class TlsIdentity {
       key: readFileSync(keyFile, 'utf8'),
       ...(caFile !== undefined && { ca: readFileSync(caFile, 'utf8') }),
     };
-    createSecureContext(pem);
+    checkPem(pem);
     return pem;
   }
 

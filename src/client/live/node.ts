@@ -4,18 +4,22 @@ import { nodeRandom } from '../../platform/crypto/random.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { nodeCodecs } from '../../protocol/codecs/native.ts';
-import { WsDialer } from '../../transport/ws-dialer.ts';
 import { silentLogger } from '../cluster/rpc.ts';
+import { splitTls, type TlsOptions } from '../tls.ts';
 import { LiveClient, type LiveOptions } from './live-client.ts';
 
 export * from './live-client.ts';
 
 /** The small client, which subscribes, keeps tables and sends. */
 export class OdradekLive extends LiveClient {
-  /** Creates a client, which connects when it is first used. Throws `INVALID_CONFIG` for an invalid option. */
-  constructor(options: LiveOptions) {
-    super(options, {
-      dialer: new WsDialer(),
+  /**
+   * Creates a client, which connects when it is first used. Throws `INVALID_CONFIG` for an invalid option. The
+   * option `tls` exists only in Node.js.
+   */
+  constructor(options: LiveOptions & { readonly tls?: TlsOptions | undefined }) {
+    const [dialer, portable] = splitTls(options);
+    super(portable, {
+      dialer,
       clock: nodeClock,
       timers: nodeTimers,
       random: nodeRandom,

@@ -1,0 +1,60 @@
+/** The `tls` option of the Node.js clients. Browsers manage certificates themselves, so they never load this file. */
+
+import type { Dialer } from '../platform/ports.ts';
+import { checkPem, type Pem } from '../transport/tls.ts';
+import { WsDialer } from '../transport/ws-dialer.ts';
+import { ClientError } from './errors.ts';
+import type { ClientOptions } from './options.ts';
+
+/** The certificates for `wss://` connections from Node.js. Each option is the content of a PEM file, not its path. */
+export interface TlsOptions {
+  /**
+   * The certificate authorities (CAs) that the nodes' certificates are verified against (Kafka:
+   * `ssl.truststore.certificates`). By default, those that Node.js trusts, including `NODE_EXTRA_CA_CERTS`.
+   */
+  readonly ca?: string | Uint8Array | undefined;
+  /** The client certificate for mTLS, followed by any intermediate certificates. Requires `key`. */
+  readonly cert?: string | Uint8Array | undefined;
+  /** The unencrypted private key of `cert`. */
+  readonly key?: string | Uint8Array | undefined;
+}
+
+const NAMES: readonly string[] = ['ca', 'cert', 'key'] satisfies (keyof TlsOptions)[];
+
+const invalid = (problem: string) => new ClientError('INVALID_CONFIG', `client: ${problem}`);
+
+/**
+ * Returns a dialer that applies the `tls` option, and the remaining options.
+ * @throws ClientError `INVALID_CONFIG` if `tls` is invalid or would have no effect
+ */
+export function splitTls<Options extends Pick<ClientOptions, 'bootstrap'>>(
+  options: Options & { readonly tls?: TlsOptions | undefined },
+): [Dialer, Options] {
+  if (options?.tls === undefined) return [new WsDialer(), options];
+  const pem = pemOf(options.tls);
+  // The caller expects encryption, so do not connect without it.
+  if (/(^|,)\s*ws:/i.test(String(options.bootstrap)))
+    throw invalid('with tls, every bootstrap address must begin with wss://');
+  return [new WsDialer({ identity: { pem } }), { ...options, tls: undefined }];
+}
+
+function pemOf(tls: TlsOptions): Pem {
+  if (typeof tls !== 'object' || tls === null) throw invalid('tls must be an object, { ca, cert, key }');
+  const pem: Record<string, string> = {};
+  for (const [name, value] of Object.entries(tls)) {
+    if (value === undefined) continue;
+    if (!NAMES.includes(name)) throw invalid(`tls.${name} is unknown; use ${NAMES.join(', ')}`);
+    const text = value instanceof Uint8Array ? new TextDecoder().decode(value) : value;
+    // Node.js ignores a `ca` that is not PEM. The message omits the value, because it may be a private key.
+    if (typeof text !== 'string' || !text.includes('-----BEGIN '))
+      throw invalid(`tls.${name} must be the content of a PEM file, such as readFileSync('${name}.pem')`);
+    pem[name] = text;
+  }
+  if ('cert' in pem !== 'key' in pem) throw invalid('tls.cert and tls.key must be set together');
+  try {
+    checkPem(pem);
+  } catch (error) {
+    throw invalid(`tls.cert and tls.key are not a certificate and its unencrypted key (${String(error)})`);
+  }
+  return pem;
+}
