@@ -1,4 +1,5 @@
 # Three nodes, each a voter: kubectl apply --filename config/kubernetes/
+# It has no TLS or authentication; ../kubernetes-secure/statefulset.yaml has both.
 # Requires Kubernetes 1.28 or newer for the pod-index label. Each pod uses its index as its node id: 0, 1 or 2.
 apiVersion: apps/v1
 kind: StatefulSet

@@ -3,10 +3,17 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { parse } from 'yaml';
-import { z } from 'zod';
 import { resolveConfig } from '../../src/server/config-sources.ts';
-import { environmentIn, hasTool, imageEnvironment, lint, plant, readConfigFile, root } from './support.ts';
+import {
+  composeServices,
+  environmentIn,
+  hasTool,
+  imageEnvironment,
+  lint,
+  plant,
+  readConfigFile,
+  root,
+} from './support.ts';
 
 const FILE = 'docker/Dockerfile';
 const noHadolint = !hasTool('hadolint');
@@ -45,37 +52,44 @@ test('the image requires only node-specific settings', () => {
   });
 });
 
-const Compose = z.object({
-  services: z.record(
-    z.string(),
-    z.object({
-      environment: z.record(z.string(), z.string()),
-      ports: z.array(z.string()),
-      build: z.unknown().optional(),
-      restart: z.string().optional(),
-    }),
-  ),
-});
-
 test('the nodes of compose.yaml find each other, and clients from outside find them all', () => {
-  const { services } = Compose.parse(parse(readConfigFile('docker/compose.yaml'), { merge: true }));
+  const services = composeServices('compose.yaml');
   const published = new Set<string>();
   for (const [name, { environment, ports }] of Object.entries(services)) {
     const { config } = resolveConfig({ env: { ...imageEnvironment(), ...environment } });
     expect(config.advertisedHost).toBe(name);
     expect(config.voters).toContainEqual({ id: config.nodeId, host: name, port: config.port });
-    const { port, advertisedHost, advertisedPort } = config.listeners.outside ?? {};
-    expect(advertisedHost).toBe('localhost');
-    expect(ports).toContain(`127.0.0.1:${advertisedPort}:${port}`);
+    expect(ports).toContain(`127.0.0.1:700${config.nodeId}:${config.port}`);
+    const listeners = Object.values(config.listeners);
+    expect(listeners.map(({ encoding }) => encoding).sort()).toEqual(['kafka', 'websocket']);
+    for (const { port, advertisedHost, advertisedPort } of listeners) {
+      expect(advertisedHost).toBe('localhost');
+      expect(ports).toContain(`127.0.0.1:${advertisedPort}:${port}`);
+    }
     for (const each of ports) published.add(each.replace(/:\d+$/, ''));
   }
   expect(published.size).toBe(Object.values(services).flatMap(({ ports }) => ports).length);
 });
 
+test('compose.secure.yaml secures every service, and mounts only its own certificate', () => {
+  const overrides = composeServices('compose.secure.yaml');
+  const services = composeServices('compose.yaml');
+  expect(Object.keys(overrides)).toEqual(Object.keys(services));
+  for (const [name, { environment, env_file, volumes }] of Object.entries(overrides)) {
+    expect(env_file).toEqual([expect.stringMatching(/^\$\{SECRETS:\?.*\}\/environment$/)]);
+    expect(volumes).toEqual([`\${SECRETS}/${name}:/etc/odradek:ro`]);
+    const secret = { ODRADEK_SECURITY_CLUSTER_SECRET: 'from the environment file' };
+    const env = { ...imageEnvironment(), ...secret, ...services[name]?.environment, ...environment };
+    expect(resolveConfig({ env }).config.security).toMatchObject({
+      tls: { mode: 'required', certFile: '/etc/odradek/cert.pem', caFile: '/etc/odradek/ca.pem' },
+      loginRequired: true,
+      acls: true,
+    });
+  }
+});
+
 test('compose.yaml builds the image once, and restarts nodes that exit', () => {
-  const services = Object.values(
-    Compose.parse(parse(readConfigFile('docker/compose.yaml'), { merge: true })).services,
-  );
+  const services = Object.values(composeServices('compose.yaml'));
   expect(services.filter(({ build }) => build !== undefined)).toHaveLength(1);
   for (const { restart } of services) expect(restart).toBe('unless-stopped');
 });

@@ -1,16 +1,20 @@
+import { X509Certificate } from 'node:crypto';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { checkServerIdentity } from 'node:tls';
 import { expect, test } from 'vitest';
-import { parseAllDocuments } from 'yaml';
+import { parse, parseAllDocuments } from 'yaml';
 import { z } from 'zod';
 import { resolveConfig } from '../../src/server/config-sources.ts';
+import { blocksOf, Workstation } from './secure-page.ts';
 import { hasTool, imageEnvironment, lint, plant, readConfigFile, root } from './support.ts';
 
 const files = readdirSync(join(root, 'config/kubernetes')).map((name) => `kubernetes/${name}`);
+const SECURE = 'kubernetes-secure/statefulset.yaml';
 const noLinter = !hasTool('kubernetes-validate');
 const linter = ['kubernetes-validate', '--strict', '--quiet'] as const;
 
-test.skipIf(noLinter).each(files)('%s is valid (needs kubernetes-validate)', async (file) => {
+test.skipIf(noLinter).each([...files, SECURE])('%s is valid (needs kubernetes-validate)', async (file) => {
   expect(await lint(linter, file)).toEqual({ status: 0, output: '' });
   expect(await lint([...linter, '--kubernetes-version', '1.28'], file)).toMatchObject({ status: 0 });
 });
@@ -18,6 +22,7 @@ test.skipIf(noLinter).each(files)('%s is valid (needs kubernetes-validate)', asy
 test.skipIf(noLinter).each([
   ['kubernetes/statefulset.yaml', plant('minReadySeconds: 5', 'minReadySeconds: soon')],
   ['kubernetes/statefulset.yaml', plant('livenessProbe:', 'livelinessProbe:')],
+  [SECURE, plant('secretName:', 'secret:')],
   ['kubernetes/services.yaml', plant('port: 7001', 'prot: 7001')],
   ['kubernetes/pod-disruption-budget.yaml', plant('policy/v1', 'policy/v1beta9')],
 ])('an error in %s is detected (needs kubernetes-validate)', async (file, error) => {
@@ -74,18 +79,21 @@ const { spec } = set;
 const pod = spec.template.spec;
 const [container] = pod.containers;
 
-/** The configuration of the pod with this index, from the environment that Kubernetes would give it. */
-function configOf(index: number) {
+/** The environment that Kubernetes would give the pod with this index. */
+function environmentOf(index: number, { env: variables } = container, namespace = 'logs') {
   const facts: Record<string, string> = {
     POD_NAME: `odradek-${index}`,
-    POD_NAMESPACE: 'logs',
+    POD_NAMESPACE: namespace,
     ODRADEK_NODE_ID: String(index),
+    ODRADEK_SECURITY_CLUSTER_SECRET: 'the content of the Secret',
   };
   const env = imageEnvironment();
-  for (const { name, value } of container.env)
+  for (const { name, value } of variables)
     env[name] = value?.replace(/\$\((\w+)\)/g, (_, fact) => env[fact] ?? '') ?? facts[name] ?? '';
-  return resolveConfig({ env }).config;
+  return env;
 }
+
+const configOf = (index: number) => resolveConfig({ env: environmentOf(index) }).config;
 
 test('every pod gets a valid configuration, in which it is a voter by its own name', () => {
   for (let index = 0; index < spec.replicas; index++) {
@@ -125,3 +133,60 @@ test('all references between the manifests resolve', () => {
   expect(spec.podManagementPolicy).toBe('Parallel');
   expect(pod.enableServiceLinks).toBe(false);
 });
+
+const secureManifest = () => parse(readConfigFile(SECURE));
+const [secureContainer] = StatefulSet.parse(secureManifest()).spec.template.spec.containers;
+
+test('the secure StatefulSet only adds variables and a volume to the plain one', () => {
+  const manifest = secureManifest();
+  const secure = manifest.spec.template.spec;
+  delete secure.volumes;
+  secure.containers[0].env.length = container.env.length;
+  secure.containers[0].volumeMounts.length = container.volumeMounts.length;
+  expect(manifest).toEqual(parse(readConfigFile('kubernetes/statefulset.yaml')));
+});
+
+test('secure pods require TLS and authentication, with the Secrets that the page creates', () => {
+  const { security } = resolveConfig({ env: environmentOf(0, secureContainer) }).config;
+  expect(security).toMatchObject({ tls: { mode: 'required' }, loginRequired: true, acls: true });
+
+  const [createTls = '', createCluster] = blocksOf('Kubernetes');
+  const { volumes, containers } = secureManifest().spec.template.spec;
+  const [{ name, secret }] = volumes;
+  expect(secret.defaultMode).toBe(0o440);
+  expect(createTls).toContain(`secret generic ${secret.secretName} `);
+  expect(parse(blocksOf('With cert-manager')[0] ?? '').spec.secretName).toBe(secret.secretName);
+  const mount = secureContainer.volumeMounts.find((each) => each.name === name);
+  const mounted = Array.from(
+    createTls.matchAll(/--from-file=(.*?)=/g),
+    ([, key]) => `${mount?.mountPath}/${key}`,
+  );
+  expect([security.tls.certFile, security.tls.keyFile, security.tls.caFile]).toEqual(mounted);
+
+  const { secretKeyRef } = containers[0].env.find(
+    (each: { name: string }) => each.name === 'ODRADEK_SECURITY_CLUSTER_SECRET',
+  ).valueFrom;
+  expect(createCluster).toContain(`secret generic ${secretKeyRef.name} --from-file=${secretKeyRef.key}=`);
+  const applied = Array.from(createCluster?.matchAll(/\$CLONE\/config\/(.*?)"/g) ?? [], ([, file]) => file);
+  expect(applied.sort()).toEqual([SECURE, ...files.filter((file) => !file.includes('statefulset'))].sort());
+});
+
+test.skipIf(!hasTool('openssl'))(
+  "the page's certificate is valid for every pod (needs openssl)",
+  async () => {
+    const shell = new Workstation();
+    await shell.run(blocksOf('1.')[0]);
+    await shell.run(blocksOf('Kubernetes')[0]?.split('\n')[0]);
+    const certificate = new X509Certificate(shell.read('odradek/cert.pem'));
+    const problemWith = (host: string) => checkServerIdentity(host, certificate.toLegacyObject())?.message;
+    expect(problemWith('odradek')).toBeUndefined();
+    for (let index = 0; index < spec.replicas; index++) {
+      const env = environmentOf(index, secureContainer, 'default');
+      expect(problemWith(env.ODRADEK_ADVERTISED_HOST ?? '')).toBeUndefined();
+      expect(env.ODRADEK_BOOTSTRAP).toBe(`wss://${env.ODRADEK_ADVERTISED_HOST}:7001`);
+    }
+    expect(problemWith(configOf(0).advertisedHost ?? '')).toContain('does not match');
+    const { dnsNames } = parse(blocksOf('With cert-manager')[0] ?? '').spec;
+    expect(certificate.subjectAltName).toBe(`DNS:${dnsNames.join(', DNS:')}`);
+  },
+);

@@ -3,6 +3,8 @@ import { accessSync, constants, mkdtempSync, readFileSync, rmSync, writeFileSync
 import { tmpdir } from 'node:os';
 import { basename, delimiter, join, resolve } from 'node:path';
 import { onTestFinished } from 'vitest';
+import { parse } from 'yaml';
+import { z } from 'zod';
 
 export const root = resolve(import.meta.dirname, '../..');
 export const readConfigFile = (name: string): string => readFileSync(join(root, 'config', name), 'utf8');
@@ -60,3 +62,21 @@ export const environmentIn = (text: string): Record<string, string> =>
 /** Returns the `ODRADEK_*` variables that the Docker image sets. */
 export const imageEnvironment = (): Record<string, string> =>
   environmentIn(readConfigFile('docker/Dockerfile').replace(/^#.*$/gm, ''));
+
+const Compose = z.object({
+  services: z.record(
+    z.string(),
+    z.object({
+      environment: z.record(z.string(), z.string()),
+      env_file: z.array(z.string()).default([]),
+      ports: z.array(z.string()).default([]),
+      volumes: z.array(z.string()),
+      build: z.unknown().optional(),
+      restart: z.string().optional(),
+    }),
+  ),
+});
+
+/** Returns the services of a Compose file in `config/docker/`, by name. */
+export const composeServices = (file: string) =>
+  Compose.parse(parse(readConfigFile(`docker/${file}`), { merge: true })).services;

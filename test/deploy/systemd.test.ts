@@ -1,5 +1,5 @@
-import { spawn } from 'node:child_process';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawn } from 'node:child_process';
+import { mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -39,6 +39,19 @@ test.skipIf(noSystemd)('the unit is sandboxed (needs systemd-analyze)', async ()
 test('systemd keeps restarting a node that exits repeatedly', () => {
   const [, unitSection] = /^\[Unit\]\n([^[]*)/m.exec(readConfigFile(FILE)) ?? [];
   expect(unitSection).toMatch(/^StartLimitIntervalSec=0$/m);
+});
+
+test("the steps in the unit's header hide the configuration from other users", () => {
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-unit-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  writeFileSync(join(directory, 'node.yaml'), 'security: { clusterSecret: known to the nodes alone }');
+  const steps = Array.from(readConfigFile(FILE).matchAll(/^# +(install .*)$/gm), ([, step = '']) =>
+    step.replace('/etc/', 'etc/').replace('-g odradek', `-g ${process.getgid?.()}`),
+  );
+  execFileSync('sh', ['-ec', ['umask 022', ...steps].join('\n')], { cwd: directory });
+  const modeOf = (path: string) => (statSync(join(directory, path)).mode & 0o777).toString(8);
+  expect(['etc/odradek', 'etc/odradek/node.yaml'].map(modeOf)).toEqual(['750', '640']);
+  expect(readConfigFile(FILE)).toMatch(/^ConfigurationDirectoryMode=0750$/m);
 });
 
 test('the command of the unit, in the environment of the unit, runs a node that SIGTERM stops', async () => {

@@ -1,0 +1,112 @@
+# ../kubernetes/statefulset.yaml with TLS, authentication and ACLs. Apply it instead of that file, with the other two manifests
+# of that directory. It requires the Secrets odradek-tls and odradek-cluster: see docs/operations/secure-cluster.md.
+# Requires Kubernetes 1.28 or newer for the pod-index label. Each pod uses its index as its node id: 0, 1 or 2.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata:
+  name: odradek
+  labels: { app.kubernetes.io/name: odradek }
+spec:
+  serviceName: odradek-nodes
+  replicas: 3
+  # Start the pods in parallel, because creating the cluster requires every voter. Updates still replace one pod at a time.
+  podManagementPolicy: Parallel
+  minReadySeconds: 5
+  selector:
+    matchLabels: { app.kubernetes.io/name: odradek }
+  template:
+    metadata:
+      labels: { app.kubernetes.io/name: odradek }
+    spec:
+      automountServiceAccountToken: false
+      # With service links, Kubernetes would overwrite ODRADEK_PORT with the address of the "odradek" service.
+      enableServiceLinks: false
+      # Must exceed limits.controlledShutdownTimeoutMs (10 s), so that the node can transfer leadership before it exits.
+      terminationGracePeriodSeconds: 60
+      securityContext:
+        runAsNonRoot: true
+        runAsUser: 1000
+        runAsGroup: 1000
+        fsGroup: 1000
+        fsGroupChangePolicy: OnRootMismatch
+        seccompProfile: { type: RuntimeDefault }
+      affinity:
+        podAntiAffinity:
+          # Keep the pods on separate machines, so that they do not fail together. Remove this rule for a single-machine trial.
+          requiredDuringSchedulingIgnoredDuringExecution:
+            - topologyKey: kubernetes.io/hostname
+              labelSelector:
+                matchLabels: { app.kubernetes.io/name: odradek }
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: ScheduleAnyway
+          labelSelector:
+            matchLabels: { app.kubernetes.io/name: odradek }
+      containers:
+        - name: odradek
+          image: odradek:0.1.0
+          ports:
+            - { name: ws, containerPort: 7001 }
+            - { name: kafka, containerPort: 9091 }
+            # The image's ODRADEK_HEALTH_PORT: plain HTTP, so the probes also work with TLS and required client certificates.
+            - { name: health, containerPort: 7080 }
+          env:
+            - name: POD_NAME
+              valueFrom: { fieldRef: { fieldPath: metadata.name } }
+            - name: POD_NAMESPACE
+              valueFrom: { fieldRef: { fieldPath: metadata.namespace } }
+            - name: ODRADEK_NODE_ID
+              valueFrom: { fieldRef: { fieldPath: "metadata.labels['apps.kubernetes.io/pod-index']" } }
+            - name: ODRADEK_ADVERTISED_HOST
+              value: $(POD_NAME).odradek-nodes.$(POD_NAMESPACE).svc
+            # List the voters by their advertised names, so that each node's certificate needs only one name.
+            - name: ODRADEK_VOTERS
+              value: 0@odradek-0.odradek-nodes.$(POD_NAMESPACE).svc:7001,1@odradek-1.odradek-nodes.$(POD_NAMESPACE).svc:7001,2@odradek-2.odradek-nodes.$(POD_NAMESPACE).svc:7001
+            - name: ODRADEK_TOPIC_DEFAULTS_MIN_INSYNC_REPLICAS
+              value: "2"
+            - { name: ODRADEK_SECURITY_TLS_CERT_FILE, value: /etc/odradek/tls.crt }
+            - { name: ODRADEK_SECURITY_TLS_KEY_FILE, value: /etc/odradek/tls.key }
+            - { name: ODRADEK_SECURITY_TLS_CA_FILE, value: /etc/odradek/ca.crt }
+            - name: ODRADEK_SECURITY_CLUSTER_SECRET
+              valueFrom: { secretKeyRef: { name: odradek-cluster, key: secret } }
+            - { name: ODRADEK_SECURITY_LOGIN_REQUIRED, value: "true" }
+            - { name: ODRADEK_SECURITY_ACLS, value: "true" }
+            - { name: ODRADEK_SECURITY_SUPER_USERS, value: "User:admin" }
+            # For the CLI in "kubectl exec", which authenticates with the cluster secret.
+            - { name: ODRADEK_BOOTSTRAP, value: "wss://$(ODRADEK_ADVERTISED_HOST):7001" }
+            - { name: NODE_EXTRA_CA_CERTS, value: /etc/odradek/ca.crt }
+          volumeMounts:
+            - { name: data, mountPath: /var/lib/odradek }
+            # Without subPath, so that a renewed certificate reaches the running node.
+            - { name: tls, mountPath: /etc/odradek, readOnly: true }
+          # A rolling update proceeds to the next pod only when this pod's replicas are back in sync. After a disk replacement,
+          # the probe also waits until the node is a voter in the metadata quorum again.
+          startupProbe:
+            httpGet: { path: /insyncz, port: health }
+            periodSeconds: 2
+            failureThreshold: 43200
+          readinessProbe:
+            httpGet: { path: /readyz, port: health }
+            periodSeconds: 2
+          livenessProbe:
+            httpGet: { path: /healthz, port: health }
+            periodSeconds: 10
+            failureThreshold: 6
+          resources:
+            requests: { cpu: 500m, memory: 1Gi }
+            limits: { memory: 2Gi }
+          securityContext:
+            allowPrivilegeEscalation: false
+            readOnlyRootFilesystem: true
+            capabilities: { drop: [ALL] }
+      volumes:
+        - name: tls
+          # 288 is mode 0440. The node reads the files through fsGroup.
+          secret: { secretName: odradek-tls, defaultMode: 288 }
+  volumeClaimTemplates:
+    - metadata:
+        name: data
+      spec:
+        accessModes: [ReadWriteOnce]
+        resources: { requests: { storage: 100Gi } }
