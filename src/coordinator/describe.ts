@@ -8,6 +8,7 @@ import type { ConsumerGroupDescribeResponse } from '../protocol/messages/consume
 import type { DescribeGroupsResponse } from '../protocol/messages/describe-groups.ts';
 import type { ListGroupsRequest, ListGroupsResponse } from '../protocol/messages/list-groups.ts';
 import type { Phase } from './classic/classic-group.ts';
+import { unescapePattern } from './consumer/topic-patterns.ts';
 import { type EncodedMember, rulesOf } from './group-kinds.ts';
 import { type Steps, visitInSteps } from './stepped-jobs.ts';
 import { resolveTopology } from './streams/topology.ts';
@@ -108,7 +109,7 @@ export function describeGroup(
         clientId: member.clientId,
         clientHost: member.clientHost,
         subscribedTopicNames: [...member.subscribedTopicNames],
-        subscribedTopicRegex: member.subscribedTopicRegex,
+        subscribedTopicRegex: member.subscribedTopicRegex && unescapePattern(member.subscribedTopicRegex),
         assignment: namedPartitions(image, assigned),
         targetAssignment: namedPartitions(image, target),
         memberType: member.classic ? MEMBER_TYPE.classic : MEMBER_TYPE.consumer,

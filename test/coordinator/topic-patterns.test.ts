@@ -4,16 +4,19 @@ import { subscriptionTo } from '../../src/client/consumer/options.ts';
 import { TopicPatterns } from '../../src/coordinator/consumer/topic-patterns.ts';
 import { GroupCoordinatorCore } from '../../src/coordinator/core.ts';
 import { decideDeleteOffsets } from '../../src/coordinator/deletion.ts';
+import { describeGroup } from '../../src/coordinator/describe.ts';
 import { GROUP_LIMITS } from '../../src/coordinator/limits.ts';
 import { MetadataImage } from '../../src/metadata/image.ts';
 import { OFFSETS_TOPIC_ID } from '../../src/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../src/metadata/records.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
 import { uuidFromBytes } from '../../src/protocol/uuid.ts';
 import { topicRecords } from './support/fakes.ts';
 
 const NOW = { monotonicMs: 1_000, wallMs: 1_000 };
 const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, usesServerTimeouts: true };
+const KAFKA_CLIENT = { ...CLIENT, usesServerTimeouts: false };
 const idOf = (n: number) => uuidFromBytes(new Uint8Array(16).fill(n));
 
 describe('a member that subscribes by a pattern', () => {
@@ -33,11 +36,11 @@ describe('a member that subscribes by a pattern', () => {
   };
 
   /** Sends a heartbeat. Returns the member's epoch and assigned partitions, such as `orders-eu:0`. */
-  function beat(memberEpoch: number, more: Partial<ConsumerGroupHeartbeatRequest> = {}) {
+  function beat(memberEpoch: number, more: Partial<ConsumerGroupHeartbeatRequest> = {}, client = CLIENT) {
     const request = { groupId: 'g', memberId: 'a', memberEpoch, instanceId: null, rackId: null };
     const rest = { rebalanceTimeoutMs: -1, subscribedTopicNames: null, serverAssignor: null };
     const all = { ...request, ...rest, topicPartitions: memberEpoch === 0 ? [] : null, ...more };
-    const { records, reply } = core.heartbeat(image, all, CLIENT, NOW);
+    const { records, reply } = core.heartbeat(image, all, client, NOW);
     apply(records);
     const assigned = reply.assignment?.topicPartitions.flatMap(({ topicId, partitions }) =>
       partitions.map((partition) => `${image.topics.get(topicId)?.name}:${partition}`),
@@ -110,6 +113,41 @@ describe('a member that subscribes by a pattern', () => {
       idOf(1),
       idOf(2),
     ]);
+  });
+
+  describe('from a Kafka client', () => {
+    function join(subscribedTopicRegex: string) {
+      image = Object.assign(image.at(image.index), {
+        offsetsLogEnds: [0, 0],
+        featureLevel: FEATURE_LEVEL.patternSubscriptions,
+      });
+      const { epoch } = beat(0, { subscribedTopicRegex }, KAFKA_CLIENT);
+      return {
+        epoch,
+        topicIds: image.groups
+          .get('g')
+          ?.targets.get('a')
+          ?.map(({ topicId }) => topicId),
+      };
+    }
+
+    it.each(['.*(?:offsets).*', '(?i).*(?:OFFSETS).*', '(?:).*(?:offsets).*', '.*offsets'])(
+      'is assigned __consumer_offsets for %s, and is described with that pattern',
+      (subscribedTopicRegex) => {
+        const { epoch, topicIds } = join(subscribedTopicRegex);
+        expect(topicIds).toEqual([OFFSETS_TOPIC_ID]);
+        expect(beat(epoch, { subscribedTopicRegex }, KAFKA_CLIENT).epoch).toBe(epoch);
+        expect(describeGroup(image, 'g', () => undefined, false).members).toMatchObject([
+          { subscribedTopicRegex },
+        ]);
+      },
+    );
+
+    it('is not assigned __consumer_offsets without the permission to describe it', () => {
+      core = new GroupCoordinatorCore(GROUP_LIMITS, (_, topic) => topic !== '__consumer_offsets');
+      core.reset(image, NOW);
+      expect(join('.*(?:offsets|returns).*').topicIds).toEqual([idOf(2)]);
+    });
   });
 
   it('prevents the deletion of committed offsets for matching topics', () => {

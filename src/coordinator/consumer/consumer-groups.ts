@@ -34,7 +34,7 @@ import {
 import { isSettled, reconcile } from './reconcile.ts';
 import { type Overdue, type Predecessor, Sessions } from './sessions.ts';
 import { fenced, holderOf, predecessorOf } from './static-members.ts';
-import { type CanDescribe, TopicPatterns } from './topic-patterns.ts';
+import { type CanDescribe, escapePattern, TopicPatterns } from './topic-patterns.ts';
 
 /** A member that was removed because its session or its rebalance timeout expired. */
 export interface Eviction extends Overdue {
@@ -91,13 +91,17 @@ export class ConsumerGroups {
    */
   heartbeat(
     image: MetadataImage,
-    request: HeartbeatRequest,
+    sent: HeartbeatRequest,
     client: ClientInfo,
     now: Now,
     classic: ClassicPart | null = null,
     blocked: ReadonlySet<string> = NO_PARTITIONS,
   ): Decision<HeartbeatResponse> {
-    checkHeartbeat(request, this.#limits);
+    checkHeartbeat(sent, this.#limits);
+    const request =
+      sent.subscribedTopicRegex && !client.usesServerTimeouts
+        ? { ...sent, subscribedTopicRegex: escapePattern(sent.subscribedTopicRegex) }
+        : sent;
     this.#sessions.checkOrder(request.groupId, request.memberId, 'heartbeat', client.connectionId);
     if (request.memberEpoch < JOIN_EPOCH) return this.#leave(image, request, client, now);
     const group = this.#group(image, request.groupId);

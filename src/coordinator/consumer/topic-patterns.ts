@@ -39,6 +39,25 @@ const NO_TOPICS: TopicNames = new Set<string>();
  * (`exclude.internal.topics`). All other patterns can match them, as in Kafka.
  */
 const FROM_REGEXP = /^(\(\?i\))?\.\*\(\?:.*\)\.\*$/s;
+/** An empty group, which changes the form of a pattern but not what it matches. */
+const ESCAPE = '(?:)';
+
+function resemblesRegExp(pattern: string): boolean {
+  let start = 0;
+  while (pattern.startsWith(ESCAPE, start)) start += ESCAPE.length;
+  return FROM_REGEXP.test(pattern.slice(start));
+}
+
+/**
+ * Returns the form in which a Kafka client's pattern is stored. A stored member does not record its kind of
+ * client, so a pattern that could be mistaken for a RegExp subscription gets a prefix.
+ */
+export const escapePattern = (pattern: string): string =>
+  resemblesRegExp(pattern) ? ESCAPE + pattern : pattern;
+
+/** Returns a stored pattern as its member sent it. */
+export const unescapePattern = (stored: string): string =>
+  stored.startsWith(ESCAPE) && resemblesRegExp(stored) ? stored.slice(ESCAPE.length) : stored;
 
 export class TopicPatterns {
   readonly #sizeMax: number;
