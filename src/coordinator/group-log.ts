@@ -6,6 +6,7 @@
 
 import type { GroupImage, MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../metadata/records.ts';
+import { assert } from '../platform/assert.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { LimitError } from './limit-errors.ts';
 import { partitionKey } from './partitions.ts';
@@ -44,7 +45,9 @@ const COMMIT_BYTES = 64;
 export class GroupLog {
   readonly #log: MetadataLog;
   readonly #commitsPendingMax: number;
+  /** Invariant: commits wait only while a batch is in flight, whose completion appends them. */
   #waiting: Waiting[] = [];
+  /** Invariant: the number of commits in `#waiting`, at most `#commitsPendingMax`. */
   #waitingCommits = 0;
   #batchesInFlight = 0;
   /**
@@ -108,6 +111,7 @@ export class GroupLog {
     });
     this.#waitingCommits += record.commits.length;
     if (this.#batchesInFlight === 0) this.appendWaiting();
+    assert(this.#batchesInFlight > 0, 'a commit is in flight, or waits for a batch that is');
     return committed;
   }
 

@@ -1,3 +1,5 @@
+import { assert } from '../platform/assert.ts';
+
 /**
  * The maximum number of reassigned partitions that this broker copies concurrently. With a limit, some moves
  * finish early and delete their old replicas, which frees disk space for the later moves.
@@ -22,6 +24,7 @@ export class CopyThrottle {
   readonly #bytesPerSecMax: () => number;
   #debtBytes = 0;
   #debtMs = 0;
+  /** The partitions that are being copied. Invariant: there are at most `COPIES_MAX`. */
   readonly #begun = new Set<object>();
 
   constructor(bytesPerSecMax: () => number) {
@@ -57,6 +60,7 @@ export class CopyThrottle {
 
   begin(partition: object): void {
     this.#begun.add(partition);
+    assert(this.#begun.size <= COPIES_MAX, 'a copy begins only in a free slot');
   }
 
   end(partition: object): void {

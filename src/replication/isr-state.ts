@@ -4,6 +4,7 @@
  * the high watermark must wait for the union of both sets, the maximal ISR. This class does no I/O.
  */
 
+import { assert } from '../platform/assert.ts';
 import { backoffMs } from '../platform/time/retry.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 
@@ -55,8 +56,11 @@ const REJECTIONS: ReadonlySet<number> = new Set([
 
 export class IsrState {
   #isr: ReadonlySet<number>;
+  /** Invariant: `#isr` plus the replicas that the pending change adds. */
   #maximal: ReadonlySet<number>;
+  /** Invariant: it never decreases. */
   #partitionEpoch: number;
+  /** Invariant: at most one change is pending, and at most one attempt of it is in flight. */
   #pending: Pending | undefined;
   #nextId = 1;
   readonly #backoffMsMin: number;
@@ -94,8 +98,11 @@ export class IsrState {
 
   /** Starts an ISR change. No other change may be pending. */
   propose(isr: readonly number[], nowMs: number): void {
-    if (this.#pending) throw new Error(`a change of the ISR is pending already: ${this.#describe()}`);
+    assert(!this.#pending, 'no ISR change is proposed while one is pending already', this.#pending);
     const added = isr.filter((id) => !this.#isr.has(id));
+    const isExpansion = added.length > 0 && isr.length === this.#isr.size + added.length;
+    const isShrink = added.length === 0 && isr.length < this.#isr.size;
+    assert(isExpansion || isShrink, 'an ISR change either adds or removes replicas', { isr, added });
     this.#pending = {
       id: this.#nextId++,
       added,
@@ -132,6 +139,7 @@ export class IsrState {
   settle(id: number, outcome: AlterOutcome, leaderEpoch: number, nowMs: number): Settled {
     const pending = this.#pending;
     if (pending?.id !== id) return 'stale';
+    assert(pending.inFlight, 'an ISR change has one outcome per attempt', pending);
     pending.inFlight = false;
     if (outcome === 'unknown') {
       pending.uncertain = true;
@@ -170,6 +178,7 @@ export class IsrState {
   }
 
   #commit(isr: readonly number[], partitionEpoch: number): void {
+    assert(partitionEpoch >= this.#partitionEpoch, 'the partition epoch never decreases', { partitionEpoch });
     this.#isr = new Set(isr);
     this.#partitionEpoch = partitionEpoch;
     this.#clear();
@@ -183,9 +192,5 @@ export class IsrState {
   #retry(pending: Pending, nowMs: number): Settled {
     pending.retryAtMs = nowMs + backoffMs(pending.attempts, this.#backoffMsMin, this.#backoffMsMax);
     return 'retry';
-  }
-
-  #describe(): string {
-    return `isr ${[...this.#isr]}, maximal ${[...this.#maximal]}, partition epoch ${this.#partitionEpoch}`;
   }
 }

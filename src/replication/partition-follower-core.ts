@@ -7,6 +7,7 @@
  */
 
 import type { EpochStart } from '../log/leader-epochs.ts';
+import { assert } from '../platform/assert.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import type { FetchResponse } from '../protocol/messages/fetch.ts';
 import { truncationOffset } from './divergence.ts';
@@ -84,10 +85,14 @@ export class PartitionFollowerCore {
     return { kind: 'append', records: response.records };
   }
 
-  /** The high watermark and the log start after the records were appended. Neither ever moves back. */
+  /**
+   * The high watermark and the log start after the records were appended.
+   * Invariant: neither moves back, and the high watermark does not pass the log end.
+   */
   progressAfterAppend(response: FetchedPartition): { highWatermark: number; logStartOffset: number } {
     const reached = Math.min(response.highWatermark, this.#log.logEndOffset);
     const highWatermark = Math.max(this.#log.highWatermark, reached);
+    assert(highWatermark <= this.#log.logEndOffset, "a follower's high watermark is within its log");
     // The log start follows the leader's, but never passes the high watermark (KAFKA-5634).
     const logStartOffset = Math.max(
       this.#log.logStartOffset,

@@ -7,6 +7,7 @@
  * added back empty within one metadata update therefore has no progress until it fetches again.
  */
 
+import { assert } from '../platform/assert.ts';
 import { type AlterOutcome, IsrState, type Settled } from './isr-state.ts';
 import type { LogView, ReplicationLimits } from './types.ts';
 
@@ -88,7 +89,12 @@ export class PartitionLeaderCore {
   readonly #isr: IsrState;
   #replicaCount: number;
   #minInSyncReplicas: number;
+  /** Invariant: one entry for each replica except this node. */
   #followers: readonly FollowerState[];
+  /**
+   * Invariant: it never decreases, and it advances only to an offset that this log and every follower in the
+   * maximal ISR have reached. It may start above a follower's offset, for example after an unclean election.
+   */
   #highWatermark: number;
 
   constructor(
@@ -184,6 +190,7 @@ export class PartitionLeaderCore {
    * response. Returns true if it was new.
    */
   update(assignment: LeaderAssignment, nowMs: number): boolean {
+    assert(assignment.leaderEpoch === this.leaderEpoch, 'a leader lasts for one leader epoch', assignment);
     const before = this.#isr.maximal;
     this.#minInSyncReplicas = assignment.minInSyncReplicas;
     if (!this.#isr.update(assignment.isr, assignment.partitionEpoch)) {
@@ -245,6 +252,8 @@ export class PartitionLeaderCore {
   takeProposal(nowMs: number): LeaderProposal | undefined {
     const proposal = this.#isr.takeProposal(nowMs);
     if (!proposal) return undefined;
+    const keepsLeader = proposal.isr.includes(this.#nodeId) || !this.#isr.committed.has(this.#nodeId);
+    assert(keepsLeader, 'a leader never removes itself from the ISR', proposal);
     const epochs = new Map(this.#followers.map(({ brokerId, caughtUpEpoch }) => [brokerId, caughtUpEpoch]));
     return {
       id: proposal.id,
@@ -297,6 +306,7 @@ export class PartitionLeaderCore {
         offset = follower.fetchOffset;
     }
     if (offset <= this.#highWatermark) return false;
+    assert(offset <= this.#log.logEndOffset, 'the high watermark is within the log');
     this.#highWatermark = offset;
     return true;
   }

@@ -94,12 +94,14 @@ interface Waiter {
 export class AckQueue {
   readonly #clock: Clock;
   readonly #timers: Timers;
+  /** Invariant: sorted by offset from `#head` on. */
   #waiters: Waiter[] = [];
   /**
    * The index of the first pending entry in `#waiters`. The completed entries before it are removed in bulk
    * from time to time.
    */
   #head = 0;
+  /** Invariant: it fires no later than the deadline of any waiting request. */
   #timer: Timer | undefined;
   #timerAtMs = Number.POSITIVE_INFINITY;
 

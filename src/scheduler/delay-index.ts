@@ -7,6 +7,7 @@
  */
 
 import { KeyHasher } from '../log/compaction/offset-map.ts';
+import { assert } from '../platform/assert.ts';
 import { type Digest, type DueRow, DueTable, digestOf, ROW_STATE } from './due-table.ts';
 
 /** A reservation keeps the id of a delivered job in use until its deduplication window ends. */
@@ -36,6 +37,7 @@ const MOVE_BYTES_MAX = 4 * 2 ** 20;
 const RESERVATION_SLACK_MS = 1_000;
 
 export class DelayIndex {
+  /** Invariant: an id is in at most one table. */
   readonly tables: Readonly<Record<EntryKind, DueTable>> = {
     schedule: new DueTable(),
     job: new DueTable(),
@@ -44,10 +46,11 @@ export class DelayIndex {
   readonly #hasher: KeyHasher;
   /** The writes of open transactions that no committed write has superseded, in offset order. */
   readonly #open = new Map<Digest, readonly DelayWrite[]>();
-  /** The ids that each open transaction has written, by producer id. */
+  /** The ids that each open transaction has written, by producer id. Invariant: they cover all of `#open`. */
   readonly #transactions = new Map<number, Set<Digest>>();
-  /** The producer ids of the scheduler's open transactions. */
+  /** The producer ids of the scheduler's open transactions. Invariant: each is a key of `#transactions`. */
   readonly #moves = new Set<number>();
+  /** Invariant: the number of writes in `#open` that are not moves. */
   #uncommitted = 0;
 
   /** `secret` must be 8 random bytes. It prevents deliberate hash collisions between ids. */
@@ -121,6 +124,8 @@ export class DelayIndex {
     }
     this.#transactions.delete(producerId);
     this.#moves.delete(producerId);
+    if (this.#transactions.size === 0)
+      assert(this.#open.size + this.#moves.size === 0, 'only an open transaction locks an id');
   }
 
   /** Holds and returns the due entries for one move, in order. Pass each to `release` afterwards. */
@@ -181,6 +186,10 @@ export class DelayIndex {
     const kept = writes.filter(keeps);
     if (kept.length > 0) this.#open.set(id, kept);
     else this.#open.delete(id);
+    assert(
+      this.#open.size > 0 ? this.#uncommitted >= 0 : this.#uncommitted === 0,
+      'uncommitted writes are counted once',
+    );
   }
 }
 

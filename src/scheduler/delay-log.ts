@@ -4,6 +4,7 @@
  */
 
 import type { TopicImage } from '../metadata/image.ts';
+import { InvariantError } from '../platform/assert.ts';
 import type { Logger, Meter, Random } from '../platform/ports.ts';
 import type { Slabs } from '../platform/slabs.ts';
 import { COMPRESSION, hasCodec, loadCodec } from '../protocol/compression.ts';
@@ -33,6 +34,7 @@ export interface DelayHost extends WriterHost {
   readonly logger: Logger;
   readonly meter: Meter;
   readonly slabs: Slabs;
+  readonly crash: (error: Error) => never;
 }
 
 export class DelayLog {
@@ -47,6 +49,7 @@ export class DelayLog {
   /** Waits like a consumer's fetch, to notice the markers that the transaction coordinator appends. */
   readonly #watcher = { wake: () => this.follow() };
   #topic: TopicImage;
+  /** Invariant: the index reflects exactly the records below this offset. */
   #nextOffset: number;
   #indexing: Promise<void> | undefined;
   #isLoaded = false;
@@ -172,6 +175,10 @@ export class DelayLog {
     await this.#visit(this.#nextOffset, READ_BYTES, (batch) => {
       this.#nextOffset = indexBatch(this.index, batch, this.#nextOffset);
       bytes += batch.length;
+    }).catch((error: unknown) => {
+      // The callers retry a failed read, but an inconsistent index could deliver a record twice.
+      if (error instanceof InvariantError) this.#host.crash(error);
+      throw error;
     });
     if (this.isLoaded) this.changed();
     // Reads from memory do not yield to the event loop by themselves.

@@ -3,6 +3,8 @@
  * the garbage collector to trace. The rows form a binary heap, and a hash table points to them.
  */
 
+import { assert } from '../platform/assert.ts';
+
 /** The 96-bit hash of an id, as six UTF-16 code units so that it can also be the key of a `Map`. */
 export type Digest = string;
 
@@ -52,11 +54,16 @@ const OFFSET = 4;
 const CAPACITY_MIN = 16;
 
 export class DueTable {
+  /** Invariant: the first `#size` rows form a heap, ordered by state and then by due time, and their ids differ. */
   #words = new Int32Array(CAPACITY_MIN * WORDS);
   #doubles = new Float64Array(this.#words.buffer);
-  /** Linear probing, at most half full. A bucket holds a row number plus one, or 0 if it is empty. */
+  /**
+   * Linear probing, at most half full. A bucket holds a row number plus one, or 0 if it is empty.
+   * Invariant: each row and its bucket point to each other.
+   */
   #buckets = new Int32Array(2 * CAPACITY_MIN);
   #size = 0;
+  /** Invariant: the number of blocked rows, so 0 <= `#blocked` <= `#size`. */
   #blocked = 0;
 
   get size(): number {
@@ -84,6 +91,7 @@ export class DueTable {
 
   /** Adds a ready row. Its id must not be in the table. */
   add({ id, dueMs, offset, sizeBytes, cronHash }: DueRow): void {
+    assert(this.#find(id) < 0, 'an id has one row');
     if (this.#size * WORDS === this.#words.length) this.#resize(2 * this.#size);
     const row = this.#size++;
     for (let i = 0; i < 3; i++) this.#words[row * WORDS + i] = wordOf(id, i);
@@ -98,8 +106,10 @@ export class DueTable {
   delete(id: Digest): void {
     const row = this.#find(id);
     if (row < 0) return;
+    assert(this.#buckets[this.#word(row, BUCKET)] === row + 1, 'a row and its bucket point to each other');
     this.#writeState(row, ROW_STATE.ready);
     const last = --this.#size;
+    assert(this.#blocked >= 0 && this.#blocked <= this.#size, 'only rows of the table count as blocked');
     this.#swap(row, last);
     this.#unlink(this.#word(last, BUCKET));
     if (row < last) this.#siftDown(this.#siftUp(row));
@@ -121,6 +131,7 @@ export class DueTable {
       if (this.#state(row) === ROW_STATE.blocked) this.#writeState(row, ROW_STATE.ready);
       this.#siftDown(row);
     }
+    assert(this.#blocked === 0, 'every blocked row is counted once');
   }
 
   /**

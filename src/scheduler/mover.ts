@@ -9,6 +9,7 @@
 
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { asError } from '../platform/as-error.ts';
+import { assert, InvariantError } from '../platform/assert.ts';
 import type { Timer } from '../platform/ports.ts';
 import { jobTimeMs } from '../platform/time/job-time.ts';
 import { ERROR_CODE, errorFor } from '../protocol/errors.ts';
@@ -51,6 +52,7 @@ export class Mover {
   readonly #readAhead: ReadAhead;
   readonly #writers: readonly TransactionalWriter[];
   #timer: Timer | undefined;
+  /** Invariant: a move starts only while no other runs, and none has an open transaction in the log. */
   #isMoving = false;
   #turn = 0;
   // These four times are monotonic.
@@ -134,6 +136,10 @@ export class Mover {
   async #move(image: MetadataImage): Promise<void> {
     const { clock, timers, logger, meter } = this.#host;
     const log = this.#log;
+    assert(
+      !this.#isMoving && !log.index.hasOpenMove,
+      'one move runs at a time, so that records keep their order',
+    );
     this.#isMoving = true;
     this.#startedAtMs = clock.monotonicMs();
     // Yield first, so that a backlog of blocked records cannot monopolize the event loop.
@@ -146,6 +152,7 @@ export class Mover {
       if (moves.length > 0) await this.#transact(moves);
       this.#progressAtMs = clock.monotonicMs();
     } catch (err) {
+      if (err instanceof InvariantError) this.#host.crash(err);
       this.#pausedUntilMs = clock.monotonicMs() + FAILURE_PAUSE_MS;
       meter.counter(SCHEDULER_METRICS.failedMoves).add();
       if (log.isLeading)

@@ -5,6 +5,7 @@
 
 import type { AbortedTransaction } from '../log/transactions.ts';
 import type { OffsetRange } from '../metadata/share-ranges.ts';
+import { assert } from '../platform/assert.ts';
 import type { Timers } from '../platform/ports.ts';
 import { sleep } from '../platform/time/retry.ts';
 import { KafkaError } from '../protocol/errors.ts';
@@ -26,6 +27,7 @@ const SELECTION_BYTES_MAX = 4 * 2 ** 20;
 
 /** The memory of all batch caches on a node. */
 export interface CacheBudget {
+  /** Invariant: the sum of the sizes of `caches`. */
   bytes: number;
   /** The caches that are not empty, the least recently loaded first. */
   readonly caches: Set<BatchCache>;
@@ -109,6 +111,7 @@ export class BatchCache {
   clear(): void {
     this.#budget.bytes -= this.#bytes;
     this.#budget.caches.delete(this);
+    assert(this.#budget.bytes >= 0, 'a cache frees only the bytes that it added to the budget');
     this.#batches = [];
     this.#bytes = 0;
   }

@@ -6,6 +6,7 @@
 
 import type { MetadataImage } from '../metadata/image.ts';
 import { asError } from '../platform/as-error.ts';
+import { InvariantError } from '../platform/assert.ts';
 import type { Platform, Timer } from '../platform/ports.ts';
 import { TokenBucket } from '../platform/time/token-bucket.ts';
 import { KafkaError } from '../protocol/errors.ts';
@@ -27,7 +28,7 @@ const WARNING_INTERVAL_MS = 60_000;
 /** Moving one record decompresses its whole batch on the event loop, so the node's total is throttled. */
 const READ_BYTES_PER_SECOND = 32 * 2 ** 20;
 
-interface MoverOptions extends Pick<Platform, 'clock' | 'timers' | 'logger'> {
+interface MoverOptions extends Pick<Platform, 'clock' | 'timers' | 'logger' | 'crash'> {
   readonly meter: Platform['meter'];
   image(): MetadataImage;
   writer(name: string): TransactionalWriter;
@@ -135,6 +136,7 @@ class PartitionMover {
       await this.#write(await this.#copies(failed, destination));
       this.#state = 'idle';
     } catch (error) {
+      if (error instanceof InvariantError) this.#options.crash(error);
       this.#state = 'paused';
       this.#report(asError(error));
     }

@@ -2,6 +2,7 @@
 
 import type { SharePartitionImage } from '../metadata/sections/share-state.ts';
 import { type OffsetRange, RANGE_STATE } from '../metadata/share-ranges.ts';
+import { assert } from '../platform/assert.ts';
 
 /** The key of records that need no ordering. Key hashes are not negative. */
 export const NO_KEY = -1;
@@ -10,6 +11,7 @@ export const UNSCANNED = -2;
 
 /** A member that can hold locks. It is shared by all partitions on this node. */
 export interface Holder {
+  /** Invariant: the total size of the ranges that have this holder. */
   heldRecords: number;
   /** The `suspicion` of the one suspect that the member holds, or 0 if it holds none. */
   suspicion: number;
@@ -33,6 +35,7 @@ export interface Range {
   error: string | null;
   /** The hash of the records' key, `NO_KEY` or `UNSCANNED`. */
   key: number;
+  /** Invariant: set if and only if the state is `acquired`. An acquired range is settled. */
   holder: Holder | undefined;
   /** The monotonic time at which the holder's lock expires. */
   lockedUntilMs: number;
@@ -61,13 +64,13 @@ export function indexAt(ranges: readonly OffsetRange[], offset: number): number 
 
 /** An offset below `endOffset` that is in no range is durably finished. */
 export class RangeList {
-  /** The ranges, sorted and disjoint. */
+  /** Invariant: the ranges are sorted, disjoint and not empty, and end below `endOffset`. */
   items: Range[] = [];
   /** The first offset that has not been read for this group. */
   endOffset: number;
   /** The number of the latest change. Changes are stored in order. */
   lastChange = 0;
-  /** The number of the latest durable change. */
+  /** The number of the latest durable change. Invariant: it never decreases, and is at most `lastChange`. */
   durableChange = 0;
 
   constructor(stored: Pick<SharePartitionImage, 'startOffset' | 'ranges' | 'pending'>) {
@@ -97,7 +100,7 @@ export class RangeList {
 
   /** Appends the unread offsets up to `lastOffset` as one available range. */
   extendTo(lastOffset: number): Range {
-    if (lastOffset < this.endOffset) throw new Error(`offset ${lastOffset} is already in the share window`);
+    assert(lastOffset >= this.endOffset, 'an offset enters the share window once', { lastOffset });
     const range: Range = {
       firstOffset: this.endOffset,
       lastOffset,
@@ -135,7 +138,8 @@ export class RangeList {
 
   /** Moves a range to a state that must be stored before anything else happens to its records. */
   transition(range: Range, state: Exclude<Range['state'], 'acquired'>): void {
-    if (!this.isSettled(range)) throw new Error(`offset ${range.firstOffset} has an undecided share state`);
+    assert(this.isSettled(range), 'a range changes only after its last change is decided');
+    assert(!range.holder, 'a range is unlocked before its outcome is stored');
     range.state = state;
     range.change = ++this.lastChange;
   }

@@ -15,6 +15,7 @@ import {
   RANGE_STATE,
   type ShareRange,
 } from '../metadata/share-ranges.ts';
+import { assert } from '../platform/assert.ts';
 import { ACKNOWLEDGE_TYPE } from '../protocol/messages/share-acknowledge.ts';
 import type { Acknowledgement } from './acknowledgements.ts';
 import type { MovableRecord, MoveKind } from './move-source.ts';
@@ -85,6 +86,7 @@ export class ShareWindow {
   readonly ranges: RangeList;
   readonly #options: WindowOptions;
   #config: ShareGroupConfig;
+  /** Invariant: the total size of the acquired ranges. */
   #lockedRecords = 0;
 
   constructor(
@@ -117,7 +119,8 @@ export class ShareWindow {
   acquire(selected: readonly Range[], holder: Holder, now: Now): AcquiredRecords[] {
     const acquired: AcquiredRecords[] = [];
     for (const range of selected) {
-      if (range.state !== 'available') throw new Error(`offset ${range.firstOffset} is ${range.state}`);
+      assert(range.state === 'available' && !range.holder, 'only an available record is acquired');
+      assert(this.ranges.isSettled(range), 'a record is delivered only after its last outcome is durable');
       range.state = 'acquired';
       range.holder = holder;
       range.lockedUntilMs = now.monotonicMs + this.#config.lockDurationMs;
@@ -246,6 +249,7 @@ export class ShareWindow {
   /** Gives up all locks, because this node no longer serves the partition. */
   close(): void {
     for (const range of this.ranges.items) if (range.holder) this.#unlock(range);
+    assert(this.#lockedRecords === 0, 'every locked record belongs to an acquired range');
   }
 
   /** Returns about `rangesMax` of the oldest changes that are not durable, and the number of the last one. */
@@ -256,7 +260,7 @@ export class ShareWindow {
     for (const range of items) {
       if (range.change <= durableChange || range.change > upTo) continue;
       const { firstOffset, lastOffset, state, deliveryCount, retryAtMs } = range;
-      if (state === 'acquired') throw new Error(`offset ${firstOffset} was acquired before it was stored`);
+      assert(state !== 'acquired', 'a range with an unstored change is not acquired');
       const last = ranges.at(-1);
       if (state !== 'finished') {
         const error = state === 'archiving' ? range.error : null;
@@ -270,6 +274,12 @@ export class ShareWindow {
 
   /** Records that the changes up to this number are durable. */
   onDurable(upTo: number): void {
+    const { durableChange, lastChange } = this.ranges;
+    assert(durableChange <= upTo && upTo <= lastChange, 'changes become durable in order', {
+      durableChange,
+      upTo,
+      lastChange,
+    });
     this.ranges.durableChange = upTo;
     this.ranges.items = this.ranges.items.filter(
       ({ state, change }) => state !== 'finished' || change > upTo,
@@ -319,10 +329,12 @@ export class ShareWindow {
   }
 
   #unlock(range: Range): void {
-    const holder = range.holder as Holder;
+    const { holder } = range;
+    assert(holder && range.state === 'acquired', 'only an acquired record is unlocked');
     holder.heldRecords -= sizeOf(range);
     if (range.suspicion > 0) holder.suspicion = 0;
     this.#lockedRecords -= sizeOf(range);
+    assert(holder.heldRecords >= 0 && this.#lockedRecords >= 0, 'a record is unlocked once per lock');
     range.holder = undefined;
     range.state = 'available';
   }

@@ -9,6 +9,7 @@
  * the new coordinator.
  */
 
+import { assert } from '../../platform/assert.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import type { JoinGroupRequest } from '../../protocol/messages/join-group.ts';
 import type { SyncGroupRequest } from '../../protocol/messages/sync-group.ts';
@@ -41,7 +42,12 @@ export class ClassicGroup {
   readonly #responses = new PendingResponses();
   /** Member ids issued with MEMBER_ID_REQUIRED that have not joined yet, with their expiry times. */
   readonly #pendingMemberIds = new Map<string, number>();
+  /**
+   * Invariant: an `Empty` group has no members, and a `CompletingRebalance` or `Stable` group has some. Only a
+   * `PreparingRebalance` group has an initial delay.
+   */
   #phase: Phase;
+  /** Invariant: each completed join raises it, and nothing else changes it. */
   #generation: number;
   /**
    * The lower bound for the next generation id. It is the stored group epoch, which is ahead of the
@@ -104,6 +110,13 @@ export class ClassicGroup {
 
   /** Drains the ready responses, and reports whether the group's state must be stored before they are sent. */
   takeEffects(): { readonly responses: readonly DelayedResponse[]; readonly mustStore: boolean } {
+    const phase = this.#phase;
+    if (phase !== 'PreparingRebalance') {
+      assert((phase === 'Empty') === (this.#members.size === 0), 'a group is empty if it has no members', {
+        phase,
+      });
+      assert(!this.#initialDelay, 'the initial delay ends with the join phase', { phase });
+    }
     const mustStore = !this.#isStored;
     this.#isStored = true;
     this.#dueMs = this.#nextDueMs();
@@ -395,6 +408,7 @@ export class ClassicGroup {
 
   /** Starts the next generation. Members that did not rejoin are removed, except for static members. */
   #completeJoin(nowMs: number): void {
+    assert(this.#phase === 'PreparingRebalance', 'a generation begins only after a join phase');
     for (const { memberId, joining, instanceId } of this.#members)
       if (!joining && instanceId === null) this.#members.delete(memberId);
     const joined = this.#members.filter(({ joining }) => joining !== undefined);
@@ -411,6 +425,7 @@ export class ClassicGroup {
   #beginGeneration(joined: readonly ClassicMember[], nowMs: number): void {
     if (!joined.some(({ memberId }) => memberId === this.#leaderId))
       this.#leaderId = joined[0]?.memberId ?? null;
+    assert(this.#leaderId !== null, 'a generation has a leader');
     this.#protocolName = electProtocol(this.#members) ?? null;
     this.#phase = 'CompletingRebalance';
     this.#deadlineMs = nowMs + this.#members.rebalanceTimeoutMs();

@@ -6,6 +6,7 @@
 import type { GroupImage, GroupMemberImage, MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import { resolveTopic } from '../../metadata/resolve-topic.ts';
+import { assert } from '../../platform/assert.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { NO_PARTITIONS, type PartitionKey, parseKey, sameKeys, toKeys, toTopics } from '../partitions.ts';
 import type { TaskPlanner } from '../streams/planner.ts';
@@ -18,6 +19,7 @@ type Members = ReadonlyMap<string, Member>;
 
 export class Group {
   readonly groupId: string;
+  /** Invariant: it is never below the stored group epoch. */
   epoch: number;
   assignorName: string;
   /** The wall-clock time at which the last member left; -1 while there are members. */
@@ -25,6 +27,7 @@ export class Group {
   /** The additional changes that a rebalance made to a streams group. */
   #streamsRecords: readonly MetadataRecord[] = [];
   #members: Members;
+  /** Invariant: an assignor gives every member a target, and no partition to two members. */
   #targets: Targets;
   readonly #image: GroupImage | undefined;
   readonly #patterns: TopicPatterns;
@@ -123,6 +126,8 @@ export class Group {
       }),
     );
     this.#targets = (ASSIGNORS.get(this.assignorName) ?? assignUniform)(members, counts);
+    assert(this.#targets.size === members.length, 'every member has a target assignment');
+    assert(areDisjoint(this.#targets.values()), 'no partition is in two target assignments');
   }
 
   /**
@@ -148,6 +153,7 @@ export class Group {
     const { groupId } = this;
     const records: MetadataRecord[] = [];
     if (this.members === this.#before.members && this.#targets === this.#before.targets) return records;
+    assert(this.epoch >= (this.#image?.groupEpoch ?? 0), 'the group epoch never decreases');
     if (
       !this.#image ||
       this.epoch !== this.#image.groupEpoch ||
@@ -268,4 +274,14 @@ function memberOf(image: GroupMemberImage): Member {
     assigned: toKeys(assignedPartitions),
     pendingRevocation: toKeys(partitionsPendingRevocation),
   };
+}
+
+function areDisjoint(sets: Iterable<ReadonlySet<PartitionKey>>): boolean {
+  const seen = new Set<PartitionKey>();
+  let count = 0;
+  for (const keys of sets) {
+    count += keys.size;
+    for (const key of keys) seen.add(key);
+  }
+  return seen.size === count;
 }

@@ -3,6 +3,7 @@
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import type { TransactionImage } from '../../metadata/sections/transactions.ts';
+import { assert } from '../../platform/assert.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { EndTxnRequest } from '../../protocol/messages/end-txn.ts';
 import type { Decision } from '../decision.ts';
@@ -106,6 +107,7 @@ function decide(
   wallMs: number,
 ): MetadataRecord[] {
   const { transactionalId, groupIds } = transaction;
+  assert(!isPrepared(transaction), 'a transaction is decided once', { transactionalId });
   const state = isCommitted ? 'PrepareCommit' : 'PrepareAbort';
   const decided = changed(transaction, { ...changes, state, groupIds: [] }, wallMs);
   return [

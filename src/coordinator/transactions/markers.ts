@@ -6,11 +6,12 @@
 
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { TransactionImage } from '../../metadata/sections/transactions.ts';
+import { assert } from '../../platform/assert.ts';
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import type { WriteTxnMarkers } from '../../protocol/messages/write-txn-markers.ts';
 import { type PartitionKey, parseKey, toKeys, toTopics } from '../partitions.ts';
-import { producerOf } from './transaction.ts';
+import { isPrepared, producerOf } from './transaction.ts';
 
 export type WriteTxnMarkersRequest = RequestOf<typeof WriteTxnMarkers>;
 export type WriteTxnMarkersResponse = ResponseOf<typeof WriteTxnMarkers>;
@@ -49,7 +50,7 @@ export class Markers {
   #coordinatorEpoch: number;
   readonly #lastEpoch: number;
   readonly #retryIntervalMs: number;
-  /** The transactions with outstanding markers, by transactional id. */
+  /** The transactions with outstanding markers, by transactional id. Invariant: all of them are prepared. */
   readonly #unfinished = new Map<string, Unfinished>();
 
   /** @param term The Raft term in which this coordinator is active */
@@ -66,6 +67,7 @@ export class Markers {
 
   /** Queues the markers of a transaction whose outcome is committed to the metadata log. */
   add(transaction: TransactionImage): void {
+    assert(isPrepared(transaction), 'markers are written only for a decided transaction');
     const unwritten = new Map(Array.from(toKeys(transaction.partitions), (key) => [key, 0]));
     this.#unfinished.set(transaction.transactionalId, { transaction, unwritten });
   }

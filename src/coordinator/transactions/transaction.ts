@@ -4,6 +4,7 @@ import type { MetadataImage } from '../../metadata/image.ts';
 import type { RecordOf } from '../../metadata/records.ts';
 import { nextProducerIdAt } from '../../metadata/sections/producer-ids.ts';
 import type { TransactionImage } from '../../metadata/sections/transactions.ts';
+import { assert } from '../../platform/assert.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 
 /** The producer id and epoch, as they appear in record batches. */
@@ -38,11 +39,32 @@ export function transactionOf(image: MetadataImage, sender: Sender): Transaction
   return transaction;
 }
 
-export const changed = (
+/**
+ * Returns the record of a changed transaction.
+ * Invariant: the epoch of a producer id never decreases, and a prepared transaction keeps its outcome.
+ */
+export function changed(
   transaction: TransactionImage,
   changes: Partial<TransactionImage>,
   wallMs: number,
-): RecordOf<'Transaction'> => ({ type: 'Transaction', ...transaction, ...changes, changedMs: wallMs });
+): RecordOf<'Transaction'> {
+  const next = { type: 'Transaction', ...transaction, ...changes, changedMs: wallMs } as const;
+  const { transactionalId, state, producerId, producerEpoch } = transaction;
+  assert(
+    next.producerId !== producerId || next.producerEpoch >= producerEpoch,
+    'a producer epoch never decreases',
+    { transactionalId },
+  );
+  if (isPrepared(transaction)) {
+    const completed = state === 'PrepareCommit' ? 'CompleteCommit' : 'CompleteAbort';
+    assert(next.state === state || next.state === completed, 'a prepared transaction keeps its outcome', {
+      transactionalId,
+      state,
+      next: next.state,
+    });
+  }
+  return next;
+}
 
 /**
  * The highest epoch issued to a producer. It is one below the int16 maximum, so that the coordinator can
