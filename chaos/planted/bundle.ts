@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { relative, resolve } from 'node:path';
+import { basename, relative, resolve } from 'node:path';
 import { build } from 'esbuild';
 import type { PlantedBug } from './planted-bug.ts';
 
@@ -20,12 +20,11 @@ export async function bundleWith(bug: PlantedBug | undefined, outfile: string): 
       {
         name: 'plant',
         setup: ({ onLoad }) => {
-          onLoad({ filter: /\.ts$/ }, async ({ path }) => {
-            const text = await readFile(path, 'utf8');
-            if (bug === undefined || relative(ROOT, path) !== bug.file)
-              return { contents: text, loader: 'ts' };
+          if (bug === undefined) return;
+          onLoad({ filter: new RegExp(`${basename(bug.file)}$`) }, async ({ path }) => {
+            if (relative(ROOT, path) !== bug.file) return undefined;
             isPlanted = true;
-            return { contents: plant(text, bug), loader: 'ts' };
+            return { contents: plant(await readFile(path, 'utf8'), bug), loader: 'ts' };
           });
         },
       },

@@ -1,4 +1,4 @@
-import { mkdir } from 'node:fs/promises';
+import { mkdir, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { runBundle } from '../sim/run-bundle.ts';
 import { bundleWith } from './bundle.ts';
@@ -8,38 +8,42 @@ import type { PlantedBug } from './planted-bug.ts';
 const CACHE = resolve(import.meta.dirname, '../../node_modules/.cache/odradek');
 
 export interface Hunt {
-  readonly isCaught: boolean;
-  /** The number of seeds that were run. */
-  readonly seeds: number;
-  /** The message of the check that failed. */
-  readonly message: string;
+  /** The run that caught the bug, if any. */
+  readonly caught: Failure | undefined;
   /** Failures that also occur without the planted bug, or that do not match its `trips`. */
   readonly unrelated: readonly string[];
 }
 
 interface Failure {
   readonly seed: number;
+  /** The message of the check that failed. */
   readonly message: string;
 }
 
 /**
- * Runs seeds with a bug planted until a check catches it or `seedsMax` is reached. Seeds that also fail
- * without the bug are skipped.
+ * Runs seeds with a bug planted until a check catches it: first `knownSeed`, then 1 to `seedsMax`. Seeds that
+ * also fail without the bug are skipped.
  */
-export async function hunt(bug: PlantedBug, seedsMax = bug.seedsMax): Promise<Hunt> {
+export async function hunt(bug: PlantedBug, seedsMax: number, knownSeed?: number): Promise<Hunt> {
   const planted = await bundled(bug);
   const unrelated: string[] = [];
-  for (let base = 1; base <= seedsMax; ) {
-    const failure = await firstFailure(planted, bug, base, seedsMax - base + 1);
-    if (failure === undefined) break;
-    const { seed, message } = failure;
-    const isTheBugs = bug.trips === undefined || message.includes(bug.trips);
-    if (isTheBugs && (await holdsWithout(bug, seed)))
-      return { isCaught: true, seeds: seed, message, unrelated };
-    unrelated.push(message);
-    base = seed + 1;
+  const search = async (first: number, last: number): Promise<Failure | undefined> => {
+    for (let base = first; base <= last; ) {
+      const failure = await firstFailure(planted, bug, base, last - base + 1);
+      if (failure === undefined) break;
+      const isTheBugs = bug.trips === undefined || failure.message.includes(bug.trips);
+      if (isTheBugs && (await holdsWithout(bug, failure.seed))) return failure;
+      unrelated.push(failure.message);
+      base = failure.seed + 1;
+    }
+    return undefined;
+  };
+  try {
+    const known = knownSeed === undefined ? undefined : await search(knownSeed, knownSeed);
+    return { caught: known ?? (await search(1, seedsMax)), unrelated };
+  } finally {
+    await rm(planted);
   }
-  return { isCaught: false, seeds: seedsMax, message: 'not caught', unrelated };
 }
 
 let clean: Promise<string> | undefined;

@@ -1,45 +1,91 @@
 /**
- * `make planted` plants each bug in turn and reports how many seeds were needed to catch it. `ONLY=text`
- * selects bugs by name. `DOCS=file` also writes each result to a Markdown table in that file. The exit code
- * is 1 if a bug was not caught.
+ * `make planted` plants each bug in turn and reports the seed that catches it. The exit code is 1 if a bug was
+ * not caught.
  */
+import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { PLANTED_BUGS } from './bugs/index.ts';
 import { hunt } from './hunt.ts';
+import { knownSeeds, recordSeed } from './known-seeds.ts';
+import type { PlantedBug } from './planted-bug.ts';
+import { selectBugs } from './selection.ts';
 import { type Row, withRows } from './table.ts';
 
 const SEEDS_MAX = 2000;
+/** A bug whose `seedsMax` is larger is rare: a search for it can take longer than a whole CI run. */
+const COMMON_SEEDS_MAX = 60;
+/** The seeds that a quick run tries for a rare bug if its known seed no longer catches it. */
+const RARE_SEEDS_TRIED = 20;
+/** A quick run allows a common bug this multiple of its `seedsMax`, so that bad luck does not fail the run. */
+const COMMON_MARGIN = 3;
 
 const { values } = parseArgs({
   options: {
+    /** Selects the bugs whose names contain this text. */
     only: { type: 'string', default: '' },
+    /** Selects a part of the bugs, such as `2/4`. */
+    shard: { type: 'string', default: '1/1' },
+    /** Adds the bugs in the files that have changed since this commit to the shard. */
+    base: { type: 'string' },
+    /** Also writes each result to a Markdown table in this file. */
     docs: { type: 'string' },
     seeds: { type: 'string', default: `${SEEDS_MAX}` },
+    /** Limits the search by each bug's `seedsMax`, and skips a rare bug that is not caught soon. */
+    quick: { type: 'boolean', default: false },
+    /** Stores the seeds that caught the bugs in `seeds.json`. */
+    record: { type: 'boolean', default: false },
     jobs: { type: 'string', default: `${availableParallelism()}` },
   },
 });
 
-const chosen = PLANTED_BUGS.filter(({ name }) => name.includes(values.only));
-const escaped: string[] = [];
-let hunted = 0;
+const [number, count] = values.shard.split('/').map(Number);
+const diff = values.base && execFileSync('git', ['diff', '--name-only', values.base], { encoding: 'utf8' });
+const named = PLANTED_BUGS.filter(({ name }) => name.includes(values.only));
+const chosen = selectBugs(named, { number, count }, diff?.split('\n') ?? []);
+if (chosen.length === 0) {
+  console.error(
+    'no bug is selected: ONLY is text in a name from chaos/planted/bugs/, and SHARD is a part such as 2/4',
+  );
+  process.exit(2);
+}
+
+const known = knownSeeds();
+const counts = { passed: 0, failed: 0, skipped: 0 };
 const left = [...chosen];
-const huntNext = async (): Promise<void> => {
-  for (let bug = left.shift(); bug; bug = left.shift()) {
-    const { isCaught, seeds, message, unrelated } = await hunt(bug, Number(values.seeds));
-    hunted += 1;
-    const outcome = isCaught ? `caught after ${seeds} seeds` : `NOT CAUGHT in ${seeds}`;
-    console.log(`${hunted}/${chosen.length} ${bug.name} (${bug.row}): ${outcome}; ${message}`);
+await Promise.all(
+  Array.from({ length: Number(values.jobs) }, async () => {
+    for (let bug = left.shift(); bug; bug = left.shift()) await check(bug);
+  }),
+);
+console.log(`${chosen.length} planted bugs, ${counts.failed} failed, ${counts.skipped} skipped`);
+process.exit(counts.failed > 0 ? 1 : 0);
+
+async function check(bug: PlantedBug): Promise<void> {
+  const isRare = bug.seedsMax > COMMON_SEEDS_MAX;
+  const quickSeeds = isRare ? RARE_SEEDS_TRIED : COMMON_MARGIN * bug.seedsMax;
+  const seedsMax = values.quick ? quickSeeds : Number(values.seeds);
+  const startedMs = performance.now();
+  const { caught, unrelated } = await hunt(bug, seedsMax, known[bug.name]);
+  const report = (result: keyof typeof counts, text: string): void => {
+    counts[result] += 1;
+    const done = counts.passed + counts.failed + counts.skipped;
+    const seconds = Math.round((performance.now() - startedMs) / 1000);
+    console.log(`${done}/${chosen.length} ${bug.name} (${seconds} s): ${text}`);
     for (const failure of unrelated) console.log(`  unrelated failure: ${failure}`);
-    if (isCaught) document({ bug, seeds, message });
-    else escaped.push(bug.name);
+  };
+  if (caught) {
+    report('passed', `caught by seed ${caught.seed}; ${caught.message}`);
+    if (values.record) recordSeed(bug.name, caught.seed);
+    document({ bug, seeds: caught.seed, message: caught.message });
+    return;
   }
-};
-await Promise.all(Array.from({ length: Number(values.jobs) }, huntNext));
-console.log(`\n${hunted - escaped.length} of ${chosen.length} planted bugs were caught`);
-if (escaped.length > 0) console.log(`not caught: ${escaped.join(', ')}`);
-process.exit(escaped.length > 0 ? 1 : 0);
+  const search = `make planted RECORD=1 ONLY="${bug.name}"`;
+  if (values.quick && isRare)
+    report('skipped', `skipped, because its seed is outdated; find one with: ${search}`);
+  else report('failed', `NOT CAUGHT in ${seedsMax} seeds; search with: ${search}`);
+}
 
 function document(row: Row): void {
   if (values.docs === undefined) return;
