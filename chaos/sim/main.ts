@@ -34,10 +34,11 @@ const LOG_LINES_SHOWN = Number(process.env.SIM_LOG_LINES ?? 60);
 const { values } = parseArgs({
   options: {
     seed: { type: 'string' },
+    /** The number of seeds. With `--scenario all`, the number for each scenario. */
     seeds: { type: 'string', default: '100' },
     base: { type: 'string', default: '1' },
     plan: { type: 'string' },
-    /** The plan generator, a key of `SCENARIOS`. */
+    /** The plan generator, a key of `SCENARIOS`, or `all` for each generator in turn. */
     scenario: { type: 'string', default: 'any' },
     /** Continues after a failure and reports every failing seed. */
     all: { type: 'boolean', default: false },
@@ -65,35 +66,46 @@ function wholeNumber(name: string, text: string): number {
   process.exit(2);
 }
 
-function scenario(): ScenarioName {
+/** Returns the selected scenarios. Consecutive seeds use them in turn. */
+function scenarios(): ScenarioName[] {
   const names = Object.keys(SCENARIOS) as ScenarioName[];
-  const found = names.find((name) => name === values.scenario);
-  if (found !== undefined) return found;
-  console.error(`SCENARIO must be one of ${names.join(', ')}; got ${values.scenario}`);
+  const found = names.filter((name) => values.scenario === 'all' || name === values.scenario);
+  if (found.length > 0) return found;
+  console.error(`SCENARIO must be all or one of ${names.join(', ')}; got ${values.scenario}`);
   process.exit(2);
+}
+
+function scenario(seed: number): ScenarioName {
+  const names = scenarios();
+  return names[seed % names.length];
 }
 
 /** Returns the plan that `--plan` or `--seed` selects, if either is given. */
 function onePlan(): Plan | undefined {
   if (values.plan !== undefined) return JSON.parse(values.plan) as Plan;
-  return values.seed === undefined ? undefined : planOf(wholeNumber('SEED', values.seed), scenario());
+  if (values.seed === undefined) return undefined;
+  const seed = wholeNumber('SEED', values.seed);
+  return planOf(seed, scenario(seed));
 }
 
 function* seeds(): Generator<number> {
   const base = wholeNumber('SEED_BASE', values.base);
   const minutes = values.minutes === undefined ? undefined : wholeNumber('MINUTES', values.minutes);
-  const count = minutes === undefined ? wholeNumber('SEEDS', values.seeds) : Number.POSITIVE_INFINITY;
+  const each = minutes === undefined ? wholeNumber('SEEDS', values.seeds) : Number.POSITIVE_INFINITY;
+  const count = each * scenarios().length;
   const endMs = performance.now() + (minutes ?? Number.POSITIVE_INFINITY) * 60_000;
   for (let seed = base; seed < base + count && performance.now() < endMs; seed += 1) yield seed;
 }
 
-const runSeed: RunSeed = (seed) => runOne(seed, planOf(seed, scenario()));
+const runSeed: RunSeed = (seed) => runOne(seed, planOf(seed, scenario(seed)));
 
 async function runOne(seed: number, plan: Plan): Promise<Outcome> {
   try {
     const result = await runPlan(plan, traced());
     if (values.twice && (await runPlan(plan)).traceHash !== result.traceHash)
-      throw new Error(`two runs of seed ${seed} differ; compare traces of: make sim SEED=${seed} TRACE=file`);
+      throw new Error(
+        `two runs of seed ${seed} differ; compare traces of: ${replayCommand(seed)} TRACE=file`,
+      );
     return { seed, result };
   } catch (error) {
     if (!(error instanceof RunFailure)) throw error;
@@ -140,7 +152,7 @@ function logText({ atMs, node, level, message, fields }: SimLogLine): string {
 async function reportShrunk({ plan, verdict }: RunFailure): Promise<void> {
   console.error(`looking for a smaller plan that fails, for ${SHRINK_MS_MAX / 1000} s at most`);
   const fails = failsWith(verdict);
-  const smallest = await shrunkPlan(plan.seed, scenario(), fails, SHRINK_MS_MAX);
+  const smallest = await shrunkPlan(plan.seed, scenario(plan.seed), fails, SHRINK_MS_MAX);
   console.error(planText(smallest));
   console.error(`shrunk plan: make sim PLAN='${JSON.stringify(smallest)}'`);
 }
@@ -153,6 +165,11 @@ function commit(): string {
   }
 }
 
+function replayCommand(seed: number): string {
+  if (values.plan !== undefined) return `make sim PLAN='${values.plan}'`;
+  return `make sim SEED=${seed}${scenario(seed) === 'any' ? '' : ` SCENARIO=${scenario(seed)}`}`;
+}
+
 function report(failure: RunFailure): void {
   const { plan, verdict, log, cause } = failure;
   for (const line of log.slice(-LOG_LINES_SHOWN)) console.error(logText(line));
@@ -160,9 +177,7 @@ function report(failure: RunFailure): void {
   console.error(`plan: ${JSON.stringify(plan)}`);
   console.error(failure.message);
   if (verdict === 'crash') console.error(cause);
-  const from = values.scenario === 'any' ? '' : ` SCENARIO=${values.scenario}`;
-  const what = values.plan === undefined ? `SEED=${plan.seed}${from}` : `PLAN='${values.plan}'`;
-  const how = `make sim ${what}`;
+  const how = replayCommand(plan.seed);
   console.error(`${verdict} failure at commit ${commit()}; reproduce it with: ${how}`);
   if (values.plan === undefined) console.error(`shrink it with: ${how} SHRINK=1`);
 }
@@ -186,7 +201,7 @@ async function runAll(): Promise<number> {
   if (plan) console.log(planText(plan));
   const startedMs = performance.now();
   let reportedMs = startedMs;
-  const worker = ['--worker', '--scenario', scenario(), ...(values.twice ? ['--twice'] : [])];
+  const worker = ['--worker', '--scenario', values.scenario, ...(values.twice ? ['--twice'] : [])];
   for await (const outcome of jobs === 1 ? runHere(plan) : runInJobs(seeds(), jobs, worker)) {
     runs += 1;
     if (!values.brief && performance.now() - reportedMs >= PROGRESS_MS) {
@@ -206,7 +221,7 @@ async function runAll(): Promise<number> {
     failures += 1;
     exitCode ||= EXIT_CODES[verdict];
     if (values.all) {
-      console.error(`${verdict}: ${message}`);
+      console.error(`${verdict}: ${message}\nreproduce it with: ${replayCommand(outcome.seed)}`);
       continue;
     }
     if (values.brief) console.log(`${verdict} after ${runs} seeds: ${message.split('\n', 3).join('; ')}`);
@@ -220,7 +235,7 @@ async function runAll(): Promise<number> {
       `${Math.round(virtualMs / 1000)} simulated seconds in ${seconds.toFixed(1)} s ` +
       `(${Math.round(speed)} per second, ${Math.round(speed / jobs)} per core)`,
   );
-  if (covered.runs > 1) console.log(covered.table(EXPECTED));
+  if (covered.runs > 1 && values.scenario !== 'all') console.log(covered.table(EXPECTED));
   const missing = covered.missing(EXPECTED);
   if (exitCode === 0 && covered.runs >= COVERING_RUNS && values.scenario === 'any' && missing.length > 0) {
     console.error(`never happened in ${covered.runs} runs: ${missing.join(', ')}`);
