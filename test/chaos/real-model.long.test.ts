@@ -9,7 +9,7 @@ test(
   'real processes: the cluster matches the model under random commands and faults',
   async () => {
     const { failure, runs, done } = await checkModel({
-      seed: Number(MODEL_SEED || 1),
+      seed: Number(MODEL_SEED || env.SEED || 1),
       runs: Number(MODEL_RUNS || 8),
       commandsMax: 30,
       timeLimitMs,

@@ -17,6 +17,8 @@ const QUIET_MS = 700;
 const REQUEST_TIMEOUT_MS = 2000;
 const SINGLE_CHANCE = 0.3;
 const FAULTS_AT_ONCE_MAX = 3;
+/** The random combinations that follow the single faults in a run that covers all faults. */
+const COMBINATIONS_MIN = 5;
 
 /** Injects faults step by step: first each kind alone, then random combinations. */
 export class Nemesis {
@@ -41,8 +43,8 @@ export class Nemesis {
   /** @throws Stuck, NodeEnded */
   async run(untilMs: number, coversAllFaults: boolean): Promise<void> {
     await untilConverged(this.#world, CONVERGENCE_TIMEOUT_MS);
-    while (performance.now() < untilMs || (coversAllFaults && this.#firstRound.length > 0))
-      await this.#step(this.#next());
+    const stepsMin = coversAllFaults ? this.#faults.length + COMBINATIONS_MIN : 0;
+    while (performance.now() < untilMs || this.steps.length < stepsMin) await this.#step(this.#next());
   }
 
   #next(): Fault[] {

@@ -18,7 +18,7 @@ export interface ChaosOptions {
   readonly dir: string;
   readonly seed: number;
   readonly forMs: number;
-  /** Keeps running after `forMs` until every supported fault has been injected once. */
+  /** Keeps running after `forMs` until every supported fault has been injected once, and some have been combined. */
   readonly coversAllFaults?: boolean;
   /** Selects the faults whose names contain this text. A leading `!` inverts the selection. */
   readonly only?: string | undefined;
@@ -55,6 +55,8 @@ const VOLUME_NODE = 2;
  */
 const VOLUME_MIB = 64;
 const VOLUME_MIB_PER_MINUTE = 6;
+/** A run that covers all faults can take this long, whatever its `forMs`. */
+const COVERING_MINUTES = 5;
 const CONVERGENCE_TIMEOUT_MS = 120_000;
 const SEND_TIMEOUT_MS = 120_000;
 const TOPIC_CONFIGS = { 'min.insync.replicas': '2', 'segment.bytes': '262144' };
@@ -79,7 +81,7 @@ export async function runChaos(o: ChaosOptions): Promise<ChaosResult> {
     settings: SETTINGS,
     volume: {
       nodeId: VOLUME_NODE,
-      sizeMiB: VOLUME_MIB + Math.ceil((o.forMs / 60_000) * VOLUME_MIB_PER_MINUTE),
+      sizeMiB: VOLUME_MIB + Math.ceil(Math.max(o.forMs / 60_000, COVERING_MINUTES) * VOLUME_MIB_PER_MINUTE),
     },
     inNamespaces: true,
     random: () => chance.float(),

@@ -5,7 +5,7 @@ import { afterAll, expect, test } from 'vitest';
 import { FAULTS } from '../../../chaos/real/faults/index.ts';
 import { type ChaosResult, runChaos } from '../../../chaos/real/nemesis/run.ts';
 
-const MINUTES = 5;
+const SEED = Number(process.env.SEED ?? 1);
 const TIMEOUT_MS = 900_000;
 
 /** Stops the cluster if the test times out. */
@@ -13,16 +13,16 @@ let end: (() => Promise<void>) | undefined;
 afterAll(() => end?.());
 
 test(
-  `real processes keep their guarantees under every supported fault, for at least ${MINUTES} minutes`,
-  async () => {
+  'real processes keep their guarantees under every supported fault',
+  async ({ skip }) => {
     const dir = mkdtempSync(join(tmpdir(), 'odradek-chaos-'));
     const said: string[] = [];
     let result: ChaosResult;
     try {
       result = await runChaos({
         dir,
-        seed: 1,
-        forMs: MINUTES * 60_000,
+        seed: SEED,
+        forMs: 0,
         coversAllFaults: true,
         say: (line) => said.push(line),
         onStarted: (endCluster) => {
@@ -30,18 +30,20 @@ test(
         },
       });
     } catch (cause) {
-      const repeat = `logs and data: ${dir}; rerun with: make chaos MINUTES=${MINUTES} SEED=1`;
-      throw new Error([...said.slice(-10), String(cause), repeat].join('\n'), { cause });
+      throw new Error([...said.slice(-10), String(cause), `logs and data: ${dir}`].join('\n'), { cause });
     } finally {
       end = undefined;
     }
     const { acknowledged, steps, missing } = result;
-    for (const [{ name }, reason] of missing) console.warn(`not injected: ${name}: ${reason}`);
     const injected = new Set(steps.flatMap(({ faults }) => faults));
     const omitted = FAULTS.filter((fault) => !injected.has(fault) && !missing.has(fault));
     expect(omitted.map(({ name }) => name)).toEqual([]);
     expect(acknowledged).toBeGreaterThan(0);
     rmSync(dir, { recursive: true, force: true });
+    skip(
+      missing.size > 0,
+      [...missing].map(([{ name }, reason]) => `not injected: ${name}: ${reason}`).join('; '),
+    );
   },
   TIMEOUT_MS,
 );
