@@ -64,14 +64,22 @@ clean: ## Remove dist/ and node_modules/
 ##@ Test
 
 # ONLY names a directory of test/. The tests in test/tidy run as part of `make check`.
-LAYERS = $(shell find test -name '*.test.ts' | cut -d/ -f2 | sort -u)
+LAYERS = $(shell find test -mindepth 2 -name '*.test.ts' | cut -d/ -f2 | sort -u)
 tests = npx --no-install vitest run $(if $(ONLY),test/$(ONLY)/,--exclude 'test/tidy/**')
 
 test: $(if $(ONLY),layer build,build check) ## Run the checks and the test suite (ONLY=raft for one layer, SEED=7 for other random inputs)
 	@$(tests) --exclude '**/*.long.test.ts'
 
-test-all: $(if $(ONLY),layer build,build check) ## Also run the long tests (about 45 min; ONLY=cli for one layer)
+test-all: $(if $(ONLY),layer build,build check) ## Also run all long tests, plans and planted bugs (over an hour; ONLY=cli for one layer)
 	@$(tests)
+ifndef ONLY
+	@$(MAKE) --no-print-directory sim SEED= SEEDS=200 SEED_BASE=$(or $(SEED),1001) SIM_FLAGS=--twice
+	@$(MAKE) --no-print-directory sim SEED= SEEDS=2 SEED_BASE=$(or $(SEED),1) SCENARIO=all
+	@$(MAKE) --no-print-directory planted QUICK=1
+endif
+
+dist/test/ci/main.js: build
+	@$(call bundle,test/ci/main)
 
 layer:
 	@[ -n "$(filter $(ONLY),$(LAYERS))" ] || { echo ONLY is one of: $(LAYERS); exit 2; }
@@ -108,9 +116,10 @@ jobs: build
 fuzz: build ## Check that the cost of every request is bounded (MINUTES=5 SEED=1)
 	@FUZZ_MINUTES=$(or $(MINUTES),5) SEED=$(or $(SEED),1) npx --no-install vitest run test/fuzz/
 
-planted: node_modules/.installed ## Check that the simulator detects known bugs (ONLY=text SEEDS=2000; hours for all)
+planted: node_modules/.installed ## Check that the simulator detects known bugs (ONLY=text; RECORD=1 stores the seeds)
 	@$(call bundle,chaos/planted/main,dist/chaos/planted.js)
-	@node dist/chaos/planted.js --only '$(ONLY)' $(if $(filter command line,$(origin SEEDS)),--seeds $(SEEDS)) $(if $(DOCS),--docs $(DOCS)) $(if $(JOBS),--jobs $(JOBS))
+	@node dist/chaos/planted.js --only "$(ONLY)" $(if $(filter command line,$(origin SEEDS)),--seeds $(SEEDS)) $(if $(DOCS),--docs $(DOCS)) $(if $(JOBS),--jobs $(JOBS)) \
+		$(if $(QUICK),--quick) $(if $(RECORD),--record) $(if $(SHARD),--shard $(SHARD)) $(if $(BASE),--base $(BASE))
 
 compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and Maven)
 	@$(call bundle,test/compat/librdkafka/main,dist/test/compat/librdkafka.js)

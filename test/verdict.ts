@@ -1,32 +1,63 @@
+import { appendFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import type { Reporter, TestCase, TestModule } from 'vitest/node';
 
 const SHOWN_MS_MIN = 30_000;
 /** Matches a narrower reproduction command at the end of a failure message, such as one for a single seed. */
-const OWN_COMMAND = /\bmake (?:sim|chaos) [^\n]{1,200}$/m;
+const OWN_COMMAND = /\bmake (?:sim|chaos|fuzz) [^\n]{1,200}$/m;
 
-/** Prints the durations of slow files after a run, and a command that reproduces each failure. */
+export interface FileResult {
+  readonly path: string;
+  readonly ms: number;
+  readonly passed: number;
+  readonly failed: number;
+  /** The names of the skipped tests. */
+  readonly skipped: readonly string[];
+}
+
+/**
+ * Prints the durations of slow files after a run, and a command that reproduces each failure. If `TEST_RESULTS`
+ * names a file, appends each `FileResult` to it as a line of JSON.
+ */
 export class Verdict implements Reporter {
   onTestRunEnd(files: readonly TestModule[]): void {
-    const long = files
-      .map((file) => ({ path: pathOf(file), ms: file.diagnostic().duration }))
-      .filter(({ ms }) => ms >= SHOWN_MS_MIN)
-      .sort((a, b) => b.ms - a.ms);
+    const results = files.map(summarize);
+    if (process.env.TEST_RESULTS)
+      appendFileSync(
+        process.env.TEST_RESULTS,
+        results.map((result) => `${JSON.stringify(result)}\n`).join(''),
+      );
+    const long = results.filter(({ ms }) => ms >= SHOWN_MS_MIN).sort((a, b) => b.ms - a.ms);
     for (const { path, ms } of long) console.log(`${(ms / 60_000).toFixed(1).padStart(5)} min  ${path}`);
 
     const failed = files.filter((file) => !file.ok());
     if (failed.length === 0) return;
     console.log('\nWhat failed, and how to repeat it:');
+    const seed = process.env.SEED ? `SEED=${process.env.SEED} ` : '';
     for (const file of failed) {
       const tests = [...file.children.allTests('failed')].map((test) => commandOf(file, test));
       // A file that cannot be imported, or whose hooks fail, has no failed test.
       for (const command of tests.length > 0 ? tests : [`npx vitest run ${pathOf(file)}`])
-        console.log(`  ${command}`);
+        console.log(`  ${command.startsWith('make ') ? '' : seed}${command}`);
     }
   }
 }
 
 const pathOf = ({ moduleId }: TestModule): string => relative(process.cwd(), moduleId);
+
+function summarize(file: TestModule): FileResult {
+  const { duration, collectDuration } = file.diagnostic();
+  const failed = [...file.children.allTests('failed')].length;
+  return {
+    path: pathOf(file),
+    // Some files install their clients while they are imported.
+    ms: duration + collectDuration,
+    passed: [...file.children.allTests('passed')].length,
+    // A failed import or hook fails no test, and marks the file's tests as skipped.
+    failed: file.ok() ? 0 : Math.max(failed, 1),
+    skipped: file.ok() ? [...file.children.allTests('skipped')].map(({ fullName }) => fullName) : [],
+  };
+}
 
 function commandOf(file: TestModule, test: TestCase): string {
   const [error] = test.result().errors ?? [];

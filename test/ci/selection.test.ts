@@ -1,0 +1,59 @@
+import { expect, test } from 'vitest';
+import { PLANTED_BUGS } from '../../chaos/planted/bugs/index.ts';
+import { selectBugs } from '../../chaos/planted/selection.ts';
+import { longTestFiles } from './long-tests.ts';
+import {
+  CLIENT_TESTS,
+  commitSeed,
+  commitShard,
+  FUZZING,
+  SHARDS,
+  selectLongTests,
+  splitIntoShards,
+} from './selection.ts';
+
+const files = longTestFiles();
+const durations = Object.fromEntries(files.map((file, index) => [file, 5 + ((index * 37) % 200)]));
+const hash = '3e0675930a';
+
+test.each([1, 1706, 1707])(
+  'four consecutive commits from number %i run every long test and planted bug',
+  (first) => {
+    const shards = [0, 1, 2, 3].map((later) => commitShard({ hash, depth: first + later }));
+    const runs = shards.map((shard) => selectLongTests(files, durations, shard, []));
+    expect(new Set(runs.flat())).toEqual(new Set([...files, FUZZING]));
+    for (const run of runs) expect(run).toEqual(expect.arrayContaining([...CLIENT_TESTS]));
+    const bugs = shards.flatMap((number) => selectBugs(PLANTED_BUGS, { number, count: SHARDS }, []));
+    expect(bugs.map(({ name }) => name).sort()).toEqual(PLANTED_BUGS.map(({ name }) => name).sort());
+  },
+);
+
+test('the shards differ in duration by less than 5 %', () => {
+  const seconds = splitIntoShards(durations)
+    .filter((names) => !names.includes(FUZZING))
+    .map((names) => names.reduce((sum, name) => sum + durations[name], 0));
+  expect(Math.max(...seconds) / Math.min(...seconds)).toBeLessThan(1.05);
+});
+
+test('a new or changed test runs with every shard, and moves no other test', () => {
+  const [changed] = splitIntoShards(durations)[0].filter((name) => files.includes(name));
+  const before = selectLongTests(files, durations, 2, []);
+  const after = selectLongTests([...files, 'test/new.long.test.ts'], durations, 2, [changed, 'README.md']);
+  expect(after.sort()).toEqual([...before, changed, 'test/new.long.test.ts'].sort());
+});
+
+test('all bugs in a changed file run with every shard', () => {
+  const file = 'src/raft/election.ts';
+  const inFile = PLANTED_BUGS.filter((bug) => bug.file === file);
+  expect(inFile.length).toBeGreaterThan(1);
+  for (let number = 1; number <= SHARDS; number++)
+    expect(selectBugs(PLANTED_BUGS, { number, count: SHARDS }, [file])).toEqual(
+      expect.arrayContaining(inFile),
+    );
+});
+
+test('seeds follow the hash, and so do the shards of a shallow clone', () => {
+  const commits = ['0000000', '0000001', '0000002', 'fffffff'].map((hash) => ({ hash, depth: undefined }));
+  expect(commits.map(commitSeed)).toEqual([1, 2, 3, 2 ** 28]);
+  expect(commits.map(commitShard)).toEqual([2, 3, 4, 1]);
+});

@@ -1,0 +1,46 @@
+/** The tests that CI may skip. Any other skipped test fails the run, because it usually means a failed install. */
+
+interface AllowedSkip {
+  readonly file: string;
+  /** Text in the test's name. */
+  readonly name: string;
+  readonly reason: string;
+}
+
+export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
+  {
+    file: 'test/server/listener-security.test.ts',
+    name: 'needs ::1',
+    reason: 'containers often have no IPv6 loopback address',
+  },
+  {
+    file: 'test/chaos/real/small-volume.test.ts',
+    name: '',
+    reason: 'only root can mount a file system',
+  },
+  {
+    file: 'test/chaos/real/nemesis.long.test.ts',
+    name: '',
+    reason: 'some faults require root; the others were injected',
+  },
+  {
+    file: 'test/cli/cluster/readiness.test.ts',
+    name: 'unreachable host',
+    reason: 'only root can add a network interface',
+  },
+  {
+    file: 'test/platform/disk/directory-lock.test.ts',
+    name: 'two containers',
+    reason: 'an unprivileged container cannot create a network namespace',
+  },
+  {
+    file: 'test/cli/graceful-stop.long.test.ts',
+    name: 'needs unshare',
+    reason: 'an unprivileged container cannot create a PID namespace',
+  },
+];
+
+/** Returns why a test may be skipped, or undefined if it must run. */
+export function skipReason(file: string, name: string): string | undefined {
+  return ALLOWED_SKIPS.find((skip) => skip.file === file && name.includes(skip.name))?.reason;
+}

@@ -1,0 +1,84 @@
+/** Runs one command of a CI run and counts its results. */
+import { spawn } from 'node:child_process';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import type { FileResult } from '../verdict.ts';
+import { skipReason } from './skips.ts';
+
+export interface Stage {
+  readonly title: string;
+  /** A shell command. */
+  readonly command: string;
+  /** Runs at the lowest priority, and prints its output only when it has finished. */
+  readonly isBackground?: boolean;
+}
+
+export interface Counts {
+  readonly passed: number;
+  readonly failed: number;
+  readonly skipped: number;
+  /** One line for each skipped test. */
+  readonly notes: readonly string[];
+}
+
+export interface StageResult extends Stage, Counts {
+  readonly seconds: number;
+  readonly files: readonly FileResult[];
+}
+
+/** Matches the last line of `make sim` and of `make planted`, which do not use vitest. */
+const SUMMARY = /^(\d+) (?:plans|planted bugs), (\d+) failed(?:, (\d+) skipped)?/m;
+
+/** Counts the results of a command. A failed command without a failed test counts as one failure. */
+export function countResults(files: readonly FileResult[], output: string, isSuccess: boolean): Counts {
+  const summary = files.length === 0 ? SUMMARY.exec(output) : null;
+  const [runs = 0, failedRuns = 0, skippedRuns = 0] = (summary?.slice(1) ?? []).map((n) => Number(n ?? 0));
+  let [passed, failed, skipped] = [runs - failedRuns - skippedRuns, failedRuns, skippedRuns];
+  const notes =
+    skippedRuns > 0 ? output.split('\n').filter((line) => line.includes(': skipped, because')) : [];
+  for (const file of files) {
+    passed += file.passed;
+    failed += file.failed;
+    for (const name of file.skipped) {
+      const reason = skipReason(file.path, name);
+      if (reason === undefined) failed += 1;
+      else skipped += 1;
+      const verdict =
+        reason === undefined
+          ? 'FAILED: skipped, but not listed in test/ci/skips.ts'
+          : `skipped, because ${reason}`;
+      notes.push(`${file.path} > ${name}: ${verdict}`);
+    }
+  }
+  const isEmpty = passed + skipped === 0;
+  return { passed, failed: failed === 0 && (!isSuccess || isEmpty) ? 1 : failed, skipped, notes };
+}
+
+export async function runStage(stage: Stage, env: NodeJS.ProcessEnv): Promise<StageResult> {
+  const { title, command, isBackground = false } = stage;
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-ci-'));
+  const resultsFile = join(directory, 'results.jsonl');
+  writeFileSync(resultsFile, '');
+  const heading = `\n== ${title}: ${command}\n`;
+  process.stdout.write(isBackground ? `\n== ${title}: started in the background\n` : heading);
+
+  const startedMs = performance.now();
+  const child = spawn('nice', ['-n', isBackground ? '19' : '0', 'bash', '-c', command], {
+    env: { ...env, TEST_RESULTS: resultsFile },
+    stdio: isBackground ? ['ignore', 'pipe', 'pipe'] : 'inherit',
+  });
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream?.setEncoding('utf8').on('data', (text: string) => {
+      output += text;
+    });
+  const exitCode = await new Promise((resolve, reject) => child.on('close', resolve).on('error', reject));
+  const seconds = (performance.now() - startedMs) / 1000;
+  if (isBackground) process.stdout.write(heading + output);
+
+  const lines = readFileSync(resultsFile, 'utf8').split('\n');
+  const files = lines.filter((line) => line !== '').map((line) => JSON.parse(line) as FileResult);
+  rmSync(directory, { recursive: true });
+  return { ...stage, ...countResults(files, output, exitCode === 0), seconds, files };
+}
