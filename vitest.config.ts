@@ -3,6 +3,7 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import { PATIENCE, TEST_TIMEOUT_MS } from './test/patience.ts';
 import { Verdict } from './test/verdict.ts';
 
 /** Matches tests that replace modules or globals, measure the process, or depend on its codecs or disk queues. */
@@ -48,10 +49,9 @@ export default defineConfig({
     setupFiles: ['test/seed.ts'],
     // Three workers even on two cores, because tests of real processes mostly wait.
     maxWorkers: Math.max(3, availableParallelism()),
-    testTimeout: 60_000,
-    hookTimeout: 60_000,
-    // The default of one second is too short for a process to start on a busy machine.
-    expect: { poll: { timeout: 20_000 } },
+    testTimeout: TEST_TIMEOUT_MS,
+    hookTimeout: TEST_TIMEOUT_MS,
+    expect: { poll: PATIENCE },
     sequence: { sequencer: LongestFirst },
     reporters: ['default', new Verdict()],
   },

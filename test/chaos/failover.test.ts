@@ -6,4 +6,4 @@ test('real processes: every acknowledged write survives SIGKILLs of leaders and 
   expect(problems).toEqual([]);
   expect(rounds).toHaveLength(4);
   expect(acknowledged).toBeGreaterThan(100);
-}, 180_000);
+});

@@ -18,7 +18,7 @@ test('a plan is shrunk to the steps that make it fail', async () => {
       tried.push(JSON.stringify(plan));
       return plan.steps.some(({ fault }) => fault.kind === 'kill');
     },
-    20_000,
+    Number.POSITIVE_INFINITY,
   );
   expect(tried[0]).toBe(JSON.stringify(planOf(seed)));
   expect(smallest.seed).toBe(seed);

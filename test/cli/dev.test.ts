@@ -15,7 +15,7 @@ async function startDev(dataDir: string) {
     printed += chunk;
   });
   const addresses = () => /^\{[^}]*\}/m.exec(printed)?.[0] ?? '';
-  await expect.poll(addresses, { timeout: 30_000 }).not.toBe('');
+  await expect.poll(addresses).not.toBe('');
   return { ...node, ...JSON.parse(addresses()) };
 }
 
@@ -25,7 +25,7 @@ async function connectFrom(origin: string, url: string) {
   socket.terminate();
 }
 
-test('odradek dev needs no set-up, and keeps its data after Ctrl-C', { timeout: 60_000 }, async () => {
+test('odradek dev needs no set-up, and keeps its data after Ctrl-C', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'odradek-dev-'));
   onTestFinished(() => rmSync(dir, { recursive: true }));
   const first = await startDev(join(dir, 'data'));

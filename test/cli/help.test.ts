@@ -62,7 +62,7 @@ test('no parameter shown as [string] is a number', async () => {
     const argv = await parseWith('7').catch(() => undefined);
     expect(typeof argv?.[key], label).not.toBe('number');
   }
-}, 30_000);
+});
 
 test('parameters shown as [number] accept only decimal integers', async () => {
   const parameters = parametersOf('number');
@@ -72,7 +72,7 @@ test('parameters shown as [number] accept only decimal integers', async () => {
     for (const value of ['1e1', '0x10', '7.0', ''])
       await expect(parseWith(value), `${label} ${value}`).rejects.toThrow(`not "${value}"`);
   }
-}, 30_000);
+});
 
 test('every example is a single line that parses, in the help and in the reference', async () => {
   const reference = await commandHelp();
@@ -92,7 +92,7 @@ test('every example is a single line that parses, in the help and in the referen
       await expect(parse('odradek', args), command).resolves.toBeDefined();
     }
   }
-}, 30_000);
+});
 
 test('a narrow terminal does not change the line breaks', () => {
   const narrow = 'data:text/javascript,process.stdout.columns=40;process.stdout.isTTY=true';

@@ -26,4 +26,4 @@ test('a lost partition is reported with a command that brings it back', async ()
   expect(await cluster.client().producer().send({ topic: 'single', value: 'again' })).toMatchObject({
     offset: 0,
   });
-}, 60_000);
+});

@@ -185,11 +185,11 @@ test('a file with one invalid line sends nothing, and a valid file sends all', a
     stdout: 'id,price,day,zip\n1234567890123456789,19.90,19782,\n',
     stderr: '',
   });
-}, 30_000);
+});
 
 test('a subject and ids of another context', async () => {
   expect((await odradek('produce team --schema :.team:order', '{"name":"Ada"}\n')).status).toBe(0);
   expect((await odradek('consume team --exit-at-end --schemas --schema-context .team')).stdout).toBe(
     '{"name":"Ada"}\n',
   );
-}, 30_000);
+});

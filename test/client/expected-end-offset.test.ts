@@ -68,4 +68,4 @@ test('concurrent writers increment a counter without a lock while the leader is 
   const values: string[] = [];
   while (values.length < 60) for (const { value } of await consumer.poll(1_000)) values.push(value ?? '');
   expect(values).toEqual(Array.from({ length: 60 }, (_, index) => `${index + 1}`));
-}, 60_000);
+});

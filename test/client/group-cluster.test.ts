@@ -13,16 +13,13 @@ afterAll(() => cluster.stop());
 /** Polls until the consumer is assigned exactly these topics. */
 async function untilItReads(consumer: Consumer, topics: readonly string[]): Promise<void> {
   await expect
-    .poll(
-      async () => {
-        await consumer.poll(50);
-        return consumer
-          .assignment()
-          .map(({ topic }) => topic)
-          .sort();
-      },
-      { timeout: 10_000 },
-    )
+    .poll(async () => {
+      await consumer.poll(50);
+      return consumer
+        .assignment()
+        .map(({ topic }) => topic)
+        .sort();
+    })
     .toEqual(topics);
 }
 

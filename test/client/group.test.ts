@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Consumer } from '../../src/client/consumer/consumer.ts';
+import { runs } from '../runs.ts';
 import { FakeCluster } from './support/fake-cluster.ts';
 import type { Fault } from './support/fake-link.ts';
 
@@ -202,6 +203,6 @@ test('no partition has two owners at a time, and in the end each has one', async
         );
       },
     ),
-    { numRuns: 60, examples: [GRANT_LOST] },
+    { numRuns: runs(60), examples: [GRANT_LOST] },
   );
 });

@@ -46,4 +46,4 @@ test('see a transaction once it is committed, and never an aborted one, whicheve
   expect(await readerOf('read_committed')(2)).toEqual(['committed', 'after a fail-over']);
   expect(await committed(1)).toEqual(['after a fail-over']);
   await producer.disconnect();
-}, 60_000);
+});

@@ -95,9 +95,7 @@ test('a transaction fails if it commits offsets from before a rebalance', async 
   const first = client.consumer({ ...IN_TRANSACTIONS, group: 'sharers' });
   const second = client.consumer({ ...IN_TRANSACTIONS, group: 'sharers' });
   const untilItHas = (consumer: typeof first, partitions: number) =>
-    expect
-      .poll(() => consumer.poll(20).then(() => consumer.assignment().length), { timeout: 10_000 })
-      .toBe(partitions);
+    expect.poll(() => consumer.poll(20).then(() => consumer.assignment().length)).toBe(partitions);
   first.subscribe('shared');
   await untilItHas(first, 2);
   await expect.poll(() => first.poll(20).then(() => first.consumed().commits.length)).toBe(2);
@@ -121,7 +119,7 @@ test('a transaction fails if it commits offsets from before a rebalance', async 
     await producer.transaction((tx) => tx.sendOffsets(first));
     return (await first.committed(first.assignment())).length;
   };
-  await expect.poll(sendPresent, { timeout: 10_000 }).toBe(1);
+  await expect.poll(sendPresent).toBe(1);
 });
 
 test('a consumer that has not joined its group yet adds nothing to a transaction', async () => {
@@ -189,7 +187,7 @@ test('after an unconfirmed commit, only another commit is allowed', async () => 
       () => 'committed',
       ({ code }) => code,
     );
-  await expect.poll(commit, { timeout: 10_000 }).toBe('committed');
+  await expect.poll(commit).toBe('committed');
   expect(await committed('patience')).toEqual([]);
 });
 

@@ -9,7 +9,7 @@ let kafka: Kafka;
 beforeAll(async () => {
   cluster = await startCluster();
   kafka = new Kafka({ clientId: 'kafkajs', brokers: cluster.kafka.split(','), logLevel: logLevel.NOTHING });
-}, 60_000);
+});
 afterAll(() => cluster?.stop());
 
 async function read(topic: string, partition: number, count: number) {
@@ -159,4 +159,4 @@ test('the producer continues without duplicates when the leader is killed', asyn
   const records = await read('failover', 0, 20);
   expect(records.map(({ value }) => value)).toEqual(Array.from({ length: 20 }, (_, index) => String(index)));
   await cluster.local.start(leader.id);
-}, 60_000);
+});

@@ -3,9 +3,10 @@ import { expect, test } from 'vitest';
 import { MetadataImage } from '../../src/metadata/image.ts';
 import { decodeRecords } from '../../src/metadata/records.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../src/metadata/snapshot.ts';
+import { runs } from '../runs.ts';
 import { Model, type Step, WEIGHTS } from './support/model.ts';
 
-const RUNS = 300;
+const RUNS = runs(300);
 const STEPS_MAX = 120;
 
 const joined = (image: MetadataImage) => new Uint8Array(Buffer.concat([...encodeSnapshot(image)]));

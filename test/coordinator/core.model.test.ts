@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { runs } from '../runs.ts';
 import { GroupWorld, type WorldMember } from './group-world.ts';
 
 const MEMBERS_MAX = 6;
@@ -81,18 +82,14 @@ function run(steps: readonly (readonly [number, number])[]): GroupWorld {
 }
 
 describe('GroupCoordinatorCore under random faults', () => {
-  it('never lets two members consume one partition or a committed offset decrease', {
-    timeout: 120_000,
-  }, () => {
+  it('never lets two members consume one partition or a committed offset decrease', () => {
     fc.assert(
       fc.property(script, (steps) => void run(steps)),
-      { numRuns: 2000 },
+      { numRuns: runs(2000) },
     );
   });
 
-  it('converges to a complete, balanced assignment and stops writing once the faults end', {
-    timeout: 120_000,
-  }, () => {
+  it('converges to a complete, balanced assignment and stops writing once the faults end', () => {
     fc.assert(
       fc.property(script, (steps) => {
         const world = run(steps);
@@ -103,7 +100,7 @@ describe('GroupCoordinatorCore under random faults', () => {
         expect(world.recordsWritten).toBe(before);
         expect(world.unsettled()).toBeUndefined();
       }),
-      { numRuns: 300 },
+      { numRuns: runs(300) },
     );
   });
 });

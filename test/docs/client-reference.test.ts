@@ -12,7 +12,7 @@ let undocumented: string[];
 
 beforeAll(async () => {
   undocumented = await writeClientReference(fresh);
-}, 180_000);
+});
 afterAll(() => rmSync(fresh, { recursive: true, force: true }));
 
 test('every public class, method, option and field has a docstring', () => {

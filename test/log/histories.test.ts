@@ -7,6 +7,7 @@ import { expect, test } from 'vitest';
 import { Prng } from '../../chaos/sim/prng.ts';
 import type { LogDirectory } from '../../src/log/log-directory.ts';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
+import { runs } from '../runs.ts';
 import { batch, TestNode, TOPIC } from './support.ts';
 
 /** A record in the model, linked to the record before it. */
@@ -172,7 +173,7 @@ class Run {
 
 test('a crash during concurrent operations recovers each log to one of its earlier states', async () => {
   const first = Number(process.env.SEED ?? 1);
-  for (let seed = first; seed < first + Number(process.env.LOG_RUNS ?? 300); seed++) {
+  for (let seed = first; seed < first + Number(process.env.LOG_RUNS ?? runs(300)); seed++) {
     await new Run(seed).run().catch((error: unknown) => {
       throw new Error(`SEED=${seed} LOG_RUNS=1`, { cause: error });
     });

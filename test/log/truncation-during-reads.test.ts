@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { LogDirectory } from '../../src/log/log-directory.ts';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
+import { runs } from '../runs.ts';
 import { batch, TestNode, TOPIC, valuesIn } from './support.ts';
 
 const AT = 25;
@@ -16,7 +17,7 @@ const readers: Record<string, (log: PartitionLog, directory: LogDirectory) => un
 test.each(Object.keys(readers))(
   'an index loaded by %s is not reused if its segment was truncated concurrently',
   async (kind) => {
-    for (let seed = 0; seed < 40; seed++) {
+    for (let seed = 0; seed < runs(40); seed++) {
       const node = new TestNode(
         seed,
         { segmentBytes: 3000, indexIntervalBytes: 200, retentionMs: 1000 },

@@ -104,7 +104,7 @@ test.skipIf(!hasPrometheus)(
       expect(lint(await scrape.text())).toBe('');
       // Poll, because Prometheus lags by up to one scrape.
       const total = (expr: string) =>
-        expect.poll(async () => (await prometheus.query(expr))[0], { timeout: 20_000, interval: 100 });
+        expect.poll(async () => (await prometheus.query(expr))[0], { interval: 100 });
       await total('sum(odradek_controller_active)').toBe(1);
       await total('sum(odradek_ready)').toBe(3);
       await total('sum(odradek_controller_partitions)').toBe(3);
@@ -113,5 +113,4 @@ test.skipIf(!hasPrometheus)(
       await prometheus.stop();
     }
   },
-  90_000,
 );

@@ -7,6 +7,7 @@ import {
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node';
 import { afterAll, beforeAll, beforeEach, vi } from 'vitest';
+import { PATIENCE } from '../patience.ts';
 
 const exporter = new InMemorySpanExporter();
 
@@ -35,4 +36,4 @@ function pathOf({ name, parentSpanContext: parentId }: ReadableSpan): string {
 /** Returns the ancestry of each span with this name, such as `request > send orders`. A foreign span appears as its id. */
 export const paths = (name: string): string[] => spans(name).map(pathOf);
 
-export const eventually = (check: () => unknown) => vi.waitFor(check, { timeout: 20_000, interval: 10 });
+export const eventually = (check: () => unknown) => vi.waitFor(check, { ...PATIENCE, interval: 10 });

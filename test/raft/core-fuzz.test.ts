@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { runs } from '../runs.ts';
 import { QuorumSim } from './support/quorum-sim.ts';
 
 /** One fault, with its delay after the previous fault. */
@@ -26,6 +27,8 @@ const fault = fc.record({
   other: fc.nat(6),
 });
 type Fault = typeof fault extends fc.Arbitrary<infer F> ? F : never;
+
+const RUNS = runs(500);
 
 const schedule = fc.record({
   seed: fc.integer(),
@@ -99,12 +102,12 @@ describe('the core under generated faults', () => {
         committed += sim.checks.committed.length;
         confirmed += sim.checks.confirmations;
       }),
-      { numRuns: 500 },
+      { numRuns: RUNS },
     );
     // Check that the generated cases cover elections, commits and confirmations.
-    expect(elections).toBeGreaterThan(500);
-    expect(committed).toBeGreaterThan(5000);
-    expect(confirmed).toBeGreaterThan(5000);
+    expect(elections).toBeGreaterThan(RUNS);
+    expect(committed).toBeGreaterThan(10 * RUNS);
+    expect(confirmed).toBeGreaterThan(10 * RUNS);
   });
 
   it('produces the same log messages for the same seed', () => {

@@ -2,6 +2,7 @@ import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import type { ReplicaKey, VoterSet } from '../../src/raft/types.ts';
 import { isSame, keyOf } from '../../src/raft/types.ts';
+import { runs } from '../runs.ts';
 import { QuorumSim, type SimReplica } from './support/quorum-sim.ts';
 
 /** One event, with its delay after the previous event. */
@@ -178,7 +179,7 @@ function report<T>(run: fc.RunDetails<T>): void {
 describe('the core under generated faults, while its voters change', () => {
   it('is safe after every event and makes progress once the faults end', () => {
     const seen = { added: 0, removed: 0, leaderRemoved: 0, replaced: 0, reverted: 0 };
-    const runs = Number(VOTER_RUNS ?? 300);
+    const numRuns = Number(VOTER_RUNS ?? runs(300));
     fc.assert(
       fc.property(schedule, ({ events, ...options }) => {
         const sim = new QuorumSim(options);
@@ -213,7 +214,7 @@ describe('the core under generated faults, while its voters change', () => {
         seen.reverted += sim.checks.voterSetsReverted;
       }),
       {
-        numRuns: runs,
+        numRuns,
         endOnFailure: !VOTER_SHRINK,
         reporter: report,
         ...(VOTER_SEED ? { seed: Number(VOTER_SEED) } : {}),
@@ -222,6 +223,7 @@ describe('the core under generated faults, while its voters change', () => {
     );
     if (VOTER_PATH) return;
     // Check that the generated cases cover every situation.
-    for (const count of Object.values(seen)) expect(count, JSON.stringify(seen)).toBeGreaterThan(runs / 100);
+    for (const count of Object.values(seen))
+      expect(count, JSON.stringify(seen)).toBeGreaterThan(numRuns / 100);
   });
 });

@@ -102,7 +102,6 @@ test.each(['another node', 'a node that registers'])(
           [{ subject: `${struck} ${first + index}`, version: 1 }],
         ]);
   },
-  60_000,
 );
 
 test('a soft delete precedes a permanent delete, and the id is never reused', async () => {

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { describe, test } from 'vitest';
+import { runs } from '../runs.ts';
 import { ReplicationSim } from './support/replication-sim.ts';
 import type { SimEvent } from './support/sim-vocabulary.ts';
 
@@ -45,7 +46,7 @@ describe('replication cores under any schedule', () => {
           for (const event of events) sim.run(event);
           sim.heal();
         }),
-        { numRuns: 300 },
+        { numRuns: runs(300) },
       );
     });
   }

@@ -62,7 +62,7 @@ test('records of every schema version are resolved to the reader schema, in orde
   const asWanted = readerOf('users', avro<User>({ registry, schema }));
   expect((await asWanted(4)).map(({ email }) => email)).toEqual(['none', 'none', 'none', 'dan@example.org']);
   await cluster.node(1).start();
-}, 60_000);
+});
 
 test('an incompatible schema fails the send, and a value without a schema id fails the poll', async () => {
   const schema = userSchema({ name: 'age', type: 'int' });

@@ -25,7 +25,7 @@ beforeAll(async () => {
   await admin.setPassword('alice', 'secret, of = course');
   const entry = { permission: 'allow', principal: 'User:alice', resource: 'topic', name: 'orders' } as const;
   await admin.createAcls([{ ...entry, operation: 'write' }]);
-}, 30_000);
+});
 
 afterAll(() => cluster?.stop());
 

@@ -18,7 +18,7 @@ beforeAll(async () => {
     name: '_schemas',
   } as const;
   await admin.createAcls([{ ...entry, operation: 'read' }]);
-}, 30_000);
+});
 afterAll(() => cluster?.stop());
 
 const as = (user: string, password = `${user}: secret`) => ({

@@ -101,7 +101,7 @@ describe.skipIf(!hasOpenssl)('a node with an external listener (needs openssl)',
     const admin = clientOf({ bootstrap: node.url }).admin();
     await admin.createTopic({ name: 'orders' });
     await admin.setPassword('alice', 'secret');
-  }, 30_000);
+  });
 
   afterAll(async () => {
     await Promise.all(clients.map((client) => client.close({ timeoutMs: 1000 })));

@@ -87,7 +87,7 @@ test('each election, fencing, ISR change, recovery, rebalance and rejection logs
     { ...ids, isr: expect.arrayContaining([1, 2, 3]) },
   ]);
   expect(of('A partition lost its leader')).toEqual([]);
-}, 30_000);
+});
 
 test('a truncation is one line with its ids, and nothing else is lost', async () => {
   const { logger, of } = recorder();
@@ -121,7 +121,7 @@ test('a truncation is one line with its ids, and nothing else is lost', async ()
     },
   ]);
   expect(of('Starting over at the log start of the leader')).toEqual([]);
-}, 30_000);
+});
 
 test('a fenced client logs one line with its own and the current epoch', async () => {
   const { logger, of } = recorder();

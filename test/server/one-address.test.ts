@@ -30,7 +30,7 @@ beforeAll(async () => {
     { ...all, resource: 'transactionalId', name: 'payments', operation: 'all' },
   ]);
   await cluster.untilHealthy();
-}, 30_000);
+});
 
 afterAll(async () => {
   await Promise.all(clients.map((client) => client.close({ timeoutMs: 1000 })));
@@ -82,7 +82,7 @@ test('a proxied group and transaction continue when their coordinator dies', asy
   await consumer.commitSync();
   await dying.restart();
   await cluster.untilHealthy();
-}, 30_000);
+});
 
 test('only an authenticated node may proxy for a client', async () => {
   const impostor = new RpcClient({

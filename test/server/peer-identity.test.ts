@@ -53,9 +53,9 @@ test('only authenticated nodes connect from an address that is at its limit', as
   const { cluster, impostor } = await start({ security: { clusterSecret }, limits }, 3);
   const ask = () => impostor().call(Metadata, metadataOf('t'));
   // A node's connection may briefly count against the limit, until it has authenticated.
-  await expect.poll(() => ask().then(Boolean, () => false), { timeout: 10_000 }).toBe(true);
+  await expect.poll(() => ask().then(Boolean, () => false)).toBe(true);
   await expect(ask()).rejects.toThrow('connectionsPerAddressMax');
   await cluster.node(3).stop();
   await cluster.node(2).restart();
   await cluster.node(2).untilReady();
-}, 30_000);
+});

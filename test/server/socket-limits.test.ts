@@ -55,7 +55,7 @@ describe.each([
     const { ports, lines } = await start({ security: securityOf(), limits: { connectionsPerAddressMax: 5 } });
     const open: (() => number)[] = [];
     for (const port of [ports.ws, ports.kafka, ports.registry]) open.push(await silentSockets(port, 60));
-    await expect.poll(() => open.map((count) => count()), { timeout: 10_000 }).toEqual([5, 0, 0]);
+    await expect.poll(() => open.map((count) => count())).toEqual([5, 0, 0]);
     expect(lines.map(({ fields }) => fields)).toContainEqual(
       expect.objectContaining({ connectionsPerAddressMax: 5 }),
     );

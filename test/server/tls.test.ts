@@ -51,7 +51,7 @@ describe.skipIf(!hasOpenssl)('TLS (needs openssl)', () => {
       superUsers: ['User:odradek'],
     };
     cluster = await startCluster({ nodes: 3, config: { security } });
-  }, 30_000);
+  });
 
   afterAll(async () => {
     await cluster?.stop();

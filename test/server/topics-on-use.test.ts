@@ -7,7 +7,7 @@ test('createTopicsOnUse creates the topics that are written or read, but not tho
   const admin = client.admin();
   const names = async () => (await admin.listTopics()).map(({ name }) => name);
   client.consumer({ group: 'readers' }).subscribe(['consumed-1', 'consumed-2']);
-  await expect.poll(names, { timeout: 10_000 }).toEqual(['consumed-1', 'consumed-2']);
+  await expect.poll(names).toEqual(['consumed-1', 'consumed-2']);
 
   const producer = client.producer();
   await producer.send({ topic: 'deleted', value: 'a' });

@@ -12,7 +12,7 @@ test('moves out of a compressed batch and records near retention appear in /metr
       new RegExp(`^odradek_share_${name}\\{group="jobs",topic="jobs".*\\} (\\d+)$`, 'm').exec(page)?.[1] ?? 0,
     );
   };
-  const eventually = (name: string) => expect.poll(() => metric(name), { timeout: 10_000 });
+  const eventually = (name: string) => expect.poll(() => metric(name));
   await queue.configure({ backoff: { type: 'fixed', delayMs: 3_600_000 } });
   await client.admin().alterConfigs('jobs', { 'retention.ms': 3_600_000 });
   const timestamp = Date.now() - 2_000_000;

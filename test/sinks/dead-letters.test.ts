@@ -39,7 +39,7 @@ function start(name: string, config: object = {}) {
   const done = sink.run();
   return {
     async stopAt(last: number): Promise<unknown[]> {
-      await Promise.race([done, expect.poll(() => stored, { timeout: 30_000 }).toContain(last)]);
+      await Promise.race([done, expect.poll(() => stored).toContain(last)]);
       sink.stop();
       await done;
       return stored;
@@ -100,7 +100,7 @@ test('a sink never reads its own dead letters', async () => {
   await producer.send({ topic: 'loop-dead', value: '7' });
   await producer.sendMany(['no JSON', '1'].map((value) => ({ topic: 'loop', value })));
   const running = start('loop', { topics: '/loop/' });
-  await expect.poll(() => running.stored, { timeout: 30_000 }).toContain(1);
+  await expect.poll(() => running.stored).toContain(1);
   await producer.send({ topic: 'loop', value: '2' });
   expect(await running.stopAt(2)).toEqual([1, 2]);
   expect((await lettersOf('loop')).map(({ value }) => text(value))).toEqual(['7', 'no JSON']);

@@ -178,7 +178,7 @@ describe('a sink', () => {
     expect(end?.offset).toBe(40 + 4);
   });
 
-  test('reads values by their schemas, from the first record on', { timeout: 60_000 }, async () => {
+  test('reads values by their schemas, from the first record on', async () => {
     const topic = await topicWith([]);
     const registry = `${cluster.node(1).url.replace('ws', 'http')}/registry`;
     const value = avro({
@@ -188,7 +188,7 @@ describe('a sink', () => {
     await client.producer({ value }).send({ topic, value: { cents: 350 } });
     const store = new MemoryStore();
     const { sink, done } = start(store, topic, { values: 'schema', registry });
-    await expect.poll(() => store.values, { timeout: 30_000 }).toEqual([new Map([['cents', 350]])]);
+    await expect.poll(() => store.values).toEqual([new Map([['cents', 350]])]);
     sink.stop();
     await done;
   });

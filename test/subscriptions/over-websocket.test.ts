@@ -11,7 +11,6 @@ import { WsDialer } from '../../src/transport/ws-dialer.ts';
 import { keysOf, RawReader } from './support.ts';
 
 const secret = 'a secret of at least thirty-two characters';
-const PATIENT = { timeout: 20_000 };
 const DENIED = 'TOPIC_AUTHORIZATION_FAILED';
 let cluster: TestCluster;
 
@@ -67,11 +66,11 @@ test('a frozen reader with unlimited credit is buffered within bounds, and later
   const sizes = [1, 200, 20_000, 65_500, ...Array.from({ length: 24 }, (_, index) => 900_000 + index)];
   const producer = cluster.client().producer({ compression: 'none' });
   for (const size of sizes) await producer.send({ topic: 'bulk', value: 'x'.repeat(size) });
-  await expect.poll(() => other.values.map(({ length }) => length), PATIENT).toEqual(sizes);
+  await expect.poll(() => other.values.map(({ length }) => length)).toEqual(sizes);
   const metrics = await (await fetch(`${cluster.bootstrap.replace(/^ws/, 'http')}/metrics`)).text();
   expect(metrics).toContain('odradek_subscriptions{state="behind"} 1');
   connection?.setReading(true);
-  await expect.poll(() => frozen.values.map(({ length }) => length), PATIENT).toEqual(sizes);
+  await expect.poll(() => frozen.values.map(({ length }) => length)).toEqual(sizes);
 });
 
 test('a scoped user gets only their own keys, until the permission is revoked', async () => {
@@ -88,9 +87,9 @@ test('a scoped user gets only their own keys, until the permission is revoked', 
   ])
     await expect(reader.subscribe({ topic, ...request })).rejects.toMatchObject({ code: DENIED });
   await reader.subscribe({ topic });
-  await expect.poll(() => reader.values, PATIENT).toEqual(['user-1']);
+  await expect.poll(() => reader.values).toEqual(['user-1']);
   await cluster.client().admin().deleteAcls({ resource: 'topic', name: topic });
-  await expect.poll(() => reader.errors, PATIENT).toEqual([DENIED]);
+  await expect.poll(() => reader.errors).toEqual([DENIED]);
 });
 
 test('idle readers re-authenticate, and get nothing after their session or their claim has expired', async () => {
@@ -106,9 +105,9 @@ test('idle readers re-authenticate, and get nothing after their session or their
   const producer = cluster.client().producer();
   // Other keys cause progress reports, at which the node checks the session.
   await expect
-    .poll(() => producer.send({ topic, key: 'c', value: '' }).then(() => expiring.rpc.connected), PATIENT)
+    .poll(() => producer.send({ topic, key: 'c', value: '' }).then(() => expiring.rpc.connected))
     .toBe(false);
   await producer.send({ topic, key: 'a', value: 'late' });
-  await expect.poll(() => [renewing.values, moved.errors], PATIENT).toEqual([['late'], [DENIED]]);
+  await expect.poll(() => [renewing.values, moved.errors]).toEqual([['late'], [DENIED]]);
   expect([moved.values, expiring.values]).toEqual([[], []]);
 });

@@ -65,8 +65,7 @@ test.each(['none', 'key'] as const)('a backoff ends with orderBy %s', async (ord
     backoff: { type: 'fixed', delayMs: DAY_MS, jitter: 0 },
   });
   await next(worker, 'failed');
-  if (orderBy === 'none')
-    await expect.poll(() => queue.describe(), { timeout: 10_000 }).toMatchObject({ delayed: 1 });
+  if (orderBy === 'none') await expect.poll(() => queue.describe()).toMatchObject({ delayed: 1 });
   cluster.advanceTime(DAY_MS);
   expect((await next(worker, 'failed')).attempt).toBe(2);
   await worker.close();

@@ -13,7 +13,7 @@ test('a stopped cluster leaks no resources, so the process exits by itself', asy
   try {
     const { stdout, stderr } = await promisify(execFile)(process.execPath, [script], {
       env: { ...process.env, TMPDIR: directory },
-      timeout: 50_000,
+      timeout: 240_000,
     });
     const results = stdout
       .trim()

@@ -191,9 +191,9 @@ test('over-limit Kafka connections are refused immediately', async () => {
   await once(connect(port, '127.0.0.1').resume(), 'close');
   expect(server.connectionCount).toBe(1);
   first.destroy();
-  await expect.poll(() => server.connectionCount, { timeout: 10_000 }).toBe(0);
+  await expect.poll(() => server.connectionCount).toBe(0);
   const next = connect(port, '127.0.0.1');
-  await expect.poll(() => server.connectionCount, { timeout: 10_000 }).toBe(1);
+  await expect.poll(() => server.connectionCount).toBe(1);
   next.destroy();
   await server.close();
 });

@@ -5,6 +5,9 @@ import { createLogger } from '../../src/platform/logging/logger.ts';
 import type { CloseReason, Connection, Logger } from '../../src/platform/ports.ts';
 import { FrameError, FrameReader } from '../../src/transport/kafka-frames.ts';
 import { KafkaNetwork } from '../../src/transport/kafka-network.ts';
+import { PATIENCE } from '../patience.ts';
+
+const eventually = (check: () => unknown) => vi.waitFor(check, PATIENCE);
 
 const MESSAGE_BYTES_MAX = 1 << 20;
 
@@ -158,7 +161,7 @@ describe('KafkaNetwork', () => {
     const { socket, received } = dial(listener.port);
     const stream = Buffer.concat([10, 1000, 70_000, 500_000, 8].map((bytes) => framed(body(bytes))));
     for (let at = 0; at < stream.length; at += 7_001) socket.write(stream.subarray(at, at + 7_001));
-    await vi.waitFor(() => expect(received().length).toBe(stream.length));
+    await eventually(() => expect(received().length).toBe(stream.length));
     expect(received().equals(stream)).toBe(true);
   });
 
@@ -168,7 +171,7 @@ describe('KafkaNetwork', () => {
     const { socket, closed } = dial(listener.port);
     socket.write('GET /metrics HTTP/1.1\r\nhost: x\r\n\r\n');
     await closed;
-    await vi.waitFor(() => expect(closes).toMatchObject([{ code: 'protocol' }]));
+    await eventually(() => expect(closes).toMatchObject([{ code: 'protocol' }]));
     expect(lines).toHaveLength(1);
     expect(lines[0]?.fields).toMatchObject({ reason: expect.stringContaining('looks like HTTP') });
   });
@@ -189,9 +192,9 @@ describe('KafkaNetwork', () => {
       if (written < 1000) socket.once('drain', fill);
     };
     fill();
-    await vi.waitFor(() => expect(delivered).toHaveLength(1));
+    await eventually(() => expect(delivered).toHaveLength(1));
     let before = -1;
-    await vi.waitFor(() => {
+    await eventually(() => {
       const { bytesWritten } = socket;
       const moved = bytesWritten !== before;
       before = bytesWritten;
@@ -200,7 +203,7 @@ describe('KafkaNetwork', () => {
     expect(socket.bytesWritten).toBeLessThan(50_000_000);
     expect(delivered).toHaveLength(1);
     accepted[0]?.setReading(true);
-    await vi.waitFor(() => expect(delivered).toHaveLength(2));
+    await eventually(() => expect(delivered).toHaveLength(2));
   });
 
   test('unsent bytes are counted, and onDrain fires once a slow reader has read them', async () => {
@@ -214,12 +217,12 @@ describe('KafkaNetwork', () => {
     const { socket, received } = dial(listener.port);
     socket.pause();
     socket.write(framed(body(20)));
-    await vi.waitFor(() => expect(accepted[0]?.bufferedBytes).toBeGreaterThan(10_000_000));
+    await eventually(() => expect(accepted[0]?.bufferedBytes).toBeGreaterThan(10_000_000));
     expect(drained).toBe(0);
     socket.resume();
-    await vi.waitFor(() => expect(drained).toBe(1));
+    await eventually(() => expect(drained).toBe(1));
     expect(accepted[0]?.bufferedBytes).toBe(0);
-    await vi.waitFor(() => expect(received().length).toBe(30_000_000));
+    await eventually(() => expect(received().length).toBe(30_000_000));
   });
 
   test('buffers can be reused after onSent, even with a slow reader', async () => {
@@ -231,9 +234,9 @@ describe('KafkaNetwork', () => {
     const { socket, received } = dial(listener.port);
     socket.pause();
     socket.write(framed(body(20)));
-    await vi.waitFor(() => expect(accepted[0]?.bufferedBytes).toBeGreaterThan(10_000_000));
+    await eventually(() => expect(accepted[0]?.bufferedBytes).toBeGreaterThan(10_000_000));
     socket.resume();
-    await vi.waitFor(() => expect(received().length).toBe(30_000_001), { timeout: 20_000 });
+    await eventually(() => expect(received().length).toBe(30_000_001));
     expect(received().includes(0)).toBe(false);
     expect(onSent).toHaveBeenCalledOnce();
   });
@@ -256,13 +259,13 @@ describe('KafkaNetwork', () => {
     const { listener, closes } = await echoServer({ idleTimeoutMs: 20 });
     const { closed } = dial(listener.port);
     await closed;
-    await vi.waitFor(() => expect(closes).toMatchObject([{ code: 'timeout' }]));
+    await eventually(() => expect(closes).toMatchObject([{ code: 'timeout' }]));
   });
 
   test('connections above connectionsMax are refused', async () => {
     const { listener, accepted } = await echoServer({ connectionsMax: 1 });
     const first = dial(listener.port);
-    await vi.waitFor(() => expect(accepted).toHaveLength(1));
+    await eventually(() => expect(accepted).toHaveLength(1));
     const second = dial(listener.port);
     await second.closed;
     expect(accepted).toHaveLength(1);
@@ -272,10 +275,10 @@ describe('KafkaNetwork', () => {
   test('closing the listener closes its connections', async () => {
     const { listener, closes, accepted } = await echoServer();
     const { closed } = dial(listener.port);
-    await vi.waitFor(() => expect(accepted).toHaveLength(1));
+    await eventually(() => expect(accepted).toHaveLength(1));
     await listener.close();
     await closed;
-    await vi.waitFor(() => {
+    await eventually(() => {
       expect(closes).toMatchObject([{ code: 'closed', message: 'the server is closing' }]);
     });
   });

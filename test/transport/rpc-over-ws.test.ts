@@ -103,7 +103,7 @@ test('a caller that reads nothing cannot fill the memory of the server', async (
   // The bound covers 16 MiB of responses, one scheduler iteration and the kernel buffers.
   expect(state.started - 20).toBeLessThan(64);
   connection.setReading(true);
-  await expect.poll(() => received, { timeout: 10_000 }).toBe(300);
+  await expect.poll(() => received).toBe(300);
 });
 
 test('nodes can connect even when clients have used all connection slots', async () => {

@@ -140,7 +140,7 @@ describe('clients that do not read', () => {
       responses += 1;
     });
     ws.resume();
-    await expect.poll(() => responses, { timeout: 20_000 }).toBe(200);
+    await expect.poll(() => responses).toBe(200);
     await expect.poll(() => budget.heldBytes).toBe(0);
   });
 

@@ -61,7 +61,7 @@ test('a killed leader is replaced without waiting for its session to expire', as
   await send();
   await patient.node(target.leader).kill();
   await expect(send()).resolves.toMatchObject({ offset: 1 });
-}, 90_000);
+});
 
 test('an isolated leader is replaced, and rejoins the ISR', async () => {
   const leader = (await partition())?.leader;

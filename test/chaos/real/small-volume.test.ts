@@ -24,7 +24,7 @@ test('a node rejects records while its disk is almost full, and recovers', async
   expect(await isFull()).toBe(false);
 
   volume.fill(2);
-  await expect.poll(isFull, { timeout: 20_000 }).toBe(true);
+  await expect.poll(isFull).toBe(true);
   let isWritten = false;
   const sent = producer.send({ topic: TOPIC, value: 'while full' }).then(() => {
     isWritten = true;

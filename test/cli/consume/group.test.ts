@@ -29,7 +29,7 @@ test('a killed member has committed its printed records, even if no more records
   await topicWith('killed', 1, 'a', 'b', 'c');
   const { child, ended } = startBin('odradek', words('consume killed --group k'));
   await new Promise((printed) => child.stdout.once('data', printed));
-  await expect.poll(() => committed('k'), { timeout: 5000 }).toEqual([3]);
+  await expect.poll(() => committed('k')).toEqual([3]);
   child.kill('SIGKILL');
   expect((await ended).stdout).toBe('a\nb\nc\n');
   await client.producer().send({ topic: 'killed', value: 'd' });
@@ -68,7 +68,7 @@ test.each(['', ' --from earliest'])(
       await other.poll(0);
       return `${(await group())?.state} ${(await group())?.members.length}`;
     };
-    await expect.poll(joined, { timeout: 10_000 }).toBe('Stable 2');
+    await expect.poll(joined).toBe('Stable 2');
     await other.commitSync();
     const polling = setInterval(() => void other.poll(0).catch(() => {}), 50);
     const result = await command;

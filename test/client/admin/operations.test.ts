@@ -2,7 +2,6 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Admin, Odradek, OffsetResetTarget, PlannedReassignment } from '../../../src/client/node.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 
-const SOON = { timeout: 20_000 };
 const START_MS = Date.now() - 60_000;
 const orders = (partition: number) => ({ topic: 'orders', partition });
 
@@ -21,7 +20,7 @@ beforeAll(async () => {
     Array.from({ length: 10 }, (_, i) => ({ ...orders(partition), value: 'x', timestamp: START_MS + i })),
   );
   await client.producer().sendMany(records);
-}, 30_000);
+});
 afterAll(() => cluster.stop());
 
 test('describeGroupLag reports the lag of each partition and the total', async () => {
@@ -89,19 +88,17 @@ test('a group with members shows its assignments, and cannot be reset', async ()
     code: 'NON_EMPTY_GROUP',
   });
   await consumer.close();
-}, 30_000);
+});
 
 test('a drain plan empties a broker, and a rebalance plan refills it once it is uncordoned', async () => {
   const brokers = async () => (await admin.describeHealth()).brokers.toSorted((a, b) => a.id - b.id);
   const execute = async (plan: PlannedReassignment[], replicaCounts: number[]) => {
     for (const { error } of await admin.alterPartitionReassignments(plan)) expect(error).toBeUndefined();
-    await expect
-      .poll(async () => (await brokers()).map((each) => each.replicaCount), SOON)
-      .toEqual(replicaCounts);
+    await expect.poll(async () => (await brokers()).map((each) => each.replicaCount)).toEqual(replicaCounts);
   };
   const cordon = async (isCordoned: boolean) => {
     await admin.alterConfigs({ broker: 3 }, { 'cordoned.log.dirs': isCordoned ? '*' : null });
-    await expect.poll(async () => (await brokers())[2]?.isCordoned, SOON).toBe(isCordoned);
+    await expect.poll(async () => (await brokers())[2]?.isCordoned).toBe(isCordoned);
   };
   await cordon(true);
   const plan = await admin.planDrain(3);
@@ -116,7 +113,7 @@ test('a drain plan empties a broker, and a rebalance plan refills it once it is 
   expect((await admin.planRebalance()).flatMap(({ replicas }) => replicas)).not.toContain(3);
   await cordon(false);
   await execute(await admin.planRebalance(), [4, 4, 4]);
-}, 60_000);
+});
 
 test('describeHealth reports a dead broker and lists its partitions first', async () => {
   await cluster.untilHealthy();
@@ -127,10 +124,10 @@ test('describeHealth reports a dead broker and lists its partitions first', asyn
   const victim = cluster.node((cluster.controller.id % 3) + 1);
   await victim.kill();
   const described = async () => (await admin.describeHealth()).brokers.find(({ id }) => id === victim.id);
-  await expect.poll(described, SOON).toMatchObject({ isFenced: true, logBytes: null, leaderCount: 0 });
+  await expect.poll(described).toMatchObject({ isFenced: true, logBytes: null, leaderCount: 0 });
   const { partitions } = await admin.describeHealth();
   expect(partitions.map(({ state }) => state)).toEqual([...Array(4).fill('under-min-isr'), 'ok', 'ok']);
-}, 60_000);
+});
 
 test('an optional request times out silently, but an abort is reported', async () => {
   expect(await admin.bestEffort(() => new Promise(() => {}))).toBeUndefined();

@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
+import { runs } from '../../runs.ts';
 import { TransactionWorld } from './transaction-world.ts';
 
 const PRODUCERS = ['old a', 'old b', 'new a', 'new b'];
@@ -31,9 +32,7 @@ function randomFrom(seed: number): () => number {
   };
 }
 
-it('each transaction has the same outcome in all of its partitions and offsets, and none stays open', {
-  timeout: 120_000,
-}, async () => {
+it('each transaction has the same outcome in all of its partitions and offsets, and none stays open', async () => {
   await fc.assert(
     fc.asyncProperty(fc.integer(), async (seed) => {
       const { problems, partitions, attempts, committedInputs } = await run(seed);
@@ -46,6 +45,6 @@ it('each transaction has the same outcome in all of its partitions and offsets, 
         expect(outcomes.size, name).toBeLessThanOrEqual(1);
       }
     }),
-    { numRuns: 30 },
+    { numRuns: runs(30) },
   );
 });

@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { trackCall } from '../../../src/platform/disk/disk-calls.ts';
 import { nodeDisk } from '../../../src/platform/disk/node-disk.ts';
+import { PATIENCE } from '../../patience.ts';
 
 const MEBIBYTE = 2 ** 20;
 const SIZE = 3 * MEBIBYTE + 5;
@@ -23,7 +24,10 @@ async function largeFile(path: string) {
 }
 
 const untilFreed = (file: { size(): Promise<number> }) =>
-  vi.waitFor(async () => expect(await file.size()).toBeLessThanOrEqual(MEBIBYTE), { interval: 1 });
+  vi.waitFor(async () => expect(await file.size()).toBeLessThanOrEqual(MEBIBYTE), {
+    ...PATIENCE,
+    interval: 1,
+  });
 
 test('a large file, alone or in a directory, is unlinked immediately and truncated later', async () => {
   await nodeDisk.mkdir(`${directory}/log/inner`);

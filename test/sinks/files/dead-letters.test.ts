@@ -40,4 +40,4 @@ test('a Parquet sink stores each good record once, and sends the others to the d
   );
   expect(rows.flat()).toEqual([{ id: 9007199254740993n }, { id: 2n }, { id: 3n }]);
   expect(await client.admin().fetchOffsets('archive')).toMatchObject([{ offset: values.length }]);
-}, 30_000);
+});

@@ -64,7 +64,7 @@ test('a schema is registered, used, compared and deleted', async () => {
     'Soft-deleted versions 1, 2 of orders-value.',
   );
   expect(await odradek(['schemas', 'show', subject])).toMatchObject({ status: 1 });
-}, 90_000);
+});
 
 test('config, mode and metadata are set and take effect', async () => {
   const [first, second] = ['a', 'b'].map((name) => schemaFile(`${name}.avsc`, { name, type: 'int' }));

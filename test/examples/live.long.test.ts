@@ -2,7 +2,7 @@ import { afterEach, expect, test } from 'vitest';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 import { startBin } from '../cli/support/bin.ts';
 
-const eventually = <T>(read: () => T) => expect.poll(read, { timeout: 30_000, interval: 50 });
+const eventually = <T>(read: () => T) => expect.poll(read, { interval: 50 });
 const closing: (() => Promise<unknown>)[] = [];
 afterEach(async () => {
   for (const close of closing.splice(0).reverse()) await close();
@@ -45,5 +45,4 @@ test.skipIf(!chromium)(
     expect(await ended).toMatchObject({ status: 0, stderr: '' });
     expect(output).not.toContain('not acknowledged');
   },
-  90_000,
 );

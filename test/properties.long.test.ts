@@ -1,0 +1,17 @@
+/** Runs the slow property tests with all their cases. `make test` runs a fifth of them (`runs.ts`). */
+import { describe, vi } from 'vitest';
+
+vi.stubEnv('ALL_RUNS', '1');
+
+describe('client/group', async () => void (await import('./client/group.test.ts')));
+describe('controller/random', async () => void (await import('./controller/random.test.ts')));
+describe('coordinator/core.model', async () => void (await import('./coordinator/core.model.test.ts')));
+describe('coordinator/transactions/world', async () =>
+  void (await import('./coordinator/transactions/world.test.ts')));
+describe('log/histories', async () => void (await import('./log/histories.test.ts')));
+describe('log/truncation-during-reads', async () =>
+  void (await import('./log/truncation-during-reads.test.ts')));
+describe('raft/core-fuzz', async () => void (await import('./raft/core-fuzz.test.ts')));
+describe('raft/voters-fuzz', async () => void (await import('./raft/voters-fuzz.test.ts')));
+describe('replication/replication-sim', async () =>
+  void (await import('./replication/replication-sim.test.ts')));
