@@ -10,8 +10,10 @@ import {
   Odradek,
   type OdradekOptions,
   type Producer,
+  UnrecoverableError,
 } from '../client/node.ts';
-import { lenientText } from '../client/queue/replies.ts';
+import { REPLY_ID_HEADER } from '../client/queue/names.ts';
+import { headerText, lenientText } from '../client/queue/replies.ts';
 import { errorText } from '../client/share/delivery.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { backoffMs, sleep } from '../platform/time/retry.ts';
@@ -41,6 +43,17 @@ const ERROR_CHARS_MAX = 1_000;
 const JSON_VALUE = json();
 
 type EventRecord = ConsumerRecord<Uint8Array, Uint8Array>;
+
+/** Any producer can add a job. One that is not a request becomes a dead letter, so that it is not lost. */
+function checkRequest(value: unknown): Request {
+  const { data, expiresAt = null } = (value ?? {}) as Partial<Request>;
+  const deadlineMs = Number(expiresAt ?? Number.POSITIVE_INFINITY);
+  if (Number.isNaN(deadlineMs) || (data === undefined && expiresAt === null))
+    throw new UnrecoverableError(
+      'a request must be a JSON object with data and an optional expiresAt, in milliseconds since the epoch',
+    );
+  return { data, expiresAt: deadlineMs };
+}
 
 /** The server side of the transport. Pass it to Nest as `strategy`. */
 export class ServerOdradek extends Server implements CustomTransportStrategy {
@@ -127,11 +140,18 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
   }
 
   async #reply(pattern: string, job: Job<Request>): Promise<Reply> {
-    const lateMs = nodeClock.wallMs() - job.value.expiresAt;
-    if (lateMs <= 0) return this.#invoke(job.value.data, new OdradekContext([pattern, job]));
-    const message = `A request for ${pattern} was skipped, because its caller timed out ${lateMs} ms ago`;
-    this.logger.warn(message);
-    return { responses: [], err: { status: 'error', message } };
+    const { data, expiresAt } = checkRequest(job.value);
+    const lateMs = nodeClock.wallMs() - expiresAt;
+    if (lateMs > 0) {
+      const message = `A request for ${pattern} was skipped, because its caller timed out ${lateMs} ms ago`;
+      this.logger.warn(message);
+      return { responses: [], err: { status: 'error', message } };
+    }
+    const reply = await this.#invoke(data, new OdradekContext([pattern, job]));
+    // A job that was added to the queue directly has no caller who would learn of the failure.
+    if (reply.err !== undefined && headerText(job.headers, REPLY_ID_HEADER) === undefined)
+      throw new UnrecoverableError(errorText(reply.err));
+    return reply;
   }
 
   async #consume(patterns: ReadonlyMap<string, string>): Promise<void> {

@@ -115,6 +115,28 @@ test('a request whose caller has timed out is not run', async () => {
   expect(charged).toEqual(['new']);
 });
 
+test('a job that was added without a deadline runs, and becomes a dead letter if it fails or is no request', async () => {
+  await using cluster = await startCluster();
+  const queue = cluster.client().queue('charge.requests');
+  const requests = [{ data: 'absent' }, { data: 'null', expiresAt: null }, { data: 'declined' }];
+  const malformed = [{ id: 'no data' }, 'text', null, { data: 'date', expiresAt: '2100-01-01' }];
+  for (const value of [...requests, ...malformed]) await queue.add(value);
+  const charged: string[] = [];
+  const charge = (id: string) => {
+    charged.push(id);
+    if (id === 'declined') throw new RpcException('no funds');
+  };
+  await using _app = await service(cluster, 'a', [MessagePattern('charge'), charge]);
+  const errors = async () => (await queue.deadLetters.list()).letters.map(({ error }) => error).sort();
+  await expect
+    .poll(errors, PATIENTLY)
+    .toEqual([
+      ...malformed.map(() => expect.stringContaining('must be')),
+      expect.stringContaining('no funds'),
+    ]);
+  expect(charged.sort()).toEqual(['absent', 'declined', 'null']);
+});
+
 test('failing and undecodable events become dead letters, and do not block later ones', async () => {
   await using cluster = await startCluster({ topics: ['mail.dead-events'] });
   const bus = new ClientOdradek({ client: { bootstrap: cluster.bootstrap } });
