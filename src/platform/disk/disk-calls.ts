@@ -1,5 +1,8 @@
 /** Tracks in-flight disk operations in order to detect a hung disk. */
 
+import { sleep } from '../time/retry.ts';
+import { nodeTimers } from '../time/timers.ts';
+
 interface DiskCall {
   readonly path: string;
   readonly sinceMs: number;
@@ -52,6 +55,5 @@ export function hangingCall(): { readonly path: string; readonly waitedMs: numbe
 /** Resolves when no call is in flight, or after `HANGING_AFTER_MS` at the latest. */
 export async function drainCalls(): Promise<void> {
   const deadlineMs = performance.now() + HANGING_AFTER_MS;
-  while (calls.size > 0 && performance.now() < deadlineMs)
-    await new Promise((resolve) => setTimeout(resolve, POLL_MS));
+  while (calls.size > 0 && performance.now() < deadlineMs) await sleep(nodeTimers, POLL_MS);
 }
