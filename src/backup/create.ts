@@ -7,6 +7,7 @@ import type { Cluster } from '../client/cluster/cluster.ts';
 import { abortedError } from '../client/waiting.ts';
 import { isStoreError, type ObjectStore } from '../object-store/object-store.ts';
 import { asError } from '../platform/as-error.ts';
+import { assert } from '../platform/assert.ts';
 import { backoffMs, retry, sleep } from '../platform/time/retry.ts';
 import { TokenBucket } from '../platform/time/token-bucket.ts';
 import { forEachConcurrently } from '../platform/worker-pool.ts';
@@ -30,6 +31,7 @@ import {
   type Manifest,
   objectsOf,
   segmentsOf,
+  uncoveredPartition,
 } from './manifest.ts';
 import { type CopyContext, PartitionCopy } from './partition-copy.ts';
 import { BackupSource, RETRY_MS } from './source.ts';
@@ -133,9 +135,11 @@ class Attempt {
   readonly #periodic: Promise<void>[] = [];
   /** The copies of each topic's partitions, keyed by topic id. */
   readonly #copies = new Map<string, PartitionCopy[]>();
+  /** The topics that the hold no longer covers. Invariant: all their partitions are copied. */
   readonly #released = new Set<string>();
-  /** Set once a checkpoint may exist. */
+  /** Set once a checkpoint may exist. Invariant: set before the first data object is written. */
   #cut: Cut | undefined;
+  /** Set before the manifest is written. Invariant: no checkpoint says `isStopped` afterwards. */
   #mayBeComplete = false;
   #copiedBytes = 0;
 
@@ -187,6 +191,9 @@ class Attempt {
       index: cut.metadataIndex,
     };
     const manifest: Manifest = { ...this.#contents(cut), featureLevel: cut.featureLevel, metadata };
+    // Readers make the same check, which would otherwise fail only when the backup is needed.
+    const uncovered = uncoveredPartition(manifest);
+    assert(uncovered === undefined, 'the segments of a manifest cover each partition', { uncovered });
     const stored = await this.#retrying(() => listData(store));
     const lost = objectsOf(manifest).find((object) => stored.get(object.name) !== object.sizeBytes);
     if (lost) throw new BackupError('INVALIDATED', `the object ${lost.name} disappeared from the store`);
@@ -260,8 +267,10 @@ class Attempt {
       segmentBytes,
       chunkBytes: Math.ceil(Math.min(CHUNK_BYTES, segmentBytes / 4, bytesPerSecondMax / 4)),
       retrying: (upload) => this.#retrying(upload),
-      nameFor: ({ topicId, partition }, offset) =>
-        `${DATA}${this.#id}/${topicId}-${partition}-${offset}-${objects++}.segment`,
+      nameFor: ({ topicId, partition }, offset) => {
+        assert(this.#cut, 'a checkpoint protects each object from pruning');
+        return `${DATA}${this.#id}/${topicId}-${partition}-${offset}-${objects++}.segment`;
+      },
       read: async (
         { name: topic },
         { topicId, partition, endOffset, lastEpoch, leaderId },
@@ -306,6 +315,10 @@ class Attempt {
 
   async #checkpoint(isStopped: boolean): Promise<void> {
     if (!this.#cut) return;
+    assert(
+      !(isStopped && this.#mayBeComplete),
+      'a backup whose manifest may appear is not marked as stopped',
+    );
     const document = encodeDocument({ ...this.#contents(this.#cut), isStopped });
     await this.#options.store.put(entryName(this.#id, 'checkpoint'), document);
   }

@@ -66,11 +66,17 @@ export function encodeDocument(backup: Manifest | Checkpoint): Uint8Array {
 /** Decodes the object `name` as a manifest. @throws ObjectStoreError, BackupError */
 export function decodeManifest(name: string, bytes: Uint8Array): Manifest {
   const decoded = decode(manifest, name, bytes);
-  for (const topic of decoded.topics)
-    for (const [index, each] of topic.partitions.entries())
-      if (each.partition !== index || !isCovered(each))
-        throw corruptObject(name, `its segments do not cover ${topic.name}-${index}`);
+  const uncovered = uncoveredPartition(decoded);
+  if (uncovered !== undefined) throw corruptObject(name, `its segments do not cover ${uncovered}`);
   return decoded;
+}
+
+/** Names the first partition that is missing, or whose segments do not cover its offsets exactly. */
+export function uncoveredPartition({ topics }: Manifest): string | undefined {
+  for (const topic of topics)
+    for (const [index, each] of topic.partitions.entries())
+      if (each.partition !== index || !isCovered(each)) return `${topic.name}-${index}`;
+  return undefined;
 }
 
 /** Decodes the object `name` as a checkpoint. @throws ObjectStoreError, BackupError */

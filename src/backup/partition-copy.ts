@@ -4,6 +4,7 @@ import type { EpochStart } from '../log/leader-epochs.ts';
 import { writeSegmentObject } from '../log/segment-object/writer.ts';
 import type { AbortedTransaction } from '../log/transactions.ts';
 import type { ObjectStore } from '../object-store/object-store.ts';
+import { assert } from '../platform/assert.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
@@ -47,11 +48,16 @@ interface Scanned {
 export class PartitionCopy {
   readonly topic: CutTopic;
   readonly cut: CutPartition;
+  /** Invariant: once this is true, the segments end at `cut.endOffset`. */
   isDone = false;
   readonly #context: CopyContext;
   readonly #mayBeCompacted: boolean;
   /** The partition in the earlier backup, until its segments are adopted or discarded. */
   #base: PartitionBackup | undefined;
+  /**
+   * Invariant: contiguous, from `cut.startOffset` or below to at most `cut.endOffset`, and empty while `#base`
+   * is set.
+   */
   #segments: SegmentBackup[] = [];
   #open = new Map<number, number>();
   /** The leader epoch in which all copied batches were read, or `several`. */
@@ -103,6 +109,7 @@ export class PartitionCopy {
 
   /** Copies the partition. */
   async run(): Promise<void> {
+    assert(!this.isDone && this.#segments.length === 0, 'a partition is copied once');
     if (this.#base && (await this.#continues(this.#base))) {
       this.#segments = this.#base.segments;
       this.#readIn = 'several';
@@ -160,6 +167,10 @@ export class PartitionCopy {
       }),
       { signal },
     );
+    const fromOffset = this.#offset;
+    const continues = this.#segments.length === 0 ? baseOffset <= fromOffset : baseOffset === fromOffset;
+    assert(continues, 'a segment continues the previous one', { name, baseOffset, fromOffset });
+    assert(endOffset <= this.cut.endOffset, 'a segment ends within the cut', { name, endOffset });
     this.#segments.push({ name, sizeBytes, checksum, baseOffset, endOffset, maxTimestamp });
     this.#open = scanned.open;
   }

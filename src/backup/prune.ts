@@ -4,6 +4,7 @@
  */
 
 import type { ObjectStore } from '../object-store/object-store.ts';
+import { assert } from '../platform/assert.ts';
 import { forEachConcurrently } from '../platform/worker-pool.ts';
 import {
   type CatalogEntry,
@@ -57,6 +58,8 @@ export async function pruneBackups(store: ObjectStore, options: PruneOptions): P
       `${store.location} has no backup "${unknown}"; "odradek backup list" shows all backups`,
     );
   const expired = await expiredIn(store, catalog, options);
+  const newest = catalog.findLast(({ kind, id }) => kind === 'manifest' && !ids.includes(id));
+  assert(!newest || !expired.includes(newest), 'retention keeps the newest complete backup', newest);
   // Manifests are deleted before their objects, so that every listed backup can be restored.
   if (!isDryRun) for (const { name } of expired) await store.delete(name);
   // Objects are listed before their references, so that the checkpoint of a new object's backup is seen.

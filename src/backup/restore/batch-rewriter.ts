@@ -9,6 +9,7 @@
 import { addTo } from '../../client/grouping.ts';
 import { BatchPacker } from '../../log/compaction/batch-packer.ts';
 import type { AbortedTransaction } from '../../log/transactions.ts';
+import { assert } from '../../platform/assert.ts';
 import { firstIndex } from '../../platform/binary-search.ts';
 import { writeInt16 } from '../../protocol/bytes.ts';
 import {
@@ -29,7 +30,7 @@ import { encodeMarker } from '../../protocol/transaction-marker.ts';
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 const REPACKED_BYTES_MAX = 64 * 1024;
 
-/** The part of a partition's backup that is restored. */
+/** The part of a partition's backup that is restored. Invariant: `startOffset <= plainEndOffset <= endOffset`. */
 export interface Selection {
   readonly startOffset: number;
   readonly endOffset: number;
@@ -62,6 +63,7 @@ export class BatchRewriter {
   readonly #omitted: TransactionRanges;
   readonly #fromOffset: number;
   readonly #packer: BatchPacker;
+  /** The end of the output so far. Invariant: each batch starts where the previous one ended. */
   #nextOffset: number;
 
   constructor(
@@ -69,11 +71,18 @@ export class BatchRewriter {
     fromOffset: number,
     onBatch: (batch: Uint8Array, endOffset: number) => void,
   ) {
+    const { startOffset, plainEndOffset, endOffset } = selection;
+    assert(
+      startOffset <= plainEndOffset && plainEndOffset <= endOffset && fromOffset <= endOffset,
+      'the offsets of a restore are in order',
+      { startOffset, plainEndOffset, endOffset, fromOffset },
+    );
     this.#selection = selection;
     this.#omitted = new TransactionRanges(selection.omitted);
-    this.#fromOffset = Math.max(fromOffset, selection.startOffset);
+    this.#fromOffset = Math.max(fromOffset, startOffset);
     this.#nextOffset = fromOffset;
-    this.#packer = new BatchPacker(fromOffset, REPACKED_BYTES_MAX, (batch, { lastOffset }) => {
+    this.#packer = new BatchPacker(fromOffset, REPACKED_BYTES_MAX, (batch, { baseOffset, lastOffset }) => {
+      assert(baseOffset === this.#nextOffset, 'the restored batches are contiguous');
       this.#nextOffset = lastOffset + 1;
       onBatch(batch, this.#nextOffset);
     });
@@ -129,8 +138,7 @@ export class BatchRewriter {
 
 /** Replaces ASCII text in the records of uncompressed batches, in place, by text of the same length. */
 export function replaceText(run: Uint8Array, text: string, replacement: string): void {
-  if (text.length !== replacement.length)
-    throw new Error('a replacement must not change the size of a record');
+  assert(text.length === replacement.length, 'a replacement does not change the size of a record');
   const encoder = new TextEncoder();
   const wanted = encoder.encode(text);
   for (const batch of splitBatches(run)) {
