@@ -5,6 +5,7 @@ import type { MetadataImage } from '../metadata/image.ts';
 import { hasRemoteData } from '../metadata/sections/remote-logs.ts';
 import { isStoreError, type ObjectStore, ObjectStoreError } from '../object-store/object-store.ts';
 import { asError } from '../platform/as-error.ts';
+import { InvariantError } from '../platform/assert.ts';
 import type { Platform } from '../platform/ports.ts';
 import { Pause } from '../platform/time/pause.ts';
 import type { AlterRemoteLogRequest, AlterRemoteLogResponse } from '../protocol/messages/alter-remote-log.ts';
@@ -14,7 +15,7 @@ import { newObjectId, prefixOf } from './object-names.ts';
 import type { RemoteReader } from './read/remote-reader.ts';
 
 /** The node's services on which tiered storage depends. */
-export interface TieringHost extends Pick<Platform, 'clock' | 'timers' | 'random' | 'logger'> {
+export interface TieringHost extends Pick<Platform, 'clock' | 'timers' | 'random' | 'logger' | 'crash'> {
   readonly meter?: Platform['meter'] | undefined;
   readonly nodeId: number;
   /** Undefined on a node without an object store. */
@@ -139,8 +140,14 @@ export class TieringContext {
     for (const [pause, awaited] of this.#waits) if (awaited <= index) pause.end();
   }
 
+  /** Exits the node if the error is a bug, which must not be retried like an outage of the store. */
+  crashOnBug(error: unknown): void {
+    if (error instanceof InvariantError) this.host.crash(error);
+  }
+
   /** Counts a failure, and logs it unless the same operation failed a moment ago. */
   failed(operation: keyof typeof FAILURES, fields: object, error: unknown): void {
+    this.crashOnBug(error);
     if (this.signal.aborted) return;
     const { meter, clock, logger } = this.host;
     meter?.counter(TIERING_METRICS.errors, operation).add();

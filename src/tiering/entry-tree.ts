@@ -5,10 +5,12 @@
  */
 
 import type { RemoteContent, RemoteEntry } from '../metadata/sections/remote-logs.ts';
+import { assert } from '../platform/assert.ts';
 
 /** The number of entries in a manifest. The metadata holds fewer than this many of each level. */
 export const MANIFEST_ENTRIES = 16;
 
+/** Invariant: ordered by offset, with levels that never increase. Level 0 is a segment. */
 type Entries = readonly RemoteEntry[];
 type Summary = Pick<RemoteEntry, 'sizeBytes' | 'maxTimestamp' | 'writtenMs'>;
 
@@ -30,6 +32,7 @@ export async function withSegment(
   segment: RemoteEntry,
   spill: (children: Entries) => Promise<RemoteEntry>,
 ): Promise<Entries> {
+  assert(segment.level === 0, 'only segments are appended', segment);
   const entries = [...before, segment];
   // Levels never increase along the list, so the entries of the lowest level are the last ones.
   for (let level = 0; entries.at(-MANIFEST_ENTRIES)?.level === level; level++)

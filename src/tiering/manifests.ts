@@ -5,6 +5,7 @@ import type { RecordIn } from '../metadata/section.ts';
 import type { RemoteEntry } from '../metadata/sections/remote-logs.ts';
 import { corruptObject, type ObjectStore } from '../object-store/object-store.ts';
 import { asError } from '../platform/as-error.ts';
+import { assert } from '../platform/assert.ts';
 import { LruMap } from '../platform/lru-map.ts';
 import { crc32c } from '../protocol/crc32c.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -34,7 +35,7 @@ export class Manifests {
   /** Stores contiguous entries of one level, and returns the entry that replaces them. */
   async write(prefix: string, id: string, entries: readonly RemoteEntry[]): Promise<RemoteEntry> {
     const [first, last] = [entries[0], entries.at(-1)];
-    if (!first || first.level !== last?.level) throw new Error('a manifest must list entries of one level');
+    assert(first && last && first.level === last.level, 'a manifest lists entries of one level');
     const body = codec.encode([{ type: 'Manifest', id, entries }], FEATURE_LEVEL.tieredStorage);
     const bytes = new Uint8Array(body.length + CRC_BYTES);
     bytes.set(body);

@@ -66,6 +66,7 @@ export class PartitionUploader {
       this.#failures = 0;
       return true;
     } catch (error) {
+      this.#context.crashOnBug(error);
       // A new leader, or DeleteRecords overtaking the upload, is no failure.
       if (!remote.isLedIn(leaderEpoch) || remote.startOffset > fromOffset) return false;
       const delayMs = backoffMs(++this.#failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX);
@@ -96,6 +97,7 @@ export class PartitionUploader {
       if (offset > state.startOffset && remote.startOffset === offset)
         host.logger.info({ topicId, partition, offset }, 'Deleting remote segments past retention');
     } catch (error) {
+      this.#context.crashOnBug(error);
       if (remote.isLedIn(leaderEpoch)) this.#context.failed('retention', { topicId, partition }, error);
     }
   }

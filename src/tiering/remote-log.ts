@@ -13,6 +13,7 @@ import {
 } from '../metadata/sections/remote-logs.ts';
 import { isStoreError } from '../object-store/object-store.ts';
 import { asError } from '../platform/as-error.ts';
+import { assert } from '../platform/assert.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import type { AlterRemoteLogRequest } from '../protocol/messages/alter-remote-log.ts';
 import { GENERATION_ENTRIES } from '../protocol/messages/metadata.ts';
@@ -40,7 +41,10 @@ export class RemoteLog implements RemoteTier {
     this.partition = partition;
   }
 
-  /** The committed state. */
+  /**
+   * The committed state. Invariant: `startOffset <= endOffset`, neither decreases while the topic is tiered, and
+   * the entries cover the offsets between them without gaps. The controller rejects any other change.
+   */
   get state(): RemoteLogImage {
     return remoteLogIn(this.#context.host.image(), this.topicId, this.partition);
   }
@@ -145,6 +149,12 @@ export class RemoteLog implements RemoteTier {
         const { state } = this;
         const next = change(state);
         if (!next) return;
+        // The end offset and the entries derive from stored data, so only the controller checks them.
+        assert(
+          state.startOffset <= next.startOffset && next.startOffset <= next.endOffset,
+          'the remote start offset never decreases, and never exceeds the end offset',
+          { topicId, partition, before: state.startOffset, start: next.startOffset, end: next.endOffset },
+        );
         if (clock.monotonicMs() >= deadlineMs)
           throw new KafkaError(
             'REQUEST_TIMED_OUT',
@@ -197,6 +207,7 @@ export class RemoteLog implements RemoteTier {
     try {
       return await read();
     } catch (cause) {
+      this.#context.crashOnBug(cause);
       if (!isStoreError(cause) || cause.kind === 'unavailable' || cause.kind === 'denied') throw cause;
       // In the wrong bucket or an unmounted directory every object is missing, but nothing is lost.
       if (cause.kind === 'not-found') await this.#context.verifyStore();

@@ -9,10 +9,11 @@ import type { MetadataImage } from '../metadata/image.ts';
 import { inOrder } from '../metadata/in-order.ts';
 import { remoteLogIn } from '../metadata/sections/remote-logs.ts';
 import { isStoreError } from '../object-store/object-store.ts';
+import { assert } from '../platform/assert.ts';
 import type { TieringContext } from './context.ts';
 import { isReferenced } from './entry-tree.ts';
 import { TIERING_METRICS } from './metrics.ts';
-import { type ParsedName, parseName, prefixBetween, prefixOf } from './object-names.ts';
+import { nameOf, type ParsedName, parseName, prefixBetween, prefixOf } from './object-names.ts';
 
 /** A multipart upload of this age is considered abandoned. Aborting a live one only causes a retry. */
 const ABANDONED_MS = 24 * 3600 * 1000;
@@ -95,7 +96,13 @@ export class Sweeper {
       );
     for await (const { name } of remote.store.list(prefix, { signal })) {
       const object = parseName(name);
-      if (object && object.baseOffset < endOffset && (await this.#isUnused(image, object))) unused.push(name);
+      if (!object || object.baseOffset >= endOffset || !(await this.#isUnused(image, object))) continue;
+      // A deletion is final, so the decision is checked in another way, and against the latest metadata.
+      const { entries } = remoteLogIn(host.image(), object.topicId, object.partition);
+      const directory = prefixOf(host.clusterId(), object.topicId, object.partition);
+      const isLive = entries.some((entry) => entry.id === object.id && nameOf(directory, entry) === name);
+      assert(!isLive, 'the sweeper deletes no live object', { name, index: image.index });
+      unused.push(name);
       if (unused.length === CONCURRENT_DELETES) await deleteUnused();
     }
     await deleteUnused();

@@ -8,7 +8,8 @@ import type { PartitionLog } from '../log/partition-log.ts';
 import { brokerConfigIn, UPLOAD_RATE } from '../metadata/broker-configs.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { asError } from '../platform/as-error.ts';
-import type { Platform, Sample } from '../platform/ports.ts';
+import { assert } from '../platform/assert.ts';
+import type { Sample } from '../platform/ports.ts';
 import { forEachConcurrently } from '../platform/worker-pool.ts';
 import { CopyThrottle } from '../replication/copy-throttle.ts';
 import { TieringContext, type TieringHost } from './context.ts';
@@ -21,7 +22,7 @@ import { Sweeper } from './sweeper.ts';
 const POLL_MS_MAX = 1000;
 const CONCURRENT_RETENTION_CHECKS = 16;
 
-interface TieringOptions extends TieringHost, Pick<Platform, 'crash'> {
+interface TieringOptions extends TieringHost {
   readonly logs: Pick<LogDirectory, 'all' | 'slabs'>;
   /** Returns the leader epoch if this node serves the partition as its leader. */
   ledEpochOf(topicId: string, partition: number): number | undefined;
@@ -37,6 +38,7 @@ export class Tiering {
   #uploaders = new Map<PartitionLog, PartitionUploader>();
   /** The partitions that wait for an upload slot. They take turns, one segment at a time. */
   readonly #queued = new Set<PartitionUploader>();
+  /** Invariant: disjoint from `#queued`, and at most `tieredUploadsMax` in size. */
   readonly #uploading = new Set<PartitionUploader>();
   #isRunning = false;
 
@@ -122,7 +124,10 @@ export class Tiering {
   }
 
   async #upload(uploader: PartitionUploader): Promise<void> {
-    const { slabs } = this.#options.logs;
+    const { logs, limits } = this.#options;
+    const { slabs } = logs;
+    assert(!this.#uploading.has(uploader), 'an uploader runs one upload at a time');
+    assert(this.#uploading.size < limits.tieredUploadsMax, 'an upload has a free slot');
     this.#uploading.add(uploader);
     if (await uploader.upload({ slabs, throttle: (bytes) => this.#throttle(bytes) }))
       this.#queued.add(uploader);

@@ -7,6 +7,7 @@ import type { SegmentFooter, SegmentState } from '../log/segment-object/footer.t
 import { readFooter } from '../log/segment-object/reader.ts';
 import { writeSegmentObject } from '../log/segment-object/writer.ts';
 import { hasRemoteData, type RemoteEntry, type RemoteLogImage } from '../metadata/sections/remote-logs.ts';
+import { assert } from '../platform/assert.ts';
 import { pooledBytes } from '../platform/node-bytes.ts';
 import type { Slabs } from '../platform/slabs.ts';
 import { KafkaError } from '../protocol/errors.ts';
@@ -42,7 +43,9 @@ export const objectBytesOf = (log: PartitionLog): number =>
 export class Upload {
   readonly #context: TieringContext;
   readonly #led: LedPartition;
+  /** The metadata index at which the upload began. It cannot be committed once the fence is above this index. */
   readonly #beginIndex: number;
+  /** The remote tier at `#beginIndex`. Invariant: a copy starts at its end offset, and holds only stable records. */
   readonly #before: RemoteLogImage;
 
   constructor(context: TieringContext, led: LedPartition) {
@@ -58,13 +61,19 @@ export class Upload {
    */
   async copy(endOffset: number, resources: UploadResources): Promise<void> {
     const { host, signal } = this.#context;
+    const { log, remote, leaderEpoch } = this.#led;
+    const baseOffset = this.#before.endOffset;
+    const stableOffset = log.lastStableOffset;
+    assert(baseOffset < endOffset, 'an upload extends the remote tier', { baseOffset, endOffset });
+    // A deposed leader may have truncated its log since it chose `endOffset`. It cannot commit the upload.
+    if (remote.isLedIn(leaderEpoch))
+      assert(endOffset <= stableOffset, 'only stable records are uploaded', { endOffset, stableOffset });
     this.#context.checkOwner();
     const storeId = await this.#context.verifyStore();
     const id = newObjectId(this.#beginIndex, host.random);
-    const baseOffset = this.#before.endOffset;
     const written = await writeSegmentObject(
       this.#context.remote.store,
-      nameOf(this.#led.remote.prefix, { level: 0, id, baseOffset }),
+      nameOf(remote.prefix, { level: 0, id, baseOffset }),
       this.#runs(endOffset, resources),
       (range) => this.#stateOf(baseOffset, range.endOffset),
       { signal },
@@ -202,7 +211,8 @@ export class Upload {
       entries = await withSegment(entries, segment, (children) =>
         this.#context.remote.manifests.write(remote.prefix, newObjectId(beginIndex, host.random), children),
       );
-    const endOffset = segments.at(-1)?.endOffset ?? 0;
+    const endOffset = segments.at(-1)?.endOffset;
+    assert(endOffset !== undefined, 'an upload commits at least one segment');
     const content = { startOffset: 0, endOffset, lastEpoch: log.epochAt(endOffset - 1), entries };
     // During a cluster's first uploads, several nodes mark the store, and the first commit selects the marker.
     for (let storeId = verifiedStoreId; ; storeId = await this.#context.verifyStore()) {

@@ -1,6 +1,6 @@
 /** The rules by which the controller accepts objects and configs, and by which the sweeper deletes objects. */
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { Draft } from '../../src/controller/draft.ts';
 import {
@@ -113,7 +113,8 @@ test('an upload from before tiering was disabled is rejected after it is enabled
 });
 
 test('a sweep spares every object that is committed or still can be, however old its image is', async () => {
-  const { store, context } = setUp();
+  let latest = UPLOADED;
+  const { store, context } = setUp({ image: () => latest });
   const names = [...SECOND.entries, segment(0, 10, 'b')].map((each) =>
     nameOf(prefixOf('c', topicId, 0), each),
   );
@@ -123,7 +124,24 @@ test('a sweep spares every object that is committed or still can be, however old
   expect(await keptBy(MetadataImage.EMPTY.at(9))).toEqual(names);
   expect(await keptBy(CREATED)).toEqual(names);
   expect(await keptBy(UPLOADED)).toEqual(names.slice(0, 2));
-  expect(await keptBy(UPLOADED.apply([{ type: 'RemoveTopic', topicId }], 12))).toEqual([]);
+  latest = UPLOADED.apply([{ type: 'RemoveTopic', topicId }], 12);
+  expect(await keptBy(latest)).toEqual([]);
+});
+
+test('a sweep that would delete a live object exits the node, whereas an outage is retried', async () => {
+  // No committed image can precede UPLOADED and have a higher fence.
+  const impossible = alterRemoteLog(CREATED.at(20), { ...FIRST, entries: [segment(0, 10, 'b')] }).draft.image;
+  const images = [impossible];
+  const crash = vi.fn<TieringHost['crash']>();
+  const { world, store, context } = setUp({ crash, image: () => images.pop() ?? UPLOADED });
+  const name = nameOf(prefixOf('c', topicId, 0), segment(0, 10));
+  await store.put(name, new Uint8Array(1));
+  context.failed('sweep', {}, new Error('the store is down'));
+  expect(crash).not.toHaveBeenCalled();
+  void new Sweeper(context).run(() => true);
+  await world.runUntil(() => crash.mock.calls.length > 0, context.host.limits.retentionCheckMs + 1000);
+  expect(crash.mock.calls[0]?.[0].message).toContain('the sweeper deletes no live object');
+  expect([...store.objects.keys()]).toEqual([name]);
 });
 
 test('a commit whose response is lost succeeds, and is not repeated', async () => {

@@ -40,7 +40,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
     by: 'if (beginIndex > host.image().index) return false;',
     scenario: 'tierFailovers',
     seedsMax: 10,
-    trips: 'live object missing',
+    trips: 'live object',
   },
   {
     name: 'tiers: objects of a deleted topic kept',
@@ -138,7 +138,7 @@ export const TIER_BUGS: readonly PlantedBug[] = [
     by: '!entry || entry.baseOffset < startOffset',
     scenario: 'tierRetention',
     seedsMax: 60,
-    trips: 'live object missing',
+    trips: 'live object',
   },
   {
     name: 'tiers: future timestamps keep local segments',

@@ -1,5 +1,6 @@
 /** A least-recently-used cache that also limits the loads that fill it. */
 
+import { assert } from '../../platform/assert.ts';
 import { LruMap } from '../../platform/lru-map.ts';
 
 /** A value that can be loaded. A key must always stand for the same value. */
@@ -23,13 +24,16 @@ export class ReadCache {
   readonly #bytesMax: number;
   readonly #loadsMax: number;
   readonly #loaded: LruMap<string, unknown>;
-  /** The loads that are waiting or running. */
+  /** The loads that are waiting or running. Invariant: its size is `#waiting.length + #running`. */
   readonly #pending = new Map<string, Promise<unknown>>();
   readonly #waiting: { readonly bytes: number; start(): void }[] = [];
   /** The sizes of the prefetched values that have not been requested. */
   readonly #unrequested = new Map<string, number>();
+  /** Invariant: the sum of `#unrequested`, and at most `PREFETCH_SHARE` of the cache. */
   #unrequestedBytes = 0;
+  /** The memory of the running loads. Invariant: at most `#bytesMax`, unless a single load runs. */
   #reservedBytes = 0;
+  /** Invariant: at most `#loadsMax`, and at least 1 while loads are waiting. */
   #running = 0;
 
   constructor(bytesMax: number, loadsMax: number) {
@@ -85,6 +89,7 @@ export class ReadCache {
   }
 
   #enqueue<Value>(item: Loadable<Value>): Promise<Value> {
+    assert(!this.has(item.key), 'a value is loaded once');
     const turn = new Promise<void>((start) => this.#waiting.push({ bytes: item.bytes, start }));
     const result = turn.then(() => this.#load(item));
     this.#pending.set(item.key, result);
@@ -121,5 +126,11 @@ export class ReadCache {
       next.start();
     }
     this.#loaded.evictTo(this.#bytesMax - this.#reservedBytes);
+    assert(this.#pending.size === this.waiting + this.#running, 'each pending load is waiting or running');
+    assert(this.#running > 0 || this.waiting === 0, 'a load waits only for a running one');
+    assert(
+      this.#running <= 1 || (this.#running <= this.#loadsMax && this.#reservedBytes <= this.#bytesMax),
+      'concurrent loads stay within their limits',
+    );
   }
 }
