@@ -4,7 +4,7 @@
  */
 
 /** `fault` counts injected faults. `held back` counts faults that were skipped as unsafe or inapplicable. */
-export type Family = 'fault' | 'held back' | 'workload' | 'situation';
+export type Family = 'fault' | 'held back' | 'workload' | 'situation' | 'feature';
 
 /** Keyed by `<family>: <name>`. Counts occurrences within one run, or runs when aggregated. */
 export type Counts = Readonly<Record<string, number>>;

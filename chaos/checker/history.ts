@@ -32,6 +32,12 @@ export interface Send {
   readonly offset?: number;
 }
 
+/** A send was pending during a quorum recovery. Its producer resends it with a new id, which can duplicate it once. */
+interface Resend {
+  readonly type: 'resend';
+  readonly value: string;
+}
+
 /**
  * A transaction. Once its outcome is known, its records are also recorded as sends: `ok` if it committed and
  * `failed` if it aborted. All readers in such a history must use `read_committed`.
@@ -167,6 +173,7 @@ export interface NodeLog {
 
 export type Operation =
   | Send
+  | Resend
   | Transaction
   | Poll
   | Reposition

@@ -11,6 +11,7 @@ import { ClusterWatch } from '../invariants/index.ts';
 import { LogStarts } from '../invariants/log-starts.ts';
 import { TierWatch } from '../invariants/tier-watch.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
+import { featuresIn } from '../plans/features.ts';
 import type { Plan } from '../plans/plan.ts';
 import type { SimLogLine } from '../sim/timeline.ts';
 import { SimWorld } from '../sim/world.ts';
@@ -172,7 +173,16 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
 
   const random = world.random.fork('faults');
   for (const name of workloads.running) coverage.note('workload', name);
-  const faults = new FaultInjector({ world, cluster, workloads, image, random, coverage });
+  const hasCommittedEntries = watch.quorum.isComplete.bind(watch.quorum);
+  const faults = new FaultInjector({
+    world,
+    cluster,
+    workloads,
+    image,
+    hasCommittedEntries,
+    random,
+    coverage,
+  });
   await faults.run(plan);
   workloads.stop();
   faults.heal();
@@ -186,6 +196,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
   if (unexpected) throw unexpected;
   const anomalies = checkHistory(history);
   if (anomalies.length > 0) throw new HistoryAnomaly(anomalies);
+  for (const name of featuresIn(coverage.counts)) coverage.note('feature', name);
   return {
     traceHash: world.traceHash,
     virtualMs: world.nowMs,

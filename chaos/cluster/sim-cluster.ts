@@ -3,6 +3,7 @@
  * and restarts the nodes, and `run.ts` drives a whole run.
  */
 
+import type { MetadataImage } from '../../src/metadata/image.ts';
 import { DiskError } from '../../src/platform/ports.ts';
 import { RaftError } from '../../src/raft/errors.ts';
 import type { NodeConfigInput } from '../../src/server/config.ts';
@@ -29,6 +30,8 @@ export class SimCluster {
   readonly nodes: readonly ClusterNode[];
   /** The remote tier of the nodes that have `tieredStorage.url` in their config. */
   readonly objectStore: SimObjectStore;
+  /** The stores that faults affect. A workload adds its own. */
+  readonly objectStores: SimObjectStore[];
   /** Called before the next process starts on a machine. */
   readonly onRestart: ((member: ClusterNode) => void)[] = [];
   /** Called after a node's recovery and before its start, so that observers can attach. */
@@ -37,12 +40,19 @@ export class SimCluster {
   readonly onWiped: ((member: ClusterNode) => void)[] = [];
   /** Called when a node cannot start because its Raft log is corrupt. */
   readonly onCorruptRaftLog: ((member: ClusterNode) => void)[] = [];
+  /** Called with the first metadata image of a recovered quorum, while all nodes are down. */
+  readonly onRecovered: ((image: MetadataImage) => void)[] = [];
+  /** The nodes that the config key `voters` lists. */
+  readonly configuredVoters: Set<ClusterNode>;
+  /** The nodes that stay down until they are released. */
+  readonly held = new Set<ClusterNode>();
   readonly #overrides: Partial<NodeConfigInput>;
 
   /** @param nodes The number of nodes. The first three are voters. */
   constructor(world: SimWorld, nodes: number, overrides: Partial<NodeConfigInput> = {}) {
     this.world = world;
     this.objectStore = new SimObjectStore(world, 'tier');
+    this.objectStores = [this.objectStore];
     this.#overrides = overrides;
     this.nodes = Array.from({ length: nodes }, (_, index) => ({
       id: index + 1,
@@ -50,6 +60,7 @@ export class SimCluster {
       node: undefined,
       config: {},
     }));
+    this.configuredVoters = new Set(this.nodes.slice(0, 3));
     for (const member of this.nodes) {
       member.machine.onCrash = () => {
         member.node = undefined;
@@ -69,6 +80,7 @@ export class SimCluster {
 
   /** Starts a node that is down; the start itself takes virtual time. */
   start(member: ClusterNode): void {
+    if (this.held.has(member)) return;
     if (!member.machine.running) for (const observe of this.onRestart) observe(member);
     const platform = member.machine.running ? member.machine.platform : member.machine.restart();
     const incarnation = member.machine.incarnation;
@@ -78,7 +90,7 @@ export class SimCluster {
       host: member.machine.name,
       port: PORT,
       rack: `rack-${member.id}`,
-      voters: this.nodes.slice(0, 3).map(({ id, machine }) => `${id}@${machine.name}:${PORT}`),
+      voters: [...this.configuredVoters].map(({ id, machine }) => `${id}@${machine.name}:${PORT}`),
       ...this.#overrides,
       ...member.config,
     });
@@ -116,6 +128,18 @@ export class SimCluster {
   kill(member: ClusterNode, how: 'process' | 'power'): void {
     if (how === 'power') member.machine.powerLoss();
     else member.machine.processCrash();
+  }
+
+  /** Kills a node and keeps it down, even if a fault that ends would restart it. */
+  hold(member: ClusterNode, how: 'process' | 'power'): void {
+    this.held.add(member);
+    this.kill(member, how);
+  }
+
+  /** Starts a node that was held. */
+  release(member: ClusterNode): void {
+    this.held.delete(member);
+    this.start(member);
   }
 
   /** Powers the machine off and erases its disk. */

@@ -16,6 +16,8 @@ export interface FaultContext {
   readonly coverage: Coverage;
   /** The latest metadata committed anywhere in the cluster. */
   image(): MetadataImage;
+  /** Returns true if a Raft log that ends at this epoch and index has every committed entry. */
+  hasCommittedEntries(lastEpoch: number, lastIndex: number): boolean;
   /** Returns the node that currently matches the target. */
   resolve(target: Target): ClusterNode;
   /** Kills a node. Returns a function that restarts it if it is still down. */

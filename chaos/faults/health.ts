@@ -35,6 +35,17 @@ export function isHealthy({ cluster }: FaultContext): boolean {
   );
 }
 
+/** Returns true if no disk has lost data that the committed metadata still counts on. */
+export function hasIntactDisks({ cluster, image }: FaultContext): boolean {
+  return cluster.nodes.every(
+    ({ id, machine, node }) =>
+      !machine.disk.isRotten &&
+      (!node ||
+        (image().brokers.get(id)?.directoryId === node.directoryId &&
+          [...node.logs.all()].every((log) => !log.failed))),
+  );
+}
+
 /** Returns true if all other voters have the whole Raft log, so this node can safely lose its tail. */
 export function hasQuorumWithout({ id }: ClusterNode, { cluster }: FaultContext): boolean {
   const quorum = cluster.controller?.node?.raft.describe();

@@ -48,6 +48,7 @@ import {
   stop,
   upgrade,
 } from './process.ts';
+import { recoverQuorum } from './quorum-recovery.ts';
 import { replaceDisks } from './replace-disks.ts';
 
 export const FAULTS = [
@@ -94,9 +95,10 @@ export const FAULTS = [
   replaceDisks,
   storeOutage,
   flakyStore,
+  recoverQuorum,
 ] as const;
 
-/** The faults that random plans use. Faults with weight 0 appear only in specific scenarios. */
+/** The faults that random plans use. Faults with weight 0 appear only with a feature or in specific scenarios. */
 export const DRAWN_FAULTS = FAULTS.filter(({ weight }) => weight > 0);
 
 export type Fault = FaultOf<(typeof FAULTS)[number]>;

@@ -19,6 +19,7 @@ export interface FaultInjectorOptions {
   readonly cluster: SimCluster;
   readonly workloads: Workloads;
   readonly image: () => MetadataImage;
+  readonly hasCommittedEntries: FaultContext['hasCommittedEntries'];
   readonly random: Prng;
   readonly coverage: Coverage;
 }
@@ -30,15 +31,25 @@ export class FaultInjector implements FaultContext {
   readonly workloads: Workloads;
   readonly random: Prng;
   readonly image: () => MetadataImage;
+  readonly hasCommittedEntries: FaultContext['hasCommittedEntries'];
   readonly resolve = (target: Target): ClusterNode => this.#resolve(target);
   readonly coverage: Coverage;
   readonly #open = new Set<Undo>();
 
-  constructor({ world, cluster, workloads, image, random, coverage }: FaultInjectorOptions) {
+  constructor({
+    world,
+    cluster,
+    workloads,
+    image,
+    hasCommittedEntries,
+    random,
+    coverage,
+  }: FaultInjectorOptions) {
     this.world = world;
     this.cluster = cluster;
     this.workloads = workloads;
     this.image = image;
+    this.hasCommittedEntries = hasCommittedEntries;
     this.random = random;
     this.coverage = coverage;
     cluster.onRestart.push((member) => restoreEligibleReplicas(member, this));

@@ -16,7 +16,7 @@ import { InvariantViolation } from './violation.ts';
 export class ImageWatch {
   #image = MetadataImage.EMPTY;
   /** All images by log index. They share most of their structure, so keeping them is cheap. */
-  readonly #images: MetadataImage[] = [MetadataImage.EMPTY];
+  readonly #images = new Map([[0, MetadataImage.EMPTY]]);
 
   /** The latest metadata committed anywhere in the cluster. */
   get image(): MetadataImage {
@@ -25,12 +25,12 @@ export class ImageWatch {
 
   /** Returns the images from the given log index on. */
   since(index: number): readonly MetadataImage[] {
-    return this.#images.slice(index);
+    return [...this.#images.values()].filter((image) => image.index >= index);
   }
 
   /** Checks that a restored snapshot equals the result of applying the log up to its index. */
   onRestored(nodeId: number, index: number, bytes: Uint8Array): void {
-    const image = this.#images[index];
+    const image = this.#images.get(index);
     if (index === 0 && bytes.length === 0) return;
     const expected = image && concatenate([...encodeSnapshot(image)]);
     if (expected?.length !== bytes.length || expected.some((byte, i) => byte !== bytes[i]))
@@ -39,10 +39,18 @@ export class ImageWatch {
 
   /** Applies and checks the next committed entry. */
   onCommitted({ index, payload }: { readonly index: number; readonly payload: Uint8Array }): void {
+    this.#advanceTo(this.#image.apply(payload.length === 0 ? [] : decodeRecords(payload), index));
+  }
+
+  /** Checks the first image of a recovered quorum like any other step. */
+  onRecovered(image: MetadataImage): void {
+    this.#advanceTo(image);
+  }
+
+  #advanceTo(after: MetadataImage): void {
     const before = this.#image;
-    const after = before.apply(payload.length === 0 ? [] : decodeRecords(payload), index);
     this.#image = after;
-    this.#images[index] = after;
+    this.#images.set(after.index, after);
     for (const broker of deltaOf(before.brokers, after.brokers).changed) {
       const { id, epoch } = broker;
       const known = before.brokers.get(id);

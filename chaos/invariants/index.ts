@@ -85,6 +85,7 @@ export class ClusterWatch {
     cluster.onWiped.push((member) => {
       for (const invariant of this.#all) invariant.onWiped?.(member);
     });
+    cluster.onRecovered.push((recovered) => this.#onRecovered(recovered));
     cluster.world.onAfterEvent.push((happenedTo) => this.#check(happenedTo));
   }
 
@@ -109,6 +110,13 @@ export class ClusterWatch {
     const before = this.images.image;
     this.images.onCommitted(entry);
     for (const invariant of this.#all) invariant.onCommitted?.(before, this.images.image);
+  }
+
+  #onRecovered(recovered: MetadataImage): void {
+    const before = this.images.image;
+    this.images.onRecovered(recovered);
+    for (const invariant of this.#all) invariant.onRecovered?.(recovered);
+    for (const invariant of this.#all) invariant.onCommitted?.(before, recovered);
   }
 
   #check(happenedTo: Incarnation | undefined): void {

@@ -17,6 +17,8 @@ export interface Invariant {
   check?(member: ClusterNode, node: OdradekNode): void;
   /** Called after each event that changed the replica, and after every event while its log is corrupt. */
   onReplicaChanged?(member: ClusterNode, node: OdradekNode, partition: Partition, log: PartitionLog): void;
+  /** Called when a quorum recovery has replaced the metadata log, before `onCommitted` with the new image. */
+  onRecovered?(image: MetadataImage): void;
   /** Called once per metadata entry, when the first node commits it. */
   onCommitted?(before: MetadataImage, after: MetadataImage): void;
 }

@@ -1,4 +1,5 @@
 import { crc32 } from 'node:zlib';
+import type { MetadataImage } from '../../src/metadata/image.ts';
 import type { RequestOf } from '../../src/protocol/api.ts';
 import { AppendEntries } from '../../src/protocol/messages/append-entries.ts';
 import { Vote, type VoteRequest, type VoteResponse } from '../../src/protocol/messages/vote.ts';
@@ -31,7 +32,8 @@ export class QuorumWatch implements Invariant {
   /** The leader of each epoch, as `node/incarnation`, since a restarted leader must not resume its epoch (KAFKA-10527). */
   readonly #leaders = new Map<number, string>();
   readonly #votes = new Map<string, string>();
-  readonly #committed: { readonly epoch: number; readonly sum: number }[] = [];
+  readonly #committed = new Map<number, { readonly epoch: number; readonly sum: number }>();
+  #lastIndex = 0;
   readonly #seen = new Map<number, Seen>();
   readonly #onEntry: (entry: CommittedEntry) => void;
   readonly #guard: (check: () => void) => void;
@@ -46,7 +48,16 @@ export class QuorumWatch implements Invariant {
   }
 
   get committedCount(): number {
-    return this.#committed.length;
+    return this.#committed.size;
+  }
+
+  /** Returns true if a log that ends at this epoch and index has every committed entry. */
+  isComplete(lastEpoch: number, lastIndex: number): boolean {
+    return lastEpoch >= (this.#committed.get(this.#lastIndex)?.epoch ?? 0) && lastIndex >= this.#lastIndex;
+  }
+
+  onRecovered({ index }: MetadataImage): void {
+    this.#lastIndex = index;
   }
 
   attach(member: ClusterNode, node: OdradekNode): void {
@@ -137,13 +148,14 @@ export class QuorumWatch implements Invariant {
   #compare(member: ClusterNode, entry: CommittedEntry): void {
     const { index, epoch, payload } = entry;
     const sum = crc32(payload);
-    const known = this.#committed[index - 1];
+    const known = this.#committed.get(index);
     if (known === undefined) {
-      if (index !== this.#committed.length + 1) {
-        const gap = `node ${member.id} applied ${index} after ${this.#committed.length}`;
+      if (index !== this.#lastIndex + 1) {
+        const gap = `node ${member.id} applied ${index} after ${this.#lastIndex}`;
         throw new InvariantViolation('committed entries skipped', gap);
       }
-      this.#committed.push({ epoch, sum });
+      this.#committed.set(index, { epoch, sum });
+      this.#lastIndex = index;
       this.#onEntry(entry);
     } else if (known.epoch !== epoch || known.sum !== sum) {
       const other = `node ${member.id} has entry ${index} of epoch ${epoch}, others committed that of ${known.epoch}`;

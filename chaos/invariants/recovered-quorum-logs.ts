@@ -32,6 +32,10 @@ export class RecoveredQuorumLogs implements Invariant {
     this.#held.delete(id);
   }
 
+  onRecovered(): void {
+    this.#held.clear();
+  }
+
   check({ id, machine }: ClusterNode, { raft }: OdradekNode): void {
     const held = this.#held.get(id);
     const lastIndex = held && raft.describe()?.lastIndex;

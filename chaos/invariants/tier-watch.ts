@@ -48,6 +48,12 @@ export class TierWatch implements Invariant {
     });
   }
 
+  /** A recovery commits the survivor's last entries, and leaves no leader to compare their writers with. */
+  onRecovered(image: MetadataImage): void {
+    for (const { topicId, partition } of image.sortedTopics().flatMap(({ partitions }) => partitions))
+      for (const name of this.#liveObjects(image, topicId, partition)) this.#committed.add(name);
+  }
+
   onCommitted(before: MetadataImage, after: MetadataImage): void {
     if (before.remoteLogs === after.remoteLogs && before.topics === after.topics) return;
     for (const { id, config, partitions } of after.sortedTopics()) {

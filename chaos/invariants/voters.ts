@@ -61,6 +61,10 @@ export class VotersWatch implements Invariant {
     raft.handle = (api, body) => (api.key === Vote.key ? vote(body as VoteRequest) : handle(api, body));
   }
 
+  onRecovered(): void {
+    this.#committed = undefined;
+  }
+
   check(member: ClusterNode, node: OdradekNode): void {
     const { role, epoch, voters } = node.raft;
     if (role !== 'leader' || epoch < this.#newestEpoch) return;

@@ -94,7 +94,7 @@ function within(steps: readonly Step[], endMs: number): Step[] {
   });
 }
 
-/** Generates a random plan from all faults and workloads. */
+/** Generates a random plan from the basic faults and workloads. `features.ts` adds the others. */
 export const planArbitrary: fc.Arbitrary<Plan> = ratios.chain((drawn) => {
   const fault = faultOf(drawn);
   const steps = fault

@@ -1,6 +1,7 @@
 /** Building blocks for the plans in `scenarios.ts`, `focused.ts` and `races.ts`. */
 import * as fc from 'fast-check';
 import type { Fault } from '../faults/index.ts';
+import { recoverQuorum } from '../faults/quorum-recovery.ts';
 import { anyNode, type Target, VOTERS } from '../faults/target.ts';
 import { aSeed, type Plan, type Step } from './plan.ts';
 
@@ -40,6 +41,8 @@ export const slowDisks = (syncMs: number): fc.Arbitrary<Fault> =>
     target: anyNode,
     syncMs: fc.constant(syncMs),
   });
+
+export const aRecovery = recoverQuorum.params.map((params): Fault => ({ kind: 'recoverQuorum', ...params }));
 
 /** A fault that starts within a second and lasts at most `forMsMax`. */
 export const brief = (forMsMax: number, what: fc.Arbitrary<Fault>): fc.Arbitrary<Step> =>

@@ -3,6 +3,7 @@ import { bitRot, lyingSync, misdirectedWrite } from '../faults/corruption.ts';
 import { tornWrites } from '../faults/disk.ts';
 import { aFollower, aLeader, anyNode, theController, VOTERS } from '../faults/target.ts';
 import { BACKUPS } from './backups.ts';
+import { anyPlan } from './features.ts';
 import { FOCUSED } from './focused.ts';
 import { PLAN_MS, type Plan, planArbitrary } from './plan.ts';
 import { QUEUES } from './queues.ts';
@@ -50,7 +51,7 @@ const joining = aPlan(
 
 /** The plan generators by name. Most target bugs that fully random plans rarely reach. */
 export const SCENARIOS = {
-  any: planArbitrary,
+  any: anyPlan,
   /** A moderate load on three nodes without faults, for measuring the simulator's speed. */
   steady: aPlan(fc.constant([])).map(
     (plan): Plan => ({ ...plan, forMs: PLAN_MS, pausesMs: { producers: 1000, reader: 2000 } }),

@@ -10,7 +10,7 @@ const TIERED = { tiers: 200 };
 
 const flaky = flakyStore.params.map((params): Fault => ({ kind: 'flakyStore', ...params }));
 const outage = storeOutage.params.map((params): Fault => ({ kind: 'storeOutage', ...params }));
-const storeFault = aStep([0, 500], [500, 5000], fc.oneof(flaky, flaky, flaky, outage));
+export const storeFault = aStep([0, 500], [500, 5000], fc.oneof(flaky, flaky, flaky, outage));
 
 const target = fc.oneof(aLeader, anyNode, theController);
 const failover = fc.oneof(

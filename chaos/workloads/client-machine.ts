@@ -7,25 +7,32 @@ import { type ClientAuthenticator, saslAuthenticator } from '../../src/transport
 import type { SimNode } from '../sim/node.ts';
 import type { SimWorld } from '../sim/world.ts';
 
+/** Connects a machine's clients to the checks for lost data. */
+interface Losses {
+  /** Called when a log has lost records that one of the clients had read. */
+  readonly onTruncated: (lost: ClientEvents['truncated']) => void;
+  /** Returns the number of quorum recoveries so far. */
+  readonly recoveries: () => number;
+}
+
 /** A machine outside the cluster on which clients run. */
 export class ClientMachine {
   readonly machine: SimNode;
   readonly #bootstrap: readonly string[];
-  readonly #onTruncated: (lost: ClientEvents['truncated']) => void;
+  readonly #losses: Losses;
   readonly #sasl: SaslOptions | undefined;
 
-  /** @param onTruncated Called when a log has lost records that one of the clients had read. */
   constructor(
     world: SimWorld,
     name: string,
     bootstrap: readonly string[],
-    onTruncated: (lost: ClientEvents['truncated']) => void = () => {},
+    losses: Losses = { onTruncated: () => {}, recoveries: () => 0 },
     sasl?: SaslOptions,
   ) {
     this.#sasl = sasl;
     this.machine = world.node(name);
     this.#bootstrap = bootstrap;
-    this.#onTruncated = onTruncated;
+    this.#losses = losses;
   }
 
   /** The name of the current process in the history. It changes with each restart. */
@@ -39,9 +46,15 @@ export class ClientMachine {
     const options = { bootstrap: this.#bootstrap, clientId: this.machine.name, ...(sasl && { sasl }) };
     const ports = { dialer: network, clock, timers, random, logger, digests: nodeDigests };
     const client = new OdradekClient(options, ports);
-    client.on('truncated', this.#onTruncated);
-    // No fault restores or replaces the cluster, so this event is a false alarm that could cause duplicates.
+    const { onTruncated, recoveries } = this.#losses;
+    let resets = 0;
+    client.on('truncated', (lost) => {
+      // After a reset, a consumer finds its position by timestamp, and reports a step back as a truncation.
+      if (resets === 0) onTruncated(lost);
+    });
+    // Without a quorum recovery, this event is a false alarm that could cause duplicates.
     client.on('clusterReset', ({ reason }) => {
+      if (reason === 'restored' && ++resets <= recoveries()) return;
       this.machine.crashes.push(new Error(`a client reports the cluster as ${reason}`));
     });
     return client;

@@ -84,7 +84,13 @@ export class ConsumerLoop {
     const consumer = this.#client
       .client()
       .consumer({ value: string, autoOffsetReset: 'earliest', isolationLevel, ...options });
-    consumer.on('truncated', (lost) => onTruncated?.(lost, this.#client));
+    consumer.on('truncated', (lost) => {
+      const { recorder } = this.#context;
+      onTruncated?.(lost, this.#client);
+      if (recorder.recoveries === 0) return;
+      const { partition } = recorder.seen({ ...lost, value: null });
+      recorder.add({ type: 'reposition', reader: this.#client.processName, partitions: [partition] });
+    });
     return consumer;
   }
 

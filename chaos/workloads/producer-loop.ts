@@ -104,8 +104,11 @@ export class ProducerLoop {
     const send = { type: 'send', process, sequence, partition: partitionName(partition), value } as const;
     this.#pending.set(sequence, send);
     this.#options.onSend?.(send);
+    const { recorder } = this.#context;
+    const { recoveries } = recorder;
     const settle = (outcome: Outcome, offset?: number) => {
       this.#pending.delete(sequence);
+      if (recorder.recoveries > recoveries) recorder.resent({ topic, partition, offset: -1, value });
       this.#record({ ...send, outcome, ...(offset === undefined ? {} : { offset }) });
     };
     this.#producer.send({ topic, partition, value }).then(
@@ -116,7 +119,7 @@ export class ProducerLoop {
       (error: unknown) => {
         const { mayBeMissing = false } = this.#options;
         const isExpected = error instanceof DeliveryError || (mayBeMissing && error instanceof KafkaError);
-        if (!isExpected) this.#context.recorder.unexpected.push(error as Error);
+        if (!isExpected) recorder.unexpected.push(error as Error);
         settle(error instanceof DeliveryError && error.maybeWritten ? 'unknown' : 'failed');
       },
     );

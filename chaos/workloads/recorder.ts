@@ -1,3 +1,4 @@
+import type { RecoveryPreview } from '../../src/server/quorum-recovery/plans.ts';
 import { CompactHistory } from '../checker/compact-history.ts';
 import type { History, Operation, SeenRecord } from '../checker/history.ts';
 import type { StartMoved } from '../invariants/log-starts.ts';
@@ -36,6 +37,9 @@ export class Recorder {
   readonly leftOut: ((partition: string) => boolean)[] = [];
   /** Errors that no fault can justify. Any entry fails the run. */
   readonly unexpected: Error[] = [];
+
+  /** The number of quorum recoveries so far. */
+  recoveries = 0;
 
   /** The operations recorded so far. */
   get history(): History {
@@ -95,6 +99,28 @@ export class Recorder {
   /** Returns the offset below which DeleteRecords may have removed records. */
   deletedBefore({ topic, partition }: TopicPartition): number {
     return this.#deletions.get(`${topic}-${partition}`) ?? 0;
+  }
+
+  /** Records a quorum recovery, and the committed offsets that it lowered. */
+  quorumRecovered(rewound: RecoveryPreview['rewoundOffsets'], atMs: number): void {
+    this.recoveries += 1;
+    for (const { groupId: group, topic, partition, to: offset } of rewound)
+      this.add({
+        type: 'commit',
+        group,
+        member: 'quorum recovery',
+        isReset: true,
+        partition: `${topic}-${partition}`,
+        offset,
+        outcome: 'ok',
+        startedAt: atMs,
+        endedAt: atMs,
+      });
+  }
+
+  /** Records that a send was pending during a quorum recovery. */
+  resent(record: TextRecord): void {
+    for (const { value } of [this.seen(record), this.stored(record)]) this.add({ type: 'resend', value });
   }
 
   add(operation: Operation): void {

@@ -75,7 +75,8 @@ export class Workloads {
         if (!mayHaveLost(topic, partition))
           recorder.unexpected.push(new LogTruncationError(topic, partition, offset, divergentOffset));
       };
-      machine = new ClientMachine(world, name, cluster.bootstrap, onTruncated, sasl);
+      const losses = { onTruncated, recoveries: () => recorder.recoveries };
+      machine = new ClientMachine(world, name, cluster.bootstrap, losses, sasl);
       this.#machines.set(name, machine);
     }
     return machine;

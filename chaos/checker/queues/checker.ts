@@ -6,7 +6,7 @@ import {
   earlyDeliveries,
   reorderedKeys,
 } from './delivery-rules.ts';
-import type { QueueAnomaly, QueueHistory } from './history.ts';
+import { eventsOf, type QueueAnomaly, type QueueHistory } from './history.ts';
 import {
   jobsEnqueuedTwice,
   jobsFinishedTwice,
@@ -19,17 +19,24 @@ import {
 
 /** Returns all anomalies in the history of a drained queue. Likely causes come before their consequences. */
 export function checkQueueHistory(history: QueueHistory): QueueAnomaly[] {
+  const unique = withoutResentJobs(history);
   return [
-    ...jobsEnqueuedTwice(history),
-    ...conflictingLocks(history),
-    ...deliveriesOfFinishedJobs(history),
-    ...earlyDeliveries(history),
-    ...reorderedKeys(history),
-    ...jobsFinishedTwice(history),
+    ...jobsEnqueuedTwice(unique),
+    ...conflictingLocks(unique),
+    ...deliveriesOfFinishedJobs(unique),
+    ...earlyDeliveries(unique),
+    ...reorderedKeys(unique),
+    ...jobsFinishedTwice(unique),
     ...missedDuplicates(history),
-    ...withdrawnJobsDelivered(history),
+    ...withdrawnJobsDelivered(unique),
     ...prematureDeadLetters(history),
     ...lostJobs(history),
     ...skippedTicks(history),
   ];
+}
+
+/** A resent job can be in the queue twice, and the history cannot tell its copies apart. */
+function withoutResentJobs(history: QueueHistory): QueueHistory {
+  const resent = new Set(eventsOf(history, 'add').flatMap(({ job, isResent }) => (isResent ? job : [])));
+  return { ...history, events: history.events.filter((event) => !('job' in event && resent.has(event.job))) };
 }

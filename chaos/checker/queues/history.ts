@@ -19,6 +19,8 @@ export interface Add {
   readonly parent?: string;
   /** A job with the same key whose add was confirmed before this one started. Neither is delayed. */
   readonly after?: string;
+  /** True if the add was pending during a quorum recovery, after which its client resends it. */
+  isResent?: boolean;
 }
 
 /** An attempt to cancel or replace a delayed job. */

@@ -18,12 +18,13 @@ const EMPTY: FinalLog = { records: [], endOffset: 0 };
 export function checkSubscriptionHistory({
   logs,
   sends,
+  resent = new Set(),
   readings,
   tables,
   tableWrites,
 }: SubscriptionHistory): SubscriptionAnomaly[] {
   return [
-    ...checkSends(sends, logs),
+    ...checkSends(sends, resent, logs),
     ...readings.flatMap((reading) => [...checkReading(reading, logs[reading.partition] ?? EMPTY)]),
     ...tables.flatMap((table) => [...checkTable(table, tableWrites)]),
   ];
@@ -41,16 +42,19 @@ export function readersBehind({ logs, readings, tables, tableLogs }: Subscriptio
 
 function* checkSends(
   sends: readonly AcknowledgedSend[],
+  resent: ReadonlySet<string | null>,
   logs: readonly FinalLog[],
 ): Generator<SubscriptionAnomaly> {
-  const places = new Map<string | null, string>();
+  const places = new Map<string | null, string[]>();
   for (const [partition, { records }] of logs.entries())
     for (const { offset, value } of records) {
-      if (places.has(value)) yield { rule: 'duplicate', message: `${value} was written twice` };
-      places.set(value, `${partition}@${offset}`);
+      const before = places.get(value) ?? [];
+      if (before.length > (resent.has(value) ? 1 : 0))
+        yield { rule: 'duplicate', message: `${value} was written twice` };
+      places.set(value, [...before, `${partition}@${offset}`]);
     }
   for (const { partition, offset, value } of sends)
-    if (places.get(value) !== `${partition}@${offset}`)
+    if (!places.get(value)?.includes(`${partition}@${offset}`))
       yield { rule: 'lost write', message: `${value} is not at offset ${offset} of partition ${partition}` };
 }
 

@@ -74,6 +74,8 @@ export interface SubscriptionHistory {
   /** The partitions of the topic that `readings` refer to. */
   readonly logs: readonly FinalLog[];
   readonly sends: readonly AcknowledgedSend[];
+  /** The values that were pending during a quorum recovery. A resend can duplicate each of them once. */
+  readonly resent?: ReadonlySet<string | null>;
   readonly readings: readonly Reading[];
   /** The partitions of the compacted topic. */
   readonly tableLogs: readonly FinalLog[];

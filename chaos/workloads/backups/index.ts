@@ -1,6 +1,6 @@
 /**
  * Takes and prunes backups of a busy bank through a faulty object store. Every backup that gets a manifest is
- * checked, and one is restored into a second cluster. Only the scenarios in `plans/backups.ts` run it.
+ * checked, and one is restored into a second cluster.
  */
 
 import { readImage } from '../../../src/backup/catalog.ts';
@@ -27,7 +27,8 @@ import type { Workload, WorkloadContext, WorkloadKind } from '../workload.ts';
 import { BANK_TOPICS, type BankCopy, TELLERS, Teller } from './bank.ts';
 
 const FAULTS = { failure: 0.02, lostResponse: 0.02, late: 0.01, slow: 0.02 };
-const PAUSE_MS = 700;
+/** The least mean pause between backups, however busy the tellers are. */
+const PAUSE_MS_MIN = 700;
 const INTERRUPT_CHANCE = 0.2;
 const SEGMENT_BYTES = 4096;
 const UNTRACKED = { closed: true, close() {} };
@@ -61,6 +62,7 @@ class Backups implements Workload {
     this.#context = context;
     this.#machine = context.machine('backups');
     this.#store = new SimObjectStore(context.world, 'backups');
+    context.cluster.objectStores.push(this.#store);
     if (context.random.chance(0.7)) this.#store.faults = FAULTS;
     this.#store.onApplied.push((operation, name) => this.#onApplied(operation, name));
     this.#start().catch((error: Error) => context.recorder.unexpected.push(error));
@@ -96,11 +98,15 @@ class Backups implements Workload {
     for (let partition = 0; partition < TELLERS; partition++)
       this.#tellers.push(new Teller(context, partition));
     const repeat = (act: () => Promise<unknown>) =>
-      new ActionLoop({ ...context, pauseMs: PAUSE_MS }, machine, async () => {
-        await act().catch((error: unknown) => {
-          if (!(error instanceof BackupError) && !isStoreError(error, 'unavailable')) throw error;
-        });
-      });
+      new ActionLoop(
+        { ...context, pauseMs: Math.max(PAUSE_MS_MIN, 2 * context.pauseMs) },
+        machine,
+        async () => {
+          await act().catch((error: unknown) => {
+            if (!(error instanceof BackupError) && !isStoreError(error, 'unavailable')) throw error;
+          });
+        },
+      );
     const { platform, incarnation } = machine.machine;
     const backUp = () => {
       const stop = new AbortController();

@@ -89,9 +89,21 @@ export class Adder implements Workload {
     return { key: `k${index}`, priority: index === 0 ? 'high' : 'normal' } as const;
   }
 
+  /** Marks the adds as resent if the quorum is recovered before they complete. */
+  #sending<T>(adds: readonly Add[], sent: Promise<T>): Promise<T> {
+    const { recorder } = this.#run.context;
+    const { recoveries } = recorder;
+    return sent.finally(() => {
+      if (recorder.recoveries > recoveries) for (const add of adds) add.isResent = true;
+    });
+  }
+
   async #add(add: Add, options: AddOptions): Promise<void> {
     const startMs = this.#run.clocks.trueMs;
-    const { duplicate } = await this.#queue.add(add.job, { ...this.#route(), ...options });
+    const { duplicate } = await this.#sending(
+      options.transaction ? [] : [add],
+      this.#queue.add(add.job, { ...this.#route(), ...options }),
+    );
     if (duplicate) add.outcome = 'duplicate';
     else if (!options.transaction) add.outcome = add.sharedId ? this.#effectSince(startMs) : 'ok';
   }
@@ -111,7 +123,10 @@ export class Adder implements Workload {
       const after = this.#lastOfKey.get(route.key);
       return { route, add: this.#begin(after === undefined ? {} : { after }) };
     });
-    await this.#queue.addMany(jobs.map(({ route, add }) => ({ value: add.job, ...route })));
+    await this.#sending(
+      jobs.map(({ add }) => add),
+      this.#queue.addMany(jobs.map(({ route, add }) => ({ value: add.job, ...route }))),
+    );
     for (const { route, add } of jobs) {
       add.outcome = 'ok';
       this.#lastOfKey.set(route.key, add.job);
@@ -181,7 +196,7 @@ export class Adder implements Workload {
 
   async #request(): Promise<void> {
     const add = this.#begin();
-    const result = await this.#queue.request(add.job, { timeoutMs: DELAY_MS_MAX });
+    const result = await this.#sending([add], this.#queue.request(add.job, { timeoutMs: DELAY_MS_MAX }));
     add.outcome = 'ok';
     if (result !== add.job) throw new InvariantViolation('reply of another job', `${result} for ${add.job}`);
   }

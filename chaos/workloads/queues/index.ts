@@ -1,6 +1,6 @@
 /**
  * The job queue workloads. Adders and workers use the public client, `leader-tap.ts` observes the nodes, and
- * `checker/queues/` verifies the history. Only the scenarios in `plans/queues.ts` run them.
+ * `checker/queues/` verifies the history.
  */
 
 import type { Admin, QueueSettings } from '../../../src/client/index.ts';

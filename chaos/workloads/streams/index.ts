@@ -1,6 +1,6 @@
 /**
  * The stream processing workload. Instances are added, killed, paused and restarted while the input grows, and their
- * committed results must equal a batch computation. Only the scenarios in `plans/streams.ts` run it.
+ * committed results must equal a batch computation.
  */
 
 import { GRACE_MS, type Sale, WINDOW_MS, wrongResults } from '../../checker/stream-results.ts';

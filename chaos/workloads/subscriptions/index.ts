@@ -1,6 +1,6 @@
 /**
  * The subscription workloads. Writers and readers use the public client, and `checker/subscriptions/` compares what
- * the readers received with the final logs. Only the scenarios in `plans/subscriptions.ts` run them.
+ * the readers received with the final logs.
  */
 
 import { checkSubscriptionHistory, readersBehind } from '../../checker/subscriptions/checker.ts';
@@ -58,11 +58,11 @@ class Subscribers implements Workload {
   /** Nothing is written any more, so no later record can wake a reader that has missed the last one. */
   async finalCheck(): Promise<void> {
     const run = this.#run;
-    const { context, owner, sends, readings, tables, tableWrites } = run;
+    const { context, owner, sends, resent, readings, tables, tableWrites } = run;
     const deadlineMs = run.nowMs + CATCH_UP_MS_MAX;
     const logs = await readFinalLogs(context, EVENTS);
     const tableLogs = await readFinalLogs(context, STATE);
-    const history = { logs, sends, readings, tableLogs, tableWrites, tables };
+    const history = { logs, sends, resent, readings, tableLogs, tableWrites, tables };
     for (; ; await owner.sleep(10 * CHECK_MS)) {
       for (const machine of this.killable) machine.report();
       const [unexpected] = context.recorder.unexpected;

@@ -1,6 +1,12 @@
 /** The three ways to receive pushed records. Each reader has random options and adds what it sees to the history. */
 
-import { KafkaError, type OdradekClient, string } from '../../../src/client/index.ts';
+import {
+  ClientError,
+  KafkaError,
+  LogTruncationError,
+  type OdradekClient,
+  string,
+} from '../../../src/client/index.ts';
 import type { SubscribeOptions } from '../../../src/client/live/options.ts';
 import type { Reading, Start, TableReading } from '../../checker/subscriptions/history.ts';
 import type { ClientMachine } from '../client-machine.ts';
@@ -73,6 +79,9 @@ export function startSubscriber({ run, machine, client, name, options, filter }:
     return opened;
   };
   let subscription = open(from);
+  let isReady = false;
+  let isClosed = false;
+  let resets = 0;
   const read = async (): Promise<void> => {
     for await (const record of subscription) {
       run.receive(readings[record.partition] as Reading, record);
@@ -81,12 +90,22 @@ export function startSubscriber({ run, machine, client, name, options, filter }:
       if (subscription.status !== 'live' || !run.happens(0.01)) continue;
       run.note('subscription resumed from saved positions');
       subscription = open(subscription.positions());
-      return run.watch(read());
+      return run.watch(read().catch(resume));
     }
   };
-  run.watch(read());
+  const resume = (error: unknown): void => {
+    const isReset = error instanceof ClientError && error.code === 'LOG_TRUNCATED';
+    if (!isReset || ++resets > run.context.recorder.recoveries) throw error;
+    // No records were lost, so the positions are still valid. A subscription that was not ready has none.
+    if (!isReady) for (const reading of readings) reading.isOpen = false;
+    if (!isReady || isClosed) return;
+    subscription = open(subscription.positions());
+    run.watch(read().catch(resume));
+  };
+  run.watch(read().catch(resume));
   subscription.ready.then(
     () => {
+      isReady = true;
       for (const reading of readings) reading.start = startOf(reading.partition, run.nowMs);
     },
     // The iterator throws the same error.
@@ -98,7 +117,10 @@ export function startSubscriber({ run, machine, client, name, options, filter }:
         reading.position =
           subscription.positions().find(({ partition }) => partition === reading.partition)?.offset ?? 0;
     },
-    close: () => subscription.close(),
+    close: () => {
+      isClosed = true;
+      subscription.close();
+    },
   };
 }
 
@@ -145,6 +167,9 @@ export function startConsumer({ run, machine, client, name, options, filter }: R
     for (const at of all) consumer.seek({ ...at, offset: 0 });
     while (!isClosed)
       await turn().catch((error: unknown) => {
+        // After a reset, the consumer doubts its position because of the timestamps. No records were lost.
+        if (error instanceof LogTruncationError && run.context.recorder.recoveries > 0)
+          return consumer.seek({ topic: EVENTS, partition: error.partition, offset: error.offset });
         // The next poll reads a batch again that was corrupted in transit.
         if (!(error instanceof KafkaError && error.code === 'CORRUPT_MESSAGE')) throw error;
       });

@@ -48,6 +48,7 @@ export class SubscriptionRun {
   readonly context: WorkloadContext;
   readonly owner: ClientMachine;
   readonly sends: AcknowledgedSend[] = [];
+  readonly resent = new Set<string>();
   readonly readings: Reading[] = [];
   readonly tableWrites: TableWrite[] = [];
   readonly tables: TableReading[] = [];

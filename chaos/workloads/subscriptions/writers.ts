@@ -82,14 +82,19 @@ export class Writers implements Workload {
   }
 
   async #sendEvent(sender: Sender): Promise<void> {
-    const { random } = this.#run.context;
+    const { random, recorder } = this.#run.context;
+    const { recoveries } = recorder;
     const value = `v${this.#names++}`;
     const padded = value.padEnd(random.between(0, this.#valueBytesMax));
-    const { partition, offset } = await sender.send({
-      topic: EVENTS,
-      key: random.pick([...KEYS, null]),
-      value: padded,
-    });
+    const { partition, offset } = await sender
+      .send({
+        topic: EVENTS,
+        key: random.pick([...KEYS, null]),
+        value: padded,
+      })
+      .finally(() => {
+        if (recorder.recoveries > recoveries) this.#run.resent.add(value);
+      });
     this.#run.sends.push({ partition, offset, value });
   }
 

@@ -24,6 +24,18 @@ import {
 /** Minimal invalid histories, at least one for each rule of the checker. */
 const BAD: readonly { readonly rule: Anomaly['rule']; readonly name?: string; readonly history: History }[] =
   [
+    {
+      rule: 'duplicate',
+      name: 'a third copy of a resent record',
+      history: [
+        { type: 'resend', value: 'a' },
+        poll('r', [
+          [0, 'a'],
+          [1, 'a'],
+          [2, 'a'],
+        ]),
+      ],
+    },
     { rule: 'inconsistent offsets', history: [poll('r', [[0, 'a']]), poll('s', [[0, 'b']])] },
     {
       rule: 'inconsistent offsets',

@@ -1,0 +1,104 @@
+/** Adds features to the plans of `plan.ts`. The result is the scenario `any`. */
+
+import * as fc from 'fast-check';
+import type { Counts } from '../coverage.ts';
+import { WORKLOADS } from '../workloads/index.ts';
+import { PLAN_MS, type Plan, planArbitrary, type Step } from './plan.ts';
+import { aRecovery, aStep } from './scenario-parts.ts';
+import { storeFault } from './tiers.ts';
+
+/** The workloads of each feature, of which a plan runs one, with their mean pauses. */
+const WORKLOADS_OF: Readonly<Record<string, readonly Plan['pausesMs'][]>> = {
+  queues: [{ queue: 1000 }, { orderedQueue: 1000 }, { longBackoffQueue: 1000 }],
+  streams: [{ streams: 1500 }],
+  subscriptions: [{ subscribers: 600 }],
+  tiers: [
+    { tiers: 800 },
+    { tiers: 800, tiersSized: 800 },
+    { tiers: 800, tiersFuture: 800 },
+    { tiers: 800, tiersToggled: 800 },
+  ],
+  backups: [{ backups: 1500 }],
+};
+
+/** A feature costs about as much CPU time as all other workloads together, so plans with features are shorter. */
+const FEATURE_PLAN_MS = 15_000;
+/** Their faults follow each other faster, so that each plan still has about half as many. */
+const TIME_SCALE = (2 * FEATURE_PLAN_MS) / PLAN_MS;
+
+/** Returns one of the values in a third of all cases. */
+const sometimes = <T>(value: fc.Arbitrary<T>, otherwise: T): fc.Arbitrary<T> =>
+  fc.oneof({ weight: 1, arbitrary: value }, { weight: 2, arbitrary: fc.constant(otherwise) });
+
+/** In the additional steps, `afterMs` counts from the start of the run. */
+const recovery = aStep([1000, 8000], [8000, 8000], aRecovery);
+const storeFaults = fc.array(
+  fc.tuple(storeFault, fc.nat(FEATURE_PLAN_MS)).map(([step, afterMs]) => ({ ...step, afterMs })),
+  { maxLength: 5 },
+);
+
+/** A plan with features drops half of these workloads. */
+const OPTIONAL = WORKLOADS.flatMap(({ name, pausesMs }) => (pausesMs.includes(0) ? name : []));
+
+const features = fc.record({
+  workloads: fc.tuple(...Object.values(WORKLOADS_OF).map((each) => sometimes(fc.constantFrom(...each), {}))),
+  recoveries: sometimes<Step[]>(fc.tuple(recovery), []),
+  storeFaults,
+  dropped: fc.tuple(...OPTIONAL.map((name) => fc.constantFrom({}, { [name]: 0 }))),
+});
+
+/** Half of all plans draw features, independently of each other (swarm testing). */
+export const anyPlan: fc.Arbitrary<Plan> = fc
+  .tuple(planArbitrary, fc.noBias(fc.option(features, { freq: 2 })))
+  .map(([plan, drawn]) => {
+    const added: Plan['pausesMs'] = Object.assign({}, ...(drawn?.workloads ?? []));
+    if (!drawn || Object.keys(added).length + drawn.recoveries.length === 0) return plan;
+    const usesStore = added.tiers ?? added.backups;
+    return {
+      ...plan,
+      forMs: FEATURE_PLAN_MS,
+      pausesMs: Object.assign({}, plan.pausesMs, ...drawn.dropped, added),
+      steps: merged(plan.steps, [...drawn.recoveries, ...(usesStore ? drawn.storeFaults : [])]),
+    };
+  });
+
+/** Shortens a schedule and inserts more steps. Drops upgrades, because the old release has none of the features. */
+function merged(steps: readonly Step[], more: readonly Step[]): Step[] {
+  let atMs = 0;
+  const scaled = steps.map(({ afterMs, forMs, fault }) => {
+    atMs += Math.round(afterMs * TIME_SCALE);
+    return { afterMs: atMs, forMs: Math.ceil(forMs * TIME_SCALE), fault };
+  });
+  return [...scaled, ...more]
+    .filter(({ afterMs, fault }) => afterMs <= FEATURE_PLAN_MS && fault.kind !== 'upgrade')
+    .sort((a, b) => a.afterMs - b.afterMs)
+    .map((step, index, all) => ({ ...step, afterMs: step.afterMs - (all[index - 1]?.afterMs ?? 0) }));
+}
+
+/** The coverage keys that show that a run used a feature. */
+const EVIDENCE: Readonly<Record<string, readonly string[]>> = {
+  ...Object.fromEntries(
+    Object.entries(WORKLOADS_OF).map(([feature, choices]) => [
+      feature,
+      [...new Set(choices.flatMap(Object.keys))].map((name) => `workload: ${name}`),
+    ]),
+  ),
+  'quorum recovery': ['situation: quorum recovered'],
+  authentication: ['workload: intruder'],
+};
+
+/** Returns each feature and each pair of features. */
+const combinations = (names: readonly string[]): string[] =>
+  names.flatMap((name, index) => [name, ...names.slice(index + 1).map((other) => `${name} with ${other}`)]);
+
+/** Returns the features that a run used, and their pairs. */
+export const featuresIn = (counts: Counts): string[] =>
+  combinations(Object.keys(EVIDENCE).filter((name) => EVIDENCE[name]?.some((key) => counts[key])));
+
+/** The keys that the coverage check requires for the features. */
+export const FEATURE_COVERAGE: readonly string[] = [
+  'fault: storeOutage',
+  'fault: flakyStore',
+  ...Object.values(EVIDENCE).flat(),
+  ...combinations(Object.keys(EVIDENCE)).map((name) => `feature: ${name}`),
+];
