@@ -1,8 +1,8 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { cursorText, parseCursor } from '../../src/http-api/cursor.ts';
-import { JsonSplitter } from '../../src/http-api/rest-proxy/json-splitter.ts';
 import { uuidFrom } from '../../src/protocol/uuid.ts';
+import { JsonSplitter } from '../../src/values/json-splitter.ts';
 
 test('concatenated JSON is split in the same way wherever its chunks end', () => {
   const text = fc.string({ unit: fc.constantFrom(...'{}"\\ é') });
@@ -19,6 +19,11 @@ test('concatenated JSON is split in the same way wherever its chunks end', () =>
       expect([found.map(String), splitter.pending.length]).toEqual([sent, 0]);
     }),
   );
+});
+
+test('an unbalanced square bracket spoils only its own object', () => {
+  const objects = new JsonSplitter().push(Buffer.from('{"a":[} {"b":1}'));
+  expect(objects.map(String)).toEqual(['{"a":[}', '{"b":1}']);
 });
 
 test('a cursor survives a URL', () => {

@@ -1,12 +1,13 @@
 /**
- * A lossless JSON parser, needed because schemas are compared by their text. Numbers keep their digits
- * (`1.0`, or a long above 2^53), and object members keep their order even if their names are numeric.
+ * Reads and writes the JSON of schemas. Schemas are compared by their text, so numbers keep their digits
+ * (`1.0`, or a long above 2^53), and object members keep their order.
  */
 
+import { type JsonDialect, type JsonTree, parseLossless } from '../../platform/text/json-parser.ts';
 import { InvalidSchema } from './format.ts';
 import { spend, spendOnText } from './work-budget.ts';
 
-export type Json = null | boolean | string | JsonNumber | readonly Json[] | JsonObject;
+export type Json = JsonTree<JsonNumber>;
 export type JsonObject = ReadonlyMap<string, Json>;
 interface JsonNumber {
   readonly digits: string;
@@ -20,7 +21,13 @@ const MAX_LENGTH = 1_000_000;
  */
 const MAX_DEPTH = 500;
 
-const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|true|false|null|[[\]{}:,]/g;
+/** Stored schemas may repeat a member's name, so the last value counts. */
+const SCHEMAS: JsonDialect<JsonNumber> = {
+  depthMax: MAX_DEPTH,
+  numberOf: (digits) => ({ digits }),
+  tooDeep: () => new InvalidSchema(`nested deeper than ${MAX_DEPTH} levels`),
+  unexpected: (_, position) => new InvalidSchema(`not JSON: unexpected token at position ${position}`),
+};
 
 /**
  * Parses JSON text, preserving the digits of numbers and the order of object members.
@@ -29,46 +36,14 @@ const TOKEN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*|true|false|null|[[\]{}:,]
 export function readJson(text: string): Json {
   checkLength(text);
   spend(text.length);
+  // `JSON.parse` explains a syntax error better, and finds one that lies below the depth limit.
   try {
     JSON.parse(text);
   } catch (error) {
     throw new InvalidSchema(`not JSON: ${(error as Error).message}`);
   }
-  // `JSON.parse` has validated the text, so the tokens need no further checks.
-  const tokens = text.match(TOKEN) ?? [];
-  let next = 0;
-  const take = (): string => tokens[next++] as string;
-  const ends = (bracket: string): boolean => {
-    if (tokens[next] === ',') next++;
-    if (tokens[next] !== bracket) return false;
-    next++;
-    return true;
-  };
-  const read = (depth: number): Json => {
-    if (depth > MAX_DEPTH) throw new InvalidSchema(`nested deeper than ${MAX_DEPTH} levels`);
-    const token = take();
-    if (token === '{') {
-      const members = new Map<string, Json>();
-      while (!ends('}')) {
-        const name = unquoted(take());
-        next++; // the colon
-        members.set(name, read(depth + 1));
-      }
-      return members;
-    }
-    if (token === '[') {
-      const items: Json[] = [];
-      while (!ends(']')) items.push(read(depth + 1));
-      return items;
-    }
-    if (token.startsWith('"')) return unquoted(token);
-    return /[-\d]/.test(token.charAt(0)) ? { digits: token } : (JSON.parse(token) as boolean | null);
-  };
-  return read(0);
+  return parseLossless(text, SCHEMAS);
 }
-
-const unquoted = (token: string): string =>
-  token.includes('\\') ? (JSON.parse(token) as string) : token.slice(1, -1);
 
 /**
  * Checks the length of a schema's text.
