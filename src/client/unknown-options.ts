@@ -6,6 +6,7 @@ import { CLUSTER_DEFAULTS } from './cluster/cluster.ts';
 import type { ConsumerOptions, ConsumerRecord } from './consumer/options.ts';
 import { consumerSettings } from './consumer/options.ts';
 import { OTHER_OPTIONS } from './kafkajs-hints.ts';
+import { unknownIn } from './option-rules.ts';
 import type { OdradekOptions } from './options.ts';
 import type { ProducerOptions } from './producer/options.ts';
 import { producerSettings } from './producer/options.ts';
@@ -89,11 +90,11 @@ const NAMES = { client, producer, consumer, shareConsumer, admin, topic, record 
 export function unknownOptions(what: keyof typeof NAMES, given: object): string[] {
   const names = NAMES[what];
   const others: Readonly<Record<string, string>> = OTHER_OPTIONS[what];
-  return Object.entries(given).flatMap(([name, value]) => {
-    if (value === undefined || Object.hasOwn(names, name)) return [];
+  const unknown = (name: string) => {
     const instead = Object.hasOwn(others, name)
       ? `write ${others[name]}`
       : `did you mean ${nearest(name, Object.keys(names))}?`;
     return `${what}: ${name} is unknown and does nothing; ${instead}`;
-  });
+  };
+  return unknownIn(given, names, { unknown });
 }

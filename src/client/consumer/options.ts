@@ -5,7 +5,8 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { DEFAULT_DECODE_LIMITS } from '../../protocol/record-decoder.ts';
 import { ClientError, type DeserializationError } from '../errors.ts';
 import { type KeyFilter, type KeyFilterOptions, keyFilterOf } from '../key-filter.ts';
-import { shown, withLimits } from '../limits.ts';
+import { withLimits } from '../limits.ts';
+import { check, deserializationPolicy, keyOf, knownOptions, oneOf, orNull } from '../option-rules.ts';
 import type { Deserializer } from '../serde.ts';
 import type { TopicPartition } from '../topic-partition.ts';
 import { SESSION_TIMEOUT_MS_MIN, type Subscription } from './member-state-machine.ts';
@@ -206,6 +207,12 @@ const CONSUMER_DEFAULTS: ConsumerLimits = {
   requestTimeoutMs: 15_000,
 };
 
+const RULES = knownOptions({
+  from: orNull(oneOf('committed', 'earliest', 'latest')),
+  isolationLevel: orNull(keyOf(ISOLATION)),
+  onDeserializationError: deserializationPolicy,
+});
+
 /** The key and value deserializers. Each is optional for `Uint8Array` and required for any other type. */
 type Deserializers<K, V> = (Uint8Array extends K
   ? { readonly key?: Deserializer<K> }
@@ -302,22 +309,8 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
   const reset = resetPolicy(options.autoOffsetReset ?? 'latest');
   // Without a group there is no committed offset, so `committed` falls back to `autoOffsetReset`.
   const from = options.from ?? 'committed';
-  if (!['committed', 'earliest', 'latest'].includes(from)) {
-    throw new ClientError(
-      'INVALID_CONFIG',
-      `consumer: from must be committed, earliest or latest, not ${from}`,
-    );
-  }
-  const isolation: string = options.isolationLevel ?? 'read_uncommitted';
-  if (!Object.hasOwn(ISOLATION, isolation)) {
-    const choices = Object.keys(ISOLATION).join(' or ');
-    throw new ClientError('INVALID_CONFIG', `consumer: isolationLevel must be ${choices}, not ${isolation}`);
-  }
   const { onDeserializationError = 'throw' } = options;
-  if (typeof onDeserializationError !== 'function' && !['throw', 'skip'].includes(onDeserializationError)) {
-    const message = `consumer: onDeserializationError must be throw, skip or a function, not ${shown(onDeserializationError)}`;
-    throw new ClientError('INVALID_CONFIG', message);
-  }
+  check('consumer', RULES, options);
   const { maxPollIntervalMs, rebalanceTimeoutMs, sessionTimeoutMs } = CONSUMER_DEFAULTS;
   const defaults = {
     ...CONSUMER_DEFAULTS,
@@ -340,7 +333,7 @@ export function consumerSettings(options: GeneralOptions): ConsumerSettings {
     group,
     from,
     reset,
-    isolationLevel: ISOLATION[isolation as keyof typeof ISOLATION],
+    isolationLevel: ISOLATION[options.isolationLevel ?? 'read_uncommitted'],
     onDeserializationError,
     autoCommit: options.autoCommit ?? group !== undefined,
     groupInstanceId: options.groupInstanceId ?? null,

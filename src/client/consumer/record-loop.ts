@@ -6,6 +6,7 @@
 import type { RecordData } from '../../protocol/record-decoder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, DeserializationError } from '../errors.ts';
+import { check, deserializer, knownOptions } from '../option-rules.ts';
 import { bytes, type Deserializer } from '../serde.ts';
 import type { TopicPartition } from '../topic-partition.ts';
 import { abortedError, type ChangeSignal } from '../waiting.ts';
@@ -67,11 +68,7 @@ export class RecordLoop<K, V> {
     changes: ChangeSignal,
     host: LoopHost,
   ) {
-    for (const [what, deserializer] of Object.entries({ key, value })) {
-      if (deserializer === undefined || typeof deserializer.deserialize === 'function') continue;
-      const message = `consumer: ${what} must be a deserializer, such as string or json(), not a ${typeof deserializer}`;
-      throw new ClientError('INVALID_CONFIG', message);
-    }
+    check('consumer', knownOptions({ key: deserializer, value: deserializer }), { key, value });
     this.#cluster = cluster;
     this.#positions = positions;
     // The casts are safe: the options type allows omitting a deserializer only for `Uint8Array`.

@@ -7,7 +7,7 @@ import { murmur2 } from '../../protocol/murmur2.ts';
 import type { RecordData } from '../../protocol/record-decoder.ts';
 import type { ClientRuntime } from '../cluster/rpc.ts';
 import { ClientError } from '../errors.ts';
-import { shown, withLimits } from '../limits.ts';
+import { check, integer, object, oneOf } from '../option-rules.ts';
 import type { ConsumerTracer } from '../tracing.ts';
 import { ChangeSignal } from '../waiting.ts';
 import type { ConsumerCommits } from './commits.ts';
@@ -163,20 +163,20 @@ export class Runner<K, V> {
 
   /** @throws ClientError `INVALID_CONFIG` if the handler or an option is invalid */
   constructor(host: RunnerHost<K, V>, handler: RecordHandler<K, V>, options: RunOptions) {
-    const { concurrency, orderBy = 'partition', ...others } = options;
-    const invalid = (problem: string) => new ClientError('INVALID_CONFIG', `run: ${problem}`);
+    const { concurrency = 1, orderBy = 'partition', ...others } = options;
     if (typeof handler !== 'function')
-      throw invalid('the first argument must be a function; write run(async (record) => ...)');
-    if (!['partition', 'key', 'none'].includes(orderBy))
-      throw invalid(`orderBy must be 'partition', 'key' or 'none', not ${shown(orderBy)}`);
-    const [unknown] = Object.keys(others);
-    if (unknown) throw invalid(`${unknown} is unknown; the options are concurrency and orderBy`);
+      throw new ClientError(
+        'INVALID_CONFIG',
+        'run: the first argument must be a function; write run(async (record) => ...)',
+      );
+    const rules = { concurrency: integer(1), orderBy: oneOf('partition', 'key', 'none') };
+    check('run', object(rules, { namesIn: Object.keys }), { concurrency, orderBy, ...others });
     this.#host = host;
     const { tracer } = host;
     this.#handler = tracer
       ? (record, context) => tracer.process(record, () => handler(record, context))
       : handler;
-    this.#concurrency = withLimits('run', { concurrency: 1 }, { concurrency }).concurrency;
+    this.#concurrency = concurrency;
     this.#orderBy = orderBy;
   }
 

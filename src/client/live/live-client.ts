@@ -7,18 +7,13 @@ import { BEARER, tokenMessages } from '../../security/token-client.ts';
 import { saslAuthenticator } from '../../transport/sasl-client.ts';
 import { ClientError, closedError } from '../errors.ts';
 import type { ClientPorts } from '../index.ts';
+import { checkedLater, integer, ofType, type Rules } from '../option-rules.ts';
 import { addressesOf, type ClientOptions, type SaslTokenOptions } from '../options.ts';
 import type { ProducerRecord, RecordMetadata } from '../producer/record.ts';
 import { headersOf } from '../producer/record-serializer.ts';
 import { type TextOrBytes, tagOf, textOrBytes } from '../serde.ts';
 import { LiveConnection } from './connection.ts';
-import {
-  checkedLater,
-  checkOptions,
-  isNatural,
-  type SubscribeOptions,
-  type TableOptions,
-} from './options.ts';
+import { checkOptions, type SubscribeOptions, type TableOptions } from './options.ts';
 import { Subscription } from './subscription.ts';
 import { Table } from './table.ts';
 import { TopicSender } from './topic-sender.ts';
@@ -50,13 +45,14 @@ export type LiveRecord = Pick<
   'topic' | 'key' | 'value' | 'headers'
 >;
 
-const OPTION_CHECKS = {
+const CLIENT_RULES: Rules<LiveOptions> = {
   bootstrap: checkedLater,
-  clientId: (value: unknown) => typeof value === 'string',
-  oneAddress: (value: unknown) => typeof value === 'boolean',
-  sasl: (value: SaslTokenOptions | null) => typeof value?.token === 'function',
-  deliveryTimeoutMs: isNatural,
-  bufferBytesMax: isNatural,
+  clientId: ofType('string'),
+  oneAddress: ofType('boolean'),
+  // The message omits the value, which may be a token.
+  sasl: (value) => (typeof Object(value).token === 'function' ? undefined : 'sasl.token must be a function'),
+  deliveryTimeoutMs: integer(0),
+  bufferBytesMax: integer(0),
 };
 
 /** A client that subscribes, keeps tables and sends. */
@@ -71,7 +67,7 @@ export class LiveClient {
   /** @internal */
   constructor(options: LiveOptions, ports: ClientPorts) {
     const bootstrap = addressesOf(options?.bootstrap, []);
-    checkOptions(options, OPTION_CHECKS);
+    checkOptions('client', CLIENT_RULES, options);
     const { sasl, oneAddress = false, clientId = 'odradek-live' } = options;
     if (ports.codecs) setCodecLoader(ports.codecs);
     this.#options = options;

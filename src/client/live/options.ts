@@ -4,6 +4,15 @@ import { FROM } from '../../protocol/messages/subscribe.ts';
 import type { DeserializationPolicy } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
 import type { KeyFilterOptions } from '../key-filter.ts';
+import {
+  check,
+  checkedLater,
+  deserializationPolicy,
+  deserializer,
+  object,
+  type Rules,
+  rule,
+} from '../option-rules.ts';
 import type { Deserializer } from '../serde.ts';
 
 /** The state of a subscription or table. `closed` is final, and `error` then holds the cause, if any. */
@@ -52,33 +61,27 @@ export interface SubscribeOptions<K = string, V = string> extends TableOptions<V
     | readonly SubscriptionPosition[];
 }
 
-type Checks = Readonly<Record<string, (value: never) => boolean>>;
+const isNatural = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
 
-export const isNatural = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
-/** Marks an option that is validated where it is used. */
-export const checkedLater = (): boolean => true;
-const isDeserializer = (value: Deserializer<unknown> | null) => typeof value?.deserialize === 'function';
-
-export const TABLE_CHECKS: Checks = {
+export const TABLE_RULES: Rules<TableOptions> = {
   keys: checkedLater,
   keyPrefix: checkedLater,
-  value: isDeserializer,
-  isolationLevel: (value: string) => /^read_(un)?committed$/.test(value),
-  onDeserializationError: (value: unknown) =>
-    value === 'throw' || value === 'skip' || typeof value === 'function',
+  value: deserializer,
+  isolationLevel: rule('read_committed or read_uncommitted', (value: string) =>
+    /^read_(un)?committed$/.test(value),
+  ),
+  onDeserializationError: deserializationPolicy,
 };
 
-export const SUBSCRIBE_CHECKS: Checks = { ...TABLE_CHECKS, key: isDeserializer, from: checkedLater };
+export const SUBSCRIBE_RULES: Rules<SubscribeOptions> = {
+  ...TABLE_RULES,
+  key: deserializer,
+  from: checkedLater,
+};
 
 /** Rejects invalid options, and also unknown ones, because a misspelt filter would select every record. */
-export function checkOptions(options: object, checks: Checks): void {
-  for (const [name, value] of Object.entries(options)) {
-    if (value === undefined || checks[name]?.(value as never)) continue;
-    const problem = checks[name]
-      ? 'has an invalid value'
-      : `is unknown; use ${Object.keys(checks).join(', ')}`;
-    throw new ClientError('INVALID_CONFIG', `the option ${name} ${problem}`);
-  }
+export function checkOptions(what: string, rules: Rules, options: object): void {
+  check(what, object(rules), { ...options });
 }
 
 /** Converts the option `from` to the start of unlisted partitions and the listed positions. */

@@ -27,7 +27,7 @@ import type { LiveConnection } from './connection.ts';
 import {
   checkOptions,
   type LiveStatus,
-  SUBSCRIBE_CHECKS,
+  SUBSCRIBE_RULES,
   type SubscribeOptions,
   type SubscriptionPosition,
   startOf,
@@ -116,7 +116,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
         'INVALID_CONFIG',
         'the arguments must be a topic name and an object with options',
       );
-    checkOptions(options, SUBSCRIBE_CHECKS);
+    checkOptions('subscribe', SUBSCRIBE_RULES, options);
     const [from, positions] = startOf(options.from);
     this.#connection = connection;
     this.#topic = topic;

@@ -3,7 +3,7 @@
 import type { KafkaError } from '../../protocol/errors.ts';
 import { Emitter } from '../emitter.ts';
 import type { LiveConnection } from './connection.ts';
-import { checkOptions, type LiveStatus, TABLE_CHECKS, type TableOptions } from './options.ts';
+import { checkOptions, type LiveStatus, TABLE_RULES, type TableOptions } from './options.ts';
 import { Subscription, type SubscriptionEvents, whenLive } from './subscription.ts';
 
 /** After a longer absence the table reloads, because compaction may have removed tombstones that it has not seen. */
@@ -43,7 +43,7 @@ export class Table<V = string> implements Iterable<[string, V]> {
 
   /** @internal Use `client.table()`. */
   constructor(connection: LiveConnection, topic: string, options: TableOptions<V>) {
-    checkOptions(options, TABLE_CHECKS);
+    checkOptions('table', TABLE_RULES, options);
     this.#connection = connection;
     this.#events = new Emitter(connection.runtime.warnings);
     this.#subscription = this.#load(topic, options);

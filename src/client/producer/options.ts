@@ -2,7 +2,8 @@
 
 import { COMPRESSION, type CompressionId, type CompressionName } from '../../protocol/compression.ts';
 import { ClientError } from '../errors.ts';
-import { shown, withLimits } from '../limits.ts';
+import { withLimits } from '../limits.ts';
+import { check, integer, keyOf, knownOptions, oneOf, orNull, rule } from '../option-rules.ts';
 import type { Serializer, TextOrBytes } from '../serde.ts';
 import type { Partitioner } from './partitioning.ts';
 
@@ -80,6 +81,13 @@ const PRODUCER_DEFAULTS: ProducerLimits = {
   requestsInFlightMax: 5,
 };
 
+const RULES = knownOptions({
+  acks: oneOf('all', 1, 0),
+  transactionalId: orNull(rule('a non-empty string', (id) => typeof id === 'string' && id !== '')),
+  partitioner: rule('a function, such as roundRobin()', (value) => typeof value === 'function'),
+  compression: keyOf(COMPRESSION),
+});
+
 /** The key and value serializers. Each is optional for strings and bytes, and required for any other type. */
 type Serializers<K, V> = ([K] extends [TextOrBytes]
   ? { readonly key?: Serializer<K> }
@@ -138,24 +146,13 @@ export interface ProducerSettings {
 
 /** Checks the options and fills in the defaults. */
 export function producerSettings(options: ProducerOptions<never, never>): ProducerSettings {
-  const { acks = 'all', idempotent = acks === 'all' } = options;
-  if (acks !== 'all' && acks !== 1 && acks !== 0) {
-    throw new ClientError('INVALID_CONFIG', `producer: acks must be 'all', 1 or 0, not ${shown(acks)}`);
-  }
+  check('producer', RULES, options);
+  const { acks = 'all', idempotent = acks === 'all', transactionalId = null } = options;
   if (idempotent && acks !== 'all') {
     throw new ClientError('INVALID_CONFIG', `producer: idempotent needs acks 'all', not ${acks}`);
   }
-  const { partitioner, transactionalId = null } = options;
-  if (transactionalId !== null && (typeof transactionalId !== 'string' || transactionalId === '')) {
-    const message = `producer: transactionalId must be a non-empty string, not ${shown(transactionalId)}`;
-    throw new ClientError('INVALID_CONFIG', message);
-  }
   if (transactionalId !== null && !idempotent) {
     throw new ClientError('INVALID_CONFIG', "producer: transactionalId needs acks 'all' and idempotent");
-  }
-  if (partitioner !== undefined && typeof partitioner !== 'function') {
-    const message = `producer: partitioner must be a function, such as roundRobin(), not ${shown(partitioner)}`;
-    throw new ClientError('INVALID_CONFIG', message);
   }
   const limits = withLimits('producer', PRODUCER_DEFAULTS, options, {
     lingerMs: { min: 0 },
@@ -186,22 +183,14 @@ function compressionOf({
   compression = 'none',
   compressionLevel,
 }: GeneralOptions): Pick<ProducerSettings, 'compression' | 'compressionLevel'> {
-  if (!Object.hasOwn(COMPRESSION, compression)) {
-    const names = Object.keys(COMPRESSION).join(', ');
-    throw new ClientError(
-      'INVALID_CONFIG',
-      `producer: compression must be one of ${names}, not ${compression}`,
-    );
-  }
   if (compressionLevel !== undefined) {
     const max = LEVEL_MAX[compression];
     if (max === undefined) {
       throw new ClientError('INVALID_CONFIG', `producer: compression ${compression} has no levels`);
     }
-    if (!Number.isInteger(compressionLevel) || compressionLevel < 1 || compressionLevel > max) {
-      const message = `producer: compressionLevel of ${compression} must be an integer from 1 to ${max}, not ${compressionLevel}`;
-      throw new ClientError('INVALID_CONFIG', message);
-    }
+    check(`producer with ${compression}`, knownOptions({ compressionLevel: integer(1, max) }), {
+      compressionLevel,
+    });
   }
   return { compression: COMPRESSION[compression], compressionLevel };
 }

@@ -10,7 +10,7 @@ import type { ClientEvents } from '../client-events.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { TopicMetadata } from '../cluster/metadata-cache.ts';
 import { ClientError, isRetriable } from '../errors.ts';
-import { shown } from '../limits.ts';
+import { shown } from '../option-rules.ts';
 import { unknownOptions } from '../unknown-options.ts';
 import { REPORT_BACKOFF_FACTOR } from './delay-reporter.ts';
 import { type Partitioner, StickyPartition, type StickyView } from './partitioning.ts';

@@ -2,7 +2,7 @@
 
 import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
 import { ClientError } from '../errors.ts';
-import { shown } from '../limits.ts';
+import { check, knownOptions, shown, withMethods } from '../option-rules.ts';
 import { bufferReusingVariants, type Serializer, tagOf, textOrBytes } from '../serde.ts';
 import type { ProducerOptions } from './options.ts';
 import type { HeadersInput, ProducerRecord } from './record.ts';
@@ -55,11 +55,8 @@ export class RecordSerializer<K, V> {
   readonly #valueWriter: Pick<Serializer<V>, 'serialize'>;
 
   constructor({ key, value, partitioner }: ProducerOptions<K, V>) {
-    for (const [what, serializer] of Object.entries({ key, value })) {
-      if (serializer === undefined || typeof serializer.serialize === 'function') continue;
-      const message = `producer: ${what} must be a serializer, such as string or json(), not a ${typeof serializer}`;
-      throw new ClientError('INVALID_CONFIG', message);
-    }
+    const serializer = withMethods('a serializer, such as string or json()', 'serialize');
+    check('producer', knownOptions({ key: serializer, value: serializer }), { key, value });
     // The casts are safe: the options may only lack a serializer where text or bytes are sent.
     this.#key = key ?? (textOrBytes as Serializer<unknown> as Serializer<K>);
     this.#value = value ?? (textOrBytes as Serializer<unknown> as Serializer<V>);

@@ -1,6 +1,5 @@
 /** Validates the options of jobs and schedules, and translates them to the headers of a delay topic. */
 
-import { nearest } from '../../platform/text/nearest.ts';
 import {
   DELAY_HEADER,
   DELAY_HEADER_PREFIX,
@@ -11,9 +10,18 @@ import {
 import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
 import { utf8Bytes } from '../../protocol/utf8.ts';
 import { ClientError } from '../errors.ts';
-import { shown } from '../limits.ts';
+import {
+  check,
+  checkedLater,
+  object,
+  ofType,
+  oneOf,
+  type Rules,
+  shown,
+  type TableStyle,
+} from '../option-rules.ts';
 import { string } from '../serde.ts';
-import type { JobOptions, ScheduleOptions } from './add-types.ts';
+import type { JobOptions, QueueWriteOptions, ScheduleOptions } from './add-types.ts';
 import { PRIORITIES } from './names.ts';
 
 /** Header values by name. */
@@ -24,14 +32,16 @@ export const SCHEDULE_PREFIX = 'odradek.schedule:';
 const RESERVED_PREFIX = 'odradek.';
 const DEDUPLICATION_MS = 300_000;
 
-const JOB = ['key', 'priority', 'headers', 'id', 'delayMs', 'at', 'replace', 'deduplicationMs'];
-const WRITE = ['transaction', 'signal'];
-const NAMES = {
-  add: new Set([...JOB, ...WRITE]),
-  job: new Set([...JOB, 'value']),
-  schedule: new Set(['key', 'priority', 'headers', 'cron', 'timeZone', ...WRITE]),
-  write: new Set(WRITE),
+const CONTENT = { key: ofType('string'), priority: oneOf(...PRIORITIES), headers: checkedLater };
+const JOB: Rules<JobOptions> = {
+  ...CONTENT,
+  id: checkedLater,
+  delayMs: checkedLater,
+  at: checkedLater,
+  replace: checkedLater,
+  deduplicationMs: checkedLater,
 };
+const WRITE: Rules<QueueWriteOptions> = { transaction: checkedLater, signal: checkedLater };
 /** What to use instead of BullMQ's options. */
 const INSTEAD: ReadonlyMap<string, string> = new Map([
   ['delay', 'delayMs'],
@@ -44,24 +54,28 @@ const INSTEAD: ReadonlyMap<string, string> = new Map([
   ['backoff', 'the option of queue.work'],
 ]);
 
+const STYLE: TableStyle = {
+  // Jobs may inherit options from a shared object of defaults.
+  namesIn(given) {
+    const names: string[] = [];
+    for (const name in given) if (given[name as never] !== undefined) names.push(name);
+    return names;
+  },
+  unknown: (name) => (INSTEAD.has(name) ? `${name} is unknown here; use ${INSTEAD.get(name)}` : undefined),
+};
+const CALLS = {
+  add: object({ ...JOB, ...WRITE }, STYLE),
+  job: object({ ...JOB, value: checkedLater }, STYLE),
+  schedule: object({ ...CONTENT, cron: checkedLater, timeZone: checkedLater, ...WRITE }, STYLE),
+  write: object(WRITE, STYLE),
+};
+
 export const invalidJob = (message: string): ClientError =>
   new ClientError('INVALID_RECORD', `queue: ${message}`);
 
 /** Rejects unknown options, because a job with a misspelt delay would run at once. */
-export function checkOptions(what: keyof typeof NAMES, options: object): void {
-  if (typeof options !== 'object' || options === null)
-    throw invalidJob(`expected an object, not ${shown(options)}`);
-  for (const name in options) {
-    if (NAMES[what].has(name) || options[name as never] === undefined) continue;
-    const instead = INSTEAD.get(name);
-    const remedy = instead ? `use ${instead}` : `did you mean ${nearest(name, NAMES[what])}?`;
-    throw invalidJob(`the option ${name} is unknown here; ${remedy}`);
-  }
-  const { key, priority }: JobOptions = options;
-  if (key !== undefined && typeof key !== 'string')
-    throw invalidJob(`key must be a string, not ${shown(key)}`);
-  if (priority !== undefined && !PRIORITIES.includes(priority))
-    throw invalidJob(`priority must be one of ${PRIORITIES.join(', ')}, not ${shown(priority)}`);
+export function checkOptions(what: keyof typeof CALLS, options: object): void {
+  check('queue', CALLS[what], options, 'INVALID_RECORD');
 }
 
 /** Returns the key of an id in the delay topic. */

@@ -1,7 +1,7 @@
 /** The names of the topics and headers that make up a queue. The share group has the name of the queue. */
 
 import { ClientError } from '../errors.ts';
-import { shown } from '../limits.ts';
+import { shown } from '../option-rules.ts';
 import type { JobPriority } from './types.ts';
 
 /** The priorities, highest first. */

@@ -3,6 +3,7 @@
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { withLimits } from '../limits.ts';
+import { check, deserializer, knownOptions } from '../option-rules.ts';
 import type { Abortable } from '../waiting.ts';
 import type { SharePoller } from './share-poller.ts';
 import type { ShareConsumerOptions, ShareRecord } from './types.ts';
@@ -36,12 +37,7 @@ export class ShareConsumer<K = Uint8Array, V = Uint8Array> {
         'INVALID_CONFIG',
         'shareConsumer: { group: name, topics: [name, ...] } is required',
       );
-    for (const part of ['key', 'value'] as const)
-      if (options[part] !== undefined && typeof options[part]?.deserialize !== 'function')
-        throw new ClientError(
-          'INVALID_CONFIG',
-          `shareConsumer: ${part} must be a deserializer, such as string or json()`,
-        );
+    check('shareConsumer', knownOptions({ key: deserializer, value: deserializer }), options);
     this.#cluster = cluster;
     this.#options = options;
     const ranges = { pollRecordsMax: { min: 1, max: 100_000 } };

@@ -1,5 +1,6 @@
 /** The start of every topology: the topics that an application reads. */
 
+import { checkedLater, ofType } from '../../client/option-rules.ts';
 import { string } from '../../client/serde.ts';
 import { globalTableOf, type SourceOptions, sourceOf } from '../operators/topics.ts';
 import { describeGraph } from '../topology/describe.ts';
@@ -8,7 +9,7 @@ import type { Operator, Source } from '../topology/node.ts';
 import type { Topology } from '../topology/types.ts';
 import type { GlobalTable, Stream, Table } from './api.ts';
 import { StreamChain } from './chain.ts';
-import { checkFunction, checkOptions, checkSerdes } from './options.ts';
+import { checkOptions, serdeRules } from './options.ts';
 
 /** How to read a topic as a table. */
 export interface TableSourceOptions<V> extends SourceOptions<V> {
@@ -24,9 +25,11 @@ export function topologyOf(builder: StreamsBuilder): Topology {
 }
 
 function checkedSource<V>(what: string, topic: string, options: SourceOptions<V>, extra: string): Source {
-  checkOptions(what, options, ['key', 'value', 'timestamp', extra]);
-  checkSerdes(options, 'deserialize');
-  if (options.timestamp !== undefined) checkFunction('the option timestamp', options.timestamp);
+  checkOptions(what, options, {
+    ...serdeRules('deserialize'),
+    timestamp: ofType('function'),
+    [extra]: checkedLater,
+  });
   return sourceOf(topic, options);
 }
 

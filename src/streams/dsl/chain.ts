@@ -1,5 +1,6 @@
 /** Implements the interfaces of api.ts without their type parameters. Each method adds nodes to the graph. */
 
+import { checkedLater, integer } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { aggregatorOf } from '../operators/aggregator.ts';
 import { type AsyncMapper, coalesce, mapAsync, synchronous } from '../operators/buffers.ts';
@@ -24,7 +25,7 @@ import type { Emit } from '../topology/context.ts';
 import { checkName, type Graph } from '../topology/graph.ts';
 import type { Operator, Port } from '../topology/node.ts';
 import type { JoinWindow, RecordFunction, Stream, Table } from './api.ts';
-import { checkCount, checkFunction, checkOptions, checkSerdes, msOf, timingOf } from './options.ts';
+import { CLOSING_RULES, checkFunction, checkOptions, msOf, serdeRules, timingOf } from './options.ts';
 
 type Callback<R = unknown> = RecordFunction<unknown, string | null, R>;
 type JoinArguments = [name: string, other: unknown, joiner: Joiner, options?: { on?: KeySelector }];
@@ -91,9 +92,8 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
 
   mapAsync(map: AsyncMapper, options: { concurrency?: number } = {}): StreamChain {
     checkFunction('mapAsync', map);
-    checkOptions('mapAsync', options, ['concurrency']);
+    checkOptions('mapAsync', options, { concurrency: integer(1) });
     const { concurrency = 16 } = options;
-    checkCount('concurrency', concurrency);
     return this.#append('mapAsync', mapAsync(map, concurrency));
   }
 
@@ -153,8 +153,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
   }
 
   repartition(name: string, options: { partitions?: number } = {}): StreamChain {
-    checkOptions('repartition', options, ['partitions']);
-    if (options.partitions !== undefined) checkCount('partitions', options.partitions);
+    checkOptions('repartition', options, { partitions: integer(1) });
     return this.#at(repartition(this.#graph, this.#port, name, options.partitions), true);
   }
 
@@ -211,8 +210,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
   }
 
   to(topic: string, options: SinkOptions<unknown> = {}): void {
-    checkOptions('to', options, ['key', 'value']);
-    checkSerdes(options, 'serialize');
+    checkOptions('to', options, serdeRules('serialize'));
     this.#graph.add(sinkNode(this.#port, topic, options));
   }
 
@@ -246,7 +244,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     if (other instanceof TableChain) {
       if (options.on)
         throw new TopologyError('a stream joins a table by key; call keyBy() first, or use a global table');
-      checkOptions('a join of a stream and a table', options, []);
+      checkOptions('a join of a stream and a table', options, {});
       const operator = lookupJoin(name, kind, other.lookup, joiner);
       return this.#at(
         this.#graph.add({ label, inputs: [this.#byKey(name), other.port], keyed: true, operator }),
@@ -256,7 +254,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     const table = this.#graph.globalTables.find((spec) => spec === other);
     if (!table)
       throw new TopologyError(`${kind} requires a stream, table or global table of the same application`);
-    checkOptions('a join with a global table', options, ['on']);
+    checkOptions('a join with a global table', options, { on: checkedLater });
     // A global table changes outside the task, so its rows must not be cached.
     const lookup: Lookup = (context) => (key) => context.store(table.name).getCommitted(key);
     const operator = lookupJoin(name, kind, lookup, joiner, options.on);
@@ -270,7 +268,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     joiner: Joiner,
     window: JoinWindow,
   ): StreamChain {
-    checkOptions('a join of two streams', window, ['within', 'grace', 'idle']);
+    checkOptions('a join of two streams', window, { within: checkedLater, ...CLOSING_RULES });
     if (window.within === undefined)
       throw new TopologyError('a join of two streams requires a window, as in { within: { minutes: 5 } }');
     const withinMs = msOf('within', window.within);
@@ -366,7 +364,7 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
       throw new TopologyError(
         `${kind} of a table requires another table; use toTable() or toStream() on one side`,
       );
-    checkOptions(`${kind} of two tables`, options, kind === 'outerJoin' ? [] : ['on']);
+    checkOptions(`${kind} of two tables`, options, kind === 'outerJoin' ? {} : { on: checkedLater });
     const { on } = options;
     const port = this.#graph.add({
       label: kind,

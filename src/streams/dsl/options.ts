@@ -1,5 +1,6 @@
 /** Durations and windows, and the checks of the DSL's arguments. */
 
+import { checkedLater, object, type Rule, type Rules, rule } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import type { Timing } from '../operators/event-clock.ts';
 import type { Window } from '../operators/windows.ts';
@@ -47,14 +48,14 @@ const UNITS = Object.keys(UNIT_MS) as (keyof TimeUnits)[];
 const DURATION_MS_MAX = 1000 * 365 * UNIT_MS.days;
 const WINDOWS_PER_RECORD_MAX = 100_000;
 
-export function checkOptions(what: string, given: object, known: readonly string[]): void {
-  if (typeof given !== 'object' || given === null)
-    throw new TopologyError(`${what} requires an object with ${known.join(', ')}`);
-  const unknown = Object.keys(given).find((name) => !known.includes(name));
-  if (unknown !== undefined)
-    throw new TopologyError(
-      `${what} has no option ${JSON.stringify(unknown)}; the options are: ${known.join(', ') || 'none'}`,
-    );
+const UNIT_RULES: Rules = Object.fromEntries(UNITS.map((unit) => [unit, checkedLater]));
+export const CLOSING_RULES: Rules<ClosingOptions> = { grace: checkedLater, idle: checkedLater };
+
+export function checkOptions(what: string, given: object, rules: Rules): void {
+  const unknown = (name: string) =>
+    `there is no option ${JSON.stringify(name)}; the options are: ${Object.keys(rules).join(', ') || 'none'}`;
+  const problem = object(rules, { namesIn: Object.keys, unknown })(given, '');
+  if (problem) throw new TopologyError(`${what}: ${problem}`);
 }
 
 export function checkFunction(what: string, given: unknown): void {
@@ -62,26 +63,18 @@ export function checkFunction(what: string, given: unknown): void {
     throw new TopologyError(`${what} requires a function, but got a value of type ${typeof given}`);
 }
 
-export function checkCount(what: string, given: number): void {
-  if (!Number.isSafeInteger(given) || given < 1)
-    throw new TopologyError(`${what} must be a positive integer`);
-}
-
 /** Catches `json` in place of `json()` at once, where an error policy would otherwise skip every record. */
-export function checkSerdes(
-  options: { key?: object; value?: object },
-  method: 'serialize' | 'deserialize',
-): void {
-  for (const part of ['key', 'value'] as const)
-    if (options[part] !== undefined && !(method in Object(options[part])))
-      throw new TopologyError(
-        `the option ${part} must be a serde with a ${method} method, such as json() or string`,
-      );
+export function serdeRules(method: 'serialize' | 'deserialize'): { key: Rule; value: Rule } {
+  const serde = rule(
+    `a serde with a ${method} method, such as json() or string`,
+    (value) => method in Object(value),
+  );
+  return { key: serde, value: serde };
 }
 
 export function msOf(what: string, duration: Duration, msMin = 0): number {
   const units: TimeUnits = typeof duration === 'number' ? { ms: duration } : duration;
-  checkOptions(what, units, UNITS);
+  checkOptions(what, units, UNIT_RULES);
   const ms = Math.round(UNITS.reduce((total, unit) => total + (units[unit] ?? 0) * UNIT_MS[unit], 0));
   if (ms >= msMin && ms <= DURATION_MS_MAX) return ms;
   throw new TopologyError(
@@ -93,8 +86,8 @@ export function timingOf({ grace = 0, idle }: ClosingOptions): Timing {
   return { graceMs: msOf('grace', grace), idleMs: idle === undefined ? undefined : msOf('idle', idle) };
 }
 
-function windowOf<Kind extends string>(kind: Kind, options: WindowOptions, ...more: string[]): Window<Kind> {
-  checkOptions(`${kind}()`, options, [...UNITS, 'grace', 'idle', ...more]);
+function windowOf<Kind extends string>(kind: Kind, options: WindowOptions, more: Rules = {}): Window<Kind> {
+  checkOptions(`${kind}()`, options, { ...UNIT_RULES, ...CLOSING_RULES, ...more });
   const sizeMs = msOf(
     `the length of a ${kind} window`,
     Object.fromEntries(UNITS.map((unit) => [unit, options[unit]])),
@@ -110,7 +103,7 @@ export function tumbling(options: WindowOptions): Window<'tumbling'> {
 
 /** Creates overlapping windows, aligned to the epoch. A window includes its start and excludes its end. */
 export function hopping(options: HoppingOptions): Window<'hopping'> {
-  const window = windowOf('hopping', options, 'every');
+  const window = windowOf('hopping', options, { every: checkedLater });
   const stepMs = msOf('every', options.every, Math.ceil(window.sizeMs / WINDOWS_PER_RECORD_MAX));
   if (stepMs > window.sizeMs)
     throw new TopologyError(

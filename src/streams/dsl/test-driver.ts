@@ -1,5 +1,6 @@
 /** Runs a topology without a cluster, with the same operators, stores and encodings as in production. */
 
+import { checkedLater, integer } from '../../client/option-rules.ts';
 import { type Deserializer, json, type Serializer, string } from '../../client/serde.ts';
 import { murmur2 } from '../../protocol/murmur2.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
@@ -9,7 +10,7 @@ import { MemoryBackend, MemoryBudget } from '../state/backend.ts';
 import { utf8 } from '../topology/context.ts';
 import type { RawRecord, StoreRow, Subtopology, Task, TaskHost, Topology } from '../topology/types.ts';
 import { StreamsBuilder, topologyOf } from './builder.ts';
-import { checkCount, checkOptions, type Duration, msOf } from './options.ts';
+import { checkOptions, type Duration, msOf } from './options.ts';
 
 /** The options of a `TestDriver`. */
 export interface TestDriverOptions {
@@ -75,9 +76,13 @@ export class TestDriver extends StreamsBuilder {
   /** Creates a driver with an empty topology. */
   constructor(options: TestDriverOptions = {}) {
     super('test');
-    checkOptions('TestDriver', options, ['partitions', 'now', 'onError', 'stateBytesMax']);
+    checkOptions('TestDriver', options, {
+      partitions: (value, path) => integer(1)(value ?? 1, path),
+      now: checkedLater,
+      onError: checkedLater,
+      stateBytesMax: checkedLater,
+    });
     this.#partitions = options.partitions ?? 1;
-    checkCount('partitions', this.#partitions);
     this.#now = options.now ?? 0;
     this.#skips = options.onError === 'skip';
     this.#budget = new MemoryBudget(options.stateBytesMax ?? Number.POSITIVE_INFINITY);

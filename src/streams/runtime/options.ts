@@ -1,8 +1,18 @@
 /** The options of a stream processing application, and their defaults. */
 
 import { ClientError } from '../../client/errors.ts';
-import { shown, withLimits } from '../../client/limits.ts';
-import { nearest } from '../../platform/text/nearest.ts';
+import { withLimits } from '../../client/limits.ts';
+import {
+  check,
+  checkedLater,
+  keyOf,
+  object,
+  oneOf,
+  type Rule,
+  type Rules,
+  rule,
+  withMethods,
+} from '../../client/option-rules.ts';
 import { COMPRESSION, type CompressionName } from '../../protocol/compression.ts';
 import type { QueryTransport } from '../queries/transport.ts';
 import type { StateStorage } from './storage.ts';
@@ -69,12 +79,30 @@ export function checkOption(isValid: boolean, problem: string): void {
 const isName = (name: unknown): boolean =>
   typeof name === 'string' && /^[\w.-]{1,249}$/.test(name) && !/^\.+$/.test(name);
 
+const unlessAbsent =
+  (expected: Rule): Rule =>
+  (value, path) =>
+    value ? expected(value, path) : undefined;
+
+const RULES: Rules<Omit<StreamsOptions, keyof StreamsLimits>> = {
+  applicationId: rule('a name of letters, digits, ".", "_" and "-"', isName),
+  from: oneOf('earliest', 'latest'),
+  onError: rule(
+    "'stop', 'skip' or { deadLetterTopic: 'name' }",
+    (value) => value === 'stop' || value === 'skip' || isName(Object(value).deadLetterTopic),
+  ),
+  compression: keyOf(COMPRESSION),
+  storage: unlessAbsent(withMethods('lmdb({ directory })', 'open')),
+  queries: unlessAbsent(withMethods('httpQueries({ host, secret })', 'listen')),
+};
+const OPTIONS = object(
+  { ...RULES, ...Object.fromEntries(Object.keys(LIMITS).map((name) => [name, checkedLater])) },
+  { required: ['applicationId'], namesIn: Object.keys },
+);
+
 /** Checks the options and fills in the defaults. */
 export function settingsOf(options: StreamsOptions): Settings {
-  checkOption(
-    isName(options?.applicationId),
-    `applicationId must consist of letters, digits, ".", "_" and "-", not ${shown(options?.applicationId)}`,
-  );
+  check('streams', OPTIONS, options);
   const {
     applicationId,
     from = 'earliest',
@@ -90,28 +118,5 @@ export function settingsOf(options: StreamsOptions): Settings {
     standbyReplicas: { min: 0 },
     transactionTimeoutMs: { min: timeoutMsMin, max: 0x7fff_ffff },
   });
-  checkOption(
-    from === 'earliest' || from === 'latest',
-    `from must be earliest or latest, not ${shown(from)}`,
-  );
-  checkOption(
-    onError === 'stop' || onError === 'skip' || isName(onError?.deadLetterTopic),
-    "onError must be 'stop', 'skip' or { deadLetterTopic: 'name' }",
-  );
-  checkOption(
-    Object.hasOwn(COMPRESSION, compression),
-    `compression must be one of ${Object.keys(COMPRESSION).join(', ')}`,
-  );
-  checkOption(!storage || typeof storage.open === 'function', 'storage must be lmdb({ directory })');
-  checkOption(
-    !queries || typeof queries.listen === 'function',
-    'queries must be httpQueries({ host, secret })',
-  );
-  const settings = { ...limits, applicationId, from, onError, compression, storage, queries };
-  for (const name of Object.keys(options))
-    checkOption(
-      name in settings,
-      `${name} is unknown; did you mean ${nearest(name, Object.keys(settings))}?`,
-    );
-  return settings;
+  return { ...limits, applicationId, from, onError, compression, storage, queries };
 }

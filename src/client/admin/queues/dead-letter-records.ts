@@ -10,7 +10,7 @@ import {
 } from '../../../protocol/delay-headers.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
-import { shown } from '../../limits.ts';
+import { shown } from '../../option-rules.ts';
 import type { ProducerRecord } from '../../producer/record.ts';
 import type { TopicPartition } from '../../topic-partition.ts';
 import type { DeadLetter, DeadLetterFilter, DeadLetterSelection } from './types.ts';

@@ -3,7 +3,7 @@
 import { CountRecords } from '../../../protocol/messages/count-records.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
-import { shown } from '../../limits.ts';
+import { shown } from '../../option-rules.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
 import type { AdminCalls } from '../calls.ts';
 import { describeTopics } from '../topics.ts';
