@@ -19,6 +19,7 @@ import {
 } from '@aws-sdk/client-s3';
 import { asError } from '../platform/as-error.ts';
 import type { Timers } from '../platform/ports.ts';
+import { sleep } from '../platform/time/retry.ts';
 import { type Attempt, withDeadline } from './deadline.ts';
 import type { BucketLocation, S3Settings } from './location.ts';
 import {
@@ -288,7 +289,7 @@ export class S3Store implements ObjectStore {
             `cannot ${verb} ${name || 'the objects'} in ${this.location}: ${reason}`,
           );
         this.#onRetry(reason);
-        await new Promise<void>((resolve) => this.#timers.set(delayMs, resolve));
+        await sleep(this.#timers, delayMs);
       }
     }
   }
