@@ -10,6 +10,7 @@ import { parseArgs } from 'node:util';
 import { RunFailure, type RunOptions, runPlan } from '../cluster/run.ts';
 import { RunsCovered } from '../coverage.ts';
 import { DRAWN_FAULTS } from '../faults/index.ts';
+import { FEATURE_COVERAGE } from '../plans/features.ts';
 import type { Plan } from '../plans/plan.ts';
 import { planText } from '../plans/plan-text.ts';
 import { planOf, SCENARIOS, type ScenarioName } from '../plans/scenarios.ts';
@@ -26,6 +27,7 @@ const EXPECTED = [
   ...DRAWN_FAULTS.map(({ kind }) => `fault: ${kind}`),
   ...WORKLOADS.map(({ name }) => `workload: ${name}`),
   ...SITUATIONS.map((name) => `situation: ${name}`),
+  ...FEATURE_COVERAGE,
 ];
 const SHRINK_MS_MAX = 120_000;
 const PROGRESS_MS = 60_000;
