@@ -11,8 +11,10 @@ import { configResourceOf, type Fields } from '../../security/admission.ts';
 import type { Change } from './audit.ts';
 
 const CHANGING: ReadonlySet<Operation> = new Set(['create', 'delete', 'alter', 'alterConfigs']);
-/** The frequent requests of a backup or a restore. The audit log records only its beginning and its end. */
-const STEPS: ReadonlySet<string> = new Set([
+const UNAUDITED: ReadonlySet<string> = new Set([
+  // It succeeds only if it changes nothing.
+  'UpdateFeatures',
+  // The frequent requests of a backup or a restore. The audit log records only its beginning and its end.
   'ReadBackupMetadata',
   'ReadBackupRecords',
   'RenewBackup',
@@ -24,7 +26,7 @@ const STEPS: ReadonlySet<string> = new Set([
  * are recorded in the audit log.
  */
 export const administrativeRuleOf = ({ access, name }: AnyApi): Rule | undefined =>
-  access === 'everybody' || STEPS.has(name)
+  access === 'everybody' || UNAUDITED.has(name)
     ? undefined
     : access.find(({ operation }) => CHANGING.has(operation));
 
