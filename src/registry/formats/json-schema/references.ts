@@ -10,10 +10,12 @@ import { spend, spendOnName } from '../work-budget.ts';
 /** The base URI of a schema without `$id`. */
 const DEFAULT_BASE_URI = 'schema://registry/';
 
+export const REFERENCE_KEYWORDS: readonly string[] = ['$ref', '$dynamicRef', '$recursiveRef'];
+
 export class References {
   /** The schemas that a `$ref` can point to, keyed by URI, including the anchor if there is one. */
   readonly #targets = new Map<string, Json>();
-  /** The base URI for the references in each object. */
+  /** The base URI of each object that has a reference. */
   readonly #bases = new Map<JsonObject, string>();
 
   constructor(root: Json, references: readonly ReferencedText[]) {
@@ -50,7 +52,7 @@ export class References {
 
   #index(json: Json, outer: string, idKeyword: string): string {
     if (isArray(json)) for (const item of json) this.#index(item, outer, idKeyword);
-    if (!isObject(json)) return outer;
+    if (!isObject(json) || json.size === 0) return outer;
     const id = json.get(idKeyword);
     const address = typeof id === 'string' ? resolve(id, outer) : undefined;
     if (address !== undefined) this.#targets.set(address, json);
@@ -59,7 +61,7 @@ export class References {
       const anchor = json.get(keyword);
       if (typeof anchor === 'string') this.#targets.set(spendOnName(`${base}#${anchor}`), json);
     }
-    this.#bases.set(json, base);
+    if (REFERENCE_KEYWORDS.some((keyword) => json.has(keyword))) this.#bases.set(json, base);
     for (const value of json.values()) this.#index(value, base, idKeyword);
     return base;
   }

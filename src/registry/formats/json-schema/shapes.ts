@@ -13,7 +13,7 @@ import {
 import { InvalidSchema } from '../format.ts';
 import { isArray, isNumber, isObject, type Json, type JsonObject, sortedJson, writeJson } from '../json.ts';
 import { regexSizeMax, spend, TooExpensive } from '../work-budget.ts';
-import type { References } from './references.ts';
+import { REFERENCE_KEYWORDS, type References } from './references.ts';
 
 export type Shape = { readonly hasDefault: boolean; readonly isConnectBytes: boolean } & Kind;
 type Kind =
@@ -130,7 +130,7 @@ export function readShape(root: Json, references: References, isModern: boolean,
 
   const partsOf = (json: JsonObject): Shape[] => {
     const parts: Kind[] = [];
-    for (const keyword of ['$ref', '$dynamicRef', '$recursiveRef']) {
+    for (const keyword of REFERENCE_KEYWORDS) {
       const name = json.get(keyword);
       if (typeof name !== 'string') continue;
       const reference: Reference = { kind: 'reference', name, target: {} };

@@ -3,7 +3,6 @@
  * declaration order.
  */
 
-import protobuf from 'protobufjs';
 import { InvalidSchema } from '../format.ts';
 import { spend, spendOnName, spendOnText } from '../work-budget.ts';
 import {
@@ -19,6 +18,7 @@ import {
   type ProtoFile,
   type Service,
 } from './syntax.ts';
+import { validateProto } from './validate.ts';
 
 /**
  * Matches one token or comment of a .proto file. Unterminated comments and strings also match, because
@@ -55,11 +55,7 @@ export function readProto(text: string): ProtoFile {
       .join(''),
   );
   spendOnExtensions(statements);
-  try {
-    protobuf.parse(text, new protobuf.Root(), { keepCase: true });
-  } catch (error) {
-    throw new InvalidSchema(`not Protobuf: ${(error as Error).message}`);
-  }
+  validateProto(text);
   const [syntax] = valuesOf(statements, 'syntax');
   const [edition] = valuesOf(statements, 'edition');
   const { messages, enums, extensions, options } = scope(statements);
