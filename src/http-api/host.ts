@@ -23,6 +23,7 @@ export interface HttpApiHost {
   readonly limits: {
     readonly requestBytesMax: number;
     readonly requestEntriesMax: number;
+    readonly decompressedBytesMax: number;
     readonly httpBodyBytesMax: number;
     readonly httpInFlightBytesMax: number;
     readonly idempotencyKeysMax: number;

@@ -17,6 +17,7 @@ import type { Value } from '../values/value.ts';
 import type { NewRecord } from './batches.ts';
 import { readItems } from './body.ts';
 import { at } from './errors.ts';
+import { Expansion } from './expansion.ts';
 import { headersOf, Members, textBytes, timestampOf } from './fields.ts';
 import { type Call, mapInSlices } from './host.ts';
 import { idempotencyIdOf } from './idempotency.ts';
@@ -44,8 +45,9 @@ export async function addJobs(call: Call, { writer, schemas }: Services): Promis
   const topics = queueTopicNames(name);
   authorize(call, 'write', name);
   const encoder = await schemas.ofQuery(call, false);
+  const expansion = new Expansion(call);
   const jobs = await mapInSlices(call, await readItems(call, 'job'), ({ position, value }) =>
-    at(position, () => jobOf(value, encoder)),
+    at(position, () => jobOf(value, encoder, expansion)),
   );
   // A job with an id passes through the delay topic. The other jobs of its key follow it, to stay in order.
   const detoured = new Set(
@@ -79,7 +81,7 @@ export async function addJobs(call: Call, { writer, schemas }: Services): Promis
   );
 }
 
-function jobOf(given: Value, encoder: Encoder | undefined) {
+function jobOf(given: Value, encoder: Encoder | undefined, expansion: Expansion) {
   const members = new Members(given, JOB_FIELDS);
   const options: JobOptions = {
     id: members.text('id'),
@@ -95,7 +97,7 @@ function jobOf(given: Value, encoder: Encoder | undefined) {
   checkHeaders(headers);
   const content = {
     key: members.as('key', textBytes) ?? null,
-    value: bytesOf(members, 'value', encoder, headers),
+    value: bytesOf(members, 'value', encoder, headers, expansion),
     headers,
   };
   return { options, content, instructions: jobInstructions(options) };

@@ -17,6 +17,7 @@ import {
   readLines,
 } from './body.ts';
 import { at, badRequest, HttpError, invalidRecord } from './errors.ts';
+import { checkSchemaCount, Expansion } from './expansion.ts';
 import { base64Bytes, headersOf, jsonBytes, Members, textBytes, timestampOf } from './fields.ts';
 import { type Call, jsonResponse, mapInSlices } from './host.ts';
 import type { Leaders } from './leaders.ts';
@@ -67,6 +68,8 @@ export async function produceRecords(call: Call, { writer, schemas }: Services):
       return { position, members, schemaKeys };
     }),
   );
+  checkSchemaCount(call, names.size);
+  const expansion = new Expansion(call);
   const encoders = new Map<string | undefined, Encoder>();
   for (const [key, [name, part]] of names)
     encoders.set(key, await schemas.encoder(call, name, part === 'key'));
@@ -74,7 +77,7 @@ export async function produceRecords(call: Call, { writer, schemas }: Services):
     at(position, (): NewRecord => {
       const headers = members.as('headers', headersOf) ?? [];
       const [key = null, value = null] = PARTS.map((part, index) =>
-        bytesOf(members, part, ofQuery[part] ?? encoders.get(schemaKeys[index]), headers),
+        bytesOf(members, part, ofQuery[part] ?? encoders.get(schemaKeys[index]), headers, expansion),
       );
       const timestamp = members.as('timestamp', timestampOf);
       return { topic: call.name, key, value, headers, partition: members.integer('partition'), timestamp };
@@ -95,7 +98,10 @@ export async function produceValues(call: Call, { writer, schemas }: Services): 
   ];
   await openForWriting(call);
   const [keyEncoder, encoder] = [await schemas.ofQuery(call, true), await schemas.ofQuery(call, false)];
+  const expansion = new Expansion(call);
+  const fixedKeyBytes = Buffer.byteLength(fixedKey ?? '');
   const recordOf = (value: Value): NewRecord => {
+    expansion.add(fixedKeyBytes);
     const headers: RecordHeader[] = [];
     const key = keyField === undefined ? fixedKey : isFields(value) ? value.get(keyField) : undefined;
     if (key === undefined)
@@ -104,8 +110,8 @@ export async function produceValues(call: Call, { writer, schemas }: Services): 
       topic,
       partition,
       headers,
-      key: at('key', () => encode(key, 'key', keyEncoder, headers)),
-      value: encode(value, 'value', encoder, headers),
+      key: at('key', () => encode(key, 'key', keyEncoder, headers, expansion)),
+      value: encode(value, 'value', encoder, headers, expansion),
     };
   };
   if (type === BYTES_TYPE && (encoder || keyField !== undefined))
@@ -132,11 +138,13 @@ export function bytesOf(
   part: Part,
   encoder: Encoder | undefined,
   headers: RecordHeader[],
+  expansion: Expansion,
 ): Uint8Array | null {
   const name = members.oneOf(part, `${part}Text`, `${part}Base64`);
   if (name === undefined && part === 'value') throw invalidRecord('the value is missing; use null for none');
   if (name === undefined) return null;
-  if (name === part) return members.as(name, (value) => encode(value, part, encoder, headers)) ?? null;
+  if (name === part)
+    return members.as(name, (value) => encode(value, part, encoder, headers, expansion)) ?? null;
   if (encoder) throw invalidRecord(`${name} cannot be encoded with a schema; use ${part}`);
   return members.as(name, name.endsWith('Text') ? textBytes : base64Bytes) ?? null;
 }
@@ -147,13 +155,14 @@ export function encode(
   part: Part,
   encoder: Encoder | undefined,
   headers: RecordHeader[],
+  expansion: Expansion,
 ): Uint8Array | null {
   if (value === null) return null;
   if (!encoder) {
     if (value instanceof Uint8Array) return value;
     return part === 'key' && typeof value === 'string' ? textBytes(value) : jsonBytes(value);
   }
-  const bytes = encoder.encode(value);
+  const bytes = expansion.encode((options) => encoder.encode(value, options));
   headers.push(...encoder.headers.filter(({ key }) => !headers.some((header) => header.key === key)));
   // Consumers prefer a schema id in a header to one in the payload, and a GUID is valid only in a header.
   const key = headerName(part === 'key');

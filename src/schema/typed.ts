@@ -109,7 +109,10 @@ export class TypedSchemas {
    * record.
    */
   async encoderById(id: SchemaId, origin: Origin, message?: string): Promise<SubjectEncoder<SchemaId>> {
-    return encoderOf(id, await this.#load(id, this.#subjectOf(origin)), origin.isKey, message);
+    // The cache lets the encoders of all messages in a Protobuf file share one compilation.
+    const subject = this.#subjectOf(origin);
+    await this.#schemas.load(id, subject);
+    return encoderOf(id, this.#schemas.get(id, subject), origin.isKey, message);
   }
 
   #subjectOf({ topic, isKey }: Origin): string {

@@ -21,7 +21,7 @@ export const limits = z.strictObject({
   decompressedBytesMax: bytes(1024 * 1024)
     .default(100 * 1024 * 1024)
     .describe(
-      'The maximum total size to which the batches of one produce request may decompress during validation. A single batch is also limited to 64 MiB. To contain decompression bombs, output beyond 64 times the compressed size is also limited to this many bytes per second on each node.',
+      'The maximum total size to which the batches of one produce request may decompress during validation. A single batch is also limited to 64 MiB. To contain decompression bombs, output beyond 64 times the compressed size is also limited to this many bytes per second on each node. It also limits the size to which schemas and a key in the query expand the records of one HTTP request.',
     ),
   delayedRecordsMax: count(0, 50_000_000)
     .default(10_000_000)
@@ -61,7 +61,7 @@ export const limits = z.strictObject({
   requestEntriesMax: count(1000, 100_000_000)
     .default(MESSAGE_LIMITS.requestEntriesMax)
     .describe(
-      'The maximum total number of topics, partitions and other list entries in one client request. Every 100 bytes of a string count as one additional entry. Records are not counted.',
+      'The maximum total number of topics, partitions and other list entries in one client request. Every 100 bytes of a string count as one additional entry. Records are not counted. An HTTP request may have this many records, and name one schema for every 1,000.',
     ),
   responseBytesMax: bytes(64 * 1024)
     .default(MESSAGE_LIMITS.responseBytesMax)

@@ -26,6 +26,8 @@ export interface ConformOptions {
    * string. Pass a missing cell as null.
    */
   readonly isText?: boolean;
+  /** Called before a missing field gets its default value or null. It can throw to limit the size of the result. */
+  readonly onDefault?: (field: Field) => void;
 }
 
 /**
@@ -34,7 +36,7 @@ export interface ConformOptions {
  * @throws ValueError
  */
 export function conform(value: Value, type: Type, options: ConformOptions = {}): Value {
-  const result = new Conversion(options.ignoreUnknownFields ?? false).of(
+  const result = new Conversion(options.ignoreUnknownFields ?? false, options.onDefault).of(
     value,
     type,
     options.isText ?? false,
@@ -68,6 +70,7 @@ type Result = Value | Failure;
 
 class Conversion {
   readonly #ignoresUnknown: boolean;
+  readonly #onDefault: ConformOptions['onDefault'];
   /**
    * Caches the result of trying a value against each union branch. Otherwise unions of recursive records take
    * time exponential in the depth of the value.
@@ -75,7 +78,8 @@ class Conversion {
   #tried: Map<Fields, Map<RecordType, Result>> | undefined;
   #strict: Conversion | undefined;
 
-  constructor(ignoresUnknown: boolean) {
+  constructor(ignoresUnknown: boolean, onDefault: ConformOptions['onDefault']) {
+    this.#onDefault = onDefault;
     this.#ignoresUnknown = ignoresUnknown;
   }
 
@@ -148,6 +152,7 @@ class Conversion {
    * has a default.
    */
   #absent(field: Field, isEmpty: boolean): Result {
+    this.#onDefault?.(field);
     if (isEmpty && isNullable(field.type)) return null;
     if (field.default !== undefined) return this.of(field.default, field.type, false);
     if (isNullable(field.type)) return null;
@@ -159,7 +164,7 @@ class Conversion {
     const candidates = candidatesFor(value, type, isText);
     // Prefer a branch that keeps every field over one that drops unknown fields.
     if (this.#ignoresUnknown && candidates.length > 1) {
-      this.#strict ??= new Conversion(false);
+      this.#strict ??= new Conversion(false, this.#onDefault);
       const exact = this.#strict.#union(value, type, isText);
       if (!(exact instanceof Failure)) return exact;
     }

@@ -6,6 +6,7 @@ import { numberOfText } from '../../values/numbers.ts';
 import { type Type, withoutNull } from '../../values/type.ts';
 import { Branch, isFields, isList, type Value } from '../../values/value.ts';
 import { at, type HttpError, invalidRecord } from '../errors.ts';
+import type { Expansion } from '../expansion.ts';
 import { base64Bytes, jsonBytes, textBytes } from '../fields.ts';
 import { encode } from '../produce.ts';
 import type { Encoder } from '../schemas.ts';
@@ -28,6 +29,7 @@ export function serialize(
   format: PlainFormat | Encoder,
   part: 'key' | 'value',
   headers: RecordHeader[],
+  expansion: Expansion,
 ): Uint8Array | null {
   if (data === null) return null;
   return at(part, () => {
@@ -37,6 +39,7 @@ export function serialize(
       part,
       format,
       headers,
+      expansion,
     );
   });
 }

@@ -4,6 +4,7 @@ import type { HttpResponse } from '../../platform/ports.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { itemsOf, JSON_TYPE, mediaTypeOf, readJson } from '../body.ts';
 import { at, HttpError } from '../errors.ts';
+import { Expansion } from '../expansion.ts';
 import { listOf, Members } from '../fields.ts';
 import { type Call, jsonResponse, mapInSlices } from '../host.ts';
 import type { Services } from '../produce.ts';
@@ -43,6 +44,7 @@ export async function produceV2(call: Call, { writer, schemas }: Services): Prom
     return id === undefined ? undefined : schemas.encoder(call, { id }, part === 'key');
   };
   const encoders = { key: await encoderOf('key'), value: await encoderOf('value') };
+  const expansion = new Expansion(call);
   const records = await mapInSlices(call, items, ({ position, value }) =>
     at(position, () => {
       const record = new Members(value, ['key', 'value', 'partition']);
@@ -55,7 +57,7 @@ export async function produceV2(call: Call, { writer, schemas }: Services): Prom
             `${part.toUpperCase()}_SCHEMA_MISSING`,
             `a ${part} in this format requires ${part}_schema or ${part}_schema_id`,
           );
-        return serialize(data, encoders[part] ?? (format as PlainFormat), part, headers);
+        return serialize(data, encoders[part] ?? (format as PlainFormat), part, headers, expansion);
       };
       return {
         topic,

@@ -41,7 +41,7 @@ export async function resolveFormat(
   const registry = registryFor(call.host, call.from);
   const text = await schemaOf(registry, data);
   const subject =
-    data.text('subject') ?? (await subjectOf(data.text('subject_name_strategy'), call.name, part, text));
+    data.text('subject') ?? subjectOf(data.text('subject_name_strategy'), call.name, part, text);
   if (text && given.includes('schema')) await idOfSchema(registry, subject, text);
   const { id, version } = await (text
     ? registry.lookUp(subject, text)
@@ -73,36 +73,49 @@ async function schemaOf(registry: SchemaRegistry, data: Members): Promise<Schema
   return { schema, schemaType };
 }
 
-async function subjectOf(
+function subjectOf(
   strategy: string | undefined,
   topic: string,
   part: string,
   text: SchemaText | undefined,
-): Promise<string> {
+): string {
   if (strategy === undefined || strategy === 'TOPIC_NAME') return `${topic}-${part}`;
   if (strategy !== 'RECORD_NAME' && strategy !== 'TOPIC_RECORD_NAME')
     throw badRequest('subject_name_strategy must be one of TOPIC_NAME, RECORD_NAME, TOPIC_RECORD_NAME');
-  const name = text && (await recordNameOf(text));
+  const name = text && recordNameOf(text);
   if (!name) throw badRequest(`${strategy} requires the schema or schema_id of a named record`);
   return strategy === 'RECORD_NAME' ? name : `${topic}-${name}`;
 }
 
 /** Returns the full name of an Avro record or of the first Protobuf message, or the title of a JSON Schema. */
-async function recordNameOf({ schema, schemaType }: SchemaText): Promise<string | undefined> {
-  if (schemaType === 'PROTOBUF') {
-    const { default: protobuf } = await import('protobufjs');
-    try {
-      const { root, package: name } = protobuf.parse(schema);
-      const { nestedArray } = name ? root.define(name) : root;
-      return nestedArray.find((each) => each instanceof protobuf.Type)?.fullName.slice(1);
-    } catch {
-      return undefined;
-    }
-  }
+function recordNameOf({ schema, schemaType }: SchemaText): string | undefined {
+  if (schemaType === 'PROTOBUF') return firstMessageOf(schema);
   const json = jsonOf(schema);
   if (!isFields(json)) return undefined;
   const [name, namespace] =
     schemaType === 'JSON' ? [json.get('title')] : [json.get('name'), json.get('namespace')];
   if (typeof name !== 'string') return undefined;
-  return namespace && !name.includes('.') ? `${namespace}.${name}` : name;
+  return typeof namespace === 'string' && namespace !== '' && !name.includes('.')
+    ? `${namespace}.${name}`
+    : name;
+}
+
+/** Matches a comment, or captures a token. Unterminated comments and strings match too, so that nothing is scanned twice. */
+const PROTO_TOKEN =
+  /\/\/[^\n]*|\/\*[\s\S]*?(?:\*\/|$)|("[^"\\]*(?:\\.[^"\\]*)*"?|'[^'\\]*(?:\\.[^'\\]*)*'?|[\w.]+|\S)/g;
+
+/** Only scans the text, because parsing it can take quadratic time. The registry parses it later, within its budget. */
+function firstMessageOf(schema: string): string | undefined {
+  const first = new Map<string, string>();
+  let [depth, previous] = [0, ''];
+  for (const [, token] of schema.matchAll(PROTO_TOKEN)) {
+    if (token === undefined) continue;
+    const isName = depth === 0 && (previous === 'package' || previous === 'message') && /^\w/.test(token);
+    if (isName && !first.has(previous)) first.set(previous, token);
+    if (token === '{') depth++;
+    if (token === '}') depth--;
+    previous = token;
+  }
+  const [scope, name] = [first.get('package'), first.get('message')];
+  return scope && name ? `${scope}.${name}` : name;
 }

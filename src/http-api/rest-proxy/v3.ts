@@ -19,6 +19,7 @@ import {
   textOf,
 } from '../body.ts';
 import { badRequest, HttpError } from '../errors.ts';
+import { checkSchemaCount, Expansion } from '../expansion.ts';
 import { base64Bytes, listOf, Members, stringOf, timestampOf } from '../fields.ts';
 import { type Call, jsonResponse, mapInSlices } from '../host.ts';
 import type { Services } from '../produce.ts';
@@ -30,6 +31,8 @@ import { type ResolvedFormat, resolveFormat, SCHEMA_FIELDS } from './v3-schemas.
 
 const RECORD_FIELDS = ['partition_id', 'headers', 'key', 'value', 'timestamp'];
 const FORMAT_FIELDS = ['type', ...SCHEMA_FIELDS];
+/** Each delivery report repeats the cluster id from the path. Real ids have 22 characters. */
+const CLUSTER_ID_LENGTH_MAX = 100;
 
 interface Part {
   readonly part: 'key' | 'value';
@@ -125,14 +128,18 @@ async function produce<T>(
     }
   };
   const rows = await mapInSlices(call, inputs, (input) => attempt(() => rowOf(parse(input))));
+  const parts = new Map<string, Part>();
+  for (const row of rows)
+    if (!(row instanceof HttpError)) for (const part of row.parts) parts.set(part.formatKey, part);
+  checkSchemaCount(call, parts.size);
   const formats = new Map<string, ResolvedFormat | HttpError>();
-  for (const { part, data, formatKey } of rows.flatMap((row) => (row instanceof HttpError ? [] : row.parts)))
-    if (!formats.has(formatKey))
-      formats.set(formatKey, await resolveFormat(call, schemas, data, part).catch(call.report));
+  for (const [formatKey, { part, data }] of parts)
+    formats.set(formatKey, await resolveFormat(call, schemas, data, part).catch(call.report));
   const topic = await findTopic(call.host, call.name);
   if (!topic) throw noTopic(call.name);
   const check = recordCheck(call, topic);
   const records: NewRecord[] = [];
+  const expansion = new Expansion(call);
   const accepted = await mapInSlices(call, rows, (row) =>
     attempt(() => {
       if (row instanceof HttpError) return row;
@@ -141,7 +148,7 @@ async function produce<T>(
       for (const { part, data, formatKey } of row.parts) {
         const resolved = formats.get(formatKey) as ResolvedFormat | HttpError;
         if (resolved instanceof HttpError) return resolved;
-        record[part] = serialize(data.get('data') ?? null, resolved.format, part, record.headers);
+        record[part] = serialize(data.get('data') ?? null, resolved.format, part, record.headers, expansion);
         described[part] = { ...resolved.report, size: record[part]?.length ?? 0 };
       }
       check(record);
@@ -156,7 +163,7 @@ async function produce<T>(
       result instanceof HttpError ? result : (result.outcomes[each.index] as Written | HttpError);
     if (outcome instanceof HttpError) return outcome;
     return {
-      cluster_id: call.params.cluster,
+      cluster_id: call.params.cluster?.slice(0, CLUSTER_ID_LENGTH_MAX),
       topic_name: call.name,
       partition_id: outcome.partition,
       offset: outcome.offset,

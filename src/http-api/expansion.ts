@@ -1,0 +1,71 @@
+/**
+ * Bounds the work that a request causes beyond its own bytes. A schema adds default values, a key in the query is copied
+ * to every record, and each schema that a request names costs a request to the registry.
+ */
+
+import type { ConformOptions } from '../values/conform.ts';
+import { printJson } from '../values/json.ts';
+import type { Field } from '../values/type.ts';
+import { bodyLimit } from './body.ts';
+import { tooLarge } from './errors.ts';
+import type { Call } from './host.ts';
+
+/** The memory that a field of a record takes before it is encoded, besides its value. */
+const FIELD_BYTES = 64;
+/** Resolving a schema costs about as much as this many records. */
+const ENTRIES_PER_SCHEMA = 1000;
+/** A request may name this many schemas, however low `limits.requestEntriesMax` is. */
+const SCHEMAS_MIN = 10;
+
+const defaultSizes = new WeakMap<Field, number>();
+
+function sizeOfDefault(field: Field): number {
+  const size = defaultSizes.get(field) ?? FIELD_BYTES + printJson(field.default ?? null).length;
+  defaultSizes.set(field, size);
+  return size;
+}
+
+/** Counts the bytes that schemas and the query produce for the records of one request. */
+export class Expansion {
+  readonly #bytesMax: number;
+  #bytes = 0;
+
+  constructor(call: Call) {
+    this.#bytesMax = Math.max(call.host.limits.decompressedBytesMax, bodyLimit(call).bytesMax);
+  }
+
+  /** @throws HttpError if the request has exceeded its limit */
+  add(bytes: number): void {
+    this.#bytes += bytes;
+    if (this.#bytes > this.#bytesMax)
+      throw tooLarge(
+        `the records expand beyond limits.decompressedBytesMax (${this.#bytesMax} bytes); send smaller requests`,
+      );
+  }
+
+  /** Runs an encoder. Default values count as they are filled in, because one value can have millions of them. */
+  encode(run: (options: ConformOptions) => Uint8Array): Uint8Array {
+    this.add(0);
+    const before = this.#bytes;
+    let defaults = 0;
+    const bytes = run({
+      onDefault: (field) => {
+        defaults++;
+        this.add(sizeOfDefault(field));
+      },
+    });
+    // Only the encoded form stays in memory. A default that is encoded in no bytes has still cost time.
+    this.#bytes = before;
+    this.add(Math.max(bytes.length, defaults));
+    return bytes;
+  }
+}
+
+/** @throws HttpError if a request names too many different schemas */
+export function checkSchemaCount({ host: { limits } }: Call, count: number): void {
+  const max = Math.max(SCHEMAS_MIN, Math.floor(limits.requestEntriesMax / ENTRIES_PER_SCHEMA));
+  if (count > max)
+    throw tooLarge(
+      `the records name more than the ${max} different schemas that limits.requestEntriesMax (${limits.requestEntriesMax}) allows; send smaller requests`,
+    );
+}
