@@ -1,19 +1,10 @@
-/** Turns a seed into a sequence of requests. Consecutive seeds cover every shape of schema and every route. */
+/** Draws sequences of requests for every shape of schema, every graph of references and every route. */
 import type { SchemaType } from '../../../src/registry/formats/format.ts';
 import { registryRoutes } from '../../../src/registry/routes.ts';
 import type { SchemasTopic } from '../../../src/registry/schemas-topic.ts';
-import { SHAPES, times, using } from './schemas.ts';
-
-export interface Request {
-  readonly method: string;
-  readonly path: string;
-  readonly body?: string;
-}
-
-export interface Case {
-  readonly name: string;
-  readonly requests: readonly Request[];
-}
+import { type Draw, times } from '../harness/draw.ts';
+import type { HttpRequest as Request } from '../harness/target.ts';
+import { SHAPES, using } from './schemas.ts';
 
 const TYPES: readonly SchemaType[] = ['AVRO', 'JSON', 'PROTOBUF'];
 const GRAPHS = ['chain', 'diamonds', 'fan', 'cycle', 'history'] as const;
@@ -28,26 +19,6 @@ const FIELDS =
     ' ',
   );
 const PARTS = 'tags properties sensitive domainRules name subject version toString'.split(' ');
-
-class Draw {
-  #state: number;
-
-  constructor(seed: number) {
-    this.#state = seed;
-  }
-
-  /** Returns a random integer below `bound`, using the Mulberry32 generator. */
-  below(bound: number): number {
-    this.#state = (this.#state + 0x6d2b_79f5) | 0;
-    let mixed = Math.imul(this.#state ^ (this.#state >>> 15), this.#state | 1);
-    mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-    return ((mixed ^ (mixed >>> 14)) >>> 0) % Math.ceil(bound);
-  }
-
-  pick<T>(choices: readonly T[]): T {
-    return choices[this.below(choices.length)] as T;
-  }
-}
 
 const post = (path: string, body: object): Request => ({ method: 'POST', path, body: JSON.stringify(body) });
 const level = (subject: string, compatibility: string): Request => ({
@@ -223,19 +194,10 @@ function calls({ method, path }: (typeof ROUTES)[number], subject: string, n: nu
 
 type Kind = readonly [name: string, requests: (subject: string, n: number, draw: Draw) => Request[]];
 
-const KINDS: readonly Kind[] = [
+export const KINDS: readonly Kind[] = [
   ...SHAPES.map((shape): Kind => [`${shape.type} ${shape.name}`, (...args) => evolution(shape, ...args)]),
   ...TYPES.flatMap((type) =>
     GRAPHS.map((kind): Kind => [`${type} ${kind}`, (...args) => graph(kind, type, ...args)]),
   ),
   ...ROUTES.map((route): Kind => [`${route.method} ${route.path}`, (...args) => calls(route, ...args)]),
 ];
-
-export const CASES_PER_ROUND = KINDS.length;
-
-export function caseOf(seed: number, elementsMax: number): Case {
-  const draw = new Draw(seed);
-  const [name, requests] = KINDS[seed % KINDS.length] as Kind;
-  const n = Math.ceil(elementsMax / draw.pick([1, 2, 4, 10]));
-  return { name: `${name}, n=${n}`, requests: requests(`s${seed}`, n, draw) };
-}

@@ -4,11 +4,10 @@
  */
 import descriptor from 'protobufjs/ext/descriptor.js';
 import type { SchemaType } from '../../../src/registry/formats/format.ts';
+import { times } from '../harness/draw.ts';
 
 type Shape = (n: number, v: number) => unknown;
 
-export const times = <T>(n: number, make: (i: number) => T): T[] =>
-  Array.from({ length: Math.ceil(n) }, (_, i) => make(i));
 const text = (n: number, make: (i: number) => string): string => times(n, make).join('');
 const members = (n: number, make: (i: number) => unknown, prefix = 'p') =>
   Object.fromEntries(times(n, (i) => [`${prefix}${i}`, make(i)]));

@@ -7,11 +7,10 @@ import { encodeRequest } from '../../../src/protocol/codec.ts';
 import { encodeKafkaRequest } from '../../../src/protocol/kafka-codec.ts';
 import type { Schema } from '../../../src/protocol/schema.ts';
 import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
+import { type Draw, LONG_STRINGS } from '../harness/draw.ts';
+import { EXISTING } from '../harness/target.ts';
 
-/** The resources that exist on the node before each request. */
-export const EXISTING = { topic: 'orders', partitions: 100, group: 'readers', transactionalId: 'writer' };
-
-export interface Case {
+interface Request {
   readonly description: string;
   readonly encoding: 'kafka' | 'websocket';
   readonly parts: readonly Uint8Array[];
@@ -19,30 +18,12 @@ export interface Case {
   readonly entries: number;
 }
 
-export interface Environment {
+interface Environment {
   readonly topicId: string;
   /** A valid record batch. */
   readonly batch: Uint8Array;
 }
 
-/** Returns a seeded random generator (Mulberry32). */
-export function randomOf(seed: number) {
-  let state = Math.imul(seed, 0x9e3779b1);
-  const float = () => {
-    state = (state + 0x6d2b79f5) | 0;
-    let bits = Math.imul(state ^ (state >>> 15), 1 | state);
-    bits = (bits + Math.imul(bits ^ (bits >>> 7), 61 | bits)) ^ bits;
-    return ((bits ^ (bits >>> 14)) >>> 0) / 2 ** 32;
-  };
-  return { float, pick: <T>(values: readonly T[]) => values[Math.floor(float() * values.length)] as T };
-}
-
-const LONG_STRINGS = {
-  letters: (length: number) => 'o'.repeat(length),
-  controls: (length: number) => '\u0001'.repeat(length),
-  commas: (length: number) => 'a,'.repeat(length / 2),
-  repetitions: (length: number) => 'a{1000}'.repeat(length / 7),
-};
 const STRING_BYTES_MAX = 2_000_000;
 
 /** Realistic values for fields, by field name. */
@@ -100,35 +81,38 @@ function pathsIn(schema: Schema<unknown>, version: number | undefined, path = ''
 }
 
 /** Draws a request with up to about `size` entries. */
-export function caseOf(api: AnyApi, seed: number, size: number, { topicId, batch }: Environment): Case {
-  const { float, pick } = randomOf(seed);
+export function requestOf(api: AnyApi, random: Draw, size: number, { topicId, batch }: Environment): Request {
   const [min = 0, max = 0] = api.kafka?.served ?? [];
   const version =
-    api.kafka && float() < 0.7 ? pick([max, min + Math.floor(float() * (max - min + 1))]) : undefined;
+    api.kafka && random.float() < 0.7
+      ? random.pick([max, min + Math.floor(random.float() * (max - min + 1))])
+      : undefined;
   const paths = pathsIn(api.request, version);
   const [lists = [], strings = []] = ['list', 'string'].map((kind) =>
     paths.filter((each) => each[1] === kind).map(([path]) => path),
   );
-  const long = [...new Set(Array.from({ length: pick([1, 1, 2, 3]) }, () => pick(lists)))].filter(Boolean);
+  const long = [
+    ...new Set(Array.from({ length: random.pick([1, 1, 2, 3]) }, () => random.pick(lists))),
+  ].filter(Boolean);
   // Nested lists divide the entry budget, while sibling lists each get all of it.
   const isNested = (a: string, b: string) => a.startsWith(`${b}[]`) || b.startsWith(`${a}[]`);
   const lengthOf = (path: string) =>
     long.includes(path)
       ? Math.floor(size ** (1 / (1 + long.filter((other) => isNested(path, other)).length)))
       : 1;
-  const counted = new Set(long.filter(() => float() < 0.5));
-  const longString = lists.length === 0 || float() < 0.4 ? pick(strings) : undefined;
-  const style = pick(Object.keys(LONG_STRINGS) as (keyof typeof LONG_STRINGS)[]);
+  const counted = new Set(long.filter(() => random.float() < 0.5));
+  const longString = lists.length === 0 || random.float() < 0.4 ? random.pick(strings) : undefined;
+  const [style, longText] = random.entry(LONG_STRINGS);
   const copies = long
     .filter((path) => longString?.startsWith(`${path}[]`))
     .reduce((n, path) => n * lengthOf(path), 1);
-  const longLength = Math.floor(Math.min(pick([240, 9000, 32_000]), STRING_BYTES_MAX / copies));
-  const usesIds = version === undefined ? float() < 0.3 : true;
+  const longLength = Math.floor(Math.min(random.pick([240, 9000, 32_000]), STRING_BYTES_MAX / copies));
+  const usesIds = version === undefined ? random.float() < 0.3 : true;
 
   // All items of a list use the same values, as in a request crafted to hit one expensive path.
   const choices = new Map<string, unknown>();
   const choose = (path: string, values: readonly unknown[]) => {
-    if (!choices.has(path)) choices.set(path, pick(values));
+    if (!choices.has(path)) choices.set(path, random.pick(values));
     return choices.get(path);
   };
   const wanted = longString ? [...long, longString] : long;
@@ -158,8 +142,7 @@ export function caseOf(api: AnyApi, seed: number, size: number, { topicId, batch
         );
       }
       case 'string': {
-        const text =
-          path === longString ? LONG_STRINGS[style](longLength) : plausible('string', [EXISTING.topic]);
+        const text = path === longString ? longText(longLength) : plausible('string', [EXISTING.topic]);
         const differs = index !== undefined && choose(`${path}+`, known ? [true, false] : [true]);
         return `${text}${differs ? index : ''}`.slice(0, shape.bytesMax);
       }
@@ -188,7 +171,7 @@ export function caseOf(api: AnyApi, seed: number, size: number, { topicId, batch
     ...(longString ? [`${longLength} ${style} in ${longString}`] : []),
   ];
   return {
-    description: `${api.name} ${version === undefined ? 'over WebSocket' : `v${version}`}: ${traits.join(', ')}`,
+    description: `${version === undefined ? 'over WebSocket' : `v${version}`}: ${traits.join(', ')}`,
     encoding: version === undefined ? 'websocket' : 'kafka',
     parts,
     entries,
