@@ -1,6 +1,6 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
-import { array, bytes, int8, int16, int32, string, struct } from '../schema.ts';
+import { ARRAY_LENGTH_MAX, array, bytes, int8, int16, int32, string, struct } from '../schema.ts';
 
 /** Sets and removes the passwords of users, which are salted before they are sent (KIP-554). */
 export const AlterUserScramCredentials = api({
@@ -26,7 +26,11 @@ export const AlterUserScramCredentials = api({
   }),
   response: struct({
     throttleTimeMs: int32(),
-    results: array(struct({ user: string(), errorCode: int16(), errorMessage: string().nullable() })),
+    results: array(
+      struct({ user: string(), errorCode: int16(), errorMessage: string().nullable() }),
+      // It has a result for the users of both lists.
+      2 * ARRAY_LENGTH_MAX,
+    ),
   }),
   errorResponse: ({ deletions, upsertions }, { code, message }) => {
     const users = new Set([...deletions, ...upsertions].map(({ name }) => name));
