@@ -24,20 +24,38 @@ import { KEY_SCOPE, type Target } from '../harness/target.ts';
 
 /**
  * `entries` and `bytes` are those of the requests, and a subscription has an entry for each partition. `records` and
- * `recordBytes` count the unread records once for each subscription.
+ * `recordBytes` count the unread records once for each subscription. Each of these costs one of the `lookups` for
+ * each length of a key prefix, of which there are at most 256.
  */
 const RATES = {
-  cpuMs: { constant: 750, requests: 1, entries: 0.1, bytes: 0.0002, records: 0.04, recordBytes: 0.0001 },
+  cpuMs: {
+    constant: 750,
+    requests: 1,
+    entries: 0.1,
+    bytes: 0.0002,
+    records: 0.04,
+    lookups: 0.002,
+    recordBytes: 0.0001,
+  },
   allocatedBytes: {
     constant: 40e6,
     requests: 1e5,
     entries: 20_000,
     bytes: 40,
     records: 8000,
+    lookups: 400,
     recordBytes: 10,
   },
-  responseBytes: { constant: 0.2e6, requests: 300, entries: 300, bytes: 0, records: 0, recordBytes: 1.5 },
-  loggedBytes: { constant: 0.1e6, requests: 0, entries: 0, bytes: 0, records: 0, recordBytes: 0 },
+  responseBytes: {
+    constant: 0.2e6,
+    requests: 300,
+    entries: 300,
+    bytes: 0,
+    records: 0,
+    lookups: 0,
+    recordBytes: 1.5,
+  },
+  loggedBytes: { constant: 0.1e6, requests: 0, entries: 0, bytes: 0, records: 0, lookups: 0, recordBytes: 0 },
 };
 const CREDIT_MAX = 2 ** 31 - 1;
 const START_TIME = 1_700_000_000_000;
@@ -187,12 +205,14 @@ const kindOf =
 
     async function* stepsOf(target: Target, session: Session): AsyncIterable<Step> {
       const write = await writeOf(draw, target.topicId(topic), partitions, size / Math.sqrt(count));
+      const prefixLengths = new Set(subscribeAt(0).keyPrefixes.map(({ length }) => length)).size;
       let writes = 0;
       const step = (name: string, messages: readonly Buffer[], responses: number, entries = 0): Step => {
         const bytes = messages.reduce((sum, { length }) => sum + length, 0);
         // The node reads the records once more to validate them.
         const reads = writes * session.credits.size + 1;
-        const data = { records: reads * write.records, recordBytes: reads * write.bytes };
+        const records = reads * write.records;
+        const data = { records, lookups: records * prefixLengths, recordBytes: reads * write.bytes };
         return {
           name,
           requestBytes: bytes,
