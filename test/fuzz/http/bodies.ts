@@ -163,7 +163,11 @@ export function bodyOf(root: Schema, draw: Draw, { mediaType, stored, size }: Op
     add('type', !has(/^type$/) && (has(/^schema$/) || !has(/^(schema|subject)/)));
     add('subject_name_strategy', has(/^schema$/) && !has(/^subject/) && draw.float() < 0.5);
     add('subject', has(/^schema_(id|version)$/) && !has(/^subject/));
-    add('value_schema_id', /avro|jsonschema|protobuf/.test(mediaType) && !has(/^value_schema/));
+    for (const part of ['key', 'value'])
+      add(
+        `${part}_schema_id`,
+        /avro|jsonschema|protobuf/.test(mediaType) && !has(new RegExp(`^${part}_schema`)),
+      );
     return names;
   };
 

@@ -89,6 +89,8 @@ async function store(target: Target, schemaType: keyof typeof STORED): Promise<S
 function parametersOf(route: Route, draw: Draw, stored: StoredSchema, isPlain: boolean) {
   const { method, parameters } = route;
   const chosen = new Set(times(isPlain ? 0 : draw.pick([0, 1, 1, 2, 3]), () => draw.pick(parameters)));
+  // An odd path mostly ends the request before its body is read.
+  for (const each of chosen) if (each.in === 'path' && draw.float() < 0.7) chosen.delete(each);
   const traits: string[] = [];
   const textsOf = (parameter: Parameter): string[] => {
     const { name, schema } = parameter;

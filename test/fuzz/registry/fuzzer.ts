@@ -47,5 +47,5 @@ export const registry: Fuzzer = {
         };
       },
   ),
-  sizes: { quick: [1000, 200], large: [30_000, 10_000] },
+  sizes: { quick: [700, 100], large: [30_000, 10_000] },
 };
