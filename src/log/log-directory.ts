@@ -45,7 +45,24 @@ import { ShutdownMarkers } from './stop-marks.ts';
 import { TailBudget } from './tail-cache.ts';
 import { Trash } from './trash.ts';
 
+/** The decisions that depend on the cluster. They have no defaults, because a wrong "yes" destroys records. */
+export interface LogPolicy {
+  /** Returns whether logs may be compacted now. */
+  mayCompact(): boolean;
+  /** Resolves to false if the part of a log that the cleaner has just selected must not be compacted yet. */
+  confirmCompaction(topicId: string): Promise<boolean>;
+  /** Returns whether direct (`O_DIRECT`) writes may leave padding at the end of a segment. */
+  mayPad(): boolean;
+  /** Returns whether segment checkpoints may be written. */
+  mayCheckpoint(): boolean;
+  /** Returns whether a running backup needs a topic's records. Retention then waits, unless the disk is low. */
+  isHeld(topicId: string): boolean;
+  /** Returns the remote tier of a tiered partition. */
+  remoteOf: LogContext['remoteOf'];
+}
+
 export interface LogDirectoryOptions {
+  readonly policy: LogPolicy;
   readonly disk: Disk;
   /** An alternative interface to the same disk, used for recovery at startup. Defaults to `disk`. */
   readonly startDisk?: Disk;
@@ -95,21 +112,7 @@ export class LogDirectory {
   readonly cleanShutdown: boolean;
   /** The pool of reusable buffers for disk reads. */
   readonly slabs: Slabs;
-  /** Returns whether logs may be compacted now. The owner of the `LogDirectory` replaces this default. */
-  mayCompact: () => boolean = () => true;
-  /**
-   * Returns whether direct (`O_DIRECT`) writes may leave padding at the end of a segment. The owner of the
-   * `LogDirectory` replaces this default.
-   */
-  mayPad: () => boolean = () => true;
-  /** Returns the remote tier of a tiered partition. The owner of the `LogDirectory` replaces this default. */
-  remoteOf: LogContext['remoteOf'] = () => undefined;
-  /** Returns whether a running backup needs a topic's records. Retention then waits, unless the disk is low. */
-  isHeld: (topicId: string) => boolean = () => false;
-  /** Resolves to false if the part of a log that the cleaner has just selected must not be compacted yet. */
-  confirmCompaction: (topicId: string) => Promise<boolean> = async () => true;
-  /** Returns whether segment checkpoints may be written. The owner of the `LogDirectory` replaces this default. */
-  mayCheckpoint: () => boolean = () => true;
+  readonly policy: LogPolicy;
   readonly #options: LogDirectoryOptions;
   readonly #marks: ShutdownMarkers;
   readonly #limits: LogLimits;
@@ -160,10 +163,11 @@ export class LogDirectory {
 
   private constructor(o: LogDirectoryOptions, marks: ShutdownMarkers) {
     this.#options = o;
+    this.policy = o.policy;
     this.#marks = marks;
     this.cleanShutdown = marks.nothingLost;
     this.slabs = o.slabs ?? new Slabs();
-    const { disk, clock, timers, random, logger, dir } = o;
+    const { disk, clock, timers, random, logger, dir, policy } = o;
     const limits = { ...DEFAULT_LOG_LIMITS, ...o.limits };
     this.#limits = limits;
     const events = new LogEvents(logger, o.meter);
@@ -192,9 +196,9 @@ export class LogDirectory {
         this.#trash.setLowOnSpace(isLow),
       ),
       changedLogs: new Set(),
-      mayPad: () => this.mayPad(),
-      isHeld: (topicId) => this.isHeld(topicId),
-      remoteOf: (topicId, partition) => this.remoteOf(topicId, partition),
+      mayPad: () => policy.mayPad(),
+      isHeld: (topicId) => policy.isHeld(topicId),
+      remoteOf: (topicId, partition) => policy.remoteOf(topicId, partition),
       persistOffsets: () => this.#offsetsCheckpoint.run(),
       recordFailedSync: () => this.#marks.failed(),
       moveToTrash: (path) => this.#moveToTrash(path),
@@ -210,7 +214,7 @@ export class LogDirectory {
         this.#cleanerTuning.compactionBytesPerSecondMax ?? limits.compactionBytesPerSecondMax,
       logs: () => this.#logs.values(),
       isStopping: () => this.#isClosing,
-      confirm: (topicId) => this.confirmCompaction(topicId),
+      confirm: (topicId) => policy.confirmCompaction(topicId),
       hasRoom: (bytes) => this.#context.freeSpace.hasRoomFor(bytes),
     });
     this.#scrubber = new Scrubber({
@@ -366,7 +370,7 @@ export class LogDirectory {
   /** Compacts the logs that are due. It also runs automatically every `compactionIntervalMs`. */
   compact(nowWallMs: number): Promise<void> {
     return this.#change('compaction', async () => {
-      if (this.mayCompact()) await this.#cleaner.run(nowWallMs);
+      if (this.policy.mayCompact()) await this.#cleaner.run(nowWallMs);
     });
   }
 
@@ -460,7 +464,7 @@ export class LogDirectory {
 
   #checkpointSegments(): Promise<void> {
     const find = (name: string) => this.#logs.get(name)?.writer.checkpointer;
-    const isStopping = () => this.#isClosing || !this.mayCheckpoint();
+    const isStopping = () => this.#isClosing || !this.policy.mayCheckpoint();
     return this.#change('checkpoints', () =>
       checkpointSegments(this.#context.changedLogs, find, this.#limits.recoveryScanBytes, isStopping),
     );

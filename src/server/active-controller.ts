@@ -141,6 +141,16 @@ export class ActiveController {
     if (predecessor?.isDead) this.controller.brokerUnreachable(predecessor.id);
   }
 
+  onApplied(_: MetadataImage, after: MetadataImage): void {
+    this.controller.onApplied(after);
+  }
+
+  /** Ends the requests that wait at the coordinators. The controller stays active until the quorum resigns. */
+  close(): void {
+    this.transactions.onNotLeader();
+    this.coordinator.onNotLeader();
+  }
+
   onNotLeader(): void {
     this.#backups.onNotLeader();
     this.transactions.onNotLeader();

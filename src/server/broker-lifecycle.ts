@@ -150,7 +150,7 @@ export class BrokerLifecycle {
     this.poke();
   }
 
-  stop(): void {
+  close(): void {
     this.#stopped = true;
     if (this.#timer) this.#options.timers.clear(this.#timer);
   }

@@ -1,10 +1,14 @@
-import { type CleanerTuning, LogDirectory } from '../log/log-directory.ts';
+import { type CleanerTuning, LogDirectory, type LogPolicy } from '../log/log-directory.ts';
 import { brokerConfigIn, CLEANER_BACKOFF, CLEANER_RATE } from '../metadata/broker-configs.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { boundedDisk } from '../platform/disk/bounded-disk.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
 import type { Platform } from '../platform/ports.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
+import type { Tiering } from '../tiering/tiering.ts';
+import { backupHolds } from './backup-holds.ts';
 import type { NodeConfig } from './config.ts';
+import type { ControllerLink } from './controller-link.ts';
 
 /**
  * The maximum number of concurrent disk operations for partition logs. It is high enough to keep the I/O
@@ -19,11 +23,33 @@ const PARTITION_DISK_CALLS_MAX = 256;
  */
 const LOG_FILES_MAX = 16_384;
 
+/** What the logs ask their node. Recovery calls neither `link` nor `tiering`, so both may be created after it. */
+interface LogOwner {
+  image(): MetadataImage;
+  link(): ControllerLink;
+  tiering(): Tiering;
+}
+
+function policyOf({ image, link, tiering }: LogOwner, platform: Platform): LogPolicy {
+  return {
+    mayCompact: () => image().featureLevel >= FEATURE_LEVEL.compaction,
+    mayPad: () => image().featureLevel >= FEATURE_LEVEL.segmentPadding,
+    mayCheckpoint: () => image().featureLevel >= FEATURE_LEVEL.segmentCheckpoints,
+    remoteOf: (topicId, partition) => tiering().remoteOf(topicId, partition),
+    ...backupHolds(image, link, platform),
+  };
+}
+
 /** Opens the logs of a node's partitions, and recovers them. */
-export function openLogs({ dataDir, limits }: NodeConfig, platform: Platform): Promise<LogDirectory> {
+export function openLogs(
+  { dataDir, limits }: NodeConfig,
+  platform: Platform,
+  owner: LogOwner,
+): Promise<LogDirectory> {
   const { disk, clock, timers, random, logger, crash, meter, openFilesMax } = platform;
   const { slabs, startDisk, startCompactionThread } = platform;
   return LogDirectory.open({
+    policy: policyOf(owner, platform),
     disk: boundedDisk(timedDisk(disk, meter, 'partitions'), PARTITION_DISK_CALLS_MAX),
     clock,
     timers,

@@ -15,6 +15,7 @@ import type { Controller } from '../controller/controller.ts';
 import type { GroupCoordinator } from '../coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
+import type { MetadataImage } from '../metadata/image.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
 import type { Listener, Logger, Platform, Sample } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -23,25 +24,19 @@ import { ListBackupOffsets } from '../protocol/messages/backups.ts';
 import { DescribeQuorum } from '../protocol/messages/describe-quorum.ts';
 import { Fetch } from '../protocol/messages/fetch.ts';
 import { ListOffsets } from '../protocol/messages/list-offsets.ts';
-import { Metadata } from '../protocol/messages/metadata.ts';
-import { WriteShareState } from '../protocol/messages/write-share-state.ts';
 import { WriteTxnMarkers } from '../protocol/messages/write-txn-markers.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
 import { tooOld } from '../raft/errors.ts';
 import { RaftNode } from '../raft/raft-node.ts';
 import { ReplicaManager } from '../replication/replica-manager.ts';
-import { Scheduler } from '../scheduler/scheduler.ts';
-import { FormerLeaders } from '../share/former-leaders.ts';
-import { ShareMover } from '../share/mover.ts';
-import { ShareRetention } from '../share/retention.ts';
-import { ShareService } from '../share/service.ts';
+import type { Scheduler } from '../scheduler/scheduler.ts';
+import type { ShareService } from '../share/service.ts';
 import type { Tiering } from '../tiering/tiering.ts';
 import { HttpRouter } from '../transport/http-router.ts';
 import type { HttpListenOptions, RpcServer } from '../transport/rpc-server.ts';
 import { ActiveController } from './active-controller.ts';
 import { apiServer } from './api-server.ts';
 import { assignmentDelta, copyRateOf, removeStrayLogs } from './assignments.ts';
-import { respectBackupHolds } from './backup-holds.ts';
 import { brokerContext } from './broker-context.ts';
 import { BrokerLifecycle } from './broker-lifecycle.ts';
 import type { NodeConfig } from './config.ts';
@@ -54,11 +49,13 @@ import { cleanerTuningIn, openLogs } from './logs.ts';
 import { MetadataStore } from './metadata-store.ts';
 import { metricsRoutes, SERVER_METRICS, sampleGroupLag } from './metrics.ts';
 import { NodeSender } from './node-sender.ts';
+import type { NodeService } from './node-service.ts';
 import { Peers } from './peers.ts';
+import { createQueues } from './queues.ts';
 import { quorumLimits } from './quorum.ts';
 import { locate, StoredAddresses, type StoredLog } from './relocation.ts';
 import { authorizationOptions, nodeAuthentication } from './security-settings.ts';
-import { attachTiering } from './tiering.ts';
+import { createTiering } from './tiering.ts';
 import { checkConfiguredVoters, VoterAddresses } from './voter-addresses.ts';
 
 const PEER_TIMEOUT_MS = 3000;
@@ -99,9 +96,8 @@ export class OdradekNode {
   readonly #catchUp: MetadataCatchUp;
   readonly #lifecycle: BrokerLifecycle;
   readonly #tiering: Tiering;
-  readonly #formerLeaders: FormerLeaders;
-  readonly #shareRetention: ShareRetention;
-  readonly #hangingTransactions: HangingTransactions;
+  readonly #services: readonly NodeService[];
+  #isClosed = false;
   readonly #server: RpcServer;
   readonly #listeners: Listeners;
   readonly #onHttp: ListenerHttpHandler;
@@ -120,16 +116,26 @@ export class OdradekNode {
     // truncate logs that it is still writing.
     await platform.lockDirectory?.(config.dataDir);
     const identity = await loadIdentity(disk, random, config.dataDir, config.nodeId);
-    return new OdradekNode(config, platform, identity, await openLogs(config, platform));
+    const store = new MetadataStore(config.catalogueVersion);
+    const logs = await openLogs(config, platform, {
+      image: () => store.image,
+      link: () => node.#link,
+      tiering: () => node.#tiering,
+    });
+    const node: OdradekNode = new OdradekNode(config, platform, identity, store, logs);
+    return node;
   }
 
-  private constructor(config: NodeConfig, platform: Platform, identity: Identity, logs: LogDirectory) {
+  private constructor(
+    config: NodeConfig,
+    platform: Platform,
+    identity: Identity,
+    store: MetadataStore,
+    logs: LogDirectory,
+  ) {
     this.config = config;
     this.logs = logs;
-    this.store = new MetadataStore(config.catalogueVersion);
-    logs.mayCompact = () => this.store.featureLevel() >= FEATURE_LEVEL.compaction;
-    logs.mayPad = () => this.store.featureLevel() >= FEATURE_LEVEL.segmentPadding;
-    logs.mayCheckpoint = () => this.store.featureLevel() >= FEATURE_LEVEL.segmentCheckpoints;
+    this.store = store;
     this.#platform = platform;
     this.#logger = platform.logger;
     this.#identity = identity;
@@ -174,7 +180,6 @@ export class OdradekNode {
       controllerId: () => this.raft.leaderId,
       handle: (api, request) => this.#active.handle(api, request),
     });
-    respectBackupHolds(logs, image, this.#link, platform);
     this.#catchUp = new MetadataCatchUp({
       clock: platform.clock,
       timers: platform.timers,
@@ -186,47 +191,16 @@ export class OdradekNode {
     });
     this.#lifecycle = this.#createLifecycle();
     this.replicas = this.#createReplicas();
-    this.#tiering = attachTiering(this, this.#link, () => this.#identity.location);
-    this.scheduler = new Scheduler({
-      ...this.#ports(),
-      nodeId: config.nodeId,
-      image,
-      replicas: this.replicas,
-      slabs: logs.slabs,
-      delayedRecordsMax: config.limits.delayedRecordsMax,
-      sendToCoordinator: (api, request) => this.#link.send(api, request, PEER_TIMEOUT_MS, 'forward'),
-      leaders: sender.leaders('produce', PEER_TIMEOUT_MS),
+    this.#tiering = createTiering(this, this.#link, () => this.#identity.location);
+    const queues = createQueues(this, {
+      ports: this.#ports(),
+      sender,
+      link: this.#link,
+      lifecycle: this.#lifecycle,
     });
-    const leaseMs = config.limits.brokerSessionTimeoutMs;
-    this.#formerLeaders = new FormerLeaders({
-      ...this.#ports(),
-      nodeId: config.nodeId,
-      leaseMs,
-      image,
-      appliedIndex: async (id) => {
-        const request = { topics: [], allowAutoTopicCreation: false };
-        return (
-          (await this.#peers.call('control', id, Metadata, request, PEER_TIMEOUT_MS)).metadataOffset ?? -1
-        );
-      },
-    });
-    this.shares = new ShareService({
-      ...this.#ports(),
-      image,
-      replicas: this.replicas,
-      limits: config.limits,
-      mover: new ShareMover({ ...this.#ports(), image, writer: (name) => this.scheduler.writer(name) }),
-      hasLease: () => this.#lifecycle.sessionAgeMs < leaseMs && !this.#formerLeaders.mayDeliver,
-      writeState: (request) => this.#link.send(WriteShareState, request),
-    });
-    this.#shareRetention = new ShareRetention({
-      ...this.#ports(),
-      image,
-      replicas: this.replicas,
-      logs,
-      intervalMs: config.limits.retentionCheckMs,
-    });
-    this.#hangingTransactions = new HangingTransactions({
+    this.scheduler = queues.scheduler;
+    this.shares = queues.shares;
+    const hangingTransactions = new HangingTransactions({
       ...this.#ports(),
       replicas: this.replicas,
       send: (api, request) => this.#link.send(api, request),
@@ -272,21 +246,22 @@ export class OdradekNode {
     this.#probes.add(...healthRoutes(health));
     this.http.add(...healthRoutes(health), ...metricsRoutes(platform.meter, this.httpAccess));
     this.#listeners = new Listeners(this.#server, config, platform);
-    this.store.subscribe((before, after) => {
-      this.controller.onApplied(after);
-      const delta = assignmentDelta(before, after, config.nodeId);
-      void this.replicas.applyAssignments(delta);
-      this.#onBrokerEpoch();
-      this.scheduler.onAssignments(delta.changed);
-      this.#formerLeaders.onApplied(before, after);
-      this.shares.onApplied();
-      this.subscribers.onApplied(before, after);
-      this.#catchUp.onApplied(after);
-      if (before.brokerConfigs !== after.brokerConfigs)
-        logs.tuneCleaner(cleanerTuningIn(after, config.nodeId));
-      if (before.brokers === after.brokers) return;
-      this.#listeners.compare(before, after);
-      void this.#voterAddresses.update();
+    // Each service may rely on those above it: they see new metadata before it, and they close after it.
+    this.#services = [
+      this.#active,
+      { onApplied: (before, after) => this.#assign(before, after), close: () => this.replicas.close() },
+      // These use the replicas, which must have their new roles first.
+      ...queues.services,
+      this.subscribers,
+      this.#tiering,
+      hangingTransactions,
+      { onApplied: (_, after) => this.#catchUp.onApplied(after) },
+      { onApplied: (before, after) => this.#reconfigure(before, after) },
+      // The broker registers only when all services run, and its heartbeats end first.
+      this.#lifecycle,
+    ];
+    store.subscribe((before, after) => {
+      for (const service of this.#services) service.onApplied?.(before, after);
     });
     platform.meter?.onScrape((sample) => this.#sample(sample));
   }
@@ -372,17 +347,9 @@ export class OdradekNode {
   async stop(): Promise<void> {
     this.#logger.info({}, 'Stopping');
     await this.#lifecycle.shutDown(this.config.limits.controlledShutdownTimeoutMs);
-    this.#lifecycle.stop();
-    this.#hangingTransactions.stop();
-    this.#shareRetention.stop();
-    this.#tiering.close();
-    this.shares.close();
-    this.subscribers.close();
-    this.#formerLeaders.close();
-    this.scheduler.close();
-    this.replicas.close();
-    this.transactions.onNotLeader();
-    this.coordinator.onNotLeader();
+    this.#isClosed = true;
+    for (const service of this.#services.toReversed()) service.close?.();
+    // Resigning from the quorum needs the connections, and requests in flight need the logs.
     await this.raft.stop();
     await this.#server.close();
     this.#peers.close();
@@ -398,10 +365,25 @@ export class OdradekNode {
       await this.#saveIdentity({ ...this.#identity, clusterId, location });
     }
     checkConfiguredVoters(this.config.voters, this.raft, this.#logger);
-    this.#lifecycle.start();
-    this.#tiering.start();
-    this.#hangingTransactions.start();
-    this.#shareRetention.start();
+    // `stop` does not wait for the join, and nothing would close a service that started after it.
+    if (!this.#isClosed) for (const service of this.#services) service.start?.();
+  }
+
+  /** Gives the replicas their roles. */
+  #assign(before: MetadataImage, after: MetadataImage): void {
+    const delta = assignmentDelta(before, after, this.config.nodeId);
+    void this.replicas.applyAssignments(delta);
+    this.#onBrokerEpoch();
+    this.scheduler.onAssignments(delta.changed);
+  }
+
+  /** Applies changed broker configs and addresses. */
+  #reconfigure(before: MetadataImage, after: MetadataImage): void {
+    if (before.brokerConfigs !== after.brokerConfigs)
+      this.logs.tuneCleaner(cleanerTuningIn(after, this.config.nodeId));
+    if (before.brokers === after.brokers) return;
+    this.#listeners.compare(before, after);
+    void this.#voterAddresses.update();
   }
 
   /** Detects whether the cluster has moved or the data directory is a copy, and persists the result. */

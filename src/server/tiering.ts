@@ -22,8 +22,8 @@ interface NodeParts {
   readonly raft: RaftNode;
 }
 
-/** Creates the node's tiered storage. The caller starts and closes it. */
-export function attachTiering(
+/** Creates the node's tiered storage. */
+export function createTiering(
   { config, platform, store: metadata, logs, replicas, raft }: NodeParts,
   link: ControllerLink,
   location: () => ClusterLocation | undefined,
@@ -31,7 +31,7 @@ export function attachTiering(
   const { objectStore: store, meter } = platform;
   const logger = boundedLogger(platform.logger, platform.clock);
   const { cacheBytesMax, readsMax } = config.tieredStorage;
-  const tiering = new Tiering({
+  return new Tiering({
     ...platform,
     nodeId: config.nodeId,
     limits: config.limits,
@@ -50,7 +50,4 @@ export function attachTiering(
     },
     isController: () => raft.role === 'leader',
   });
-  logs.remoteOf = (topicId, partition) => tiering.remoteOf(topicId, partition);
-  metadata.subscribe((before, after) => tiering.onApplied(before, after));
-  return tiering;
 }

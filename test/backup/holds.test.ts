@@ -87,11 +87,11 @@ test('a replica that has not heard of a hold does not compact', async () => {
   const { node } = t.cluster.member(4);
   if (!node) throw new Error('node 4 is down');
   const topicId = t.image().topicIds.get('t') ?? '';
-  expect(await t.settle(node.logs.confirmCompaction(topicId))).toBe(true);
+  expect(await t.settle(node.logs.policy.confirmCompaction(topicId))).toBe(true);
   const stale = node.store.image;
   await t.suspendedAt(/metadata/);
   Object.defineProperty(node.store, 'image', { value: stale });
-  expect(await t.settle(node.logs.confirmCompaction(topicId))).toBe(false);
+  expect(await t.settle(node.logs.policy.confirmCompaction(topicId))).toBe(false);
 });
 
 test('a key whose tombstone was removed between two backups stays deleted', async () => {

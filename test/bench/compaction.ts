@@ -2,6 +2,7 @@
  * `make bench ONLY=compaction`: measures the throughput and extra memory of compacting small records, with
  * ten versions of each key. Compaction runs on a worker thread, as it does in a node.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -17,6 +18,7 @@ import { nodeClock as clock } from '../../src/platform/time/clock.ts';
 import { nodeTimers as timers } from '../../src/platform/time/timers.ts';
 import { crc32cJs, setCrc32c } from '../../src/protocol/crc32c.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
+import { PERMIT_ALL } from '../log/support.ts';
 
 const MB = 1e6;
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA';
@@ -46,7 +48,7 @@ try {
   const crash = (error: Error) => console.error(error);
   const startCompactionThread = () => startBackgroundThread(`${packageRoot}/dist/log/compaction/thread.js`);
   const options = { disk, clock, timers, random, crash, logger, dir, limits, startCompactionThread };
-  const directory = await LogDirectory.open(options);
+  const directory = await LogDirectory.open({ ...options, policy: PERMIT_ALL });
   const log = await directory.create(TOPIC, 0, config);
   const value = new Uint8Array(VALUE_BYTES).fill(1);
   for (let written = 0; written < KEYS * WRITES_PER_KEY; written += BATCH_RECORDS) {

@@ -15,7 +15,7 @@ import type { BackgroundThread, Disk, Logger } from '../../src/platform/ports.ts
 import { startBackgroundThread } from '../../src/platform/process/background-thread.ts';
 import { nodeClock as clock } from '../../src/platform/time/clock.ts';
 import { nodeTimers as timers } from '../../src/platform/time/timers.ts';
-import { batch, TestNode, TOPIC, valuesIn } from './support.ts';
+import { batch, PERMIT_ALL, TestNode, TOPIC, valuesIn } from './support.ts';
 
 const KEYS = 7;
 const RECORDS = 40;
@@ -64,6 +64,7 @@ test('a worker thread compacts logs on a real disk', async () => {
     return { ...thread, ask };
   };
   const directory = await LogDirectory.open({
+    policy: PERMIT_ALL,
     disk,
     clock,
     timers,
@@ -121,7 +122,9 @@ test('if the worker thread fails at any step, compaction logs it and runs on the
     const { platform } = node.node;
     const startCompactionThread = () => threadThatFails(platform.disk, atStep);
     const options = { ...platform, dir: '/data/log', limits: LIMITS, startCompactionThread };
-    const directory = await node.settle(LogDirectory.open({ ...options, config: node.config }));
+    const directory = await node.settle(
+      LogDirectory.open({ ...options, config: node.config, policy: node.policy }),
+    );
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
     fill(log);
     await node.sync(log);

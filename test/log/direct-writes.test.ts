@@ -52,7 +52,7 @@ describe('a follower uses direct I/O', () => {
   ])('but not %s', async (_, config, limits, mayPad) => {
     const node = new TestNode(1, config, limits);
     const directory = await node.open();
-    directory.mayPad = () => mayPad;
+    node.policy.mayPad = () => mayPad;
     const log = await node.settle(directory.create(TOPIC, 0, node.config));
     follow(log, 1500);
     await node.sync(log);

@@ -125,7 +125,9 @@ describe('recovery after an unclean shutdown', () => {
     await node.world.run(node.world.nowMs + 6000);
     node.crash('process');
     // Open the directory without topic configs, like a node that is waiting for its quorum.
-    const directory = await node.settle(LogDirectory.open({ ...node.node.platform, dir: '/data/log' }));
+    const directory = await node.settle(
+      LogDirectory.open({ ...node.node.platform, policy: node.policy, dir: '/data/log' }),
+    );
     await node.world.run(node.world.nowMs + 300_000);
     const log = directory.get(TOPIC, 0) ?? expect.fail('gone');
     expect(log.logStartOffset).toBe(0);
@@ -164,7 +166,13 @@ describe('recovery after an unclean shutdown', () => {
         },
       };
       const again = await node.settle(
-        LogDirectory.open({ ...node.node.platform, disk: badDisk, dir: '/data/log', config: node.config }),
+        LogDirectory.open({
+          ...node.node.platform,
+          policy: node.policy,
+          disk: badDisk,
+          dir: '/data/log',
+          config: node.config,
+        }),
       );
       expect(again.get(TOPIC, 1)?.logEndOffset).toBe(1);
       const log = again.get(TOPIC, 0) ?? expect.fail('gone');

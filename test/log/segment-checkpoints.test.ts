@@ -151,7 +151,7 @@ test('no checkpoint is written while a scan is cheap', async () => {
 test('checkpoints wait for the feature level, and a cycle writes only the most useful ones', async () => {
   const node = new TestNode(1, {}, { recoveryScanBytes: 0 });
   const directory = await node.open();
-  directory.mayCheckpoint = () => false;
+  node.policy.mayCheckpoint = () => false;
   for (let partition = 0; partition <= CHECKPOINTS_PER_CYCLE_MAX; partition++) {
     const log = await node.settle(directory.create(TOPIC, partition, node.config));
     append(log, 0, 'x'.repeat(partition));
@@ -161,7 +161,7 @@ test('checkpoints wait for the feature level, and a cycle writes only the most u
     [...node.node.disk.files().keys()].filter((path) => path.endsWith('segment-checkpoint')).length;
   await wait(node);
   expect(count()).toBe(0);
-  directory.mayCheckpoint = () => true;
+  node.policy.mayCheckpoint = () => true;
   await node.world.runUntil(() => count() > 0, 5000);
   await wait(node, CHECKPOINT_CYCLE_MS);
   expect([count(), node.node.disk.peek(CHECKPOINT)]).toEqual([CHECKPOINTS_PER_CYCLE_MAX, undefined]);

@@ -3,7 +3,7 @@
 import type { SimNode } from '../../chaos/sim/node.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { DEFAULT_LOG_CONFIG, type LogConfig, type LogLimits } from '../../src/log/log-config.ts';
-import { LogDirectory } from '../../src/log/log-directory.ts';
+import { LogDirectory, type LogPolicy } from '../../src/log/log-directory.ts';
 import type { FetchedRecords } from '../../src/log/log-state.ts';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { COMPRESSION, type CompressionId } from '../../src/protocol/compression.ts';
@@ -48,12 +48,24 @@ function config(changes: Partial<LogConfig> = {}): LogConfig {
   return { ...DEFAULT_LOG_CONFIG, retentionMs: -1, ...changes };
 }
 
+/** The policy of an upgraded cluster without backups or tiered storage. */
+export const PERMIT_ALL: LogPolicy = {
+  mayCompact: () => true,
+  confirmCompaction: async () => true,
+  mayPad: () => true,
+  mayCheckpoint: () => true,
+  isHeld: () => false,
+  remoteOf: () => undefined,
+};
+
 /** A simulated machine whose log directory persists across crashes. */
 export class TestNode {
   readonly world: SimWorld;
   readonly node: SimNode;
   readonly config: LogConfig;
   readonly limits: Partial<LogLimits>;
+  /** Tests may change it while the directory is open. */
+  readonly policy = { ...PERMIT_ALL };
 
   constructor(seed: number, changes: Partial<LogConfig> = {}, limits: Partial<LogLimits> = {}) {
     this.world = new SimWorld({ seed });
@@ -65,7 +77,7 @@ export class TestNode {
   openDirectory(): Promise<LogDirectory> {
     const { disk, clock, timers, random, logger, crash } = this.node.platform;
     const options = { disk, clock, timers, random, logger, crash, dir: '/data/log', limits: this.limits };
-    return LogDirectory.open({ ...options, config: this.config });
+    return LogDirectory.open({ ...options, config: this.config, policy: this.policy });
   }
 
   async open(): Promise<LogDirectory> {

@@ -11,7 +11,7 @@ async function tiered(changes: Partial<LogConfig> = {}) {
   const node = new TestNode(1, { tiering: TIERING, segmentBytes: 160, ...changes }, { tailCacheBytesMax: 0 });
   const remote = new MemoryTier();
   const directory = await node.open();
-  directory.remoteOf = () => remote;
+  node.policy.remoteOf = () => remote;
   const log = await node.settle(directory.create(TOPIC, 0, node.config));
   const nowMs = node.node.platform.clock.wallMs();
   const commit = async () => {
@@ -28,7 +28,7 @@ async function tiered(changes: Partial<LogConfig> = {}) {
     await node.settle(remote.upload(log, endOffset));
     await retain();
   };
-  return { node, directory, log, remote, nowMs, commit, append, retain, offload };
+  return { node, log, remote, nowMs, commit, append, retain, offload };
 }
 
 describe('local retention', () => {
@@ -87,15 +87,15 @@ describe('local retention', () => {
   });
 
   test('goes on during a backup, unlike the retention of a log without tiers', async () => {
-    const { directory, log, append, retain, offload } = await tiered({ retentionMs: 0 });
-    directory.isHeld = () => true;
+    const { node, log, append, retain, offload } = await tiered({ retentionMs: 0 });
+    node.policy.isHeld = () => true;
     await append([1, 2, 3, 4]);
     await offload(2);
     const { tiering: _, ...plain } = log.config;
     log.setConfig(plain);
     await retain();
     expect(log.logStartOffset).toBe(2);
-    directory.isHeld = () => false;
+    node.policy.isHeld = () => false;
     await retain();
     expect(log.logStartOffset).toBe(4);
   });

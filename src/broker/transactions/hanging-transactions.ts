@@ -63,7 +63,7 @@ export class HangingTransactions {
     });
   }
 
-  stop(): void {
+  close(): void {
     if (this.#timer) this.#options.timers.clear(this.#timer);
   }
 

@@ -5,7 +5,7 @@
  * After a crash between the renames the node does not start, and a repeated recovery reads the renamed log.
  */
 
-import { LogDirectory } from '../../log/log-directory.ts';
+import { LogDirectory, type LogPolicy } from '../../log/log-directory.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { Platform } from '../../platform/ports.ts';
 import { PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
@@ -73,14 +73,23 @@ export async function readStoppedNode(ports: RecoveryPorts, dataDir: string): Pr
   );
 }
 
+/** A stopped node knows neither the cluster's feature level nor its backups, so it keeps its logs as they are. */
+const PRESERVE_LOGS: LogPolicy = {
+  mayCompact: () => false,
+  confirmCompaction: async () => false,
+  mayPad: () => false,
+  mayCheckpoint: () => false,
+  isHeld: () => true,
+  remoteOf: () => undefined,
+};
+
 /** Opens the partition logs for the duration of `use`. Like a start of the node, it truncates torn writes. */
 export async function withLogs<T>(
   ports: RecoveryPorts,
   dataDir: string,
   use: (logs: LogDirectory) => T | Promise<T>,
 ): Promise<T> {
-  const logs = await LogDirectory.open({ ...ports, dir: `${dataDir}/log` });
-  logs.mayCheckpoint = () => false;
+  const logs = await LogDirectory.open({ ...ports, dir: `${dataDir}/log`, policy: PRESERVE_LOGS });
   try {
     return await use(logs);
   } finally {

@@ -1,6 +1,6 @@
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { DEFAULT_LOG_CONFIG, type LogConfig, type LogLimits } from '../../../src/log/log-config.ts';
-import { LogDirectory } from '../../../src/log/log-directory.ts';
+import { LogDirectory, type LogPolicy } from '../../../src/log/log-directory.ts';
 import type { Clock, Platform } from '../../../src/platform/ports.ts';
 import { encodeRequest } from '../../../src/protocol/codec.ts';
 import { ERROR_CODE, errorDefinition } from '../../../src/protocol/errors.ts';
@@ -17,6 +17,7 @@ import type { Partition } from '../../../src/replication/partition.ts';
 import type { ProducedPartition } from '../../../src/replication/partition-leader.ts';
 import { ReplicaManager } from '../../../src/replication/replica-manager.ts';
 import type { PartitionAssignment, ReplicationLimits } from '../../../src/replication/types.ts';
+import { PERMIT_ALL } from '../../log/support.ts';
 import { ModelController } from './model-controller.ts';
 
 export const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA';
@@ -41,7 +42,7 @@ export interface SimClusterOptions {
   readonly limits?: Partial<ReplicationLimits>;
   readonly logConfig?: Partial<LogConfig>;
   readonly logLimits?: Partial<LogLimits>;
-  readonly remoteOf?: LogDirectory['remoteOf'];
+  readonly remoteOf?: LogPolicy['remoteOf'];
   readonly rackOf?: (brokerId: number) => string | null;
 }
 
@@ -97,6 +98,7 @@ export class SimCluster {
     const clock = this.#options.clockCreeps ? creeping(platform.clock) : platform.clock;
     const logs = await this.world.settle(
       LogDirectory.open({
+        policy: { ...PERMIT_ALL, remoteOf: this.#options.remoteOf ?? PERMIT_ALL.remoteOf },
         disk,
         clock,
         timers,
@@ -108,7 +110,6 @@ export class SimCluster {
         limits: this.#options.logLimits ?? {},
       }),
     );
-    if (this.#options.remoteOf) logs.remoteOf = this.#options.remoteOf;
     const manager = new ReplicaManager({
       nodeId: id,
       logs,

@@ -1,0 +1,95 @@
+/** Assembles the server side of queues: the scheduler of delayed records, and the share partitions. */
+
+import type { LogDirectory } from '../log/log-directory.ts';
+import type { Platform } from '../platform/ports.ts';
+import { Metadata } from '../protocol/messages/metadata.ts';
+import { WriteShareState } from '../protocol/messages/write-share-state.ts';
+import type { ReplicaManager } from '../replication/replica-manager.ts';
+import { Scheduler } from '../scheduler/scheduler.ts';
+import { FormerLeaders } from '../share/former-leaders.ts';
+import { ShareMover } from '../share/mover.ts';
+import { ShareRetention } from '../share/retention.ts';
+import { ShareService } from '../share/service.ts';
+import type { BrokerLifecycle } from './broker-lifecycle.ts';
+import type { NodeConfig } from './config.ts';
+import type { ControllerLink } from './controller-link.ts';
+import type { MetadataStore } from './metadata-store.ts';
+import type { NodeSender } from './node-sender.ts';
+import type { NodeService } from './node-service.ts';
+
+const PEER_TIMEOUT_MS = 3000;
+
+/** The public members of the node. */
+interface Node {
+  readonly config: NodeConfig;
+  readonly store: MetadataStore;
+  readonly logs: LogDirectory;
+  readonly replicas: ReplicaManager;
+}
+
+/** The private members of the node. */
+interface Parts {
+  readonly ports: Pick<Platform, 'clock' | 'timers' | 'random' | 'crash' | 'logger'> & {
+    readonly meter: Platform['meter'];
+  };
+  readonly sender: NodeSender;
+  readonly link: ControllerLink;
+  readonly lifecycle: BrokerLifecycle;
+}
+
+export function createQueues(
+  { config, store, logs, replicas }: Node,
+  { ports, sender, link, lifecycle }: Parts,
+): {
+  readonly scheduler: Scheduler;
+  readonly shares: ShareService;
+  readonly services: readonly NodeService[];
+} {
+  const image = () => store.image;
+  const scheduler = new Scheduler({
+    ...ports,
+    nodeId: config.nodeId,
+    image,
+    replicas,
+    slabs: logs.slabs,
+    delayedRecordsMax: config.limits.delayedRecordsMax,
+    sendToCoordinator: (api, request) => link.send(api, request, PEER_TIMEOUT_MS, 'forward'),
+    leaders: sender.leaders('produce', PEER_TIMEOUT_MS),
+  });
+  const leaseMs = config.limits.brokerSessionTimeoutMs;
+  const formerLeaders = new FormerLeaders({
+    ...ports,
+    nodeId: config.nodeId,
+    leaseMs,
+    image,
+    appliedIndex: async (id) => {
+      const request = { topics: [], allowAutoTopicCreation: false };
+      return (await sender.on('control')(id, Metadata, request, PEER_TIMEOUT_MS)).metadataOffset ?? -1;
+    },
+  });
+  const shares = new ShareService({
+    ...ports,
+    image,
+    replicas,
+    limits: config.limits,
+    mover: new ShareMover({ ...ports, image, writer: (name) => scheduler.writer(name) }),
+    hasLease: () => lifecycle.sessionAgeMs < leaseMs && !formerLeaders.mayDeliver,
+    writeState: (request) => link.send(WriteShareState, request),
+  });
+  const retention = new ShareRetention({
+    ...ports,
+    image,
+    replicas,
+    logs,
+    intervalMs: config.limits.retentionCheckMs,
+  });
+  const services: NodeService[] = [
+    // Share partitions write through the scheduler, so it closes after them.
+    scheduler,
+    // It must know of a handover before the share partitions deliver records as the new leader.
+    formerLeaders,
+    shares,
+    { start: () => retention.start(), close: () => retention.stop() },
+  ];
+  return { scheduler, shares, services };
+}
