@@ -1,6 +1,7 @@
 /**
- * Generates docs/reference/client/ with TypeDoc, from the declarations in dist/. TypeDoc requires the compiler
- * API of TypeScript 6, so package.json installs that as `typescript`, and `tsc` 7 as `@typescript/native`.
+ * Generates docs/reference/client/ with TypeDoc, from the declarations in dist/: an index for each module, and a
+ * page for each export. TypeDoc requires the compiler API of TypeScript 6, so package.json installs that as
+ * `typescript`, and `tsc` 7 as `@typescript/native`.
  */
 import {
   Application,
@@ -12,6 +13,7 @@ import {
   type TypeDocOptions,
 } from 'typedoc';
 import type { PluginOptions } from 'typedoc-plugin-markdown';
+import ts from 'typescript';
 
 export const CLIENT_REFERENCE = 'docs/reference/client';
 
@@ -29,7 +31,8 @@ const OPTIONS: TypeDocOptions & PluginOptions = {
   ].map((name) => `dist/${name}.d.ts`),
   tsconfig: 'docs/generate/tsconfig.reference.json',
   plugin: ['typedoc-plugin-markdown'],
-  router: 'module',
+  router: 'member',
+  indexFormat: 'table',
   readme: 'none',
   logLevel: 'Warn',
   skipErrorChecking: true,
@@ -50,6 +53,11 @@ const OPTIONS: TypeDocOptions & PluginOptions = {
 /** Writes the reference to a directory, and returns the names of the public declarations without a docstring. */
 export async function writeClientReference(out: string): Promise<string[]> {
   const app = await Application.bootstrapWithPlugins({ ...OPTIONS, out }, [new TSConfigReader()]);
+  // Classes such as `Admin` are exported only as types, so TypeDoc would list them among the option interfaces.
+  app.converter.on(Converter.EVENT_CREATE_DECLARATION, (context, reflection) => {
+    const isClass = context.getSymbolFromReflection(reflection)?.declarations?.some(ts.isClassDeclaration);
+    if (isClass && reflection.kindOf(ReflectionKind.Interface)) reflection.kind = ReflectionKind.Class;
+  });
   app.converter.on(Converter.EVENT_RESOLVE_END, ({ project }) => {
     for (const module of project.children ?? [])
       module.name = `odradek/${module.name}`.replace(/\/(client|node)/g, '');

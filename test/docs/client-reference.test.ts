@@ -25,12 +25,23 @@ test('the client reference is up to date (run "make docs")', () => {
 });
 
 test('the generator reaches all admin methods, and options that are inherited through mapped types', () => {
-  const page = read(fresh, 'odradek.md');
+  const page = read(fresh, 'odradek/classes/Admin.md');
   const methods = Object.entries(Object.getOwnPropertyDescriptors(Admin.prototype))
     .filter(([name, { value }]) => !['constructor', 'bestEffort'].includes(name) && value?.name === name)
     .map(([name]) => name);
   expect(methods).toContain('createTopic');
   expect(methods.filter((name) => !page.includes(`# ${name}()`))).toEqual([]);
+  const options = ['ProducerOptions', 'ProducerLimits', 'ConsumerLimits'].map((name) =>
+    read(fresh, `odradek/type-aliases/${name}.md`),
+  );
   for (const option of ['lingerMs', 'batchBytes', 'compressionLevel', 'requestTimeoutMs', 'fetchBytesMax'])
-    expect(page).toMatch(new RegExp(`\`${option}\\??\` \\|`));
+    expect(options.join()).toMatch(new RegExp(`\`${option}\\??\` \\|`));
+});
+
+test("each class has its own page, which its module's index lists", () => {
+  const index = read(fresh, 'odradek/README.md');
+  for (const name of ['Odradek', 'Admin', 'Producer', 'Consumer', 'Queue', 'KafkaError']) {
+    expect(index).toContain(`[${name}](classes/${name}.md)`);
+    expect(read(fresh, `odradek/classes/${name}.md`)).toContain(`# Class: ${name}`);
+  }
 });

@@ -35,6 +35,12 @@ test('every relative link leads to an existing file and heading', () => {
   expect(broken).toEqual([]);
 });
 
+test('every link of the client reference leads to an existing page', () => {
+  const links = manualPages().filter(isGenerated).flatMap(linksOf);
+  expect(links.length).toBeGreaterThan(100);
+  expect(links.filter(({ file }) => !existsSync(file))).toEqual([]);
+});
+
 test('the index lists every page', () => {
   const listed = ['README.md', 'docs/README.md', ...linksOf('docs/README.md').map(({ file }) => file)];
   expect(manualPages().filter((page) => !isGenerated(page) && !listed.includes(page))).toEqual([]);
