@@ -10,9 +10,10 @@ test('a worker needs permissions only on its own queue', async () => {
   onTestFinished(() => cluster.stop());
   const admin = cluster.client().admin();
   const allow = { permission: 'allow', principal: 'User:*' } as const;
-  const topics = ['emails', 'dlq.emails'].map(
-    (name) => ({ ...allow, resource: 'topic', name, pattern: 'prefixed' }) as const,
-  );
+  const topics = ['emails', 'dlq.emails'].flatMap((name) => [
+    { ...allow, resource: 'topic', name } as const,
+    { ...allow, resource: 'topic', name: `${name}.`, pattern: 'prefixed' } as const,
+  ]);
   const group = { ...allow, resource: 'group', name: 'emails' } as const;
   const setup = [
     ...topics.map((topic) => ({ ...topic, operation: 'create' }) as const),
