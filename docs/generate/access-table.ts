@@ -1,5 +1,5 @@
 import * as apis from '../../src/broker/apis/index.ts';
-import { NODES_ONLY, type Rule } from '../../src/protocol/access.ts';
+import { type ConfigReference, NODES_ONLY, type Rule } from '../../src/protocol/access.ts';
 import { markdownTable } from './markdown.ts';
 
 const RESOURCES: Readonly<Record<Rule['on'], string>> = {
@@ -23,12 +23,24 @@ export function accessTable(): string {
   return markdownTable(['API', 'required permissions'], rows);
 }
 
-function permissionOf({ operation, on, named, shown, orOnCluster, orOnAnyTopic, orByKey }: Rule): string {
+const REFERENCES: Record<ConfigReference, string> = {
+  delayTargets: ' (those in `delay.targets`)',
+  deadLetterTopic: ' (the dead-letter topic of a share group)',
+  deadLetterSources: ' (those of a share group, to set its dead-letter topic)',
+};
+
+function remarkOf({ inConfigs, isDeferred, named, shown }: Rule): string {
+  if (inConfigs) return REFERENCES[inConfigs];
+  if (isDeferred) return ' (for the topics in the response)';
+  return shown && !named ? ' (other resources are omitted)' : '';
+}
+
+function permissionOf(rule: Rule): string {
+  const { operation, on, orOnCluster, orOnAnyTopic, orByKey } = rule;
   const right = `\`${operation}\` ${RESOURCES[on]}${orByKey ? ' (also by key)' : ''}`;
   const others = [
     ...(orOnCluster ? [`\`${orOnCluster}\` cluster`] : []),
     ...(orOnAnyTopic ? [`\`${orOnAnyTopic}\` any topic`] : []),
   ];
-  const left = shown && !named ? ' (other resources are omitted)' : '';
-  return [right, ...others].join(' or ') + left;
+  return [right, ...others].join(' or ') + remarkOf(rule);
 }
