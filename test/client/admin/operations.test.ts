@@ -81,7 +81,7 @@ test('an invalid reset target is rejected', async () => {
 test('a group with members shows its assignments, and cannot be reset', async () => {
   const consumer = client.consumer({ group: 'active', autoOffsetReset: 'earliest' });
   consumer.subscribe(['orders']);
-  await consumer.poll(SOON.timeout);
+  await consumer.poll(20_000);
   const { members, partitions } = await admin.describeGroupLag('active');
   expect(partitions.map(({ memberId }) => memberId)).toEqual(Array(6).fill(members[0]?.memberId));
   await expect(admin.resetOffsets('active', { to: 'latest' }, [orders(0)])).rejects.toMatchObject({
