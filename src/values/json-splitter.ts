@@ -54,17 +54,27 @@ export class JsonSplitter {
       if (this.#isWord ? isJsonSpace(byte) || byte === COMMA || byte === CLOSE_ARRAY : this.#closes(byte)) {
         const end = this.#isWord ? at : at + 1;
         const last = chunk.subarray(start, end);
-        const value = this.#pendingBytes === 0 ? last : Buffer.concat([this.pending, last]);
+        const value = this.#pendingBytes === 0 ? last : this.#append(last);
         this.#pending = NOTHING;
         this.#pendingBytes = 0;
         return { value, end };
       }
     }
-    const length = this.#pendingBytes + chunk.length - start;
-    if (length > this.#pending.length) this.#pending = Buffer.concat([this.pending, new Uint8Array(length)]);
-    this.#pending.set(chunk.subarray(start), this.#pendingBytes);
-    this.#pendingBytes = length;
+    this.#append(chunk.subarray(start));
     return { end: chunk.length };
+  }
+
+  /** Returns the pending bytes. The buffer grows geometrically, so that tiny chunks cost linear time. */
+  #append(part: Uint8Array): Uint8Array {
+    const length = this.#pendingBytes + part.length;
+    if (length > this.#pending.length) {
+      const grown = new Uint8Array(this.#pendingBytes + length);
+      grown.set(this.pending);
+      this.#pending = grown;
+    }
+    this.#pending.set(part, this.#pendingBytes);
+    this.#pendingBytes = length;
+    return this.pending;
   }
 
   #closes(byte: number): boolean {

@@ -4,6 +4,8 @@ import { cursorText, parseCursor } from '../../src/http-api/cursor.ts';
 import { uuidFrom } from '../../src/protocol/uuid.ts';
 import { JsonSplitter } from '../../src/values/json-splitter.ts';
 
+const decoded = (bytes: Uint8Array): string => new TextDecoder().decode(bytes);
+
 test('concatenated JSON is split in the same way wherever its chunks end', () => {
   const text = fc.string({ unit: fc.constantFrom(...'{}"\\ é') });
   const objects = fc.array(
@@ -16,14 +18,14 @@ test('concatenated JSON is split in the same way wherever its chunks end', () =>
       const found: Uint8Array[] = [];
       for (let at = 0; at < bytes.length; at += size)
         found.push(...splitter.push(bytes.subarray(at, at + size)));
-      expect([found.map(String), splitter.pending.length]).toEqual([sent, 0]);
+      expect([found.map(decoded), splitter.pending.length]).toEqual([sent, 0]);
     }),
   );
 });
 
 test('an unbalanced square bracket spoils only its own object', () => {
   const objects = new JsonSplitter().push(Buffer.from('{"a":[} {"b":1}'));
-  expect(objects.map(String)).toEqual(['{"a":[}', '{"b":1}']);
+  expect(objects.map(decoded)).toEqual(['{"a":[}', '{"b":1}']);
 });
 
 test('a cursor survives a URL', () => {
