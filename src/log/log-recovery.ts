@@ -14,6 +14,7 @@ import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogFiles } from './log-files.ts';
 import { LogState } from './log-state.ts';
+import { SCANNED_BYTES_MAX } from './log-writer.ts';
 import { ProducerStates } from './producer-states.ts';
 import { Segment } from './segment.ts';
 import type { SegmentCheckpoint } from './segment-checkpoint.ts';
@@ -198,6 +199,8 @@ class Recovery {
     const active = segments.at(-1);
     if (active === undefined) return false;
     if (active.sizeBytes > 0) {
+      // A shutdown writes nothing for a small segment. Its snapshot is left from a roll, and the epoch file may be stale.
+      if (active.sizeBytes <= SCANNED_BYTES_MAX) return false;
       active.index = await this.#files.readIndex(active, this.#state.config.indexIntervalBytes);
       if (active.index === undefined) return false;
       active.maxTimestamp = active.index.maxTimestamp;

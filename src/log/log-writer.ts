@@ -23,7 +23,7 @@ import { WriteModeSelector } from './write-mode.ts';
  * If the active segment has at most this many bytes, shutdown writes no index or producer snapshot for it.
  * The next startup scans the segment instead, which is faster at this size.
  */
-const SCANNED_BYTES_MAX = 64 * 2 ** 10;
+export const SCANNED_BYTES_MAX = 64 * 2 ** 10;
 
 export class LogWriter {
   /** Maintains the checkpoint from which crash recovery starts. */
