@@ -30,15 +30,19 @@ const invalid = (problem: string) => new ClientError('INVALID_CONFIG', `client: 
 export function splitTls<Options extends Pick<ClientOptions, 'bootstrap'>>(
   options: Options & { readonly tls?: TlsOptions | undefined },
 ): [Dialer, Options] {
-  if (options?.tls === undefined) return [new WsDialer(), options];
-  const pem = pemOf(options.tls);
+  // Other clients switch TLS with a boolean, and JavaScript programs pass one here too. `true` selects the defaults.
+  const tls: unknown = options?.tls;
+  if (tls === undefined) return [new WsDialer(), options];
+  const others = { ...options, tls: undefined };
+  if (tls === false || tls === null) return [new WsDialer(), others];
+  const pem = tls === true ? {} : pemOf(tls);
   // The caller expects encryption, so do not connect without it.
   if (/(^|,)\s*ws:/i.test(String(options.bootstrap)))
     throw invalid('with tls, every bootstrap address must begin with wss://');
-  return [new WsDialer({ identity: { pem } }), { ...options, tls: undefined }];
+  return [new WsDialer({ identity: { pem } }), others];
 }
 
-function pemOf(tls: TlsOptions): Pem {
+function pemOf(tls: unknown): Pem {
   if (typeof tls !== 'object' || tls === null) throw invalid('tls must be an object, { ca, cert, key }');
   const pem: Record<string, string> = {};
   for (const [name, value] of Object.entries(tls)) {

@@ -59,7 +59,7 @@ describe.skipIf(!hasOpenssl)('the tls option (needs openssl)', () => {
   });
 
   test.each<[string, () => unknown]>([
-    ['tls must be an object', () => true],
+    ['tls must be an object', () => 'ca.pem'],
     ['tls.caFile is unknown', () => ({ caFile: 'ca.pem' })],
     ['tls.ca must be the content of a PEM file', () => ({ ca: 'ca.pem' })],
     ['must be set together', () => ({ cert: own.cert })],
@@ -69,6 +69,11 @@ describe.skipIf(!hasOpenssl)('the tls option (needs openssl)', () => {
       expect(() => new Client({ bootstrap, tls: tls() as TlsOptions })).toThrow(
         expect.objectContaining({ code: 'INVALID_CONFIG', message: expect.stringContaining(problem) }),
       );
+  });
+
+  test.each([true, false, null])('tls: %s selects the default CAs', async (tls) => {
+    const admin = connect(tls as never).admin({ timeoutMs: 300 });
+    await expect.poll(() => admin.listTopics().catch(String)).toMatch(/self.signed certificate/);
   });
 
   test('tls with a plaintext address is rejected', () => {
