@@ -157,8 +157,8 @@ export interface Ownership {
 interface Settled {
   readonly type: 'settled';
   readonly group: string;
-  /** A member that rejoins within this time must keep its partitions. */
-  readonly awayMsMax: number;
+  /** A member that rejoins within this time must keep its partitions. Undefined if membership changes again. */
+  readonly awayMsMax: number | undefined;
 }
 
 /** One replica's records below its high watermark, read directly from its log at the end of the run. */

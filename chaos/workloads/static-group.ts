@@ -25,6 +25,11 @@ export const staticGroup: WorkloadKind = {
     const options = { name: 'named', members: MEMBERS, protocols: random.pick(MIXTURES), isStatic: true };
     const group = new Group({ ...context, pauseMs: POLL_MS }, options);
     let isSettled = false;
+    // A quorum recovery removes all members, static ones too.
+    context.cluster.onRecovered.push(() => {
+      isSettled = true;
+      recorder.add({ type: 'settled', group: options.name, awayMsMax: undefined });
+    });
     const loop = new ActionLoop(context, context.machine('named-acts'), async () => {
       if (!isSettled) {
         isSettled = group.waitingFor().length === 0;
