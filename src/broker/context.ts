@@ -1,8 +1,8 @@
 /**
  * The broker layer. `apis/` has one file per API, which validates the request, calls the layer below and
  * builds the response. Start with `apis/index.ts`, which lists them, and `routes.ts`, which adds the checks
- * common to all requests. The layer has no access to sockets. docs/internals/architecture.md lists the
- * layers that it may import, and a test enforces that list.
+ * common to all requests. The layer has no access to sockets. test/tidy/layers.test.ts lists the
+ * layers that it may import.
  */
 
 import type { GroupCoordinator } from '../coordinator/coordinator.ts';

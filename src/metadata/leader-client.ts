@@ -89,7 +89,7 @@ export class LeaderClient {
     const { send, timeoutMs } = this.#options;
     const { name, leader } = this.#locate(topicId, partition);
     // A local leader stamps the batch and keeps it, so each attempt gets a copy.
-    const partitionData = [{ index: partition, records: [Buffer.from(batch)], expectedEndOffset: -1 }];
+    const partitionData = [{ index: partition, records: [new Uint8Array(batch)], expectedEndOffset: -1 }];
     const topicData = [{ name, topicId, partitionData }];
     const request = { transactionalId, acks: -1, timeoutMs: REPLICATION_MS_MAX, topicData };
     const { responses } = await send(leader, Produce, request, timeoutMs);

@@ -71,7 +71,7 @@ describe('padding is removed', () => {
   test('when a segment is rolled by age and no append follows', async () => {
     const { node, directory, log } = await padded(1, { segmentMs: 1000, isCompacted: true });
     await node.world.run(node.world.nowMs + 2000);
-    await node.settle(directory.applyRetention(node.node.platform.clock.wallMs()));
+    await node.settle(directory.compact(node.node.platform.clock.wallMs()));
     await node.world.run(node.world.nowMs + 100);
     expect([log.segmentCount, paddingBytes(node, log)]).toEqual([2, 0]);
   });
