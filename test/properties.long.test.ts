@@ -8,6 +8,7 @@ describe('controller/random', async () => void (await import('./controller/rando
 describe('coordinator/core.model', async () => void (await import('./coordinator/core.model.test.ts')));
 describe('coordinator/transactions/world', async () =>
   void (await import('./coordinator/transactions/world.test.ts')));
+describe('log/direct-writes', async () => void (await import('./log/direct-writes.test.ts')));
 describe('log/histories', async () => void (await import('./log/histories.test.ts')));
 describe('log/truncation-during-reads', async () =>
   void (await import('./log/truncation-during-reads.test.ts')));

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { BLOCK_BYTES, pad } from '../../src/platform/disk/blocks.ts';
 import { stampBatch } from '../../src/protocol/record-batch.ts';
+import { runs } from '../runs.ts';
 import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const LIMITS = { directBytesPerSecondMin: 1000 };
@@ -123,7 +124,7 @@ describe.each(['process', 'power'] as const)('after a %s failure at any step', (
   ];
 
   test('the log is valid and contains all synced records', async () => {
-    for (let seed = 0, stepsMax = 0; seed < 6; ) {
+    for (let seed = 0, stepsMax = 0; seed < runs(6); ) {
       const { node, log } = await padded(1000 * seed + stepsMax, { segmentBytes: 6000 });
       const synced = () => new Promise((resolve) => (log.onSynced = resolve));
       let isOver = false;

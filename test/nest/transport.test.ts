@@ -18,7 +18,6 @@ import { ClientOdradek, type OdradekContext, OdradekRecord, ServerOdradek } from
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 
 vi.setConfig({ testTimeout: 60_000 });
-const PATIENTLY = { timeout: 30_000 };
 
 type Route = [decorator: CallableFunction, handler: (data: never, context: OdradekContext) => unknown];
 
@@ -80,9 +79,7 @@ test('events and requests continue while the controller is killed', async () => 
     expect(await replied).toEqual([2 * order]);
     await emitted;
   }
-  await expect
-    .poll(() => [billed, shipped].map((each) => [...new Set(each)]), PATIENTLY)
-    .toEqual([orders, orders]);
+  await expect.poll(() => [billed, shipped].map((each) => [...new Set(each)])).toEqual([orders, orders]);
 });
 
 test('a reply holds falsy values, all values of an Observable, or the error', async () => {
@@ -129,7 +126,7 @@ test('a job that was added without a deadline runs, and becomes a dead letter if
   await using _app = await service(cluster, 'a', [MessagePattern('charge'), charge]);
   const errors = async () => (await queue.deadLetters.list()).letters.map(({ error }) => error).sort();
   await expect
-    .poll(errors, PATIENTLY)
+    .poll(errors)
     .toEqual([
       ...malformed.map(() => expect.stringContaining('must be')),
       expect.stringContaining('no funds'),
@@ -156,7 +153,7 @@ test('failing and undecodable events become dead letters, and do not block later
     [EventPattern('signup'), () => 'another handler'],
     [EventPattern('signup'), mail],
   );
-  await expect.poll(() => calls, PATIENTLY).toEqual(['bad 1', 'bad 2', 'good 1']);
+  await expect.poll(() => calls).toEqual(['bad 1', 'bad 2', 'good 1']);
 
   const consumer = cluster.client().consumer({ value: string, autoOffsetReset: 'earliest' });
   await consumer.assign('mail.dead-events');
@@ -206,7 +203,7 @@ test.each([
     if (name !== 'good') throw new RpcException(error);
   };
   await using _app = await service(cluster, 'mail', [EventPattern('signup'), handle]);
-  await expect.poll(() => calls.length, PATIENTLY).toBeGreaterThan(2);
+  await expect.poll(() => calls.length).toBeGreaterThan(2);
   expect(calls.slice(0, 3)).toEqual(['bad', 'bad', 'good']);
 });
 
@@ -226,7 +223,7 @@ test('a shutdown during a backoff leaves the event to the next instance', async 
     Promise.reject(attempts.push(context.getRecord().attempt));
   for (const calls of [1, 2]) {
     await using _app = await service(cluster, 'patient', [EventPattern('signup'), fail]);
-    await expect.poll(() => attempts.length, PATIENTLY).toBe(calls);
+    await expect.poll(() => attempts.length).toBe(calls);
   }
   expect(attempts).toEqual([1, 1]);
 });

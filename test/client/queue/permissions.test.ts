@@ -46,7 +46,7 @@ test('a worker needs permissions only on its own queue', async () => {
   const failing = cluster.client().queue('emails');
   await failing.add(0);
   failing.work(() => Promise.reject(new UnrecoverableError('no'))).on('failed', () => {});
-  await expect.poll(() => failing.describe(), { timeout: 10_000 }).toMatchObject({ dead: 1 });
+  await expect.poll(() => failing.describe()).toMatchObject({ dead: 1 });
   await failing.close();
   await expect(admin.redriveDeadLetters('emails', 'all')).rejects.toThrow(/transactional/i);
   await admin.createAcls([
