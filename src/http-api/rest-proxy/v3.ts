@@ -5,6 +5,7 @@
 
 import type { HttpResponse } from '../../platform/ports.ts';
 import { printJson } from '../../values/json.ts';
+import { JsonSplitter } from '../../values/json-splitter.ts';
 import { isFields, type Value } from '../../values/value.ts';
 import type { NewRecord } from '../batches.ts';
 import {
@@ -26,7 +27,6 @@ import type { Services } from '../produce.ts';
 import { findTopic, noTopic, openForWriting } from '../topics.ts';
 import { recordCheck, type Written } from '../writer.ts';
 import { restProxyError, serialize } from './formats.ts';
-import { JsonSplitter } from './json-splitter.ts';
 import { type ResolvedFormat, resolveFormat, SCHEMA_FIELDS } from './v3-schemas.ts';
 
 const RECORD_FIELDS = ['partition_id', 'headers', 'key', 'value', 'timestamp'];

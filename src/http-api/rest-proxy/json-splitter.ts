@@ -1,1 +1,0 @@
-export { JsonSplitter } from '../../values/json-splitter.ts';
