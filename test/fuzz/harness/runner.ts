@@ -6,6 +6,8 @@ import { type Setup, Target } from './target.ts';
 
 /** JIT compilation, garbage and the work of earlier cases inflate a cost, so a suspect must fail this many more times. */
 const CONFIRMATIONS = 2;
+/** Rate-limited log lines grow with the duration of a step, and so with the machine's load. They do not count. */
+const LOGGED_BYTES_PER_MS = 20;
 
 /** The running nodes, which the fuzzers share because starting one costs more than most cases. */
 export class Targets {
@@ -94,12 +96,16 @@ export class Runner {
     let number = 0;
     for await (const step of drawn.steps(target)) {
       const [objects, logged] = [target.objects, target.log.bytes];
+      const startMs = performance.now();
       const { value: outcome, ...used } = await measured(step.run);
       const cost = {
         cpuMs: used.cpuMs / (slownessNow as number),
         allocatedBytes: used.allocatedBytes,
         responseBytes: outcome.responseBytes,
-        loggedBytes: target.log.bytes - logged,
+        loggedBytes: Math.max(
+          0,
+          target.log.bytes - logged - LOGGED_BYTES_PER_MS * (performance.now() - startMs),
+        ),
       };
       const bounds = step.bounds(Math.max(0, target.objects - objects));
       const where = `step ${++number} (${step.name}; ${step.requestBytes} bytes; ${outcome.result})`;

@@ -82,11 +82,13 @@ export function plausible(name: string, schema: Schema, stored: StoredSchema): u
 interface Options {
   readonly mediaType: string;
   readonly stored: StoredSchema;
-  /** The number of entries. With 0, the body is the smallest valid one. */
+  /** The largest number of entries. */
   readonly size: number;
+  /** A plain body is valid, and has `size` records if it can have several. */
+  readonly isPlain: boolean;
 }
 
-export function bodyOf(root: Schema, draw: Draw, { mediaType, stored, size }: Options): Body {
+export function bodyOf(root: Schema, draw: Draw, { mediaType, stored, size, isPlain }: Options): Body {
   const isLines = /ndjson|jsonl/.test(mediaType);
   const choices = new Map<string, unknown>();
   /** All items of a list make the same choices, as in a request crafted to hit one expensive path. */
@@ -99,7 +101,13 @@ export function bodyOf(root: Schema, draw: Draw, { mediaType, stored, size }: Op
     const { oneOf } = schema;
     if (!oneOf) return schema;
     return resolve(
-      choose(`${path}|`, () => (isLines && path === `${LINES}[]` ? (oneOf[0] as Schema) : draw.pick(oneOf))),
+      choose(`${path}|`, () =>
+        isLines && path === `${LINES}[]`
+          ? (oneOf[0] as Schema)
+          : isPlain
+            ? (oneOf.at(-1) as Schema)
+            : draw.pick(oneOf),
+      ),
       path,
     );
   };
@@ -119,16 +127,18 @@ export function bodyOf(root: Schema, draw: Draw, { mediaType, stored, size }: Op
   visit(root, `${LINES}[]`);
 
   const some = (paths: readonly string[], counts: readonly number[]) =>
-    size === 0 ? [] : [...new Set(times(draw.pick(counts), () => draw.pick(paths)))];
+    isPlain ? [] : [...new Set(times(draw.pick(counts), () => draw.pick(paths)))];
   // The first list has the records, so it is the most likely one.
-  const long = some([...lists.slice(0, 1), ...lists], lists.length > 0 ? [0, 1, 1, 1, 2] : [0]);
+  const long = isPlain
+    ? lists.slice(0, 1)
+    : some([...lists.slice(0, 1), ...lists], lists.length > 0 ? [0, 1, 1, 1, 2] : [0]);
   const extreme = some(members, long.length === 0 ? [1] : [0, 0, 0, 1]);
   const different = some(members, [0, 1, 1, 2]);
   const wanted = [...long, ...extreme, ...different];
   const isWanted = (path: string) =>
     wanted.some((each) => each === path || each.startsWith(`${path}.`) || each.startsWith(`${path}[]`));
   const isNested = (a: string, b: string) => a.startsWith(`${b}[]`) || b.startsWith(`${a}[]`);
-  const count = Math.ceil(size / draw.pick([1, 1, 3, 1000]));
+  const count = isPlain ? size : Math.ceil(size / draw.pick([1, 1, 3, 1000]));
   const lengthOf = (path: string) =>
     long.includes(path)
       ? Math.floor(count ** (1 / (1 + long.filter((other) => isNested(path, other)).length)))
@@ -176,7 +186,7 @@ export function bodyOf(root: Schema, draw: Draw, { mediaType, stored, size }: Op
     if (isSchemaText(path)) return stored.schema;
     if (name === 'type')
       return wanted.includes(path.replace(/type$/, 'schema')) ? formatOf(stored.schemaType) : 'JSON';
-    if (schema.enum && size > 0) return draw.pick(schema.enum);
+    if (schema.enum && !isPlain) return draw.pick(schema.enum);
     const isBinary = /kafka\.(binary\.)?v2/.test(mediaType) && schema.type === undefined;
     return isBinary ? 'aaaa' : plausible(name, schema, stored);
   };

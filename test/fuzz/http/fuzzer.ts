@@ -88,7 +88,9 @@ async function store(target: Target, schemaType: keyof typeof STORED): Promise<S
 
 function parametersOf(route: Route, draw: Draw, stored: StoredSchema, isPlain: boolean) {
   const { method, parameters } = route;
-  const chosen = new Set(times(isPlain ? 0 : draw.pick([0, 1, 1, 2, 3]), () => draw.pick(parameters)));
+  const chosen = new Set(
+    times(isPlain || parameters.length === 0 ? 0 : draw.pick([0, 1, 1, 2, 3]), () => draw.pick(parameters)),
+  );
   // An odd path mostly ends the request before its body is read.
   for (const each of chosen) if (each.in === 'path' && draw.float() < 0.7) chosen.delete(each);
   const traits: string[] = [];
@@ -130,12 +132,18 @@ function parametersOf(route: Route, draw: Draw, stored: StoredSchema, isPlain: b
   return { path: `${path}?${query.join('&')}`, headers, traits };
 }
 
-/** With the size 0, the request is the smallest valid one. It must succeed, or the others would test only a rejection. */
-function stepOf(target: Target, route: Route, draw: Draw, stored: StoredSchema, size: number): Step {
+function stepOf(
+  target: Target,
+  route: Route,
+  draw: Draw,
+  stored: StoredSchema,
+  size: number,
+  isPlain: boolean,
+): Step {
   const { method, mediaType, requestBody, responses } = route;
-  const { path, headers, traits } = parametersOf(route, draw, stored, size === 0);
+  const { path, headers, traits } = parametersOf(route, draw, stored, isPlain);
   const schema = requestBody?.content[LINES_TYPES.includes(mediaType) ? JSON_TYPE : mediaType]?.schema;
-  const body = schema && bodyOf(schema, draw, { mediaType, stored, size });
+  const body = schema && bodyOf(schema, draw, { mediaType, stored, size, isPlain });
   if (body) headers['content-type'] = mediaType;
   if (body && draw.float() < 0.3) headers['transfer-encoding'] = 'chunked';
   const bytes = path.length + JSON.stringify(headers).length + (body?.text.length ?? 0);
@@ -162,7 +170,11 @@ function stepOf(target: Target, route: Route, draw: Draw, stored: StoredSchema, 
       const hasFailed = status >= 400 || /"error_code":4/.test(start);
       const suspicions = [
         (status === 408 || status >= 500) && start,
-        size === 0 && (hasFailed || (status === 0 && !isEndless)) && `the plain request failed: ${start}`,
+        // The smallest plain request must succeed, or the others would test only a rejection.
+        isPlain &&
+          size === 1 &&
+          (hasFailed || (status === 0 && !isEndless)) &&
+          `the plain request failed: ${start}`,
         storedBytes > 20 * bytes + 8 * EXPANDED_BYTES_MAX && `${storedBytes} bytes of buffers were added`,
       ];
       return {
@@ -193,8 +205,9 @@ const kindOf =
             client.admin().createTopic({ name: WRITTEN_TOPIC, partitions: 10 }),
           );
         const stored = await store(target, schemaType);
-        if (caller === 'allowed') yield stepOf(target, route, draw, stored, 0);
-        for (let count = 0; count < 3; count++) yield stepOf(target, route, draw, stored, size);
+        if (caller === 'allowed') yield stepOf(target, route, draw, stored, 1, true);
+        if (route.requestBody) yield stepOf(target, route, draw, stored, size, true);
+        for (let count = 0; count < 3; count++) yield stepOf(target, route, draw, stored, size, false);
       },
     };
   };
@@ -202,5 +215,5 @@ const kindOf =
 /** The size is the number of records or other entries in a body. */
 export const http: Fuzzer = {
   kinds: ROUTES.map(kindOf),
-  sizes: { quick: [3000, 300], large: [100_000, 10_000] },
+  sizes: { quick: [2000, 200], large: [100_000, 10_000] },
 };

@@ -189,7 +189,7 @@ const kindOf =
     const topic = `feed-${seed}`;
 
     const subscribeAt = (index: number): SubscribeRequest => {
-      const { keys = [], keyPrefixes = [] } = filterOf(size / count);
+      const { keys = [], keyPrefixes = [] } = filterOf(size / count - 1);
       const own = isShared || keys.length + keyPrefixes.length === 0 ? [] : [keyAt(index)];
       return {
         subscriptionId: index,
