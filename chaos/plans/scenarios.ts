@@ -10,6 +10,7 @@ import { QUEUES } from './queues.ts';
 import { RACES } from './races.ts';
 import {
   aPlan,
+  aRecovery,
   aStep,
   BUSY_MS,
   brief,
@@ -17,6 +18,7 @@ import {
   kind,
   lasting,
   quickKill,
+  rounds,
   slowDisks,
 } from './scenario-parts.ts';
 import { STREAMS } from './streams.ts';
@@ -244,6 +246,31 @@ export const SCENARIOS = {
       { minLength: 4, maxLength: 10, size: 'max' },
     ),
   ),
+  /** Loses a majority of the voters twice, while kills interrupt the operator and keep replicas out of sync. */
+  quorumRecoveries: fc
+    .tuple(
+      aPlan(
+        rounds(
+          fc.noBias(
+            fc.tuple(
+              aStep([1000, 5000], [1, 2000], fc.record({ kind: kind('stop'), target: aFollower })),
+              aStep([0, 1000], [3000, 3000], aRecovery),
+              quickKill(anyNode),
+              quickKill(anyNode),
+            ),
+          ),
+          { minLength: 2, maxLength: 2 },
+        ),
+      ),
+      fc.noBias(fc.constantFrom(VOTERS, VOTERS + 1, VOTERS + 2)),
+    )
+    .map(
+      ([plan, nodes]): Plan => ({
+        ...plan,
+        nodes,
+        pausesMs: { producers: 300, reader: 500, group: 300, offsets: 1000, transactions: 1000 },
+      }),
+    ),
   ...FOCUSED,
   ...RACES,
   ...BACKUPS,

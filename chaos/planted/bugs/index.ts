@@ -7,6 +7,7 @@ import { GROUP_BUGS } from './groups.ts';
 import { LOGIN_BUGS } from './logins.ts';
 import { QUEUE_BUGS } from './queues.ts';
 import { QUORUM_BUGS } from './quorum.ts';
+import { QUORUM_RECOVERY_BUGS } from './quorum-recovery.ts';
 import { REPLICATION_BUGS } from './replication.ts';
 import { STORAGE_BUGS } from './storage.ts';
 import { STREAM_BUGS } from './streams.ts';
@@ -33,4 +34,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...SUBSCRIPTION_BUGS,
   ...TIER_BUGS,
   ...STREAM_BUGS,
+  ...QUORUM_RECOVERY_BUGS,
 ];
