@@ -1,6 +1,7 @@
 /** Sends the requests of one backup to the cluster, and retries them across failovers. */
 
 import type { Cluster } from '../client/cluster/cluster.ts';
+import { verifyFetched } from '../client/cluster/verify-fetched.ts';
 import type { Api, RequestOf, ResponseOf } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import {
@@ -82,9 +83,11 @@ export class BackupSource {
       const nodeId = known || attempt > 0 ? known?.leaderId : leaderId;
       try {
         // If no leader is known, any node can report whether the topic still exists.
-        return await (nodeId === undefined
+        const chunk = await (nodeId === undefined
           ? cluster.sendAny(ReadBackupRecords, request, attempt)
           : cluster.send(nodeId, ReadBackupRecords, request));
+        verifyFetched(chunk.records, `${request.topic}-${request.partition}`);
+        return chunk;
       } catch (error) {
         cluster.addInterest(request.topic);
         cluster.requestUpdate();

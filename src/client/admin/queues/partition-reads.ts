@@ -11,11 +11,12 @@ import {
   ATTRIBUTE,
   compressionOf,
   lastOffsetOf,
+  readBatchHeader,
   splitBatches,
-  verifyBatch,
 } from '../../../protocol/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../protocol/record-decoder.ts';
 import type { PartitionMetadata } from '../../cluster/metadata-cache.ts';
+import { verifyFetched } from '../../cluster/verify-fetched.ts';
 import { EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, listOffset } from '../../consumer/offset-resolver.ts';
 import { ISOLATION } from '../../consumer/options.ts';
 import type { TopicPartition } from '../../topic-partition.ts';
@@ -94,7 +95,7 @@ export async function* readCommitted(
     const aborted = new AbortedBatches(fetched.abortedTransactions ?? []);
     offset = skip(Math.max(offset, fetched.logStartOffset));
     for (const batch of fetched.records.flatMap(splitBatches)) {
-      const header = verifyBatch(batch);
+      const header = readBatchHeader(batch);
       const isData = !aborted.has(header) && (header.attributes & ATTRIBUTE.control) === 0;
       if (lastOffsetOf(header) < offset) continue;
       await loadCodec(compressionOf(batch));
@@ -134,6 +135,7 @@ async function fetchAt(
   if (result.errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE && result.logStartOffset > fetchOffset)
     return result;
   check(result);
+  verifyFetched(result.records, `${topic}-${partition}`);
   // The high watermark of a new leader can briefly trail that of its predecessor.
   if (result.records.every(({ length }) => length === 0))
     throw new KafkaError(
