@@ -393,7 +393,7 @@ export class PartitionLog {
     // A lost upload cannot be recovered once the remote tier ends inside it.
     if (offset < this.localLogStartOffset) this.tiers.checkNoGapBelow(offset);
     if (remote && offset > remote.startOffset && offset <= this.highWatermark)
-      await remote.trim(offset, this.epochAt(offset - 1));
+      await remote.trim(offset, this.epochAt(offset - 1), offset >= this.lastStableOffset);
     return this.advanceLocalLogStartOffset(offset);
   }
 

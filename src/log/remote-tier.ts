@@ -39,7 +39,8 @@ export interface RemoteTier {
   ): Promise<TimestampedOffset | undefined>;
   /**
    * Commits a new start offset, which only the leader may do. An offset above `endOffset` moves the end too,
-   * and `epochBefore` becomes `lastEpoch`. Rejects with a `KafkaError`.
+   * and `epochBefore` becomes `lastEpoch`. `isDrained` means that no stable record remains after the offset.
+   * Rejects with a `KafkaError`.
    */
-  trim(offset: number, epochBefore: number): Promise<void>;
+  trim(offset: number, epochBefore: number, isDrained: boolean): Promise<void>;
 }

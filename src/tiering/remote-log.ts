@@ -34,6 +34,9 @@ export class RemoteLog implements RemoteTier {
   readonly #context: TieringContext;
   /** Commits run one at a time, so that frequent DeleteRecords requests cannot starve an upload. */
   #lastCommit: Promise<unknown> = Promise.resolve();
+  #uploadsBegun = 0;
+  /** The leader epoch and `#uploadsBegun` when `trim` last moved the fence. */
+  #fencedAttempts = '';
 
   constructor(context: TieringContext, topicId: string, partition: number) {
     this.#context = context;
@@ -118,11 +121,24 @@ export class RemoteLog implements RemoteTier {
     });
   }
 
-  trim(offset: number, epochBefore: number): Promise<void> {
-    const leaderEpoch = this.#context.host.image().partition(this.topicId, this.partition)?.leaderEpoch ?? -1;
-    return this.commit(leaderEpoch, (state) =>
-      offset > state.startOffset ? trimmed(state, offset, epochBefore) : undefined,
+  async trim(offset: number, epochBefore: number, isDrained: boolean): Promise<void> {
+    const { host } = this.#context;
+    const leaderEpoch = host.image().partition(this.topicId, this.partition)?.leaderEpoch ?? -1;
+    const attempts = `${leaderEpoch}/${this.#uploadsBegun}`;
+    // No upload may follow, so this change moves the fence, as an empty upload. Otherwise the deleted records could
+    // stay in the object of a failed upload permanently. A new fence costs a listing, so it is not moved needlessly.
+    const fences = isDrained && attempts !== this.#fencedAttempts;
+    await this.commit(
+      leaderEpoch,
+      (state) => (offset > state.startOffset ? trimmed(state, offset, epochBefore) : undefined),
+      () => (fences ? { storeId: host.image().remoteStoreId, beginIndex: host.image().index } : null),
     );
+    if (fences) this.#fencedAttempts = attempts;
+  }
+
+  /** Must be called before an upload writes any object. */
+  onUploadBegun(): void {
+    this.#uploadsBegun += 1;
   }
 
   /** True if the metadata shows that the partition is tiered and that this node leads it in `leaderEpoch`. */
@@ -138,7 +154,11 @@ export class RemoteLog implements RemoteTier {
    * and must return undefined once it has taken effect. That also settles attempts whose response was lost.
    * @throws KafkaError
    */
-  commit(leaderEpoch: number, change: Change, upload: AlterRemoteLogRequest['upload'] = null): Promise<void> {
+  commit(
+    leaderEpoch: number,
+    change: Change,
+    uploadOf: () => AlterRemoteLogRequest['upload'] = () => null,
+  ): Promise<void> {
     const { clock } = this.#context.host;
     const { topicId, partition } = this;
     const deadlineMs = clock.monotonicMs() + COMMIT_TIMEOUT_MS;
@@ -162,6 +182,7 @@ export class RemoteLog implements RemoteTier {
           );
         const { version } = state;
         const entries = [...next.entries];
+        const upload = uploadOf();
         problem = await this.#send({ ...next, entries, topicId, partition, leaderEpoch, version, upload });
         if (this.state.version === version) await this.#context.wait(COMMIT_RETRY_MS);
       }

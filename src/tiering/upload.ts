@@ -70,6 +70,7 @@ export class Upload {
       assert(endOffset <= stableOffset, 'only stable records are uploaded', { endOffset, stableOffset });
     this.#context.checkOwner();
     const storeId = await this.#context.verifyStore();
+    remote.onUploadBegun();
     const id = newObjectId(this.#beginIndex, host.random);
     const written = await writeSegmentObject(
       this.#context.remote.store,
@@ -98,7 +99,7 @@ export class Upload {
     const { logger } = this.#context.host;
     const fields = { topicId, partition, remoteEndOffset: this.#before.endOffset, startOffset };
     if (startOffset > this.#before.endOffset) {
-      await remote.trim(startOffset, log.epochAt(startOffset - 1));
+      await remote.trim(startOffset, log.epochAt(startOffset - 1), false);
       if (this.#before.entries.length > 0)
         logger.warn(fields, 'Dropped remote segments, because the records that followed them were deleted');
     }
@@ -224,7 +225,7 @@ export class Upload {
           isFenced(state) || isOtherStore()
             ? undefined
             : trimmed(content, state.startOffset, state.lastEpoch),
-        { storeId, beginIndex },
+        () => ({ storeId, beginIndex }),
       );
       if (isFenced(remote.state)) return;
     }

@@ -137,3 +137,19 @@ test('uploads can be paused, and tiering disabled and enabled again (KIP-950)', 
   await t.untilTiered();
   expect(await t.read()).toEqual(range(4, 8));
 });
+
+test('an uncommitted upload is swept once its records are deleted, although no upload follows', async () => {
+  const t = await tieredTopic(1);
+  t.store.onApplied.push((operation, name) => {
+    if (operation !== 'put' || !name.endsWith('.segment')) return;
+    t.store.isDown = true;
+    t.cluster.kill(t.cluster.member(1), 'process');
+  });
+  await t.write(1);
+  await t.until(() => t.store.isDown);
+  t.cluster.start(t.cluster.member(1));
+  await t.deleteBefore(2);
+  expect(t.objects()).toHaveLength(1);
+  t.store.isDown = false;
+  await t.until(() => t.objects().length === 0);
+});

@@ -153,13 +153,13 @@ test('a commit whose response is lost succeeds, and is not repeated', async () =
       throw new Error('timed out');
     },
   });
-  await world.settle(remote.trim(3, 3));
+  await world.settle(remote.trim(3, 3, false));
   expect(remote.state).toMatchObject({ version: 2, startOffset: 3 });
 });
 
 test('errors name a missing controller and a missing store', async () => {
   const { world, remote } = setUp({ remote: undefined });
-  await expect(world.settle(remote.trim(3, 3))).rejects.toThrow('not committed: no controller');
+  await expect(world.settle(remote.trim(3, 3, false))).rejects.toThrow('not committed: no controller');
   await expect(remote.read(1, 1, 5)).rejects.toThrow('set tieredStorage.url');
 });
 
