@@ -101,11 +101,14 @@ export class SenderCore {
 
   /**
    * Discards the producer id, which a restored or replaced cluster may assign to another producer. In-flight
-   * batches get new sequence numbers, because any earlier write went to a log that no longer exists.
+   * batches get new sequence numbers, because any earlier write may have gone to a log that no longer exists.
    */
   onClusterReset(): void {
     this.#sequences.forgetProducerId();
     for (const queue of this.accumulator.queues()) {
+      // A batch before an acknowledged one was written too. A copy would follow that one and break the order.
+      for (const batch of queue.inFlight.filter(({ ordinal }) => ordinal < queue.ackedOrdinal))
+        if (this.#bumpsEpochs) this.#settle(batch, -1, -1, undefined);
       queue.producerId = -1;
       queue.mustBumpEpoch = this.#bumpsEpochs && queue.inFlight.length > 0;
     }
