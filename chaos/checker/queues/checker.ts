@@ -38,5 +38,7 @@ export function checkQueueHistory(history: QueueHistory): QueueAnomaly[] {
 /** A resent job can be in the queue twice, and the history cannot tell its copies apart. */
 function withoutResentJobs(history: QueueHistory): QueueHistory {
   const resent = new Set(eventsOf(history, 'add').flatMap(({ job, isResent }) => (isResent ? job : [])));
+  // Each copy can commit its own follow-up job.
+  for (const { job, parent } of eventsOf(history, 'add')) if (parent && resent.has(parent)) resent.add(job);
   return { ...history, events: history.events.filter((event) => !('job' in event && resent.has(event.job))) };
 }

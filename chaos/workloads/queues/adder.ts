@@ -104,7 +104,8 @@ export class Adder implements Workload {
       options.transaction ? [] : [add],
       this.#queue.add(add.job, { ...this.#route(), ...options }),
     );
-    if (duplicate) add.outcome = 'duplicate';
+    // A resent job with an id of its own can be a duplicate only of itself.
+    if (duplicate) add.outcome = add.isResent && !add.sharedId ? 'ok' : 'duplicate';
     else if (!options.transaction) add.outcome = add.sharedId ? this.#effectSince(startMs) : 'ok';
   }
 
@@ -156,9 +157,12 @@ export class Adder implements Workload {
     );
     const withdraw = this.#run.record<Withdraw>({ type: 'withdraw', job: id, outcome: 'unknown' });
     const startMs = clocks.trueMs;
-    if (random.chance(0.5))
-      withdraw.outcome = (await this.#queue.cancel(id)) ? this.#effectSince(startMs) : 'failed';
-    else {
+    if (random.chance(0.5)) {
+      const { recoveries } = context.recorder;
+      if (await this.#queue.cancel(id)) withdraw.outcome = this.#effectSince(startMs);
+      // After a quorum recovery, the resent cancellation finds no job if the first one took effect.
+      else if (context.recorder.recoveries === recoveries) withdraw.outcome = 'failed';
+    } else {
       await this.#addDelayed(this.#begin(), { id, replace: true });
       if (clocks.latestMs < dueMs) withdraw.outcome = 'ok';
     }
