@@ -113,7 +113,7 @@ table: build
 jobs: build
 	@QUEUE_JOBS=$(or $(JOBS),200000) npx --no-install vitest run test/compat/queue-kills.long.test.ts
 
-fuzz: build ## Check that the cost of every request is bounded (MINUTES=5 SEED=1)
+fuzz: node_modules/.installed ## Check that the cost of every request is bounded (MINUTES=5 SEED=1 CASE=http:large:7)
 	@FUZZ_MINUTES=$(or $(MINUTES),5) SEED=$(or $(SEED),1) npx --no-install vitest run test/fuzz/
 
 planted: node_modules/.installed ## Check that the simulator detects known bugs (ONLY=text; RECORD=1 stores the seeds)
