@@ -27,7 +27,7 @@ export interface Step {
   run(): Promise<Outcome>;
 }
 
-export interface Outcome {
+interface Outcome {
   /** A short result, such as an HTTP status. The summary of a run counts the steps by it. */
   readonly result: string;
   readonly responseBytes: number;
