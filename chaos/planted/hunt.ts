@@ -21,26 +21,26 @@ interface Failure {
 }
 
 /**
- * Runs seeds with a bug planted until a check catches it: first `knownSeed`, then 1 to `seedsMax`. Seeds that
- * also fail without the bug are skipped.
+ * Runs seeds with a bug planted until a check catches it: first `knownSeed`, then `seeds` seeds from `base`.
+ * Seeds that also fail without the bug are skipped.
  */
-export async function hunt(bug: PlantedBug, seedsMax: number, knownSeed?: number): Promise<Hunt> {
+export async function hunt(bug: PlantedBug, base: number, seeds: number, knownSeed?: number): Promise<Hunt> {
   const planted = await bundled(bug);
   const unrelated: string[] = [];
   const search = async (first: number, last: number): Promise<Failure | undefined> => {
-    for (let base = first; base <= last; ) {
-      const failure = await firstFailure(planted, bug, base, last - base + 1);
+    for (let next = first; next <= last; ) {
+      const failure = await firstFailure(planted, bug, next, last - next + 1);
       if (failure === undefined) break;
       const isTheBugs = bug.trips === undefined || failure.message.includes(bug.trips);
       if (isTheBugs && (await holdsWithout(bug, failure.seed))) return failure;
       unrelated.push(failure.message);
-      base = failure.seed + 1;
+      next = failure.seed + 1;
     }
     return undefined;
   };
   try {
     const known = knownSeed === undefined ? undefined : await search(knownSeed, knownSeed);
-    return { caught: known ?? (await search(1, seedsMax)), unrelated };
+    return { caught: known ?? (await search(base, base + seeds - 1)), unrelated };
   } finally {
     await rm(planted);
   }

@@ -17,7 +17,7 @@ const SEEDS_MAX = 2000;
 /** A bug whose `seedsMax` is larger is rare: a search for it can take longer than a whole CI run. */
 const COMMON_SEEDS_MAX = 60;
 /** The seeds that a quick run tries for a rare bug if its known seed no longer catches it. */
-const RARE_SEEDS_TRIED = 20;
+const RARE_SEEDS_TRIED = 10;
 /** A quick run allows a common bug this multiple of its `seedsMax`, so that bad luck does not fail the run. */
 const COMMON_MARGIN = 3;
 
@@ -32,6 +32,8 @@ const { values } = parseArgs({
     /** Also writes each result to a Markdown table in this file. */
     docs: { type: 'string' },
     seeds: { type: 'string', default: `${SEEDS_MAX}` },
+    /** The first seed for rare bugs, so that successive runs search different seeds. */
+    'seed-base': { type: 'string', default: '1' },
     /** Limits the search by each bug's `seedsMax`, and skips a rare bug that is not caught soon. */
     quick: { type: 'boolean', default: false },
     /** Stores the seeds that caught the bugs in `seeds.json`. */
@@ -67,7 +69,8 @@ async function check(bug: PlantedBug): Promise<void> {
   const quickSeeds = isRare ? RARE_SEEDS_TRIED : COMMON_MARGIN * bug.seedsMax;
   const seedsMax = values.quick ? quickSeeds : Number(values.seeds);
   const startedMs = performance.now();
-  const { caught, unrelated } = await hunt(bug, seedsMax, known[bug.name]);
+  const base = isRare ? Number(values['seed-base']) : 1;
+  const { caught, unrelated } = await hunt(bug, base, seedsMax, known[bug.name]);
   const report = (result: keyof typeof counts, text: string): void => {
     counts[result] += 1;
     const done = counts.passed + counts.failed + counts.skipped;
@@ -83,7 +86,7 @@ async function check(bug: PlantedBug): Promise<void> {
   }
   const search = `make planted RECORD=1 ONLY="${bug.name}"`;
   if (values.quick && isRare)
-    report('skipped', `skipped, because its seed is outdated; find one with: ${search}`);
+    report('skipped', `skipped, because no known seed catches it; find one with: ${search}`);
   else report('failed', `NOT CAUGHT in ${seedsMax} seeds; search with: ${search}`);
 }
 

@@ -44,7 +44,10 @@ await Promise.all([
     [
       { title: 'random plans', command: `make sim SEEDS=${RANDOM_PLANS} SEED_BASE=${seed} SIM_FLAGS=--all` },
       { title: 'every scenario', command: `make sim SCENARIO=all SEEDS=1 SEED_BASE=${seed} SIM_FLAGS=--all` },
-      { title: 'planted bugs', command: `make planted QUICK=1 SHARD=${shard}/${SHARDS}${baseArgument}` },
+      {
+        title: 'planted bugs',
+        command: `make planted QUICK=1 SEED_BASE=${seed} SHARD=${shard}/${SHARDS}${baseArgument}`,
+      },
     ].map((stage) => ({ ...stage, isBackground: true })),
   ),
 ]);

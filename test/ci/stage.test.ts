@@ -22,7 +22,7 @@ test.each(ALLOWED_SKIPS)('the listed skip in $file still exists', ({ file, name 
 test('the summaries of the simulator and of the planted bugs are counted', () => {
   const plans = 'after 1 min: 20 plans, 0 failed\n40 plans, 2 failed, 9000 records acknowledged\n';
   expect(countResults([], plans, false)).toMatchObject({ passed: 38, failed: 2, skipped: 0 });
-  const skip = '2/9 lost vote (4 s): skipped, because its seed is outdated';
+  const skip = '2/9 lost vote (4 s): skipped, because no known seed catches it';
   const bugs = countResults([], `${skip}\n9 planted bugs, 0 failed, 1 skipped\n`, true);
   expect(bugs).toEqual({ passed: 8, failed: 0, skipped: 1, notes: [skip] });
 });
