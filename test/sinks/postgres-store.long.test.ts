@@ -124,6 +124,80 @@ describe.skipIf(!hasPostgres)('a PostgreSQL sink', () => {
     await Promise.all([alone.stop(), merged.stop()]);
   });
 
+  describe('with a name that PostgreSQL truncates to the table of another sink', () => {
+    const upsert = { mode: 'upsert', primaryKey: ['id'] };
+    const write = async (config: object, value: string, logger = silentLogger) =>
+      (await open({ ...upsert, ...config }, logger)).write(partition, records(0, `{"id":1,"v":"${value}"}`));
+    const long = (letter: string, suffix = '') => letter.repeat(63) + suffix;
+    const collision = { code: 'STORE_REFUSES', message: expect.stringContaining('would share the table') };
+
+    test.each([
+      ['two long names', { table: long('a', '_x') }, { table: long('a', '_y') }],
+      ['a long name after one that fits', { table: long('b') }, { table: long('b', '_y') }],
+      ['a name that fits after a long one', { table: long('c', '_x') }, { table: long('c') }],
+      ['a split character', { table: 'd'.repeat(60) }, { table: `${'d'.repeat(60)}😀` }],
+      ['the default schema', { table: long('e', '_x') }, { schema: 'public', table: long('e', '_y') }],
+      ['two long schemas', { schema: long('f', '_x'), table: 't' }, { schema: long('f', '_y'), table: 't' }],
+    ])('fails before it writes: %s', async (_, first: { table: string; schema?: string }, second) => {
+      if (first.schema) await server.sql(`CREATE SCHEMA ${first.schema}`);
+      await write(first, 'first');
+      await expect(write(second, 'second')).rejects.toMatchObject(collision);
+      const rows = () => server.sql(`SELECT v FROM ${first.schema ?? 'public'}.${first.table}`);
+      expect(await rows()).toEqual(['first']);
+      await write(first, 'same name');
+      expect(await rows()).toEqual(['same name']);
+    });
+
+    test('only one of two sinks that start together writes', async () => {
+      await server.sql('CREATE SCHEMA together');
+      const results = await Promise.allSettled(
+        ['_x', '_y'].map((suffix) => write({ schema: 'together', table: long('g', suffix) }, suffix)),
+      );
+      expect(results.filter(({ status }) => status === 'rejected')).toMatchObject([{ reason: collision }]);
+    });
+
+    test('continues in an existing table, and the statement in the error releases its name', async () => {
+      await server.sql(`CREATE TABLE ${long('h')} (id int PRIMARY KEY, v text);
+        COMMENT ON TABLE ${long('h')} IS 'of the user'`);
+      await write({ table: long('h', '_x') }, 'first');
+      const message = await write({ table: long('h', '_y') }, 'second').then(String, String);
+      expect(message).toContain(long('h', '_x'));
+      await server.sql(message.slice(message.indexOf('DELETE FROM')));
+      await write({ table: long('h', '_y') }, 'renamed');
+      expect(await server.sql(`SELECT v, obj_description(tableoid, 'pg_class') FROM ${long('h')}`)).toEqual([
+        'renamed|of the user',
+      ]);
+    });
+
+    test('a sink may change its own long name to the truncated one', async () => {
+      await write({ table: long('i', '_x'), group: 'shortened' }, 'first');
+      const store = await open({ ...upsert, table: long('i'), group: 'shortened' });
+      expect(await store.write(partition, records(1, '{"id":2}'))).toEqual({ stored: 2 });
+    });
+
+    test('a role that cannot record the name writes with a warning, and checks what it can read', async () => {
+      const table = long('j', '_x');
+      await server.sql(`CREATE SCHEMA locked; CREATE ROLE writer LOGIN PASSWORD 'secret';
+        CREATE TABLE locked.${table} (id int PRIMARY KEY, v text)`);
+      await open({ schema: 'locked' });
+      await server.sql(`GRANT USAGE ON SCHEMA locked TO writer;
+        GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA locked TO writer`);
+      const url = Object.assign(new URL(server.url), { username: 'writer', password: 'secret' }).href;
+      const isWarned = async () => {
+        const warn = vi.fn();
+        await write({ url, schema: 'locked', table }, 'restricted', { ...silentLogger, warn });
+        return warn.mock.calls.some(([, message]) => message.includes('cannot detect'));
+      };
+      expect(await isWarned()).toBe(true);
+      await write({ schema: 'locked', table }, 'owner');
+      expect(await isWarned()).toBe(true);
+      await server.sql('GRANT SELECT ON locked.odradek_table_names TO writer');
+      expect(await isWarned()).toBe(false);
+      const other = { url, schema: 'locked', table: long('j', '_y') };
+      await expect(write(other, 'other')).rejects.toMatchObject(collision);
+    });
+  });
+
   test('reads fields by the types of the table, and leaves defaults to it', async () => {
     await server.sql(`
       CREATE TYPE mood AS ENUM ('glad', 'sad');

@@ -19,3 +19,9 @@ export async function createTable(database: Database, table: string, columns: st
     await database.query(statement);
   }
 }
+
+/** Looks for the table first, because `IF NOT EXISTS` requires the CREATE privilege even if the table exists. */
+export async function createMissingTable(database: Database, table: string, columns: string): Promise<void> {
+  const found = await database.query('SELECT WHERE to_regclass($1) IS NOT NULL', [table]);
+  if (found.length === 0) await createTable(database, table, columns);
+}

@@ -3,8 +3,9 @@ import { LegacyValues } from '../files/legacy-values.ts';
 import type { CommonSettings } from '../settings.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
 import { type Batch, batchOf } from './batch.ts';
-import { createTable } from './create-table.ts';
+import { createMissingTable } from './create-table.ts';
 import type { Database } from './database.ts';
+import { LongNames } from './long-names.ts';
 import { isTombstone, type Row } from './rows.ts';
 import {
   faultOf,
@@ -44,19 +45,15 @@ export class PostgresStore implements Store {
     this.#database = database;
     this.#settings = settings;
     this.#logger = logger;
-    this.#tables = new Tables(database, settings, logger);
+    this.#tables = new Tables(database, settings, new LongNames(database, settings.group, logger));
     this.#positionsTable = this.#tables.qualified('odradek_positions');
   }
 
   /** Creates the `odradek_positions` table if it does not exist. */
   async open(): Promise<void> {
-    const found = await this.#database.query('SELECT WHERE to_regclass($1) IS NOT NULL', [
-      this.#positionsTable,
-    ]);
-    if (found.length > 0) return;
     const columns = `sink text, topic_id text, partition integer, next_offset bigint NOT NULL,
       PRIMARY KEY (sink, topic_id, partition)`;
-    await createTable(this.#database, this.#positionsTable, columns);
+    await createMissingTable(this.#database, this.#positionsTable, columns);
   }
 
   checkTopics(topics: readonly string[]): void {

@@ -1,11 +1,11 @@
 /** Reads the table of each topic from PostgreSQL's catalog, creates it, and adds columns to it. */
 
-import type { Logger } from '../../platform/ports.ts';
 import { SinkError } from '../errors.ts';
 import { type CatalogType, columnTypeOf } from './column-types.ts';
 import { isDuplicate } from './create-table.ts';
 import type { Database } from './database.ts';
 import { isJson, NAME_BYTES_MAX } from './literals.ts';
+import type { LongNames } from './long-names.ts';
 import { fingerprintOf } from './statement.ts';
 import { type Column, quoted, type Table, type TableSettings } from './table.ts';
 
@@ -64,11 +64,10 @@ export class Tables {
   readonly #database: Database;
   readonly #settings: TableSettings;
   readonly #known = new Map<string, Table>();
-  readonly #logger: Logger;
-  readonly #longNames = new Set<string>();
+  readonly #longNames: LongNames;
 
-  constructor(database: Database, settings: TableSettings, logger: Logger) {
-    this.#logger = logger;
+  constructor(database: Database, settings: TableSettings, longNames: LongNames) {
+    this.#longNames = longNames;
     this.#database = database;
     this.#settings = settings;
   }
@@ -87,10 +86,10 @@ export class Tables {
    */
   async reload(topic: string): Promise<Table> {
     const bareName = this.#settings.table ?? topic;
-    for (const part of [this.#settings.schema ?? '', bareName]) await this.#warnIfTruncated(part);
     const name = this.qualified(bareName);
     const [found] = await this.#database.query<CatalogTable>(TABLE, [name]);
     const table = found ? await this.#existing(name, found) : plannedTable(name, this.#settings);
+    await this.#longNames.check(name, this.#settings.schema, bareName);
     this.#known.set(bareName, table);
     return table;
   }
@@ -149,22 +148,6 @@ export class Tables {
         );
       owners.set(table, topic);
     }
-  }
-
-  /** Statements contain the whole name, and PostgreSQL truncates it: the result depends on the database's encoding. */
-  async #warnIfTruncated(name: string): Promise<void> {
-    if (Buffer.byteLength(name) <= NAME_BYTES_MAX || this.#longNames.has(name)) return;
-    const [row] = await this.#database.query<{ readonly truncated: string }>(
-      'SELECT $1::text::name AS truncated',
-      [name],
-    );
-    // Another partition may have logged the warning during the query.
-    if (row && row.truncated !== name && !this.#longNames.has(name))
-      this.#logger.warn(
-        { name, truncated: row.truncated },
-        `PostgreSQL truncates this name to ${NAME_BYTES_MAX} bytes; the sink uses the truncated name`,
-      );
-    this.#longNames.add(name);
   }
 
   async #existing(name: string, found: CatalogTable): Promise<Table> {
