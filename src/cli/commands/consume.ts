@@ -167,7 +167,8 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
           type: 'string',
           nargs: 1,
           coerce: oneText('--grep'),
-          describe: 'Print only records whose key, value or headers match this text or /regular expression/i',
+          describe:
+            'Print only records whose key, value or headers match this text or /regular expression/i. If a path such as /api/img can be either, a line on stderr says how it was read',
         })
         .option('grep-in', {
           choices: GREP_PARTS,
@@ -199,7 +200,7 @@ export function consumeCommand(cli: Argv<Common>): Argv<Common> {
 async function consume(options: ConsumeOptions): Promise<void> {
   const { topic, group, grep } = options;
   check(options);
-  const matches = grep === undefined ? undefined : recordFilter(grep, options.grepIn);
+  const matches = grep === undefined ? undefined : recordFilter(grep, note, options.grepIn);
   await withConnection(options.bootstrap, (connection) =>
     explainingTopic(topic, async () => {
       const plan = await planConsume(connection, options);

@@ -1,4 +1,4 @@
-/** `consume --isolation-level` and `--skip-unreadable`, as processes. */
+/** `consume --isolation-level`, `--skip-unreadable` and `--grep`, as processes. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startCluster } from '../../../src/testing/index.ts';
@@ -6,7 +6,9 @@ import { runBin } from '../support/bin.ts';
 
 let cluster: Awaited<ReturnType<typeof startCluster>>;
 beforeAll(async () => {
-  cluster = await startCluster({ topics: ['orders', 'headers'].map((name) => ({ name, partitions: 1 })) });
+  cluster = await startCluster({
+    topics: ['orders', 'headers', 'paths'].map((name) => ({ name, partitions: 1 })),
+  });
 });
 afterAll(() => cluster.stop());
 
@@ -44,5 +46,14 @@ test('a batch with too many headers fails with its position, unless it is skippe
     status: 0,
     stdout: 'a\nc\n',
     stderr: expect.stringContaining('skipped: headers-0'),
+  });
+});
+
+test('--grep says on stderr how it read a path', async () => {
+  await cluster.client().producer().send({ topic: 'paths', value: 'rapid' });
+  expect(await consume('paths --grep /api/img')).toMatchObject({
+    status: 0,
+    stdout: 'rapid\n',
+    stderr: expect.stringMatching(/^odradek: --grep \/api\/img is read as a regular expression.*\n$/),
   });
 });
