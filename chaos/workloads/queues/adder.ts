@@ -31,6 +31,7 @@ export class Adder implements Workload {
   readonly #lastOfKey = new Map<string, string>();
   /** The due times of jobs whose delay starts on a node's clock, if that clock is right. */
   readonly #relative = new Map<Add, number>();
+  readonly #unconfirmed = new Set<Add>();
   readonly #idleProducers: TransactionalProducer[] = [];
   #names = 0;
   #running = 0;
@@ -41,6 +42,9 @@ export class Adder implements Workload {
     this.#machine = context.machine(name);
     this.#client = this.#machine.client();
     this.#queue = run.open(this.#client);
+    context.cluster.onRecovered.push(() => {
+      for (const add of this.#unconfirmed) add.isResent = true;
+    });
     const operations = [
       () => this.#addBurst(),
       () => this.#addBurst(),
@@ -89,13 +93,13 @@ export class Adder implements Workload {
     return { key: `k${index}`, priority: index === 0 ? 'high' : 'normal' } as const;
   }
 
-  /** Marks the adds as resent if the quorum is recovered before they complete. */
-  #sending<T>(adds: readonly Add[], sent: Promise<T>): Promise<T> {
-    const { recorder } = this.#run.context;
-    const { recoveries } = recorder;
-    return sent.finally(() => {
-      if (recorder.recoveries > recoveries) for (const add of adds) add.isResent = true;
-    });
+  /** Marks the adds as resent if the quorum is recovered before they are confirmed. */
+  async #sending<T>(adds: readonly Add[], sent: Promise<T>): Promise<T> {
+    for (const add of adds) this.#unconfirmed.add(add);
+    // After a failure the adds stay in the set, because a request that has timed out still sends its job.
+    const result = await sent;
+    for (const add of adds) this.#unconfirmed.delete(add);
+    return result;
   }
 
   async #add(add: Add, options: AddOptions): Promise<void> {
