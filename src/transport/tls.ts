@@ -1,7 +1,9 @@
+import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createServer, type Server, type Socket } from 'node:net';
 import { createSecureContext, createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import type { ConnectionTls, Logger, Timers } from '../platform/ports.ts';
+import { nodeClock } from '../platform/time/clock.ts';
 import { remoteOf } from './sockets.ts';
 
 /** Paths of PEM files. */
@@ -25,6 +27,33 @@ export function checkPem(pem: Pem): void {
   createSecureContext(pem);
 }
 
+/** Returns the first certificate of a PEM file, or undefined if the file has none or is truncated. */
+function certificateIn(text: string): X509Certificate | undefined {
+  if (text.split('-----BEGIN ').length !== text.split('-----END ').length) return undefined;
+  try {
+    return new X509Certificate(text);
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * Describes why handshakes would fail although `checkPem` accepts the files. Node.js ignores empty files and
+ * expiry, and compares a key with the certificate only if they are of the same type.
+ */
+function certificateProblem({ cert = '', key }: Pem): string | undefined {
+  const certificate = certificateIn(cert);
+  if (!certificate) return 'certFile has no complete PEM certificate';
+  if (!key || !certificate.checkPrivateKey(createPrivateKey(key)))
+    return 'keyFile does not have the private key of the certificate';
+  if (Date.parse(certificate.validTo) <= nodeClock.wallMs())
+    return `the certificate in certFile expired on ${certificate.validTo}`;
+  return undefined;
+}
+
+const caProblem = ({ ca }: Pem): string | undefined =>
+  ca === undefined || certificateIn(ca) ? undefined : 'caFile has no complete PEM certificate';
+
 const RELOAD_INTERVAL_MS = 10_000;
 
 /** The TLS certificate and key of this process. Changed files are reloaded and apply to new connections. */
@@ -39,6 +68,9 @@ export class TlsIdentity {
     this.#files = files;
     this.#logger = logger;
     this.#pem = this.#read();
+    // The node still starts: it may have plaintext listeners, and it loads corrected files without a restart.
+    for (const problem of [certificateProblem(this.#pem), caProblem(this.#pem)])
+      if (problem) logger.error({ ...files }, `The TLS files must be replaced: ${problem}`);
   }
 
   get pem(): Pem {
@@ -68,12 +100,15 @@ export class TlsIdentity {
     return pem;
   }
 
-  /** Rereads the files and applies them if they have changed. */
+  /** Rereads the files and applies them if they have changed, unless a changed file is unusable. */
   reload(): void {
     try {
       const pem = this.#read();
       const { cert, key, ca } = this.#pem;
-      if (pem.cert === cert && pem.key === key && pem.ca === ca) return;
+      const [isNewCertificate, isNewCa] = [pem.cert !== cert || pem.key !== key, pem.ca !== ca];
+      if (!isNewCertificate && !isNewCa) return;
+      const problem = (isNewCertificate && certificateProblem(pem)) || (isNewCa && caProblem(pem));
+      if (problem) throw new Error(problem);
       this.#pem = pem;
       for (const listener of this.#listeners) listener(pem);
       this.#logger.info({ ...this.#files }, 'The TLS certificate was reloaded');
