@@ -1,5 +1,6 @@
 /** Connects to the cluster before a command runs, so that an unreachable cluster is reported within seconds. */
 import type { Admin, ClusterDescription, Odradek, OdradekOptions } from '../client/node.ts';
+import type { CloseReason } from '../platform/ports.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
 import { CLUSTER_COMMAND } from './cluster-command.ts';
 import { BOOTSTRAP_ENV, ONE_ADDRESS_ENV } from './options.ts';
@@ -18,7 +19,7 @@ const ADMIN_TIMEOUT_MS = 15_000;
 
 /**
  * Connects, runs `work`, and always closes the client.
- * @throws Error with advice if no node responds
+ * @throws Error with advice if no node responds, or if TLS or authentication fails
  */
 export async function withConnection<T>(
   bootstrap: string,
@@ -36,6 +37,11 @@ export async function withConnection<T>(
   try {
     const cluster = await reach(client, bootstrap);
     return await work({ client, admin: client.admin({ timeoutMs: ADMIN_TIMEOUT_MS }), cluster });
+  } catch (error) {
+    // An anonymous client can connect. Its requests then fail with the same codes as those that ACLs deny.
+    if (error instanceof Error && error.message.includes('listener requires authentication'))
+      throw new Error(`${error.message}; ${credentialsAdvice(process.env)}`, { cause: error });
+    throw error;
   } finally {
     await client.close();
   }
@@ -59,11 +65,27 @@ async function reach(client: Odradek, bootstrap: string): Promise<ClusterDescrip
   try {
     return await client.admin({ timeoutMs: CONNECT_TIMEOUT_MS }).describeCluster();
   } catch (error) {
-    const reason = error instanceof Error ? ` (${error.message})` : '';
-    throw new Error(
-      `no node responds at ${bootstrap}${reason}; check that the cluster is running ("${CLUSTER_COMMAND} status") and that ${sourceOf(bootstrap)} is correct`,
-    );
+    throw new Error(connectionProblem(error, bootstrap));
   }
+}
+
+/** Describes why the first request failed, and the remedy. */
+export function connectionProblem(error: unknown, bootstrap: string): string {
+  const reason = error instanceof Error ? ` (${error.message})` : '';
+  for (let cause = error; cause instanceof Error; cause = cause.cause) {
+    const { code, reason: closed } = cause as { code?: string; reason?: CloseReason };
+    if (closed?.advice) return `the TLS handshake with ${bootstrap} failed${reason}. ${closed.advice}`;
+    if (code === 'SASL_AUTHENTICATION_FAILED')
+      return `cannot authenticate at ${bootstrap}${reason}; ${credentialsAdvice(process.env)}`;
+  }
+  return `no node responds at ${bootstrap}${reason}; check that the cluster is running ("${CLUSTER_COMMAND} status") and that ${sourceOf(bootstrap)} is correct`;
+}
+
+function credentialsAdvice(env: NodeJS.ProcessEnv): string {
+  if (env.ODRADEK_USER)
+    return env.ODRADEK_PASSWORD ? 'check ODRADEK_USER and ODRADEK_PASSWORD' : 'set ODRADEK_PASSWORD';
+  const secret = env.ODRADEK_SECURITY_CLUSTER_SECRET ? 'check ODRADEK_SECURITY_CLUSTER_SECRET, or ' : '';
+  return `${secret}set ODRADEK_USER and ODRADEK_PASSWORD`;
 }
 
 /** Adds advice to an UNKNOWN_TOPIC_OR_PARTITION error. Other errors are rethrown unchanged. */

@@ -66,6 +66,8 @@ export interface CloseReason {
   readonly message: string;
   /** True if this side received a message larger than its own `messageBytesMax`. `code` is then `protocol`. */
   readonly isOverLimit?: boolean;
+  /** The remedy, if this side rejected the peer's TLS certificate. */
+  readonly advice?: string;
 }
 
 /** The TLS identity of the peer. */

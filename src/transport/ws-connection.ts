@@ -10,6 +10,7 @@ import type {
 } from '../platform/ports.ts';
 import { nextTick, setImmediate } from '../platform/time/timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
+import { CERTIFICATE_ADVICE } from './certificate-advice.ts';
 import { closeText, reasonOfCode, reasonOfSocketError } from './close-reason.ts';
 import { type BroadcastQueue, frameOf } from './ws-broadcast.ts';
 import { mergeSmallParts, totalBytes } from './ws-fragments.ts';
@@ -332,6 +333,8 @@ function reasonOf(error: Error & { code?: string; errors?: (Error & { code?: str
     return { code: 'protocol', message, isOverLimit: true };
   // The peer went away during the handshake.
   if (message === 'socket hang up') return { code: 'reset', message };
+  const advice = CERTIFICATE_ADVICE[error.code ?? ''];
+  if (advice) return { code: 'protocol', message, advice };
   return reasonOfSocketError(error.errors?.[0] ?? error);
 }
 
