@@ -44,7 +44,7 @@ export class Odradek extends OdradekClient {
       const install = { js: crc32cJs, install: setCrc32c };
       void installNativeCrc32c(install, options?.logger ?? silentLogger);
     }
-    const [dialer, portable] = splitTls(options);
+    const [dialer, portable] = splitTls(options, ports.logger ?? options?.logger);
     super(portable, {
       dialer,
       clock: nodeClock,

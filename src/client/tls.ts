@@ -1,6 +1,7 @@
 /** The `tls` option of the Node.js clients. Browsers manage certificates themselves, so they never load this file. */
 
-import type { Dialer } from '../platform/ports.ts';
+import { consoleLogger } from '../platform/logging/console-logger.ts';
+import type { Dialer, Logger } from '../platform/ports.ts';
 import { checkPem, type Pem } from '../transport/tls.ts';
 import { WsDialer } from '../transport/ws-dialer.ts';
 import { ClientError } from './errors.ts';
@@ -25,29 +26,37 @@ const invalid = (problem: string) => new ClientError('INVALID_CONFIG', `client: 
 
 /**
  * Returns a dialer that applies the `tls` option, and the remaining options.
- * @throws ClientError `INVALID_CONFIG` if `tls` is invalid or would have no effect
+ * @throws ClientError `INVALID_CONFIG` if `tls` is invalid, or has certificates for a `ws://` address
  */
 export function splitTls<Options extends Pick<ClientOptions, 'bootstrap'>>(
   options: Options & { readonly tls?: TlsOptions | undefined },
+  logger?: Logger,
 ): [Dialer, Options] {
   // Other clients switch TLS with a boolean, and JavaScript programs pass one here too. `true` selects the defaults.
   const tls: unknown = options?.tls;
   if (tls === undefined) return [new WsDialer(), options];
   const others = { ...options, tls: undefined };
   if (tls === false || tls === null) return [new WsDialer(), others];
-  const pem = tls === true ? {} : pemOf(tls);
-  // The caller expects encryption, so do not connect without it.
-  if (/(^|,)\s*ws:/i.test(String(options.bootstrap)))
-    throw invalid('with tls, every bootstrap address must begin with wss://');
+  const warnings = logger ?? consoleLogger;
+  const pem = tls === true ? {} : pemOf(tls, warnings);
+  if (/(^|,)\s*ws:/i.test(String(options.bootstrap))) {
+    // A caller that passes certificates expects encryption, so do not connect without it.
+    if (Object.keys(pem).length > 0)
+      throw invalid('with tls, every bootstrap address must begin with wss://');
+    warnings.warn({}, 'client: tls does nothing for a ws:// address, which is not encrypted; use wss://');
+  }
   return [new WsDialer({ identity: { pem } }), others];
 }
 
-function pemOf(tls: unknown): Pem {
+function pemOf(tls: unknown, logger: Logger): Pem {
   if (typeof tls !== 'object' || tls === null) throw invalid('tls must be an object, { ca, cert, key }');
   const pem: Record<string, string> = {};
   for (const [name, value] of Object.entries(tls)) {
     if (value === undefined) continue;
-    if (!NAMES.includes(name)) throw invalid(`tls.${name} is unknown; use ${NAMES.join(', ')}`);
+    if (!NAMES.includes(name)) {
+      logger.warn({}, `client: tls.${name} is unknown and does nothing; use ${NAMES.join(', ')}`);
+      continue;
+    }
     const text = value instanceof Uint8Array ? new TextDecoder().decode(value) : value;
     // Node.js ignores a `ca` that is not PEM. The message omits the value, because it may be a private key.
     if (typeof text !== 'string' || !text.includes('-----BEGIN '))

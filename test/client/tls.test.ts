@@ -11,6 +11,9 @@ import { recordingLogger } from '../transport/support/recording-logger.ts';
 
 const hasOpenssl = spawnSync('openssl', ['version']).status === 0;
 
+const warning = (text: string) =>
+  expect.objectContaining({ level: 'warn', message: expect.stringContaining(text) });
+
 describe.skipIf(!hasOpenssl)('the tls option (needs openssl)', () => {
   let dir = '';
   let cluster: TestCluster;
@@ -60,7 +63,6 @@ describe.skipIf(!hasOpenssl)('the tls option (needs openssl)', () => {
 
   test.each<[string, () => unknown]>([
     ['tls must be an object', () => 'ca.pem'],
-    ['tls.caFile is unknown', () => ({ caFile: 'ca.pem' })],
     ['tls.ca must be the content of a PEM file', () => ({ ca: 'ca.pem' })],
     ['must be set together', () => ({ cert: own.cert })],
     ['not a certificate and its unencrypted key', () => ({ cert: own.cert, key: other.key })],
@@ -76,7 +78,20 @@ describe.skipIf(!hasOpenssl)('the tls option (needs openssl)', () => {
     await expect.poll(() => admin.listTopics().catch(String)).toMatch(/self.signed certificate/);
   });
 
-  test('tls with a plaintext address is rejected', () => {
+  test('an unknown key gives a warning, and does not turn off verification', async () => {
+    const log = recordingLogger();
+    const admin = connect({ rejectUnauthorized: false } as TlsOptions, log).admin({ timeoutMs: 300 });
+    expect(log.lines).toContainEqual(warning('tls.rejectUnauthorized is unknown and does nothing'));
+    await expect.poll(() => admin.listTopics().catch(String)).toMatch(/self.signed certificate/);
+  });
+
+  test.each([{}, true, { rejectUnauthorized: true }])('tls: %j with ws:// gives a warning', async (tls) => {
+    const { logger, lines } = recordingLogger();
+    await new Odradek({ bootstrap: cluster.node(1).url, tls: tls as TlsOptions, logger }).close();
+    expect(lines).toContainEqual(warning('not encrypted'));
+  });
+
+  test('certificates with a plaintext address are rejected', () => {
     const plain = cluster.node(1).url;
     for (const addresses of [plain, [bootstrap, plain], `${bootstrap}, ${plain}`])
       expect(() => new Odradek({ bootstrap: addresses, tls: own })).toThrow('must begin with wss://');
