@@ -91,6 +91,14 @@ test.skipIf(noTools)(
       status: 1,
       output: expect.stringContaining('requires authentication'),
     });
+    for (const [mistake, remedy] of [
+      ['NODE_EXTRA_CA_CERTS=', 'set NODE_EXTRA_CA_CERTS'],
+      ['ODRADEK_PASSWORD=guess', 'check ODRADEK_USER and ODRADEK_PASSWORD'],
+    ] as const)
+      expect(await shell.attempt(`${mistake} odradek topics list`)).toEqual({
+        status: 1,
+        output: expect.stringContaining(remedy),
+      });
     await expect(connect({}).admin().listTopics()).rejects.toThrow('requires authentication');
     const impostor = connect({ sasl: { username: 'shop', password: 'a guess' } });
     await expect(impostor.admin().listTopics()).rejects.toMatchObject({ code: 'SASL_AUTHENTICATION_FAILED' });
@@ -109,7 +117,11 @@ test.skipIf(noTools)(
     await shell.run(check);
     expect((await shell.attempt(check.replace('2592000', String(366 * 86_400)))).status).toBe(1);
     const [pids, old] = [onEach('pid'), onEach('etc/odradek/cert.pem')];
+    const inodes = () => machines.map((machine) => statSync(join(machine, 'etc/odradek/cert.pem')).ino);
+    const oldInodes = inodes();
     await shell.run(renewal);
+    // A file that is overwritten in place is empty for a moment.
+    for (const [index, inode] of inodes().entries()) expect(inode).not.toBe(oldInodes[index]);
     for (const [index, host] of HOSTS.entries()) {
       const renewed = shell.read(`${host}/cert.pem`);
       expect(renewed).not.toBe(old[index]);
