@@ -98,7 +98,7 @@ const TABLE = {
     default: '1',
     min: 1,
     max: INT_MAX,
-    doc: 'The minimum number of in-sync replicas that must have a record before a write with acks=all is acknowledged. A topic that is created with three or more replicas gets 2, unless `topicDefaults.minInsyncReplicas` is set.',
+    doc: 'The minimum number of in-sync replicas that must have a record before a write with acks=all is acknowledged. A topic that is created with three or more replicas stores 2 as its own config, unless `topicDefaults.minInsyncReplicas` is set. Deleting the topic config gives 1.',
     brokerConfig: 'min.insync.replicas',
   },
   flush: {

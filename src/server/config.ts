@@ -81,7 +81,7 @@ const topicDefaults = z.strictObject({
   minInsyncReplicas: count(1, 100)
     .optional()
     .describe(
-      'The default `min.insync.replicas` of new topics: the number of in-sync replicas that a write with `acks=all` requires. If unset, a topic with three or more replicas gets 2, and any other topic 1.',
+      'The default `min.insync.replicas` of new topics: the number of in-sync replicas that a write with `acks=all` requires. If unset, a new topic with three or more replicas stores 2 as its own config, and any other topic has 1. Deleting the topic config gives 1.',
     ),
 });
 
