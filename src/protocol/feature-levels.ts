@@ -74,4 +74,6 @@ export const FEATURE_LEVEL = {
   shortEventIds: 14, // An older node would reject such an id.
   /** Clients retry an authentication that fails with a retriable error. */
   retriableAuthentication: 14,
+  /** A worker keeps the locks of its jobs through reconnections and leader changes. */
+  jobLeases: 15,
 };
