@@ -2,7 +2,7 @@
 
 import type { FetchedPartition } from '../replication/partition-follower-core.ts';
 import { consumerWith } from '../replication/partition-reader.ts';
-import { Chunk } from './chunk.ts';
+import { CHUNK_BYTES, Chunk } from './chunk.ts';
 import { type Delivery, type Position, positionAfter } from './delivery.ts';
 import type { KeyIndex } from './key-index.ts';
 import type { Slices } from './slices.ts';
@@ -183,6 +183,7 @@ export class Feed {
       position,
       targetOffset,
       isNearEnd: false,
+      scanBytes: CHUNK_BYTES,
       queue: undefined,
     };
     this.leave(subscription);

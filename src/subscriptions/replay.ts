@@ -153,7 +153,11 @@ export class Replay {
       return true;
     }
     subscription.reservedBytes += bytes;
-    const fetched = await this.#fetch(feed, first.position, subscription.group ? CHUNK_BYTES : bytes);
+    const fetched = await this.#fetch(
+      feed,
+      first.position,
+      Math.max(bytes, subscription.group ? first.scanBytes : 0),
+    );
     subscription.reservedBytes -= bytes;
     subscription.resume();
     this.#chargeOwner(subscription.owner, REQUEST_BYTES);
@@ -206,6 +210,10 @@ export class Replay {
       else feed.advance(cursor, chunk, !index && served.length === 1 ? release : undefined);
       if (chunk.copiedBytes > copiedBytes) this.#chargeOwner(owner, chunk.copiedBytes - copiedBytes);
     }
+    const isRestWasted = first.position.offset < chunk.next.offset;
+    first.scanBytes = isRestWasted
+      ? 0
+      : Math.min(CHUNK_BYTES, 2 * Math.max(first.scanBytes, chunk.scannedBytes));
     // Filtered batches are copies.
     if (index) release();
     if (index) this.#chargeScan(Math.max(0, chunk.copiedBytes - chunk.scannedBytes));

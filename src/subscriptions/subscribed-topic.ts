@@ -3,6 +3,7 @@
 import type { TopicImage } from '../metadata/image.ts';
 import type { Timers } from '../platform/ports.ts';
 import { FROM, type SubscribeRequest } from '../protocol/messages/subscribe.ts';
+import { CHUNK_BYTES } from './chunk.ts';
 import { Delivery, entryAt, type Position, UNRESOLVED } from './delivery.ts';
 import { Feed, type FeedTopic } from './feed.ts';
 import { type KeyFilter, KeyIndex } from './key-index.ts';
@@ -137,6 +138,7 @@ export class SubscribedTopic implements FeedTopic {
       position: position ?? UNRESOLVED,
       targetOffset: -1,
       isNearEnd: false,
+      scanBytes: CHUNK_BYTES,
       queue: undefined,
     };
     subscription.cursors.set(partition, cursor);

@@ -43,6 +43,11 @@ export interface Cursor {
    * such reads, and lookups might never catch up with the feed of a busy partition.
    */
   isNearEnd: boolean;
+  /**
+   * The size of the next read through a filter, which may exceed the credit because few records may match. It starts
+   * again from zero when the credit ends within a read, since the rest of that read was wasted.
+   */
+  scanBytes: number;
   /** The set in which the cursor waits, if any. */
   queue: Set<Cursor> | undefined;
 }

@@ -74,6 +74,22 @@ test(
 );
 
 test(
+  'small grants of credit do not make the node scan the same history again for each',
+  simulated(async ({ cluster, subscribe, send, sleep }) => {
+    for (let i = 0; i < 100; i++) await send('k', KILOBYTE + i);
+    const fetch = vi.spyOn((cluster.member(1).node as OdradekNode).replicas, 'fetch');
+    const reader = await subscribe({ keys: keysOf('k'), creditBytes: 1 });
+    for (let i = 0; i < 100; i++) await sleep(20).then(() => reader.returnCredit());
+    expect(reader.values).toHaveLength(100);
+    const read = fetch.mock.settledResults
+      .flatMap(({ value }) => value?.responses ?? [])
+      .flatMap(({ partitions }) => partitions.flatMap(({ records }) => records));
+    const readBytes = read.reduce((sum, { length }) => sum + length, 0);
+    expect(readBytes / (100 * KILOBYTE.length)).toSatisfy((copies) => copies > 1 && copies < 3);
+  }),
+);
+
+test(
   'read_committed waits for open transactions and omits aborted ones',
   simulated(async ({ client, subscribe, send, sleep }) => {
     const [live, uncommitted] = [await subscribe({ isolationLevel: 1 }), await subscribe()];
