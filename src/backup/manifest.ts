@@ -15,7 +15,14 @@ const VERSION = 1;
 const count = z.int().min(0);
 const stored = { name: z.string().refine(isObjectName), sizeBytes: count, checksum: count };
 
-const segment = z.object({ ...stored, baseOffset: count, endOffset: count, maxTimestamp: z.number() });
+const segment = z.object({
+  ...stored,
+  baseOffset: count,
+  endOffset: count,
+  maxTimestamp: z.number(),
+  /** The records outside control batches, including aborted ones. Earlier releases did not count them. */
+  recordCount: count.optional(),
+});
 
 const partition = z.object({
   partition: count,
@@ -30,6 +37,8 @@ const partition = z.object({
   segments: z.array(segment),
   /** The transactions that have records, but no marker, below `endOffset`. */
   openTransactions: z.array(z.object({ producerId: count, firstOffset: count, isCommitted: z.boolean() })),
+  /** The offsets that were corrupt in the cluster. The segments cover them with batches without records. */
+  gaps: z.array(z.object({ baseOffset: count, endOffset: count })).optional(),
 });
 
 const contents = z.object({
@@ -38,6 +47,10 @@ const contents = z.object({
   /** The time of the state that the backup holds, by the controller's clock. */
   timeMs: count,
   topics: z.array(z.object({ name: z.string(), topicId: z.string(), partitions: z.array(partition) })),
+  /** The topics that the metadata describes, but whose records were left out on request. */
+  excludedTopics: z.array(z.string()).optional(),
+  /** The earlier backups with this cluster id that another lineage, such as a copy of the cluster, created. */
+  foreignIds: z.array(z.string()).optional(),
 });
 
 const manifest = contents.extend({ featureLevel: count, metadata: z.object({ ...stored, index: count }) });
