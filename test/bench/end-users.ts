@@ -36,10 +36,20 @@ const PHASE_ROWS: Readonly<Record<string, (phase: Phase) => number>> = {
   ),
   'Page load, median, ms': ({ delays }) => percentile(delays.loads, 0.5),
   'Page load, p99, ms': ({ delays }) => percentile(delays.loads, 0.99),
-  'Cores used by the nodes': ({ cores }) => cores[0] ?? 0,
-  'Cores used by the ordinary users': ({ cores }) => cores[1] ?? 0,
-  'Cores used by the misbehaving users': ({ cores }) => cores[2] ?? 0,
+  ...Object.fromEntries(
+    ['the ordinary users', 'the misbehaving users', 'node 1', 'node 2', 'node 3'].map((name, index) => [
+      `Cores used by ${name}`,
+      ({ cores }: Phase) => cores[index] ?? 0,
+    ]),
+  ),
 };
+
+/** Lists a percentile of the delays in each tenth of a phase, which tells a single stall from constant overload. */
+function timeline({ delays, seconds }: Phase, fraction: number): string {
+  const tenths = Array.from({ length: 10 }, (): number[] => []);
+  for (const { atMs, ms } of delays.records) tenths[Math.floor(atMs / (seconds * 100))]?.push(ms);
+  return tenths.map((tenth) => figureText(percentile(tenth, fraction))).join(', ');
+}
 
 /** Lists the most frequent messages among the lines of a log that contain `text`. */
 function frequentLines(log: string, text = ''): string {
@@ -83,6 +93,13 @@ function printTables({ baseline, disturbed, nodes, misbehaviours, errors }: Soak
         figureText(of(baseline)),
         figureText(of(disturbed)),
       ]),
+    ),
+    markdownTable(
+      ['From a write to the table, ms', 'Median in each tenth of the phase', 'p99 in each tenth'],
+      [
+        ['Alone', timeline(baseline, 0.5), timeline(baseline, 0.99)],
+        ['With the misbehaving users', timeline(disturbed, 0.5), timeline(disturbed, 0.99)],
+      ],
     ),
   ];
   console.log(`${tables.join('\n\n')}\n`);

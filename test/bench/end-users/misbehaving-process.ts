@@ -1,6 +1,8 @@
 /** Runs the misbehaving users in their own process, so that their work does not delay the ordinary users' event loop. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { constants, setPriority } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
@@ -57,6 +59,21 @@ export class MisbehavingProcess {
   }
 }
 
+/**
+ * Real users have their own machines, so the CPU time that generates their requests must not delay the nodes. The
+ * counts of their outcomes show what they achieved.
+ */
+function yieldToOtherProcesses(): void {
+  const { PRIORITY_LOW } = constants.priority;
+  setPriority(PRIORITY_LOW);
+  // Linux may schedule each session as a group, with a priority of its own. This process is alone in its session.
+  try {
+    writeFileSync('/proc/self/autogroup', `${PRIORITY_LOW}`);
+  } catch {
+    // The system has no such groups, or does not let processes change them.
+  }
+}
+
 /** The main function of the process. It exits with its parent. */
 export async function misbehave(): Promise<void> {
   process.on('disconnect', () => process.exit());
@@ -83,6 +100,7 @@ export async function misbehave(): Promise<void> {
   process.send?.('prepared');
 
   const [{ durationMs, overtimeMs }] = (await once(process, 'message')) as [Duration];
+  yieldToOtherProcesses();
   for (const { loops } of running) for (const loop of loops) void loop();
   await sleep(durationMs);
   const deadlineMs = performance.now() + overtimeMs;

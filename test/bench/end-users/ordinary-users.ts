@@ -28,8 +28,8 @@ type Send = (key: string, value: string) => Promise<unknown>;
 
 /** The durations, in milliseconds, of the actions that started in one phase of the run. */
 export interface Delays {
-  /** From the start of a write until the user's table shows it. */
-  readonly records: { readonly writer: Writer; readonly ms: number }[];
+  /** From the start of a write until the user's table shows it. `atMs` is the start, within the phase. */
+  readonly records: { readonly writer: Writer; readonly atMs: number; readonly ms: number }[];
   /** From opening a page until its table is loaded. */
   readonly loads: number[];
 }
@@ -55,6 +55,7 @@ export class OrdinaryUsers {
   readonly #backend = new Agent({ keepAlive: true, maxSockets: 20, timeout: 2000 });
   readonly #actions = new Set<Promise<void>>();
   #delays: Delays = { records: [], loads: [] };
+  #phaseStartMs = 0;
   #values = 0;
   #isStopped = false;
 
@@ -92,6 +93,7 @@ export class OrdinaryUsers {
   /** Starts a phase. The result is complete after `stop`. */
   measure(): Delays {
     this.#delays = { records: [], loads: [] };
+    this.#phaseStartMs = performance.now();
     return this.#delays;
   }
 
@@ -176,10 +178,11 @@ export class OrdinaryUsers {
     const [key, value] = [`${name}/${randomInt(ROWS)}`, this.#newValue()];
     const { records } = this.#delays;
     const startMs = performance.now();
+    const atMs = startMs - this.#phaseStartMs;
     const shown = new Promise<void>((resolve) => {
       const stopListening = table.on('change', (change) => {
         if (change.value !== value) return;
-        records.push({ writer, ms: performance.now() - startMs });
+        records.push({ writer, atMs, ms: performance.now() - startMs });
         stopListening();
         resolve();
       });

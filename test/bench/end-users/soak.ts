@@ -30,7 +30,7 @@ export interface SoakOptions extends Duration {
 export interface Phase {
   readonly delays: Delays;
   readonly seconds: number;
-  /** The CPU time per second of all nodes, of the ordinary users and of the misbehaving users. */
+  /** The CPU time per second of the ordinary users, of the misbehaving users, and of each node. */
   readonly cores: readonly number[];
 }
 
@@ -62,7 +62,7 @@ export async function soak({ users: count, baselineMs, ...duration }: SoakOption
   await sleep(Math.min(baselineMs, WARM_UP_MS_MAX));
 
   const phase = async (run: () => Promise<unknown>): Promise<Phase> => {
-    const cpu = () => [pids, [process.pid], [misbehaving.pid]].map(cpuSeconds);
+    const cpu = () => [process.pid, misbehaving.pid, ...pids].map((pid) => cpuSeconds([pid]));
     const [before, startMs, delays] = [cpu(), performance.now(), users.measure()];
     await run();
     const seconds = (performance.now() - startMs) / 1000;
