@@ -349,8 +349,16 @@ function appendDelayed(write: PartitionWrite): Outcome {
 }
 
 /** Call it immediately before the append, because a rejection of an earlier batch changes `allowAnySequence`. */
-const optionsOf = ({ data, firstSequence, verification, decompressor, rejection }: PartitionWrite) => ({
+const optionsOf = ({
+  data,
+  firstSequence,
+  scoped,
+  verification,
+  decompressor,
+  rejection,
+}: PartitionWrite) => ({
   allowAnySequence: firstSequence?.isAcceptable ?? false,
+  formerProducerId: scoped instanceof KafkaError ? undefined : scoped?.formerProducerId,
   verification,
   expectedEndOffset: data.expectedEndOffset,
   decompressor,

@@ -5,6 +5,7 @@ import { DecompressionLimitError } from '../protocol/codecs/corrupt.ts';
 import { type Decompressor, decompressWithin } from '../protocol/decompression.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
+import { OWNED_IDS_START } from '../protocol/producer-id-ranges.ts';
 import { ATTRIBUTE, type RecordBatchHeader } from '../protocol/record-batch.ts';
 import { type ScopedBatch, scopedBatch } from './auth/key-access.ts';
 import { admittedProducerId } from './auth/producer-access.ts';
@@ -14,6 +15,8 @@ import type { RequestContext } from './request-context.ts';
 export interface ScopedCopy extends ScopedBatch {
   /** The timestamp of all its records. */
   readonly timestamp: number;
+  /** The id that the writer sent, if it dates from before ids had owners and were replaced in the log. */
+  readonly formerProducerId: number | undefined;
 }
 
 /** Starting a codec takes about as long as decoding this many bytes. */
@@ -54,13 +57,19 @@ export class ScopedWrites {
     const timestamp = Math.floor(clock.wallMs());
     const { encoding, catalogueVersion = 0 } = from.caller;
     const knowsCode = encoding === 'websocket' && catalogueVersion >= FEATURE_LEVEL.producerIdOwners;
+    let formerProducerId: number | undefined;
     const copy = scopedBatch(batch, {
       scope,
       topic,
       partition,
       timestamp,
       misplacedCode: knowsCode ? 'WRONG_PARTITION' : 'INVALID_RECORD',
-      producerIdFor: (header) => this.#producerIdFor(header),
+      producerIdFor: (header) => {
+        const stored = this.#producerIdFor(header);
+        const { producerId: sent } = header;
+        if (stored !== sent && sent < OWNED_IDS_START) formerProducerId = sent;
+        return stored;
+      },
       decompressorFor: ({ recordCount }) =>
         user === undefined ? this.#shared : this.#decompressorFor(user, topic, recordCount),
       checkRecordSize: (bytes) => {
@@ -68,7 +77,7 @@ export class ScopedWrites {
           throw this.#recordTooLarge(user);
       },
     });
-    return copy instanceof KafkaError ? copy : { ...copy, timestamp };
+    return copy instanceof KafkaError ? copy : { ...copy, timestamp, formerProducerId };
   }
 
   #producerIdFor({ producerId, attributes }: RecordBatchHeader): number {

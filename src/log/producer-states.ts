@@ -58,6 +58,8 @@ export interface Verification {
 export interface CheckOptions {
   /** If true, an unknown producer may start at any sequence number, as in Kafka. */
   readonly allowAnySequence?: boolean;
+  /** The id under which the producer's earlier batches may be stored. Its state is read, and never changed. */
+  readonly formerProducerId?: number | undefined;
   readonly verification?: Verification | undefined;
   /** Rejects the batch unless the log ends at this offset or the batch is a duplicate. -1 disables the check. */
   readonly expectedEndOffset?: number | undefined;
@@ -156,13 +158,20 @@ export class ProducerStates {
    */
   check(
     header: RecordBatchHeader,
-    { allowAnySequence = false, verification }: CheckOptions = {},
+    { allowAnySequence = false, formerProducerId, verification }: CheckOptions = {},
   ): ProducerBatch | undefined {
     const { producerId, producerEpoch, baseSequence } = header;
     const entry = this.get(producerId);
     const repeated = entry && repeatedBatch(entry, header);
     if (repeated !== undefined) return repeated;
     checkTransaction(header, entry, verification);
+    const former = formerProducerId === undefined ? undefined : this.get(formerProducerId);
+    if (former?.epoch === producerEpoch) {
+      const earlier = repeatedBatch(former, header);
+      const last = former.batches.at(-1);
+      const isNext = !entry && last && baseSequence === addSequence(last.lastSequence, 1);
+      if (earlier || isNext) return earlier;
+    }
     if (entry === undefined) {
       // An unknown producer must start at sequence 0. Otherwise its second batch could be accepted although
       // its first was lost, and the producer would assume that both were written. A producer whose state has

@@ -37,6 +37,7 @@ import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { errorName, fetchOf } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';
 import { owner, security } from './support/owner.ts';
+import { RawClient } from './support/raw-client.ts';
 
 const secret = 'a secret of at least thirty-two characters';
 const tokenOf = (sub: string) =>
@@ -129,6 +130,58 @@ async function storedIn(topic: string): Promise<Uint8Array[]> {
   const { responses } = await peer.call(Fetch, 11, fetchOf(topic, 0, { maxWaitMs: 0 }));
   return (responses[0]?.partitions[0]?.records ?? []).flatMap(splitBatches);
 }
+
+test('a writer with a key pattern continues its sequence when ids get owners, and its retries are duplicates', async () => {
+  const oauthBearer = { secret, expectedAudience: ['odradek'] };
+  await using old = await startCluster({
+    config: { security: { ...security, oauthBearer }, catalogueVersion: 13 },
+  });
+  const admin = old.client(owner).admin();
+  await admin.createTopic({ name: 't', partitions: 1 });
+  await admin.createAcls([
+    {
+      permission: 'allow',
+      principal: 'User:*',
+      resource: 'topic',
+      name: 't',
+      operation: 'write',
+      keys: '{sub}',
+    },
+  ]);
+  const node = old.node(1);
+  const signIn = async (user: string) => {
+    const client = await RawClient.open(node.url);
+    onTestFinished(() => client.close());
+    await client.authenticate(await tokenOf(user));
+    return client;
+  };
+  const request = { ...NO_ID, transactionalId: null, transactionTimeoutMs: 60_000 };
+  const { producerId } = await (await signIn('ann')).call(InitProducerId, request);
+  const write = async (user: string, baseSequence: number) => {
+    const batch = batchOf([{ key: Buffer.from(user) }]);
+    stampProducer(batch, 0, { producerId, producerEpoch: 0, baseSequence });
+    const topicId = node.image?.topicByName('t')?.id ?? '';
+    const topicData = [{ name: 't', topicId, partitionData: [{ index: 0, records: [batch] }] }];
+    const client = await signIn(user);
+    const { responses } = await client.call(Produce, {
+      transactionalId: null,
+      acks: -1,
+      timeoutMs: 5000,
+      topicData,
+    });
+    const { errorCode, baseOffset } = responses[0]?.partitionResponses[0] ?? expect.unreachable();
+    return errorCode === 0 ? baseOffset : errorName(errorCode);
+  };
+  expect([await write('ann', 0), await write('ann', 1)]).toEqual([0, 1]);
+  node.config = { ...node.config, catalogueVersion: 14 };
+  await node.restart();
+  await expect.poll(() => node.image?.producerIdOwnership).toBeTruthy();
+  // Another user who continues the same sequence does not make Ann's next batch a duplicate.
+  expect(await write('bob', 2)).toBe(2);
+  const outcomes = [];
+  for (const sequence of [1, 3, 2, 0, 3, 2]) outcomes.push(await write('ann', sequence));
+  expect(outcomes).toEqual([1, 'UNKNOWN_PRODUCER_ID', 3, 0, 4, 3]);
+});
 
 describe('a producer id', () => {
   const FOREIGN = 'INVALID_PRODUCER_ID_MAPPING';
