@@ -37,6 +37,8 @@ const ROUTES = OPERATIONS.map((operation) => ({
   pattern: operation.path.replace(/\{(\w+)\}/g, ':$1').split('/'),
 }));
 
+const isWebhook = ({ id }: Operation): boolean => id === 'produceWebhook';
+
 export class HttpApi {
   readonly #host: HttpApiHost;
   readonly #services: Services;
@@ -71,7 +73,8 @@ export class HttpApi {
     try {
       const { operation, params } = routeOf(request.method, path);
       operationId = operation.id;
-      const query = new Query(request.url.slice(path.length), [...(operation.query ?? []), TOKEN_PARAMETER]);
+      const known = [...(operation.query ?? []), TOKEN_PARAMETER];
+      const query = new Query(request.url.slice(path.length), known, isWebhook(operation));
       call = await this.#begin(operation, request, listener, params, query);
       response = await this.#run(operation, call);
     } catch (thrown) {
@@ -97,8 +100,7 @@ export class HttpApi {
     const { image, nodeId, brokerEpoch, timers, clock, endUsers } = host.context;
     this.#isRegistered ||= image().brokers.get(nodeId)?.epoch === brokerEpoch();
     if (!this.#isRegistered) throw unavailable('the node is starting');
-    const isWebhook = operation.id === 'produceWebhook';
-    const { from, lifetimeMs } = await authenticate(host, request, listener, query, isWebhook);
+    const { from, lifetimeMs } = await authenticate(host, request, listener, query, isWebhook(operation));
     const expiresAtMs = clock.monotonicMs() + lifetimeMs;
     const { caller } = from;
     request.onClose?.(() => caller.close('the request has ended'));

@@ -6,11 +6,15 @@ import { badRequest } from './errors.ts';
 
 export const INT32_MAX = 2 ** 31 - 1;
 
+const lettersOf = (name: string): string => name.toLowerCase().replace(/[-_]|^amp;|s$/g, '');
+
 export class Query {
+  /** The parameters that are not among the known ones, as they were sent: `name=value`, still percent-encoded. */
+  readonly others: string[] = [];
   readonly #values: URLSearchParams;
 
-  /** @throws HttpError if a parameter is not among the `known` ones */
-  constructor(text: string, known: readonly string[]) {
+  /** @throws HttpError if a parameter is unknown. With `allowsOthers`, only if it is a known one in another spelling. */
+  constructor(text: string, known: readonly string[], allowsOthers = false) {
     try {
       // URLSearchParams would replace invalid bytes with U+FFFD.
       decodeURIComponent(text);
@@ -18,8 +22,14 @@ export class Query {
       throw badRequest('the query is not percent-encoded UTF-8');
     }
     this.#values = new URLSearchParams(text);
-    for (const name of this.#values.keys()) {
+    const pairs = allowsOthers ? text.replace(/^\?/, '').match(/[^&]+/g) : undefined;
+    for (const [index, name] of [...this.#values.keys()].entries()) {
       if (known.includes(name)) continue;
+      const pair = pairs?.[index];
+      if (pair && !known.some((each) => lettersOf(each) === lettersOf(name))) {
+        this.others.push(pair);
+        continue;
+      }
       // A malformed query may have a token in place of a name, so only its beginning is shown.
       const shown = name.slice(0, 24);
       throw badRequest(

@@ -21,6 +21,8 @@ const STORED_BY_DEFAULT = [
   ...['webhook', 'svix'].flatMap((prefix) => [`${prefix}-id`, `${prefix}-timestamp`, `${prefix}-signature`]),
 ];
 const CREDENTIAL = /authorization|cookie|password|secret|api-?key|(^|-)token$/;
+/** Holds the query parameters that the provider has added. No HTTP header can have this name. */
+const QUERY_HEADER = ':query';
 
 export async function produceWebhook(call: Call, { writer }: Services): Promise<HttpResponse> {
   const { request, query, name: topic } = call;
@@ -43,23 +45,41 @@ export async function produceWebhook(call: Call, { writer }: Services): Promise<
   const headers = Object.keys(request.headers)
     .filter((name) => ALWAYS_STORED.test(name) || names.includes(name))
     .map((name): RecordHeader => ({ key: name, value: headerValue(call, name) ?? null }));
+  const added = addedParameters(call);
+  if (added !== '') headers.push({ key: QUERY_HEADER, value: Buffer.from(added, 'latin1') });
   const partition = query.integer('partition');
   await openForWriting(call);
   const value = await readBody(call);
   const record = { topic, partition, key: key === undefined ? null : Buffer.from(key), value, headers };
-  return writeResponse('records', await writer.write(call, [record]));
+  return writeResponse('records', await writer.write(call, [record], { ignoresHeaders: true }));
 }
 
-/** Returns the bytes of a header, which Node.js has decoded as Latin-1. */
-function headerValue({ request: { headers, url }, query }: Call, name: string): Uint8Array | undefined {
-  if (!Object.hasOwn(headers, name)) return undefined;
-  const value = String(headers[name]);
-  // A proxy may copy the URL, or the credentials in it, into a header.
+/** Returns the parameters that are not the node's own, without those that may hold credentials. */
+function addedParameters(call: Call): string {
+  const secrets = secretsOf(call);
+  const isSafe = (pair: string) => {
+    const text = decodeURIComponent(pair.replaceAll('+', ' '));
+    const name = text.replace(/=.*/s, '').toLowerCase().replaceAll('_', '-');
+    return !CREDENTIAL.test(name) && !secrets.some((secret) => text.includes(secret));
+  };
+  return call.query.others.filter(isSafe).join('&');
+}
+
+/** A proxy may copy the URL, or the credentials in it, into a header. */
+function secretsOf({ request: { headers, url }, query }: Call): string[] {
   const secrets = [query.text(TOKEN_PARAMETER), query.text(CREDENTIALS_PARAMETER)].flatMap((secret) =>
     secret ? [secret, url.slice(url.indexOf('?') + 1)] : [],
   );
   const sent = headers.authorization?.split(' ').at(-1);
-  if ((sent ? [sent, ...secrets] : secrets).some((secret) => value.includes(secret))) throw notStored(name);
+  return sent ? [sent, ...secrets] : secrets;
+}
+
+/** Returns the bytes of a header, which Node.js has decoded as Latin-1. */
+function headerValue(call: Call, name: string): Uint8Array | undefined {
+  const { headers } = call.request;
+  if (!Object.hasOwn(headers, name)) return undefined;
+  const value = String(headers[name]);
+  if (secretsOf(call).some((secret) => value.includes(secret))) throw notStored(name);
   return Buffer.from(value, 'latin1');
 }
 

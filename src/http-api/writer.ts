@@ -8,6 +8,7 @@ import { scopedRecordFault } from '../broker/auth/key-access.ts';
 import type { TopicImage } from '../metadata/image.ts';
 import { sleep } from '../platform/time/retry.ts';
 import { ERROR_CODE, errorFor } from '../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
 import { END_USER_IDS_START, randomEndUserProducerId } from '../protocol/producer-id-ranges.ts';
 import { RECORD_BATCH_HEADER_BYTES } from '../protocol/record-batch.ts';
@@ -15,7 +16,6 @@ import { sizeAsBatch } from '../protocol/record-batch-builder.ts';
 import { keyMatcher, scopeAdvice } from '../security/key-scope.ts';
 import { type Batch, batchesOf, type Layout, layoutOf, type NewRecord, sizeOf } from './batches.ts';
 import { CURSORS_TOPIC } from './checkpoints.ts';
-import type { Claim } from './claim.ts';
 import { at, badRequest, HttpError, invalidRecord, throttled, tooLarge, unavailable } from './errors.ts';
 import type { Call, HttpApiHost } from './host.ts';
 import { fingerprintOf, IdempotencyKeys, idempotencyIdOf } from './idempotency.ts';
@@ -36,6 +36,18 @@ export interface WriteResult {
   readonly outcomes: readonly (Written | HttpError)[];
   /** The headers to add to the response. */
   readonly headers: Readonly<Record<string, string>>;
+}
+
+interface WriteOptions {
+  /** If true, a retry with the same Idempotency-Key may have other headers, such as a new signature. */
+  readonly ignoresHeaders?: boolean;
+}
+
+/** What identifies a request with an Idempotency-Key. */
+interface Attempt extends WriteOptions {
+  readonly id: string;
+  /** A new claim gets the first, and an existing claim may have any. */
+  readonly fingerprints: readonly [string, ...string[]];
 }
 
 type Producer = Pick<Layout, 'producerId' | 'producerEpoch'>;
@@ -65,7 +77,7 @@ export class RecordWriter {
   }
 
   /** If this throws, the call has written no record. */
-  async write(call: Call, given: readonly NewRecord[]): Promise<WriteResult> {
+  async write(call: Call, given: readonly NewRecord[], options: WriteOptions = {}): Promise<WriteResult> {
     const { context, random } = this.#host;
     const id = idempotencyIdOf(call);
     const topics = await checkRecords(call, given);
@@ -82,7 +94,7 @@ export class RecordWriter {
     if (id !== undefined)
       return this.#writeOnce(
         call,
-        { id, fingerprint: fingerprintOf(given) },
+        { ...options, id, fingerprints: this.#fingerprintsOf(given, options) },
         records,
         traced,
         layout,
@@ -95,9 +107,17 @@ export class RecordWriter {
     return { outcomes: outcomesOf(call, records, layout, batches, results), headers: {} };
   }
 
+  #fingerprintsOf(records: readonly NewRecord[], { ignoresHeaders }: WriteOptions): Attempt['fingerprints'] {
+    const whole = fingerprintOf(records);
+    if (!ignoresHeaders) return [whole];
+    const bare = fingerprintOf(records.map((record) => ({ ...record, headers: [] })));
+    const { featureLevel } = this.#host.context.image();
+    return featureLevel >= FEATURE_LEVEL.resignedWebhooks ? [bare, whole] : [whole, bare];
+  }
+
   async #writeOnce(
     call: Call,
-    { id, fingerprint }: Pick<Claim, 'id' | 'fingerprint'>,
+    { id, fingerprints, ignoresHeaders }: Attempt,
     records: readonly NewRecord[],
     traced: readonly NewRecord[] | undefined,
     own: Layout,
@@ -109,12 +129,12 @@ export class RecordWriter {
         `a request with an Idempotency-Key may write at most ${REMEMBERED_BATCHES} batches to a partition; send smaller requests`,
       );
     const log = await this.#keys.open(topic);
-    const claim = await log.claim(id, fingerprint, own, call.budget.endUser !== undefined);
+    const claim = await log.claim(id, fingerprints[0], own, call.budget.endUser !== undefined);
     const { layout } = claim;
     // The node may also find a claim of an earlier request, with the same producer id and a lower epoch.
     const isFirst = layout.producerId === own.producerId && layout.producerEpoch === own.producerEpoch;
     if (!isFirst) this.#release(own);
-    if (claim.fingerprint !== fingerprint)
+    if (!fingerprints.includes(claim.fingerprint))
       throw new HttpError(
         422,
         'IDEMPOTENCY_KEY_REUSED',
@@ -127,7 +147,9 @@ export class RecordWriter {
         'UNKNOWN_TOPIC_ID',
         'the topic was recreated after this Idempotency-Key was used; use a new key',
       );
-    if (!isFirst) batches = batchesOf(records, layout, traced);
+    // A consumer compares the time in a signature with that of its record, so a new signature needs a new timestamp.
+    const { timestamp } = ignoresHeaders ? own : layout;
+    if (!isFirst) batches = batchesOf(records, { ...layout, timestamp }, traced);
     let results: readonly BatchResult[] = claim.appended ?? (await this.#append(call, batches));
     try {
       // A concurrent attempt may have finished and reused the producer id, which fences this attempt.

@@ -74,6 +74,8 @@ export const FEATURE_LEVEL = {
   shortEventIds: 14, // An older node would reject such an id.
   /** Clients retry an authentication that fails with a retriable error. */
   retriableAuthentication: 14,
+  /** The Idempotency-Key of a webhook does not cover its headers. */
+  resignedWebhooks: 15, // An older node would reject every retry of such a request.
   /** A worker keeps the locks of its jobs through reconnections and leader changes. */
   jobLeases: 15,
 };

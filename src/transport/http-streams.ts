@@ -20,6 +20,8 @@ interface ExchangeParts {
 
 /** One request and its response. Whatever waits for the client counts against the node's buffer budget. */
 export class HttpExchange {
+  /** The client's address in log lines, if a trusted proxy has named one. */
+  client: string | undefined;
   readonly #request: IncomingMessage;
   readonly #response: ServerResponse;
   readonly #parts: ExchangeParts;
@@ -85,9 +87,8 @@ export class HttpExchange {
 
   #openShare(): BudgetShare | undefined {
     const { socket } = this.#request;
-    const share = this.#parts.budget?.open(`${socket.remoteAddress}:${socket.remotePort}`, () =>
-      socket.destroy(),
-    );
+    const remote = this.client ?? `${socket.remoteAddress}:${socket.remotePort}`;
+    const share = this.#parts.budget?.open(remote, () => socket.destroy());
     share?.restrict(this.#owner);
     return share;
   }

@@ -279,6 +279,7 @@ class WsListener implements Listener {
     const client = this.#clientOf(request);
     if (client === undefined) return { status: 400, body: `${CONTRADICTION}\n` };
     const { remote, proxy, tls } = client;
+    exchange.client = remote;
     // Prevent cross-site request forgery (CSRF). A page from a disallowed origin cannot read the response,
     // but the browser still sends its request, so reject methods that can change state.
     if (!isAllowedOrigin && !/^(GET|HEAD)$/.test(method))

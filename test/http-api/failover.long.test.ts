@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { afterAll, afterEach, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
 import { IDEMPOTENCY_TOPIC } from '../../src/broker/auth/http-access.ts';
 import { CURSORS_TOPIC } from '../../src/http-api/checkpoints.ts';
@@ -200,6 +201,45 @@ test.skipIf(!chromium)(
     events.onmessage = ({ data }) => resolve(JSON.parse(data).value);
   })`);
     expect(first).toBe('missed');
+  },
+  60_000,
+);
+
+test.skipIf(!chromium)(
+  "the guide's EventSource example outlasts a failing token endpoint, an expired token and a restart",
+  async () => {
+    const guide = readFileSync(new URL('../../docs/guides/http.md', import.meta.url), 'utf8');
+    const [example = ''] = /^async function follow\(.*?^\}$/ms.exec(guide) ?? [];
+    await admin.createTopic({ name: 'orders', partitions: 3 });
+    const publish = (value: string) =>
+      send(
+        2,
+        'orders',
+        ['ann', 'bob'].map((key) => ({ key, value: `${key} ${value}` })),
+      );
+    await publish('before');
+    const browser = await launch();
+    onTestFinished(() => browser.close());
+    const page = await browser.newPage();
+    const seen: string[] = [];
+    page.on('console', (message) => message.type() === 'log' && seen.push(message.text()));
+    let tokens = 0;
+    await page.route('**/token', async (route) => {
+      const attempt = ++tokens;
+      if (attempt === 1) return route.fulfill({ status: 502, body: 'Bad Gateway' });
+      if (attempt === 3) await publish('without a token');
+      await route.fulfill({ body: await tokenOf('root', attempt === 2 ? '3s' : '1h') });
+    });
+    await page.goto(pages.origin);
+    await page.evaluate(
+      `Math.random = () => 0; void (${example.replace('https://log.example.org', originOf(cluster))})()`,
+    );
+    await expect.poll(() => seen.length, { timeout: 30_000 }).toBe(2);
+    await cluster.node(1).kill();
+    await publish('without a node');
+    await cluster.node(1).start();
+    await expect.poll(() => seen.length, { timeout: 30_000 }).toBe(3);
+    expect(seen).toEqual(['ann before', 'ann without a token', 'ann without a node']);
   },
   60_000,
 );

@@ -3,7 +3,7 @@ import { gzipSync } from 'node:zlib';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
-import { http, oauthBearer, originOf, tokenOf } from './support.ts';
+import { http, oauthBearer, originOf, tokenOf, valuesAt } from './support.ts';
 
 const { logger, lines } = recordingLogger();
 let cluster: TestCluster;
@@ -119,4 +119,26 @@ test('a sender must authenticate, a page of any origin cannot send a form, and t
   expect(await status('/values?credentials=sender:a+long+password')).toBe(400);
   expect(await status('/webhook', { ...root, origin: 'https://other.example.org' })).toBe(403);
   expect(JSON.stringify(lines)).not.toMatch(new RegExp(`mistaken|long.password|${token.slice(-20)}`));
+});
+
+test('stores the parameters that a provider appends, except for credentials', async () => {
+  const added = `bodySHA256=5c%2B+a&api_key=s&flag&copy=${token}&bodySHA256=2`;
+  const { key, headers } = await deliver('1', {}, `access_token=${token}&key=k&&${added}`);
+  expect([key, headers[':query']]).toEqual(['k', 'bodySHA256=5c%2B+a&flag&bodySHA256=2']);
+  for (const misspelled of ['keyheader=x', 'key_header=x', 'headers=x', 'amp;key=x'])
+    expect((await http(`${url}/webhook?${misspelled}`, '1', root)).status, misspelled).toBe(400);
+});
+
+test('a retry with the same Idempotency-Key may have a new signature, but no other body', async () => {
+  const send = (body: string, attempt: number) =>
+    http(`${url}/webhook?attempt=${attempt}`, body, {
+      ...root,
+      'idempotency-key': 'evt_2',
+      'stripe-signature': `t=${attempt}`,
+    });
+  const [first, retry, other] = [await send('1', 1), await send('1', 2), await send('2', 3)];
+  expect([retry.status, retry.body, other.status]).toEqual([200, first.body, 422]);
+  expect(await valuesAt(`${url}/records?partition=0&offset=${first.body.records[0].offset}`, root)).toEqual([
+    1,
+  ]);
 });

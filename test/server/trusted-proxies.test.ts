@@ -1,6 +1,6 @@
 /** The test plays the proxy. It is trusted at 127.0.0.1, and not at 127.0.0.2. */
 import { once } from 'node:events';
-import { get } from 'node:http';
+import { get, request } from 'node:http';
 import { connect } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { expect, onTestFinished, test } from 'vitest';
@@ -76,6 +76,22 @@ test('the limit of an address applies to each client of a proxy, and not to the 
     expect(await statusOf(url, '/metrics', token, forwarded('192.0.2.3'))).toBe(200);
   clients[0]?.socket.close();
   await expect.poll(() => statusOf(url, '/metrics', token, forwarded('192.0.2.1'))).toBe(200);
+});
+
+test('the log names the client, and not its proxy, when an HTTP body overfills the buffers', async () => {
+  const limits = { connectionBuffersBytesMax: 2 ** 20 };
+  const { url, logged } = await startForEndUsers({ security, limits });
+  const headers = {
+    ...forwarded('192.0.2.9').headers,
+    authorization: `Bearer ${await tokenOf('admin')}`,
+    'content-type': 'application/json',
+  };
+  const post = request(`${url.replace('ws:', 'http:')}/v1/topics/notes/records`, { method: 'POST', headers });
+  post.write(' '.repeat(2 ** 21));
+  await once(post, 'error');
+  const line =
+    'Closing the connection with the largest buffers: limits.connectionBuffersBytesMax is exceeded';
+  expect(logged(line)).toMatchObject([{ remote: expect.stringMatching(/^192\.0\.2\.9:/) }]);
 });
 
 test('a token over an unencrypted connection gets an error that names the setting', async () => {
