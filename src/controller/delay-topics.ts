@@ -14,9 +14,9 @@ interface Config {
 const REQUIRED = { 'cleanup.policy': 'compact', 'message.timestamp.type': 'LogAppendTime' };
 const DEFAULTS = {
   ...REQUIRED,
-  // A new leader reads the whole log, so delivered records should be compacted away soon.
+  // Delivered records take disk space, and a new leader's time, until their segment is closed and compacted.
   'segment.bytes': '33554432',
-  'segment.ms': '3600000',
+  'segment.ms': '60000',
   'delete.retention.ms': '600000',
   // The response to a producer's retry is reconstructed from the batch in the log.
   'min.compaction.lag.ms': '120000',

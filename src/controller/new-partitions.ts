@@ -3,6 +3,7 @@
 import { isCordoned } from '../metadata/broker-configs.ts';
 import { type MetadataImage, NO_LEADER } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
+import { minIsrForReplicas } from '../metadata/topic-config.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { assignReplicas, type Load } from './placement.ts';
 
@@ -14,18 +15,29 @@ export interface NewPartitions {
   /** A random number in [0, 1) that breaks ties between equally loaded brokers. */
   readonly start: number;
   readonly clusterLoad: ReadonlyMap<number, Load>;
+  /** Whether offline brokers get replicas if too few are online. They catch up when they return. */
+  readonly allowsOffline?: boolean;
 }
 
-/** Chooses replicas among the brokers that are not fenced, shutting down or cordoned. */
+/** Chooses replicas among the brokers that are not cordoned and, by default, not fenced or shutting down. */
 export function placeReplicas(image: MetadataImage, requested: NewPartitions): number[][] {
-  const brokers = image.sortedBrokers().filter(({ id }) => image.isActive(id) && !isCordoned(image, id));
-  if (requested.replicationFactor > brokers.length)
+  const { replicationFactor, count: partitions } = requested;
+  const usable = image.sortedBrokers().filter(({ id }) => !isCordoned(image, id));
+  const brokers = usable.filter(({ id }) => image.isActive(id));
+  const missing = replicationFactor - brokers.length;
+  const offline = usable.filter(({ id }) => !image.isActive(id)).map(({ id }) => id);
+  const isWritable = brokers.length >= minIsrForReplicas(replicationFactor);
+  if (requested.allowsOffline && missing > 0 && missing <= offline.length && isWritable)
+    return assignReplicas({ ...requested, brokers, partitions, replicationFactor: brokers.length }).map(
+      (online, at) => [...online, ...[...offline, ...offline].slice(at % offline.length).slice(0, missing)],
+    );
+  if (missing > 0)
     throw new KafkaError(
       'INVALID_REPLICATION_FACTOR',
-      `replication factor ${requested.replicationFactor} is larger than the number of available brokers, ` +
+      `replication factor ${replicationFactor} is larger than the number of available brokers, ` +
         `${brokers.length} (${image.brokers.size} registered): start more, or choose a smaller factor`,
     );
-  return assignReplicas({ ...requested, brokers, partitions: requested.count });
+  return assignReplicas({ ...requested, brokers, partitions });
 }
 
 /**

@@ -182,6 +182,8 @@ export class Topics {
       existingReplicas: [],
       start,
       clusterLoad: budget.clusterLoad,
+      // Applications create queues on first use, when no operator is there to wait for a broker.
+      allowsOffline: topic.configs.some(({ name, value }) => name === 'queue.group' && Boolean(value)),
     });
     budget.left -= count;
     return replicas;

@@ -8,7 +8,9 @@ import {
   queueTopicConfigs,
   queueTopicNames,
 } from '../client/queue/names.ts';
+import { ForeignTopicError } from '../client/queue/ownership.ts';
 import type { TopicImage } from '../metadata/image.ts';
+import { queueOf } from '../metadata/queue-topics.ts';
 import type { HttpResponse } from '../platform/ports.ts';
 import { DELAY_HEADER, DELAY_MS_MAX, positionalJobId } from '../protocol/delay-headers.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
@@ -16,7 +18,7 @@ import { conform } from '../values/conform.ts';
 import type { Value } from '../values/value.ts';
 import type { NewRecord } from './batches.ts';
 import { readItems } from './body.ts';
-import { at } from './errors.ts';
+import { at, HttpError } from './errors.ts';
 import { Expansion } from './expansion.ts';
 import { headersOf, Members, textBytes, timestampOf } from './fields.ts';
 import { type Call, mapInSlices } from './host.ts';
@@ -117,6 +119,8 @@ async function ensureTopics(
       configs: queueTopicConfigs(name, role),
       beside: main,
     });
+    if (role !== 'normal' && queueOf(host.context.image(), topic) !== name)
+      throw new HttpError(409, 'FOREIGN_TOPIC', new ForeignTopicError(name, role).message);
     main ??= topic;
   }
 }

@@ -40,6 +40,8 @@ export interface LogConfig {
   readonly keepsTombstones?: boolean;
   /** `queue.group`: set if the log is a job queue, whose start offset advances as jobs finish. */
   readonly queueGroup?: string;
+  /** Set for a dead-letter topic, whose start offset advances as its records are redriven or purged. */
+  readonly holdsDeadLetters?: boolean;
   /** Set if `remote.storage.enable` is in effect. `retentionMs` and `retentionBytes` then cover both tiers. */
   readonly tiering?: {
     /** `local.retention.ms`: how long uploaded records stay on the disk. -1 means no limit. */

@@ -213,8 +213,8 @@ export class LogState {
    */
   rollIfPartlyDeleted(nowWallMs: number): boolean {
     const { config, active, logStartOffset } = this;
-    if (config.queueGroup === undefined || active.sizeBytes === 0 || logStartOffset <= active.baseOffset)
-      return false;
+    if (config.queueGroup === undefined && !config.holdsDeadLetters) return false;
+    if (active.sizeBytes === 0 || logStartOffset <= active.baseOffset) return false;
     this.roll(nowWallMs);
     return true;
   }

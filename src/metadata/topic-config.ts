@@ -247,6 +247,13 @@ const TABLE = {
     featureLevel: FEATURE_LEVEL.shareGroups,
     doc: 'Makes the topic a job queue of this share group. Records are deleted once this group and every other share group that reads the topic have finished them. Requires feature level 12.',
   },
+  'queue.name': {
+    type: 'string',
+    default: '',
+    lengthMax: 255,
+    featureLevel: FEATURE_LEVEL.queueOperations,
+    doc: 'Marks the topic as an auxiliary topic of this queue, such as the one for its replies. A queue does not use unmarked topics. Requires feature level 15.',
+  },
   'errors.deadletterqueue.group.enable': {
     type: 'boolean',
     default: 'false',
@@ -337,6 +344,8 @@ export interface TopicConfig {
   readonly keepsTombstones?: boolean;
   /** The share group whose job queue this topic is. The field is absent for other topics. */
   readonly queueGroup?: string;
+  /** True for a dead-letter topic. The field is absent otherwise. */
+  readonly holdsDeadLetters?: boolean;
   /** The settings of a delay topic. The field is absent for other topics. */
   readonly delay?: { readonly targets: readonly string[]; readonly recordsMax: number };
 }
@@ -467,6 +476,7 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     ...(text('key.index.enable') === 'true' && { hasKeyIndex: true }),
     ...(text('keep.tombstones') === 'true' && { keepsTombstones: true }),
     ...(text('queue.group') !== '' && { queueGroup: text('queue.group') }),
+    ...(text('errors.deadletterqueue.group.enable') === 'true' && { holdsDeadLetters: true }),
     ...(targets.length > 0 && { delay: { targets, recordsMax: number('delay.records.max') } }),
   };
 }

@@ -13,6 +13,12 @@ export const DELAY_HEADER = {
   cron: 'odradek.delay.cron',
   /** The IANA time zone of the cron expression. */
   timeZone: 'odradek.delay.timezone',
+  /** The interval of a schedule in milliseconds. */
+  everyMs: 'odradek.delay.every.ms',
+  /** Skips a tick of a schedule while the job of an earlier tick is unfinished. */
+  skip: 'odradek.delay.skip',
+  /** The position of that job, as `topic id:partition:offset`. Producers cannot set it. */
+  previous: 'odradek.delay.previous',
   /** The target topic. It defaults to the first of `delay.targets`. */
   target: 'odradek.delay.target',
   /** The record's key in the target. */
@@ -34,6 +40,11 @@ export const JOB_ID_HEADER = 'odradek.job.id';
 /** The time at which a moved record was due, in milliseconds since the epoch. */
 export const JOB_DUE_HEADER = 'odradek.job.due';
 
+/** Keeps a job at its offset through long backoffs, because its schedule watches that offset. */
+export const JOB_EXCLUSIVE_HEADER = 'odradek.job.exclusive';
+
+/** The bounds of a schedule's interval: a tenth of a second, and ten years. */
+export const EVERY_MS = { min: 100, max: 315_576_000_000 } as const;
 /** The maximum size of an id, which is the key of a record in a delay topic. */
 export const DELAY_ID_BYTES_MAX = 1024;
 /** The largest due time or duration: the end of the year 9999. Times in microseconds exceed it. */

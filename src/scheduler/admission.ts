@@ -9,6 +9,7 @@
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { DELAY_HEADER, DELAY_ID_BYTES_MAX } from '../protocol/delay-headers.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { readUtf8 } from '../protocol/utf8.ts';
 import type { DelayIndex } from './delay-index.ts';
 import { type DelayRecord, textHeader } from './delay-record.ts';
@@ -17,6 +18,7 @@ import type { RecordContent } from './routing.ts';
 
 /** The size of a batch header and of the record headers that a move adds, rounded up. */
 const MOVE_OVERHEAD_BYTES = 192;
+const TOO_NEW = `schedules by interval and skipped ticks require feature level ${FEATURE_LEVEL.queueOperations}; upgrade the nodes that "odradek cluster describe" names`;
 const NO_ID = new Uint8Array(0);
 
 export interface Candidate {
@@ -71,6 +73,7 @@ export function admit(candidates: readonly Candidate[], context: AdmissionContex
     const status = written.get(id) ?? statusOf(id, context);
     const isCancel = record.value === null;
     if (fault !== undefined) skip(at, ERROR_CODE.INVALID_RECORD, fault);
+    else if (isTooNew(record, context.image)) skip(at, ERROR_CODE.UNSUPPORTED_VERSION, TOO_NEW);
     else if (hasNoEffect(record, status)) skip(at, ERROR_CODE.NONE);
     else if (status === 'free' && room-- <= 0) skip(at, ERROR_CODE.POLICY_VIOLATION, context.room.limit);
     else {
@@ -78,7 +81,8 @@ export function admit(candidates: readonly Candidate[], context: AdmissionContex
       if (typeof tick !== 'number') return;
       // Applications declare their schedules at every start. That must neither drop nor repeat a tick.
       const known = status === 'free' ? undefined : context.index.tables.schedule.get(id);
-      admission.substitutes.set(at, record.dueAt(known?.cronHash === record.cronHash ? known.dueMs : tick));
+      const dueMs = known?.cronHash === record.cronHash ? known.dueMs : tick;
+      admission.substitutes.set(at, record.dueAt(dueMs, known && context.index.previousJobs.get(id)));
     }
   });
   return admission;
@@ -108,20 +112,28 @@ function hasNoEffect({ value, dedupMs, replaces }: DelayRecord, status: IdStatus
   return dedupMs !== undefined && !replaces && (status === 'pending' || status === 'reserved');
 }
 
+const isTooNew = ({ everyMs, skips }: DelayRecord, { featureLevel }: MetadataImage): boolean =>
+  (everyMs !== undefined || skips) && featureLevel < FEATURE_LEVEL.queueOperations;
+
 function formatFault(record: DelayRecord): string | undefined {
-  const { key, value, delayMs, untilMs, expression } = record;
+  const { key, value, delayMs, untilMs, expression, everyMs } = record;
   if (key.length === 0 || key.length > DELAY_ID_BYTES_MAX)
     return `a record in a delay topic requires its id as the key, with 1 to ${DELAY_ID_BYTES_MAX} bytes`;
   if (record.fault !== undefined) return record.fault;
-  if (record.isMove) return `the header ${DELAY_HEADER.moved} is reserved for the broker`;
+  if (record.isMove || record.previous)
+    return `the header ${record.isMove ? DELAY_HEADER.moved : DELAY_HEADER.previous} is reserved for the broker`;
   const times =
-    Number(delayMs !== undefined) + Number(untilMs !== undefined) + Number(expression !== undefined);
+    Number(delayMs !== undefined) +
+    Number(untilMs !== undefined) +
+    Number(expression !== undefined) +
+    Number(everyMs !== undefined);
   if (value === null && times > 0)
     return `a null value cancels a record; to deliver one, send an empty value with the header ${DELAY_HEADER.nullValue}`;
   if (value !== null && times !== 1)
-    return `a record in a delay topic requires exactly one of the headers ${DELAY_HEADER.ms}, ${DELAY_HEADER.until} and ${DELAY_HEADER.cron}`;
+    return `a record in a delay topic requires exactly one of the headers ${DELAY_HEADER.ms}, ${DELAY_HEADER.until}, ${DELAY_HEADER.cron} and ${DELAY_HEADER.everyMs}`;
   if (record.timeZone !== undefined && expression === undefined)
     return `the header ${DELAY_HEADER.timeZone} requires ${DELAY_HEADER.cron}`;
+  if (record.skips && !record.isSchedule) return `the header ${DELAY_HEADER.skip} requires a schedule`;
   return undefined;
 }
 
@@ -132,8 +144,10 @@ function targetFault(record: DelayRecord, { image, topic }: AdmissionContext): s
   const forbidden = whyForbidden(name, topic, image);
   if (forbidden !== undefined) return forbidden;
   const target = image.topicByName(name);
+  if (record.skips && target && target.config.queueGroup === undefined)
+    return `a schedule can skip ticks only in a queue, and ${name} has no queue.group; see "odradek queues adopt"`;
   const strictest = target && target.config.maxMessageBytes < topic.config.maxMessageBytes ? target : topic;
-  const sizeBytes = record.sizeBytes + MOVE_OVERHEAD_BYTES;
+  const sizeBytes = record.sizeBytes + (record.skips ? 2 : 1) * MOVE_OVERHEAD_BYTES;
   if (sizeBytes > strictest.config.maxMessageBytes)
     return `the record needs ${sizeBytes} bytes uncompressed, but max.message.bytes of ${strictest.name} is ${strictest.config.maxMessageBytes}`;
   if (target && (record.partition ?? 0) >= target.partitions.length)

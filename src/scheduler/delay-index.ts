@@ -8,6 +8,7 @@
 
 import { KeyHasher } from '../log/compaction/offset-map.ts';
 import { assert } from '../platform/assert.ts';
+import type { JobPosition } from './delay-record.ts';
 import { type Digest, type DueRow, DueTable, digestOf, ROW_STATE } from './due-table.ts';
 
 /** A reservation keeps the id of a delivered job in use until its deduplication window ends. */
@@ -27,12 +28,14 @@ export interface DelayWrite {
   readonly transaction: number;
   /** True if the scheduler wrote the record. */
   readonly isMove: boolean;
+  /** The latest job of a schedule that skips ticks. */
+  readonly previous?: JobPosition | undefined;
 }
 
 const KINDS: readonly EntryKind[] = ['schedule', 'job', 'reservation'];
 /** The limits of one move. They bound its memory and the time for which it occupies the event loop. */
-const MOVE_ENTRIES_MAX = { schedule: 100, job: 2_000, reservation: 2_000 } as const;
-const MOVE_BYTES_MAX = 4 * 2 ** 20;
+export const MOVE_ENTRIES_MAX = { schedule: 100, job: 2_000, reservation: 2_000 } as const;
+export const MOVE_BYTES_MAX = 4 * 2 ** 20;
 /** Expired reservations have no effect, so they are collected for this long and removed together. */
 const RESERVATION_SLACK_MS = 1_000;
 
@@ -43,6 +46,10 @@ export class DelayIndex {
     job: new DueTable(),
     reservation: new DueTable(),
   };
+  /** The latest job of each committed schedule that skips ticks. Declaring the schedule again must keep it. */
+  readonly previousJobs: Map<Digest, JobPosition> = new Map();
+  /** The latest timestamp of a schedule since the mover last checked for schedules from the future. */
+  scheduleWrittenMs = 0;
   readonly #hasher: KeyHasher;
   /** The writes of open transactions that no committed write has superseded, in offset order. */
   readonly #open = new Map<Digest, readonly DelayWrite[]>();
@@ -173,7 +180,9 @@ export class DelayIndex {
     return kind === 'reservation' ? dueMs + RESERVATION_SLACK_MS : dueMs;
   }
 
-  #commit({ id, offset, entry }: DelayWrite): void {
+  #commit({ id, offset, entry, previous }: DelayWrite): void {
+    if (previous) this.previousJobs.set(id, previous);
+    else if (this.previousJobs.size > 0) this.previousJobs.delete(id);
     if (this.#open.size > 0) this.#keepOpen(id, (other) => other.offset > offset);
     for (const kind of KINDS) this.tables[kind].delete(id);
     if (entry) this.tables[entry.kind].add(entry);

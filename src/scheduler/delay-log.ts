@@ -7,6 +7,7 @@ import type { TopicImage } from '../metadata/image.ts';
 import { InvariantError } from '../platform/assert.ts';
 import type { Logger, Meter, Random } from '../platform/ports.ts';
 import type { Slabs } from '../platform/slabs.ts';
+import type { SteadyJobClock } from '../platform/time/steady-job-clock.ts';
 import { COMPRESSION, hasCodec, loadCodec } from '../protocol/compression.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import {
@@ -30,6 +31,7 @@ const READ_BYTES = 256 * 1024;
 const READ_AHEAD_RECORDS = 200;
 
 export interface DelayHost extends WriterHost {
+  readonly jobClock: SteadyJobClock;
   readonly random: Random;
   readonly logger: Logger;
   readonly meter: Meter;
@@ -223,7 +225,9 @@ function indexBatch(index: DelayIndex, batch: Uint8Array, fromOffset: number): n
     if (cursor.offset < fromOffset || cursor.keyStart === cursor.keyEnd) continue;
     const record = new DelayRecord(cursor);
     const id = index.digest(record.key);
-    index.apply({ id, offset: record.offset, entry: record.entry(id), transaction, isMove: record.isMove });
+    const { offset, isMove, previous } = record;
+    index.apply({ id, offset, entry: record.entry(id), transaction, isMove, previous });
+    if (record.isSchedule) index.scheduleWrittenMs = Math.max(index.scheduleWrittenMs, record.timestamp);
   }
   return lastOffsetOf(header) + 1;
 }

@@ -5,7 +5,9 @@ import {
   DELAY_HEADER,
   DELAY_HEADER_PREFIX,
   DELAY_MS_MAX,
+  EVERY_MS,
   JOB_DUE_HEADER,
+  JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
 } from '../protocol/delay-headers.ts';
 import type { RecordHeader } from '../protocol/record-batch-builder.ts';
@@ -19,11 +21,24 @@ import type { OutgoingRecord, RecordContent } from './routing.ts';
 /** The due time of records without a delay. They keep their order even if the clock is set back. */
 export const IMMEDIATE = 0;
 /** Ticks that are at most this late all fire, as after a failover. Of older ticks, only the first fires. */
-const CATCH_UP_MS = 60_000;
+export const CATCH_UP_MS = 60_000;
 const TEXT_BYTES_MAX = 256;
 const EMPTY = new Uint8Array(0);
 const MOVED: RecordHeader = { key: DELAY_HEADER.moved, value: EMPTY };
 const NAMES = Object.values(DELAY_HEADER).map((name) => ({ name, bytes: bytesOf(name) }));
+
+const REWRITTEN: ReadonlySet<string> = new Set([
+  DELAY_HEADER.until,
+  DELAY_HEADER.moved,
+  DELAY_HEADER.previous,
+]);
+
+/** The place of a job in its queue. */
+export interface JobPosition {
+  readonly topicId: string;
+  readonly partition: number;
+  readonly offset: number;
+}
 
 export class DelayRecord {
   readonly offset: number;
@@ -40,12 +55,16 @@ export class DelayRecord {
   untilMs: number | undefined;
   expression: string | undefined;
   timeZone: string | undefined;
+  everyMs: number | undefined;
+  /** The job of the last tick that was not skipped. */
+  previous: JobPosition | undefined;
   target: string | undefined;
   targetKey: Uint8Array | null = null;
   partition: number | undefined;
   dedupMs: number | undefined;
   isNull = false;
   replaces = false;
+  skips = false;
   isMove = false;
 
   /** Reads the cursor's current record. Without `copies`, the result keeps the whole batch in memory. */
@@ -75,8 +94,12 @@ export class DelayRecord {
     return expression === undefined ? undefined : { expression, timeZone };
   }
 
+  get isSchedule(): boolean {
+    return this.expression !== undefined || this.everyMs !== undefined;
+  }
+
   get cronHash(): number {
-    return this.expression === undefined ? 0 : crc32c(bytesOf(JSON.stringify(this.rule))) | 0;
+    return this.isSchedule ? crc32c(bytesOf(JSON.stringify(this.rule ?? this.everyMs))) | 0 : 0;
   }
 
   get dueMs(): number {
@@ -88,7 +111,7 @@ export class DelayRecord {
     if (this.value === null) return undefined;
     const { offset, sizeBytes, cronHash } = this;
     const unscheduled = this.isMove ? 'reservation' : 'job';
-    const kind = this.expression === undefined ? unscheduled : 'schedule';
+    const kind = this.isSchedule ? 'schedule' : unscheduled;
     return { kind, id, dueMs: this.delayMs === 0 ? IMMEDIATE : this.dueMs, offset, sizeBytes, cronHash };
   }
 
@@ -96,11 +119,12 @@ export class DelayRecord {
   delivery(topic: string): OutgoingRecord {
     const { dueMs, partition } = this;
     const named = this.headers.findLast(({ key }) => key === JOB_ID_HEADER)?.value ?? this.key;
-    const id = this.expression === undefined ? named : bytesOf(`${readUtf8(named)}@${dueMs}`);
+    const id = this.isSchedule ? bytesOf(`${readUtf8(named)}@${dueMs}`) : named;
     const headers = this.headers.filter(
       ({ key }) => !key.startsWith(DELAY_HEADER_PREFIX) && key !== JOB_ID_HEADER && key !== JOB_DUE_HEADER,
     );
     headers.push({ key: JOB_ID_HEADER, value: id }, textHeader(JOB_DUE_HEADER, dueMs));
+    if (this.skips) headers.push(textHeader(JOB_EXCLUSIVE_HEADER, 'true'));
     return { topic, partition, key: this.targetKey, value: this.isNull ? null : this.value, headers };
   }
 
@@ -108,20 +132,47 @@ export class DelayRecord {
    * Returns what replaces the record when it is moved: the next tick, a reservation or a tombstone.
    * @throws RangeError if this node cannot evaluate the schedule
    */
-  successor(nowMs: number): RecordContent {
-    const { key, rule, dedupMs = 0 } = this;
-    const tickMs = rule && nextTick(rule, Math.max(this.dueMs, nowMs - CATCH_UP_MS));
-    if (tickMs !== undefined) return this.dueAt(tickMs, [MOVED]);
+  successor(nowMs: number, previous = this.previous): RecordContent {
+    const { key, dedupMs = 0 } = this;
+    const tickMs = this.#tickAfter(Math.max(this.dueMs, nowMs - CATCH_UP_MS));
+    if (tickMs !== undefined) return this.dueAt(tickMs, previous, [MOVED]);
     const reservedUntilMs = Math.min(this.timestamp + dedupMs, DELAY_MS_MAX);
     if (dedupMs === 0 || reservedUntilMs <= nowMs) return { key, value: null, headers: [MOVED] };
     return { key, value: EMPTY, headers: [MOVED, textHeader(DELAY_HEADER.until, reservedUntilMs)] };
   }
 
-  /** Returns a schedule with the time of its next tick. */
-  dueAt(tickMs: number, added: readonly RecordHeader[] = []): RecordContent {
-    const kept = this.headers.filter(({ key }) => key !== DELAY_HEADER.until && key !== DELAY_HEADER.moved);
+  /**
+   * Returns a schedule with its first tick from now, if a clock that was ahead has left it too far in the future.
+   * A schedule that is early by one tick or by less than a minute waits instead, so that no tick fires twice.
+   * @throws RangeError if this node cannot evaluate the schedule
+   */
+  rewound(nowMs: number): RecordContent | undefined {
+    const second = this.#tickAfter(this.#tickAfter(nowMs + CATCH_UP_MS) ?? DELAY_MS_MAX);
+    if (second === undefined || second >= this.dueMs) return undefined;
+    return this.dueAt(this.#tickAfter(nowMs) as number, this.previous, [MOVED]);
+  }
+
+  /** Returns a schedule with the time of its next tick, and the position of its latest job. */
+  dueAt(
+    tickMs: number,
+    previous: JobPosition | undefined,
+    added: readonly RecordHeader[] = [],
+  ): RecordContent {
+    const kept = this.headers.filter(({ key }) => !REWRITTEN.has(key));
     const headers = [...kept, textHeader(DELAY_HEADER.until, tickMs), ...added];
+    if (this.skips && previous)
+      headers.push(
+        textHeader(DELAY_HEADER.previous, `${previous.topicId}:${previous.partition}:${previous.offset}`),
+      );
     return { key: this.key, value: this.value, headers };
+  }
+
+  /** The ticks of an interval are counted from the stored one, so that late moves cause no drift. */
+  #tickAfter(afterMs: number): number | undefined {
+    const { rule, everyMs, dueMs } = this;
+    if (everyMs === undefined) return rule && nextTick(rule, afterMs);
+    const tickMs = dueMs + (Math.floor((afterMs - dueMs) / everyMs) + 1) * everyMs;
+    return tickMs <= DELAY_MS_MAX ? tickMs : undefined;
   }
 
   #read(header: RecordHeader): void {
@@ -143,6 +194,17 @@ export class DelayRecord {
         break;
       case DELAY_HEADER.timeZone:
         this.timeZone = this.#text(header);
+        break;
+      case DELAY_HEADER.everyMs:
+        this.everyMs = this.#number(header);
+        if (this.everyMs < EVERY_MS.min || this.everyMs > EVERY_MS.max)
+          this.fault ??= `the header ${header.key} must be from ${EVERY_MS.min} to ${EVERY_MS.max}`;
+        break;
+      case DELAY_HEADER.skip:
+        this.skips = this.#flag(header);
+        break;
+      case DELAY_HEADER.previous:
+        this.previous = positionOf(this.#text(header));
         break;
       case DELAY_HEADER.target:
         this.target = this.#text(header);
@@ -192,6 +254,11 @@ export const textHeader = (key: string, value: string | number): RecordHeader =>
   key,
   value: bytesOf(String(value)),
 });
+
+function positionOf(text: string): JobPosition {
+  const [topicId = '', partition, offset] = text.split(':');
+  return { topicId, partition: Number(partition), offset: Number(offset) };
+}
 
 function bytesOf(text: string): Uint8Array {
   const bytes = new Uint8Array(utf8Bytes(text));

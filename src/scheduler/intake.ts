@@ -2,7 +2,6 @@
 
 import type { CheckOptions } from '../log/producer-states.ts';
 import { asError } from '../platform/as-error.ts';
-import { jobTimeMs } from '../platform/time/job-time.ts';
 import { type CompressionId, hasCompressor, loadCompressor } from '../protocol/compression.ts';
 import type { Decompressor } from '../protocol/decompression.ts';
 import { ERROR_CODE, errorDefinition, KafkaError } from '../protocol/errors.ts';
@@ -118,11 +117,20 @@ export class Intake {
     const cursor = new RecordCursor(bytes, header, decompressor);
     const records = recordsOf(cursor, Math.max(BATCH_BYTES_MAX, this.#log.topic.config.maxMessageBytes));
     if (!hasCompressor(compressionOf(bytes))) await loadCompressor(compressionOf(bytes));
+    const { jobClock } = this.#host;
+    // A delay that counted from the wrong one of two possible times would end early, or a whole step late.
+    if (
+      jobClock.unconfirmedMs !== 0 &&
+      records.some(({ delayMs = 0, isSchedule }) => delayMs > 0 || isSchedule)
+    )
+      throw new KafkaError('NOT_ENOUGH_REPLICAS', "the leader's clock has just jumped; retry later");
     const ticks = new Map<string, number | string>();
     const candidates: Candidate[] = [];
     for (const record of records) {
-      const { rule } = record;
-      const tick = rule && (await this.#firstTick(rule, ticks));
+      const { rule, everyMs } = record;
+      const tick = rule
+        ? await this.#firstTick(rule, ticks)
+        : everyMs && Math.floor(jobClock.nowMs()) + everyMs;
       candidates.push({ record, id: this.#log.index.digest(record.key), tick });
     }
     const transaction = (attributes & ATTRIBUTE.transactional) === 0 ? -1 : producerId;
@@ -139,7 +147,7 @@ export class Intake {
     // An expression that never matches takes milliseconds to evaluate.
     await this.#yield();
     try {
-      tick = nextTick(rule, jobTimeMs(this.#host.clock));
+      tick = nextTick(rule, this.#host.jobClock.nowMs());
       tick ??= `the cron expression ${JSON.stringify(rule.expression)} matches no future time`;
     } catch (error) {
       tick = asError(error).message;
@@ -151,7 +159,7 @@ export class Intake {
   #append(batch: DelayedBatch, parsed: ParsedBatch): Appended {
     const { index, topic, endOffset } = this.#log;
     const { candidates, transaction, body } = parsed;
-    const nowMs = Math.floor(jobTimeMs(this.#host.clock));
+    const nowMs = Math.floor(this.#host.jobClock.nowMs());
     const context = { index, topic, image: this.#host.image(), transaction, nowMs, room: this.#room() };
     const { skipped, substitutes } = admit(candidates, context);
     // A transaction must not commit without a rejected record, so there the whole batch fails.

@@ -20,6 +20,11 @@ export const SCHEDULER_METRICS = {
     type: 'counter',
     help: 'Delayed records and ticks of schedules that were written to their target',
   },
+  skippedTicks: {
+    name: 'odradek_delay_skipped_ticks_total',
+    type: 'counter',
+    help: "Ticks that added no job, because the schedule's previous job was unfinished",
+  },
   failedMoves: {
     name: 'odradek_delay_failed_moves_total',
     type: 'counter',

@@ -11,18 +11,20 @@ import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { asError } from '../platform/as-error.ts';
 import { assert, InvariantError } from '../platform/assert.ts';
 import type { Timer } from '../platform/ports.ts';
-import { jobTimeMs } from '../platform/time/job-time.ts';
 import { ERROR_CODE, errorFor } from '../protocol/errors.ts';
 import { sizeAsBatch } from '../protocol/record-batch-builder.ts';
 import { targetOf, whyForbidden } from './admission.ts';
 import { loadCron } from './cron.ts';
-import type { DelayEntry } from './delay-index.ts';
+import { type DelayEntry, MOVE_BYTES_MAX, MOVE_ENTRIES_MAX } from './delay-index.ts';
 import type { DelayHost, DelayLog } from './delay-log.ts';
-import { type DelayRecord, IMMEDIATE } from './delay-record.ts';
+import { CATCH_UP_MS, type DelayRecord, IMMEDIATE } from './delay-record.ts';
+import type { DuePosition } from './due-table.ts';
 import { SCHEDULER_METRICS } from './metrics.ts';
+import { withUnfinishedJobs } from './previous-jobs.ts';
 import { ReadAhead } from './read-ahead.ts';
 import { type OutgoingRecord, type RecordContent, route, transactionalBatches } from './routing.ts';
 import {
+  type NodeTransaction,
   TransactionalWriter,
   type TransactionProducer,
   UndeliverableRecords,
@@ -32,6 +34,8 @@ import {
 export const TICK_MS = 200;
 /** A transaction costs three metadata entries, so records that fall due in quick succession share one. */
 const MOVE_INTERVAL_MS = 20;
+/** Covers the time for which jobs are read ahead. */
+const IDLE_MS = 6_000;
 const FAILURE_PAUSE_MS = 100;
 const CLAIM_TIMEOUT_MS = 5_000;
 /** The interval at which rejected records are retried if their target's metadata does not change. */
@@ -41,9 +45,11 @@ const WRITERS = 4;
 
 interface Move {
   readonly entry: DelayEntry;
+  readonly record: DelayRecord;
   readonly successor: RecordContent;
-  /** Undefined for an expired reservation. */
+  /** Undefined for an expired reservation, a skipped tick or a rewound schedule. */
   readonly delivery: (OutgoingRecord & { readonly partition: number }) | undefined;
+  readonly isSkipped?: boolean;
 }
 
 export class Mover {
@@ -62,6 +68,8 @@ export class Mover {
   #unblockAtMs = Number.POSITIVE_INFINITY;
   /** The metadata of the delay topic and its targets, under which the blocked records were set aside. */
   #topics: readonly (TopicImage | undefined)[] = [];
+  /** The position of a running search for schedules that a clock has left in the future. */
+  #rewindAfter: DuePosition | undefined;
 
   constructor(host: DelayHost, log: DelayLog) {
     this.#host = host;
@@ -80,12 +88,24 @@ export class Mover {
     const { clock } = this.#host;
     const { nextDueMs } = this.#log.index;
     const stalledMs = this.#hasWork ? clock.monotonicMs() - this.#progressAtMs : 0;
-    return nextDueMs === IMMEDIATE ? stalledMs : Math.max(stalledMs, jobTimeMs(clock) - nextDueMs);
+    return nextDueMs === IMMEDIATE ? stalledMs : Math.max(stalledMs, this.#nowMs - nextDueMs);
+  }
+
+  get #nowMs(): number {
+    return this.#host.jobClock.nowMs();
   }
 
   get #hasWork(): boolean {
     const { index } = this.#log;
-    return this.#isMoving || index.hasOpenMove || index.nextDueMs <= jobTimeMs(this.#host.clock);
+    return this.#isMoving || index.hasOpenMove || index.nextDueMs <= this.#nowMs;
+  }
+
+  /** True if the topic has nothing to do before the next tick, so that a node with many queues can pass it over. */
+  isIdle(nowMs: number): boolean {
+    const { index, isLoaded } = this.#log;
+    if (!isLoaded || this.#isMoving || index.hasOpenMove || this.#rewindAfter) return false;
+    const { job, schedule } = index.tables;
+    return job.blocked + schedule.blocked === 0 && index.nextWorkMs > nowMs + IDLE_MS;
   }
 
   tick(): void {
@@ -95,8 +115,7 @@ export class Mover {
     this.#log.follow();
     this.#schedule();
     const { index, isLoaded } = this.#log;
-    if (isLoaded && !this.#isMoving)
-      this.#readAhead.advance(index.tables.job.first(), jobTimeMs(this.#host.clock));
+    if (isLoaded && !this.#isMoving) this.#readAhead.advance(index.tables.job.first(), this.#nowMs);
   }
 
   close(): void {
@@ -115,10 +134,15 @@ export class Mover {
       return;
     const image = this.#host.image();
     this.#unblockIfChanged(image);
-    const { nextWorkMs } = index;
+    const nowMs = this.#nowMs;
+    if (index.scheduleWrittenMs > nowMs + CATCH_UP_MS) {
+      index.scheduleWrittenMs = 0;
+      this.#rewindAfter = { dueMs: nowMs + CATCH_UP_MS, offset: -1 };
+    }
+    const nextWorkMs = Math.min(index.nextWorkMs, this.#rewindAfter ? nowMs : Number.POSITIVE_INFINITY);
     const intervalMs = nextWorkMs === IMMEDIATE ? 0 : MOVE_INTERVAL_MS;
     const allowedAtMs = Math.max(this.#pausedUntilMs, this.#startedAtMs + intervalMs);
-    const waitMs = Math.max(nextWorkMs - jobTimeMs(clock), allowedAtMs - clock.monotonicMs());
+    const waitMs = Math.max(nextWorkMs - nowMs, allowedAtMs - clock.monotonicMs());
     if (waitMs <= 0) void this.#move(image);
     else if (waitMs <= TICK_MS) this.#timer = timers.set(Math.ceil(waitMs), () => this.#schedule());
   }
@@ -144,12 +168,16 @@ export class Mover {
     this.#startedAtMs = clock.monotonicMs();
     // Yield first, so that a backlog of blocked records cannot monopolize the event loop.
     await new Promise<void>((resolve) => timers.soon(resolve));
-    const entries = log.index.take(jobTimeMs(clock));
+    const entries = log.index.take(this.#nowMs);
     try {
       if (entries[0]?.kind === 'schedule') await loadCron();
-      const records = await this.#readAhead.read(entries, jobTimeMs(clock));
-      const moves = await log.atEnd(() => this.#plan(entries, records, image));
+      const records = await this.#readAhead.read(entries, this.#nowMs);
+      const busy =
+        entries[0]?.kind === 'schedule' ? await withUnfinishedJobs(this.#host, records.values()) : undefined;
+      const moves = await log.atEnd(() => this.#plan(entries, records, busy, image));
       if (moves.length > 0) await this.#transact(moves);
+      if (this.#rewindAfter && (await log.until(() => !log.index.hasOpenMove, CLAIM_TIMEOUT_MS)))
+        await this.#rewind(this.#rewindAfter);
       this.#progressAtMs = clock.monotonicMs();
     } catch (err) {
       if (err instanceof InvariantError) this.#host.crash(err);
@@ -165,13 +193,40 @@ export class Mover {
     log.changed();
   }
 
+  /** Brings one page of schedules back to the present. */
+  async #rewind(after: DuePosition): Promise<void> {
+    const { index, topic } = this.#log;
+    const limits = { count: MOVE_ENTRIES_MAX.schedule, bytes: MOVE_BYTES_MAX };
+    const { offsets, more } = index.tables.schedule.page(after, limits);
+    await loadCron();
+    const moves: Move[] = [];
+    for (const record of (await this.#log.read(offsets)).values()) {
+      const entry = record.entry(index.digest(record.key));
+      try {
+        const successor = record.rewound(this.#nowMs);
+        if (entry && successor) moves.push({ entry, record, successor, delivery: undefined });
+      } catch {
+        // A schedule that this node cannot evaluate is reported when it is due.
+      }
+    }
+    if (moves.length > 0) {
+      await this.#transact(moves);
+      this.#host.logger.warn(
+        { topic: topic.name, schedules: moves.length },
+        'Reset schedules that a clock in the future had advanced; their ticks from that time will fire again',
+      );
+    }
+    this.#rewindAfter = more;
+  }
+
   #plan(
     entries: readonly DelayEntry[],
     records: ReadonlyMap<number, DelayRecord>,
+    busy: ReadonlySet<DelayRecord> | undefined,
     image: MetadataImage,
   ): Move[] {
     const { index, topic } = this.#log;
-    const nowMs = jobTimeMs(this.#host.clock);
+    const nowMs = this.#nowMs;
     const moves: Move[] = [];
     const blocked: DelayEntry[] = [];
     let reason = '';
@@ -180,7 +235,8 @@ export class Mover {
       const move = record
         ? planMove(entry, record, topic, image, nowMs, this.#turn++)
         : `offset ${entry.offset} is not in the log`;
-      if (typeof move !== 'string') moves.push(move);
+      if (typeof move !== 'string')
+        moves.push(busy?.has(move.record) ? { ...move, delivery: undefined, isSkipped: true } : move);
       else if (index.isCurrent(entry)) {
         blocked.push(entry);
         reason = move;
@@ -204,11 +260,12 @@ export class Mover {
       const moved = await writer.transact(async (transaction) => {
         await transaction.include(partitions);
         const claimed = await this.#log.atEnd(() => this.#claim(planned, transaction.producer));
-        const deliveries = claimed.map(({ delivery }) => delivery).filter((each) => each !== undefined);
-        await transaction.send(deliveries);
-        return deliveries.length;
+        await this.#deliver(claimed, transaction);
+        return claimed;
       });
-      this.#host.meter.counter(SCHEDULER_METRICS.moved).add(moved);
+      const { meter } = this.#host;
+      meter.counter(SCHEDULER_METRICS.moved).add(moved.filter(({ delivery }) => delivery).length);
+      meter.counter(SCHEDULER_METRICS.skippedTicks).add(moved.filter(({ isSkipped }) => isSkipped).length);
     } catch (error) {
       // If the records are only unreachable, the next plan sets aside all records of their partition in order.
       if (!(error instanceof UndeliverableRecords) || error.code === 'NOT_ENOUGH_REPLICAS') throw error;
@@ -224,21 +281,53 @@ export class Mover {
    * check and the append, so a successor never supersedes a producer's newer record.
    */
   async #claim(planned: readonly Move[], producer: TransactionProducer): Promise<Move[]> {
-    const { index, leader, topic } = this.#log;
-    const moves = planned.filter(({ entry }) => index.isCurrent(entry));
-    if (moves.length === 0) return moves;
-    const successors = moves.map(({ successor }) => successor);
-    const timestamp = Math.floor(this.#host.clock.wallMs());
-    const batches = transactionalBatches(successors, topic, { ...producer, baseSequence: 0 }, timestamp);
+    const moves = planned.filter(({ entry }) => this.#log.index.isCurrent(entry));
+    await this.#append(
+      moves.map(({ successor }) => successor),
+      producer,
+      0,
+    );
+    return moves;
+  }
+
+  /** Writes the targets. A schedule that skips ticks is then written again, with the position of its new job. */
+  async #deliver(claimed: readonly Move[], transaction: NodeTransaction): Promise<void> {
+    const deliveries = claimed.map(({ delivery }) => delivery).filter((each) => each !== undefined);
+    const watched = new Map<OutgoingRecord | undefined, Move>(
+      claimed.filter(({ record }) => record.skips).map((move) => [move.delivery, move]),
+    );
+    const schedules: RecordContent[] = [];
+    await transaction.send(deliveries, (written, topicId, baseOffset) => {
+      for (const [at, each] of watched.size > 0 ? written.entries() : []) {
+        const { record, delivery } = watched.get(each) ?? {};
+        if (!record || !delivery) continue;
+        const job = { topicId, partition: delivery.partition, offset: baseOffset + at };
+        schedules.push(record.successor(this.#nowMs, job));
+      }
+    });
+    if (schedules.length > 0)
+      await this.#log.atEnd(() => this.#append(schedules, transaction.producer, claimed.length));
+  }
+
+  /** Appends synchronously, and then waits for the replicas. */
+  async #append(
+    records: readonly RecordContent[],
+    producer: TransactionProducer,
+    baseSequence: number,
+  ): Promise<void> {
+    if (records.length === 0) return;
+    const { leader, topic } = this.#log;
+    const { clock, jobClock } = this.#host;
+    const appendTimeMs = Math.floor(clock.wallMs() - jobClock.unconfirmedMs);
+    const batches = transactionalBatches(records, topic, { ...producer, baseSequence }, appendTimeMs);
     const verification = { entry: undefined, hasOwnEpoch: true };
     const produced = await leader.produce(
       Array.from(batches, ({ bytes }) => bytes),
       -1,
       CLAIM_TIMEOUT_MS,
-      { verification },
+      { verification, appendTimeMs },
     );
     if (produced.errorCode !== ERROR_CODE.NONE) throw errorFor(produced.errorCode, produced.errorMessage);
-    return moves;
   }
 
   #block(entries: readonly DelayEntry[], reason: string): void {
@@ -267,12 +356,12 @@ function planMove(
   }
   if (sizeAsBatch(successor) > topic.config.maxMessageBytes)
     return `the record exceeds max.message.bytes of ${topic.name}`;
-  if (entry.kind === 'reservation') return { entry, successor, delivery: undefined };
+  if (entry.kind === 'reservation') return { entry, record, successor, delivery: undefined };
   const delivery = record.delivery(targetOf(record, topic));
   const forbidden = whyForbidden(delivery.topic, topic, image);
   if (forbidden !== undefined) return forbidden;
   const partition = route(image, delivery, turn);
   return typeof partition === 'number'
-    ? { entry, successor, delivery: { ...delivery, partition } }
+    ? { entry, record, successor, delivery: { ...delivery, partition } }
     : partition.message;
 }

@@ -9,7 +9,8 @@
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Meter, Sample, Timer } from '../platform/ports.ts';
-import { jobTimeMs, onJobTimeAdvanced } from '../platform/time/job-time.ts';
+import { onJobTimeAdvanced } from '../platform/time/job-time.ts';
+import { SteadyJobClock } from '../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type { ProducedPartition } from '../replication/partition-leader.ts';
 import { produceRejection } from '../replication/rejections.ts';
@@ -24,9 +25,11 @@ import { SCHEDULER_METRICS } from './metrics.ts';
 import { Mover, TICK_MS } from './mover.ts';
 import { TransactionalWriter } from './transactional-writer.ts';
 
+/** The interval at which idle delay topics are checked too, for example for a predecessor's open transaction. */
+const FULL_TICK_MS = 2_000;
 const PAGE_LIMITS = { count: 1_000, bytes: 2 ** 20 };
 
-export interface SchedulerOptions extends Omit<DelayHost, 'meter'> {
+export interface SchedulerOptions extends Omit<DelayHost, 'meter' | 'jobClock'> {
   readonly nodeId: number;
   readonly meter?: Meter | undefined;
   readonly replicas: Pick<ReplicaManager, 'partition'>;
@@ -56,11 +59,18 @@ export class Scheduler {
   readonly #topics = new Map<string, LedTopic | undefined>();
   readonly #stopListening: () => void;
   #timer: Timer | undefined;
+  #fullTickAtMs = 0;
+  #hasClockJumped = false;
   #isClosed = false;
 
   constructor(options: SchedulerOptions) {
     const { clock, logger, meter = silentMeter } = options;
-    this.#host = { ...options, meter, logger: boundedLogger(logger, clock) };
+    this.#host = {
+      ...options,
+      meter,
+      logger: boundedLogger(logger, clock),
+      jobClock: new SteadyJobClock(clock),
+    };
     this.#stopListening = onJobTimeAdvanced(clock, () => this.#tick());
     meter.onScrape((sample) => this.#sample(sample));
   }
@@ -90,7 +100,7 @@ export class Scheduler {
     if (!log?.isLeading || !log.isLoaded) return undefined;
     const { job, schedule } = log.index.tables;
     const dueMs =
-      log.index.nextDueMs === IMMEDIATE ? Math.floor(jobTimeMs(this.#host.clock)) : log.index.nextDueMs;
+      log.index.nextDueMs === IMMEDIATE ? Math.floor(this.#host.jobClock.nowMs()) : log.index.nextDueMs;
     return {
       delayed: job.size,
       schedules: schedule.size,
@@ -141,6 +151,8 @@ export class Scheduler {
       this.#topics.delete(topicId);
       return undefined;
     }
+    // Nothing has read the clock while this node led no delay topic.
+    if (this.#topics.size === 0) host.jobClock.reset();
     if (!led && partition?.led && partition.log) {
       const log = new DelayLog(host, topic, partition, partition.led, partition.log);
       led = { log, intake: new Intake(host, log, () => this.#roomIn(log)), mover: new Mover(host, log) };
@@ -153,7 +165,20 @@ export class Scheduler {
   #tick(): void {
     if (this.#timer) this.#host.timers.clear(this.#timer);
     this.#timer = undefined;
-    for (const topicId of this.#topics.keys()) this.#led(topicId)?.mover.tick();
+    const { clock, timers, jobClock, logger } = this.#host;
+    const stepMs = Math.round(jobClock.unconfirmedMs);
+    if (stepMs !== 0 && !this.#hasClockJumped && this.#topics.size > 0)
+      logger.warn(
+        { stepMs },
+        'The wall clock has jumped; delayed records follow it if the change lasts 10 s',
+      );
+    this.#hasClockJumped = stepMs !== 0;
+    const nowMs = jobClock.nowMs();
+    const isFull = this.#isClosed || clock.monotonicMs() >= this.#fullTickAtMs;
+    if (isFull) this.#fullTickAtMs = clock.monotonicMs() + FULL_TICK_MS;
+    for (const [topicId, led] of this.#topics)
+      if (isFull || !led?.mover.isIdle(nowMs)) this.#led(topicId)?.mover.tick();
+    if (this.#topics.size > 0) this.#timer ??= timers.set(TICK_MS, () => this.#tick());
   }
 
   #roomIn({ topic, index }: DelayLog): AdmissionContext['room'] {

@@ -42,14 +42,17 @@ export interface TransactionProducer {
   readonly producerEpoch: number;
 }
 
+type OnWritten = (records: readonly OutgoingRecord[], topicId: string, baseOffset: number) => void;
+
 /** An open transaction. Await each call before making the next. */
 export interface NodeTransaction {
   readonly producer: TransactionProducer;
   /**
    * Writes records with `acks=all`, in order within each partition.
+   * @param onWritten Called for each batch, with the offset of its first record
    * @throws UndeliverableRecords
    */
-  send(records: readonly OutgoingRecord[]): Promise<void>;
+  send(records: readonly OutgoingRecord[], onWritten?: OnWritten): Promise<void>;
   /** Adds partitions, by topic name. Only a partition that is not written through `send` requires this. */
   include(partitions: ReadonlyMap<string, ReadonlySet<number>>): Promise<void>;
 }
@@ -109,7 +112,7 @@ export class TransactionalWriter {
       try {
         result = await body({
           producer,
-          send: (records) => this.#send(producer, sequences, records),
+          send: (records, onWritten) => this.#send(producer, sequences, records, onWritten),
           include: (partitions) => this.#include(producer, partitions),
         });
       } catch (error) {
@@ -191,6 +194,7 @@ export class TransactionalWriter {
     producer: TransactionProducer,
     sequences: Map<string, number>,
     records: readonly OutgoingRecord[],
+    onWritten: OnWritten | undefined,
   ): Promise<void> {
     const image = this.#host.image();
     const writes = new Map<string, PartitionWrite>();
@@ -216,8 +220,10 @@ export class TransactionalWriter {
         write.topic,
         { ...producer, baseSequence },
         timestamp,
-      ))
-        await this.#retry(() => this.#produce(write, batch.bytes, batch.records));
+      )) {
+        const baseOffset = await this.#retry(() => this.#produce(write, batch.bytes, batch.records));
+        onWritten?.(batch.records, write.topic.id, baseOffset);
+      }
     });
     // Wait for all partitions, so that no write is still being retried when the transaction ends.
     for (const outcome of await Promise.allSettled(written))
@@ -228,14 +234,14 @@ export class TransactionalWriter {
     write: PartitionWrite,
     batch: Uint8Array,
     records: readonly OutgoingRecord[],
-  ): Promise<void> {
+  ): Promise<number> {
     const { topic, partition } = write;
     const current = this.#host.image().topics.get(topic.id);
     // Waiting for the partition would hold up the transaction's other partitions.
     if (!current || !isWritable(current, partition))
       throw new UndeliverableRecords(notWritable(`${topic.name}-${partition}`), write.records);
     const result = await this.#host.leaders.produce(topic.id, partition, batch, this.#transactionalId);
-    if (result.errorCode === ERROR_CODE.NONE) return;
+    if (result.errorCode === ERROR_CODE.NONE) return result.baseOffset;
     const error = errorFor(result.errorCode, result.errorMessage);
     if (error.code === 'KAFKA_STORAGE_ERROR') throw new UndeliverableRecords(error, write.records);
     if (!REJECTIONS.has(error.code)) throw error;

@@ -8,6 +8,7 @@ import {
   ATTEMPTS_HEADER,
   DELAY_HEADER,
   DELAY_HEADER_PREFIX,
+  JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
   positionalJobId,
 } from '../protocol/delay-headers.ts';
@@ -100,6 +101,7 @@ function delayTopic(
     // The scheduler would take a job's own headers with its prefix for instructions.
     if (!original || original.headers.some(({ key }) => key.startsWith(DELAY_HEADER_PREFIX)))
       return undefined;
+    if (original.headers.some(({ key }) => key === JOB_EXCLUSIVE_HEADER)) return undefined;
     const headers = [
       ...original.headers.filter(({ key }) => key !== ATTEMPTS_HEADER),
       textHeader(ATTEMPTS_HEADER, deliveryCount),

@@ -30,7 +30,7 @@ async function start({ nodes = 1, seed = 1, config = {}, configs = {} }: Options
   const client = machine.client();
   const admin = client.admin();
   const layout = { partitions: 1, replicationFactor: nodes };
-  await world.settle(admin.createTopic({ name: 'jobs', ...layout }));
+  await world.settle(admin.createTopic({ name: 'jobs', ...layout, configs: { 'queue.group': 'jobs' } }));
   await world.settle(
     admin.createTopic({
       name: DELAYED,
@@ -72,10 +72,10 @@ async function start({ nodes = 1, seed = 1, config = {}, configs = {} }: Options
     now: () => leader().machine.platform.clock.wallMs(),
     log: () => leader().node?.logs.get(topic()?.id ?? '', 0),
     stats: () => (leader().node as OdradekNode).scheduler.stats(topic()?.id ?? ''),
-    /** Moves the wall clocks of all machines. */
+    /** Moves the wall clocks of all machines, and waits until the schedulers have accepted the change. */
     async jump(ms: number) {
       for (const each of world.nodes) each.wallOffsetMs += ms;
-      await sleep(500);
+      await sleep(Math.abs(ms) < 5_000 ? 500 : 10_700);
     },
     async restart() {
       const member = leader();

@@ -1,5 +1,6 @@
 import type { TopicImage } from '../../metadata/image.ts';
 import { OFFSETS_TOPIC_ID } from '../../metadata/offsets-topic.ts';
+import { queueOf } from '../../metadata/queue-topics.ts';
 import { allTopics, resolveTopic, unknownTopic } from '../../metadata/resolve-topic.ts';
 import { topicNameProblem } from '../../metadata/topic-name.ts';
 import { sleep } from '../../platform/time/retry.ts';
@@ -118,6 +119,7 @@ function describeTopic(view: ClusterView, topic: TopicImage, unreachable: ErrorN
     topicId: topic.id,
     isInternal: topic.id === OFFSETS_TOPIC_ID,
     partitions: topic.partitions.map((partition) => describePartition(view, partition, unreachable)),
+    queue: queueOf(view.image, topic) ?? '',
   };
 }
 

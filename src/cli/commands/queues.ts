@@ -1,5 +1,6 @@
 import type { Argv } from 'yargs';
-import type { QueueDescription } from '../../client/node.ts';
+import type { JobPriority, QueueDescription } from '../../client/node.ts';
+import { PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
 import { example, integer, NUMERIC } from '../options.ts';
@@ -37,6 +38,19 @@ export function queuesCommand(cli: Argv<Common>): Argv<Common> {
         create,
       )
       .command(
+        'adopt <queue>',
+        'Turn an existing topic into a queue, which deletes its records once they are finished as jobs',
+        (command: Argv<Common>) =>
+          named(command)
+            .option('priority', {
+              choices: PRIORITIES,
+              default: 'normal' as JobPriority,
+              describe: 'Adopt the topic of this priority, such as emails.high',
+            })
+            .example(example('$0 queues adopt emails', 'Adopt a topic that a Kafka producer has created')),
+        adopt,
+      )
+      .command(
         'delete <queue>',
         'Delete a queue that has no workers, with all of its jobs',
         (command: Argv<Common>) =>
@@ -47,7 +61,7 @@ export function queuesCommand(cli: Argv<Common>): Argv<Common> {
       );
     return deadLetterCommands(delayCommands(queues)).demandCommand(
       1,
-      'Specify a subcommand: list, describe, create, delete, delayed, cancel, dead-letters, redrive or purge',
+      'Specify a subcommand: list, describe, create, adopt, delete, delayed, cancel, dead-letters, redrive or purge',
     );
   });
 }
@@ -140,6 +154,30 @@ function create({ bootstrap, json, queue, partitions, replicationFactor }: Creat
           ? `Created queue ${queue}.`
           : `Queue ${queue} uses the existing topic, whose partitions and configs are unchanged.`,
       );
+  });
+}
+
+function adopt({
+  bootstrap,
+  json,
+  queue,
+  priority,
+}: QueueArguments & { readonly priority: JobPriority }): Promise<void> {
+  return withConnection(bootstrap, async ({ client, admin }) => {
+    const adopter = client.queue(queue);
+    const topic = queueTopicNames(queue)[priority];
+    const configs = await admin.describeConfigs({ topic });
+    const stored = (config: string) => configs.find(({ name }) => name === config)?.value;
+    const owner = stored('queue.group');
+    if (owner && owner !== queue) throw new Error(`the topic ${topic} belongs to the queue ${owner}`);
+    if (stored('cleanup.policy') !== 'delete')
+      throw new Error(
+        `the topic ${topic} is compacted, which would lose jobs; set cleanup.policy=delete first`,
+      );
+    await admin.alterConfigs(topic, queueTopicConfigs(queue, priority));
+    await adopter.configure();
+    if (json) sayJson({ name: queue, topic, adopted: true });
+    else say(`The topic ${topic} now belongs to queue ${queue}. Jobs stay until they are finished.`);
   });
 }
 

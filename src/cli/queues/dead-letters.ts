@@ -177,7 +177,9 @@ async function remove(
     else if (dryRun) say(`Would ${action} ${counted(result.count)}. Nothing was changed: --dry-run.`);
     else say(`${action === 'redrive' ? 'Redrove' : 'Purged'} ${counted(result.count)}.`);
     if (result.skipped > 0)
-      note(`skipped ${counted(result.skipped)} without a payload, which can only be purged`);
+      note(
+        `skipped ${counted(result.skipped)} without a payload, or larger than max.message.bytes of the queue`,
+      );
   });
 }
 

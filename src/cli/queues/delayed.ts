@@ -29,7 +29,7 @@ export function delayCommands(queues: Argv<Common>): Argv<Common> {
           .option('schedules', {
             type: 'boolean',
             default: false,
-            describe: 'List cron schedules instead of jobs',
+            describe: 'List schedules instead of jobs',
           })
           .option('limit', limitOption)
           .example(example('$0 queues delayed emails --schedules', 'Show the next tick of each schedule')),
@@ -65,11 +65,11 @@ function list(
     else
       say(
         table(
-          ['id', 'due', ...(schedules ? ['cron', 'time zone'] : []), 'priority', 'value'],
+          ['id', 'due', ...(schedules ? ['cron', 'time zone', 'every', 'skips'] : []), 'priority', 'value'],
           entries.map((of) => [
             of.id,
             timeText(of.at),
-            ...(schedules ? [of.cron, of.timeZone] : []),
+            ...(schedules ? scheduleCells(of) : []),
             of.priority,
             valueText(of.value ?? null),
           ]),
@@ -78,6 +78,11 @@ function list(
     if (hasMore) note(`only the first ${limit} are shown (--limit)`);
   });
 }
+
+const scheduleCells = ({ cron, timeZone, everyMs, skipIfUnfinished }: Entry) => [
+  ...(everyMs ? [null, null, `${everyMs / 1000} s`] : [cron, timeZone, null]),
+  skipIfUnfinished ? 'yes' : 'no',
+];
 
 const entryJson = (entry: Entry): string =>
   jobJson({ ...entry, key: entry.key === null ? null : Buffer.from(entry.key), value: entry.value ?? null });

@@ -32,6 +32,8 @@ export interface TopicMetadata {
   readonly name: string;
   readonly topicId: string;
   readonly isInternal: boolean;
+  /** The queue that owns the topic. It is empty if there is none, and absent or null if that is unknown. */
+  readonly queue?: string | null | undefined;
   /** The topic's partitions, indexed by partition number, without gaps. */
   readonly partitions: readonly PartitionMetadata[];
 }
@@ -225,6 +227,7 @@ export class MetadataCache {
       name: wire.name,
       topicId: wire.topicId,
       isInternal: wire.isInternal,
+      queue: wire.queue,
       partitions,
     });
   }

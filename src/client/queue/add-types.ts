@@ -74,7 +74,11 @@ export class AddManyError extends ClientError {
 /** The options of `queue.schedule`. */
 export interface ScheduleOptions extends Pick<JobOptions, 'key' | 'priority' | 'headers'>, QueueWriteOptions {
   /** A cron expression with five fields, or six with leading seconds, such as `0 9 * * MON-FRI`. */
-  readonly cron: string;
+  readonly cron?: string | undefined;
+  /** The interval between ticks in milliseconds, instead of `cron`. The first tick is one interval from now. */
+  readonly everyMs?: number | undefined;
+  /** Skips a tick while the job of an earlier tick is waiting, running or being retried. Default false. */
+  readonly skipIfUnfinished?: boolean | undefined;
   /** The IANA time zone of the expression, such as `Europe/Berlin`. Default `UTC`. */
   readonly timeZone?: string | undefined;
 }
@@ -97,8 +101,12 @@ export interface DelayedJob<V> {
 
 /** A schedule, which adds a job at each tick. */
 export interface JobSchedule<V> extends DelayedJob<V> {
-  /** The cron expression. */
+  /** The cron expression. It is empty for a schedule by interval. */
   readonly cron: string;
+  /** The interval in milliseconds, or null for a cron schedule. */
+  readonly everyMs: number | null;
+  /** True if ticks are skipped while the previous job is unfinished. */
+  readonly skipIfUnfinished: boolean;
   /** The time zone of the expression. */
   readonly timeZone: string;
 }

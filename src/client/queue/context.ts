@@ -9,6 +9,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import { Producer } from '../producer/producer.ts';
 import { json, type Serde } from '../serde.ts';
 import { type QueueTopicNames, queueTopicConfigs, queueTopicNames } from './names.ts';
+import { checkOwner, ForeignTopicError, isForeign } from './ownership.ts';
 import type { QueueOptions } from './types.ts';
 
 type TopicRole = keyof QueueTopicNames;
@@ -27,6 +28,7 @@ export class QueueContext<V = unknown, R = unknown> {
   readonly #stopListening: () => void;
   readonly #used = new Set<TopicRole>();
   readonly #creating = new Map<TopicRole, Promise<void>>();
+  #hasWarned = false;
 
   constructor(cluster: Cluster, name: string, options: QueueOptions<V, R>) {
     this.cluster = cluster;
@@ -54,11 +56,13 @@ export class QueueContext<V = unknown, R = unknown> {
 
   /**
    * Creates one of the queue's topics unless it exists. Returns undefined if the topic is known to exist.
+   * @throws ForeignTopicError if an unrelated topic has its name
    */
   ensure(role: TopicRole): Promise<void> | undefined {
     this.#used.add(role);
-    const isKnown = this.cluster.metadata.topic(this.topics[role]) !== undefined;
-    return isKnown ? undefined : this.create(role);
+    const known = this.cluster.metadata.topic(this.topics[role]);
+    if (known === undefined) return this.create(role);
+    return isForeign(this.name, known.queue) ? this.#checkOwner(role) : undefined;
   }
 
   /** Like `ensure`, but does not trust the cached metadata, which may still list a deleted topic. */
@@ -89,7 +93,19 @@ export class QueueContext<V = unknown, R = unknown> {
       if (error.code !== 'TOPIC_ALREADY_EXISTS')
         await this.admin.describeTopics([name]).catch(() => Promise.reject(error));
     }
-    await this.cluster.topic(name, runtime.clock.monotonicMs() + limits.requestTimeoutMs);
+    const known = await this.cluster.topic(name, runtime.clock.monotonicMs() + limits.requestTimeoutMs);
+    if (isForeign(this.name, known.queue)) await this.#checkOwner(role);
+  }
+
+  /** Called if the cached metadata shows a topic as foreign. It may have been adopted or deleted since. */
+  #checkOwner(role: TopicRole): Promise<void> | undefined {
+    if (role === 'normal') {
+      if (!this.#hasWarned) this.cluster.warnOnce(new ForeignTopicError(this.name, role).message);
+      this.#hasWarned = true;
+      return undefined;
+    }
+    this.cluster.requestUpdate();
+    return checkOwner(new AdminCalls(this.cluster, {}), this.name, role);
   }
 
   /** The other topics follow the layout of the main topic, whichever client creates them. */

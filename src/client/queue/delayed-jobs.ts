@@ -10,6 +10,7 @@ import type { DelayedJob, JobSchedule } from './add-types.ts';
 import type { QueueContext } from './context.ts';
 import { SCHEDULE_PREFIX } from './job-options.ts';
 import { PRIORITIES } from './names.ts';
+import { checkOwner } from './ownership.ts';
 
 type Entry = ResponseOf<typeof ListDelayedRecords>['entries'][number];
 
@@ -25,12 +26,14 @@ export async function* listSchedules<V>(context: QueueContext<V>): AsyncGenerato
       id: job.id.startsWith(SCHEDULE_PREFIX) ? job.id.slice(SCHEDULE_PREFIX.length) : job.id,
       cron: textOf(entry, DELAY_HEADER.cron) ?? '',
       timeZone: textOf(entry, DELAY_HEADER.timeZone) ?? 'UTC',
+      everyMs: Number(textOf(entry, DELAY_HEADER.everyMs)) || null,
+      skipIfUnfinished: (textOf(entry, DELAY_HEADER.skip) ?? 'false') !== 'false',
     };
   }
 }
 
 async function* entriesOf<V>(
-  { cluster, admin, topics }: QueueContext<V>,
+  { cluster, admin, name, topics }: QueueContext<V>,
   schedules: boolean,
 ): AsyncGenerator<Entry> {
   const topic = topics.delayed;
@@ -41,6 +44,7 @@ async function* entriesOf<V>(
     throw error;
   }
   const calls = new AdminCalls(cluster, {});
+  await checkOwner(calls, name, 'delayed');
   let request = { topic, schedules, afterDueMs: -1, afterOffset: -1 };
   do {
     const pages = await calls.sendToLeaders([{ topic, partition: 0 }], (_, { leaderId }) =>

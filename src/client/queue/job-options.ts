@@ -5,6 +5,7 @@ import {
   DELAY_HEADER_PREFIX,
   DELAY_ID_BYTES_MAX,
   DELAY_MS_MAX,
+  EVERY_MS,
   JOB_ID_HEADER,
 } from '../../protocol/delay-headers.ts';
 import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
@@ -13,6 +14,7 @@ import { ClientError } from '../errors.ts';
 import {
   check,
   checkedLater,
+  integer,
   object,
   ofType,
   oneOf,
@@ -22,6 +24,7 @@ import {
 } from '../option-rules.ts';
 import { string } from '../serde.ts';
 import type { JobOptions, QueueWriteOptions, ScheduleOptions } from './add-types.ts';
+import { bullMqHint } from './bullmq-options.ts';
 import { PRIORITIES } from './names.ts';
 
 /** Header values by name. */
@@ -42,17 +45,6 @@ const JOB: Rules<JobOptions> = {
   deduplicationMs: checkedLater,
 };
 const WRITE: Rules<QueueWriteOptions> = { transaction: checkedLater, signal: checkedLater };
-/** What to use instead of BullMQ's options. */
-const INSTEAD: ReadonlyMap<string, string> = new Map([
-  ['delay', 'delayMs'],
-  ['jobId', 'id'],
-  ['data', 'value'],
-  ['pattern', 'cron'],
-  ['tz', 'timeZone'],
-  ['repeat', 'queue.schedule'],
-  ['attempts', 'the option of queue.work'],
-  ['backoff', 'the option of queue.work'],
-]);
 
 const STYLE: TableStyle = {
   // Jobs may inherit options from a shared object of defaults.
@@ -61,12 +53,22 @@ const STYLE: TableStyle = {
     for (const name in given) if (given[name as never] !== undefined) names.push(name);
     return names;
   },
-  unknown: (name) => (INSTEAD.has(name) ? `${name} is unknown here; use ${INSTEAD.get(name)}` : undefined),
+  unknown: bullMqHint,
 };
 const CALLS = {
   add: object({ ...JOB, ...WRITE }, STYLE),
   job: object({ ...JOB, value: checkedLater }, STYLE),
-  schedule: object({ ...CONTENT, cron: checkedLater, timeZone: checkedLater, ...WRITE }, STYLE),
+  schedule: object(
+    {
+      ...CONTENT,
+      cron: checkedLater,
+      timeZone: checkedLater,
+      everyMs: integer(EVERY_MS.min, EVERY_MS.max),
+      skipIfUnfinished: ofType('boolean'),
+      ...WRITE,
+    },
+    STYLE,
+  ),
   write: object(WRITE, STYLE),
 };
 
@@ -112,12 +114,19 @@ export function jobInstructions({
 }
 
 /** Returns the instructions for a schedule. The broker validates the expression and the time zone. */
-export function scheduleInstructions(id: string, { cron, timeZone = 'UTC' }: ScheduleOptions): Instructions {
+export function scheduleInstructions(id: string, options: ScheduleOptions): Instructions {
+  const { cron, timeZone = 'UTC', everyMs, skipIfUnfinished } = options;
+  const common = { [JOB_ID_HEADER]: id, ...(skipIfUnfinished && { [DELAY_HEADER.skip]: 'true' }) };
+  if (everyMs !== undefined) {
+    if (cron !== undefined || options.timeZone !== undefined)
+      throw invalidJob('set either everyMs, or cron and timeZone');
+    return { [DELAY_HEADER.everyMs]: String(everyMs), ...common };
+  }
   if (typeof cron !== 'string')
-    throw invalidJob(`cron must be a string such as '0 9 * * *', not ${shown(cron)}`);
+    throw invalidJob(`cron must be a string such as '0 9 * * *', not ${shown(cron)}; or set everyMs`);
   if (typeof timeZone !== 'string')
     throw invalidJob(`timeZone must be a string such as 'Europe/Berlin', not ${shown(timeZone)}`);
-  return { [DELAY_HEADER.cron]: cron, [DELAY_HEADER.timeZone]: timeZone, [JOB_ID_HEADER]: id };
+  return { [DELAY_HEADER.cron]: cron, [DELAY_HEADER.timeZone]: timeZone, ...common };
 }
 
 /** Rejects headers that the scheduler would read as instructions. */

@@ -12,22 +12,17 @@ import {
   type Rules,
   withMethods,
 } from '../option-rules.ts';
+import { bullMqHint } from './bullmq-options.ts';
 import type { QueueOptions, QueueSettings, RequestOptions, WorkerOptions } from './types.ts';
 
 const DAY_MS = 86_400_000;
 const INT_MAX = 2 ** 31 - 1;
-/** BullMQ's option names that do not resemble ours. */
-const EQUIVALENTS = new Map([
-  ['limiter', 'rateLimit'],
-  ['max', 'jobs'],
-  ['duration', 'intervalMs'],
-]);
 
 const table = (rules: Rules, required: readonly string[] = []): Rule => object(rules, { required, unknown });
 
 function unknown(name: string, path: string): string | undefined {
   if (Object.hasOwn(WORKER, name)) return `${path} is unknown; pass it to work()`;
-  return EQUIVALENTS.has(name) ? `${path} is unknown; did you mean ${EQUIVALENTS.get(name)}?` : undefined;
+  return bullMqHint(name, path);
 }
 
 const serde = withMethods('a serde, such as string or json()', 'serialize', 'deserialize');

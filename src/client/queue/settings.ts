@@ -1,7 +1,9 @@
 /** Stores a queue's settings as the configs of its share group. */
 
+import { AdminCalls } from '../admin/calls.ts';
 import type { ConfigDescription } from '../admin/types.ts';
 import type { QueueContext } from './context.ts';
+import { foreignTopics } from './ownership.ts';
 import type { QueueSettings } from './types.ts';
 
 const ATTEMPTS = 'share.delivery.count.limit';
@@ -14,9 +16,21 @@ const RECORD_LOCKS = 10_000;
  */
 export async function configureQueue(queue: QueueContext, settings: QueueSettings): Promise<number> {
   const resource = { group: queue.name };
-  // Brokers move failed jobs and long backoffs to these topics, but do not create them.
-  await Promise.all([queue.create('dead'), queue.create('delayed')]);
-  const stored = await queue.admin.describeConfigs(resource);
+  const [stored, foreign] = await Promise.all([
+    queue.admin.describeConfigs(resource),
+    foreignTopics(new AdminCalls(queue.cluster, {}), queue.name),
+  ]);
+  const isNew = stored.every(({ source }) => source !== 'group');
+  for (const error of foreign) {
+    // A queue of an earlier release may have been running beside such a topic, and its workers must not stop.
+    if (error.role === 'high' || error.role === 'low' || (isNew && error.role !== 'normal')) throw error;
+    queue.cluster.warnOnce(error.message);
+  }
+  // Brokers move failed jobs and long backoffs to the last two topics, but do not create them.
+  const roles = (['normal', 'dead', 'delayed'] as const).filter(
+    (role) => !foreign.some((of) => of.role === role),
+  );
+  await Promise.all(roles.map((role) => queue.create(role)));
   const initial: Readonly<Record<string, string | number>> = {
     'share.auto.offset.reset': 'earliest',
     'share.isolation.level': 'read_committed',

@@ -37,7 +37,8 @@ export function RemoveDialog({ queue, dead, removal: { action, selected, search 
     const result = await admin[isPurge ? 'purgeDeadLetters' : 'redriveDeadLetters'](queue, selection, {
       onProgress,
     });
-    const skipped = result.skipped > 0 ? ` and skipped ${count(result.skipped)} without a payload` : '';
+    const skipped =
+      result.skipped > 0 ? ` and skipped ${count(result.skipped)} that are too large or have no payload` : '';
     notify(`${isPurge ? 'Purged' : 'Redrove'} ${counted(result.count, 'dead letter')}${skipped}`);
     close();
   };

@@ -5,6 +5,7 @@
  */
 
 import type { GroupImage, GroupMemberImage, MetadataImage, TopicImage } from '../../metadata/image.ts';
+import { isForeignPriority } from '../../metadata/queue-topics.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import { shareConfigOf } from '../../metadata/sections/group-configs.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
@@ -111,7 +112,9 @@ export class ShareGroups {
     const known = group?.members.get(memberId);
     const requested = request.subscribedTopicNames;
     const names = requested ? [...new Set(requested)].sort() : (known?.subscribedTopicNames ?? []);
-    const topics = names.flatMap((name) => image.topicByName(name) ?? []);
+    const topics = names
+      .flatMap((name) => image.topicByName(name) ?? [])
+      .filter((topic) => !isForeignPriority(image, groupId, topic));
     const { sessionTimeoutMs } = shareConfigOf(image, groupId);
     const isSubscribed = known !== undefined && hasSubscription(known, names);
     if (isSubscribed && hasAllPartitions(known, topics) && known.sessionTimeoutMs === sessionTimeoutMs)

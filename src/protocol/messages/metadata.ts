@@ -53,6 +53,8 @@ export const Metadata = api({
           }),
         ),
         topicAuthorizedOperations: authorizedOperations().since(8),
+        /** The queue that owns the topic. It is empty if there is none, and null if that is unknown. */
+        queue: string().nullable().notInKafka().sinceProtocol(15, { ignorable: true }).optional(),
       }),
     ),
     clusterAuthorizedOperations: authorizedOperations().since(8).until(10),

@@ -9,6 +9,7 @@ import { DEAD_LETTER_HEADER } from '../../../src/protocol/dead-letter-headers.ts
 import { JOB_ID_HEADER } from '../../../src/protocol/delay-headers.ts';
 import { simulated } from '../support/simulated.ts';
 
+const DEAD_CONFIGS = { 'errors.deadletterqueue.group.enable': true };
 const DEAD = 'dlq.jobs';
 const idsUpTo = (length: number) => Array.from({ length }, (_, i) => `j${String(i).padStart(4, '0')}`);
 const letter = (id: string, headers: Record<string, string> = {}) => ({
@@ -23,8 +24,12 @@ async function setUp(ids: readonly string[], nodes: 1 | 3 = 1) {
   const { run } = sim;
   const { client, warnings } = sim.program('operator');
   const admin = client.admin();
+  const layout = { partitions: 2, replicationFactor: nodes };
   await run(
-    admin.createTopics(['jobs', DEAD].map((name) => ({ name, partitions: 2, replicationFactor: nodes }))),
+    admin.createTopics([
+      { name: 'jobs', ...layout, configs: { 'queue.group': 'jobs' } },
+      { name: DEAD, ...layout, configs: DEAD_CONFIGS },
+    ]),
   );
   const writer = client.producer({ transactionalId: 'writer' });
   const write = (records: Parameters<typeof writer.sendMany>[0]) =>
@@ -180,13 +185,13 @@ test('never redrives to a foreign topic or without a payload, and loses nothing 
   await write([
     letter('forged', { [DEAD_LETTER_HEADER.topic]: 'payments' }),
     letter('omitted', { [DEAD_LETTER_HEADER.omitted]: 'true' }),
-    letter('large', { padding: 'x'.repeat(5_000) }),
+    letter('large', { padding: Array.from({ length: 500 }, (_, n) => Math.sin(n)).join() }),
   ]);
   await run(admin.alterConfigs('jobs', { 'max.message.bytes': 2_000 }));
-  await expect(run(admin.redriveDeadLetters('jobs', 'all'))).rejects.toThrow('max.message.bytes');
-  expect(await listed()).toEqual(['forged', 'large', 'omitted']);
+  expect(await run(admin.redriveDeadLetters('jobs', 'all'))).toEqual({ count: 1, skipped: 2 });
+  expect(await listed()).toEqual(['large', 'omitted']);
   await run(admin.alterConfigs('jobs', { 'max.message.bytes': null }));
-  expect(await run(admin.redriveDeadLetters('jobs', 'all'))).toEqual({ count: 2, skipped: 1 });
+  expect(await run(admin.redriveDeadLetters('jobs', 'all'))).toEqual({ count: 1, skipped: 1 });
   expect(await redriven()).toEqual(['forged', 'large']);
   expect(await listed()).toEqual(['omitted']);
 });
@@ -197,7 +202,11 @@ test('follows deleted records and a recreated topic, and reports a corrupt state
   await run(admin.purgeDeadLetters('jobs', { ids: ['b', 'c'] }));
   await run(admin.deleteRecords([{ topic: DEAD, partition: 0, offset: 2 }]));
   expect(await listed()).toEqual(['d']);
-  await run(admin.deleteTopics([DEAD]).then(() => admin.createTopic({ name: DEAD, replicationFactor: 1 })));
+  await run(
+    admin
+      .deleteTopics([DEAD])
+      .then(() => admin.createTopic({ name: DEAD, replicationFactor: 1, configs: DEAD_CONFIGS })),
+  );
   await wait(100);
   expect(await listed()).toEqual([]);
   await run(client.producer().sendMany(['e', 'f'].map((id) => letter(id))));

@@ -5,6 +5,7 @@ import { DEAD_LETTER_HEADER, DEAD_LETTER_HEADER_PREFIX } from '../../../protocol
 import {
   ATTEMPTS_HEADER,
   JOB_DUE_HEADER,
+  JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
   positionalJobId,
 } from '../../../protocol/delay-headers.ts';
@@ -17,7 +18,12 @@ import type { DeadLetter, DeadLetterFilter, DeadLetterSelection } from './types.
 
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 /** A redriven job starts again with its first attempt. */
-const REPLACED_HEADERS: readonly string[] = [ATTEMPTS_HEADER, JOB_DUE_HEADER, JOB_ID_HEADER];
+const REPLACED_HEADERS: readonly string[] = [
+  ATTEMPTS_HEADER,
+  JOB_DUE_HEADER,
+  JOB_EXCLUSIVE_HEADER,
+  JOB_ID_HEADER,
+];
 
 export const invalid = (problem: string): ClientError =>
   new ClientError('INVALID_CONFIG', `dead letters: ${problem}`);
@@ -55,21 +61,24 @@ export function deadLetterOf(at: TopicPartition, record: RecordData): DeadLetter
 /**
  * Returns the record that redrives a dead letter. Its source is used only if it is one of the queue's `partitions`.
  * Otherwise a forged header could make the operator write to any topic.
+ * @param isBare Omits an id that only names the job's former position
  */
 export function jobOf(
   { id, source, key, value, headers }: DeadLetter,
   queue: string,
   partitions: readonly TopicPartition[],
+  isBare = false,
 ): ProducerRecord<Uint8Array, Uint8Array> {
   const isOwn =
     source &&
     partitions.some(({ topic, partition }) => topic === source.topic && partition === source.partition);
   const kept = headers.filter((header) => !REPLACED_HEADERS.includes(header.key));
+  const omitsId = isBare && source !== null && id.startsWith(`${source.topic}-${source.partition}-`);
   return {
     ...(isOwn ? source : { topic: queue }),
     key,
     value,
-    headers: [...kept, { key: JOB_ID_HEADER, value: id }],
+    headers: omitsId ? kept : [...kept, { key: JOB_ID_HEADER, value: id }],
   };
 }
 

@@ -1,10 +1,12 @@
 /** Lists, counts, redrives and purges the dead letters of a queue. */
 
+import { KafkaError } from '../../../protocol/errors.ts';
 import { CountRecords } from '../../../protocol/messages/count-records.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
 import { shown } from '../../option-rules.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
+import { checkOwner, foreignTopics } from '../../queue/ownership.ts';
 import type { AdminCalls } from '../calls.ts';
 import { describeTopics } from '../topics.ts';
 import { deadLetterOf, filterOf, invalid, jobOf, Matcher, parsePosition } from './dead-letter-records.ts';
@@ -86,7 +88,9 @@ async function countIn(calls: AdminCalls, of: DeadPartition): Promise<number> {
 /** Returns the partitions that hold a queue's jobs, highest priority first. */
 async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
   const names = queueTopicNames(queue);
-  const topics = await Promise.all(PRIORITIES.map((priority) => findTopic(calls, names[priority])));
+  const foreign = await foreignTopics(calls, queue, ['high', 'low']);
+  const own = PRIORITIES.filter((priority) => !foreign.some(({ role }) => role === priority));
+  const topics = await Promise.all(own.map((priority) => findTopic(calls, names[priority])));
   return topics.flatMap(partitionsOf);
 }
 
@@ -102,6 +106,8 @@ export async function removeDeadLetters(
   const result = { count: 0, skipped: 0 };
   const log = await RemovalLog.open(calls, queue);
   if (log === undefined) return result;
+  // Removing dead letters deletes records, which must not happen to an unrelated topic.
+  await checkOwner(calls, queue, 'dead');
   // Fail at once if the queue is gone. The producer would wait for its topic to appear.
   if (action === 'redrive') await describeTopics(calls, [queue]);
   const targets = action === 'redrive' ? await jobPartitions(calls, queue) : undefined;
@@ -111,20 +117,50 @@ export async function removeDeadLetters(
     result.skipped++;
     return false;
   };
+  /** Returns false if a job is too large for its topic. */
+  const tryRemove = (batch: readonly Found[], form?: 'compressed' | 'bare') =>
+    log
+      .update(
+        async (current): Promise<Removal> => {
+          // Another operator may have removed some of the batch since it was read.
+          const remaining = batch.filter(({ partition, offset }) => !current[partition]?.removed.has(offset));
+          return {
+            partitions: await Promise.all(current.map((each) => without(calls, each, remaining))),
+            count: remaining.length,
+            jobs: targets
+              ? remaining.map(({ letter }) => jobOf(letter, queue, targets, form === 'bare'))
+              : [],
+          };
+        },
+        form === 'compressed' ? 'gzip' : 'none',
+      )
+      .then(
+        (count) => {
+          result.count += count;
+          return true;
+        },
+        (error: unknown) => (targets && isTooLarge(error) ? false : Promise.reject(error)),
+      );
+  const remove = async (batch: readonly Found[]): Promise<void> => {
+    if (await tryRemove(batch)) return;
+    const half = batch.length >> 1;
+    if (half > 0) for (const part of [batch.slice(0, half), batch.slice(half)]) await remove(part);
+    // The job may have fitted only because its producer compressed it, or because it had no id header.
+    else if (!(await tryRemove(batch, 'compressed')) && !(await tryRemove(batch, 'bare'))) result.skipped++;
+  };
   for await (const batch of inBatches(scan(calls, await log.read(), matcher), isRemovable)) {
-    result.count += await log.update(async (current): Promise<Removal> => {
-      // Another operator may have removed some of the batch since it was read.
-      const remaining = batch.filter(({ partition, offset }) => !current[partition]?.removed.has(offset));
-      return {
-        partitions: await Promise.all(current.map((each) => without(calls, each, remaining))),
-        count: remaining.length,
-        jobs: targets ? remaining.map(({ letter }) => jobOf(letter, queue, targets)) : [],
-      };
-    });
+    await remove(batch);
     onProgress?.(result.count);
   }
   await log.freeSpace();
   return result;
+}
+
+/** A job that cannot be compressed, because the client has no codec, stays too large. */
+function isTooLarge(error: unknown): boolean {
+  const code = error instanceof KafkaError ? error.code : undefined;
+  if (code === 'MESSAGE_TOO_LARGE' || code === 'UNSUPPORTED_COMPRESSION_TYPE') return true;
+  return error instanceof Error && isTooLarge(error.cause);
 }
 
 /**

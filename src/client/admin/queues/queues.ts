@@ -5,7 +5,13 @@ import { KafkaError } from '../../../protocol/errors.ts';
 import { DescribeConfigs } from '../../../protocol/messages/describe-configs.ts';
 import { DescribeDelayTopic } from '../../../protocol/messages/describe-delay-topic.ts';
 import { DescribeSharePartition } from '../../../protocol/messages/describe-share-partition.ts';
-import { checkQueueName, queueTopicNames, REPLY_RETENTION_MS } from '../../queue/names.ts';
+import {
+  checkQueueName,
+  type QueueTopicNames,
+  queueTopicNames,
+  REPLY_RETENTION_MS,
+} from '../../queue/names.ts';
+import { foreignTopics } from '../../queue/ownership.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from '../calls.ts';
 import { alterConfigs, describeConfigs, TOPIC_RESOURCE } from '../configs.ts';
 import { deleteGroup } from '../groups.ts';
@@ -21,6 +27,8 @@ import type { QueueDescription, QueuePartition } from './types.ts';
 export { listDeadLetters, removeDeadLetters } from './dead-letters.ts';
 
 const QUEUE_GROUP = 'queue.group';
+const TARGETS = 'delay.targets';
+const DEAD_LETTERS = 'errors.deadletterqueue.group.enable';
 const QUEUES_AT_ONCE = 10;
 const TOPICS_PER_REQUEST = 500;
 
@@ -29,20 +37,28 @@ const unknownQueue = (name: string) =>
 
 export async function listQueues(calls: AdminCalls): Promise<string[]> {
   const topics = await calls.retry(() => listTopics(calls.cluster));
-  const queues: string[] = [];
+  const marks = new Map<string, readonly string[]>();
   for (let at = 0; at < topics.length; at += TOPICS_PER_REQUEST) {
     const resources = topics.slice(at, at + TOPICS_PER_REQUEST).map(({ name }) => ({
       resourceType: TOPIC_RESOURCE,
       resourceName: name,
-      configurationKeys: [QUEUE_GROUP],
+      configurationKeys: [
+        name.startsWith('dlq.') ? DEAD_LETTERS : name.endsWith('.delayed') ? TARGETS : QUEUE_GROUP,
+      ],
     }));
     const request = { resources, includeSynonyms: false, includeDocumentation: false };
     const { results } = await calls.retry(() => calls.cluster.sendHedged(DescribeConfigs, request));
     // A topic that was just deleted, or that the caller is not authorized for, has no configs.
     for (const { resourceName, configs } of results)
-      if (configs[0]?.value === resourceName) queues.push(resourceName);
+      if (configs[0]) marks.set(resourceName, configs[0].value?.split(',') ?? []);
   }
-  return queues.sort();
+  const has = (topic: string, mark: string) => marks.get(topic)?.includes(mark) === true;
+  // The main topic lacks its mark if a Kafka producer created it.
+  const isQueue = (name: string) => {
+    const { delayed, dead } = queueTopicNames(name);
+    return has(name, name) || (has(delayed, name) && has(dead, 'true'));
+  };
+  return [...marks.keys()].filter(isQueue).sort();
 }
 
 export async function describeQueues(calls: AdminCalls): Promise<QueueDescription[]> {
@@ -69,12 +85,16 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
     problems.push(`${part} could not be counted: ${asError(error).message}`);
     return ignoreFailure(error);
   };
-  const optional = (topic: string) => findTopic(calls, topic).catch(noting(`The jobs in ${topic}`));
-  const all = (await Promise.all([optional(topics.high), main, optional(topics.low)])).flatMap(partitionsOf);
+  const foreign = await foreignTopics(calls, name);
+  problems.push(...foreign.map(({ message }) => `T${message.slice(1)}`));
+  const isOwn = (role: keyof QueueTopicNames) => !foreign.some((each) => each.role === role);
+  const optional = (role: 'high' | 'low') =>
+    isOwn(role) ? findTopic(calls, topics[role]).catch(noting(`The jobs in ${topics[role]}`)) : undefined;
+  const all = (await Promise.all([optional('high'), main, optional('low')])).flatMap(partitionsOf);
   const [group, delays, dead = 0, described] = await Promise.all([
     findShareGroup(quick, name).catch(noting('The workers')),
-    describeDelays(quick, topics.delayed).catch(noting('The delayed jobs')),
-    countDeadLetters(quick, name).catch(noting('The dead letters')),
+    isOwn('delayed') ? describeDelays(quick, topics.delayed).catch(noting('The delayed jobs')) : undefined,
+    isOwn('dead') ? countDeadLetters(quick, name).catch(noting('The dead letters')) : 0,
     Promise.all(
       all.map((of) =>
         describePartition(quick, name, of).catch(noting(`The jobs in ${of.topic}-${of.partition}`)),
@@ -126,7 +146,8 @@ export async function deleteQueue(calls: AdminCalls, name: string): Promise<stri
   checkQueueName(name);
   const { cluster } = calls;
   const topics = await topicsToDelete(calls, name);
-  if (!topics.includes(name)) throw unknownQueue(name);
+  // An unmarked main topic stays, because it may hold more than jobs.
+  if (!topics.includes(name) && !(await listQueues(calls)).includes(name)) throw unknownQueue(name);
   const configs = await calls.retry(() => describeConfigs(cluster, { group: name }));
   const resets = configs.filter(({ source }) => source === 'group').map((config) => [config.name, null]);
   const group = await findShareGroup(calls, name, { includeAuthorizedOperations: true });
@@ -153,16 +174,18 @@ export async function deleteQueue(calls: AdminCalls, name: string): Promise<stri
 async function topicsToDelete(calls: AdminCalls, queue: string): Promise<string[]> {
   const names = queueTopicNames(queue);
   const candidates: readonly (readonly [topic: string, config: string, value: string])[] = [
-    [names.delayed, 'delay.targets', queue],
+    [names.delayed, TARGETS, queue],
     [names.replies, 'segment.ms', String(REPLY_RETENTION_MS)],
     [names.high, QUEUE_GROUP, queue],
     [names.low, QUEUE_GROUP, queue],
-    [names.dead, 'errors.deadletterqueue.group.enable', 'true'],
+    [names.dead, DEAD_LETTERS, 'true'],
     [removalTopicOf(queue), 'retention.ms', '-1'],
+    ...Object.values(names).map((topic) => [topic, 'queue.name', queue] as const),
     [names.normal, QUEUE_GROUP, queue],
   ];
   const topics: string[] = [];
   for (const [topic, config, expected] of candidates) {
+    if (topics.includes(topic)) continue;
     const found = await findTopic(calls, topic, { includeAuthorizedOperations: true });
     if (found === undefined) continue;
     const configs = await calls.retry(() => describeConfigs(calls.cluster, { topic }));

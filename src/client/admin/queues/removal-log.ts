@@ -92,7 +92,7 @@ export class RemovalLog {
    * Commits the removal that `plan` derives from the current state, and returns its count. All operators share one
    * transactional id, so a later one fences an earlier one, which then plans again from the new state.
    */
-  async update(plan: Plan): Promise<number> {
+  async update(plan: Plan, compression: 'none' | 'gzip' = 'none'): Promise<number> {
     const { clock, timers, random } = this.#calls.cluster.runtime;
     const own = await this.#create();
     let { deadlineMs } = this.#calls.limits();
@@ -101,7 +101,7 @@ export class RemovalLog {
       timers,
       () => {
         seen = this.#stateOffset;
-        return this.#attempt(own, plan);
+        return this.#attempt(own, plan, compression);
       },
       (error, failures) => {
         // Keep trying for as long as the other operator makes progress.
@@ -159,11 +159,12 @@ export class RemovalLog {
     return this.#partition;
   }
 
-  async #attempt(own: PartitionRef, plan: Plan): Promise<number> {
+  async #attempt(own: PartitionRef, plan: Plan, compression: 'none' | 'gzip'): Promise<number> {
     const calls = this.#calls;
     if (calls.signal?.aborted) throw abortedError(calls.signal);
     const producer = new TransactionalProducer(calls.cluster, {
       transactionalId: this.#name,
+      compression,
       transactionTimeoutMs: TRANSACTION_TIMEOUT_MS,
       maxBlockMs: calls.timeoutMs,
       requestTimeoutMs: TRANSACTION_TIMEOUT_MS / 3,

@@ -24,7 +24,7 @@ export interface QueueDescription extends JobCounts {
   readonly name: string;
   /** The number of jobs that wait for their due time. */
   readonly delayed: number;
-  /** The number of cron schedules. */
+  /** The number of schedules. */
   readonly schedules: number;
   /** The number of dead letters that have been neither redriven nor purged. */
   readonly dead: number;
@@ -99,6 +99,6 @@ export interface RemoveDeadLettersOptions {
 export interface RemovedDeadLetters {
   /** The number of dead letters that this call removed. */
   readonly count: number;
-  /** The number of selected dead letters that remain, because they have no payload to redrive. */
+  /** The number of selected dead letters that remain, because they have no payload or exceed the queue's `max.message.bytes`. */
   readonly skipped: number;
 }

@@ -1,0 +1,54 @@
+/** Names the equivalent of each BullMQ option. The most similar name of ours would often mean something else. */
+
+const NONE = 'there is no equivalent';
+const OF_WORK = 'use the option of queue.work';
+const OF_CLIENT = 'the options of the client configure this';
+
+const REMEDIES: readonly (readonly [names: string, remedy: string])[] = [
+  // Jobs
+  ['delay', 'use delayMs'],
+  ['jobId', 'it is an option of queue.add'],
+  ['data', 'use value'],
+  ['name', "put the job's name in its value"],
+  ['opts', 'put the options beside value'],
+  ['deduplication debounce ttl', 'use id with deduplicationMs, and replace to debounce'],
+  ['attempts backoff', OF_WORK],
+  ['defaultJobOptions', 'pass attempts and backoff to work(), and other options to each add()'],
+  ['removeOnComplete', 'completed jobs are always deleted, and their status after statusRetentionMs'],
+  ['removeOnFail', 'failed jobs stay until queue.deadLetters.purge'],
+  ['group', "use key, and orderBy: 'key' in work()"],
+  ['sizeLimit', 'set the topic config max.message.bytes'],
+  ['lifo timestamp keepLogs stackTraceLimit', NONE],
+  // Flows
+  ['parent children queueName', 'use queue.addFlow'],
+  ['failParentOnFailure', 'a failed child always fails its parent'],
+  ['continueParentOnFailure ignoreDependencyOnFailure removeDependencyOnFailure', NONE],
+  // Schedules
+  ['repeat', 'use queue.schedule'],
+  ['pattern', 'use cron'],
+  ['tz utc', 'use timeZone'],
+  ['every', 'use everyMs'],
+  ['limit endDate', `${NONE}; call queue.unschedule`],
+  ['startDate immediately offset count', NONE],
+  // Workers and queues
+  ['limiter', 'did you mean rateLimit?'],
+  ['max', 'did you mean jobs?'],
+  ['duration', 'did you mean intervalMs?'],
+  ['lockDuration', 'use lockDurationMs'],
+  ['lockRenewTime skipLockRenewal', 'locks are renewed automatically'],
+  ['maxStalledCount maxStartedAttempts', 'use attempts, which also counts crashes'],
+  ['stalledInterval skipStalledCheck', 'the brokers detect lost workers; see lockDurationMs'],
+  ['autorun', 'call worker.pause() after work()'],
+  ['settings backoffStrategy', 'use backoff, which is fixed or exponential'],
+  ['connection telemetry', OF_CLIENT],
+  ['prefix', "put the prefix in the queue's name"],
+  ['metrics', 'the brokers export metrics for Prometheus'],
+  ['drainDelay runRetryDelay streams skipMetasUpdate skipVersionCheck skipWaitingForReady', NONE],
+  ['useWorkerThreads workerThreadsOptions workerForkOptions', NONE],
+];
+
+/** Describes an unknown option if BullMQ has one of that name. */
+export function bullMqHint(name: string, path: string): string | undefined {
+  const remedy = REMEDIES.find(([names]) => names.split(' ').includes(name))?.[1];
+  return remedy && `${path} is unknown here; ${remedy}`;
+}

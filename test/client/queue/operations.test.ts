@@ -1,0 +1,75 @@
+import { expect, test } from 'vitest';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { bytes, UnrecoverableError } from '../../../src/client/index.ts';
+import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
+import { loadCompressor, setCodecLoader } from '../../../src/protocol/compression.ts';
+import { range, simulatedQueue } from './simulated-queue.ts';
+
+test('dead letters of maximum size are redriven, and one that no longer fits blocks no other', async () => {
+  setCodecLoader(nodeCodecs(silentLogger));
+  await loadCompressor(1);
+  const { client, queue, world, work, run, until, deadLetters } = await simulatedQueue(1, {
+    value: bytes as never,
+  });
+  const admin = client.admin();
+  await run(queue.configure());
+  await run(admin.alterConfigs('jobs', { 'max.message.bytes': 3_000 }));
+  const noise = (length: number) => world.node('outside').platform.random.bytes(length);
+  // A batch of one record needs 70 bytes more than its value.
+  const values = [noise(1), noise(2_900), noise(2_000 - 70), new Uint8Array(2_000 - 70), noise(2)];
+  const ids: string[] = [];
+  for (const value of values) ids.push((await run(queue.add(value))).id);
+  const failing = work(() => Promise.reject(new UnrecoverableError('no')));
+  await until(() => failing.failed.length === 5);
+  await run(failing.worker.close());
+  await deadLetters();
+  await run(admin.alterConfigs('jobs', { 'max.message.bytes': 2_000 }));
+  expect(await run(queue.deadLetters.redrive('all'))).toEqual({ count: 4, skipped: 1 });
+  const seen: unknown[] = [];
+  work(({ id, value }) => void seen.push([(value as Uint8Array).length, ids.indexOf(id)]));
+  await until(() => seen.length === 4);
+  expect(seen).toEqual([
+    [1, 0],
+    [1_930, -1],
+    [1_930, 3],
+    [2, 4],
+  ]);
+  expect((await deadLetters()).map(({ id }) => id)).toEqual([ids[1]]);
+});
+
+test('finished jobs with ids, and purged dead letters, free their disk space', async () => {
+  const { cluster, queue, work, run, wait, until, deadLetters } = await simulatedQueue();
+  const { disk } = cluster.member(1).machine.platform;
+  const bytesOnDisk = async () => {
+    let total = 0;
+    for (const log of (await disk.readDir('data/log')).filter((name) => name.endsWith('-0')))
+      for (const name of await disk.readDir(`data/log/${log}`)) {
+        const file = await disk.open(`data/log/${log}/${name}`);
+        total += await file.size();
+        await file.close();
+      }
+    return total;
+  };
+  await run(queue.add('pins the start of the delay topic', { delayMs: 86_400_000 }));
+  await run(queue.addMany(range(20).map((n) => ({ id: `${n}`, value: 'x'.repeat(50_000) }))));
+  const { worker, completed, failed } = work(({ id }) => {
+    if (Number(id) < 5) throw new UnrecoverableError('no');
+  });
+  await until(() => completed.length + failed.length === 20);
+  await run(worker.close());
+  await deadLetters();
+  await run(queue.deadLetters.purge('all'));
+  expect(await run(bytesOnDisk())).toBeGreaterThan(2_000_000);
+  await wait(240_000);
+  expect(await run(bytesOnDisk())).toBeLessThan(10_000);
+});
+
+test.each([
+  [{ removeOnComplete: true }, 'removeOnComplete is unknown here; completed jobs are always deleted'],
+  [{ lifo: true }, 'lifo is unknown here; there is no equivalent'],
+  [{ lockDuration: 1 }, 'use lockDurationMs'],
+])("BullMQ's option %o gets its equivalent", async (options, hint) => {
+  const { queue, run } = await simulatedQueue();
+  await expect(run(queue.add(1, options as never))).rejects.toThrow(hint);
+  expect(() => queue.work(() => {}, options as never)).toThrow(hint);
+});
