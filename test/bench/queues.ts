@@ -1,17 +1,20 @@
 /**
- * `make bench ONLY=queues [PARTS=throughput,latency,share,delayed] [NODES=1,3] [SCALE=1]`: compares queues
+ * `make bench ONLY=queues [PARTS=application,idle,throughput,latency,share,delayed] [NODES=1,3] [SCALE=1]`: compares queues
  * with BullMQ, NATS JetStream and Apache Kafka's share groups, using jobs of 100 bytes. Requires Java, Maven,
- * Go and micromamba. `SCALE` multiplies the numbers of jobs.
+ * Go and micromamba; the first two parts require only micromamba. `SCALE` multiplies the numbers of jobs.
  *
  * Odradek and Valkey sync every write to disk. JetStream and Kafka use their defaults, which do not. With
  * three nodes, Valkey replicates asynchronously, and the other systems wait for their replicas.
  */
 import { parseArgs } from 'node:util';
+import { application, idle } from './queues/application-trials.ts';
 import { delayed, latency, type Trial, throughput } from './queues/job-trials.ts';
 import { Results } from './queues/results.ts';
 import { share } from './queues/share-trial.ts';
 
 const PARTS: Readonly<Record<string, (trial: Trial) => Promise<void>>> = {
+  application,
+  idle,
   throughput,
   latency,
   share,

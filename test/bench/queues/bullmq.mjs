@@ -13,5 +13,15 @@ export async function open(require, port) {
     addMany: (jobs) => queue.addBulk(jobs.map(jobOf)),
     work: (handle, concurrency) =>
       new Worker('jobs', async ({ data }) => handle(data), { connection, concurrency }),
+    async serve(name, concurrency, onCompleted) {
+      const own = new Queue(name, { connection, defaultJobOptions: { removeOnComplete: true } });
+      const worker = new Worker(name, async () => {}, { connection, concurrency });
+      worker.on('completed', onCompleted);
+      await Promise.all([own.waitUntilReady(), worker.waitUntilReady()]);
+      return {
+        add: (value, options) => own.add('job', value, options),
+        close: () => Promise.all([worker.close(), own.close()]),
+      };
+    },
   };
 }

@@ -46,8 +46,59 @@ async function workOff(jobs, onJob) {
   await worker.close();
 }
 
-/** Each workload returns durations in milliseconds. */
+/** Opens a queue with a ready worker. `completed` resolves once the server has confirmed that many jobs. */
+async function serve(name, concurrency) {
+  let count = 0;
+  let onProgress = () => {};
+  const served = await queue.serve(name, concurrency, () => {
+    count++;
+    onProgress();
+  });
+  const completed = (jobs) =>
+    new Promise((resolve) => {
+      onProgress = () => count >= jobs && resolve();
+      onProgress();
+    });
+  return { ...served, completed };
+}
+
+let ids = 0;
+
+/** Unless it says otherwise, a workload returns durations in milliseconds. */
 const WORKLOADS = {
+  /** Returns the number of jobs and the time until the last one was completed. `option` names their id option. */
+  async application(addingMs, callers, option) {
+    const { add, completed, close } = await serve(`${option}-${callers}`, callers);
+    const addOne = (n) => add(valueOf(n), option === 'none' ? undefined : { [option]: `job-${ids++}` });
+    // The first job waits for topics and connections.
+    await addOne(0);
+    await completed(1);
+    let jobs = 0;
+    const startMs = performance.now();
+    const call = async () => {
+      while (performance.now() < startMs + addingMs) await addOne(++jobs);
+    };
+    await Promise.all(Array.from({ length: callers }, call));
+    await completed(1 + jobs);
+    const ms = performance.now() - startMs;
+    await close();
+    return [jobs, ms];
+  },
+
+  /** Leaves queues with workers behind, each of which has run one job. */
+  async idle(queues) {
+    let next = 0;
+    const open = async () => {
+      while (next < queues) {
+        const { add, completed } = await serve(`idle-${next++}`, 1);
+        await add(valueOf(0));
+        await completed(1);
+      }
+    };
+    await Promise.all(Array.from({ length: CONCURRENCY }, open));
+    return [];
+  },
+
   async add(jobs) {
     const startMs = performance.now();
     await addAll(jobs);

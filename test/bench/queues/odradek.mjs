@@ -1,10 +1,18 @@
 /** Opens a queue with the defaults, which sync jobs and acknowledgements to disk. */
 export function open(require, bootstrap) {
   const { Odradek, json } = require('odradek');
-  const queue = new Odradek({ bootstrap }).queue('jobs', { value: json() });
+  const client = new Odradek({ bootstrap });
+  const queue = client.queue('jobs', { value: json() });
   return {
     add: (value) => queue.add(value),
     addMany: (jobs) => queue.addMany(jobs.map(({ value, dueMs }) => ({ value, at: dueMs }))),
     work: (handle, concurrency) => queue.work(async ({ value }) => handle(value), { concurrency }),
+    async serve(name, concurrency, onCompleted) {
+      const own = client.queue(name);
+      const worker = own.work(async () => {}, { concurrency });
+      worker.on('completed', onCompleted);
+      await worker.ready();
+      return { add: (value, options) => own.add(value, options), close: () => own.close() };
+    },
   };
 }

@@ -5,8 +5,16 @@ import { figureText } from '../compare/table.ts';
 import { BULLMQ, JETSTREAM, KAFKA, ODRADEK } from './systems.ts';
 
 const ROWS = {
-  added: 'Jobs added per second',
-  finished: 'Jobs finished per second, Node.js worker',
+  many: 'Jobs per second from `add` to completion: 50 callers, concurrency 50',
+  manyWithId: 'The same with `id`',
+  manyWithJobId: 'The same with `jobId`',
+  single: 'Jobs per second from `add` to completion: one caller, concurrency 1',
+  singleWithId: 'The same with `id`',
+  singleWithJobId: 'The same with `jobId`',
+  idleNode: 'Idle queues with workers: CPU of the busiest node, % of a core',
+  idleClient: "Idle queues with workers: CPU of the workers' process, % of a core",
+  added: 'Jobs added per second, in batches',
+  finished: 'Jobs of a backlog finished per second, Node.js worker',
   finishedPerCpu: 'Jobs finished per CPU second of nodes and worker',
   finishedEntries: 'Metadata entries per second, Node.js worker',
   latency: 'From `add` to the handler, median, ms',
@@ -57,6 +65,13 @@ export class Results {
   verdicts(): string[] {
     const ratio = (row: Row, peer: string) => this.#median(row) / this.#median(row, peer);
     const targets: [string, number, 'at least' | 'at most', number][] = [
+      ['50 callers, relative to BullMQ', ratio('many', BULLMQ), 'at least', 5],
+      ['50 callers with id, relative to BullMQ', ratio('manyWithId', BULLMQ), 'at least', 3],
+      ['50 callers with jobId, relative to BullMQ', ratio('manyWithJobId', BULLMQ), 'at least', 3],
+      ['one caller, relative to BullMQ', ratio('single', BULLMQ), 'at least', 1],
+      ['one caller with id, relative to BullMQ', ratio('singleWithId', BULLMQ), 'at least', 1],
+      ['one caller with jobId, relative to BullMQ', ratio('singleWithJobId', BULLMQ), 'at least', 1],
+      ['idle queues, % of a core', this.#median('idleNode'), 'at most', 5],
       ['finished jobs, relative to BullMQ', ratio('finished', BULLMQ), 'at least', 5],
       ['finished jobs, relative to JetStream', ratio('finished', JETSTREAM), 'at least', 1],
       ['ShareConsumerPerformance, relative to Kafka', ratio('shared', KAFKA), 'at least', 1],

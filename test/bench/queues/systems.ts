@@ -30,8 +30,8 @@ export interface QueueSystem extends AsyncDisposable {
   readonly name: string;
   readonly cluster: Cluster;
   readonly clientPid: number;
-  /** Runs a workload of driver.mjs and returns its durations in milliseconds. */
-  run(workload: 'add' | 'finish' | 'latency' | 'delay' | 'lateness', ...args: number[]): Promise<number[]>;
+  /** Runs a workload of driver.mjs and returns its results. */
+  run(workload: 'application' | 'idle' | 'add' | 'finish' | 'latency' | 'delay' | 'lateness', ...args: (number | string)[]): Promise<number[]>;
 }
 
 export async function odradekCluster(nodes: number): Promise<Cluster & { readonly local: LocalCluster }> {
