@@ -90,6 +90,11 @@ export class DelayLog {
     return this.#isLoaded;
   }
 
+  /** True while a request waits for the index to change. */
+  get hasWaiters(): boolean {
+    return this.#waiting.size > 0;
+  }
+
   /** False after the leader epoch has ended, and while the broker is fenced. */
   get isLeading(): boolean {
     return !this.#isClosed && this.#partition.ledFor(-1, -1) === this.leader;
@@ -136,6 +141,7 @@ export class DelayLog {
       const timer = timers.set(timeoutMs, () => finish(false));
       this.#waiting.add(check);
       check();
+      if (this.#waiting.has(check)) this.onChange();
       this.follow();
     });
   }

@@ -36,6 +36,8 @@ export const TICK_MS = 200;
 const MOVE_INTERVAL_MS = 20;
 /** Covers the time for which jobs are read ahead. */
 const IDLE_MS = 6_000;
+/** Bounds the time for which a steady stream of records without a delay is collected for one move. */
+const LINGER_MS_MAX = 50;
 const FAILURE_PAUSE_MS = 100;
 const CLAIM_TIMEOUT_MS = 5_000;
 /** The interval at which rejected records are retried if their target's metadata does not change. */
@@ -61,7 +63,8 @@ export class Mover {
   /** Invariant: a move starts only while no other runs, and none has an open transaction in the log. */
   #isMoving = false;
   #turn = 0;
-  // These four times are monotonic.
+  // These five times are monotonic.
+  #lingerUntilMs = Number.NEGATIVE_INFINITY;
   #progressAtMs: number;
   #startedAtMs = Number.NEGATIVE_INFINITY;
   #pausedUntilMs = Number.NEGATIVE_INFINITY;
@@ -140,8 +143,9 @@ export class Mover {
       this.#rewindAfter = { dueMs: nowMs + CATCH_UP_MS, offset: -1 };
     }
     const nextWorkMs = Math.min(index.nextWorkMs, this.#rewindAfter ? nowMs : Number.POSITIVE_INFINITY);
-    const intervalMs = nextWorkMs === IMMEDIATE ? 0 : MOVE_INTERVAL_MS;
-    const allowedAtMs = Math.max(this.#pausedUntilMs, this.#startedAtMs + intervalMs);
+    const lingerUntilMs = this.#log.hasWaiters ? Number.NEGATIVE_INFINITY : this.#lingerUntilMs;
+    const pacedAtMs = nextWorkMs === IMMEDIATE ? lingerUntilMs : this.#startedAtMs + MOVE_INTERVAL_MS;
+    const allowedAtMs = Math.max(this.#pausedUntilMs, pacedAtMs);
     const waitMs = Math.max(nextWorkMs - nowMs, allowedAtMs - clock.monotonicMs());
     if (waitMs <= 0) void this.#move(image);
     else if (waitMs <= TICK_MS) this.#timer = timers.set(Math.ceil(waitMs), () => this.#schedule());
@@ -189,6 +193,10 @@ export class Mover {
     // Index the claims before the entries are released. A failure here recurs, and is logged, at the next tick.
     await log.atEnd(() => {}).catch(() => {});
     for (const entry of entries) log.index.release(entry);
+    // Moves that ran back to back would take most of the node's time, and slow down the producers.
+    const isStream = log.index.nextDueMs === IMMEDIATE && entries.length < MOVE_ENTRIES_MAX.job;
+    const lingerMs = isStream ? Math.min(2 * (clock.monotonicMs() - this.#startedAtMs), LINGER_MS_MAX) : 0;
+    this.#lingerUntilMs = clock.monotonicMs() + lingerMs;
     this.#isMoving = false;
     log.changed();
   }

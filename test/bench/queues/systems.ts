@@ -31,7 +31,10 @@ export interface QueueSystem extends AsyncDisposable {
   readonly cluster: Cluster;
   readonly clientPid: number;
   /** Runs a workload of driver.mjs and returns its results. */
-  run(workload: 'application' | 'idle' | 'add' | 'finish' | 'latency' | 'delay' | 'lateness', ...args: (number | string)[]): Promise<number[]>;
+  run(
+    workload: 'application' | 'idle' | 'add' | 'finish' | 'latency' | 'delay' | 'lateness',
+    ...args: (number | string)[]
+  ): Promise<number[]>;
 }
 
 export async function odradekCluster(nodes: number): Promise<Cluster & { readonly local: LocalCluster }> {
