@@ -15,6 +15,17 @@ export interface JoinWindow extends ClosingOptions {
   readonly within: Duration;
 }
 
+/** Which version of a row a stream is joined with. */
+export interface TableJoinOptions {
+  /**
+   * With `as-of`, the default, a record sees the row as it was at the record's event time. With `loaded`, it sees the
+   * latest row, whatever its timestamp, after the table has been read to its end.
+   */
+  readonly table?: 'as-of' | 'loaded';
+  /** How far the stream and the table may be out of order, and how long a record waits for a change. The default is 0. */
+  readonly grace?: Duration;
+}
+
 /** Joins by a key other than the record's own. */
 export interface JoinOn<V, K> {
   /** Returns the key of the row in the other table. */
@@ -68,11 +79,12 @@ export interface Stream<V, K extends string | null = string | null> {
     join: (left: NonNullable<V>, right: NonNullable<W>, key: string) => R,
     window: JoinWindow,
   ): JoinedStream<R, string, V | W>;
-  /** Joins each record with the current row of a table, and drops it if there is none. */
+  /** Joins each record with a row of a table, by default as of its event time, and drops it if there is none. */
   join<W, R>(
     name: string,
     table: Table<W>,
     join: (value: NonNullable<V>, row: W, key: string) => R,
+    options?: TableJoinOptions,
   ): Stream<R, string>;
   /** Joins each record with a row of a global table, and drops it if there is none. */
   join<W, R>(
@@ -88,11 +100,12 @@ export interface Stream<V, K extends string | null = string | null> {
     join: (left: NonNullable<V>, right: W | null, key: K) => R,
     window: JoinWindow,
   ): JoinedStream<R, K, V | W>;
-  /** Joins each record with the current row of a table, or with null. */
+  /** Joins each record with a row of a table, by default as of its event time, or with null. */
   leftJoin<W, R>(
     name: string,
     table: Table<W>,
     join: (value: NonNullable<V>, row: W | null, key: K) => R,
+    options?: TableJoinOptions,
   ): Stream<R, K>;
   /** Joins each record with a row of a global table, or with null. */
   leftJoin<W, R>(

@@ -1,10 +1,11 @@
 /** Implements the interfaces of api.ts without their type parameters. Each method adds nodes to the graph. */
 
-import { checkedLater, integer } from '../../client/option-rules.ts';
+import { checkedLater, integer, oneOf } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { aggregatorOf } from '../operators/aggregator.ts';
 import { type AsyncMapper, coalesce, mapAsync, synchronous } from '../operators/buffers.ts';
 import { resolveResponses, serveSubscriptions, subscribe } from '../operators/foreign-key-join.ts';
+import { currentRowJoin, tableLookupJoin } from '../operators/lookup-join.ts';
 import { type Processor, processor, STATE_PREFIX } from '../operators/processor.ts';
 import { type Joiner, type JoinKind, streamJoin } from '../operators/stream-join.ts';
 import {
@@ -12,7 +13,6 @@ import {
   derivedTable,
   type KeySelector,
   type Lookup,
-  lookupJoin,
   regroup,
   storeLookup,
   tableJoin,
@@ -24,7 +24,7 @@ import { keyValueReader, windowReader } from '../state/queries.ts';
 import type { Emit } from '../topology/context.ts';
 import { checkName, type Graph } from '../topology/graph.ts';
 import type { Operator, Port } from '../topology/node.ts';
-import type { JoinWindow, RecordFunction, Stream, Table } from './api.ts';
+import type { JoinWindow, RecordFunction, Stream, Table, TableJoinOptions } from './api.ts';
 import { CLOSING_RULES, checkFunction, checkOptions, msOf, serdeRules, timingOf } from './options.ts';
 
 type Callback<R = unknown> = RecordFunction<unknown, string | null, R>;
@@ -196,7 +196,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
         label: 'process',
         inputs: [this.#byKey(name)],
         store,
-        operator: processor(name, handlers),
+        operator: processor(name, handlers, timingOf(handlers)),
       }),
       true,
     );
@@ -244,8 +244,16 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     if (other instanceof TableChain) {
       if (options.on)
         throw new TopologyError('a stream joins a table by key; call keyBy() first, or use a global table');
-      checkOptions('a join of a stream and a table', options, {});
-      const operator = lookupJoin(name, kind, other.lookup, joiner);
+      checkOptions('a join of a stream and a table', options, {
+        table: oneOf('as-of', 'loaded'),
+        grace: checkedLater,
+      });
+      const { table: mode, grace = 0 } = options as TableJoinOptions;
+      const operator = tableLookupJoin(
+        { name, kind, table: other.lookup, joiner },
+        mode,
+        msOf('grace', grace),
+      );
       return this.#at(
         this.#graph.add({ label, inputs: [this.#byKey(name), other.port], keyed: true, operator }),
         true,
@@ -257,7 +265,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     checkOptions('a join with a global table', options, { on: checkedLater });
     // A global table changes outside the task, so its rows must not be cached.
     const lookup: Lookup = (context) => (key) => context.store(table.name).getCommitted(key);
-    const operator = lookupJoin(name, kind, lookup, joiner, options.on);
+    const operator = currentRowJoin({ name, kind, table: lookup, joiner }, options.on);
     return this.#at(this.#graph.add({ label, inputs: [this.#port], globalTopic: table.topic, operator }));
   }
 

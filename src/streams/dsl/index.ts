@@ -18,6 +18,7 @@ export {
 export type { Processor, ProcessorContext, Timer } from '../operators/processor.ts';
 export type { Key, SinkOptions, SourceOptions } from '../operators/topics.ts';
 export type { Window } from '../operators/windows.ts';
+export type { RecordCounts } from '../topology/anomalies.ts';
 export type { StoreRow } from '../topology/types.ts';
 export type {
   GlobalTable,
@@ -29,6 +30,7 @@ export type {
   RecordFunction,
   Stream,
   Table,
+  TableJoinOptions,
   Windowed,
   WindowedAggregate,
   WindowedStream,

@@ -7,7 +7,10 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { ProcessingError, TopologyError } from '../errors.ts';
 import { type Key, keyOf } from '../operators/topics.ts';
 import { MemoryBackend, MemoryBudget } from '../state/backend.ts';
+import { ANOMALIES, noRecordCounts, type RecordCounts } from '../topology/anomalies.ts';
+import { UNKNOWN } from '../topology/clocks.ts';
 import { utf8 } from '../topology/context.ts';
+import { savedClocksOf } from '../topology/task-time.ts';
 import type { RawRecord, StoreRow, Subtopology, Task, TaskHost, Topology } from '../topology/types.ts';
 import { StreamsBuilder, topologyOf } from './builder.ts';
 import { checkOptions, type Duration, msOf } from './options.ts';
@@ -22,6 +25,8 @@ export interface TestDriverOptions {
   readonly onError?: 'stop' | 'skip';
   /** The memory limit of the state. By default there is none. */
   readonly stateBytesMax?: number;
+  /** How far an event time may be ahead of the driver's wall clock. By default there is no limit. */
+  readonly timestampAheadMsMax?: number;
 }
 
 /** A record for `TestDriver.send`. */
@@ -51,6 +56,8 @@ export interface TestOutput<V> {
 interface Running {
   readonly subtopology: Subtopology;
   readonly host: TaskHost;
+  /** The clocks of each input topic, as they would be committed. */
+  readonly saved: Map<string, string | undefined>;
   task: Task;
 }
 
@@ -61,6 +68,10 @@ export class TestDriver extends StreamsBuilder {
   readonly #partitions: number;
   readonly #skips: boolean;
   readonly #budget: MemoryBudget;
+  readonly #timestampAheadMsMax: number;
+  readonly #counts = noRecordCounts();
+  /** The number of queued records in each partition. */
+  readonly #lags = new Map<string, number>();
   readonly #backends = new Map<string, MemoryBackend>();
   /** The compacted contents of each changelog partition. */
   readonly #changelogs = new Map<string, { backend: MemoryBackend; rows: Map<string, Uint8Array> }>();
@@ -81,14 +92,19 @@ export class TestDriver extends StreamsBuilder {
       now: checkedLater,
       onError: checkedLater,
       stateBytesMax: checkedLater,
+      timestampAheadMsMax: integer(0),
     });
     this.#partitions = options.partitions ?? 1;
     this.#now = options.now ?? 0;
+    this.#timestampAheadMsMax = options.timestampAheadMsMax ?? Number.POSITIVE_INFINITY;
     this.#skips = options.onError === 'skip';
     this.#budget = new MemoryBudget(options.stateBytesMax ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Processes one record or several, and then commits. Values are encoded as JSON by default. */
+  /**
+   * Processes one record or several, and then commits. Values are encoded as JSON by default. Several records are a
+   * backlog, in which each partition holds back the watermark. A partition without records is idle at once.
+   */
   send<V>(
     topic: string,
     records: TestInput<V> | TestInput<V>[],
@@ -137,13 +153,18 @@ export class TestDriver extends StreamsBuilder {
     return rows.sort((a, b) => Number(a.key > b.key) - Number(a.key < b.key)) as StoreRow<V>[];
   }
 
+  /** Returns the numbers of late and ignored records, join misses and misplaced keys. */
+  metrics(): RecordCounts {
+    return { ...this.#counts };
+  }
+
   /** Advances the wall clock, which fires wall-clock timers and closes idle windows. */
   advance(duration: Duration): void {
     this.#start();
     // The first tick marks the time of the records sent so far.
     for (const ms of [0, msOf('advance', duration)]) {
       this.#now += ms;
-      for (const { task } of this.#running) task.tick(true);
+      for (const { task } of this.#running) task.tick();
       this.#run();
     }
   }
@@ -163,6 +184,7 @@ export class TestDriver extends StreamsBuilder {
       for (const [key, value] of rows) backend.put(key, string.deserialize(value, ''));
     }
     for (const running of this.#running) {
+      for (const [topic, time] of running.task.times) running.saved.set(topic, savedClocksOf(time));
       running.task.close();
       running.task = running.subtopology.createTask(running.host);
     }
@@ -178,14 +200,15 @@ export class TestDriver extends StreamsBuilder {
     for (const subtopology of this.#topology.subtopologies) {
       for (const topic of subtopology.sinkTopics) this.#outputs.set(topic, []);
       for (let partition = 0; partition < this.#partitions; partition++) {
-        const host = this.#hostOf(partition);
-        const running = { subtopology, host, task: subtopology.createTask(host) };
-        this.#running.push(running);
-        for (const topic of [
+        const topics = [
           ...subtopology.sourceTopics,
           ...subtopology.repartitionSourceTopics.map(({ name }) => name),
-        ])
-          this.#readers.set(`${topic}/${partition}`, running);
+        ];
+        const saved = new Map<string, string | undefined>(topics.map((topic) => [topic, undefined]));
+        const host = this.#hostOf(partition, saved);
+        const running = { subtopology, host, saved, task: subtopology.createTask(host) };
+        this.#running.push(running);
+        for (const topic of topics) this.#readers.set(`${topic}/${partition}`, running);
         for (const { name, changelog } of subtopology.stores)
           this.#changelogs.set(`${changelog.name}/${partition}`, {
             backend: this.#backend(name, partition),
@@ -196,9 +219,15 @@ export class TestDriver extends StreamsBuilder {
     return this.#topology;
   }
 
-  #hostOf(partition: number): TaskHost {
+  #hostOf(partition: number, inputs: TaskHost['inputs']): TaskHost {
     return {
       partition,
+      inputs,
+      isMigrated: false,
+      timestampAheadMsMax: this.#timestampAheadMsMax,
+      partitionCount: () => this.#partitions,
+      shouldYield: () => false,
+      isCaughtUp: () => true,
       budget: this.#budget,
       backend: (store) => this.#backend(store, partition),
       wallMs: () => this.#now,
@@ -209,11 +238,14 @@ export class TestDriver extends StreamsBuilder {
           else changelog.delete(string.deserialize(key, topic));
           return;
         }
-        const record = this.#append(topic, key, value, timestamp, headers);
+        const record = this.#append(topic, key, value, timestamp, headers, target);
         this.#outputs.get(topic)?.push(record);
       },
       fail: (error) => this.#fail(error),
-      dropped: () => {},
+      dropped: (reason) => {
+        const { counter } = ANOMALIES[reason];
+        if (counter) this.#counts[counter]++;
+      },
       wake: () => {
         for (const wake of this.#waiting.splice(0)) wake();
       },
@@ -233,8 +265,8 @@ export class TestDriver extends StreamsBuilder {
     return this.#backends.get(id) as MemoryBackend;
   }
 
-  #append(...[topic, key, value, timestamp, headers]: Parameters<TaskHost['send']>): RawRecord {
-    const partition = key === null ? 0 : (murmur2(key) & 0x7fffffff) % this.#partitions;
+  #append(...[topic, key, value, timestamp, headers, target]: Parameters<TaskHost['send']>): RawRecord {
+    const partition = target ?? (key === null ? 0 : (murmur2(key) & 0x7fffffff) % this.#partitions);
     const id = `${topic}/${partition}`;
     const record = { topic, partition, offset: this.#offsets.get(id) ?? 0, timestamp, key, value, headers };
     this.#offsets.set(id, record.offset + 1);
@@ -246,16 +278,59 @@ export class TestDriver extends StreamsBuilder {
       }
     }
     const reader = this.#readers.get(id);
-    if (reader) this.#queue.push([reader, record]);
+    if (!reader) return record;
+    this.#queue.push([reader, record]);
+    this.#lags.set(id, (this.#lags.get(id) ?? 0) + 1);
     return record;
   }
 
   #run(): void {
-    for (const { task } of this.#running) task.resume();
-    do {
-      for (const [{ task }, record] of this.#queue.splice(0)) task.process(record);
-      for (const { task } of this.#running) if (task.flush()) task.committed();
-    } while (this.#queue.length > 0);
+    try {
+      for (const { task } of this.#running) task.resume();
+      do {
+        for (const [running, record] of this.#takeQueue()) this.#process(running, record);
+        this.#followPeers();
+        for (const { task } of this.#running) if (task.advance() && task.flush(true)) task.committed();
+      } while (this.#queue.length > 0);
+    } finally {
+      this.#lags.clear();
+    }
     this.#budget.check();
+  }
+
+  /** Takes the queued records, except those that wait for a table which other queued records may change. */
+  #takeQueue(): [Running, RawRecord][] {
+    const queued = this.#queue.splice(0);
+    const topics = new Set(queued.map(([, { topic }]) => topic));
+    const waits = ([{ task }, { topic }]: [Running, RawRecord]): boolean =>
+      task.times.get(topic)?.waits.some(({ route }) => route.some((stage) => topics.has(stage.topic))) ??
+      false;
+    for (const entry of queued) if (waits(entry)) this.#queue.push(entry);
+    return queued.filter((entry) => !waits(entry));
+  }
+
+  #process({ task }: Running, record: RawRecord): void {
+    const id = `${record.topic}/${record.partition}`;
+    task.peek(record);
+    if (task.times.get(record.topic)?.sources.some(Boolean)) this.#followPeers();
+    task.advance();
+    task.process(record);
+    this.#lags.set(id, (this.#lags.get(id) ?? 1) - 1);
+  }
+
+  /** Lets each partition without queued records adopt the highest time among its peers. */
+  #followPeers(): void {
+    const newestOf = (topic: string, reader: number, partition: number): number =>
+      this.#readers.get(`${topic}/${partition}`)?.task.times.get(topic)?.sources[reader]?.clock.newest ??
+      UNKNOWN;
+    for (const { task, host } of this.#running)
+      for (const [topic, { sources }] of task.times) {
+        if (this.#lags.get(`${topic}/${host.partition}`)) continue;
+        for (const source of sources)
+          for (const peer of source?.peers ?? [])
+            for (let partition = 0; partition < this.#partitions; partition++)
+              if (peer.isRemote || partition === host.partition)
+                source?.clock.follow(newestOf(peer.topic, peer.reader, partition));
+      }
   }
 }

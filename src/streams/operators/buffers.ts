@@ -1,27 +1,54 @@
 /** Operators that hold records in memory. They are empty at every commit, so they need no store. */
 
+import { NEVER, type Progress } from '../topology/clocks.ts';
 import type { Operator } from '../topology/node.ts';
 import type { RawRecord } from '../topology/types.ts';
+import { timed } from './event-clock.ts';
 
 /** The number of keys at which `coalesce` emits without waiting for the commit. */
 const COALESCED_KEYS_MAX = 10_000;
 
-export const coalesce: Operator = (context, emit) => {
+/** Holds the time of the following operators back at the oldest record in a buffer. */
+function holdAt(output: Progress, timestamp: number): void {
+  output.time = timestamp;
+  output.held = timestamp;
+}
+
+const coalescing: Operator = (context, emit) => {
+  const { output } = context.time;
   const held = new Map<string, { value: unknown; timestamp: number }>();
-  const release = (): void => {
-    // Emitting in time order keeps one result from closing the downstream window of another.
-    const results = [...held].sort((a, b) => a[1].timestamp - b[1].timestamp);
-    held.clear();
-    for (const [key, { value, timestamp }] of results) context.emitDetached(emit, key, value, timestamp);
+  /** The keys that an interrupted release has yet to emit, the newest first. */
+  let keys: string[] = [];
+  const release = (mayYield: boolean): boolean => {
+    while (held.size > 0) {
+      if (keys.length === 0)
+        keys = [...held]
+          .sort((a, b) => a[1].timestamp - b[1].timestamp)
+          .map(([key]) => key)
+          .reverse();
+      const key = keys.pop() as string;
+      const { value, timestamp } = held.get(key) as { value: unknown; timestamp: number };
+      held.delete(key);
+      context.released++;
+      context.emitDetached(emit, key, value, timestamp);
+      if (!mayYield || held.size === 0 || !context.host.shouldYield()) continue;
+      context.host.wake();
+      return false;
+    }
+    holdAt(output, NEVER);
+    return true;
   };
-  context.on({ release });
+  context.on({ release: () => release(true) });
   return [
     (key, value, timestamp) => {
-      if (key === null) emit(key, value, timestamp);
-      else if (held.set(key, { value, timestamp }).size >= COALESCED_KEYS_MAX) release();
+      if (key === null) return emit(key, value, timestamp);
+      holdAt(output, Math.min(output.held, timestamp));
+      if (held.set(key, { value, timestamp }).size >= COALESCED_KEYS_MAX) release(false);
     },
   ];
 };
+
+export const coalesce = timed(coalescing, { kind: 'buffer' });
 
 interface Call {
   readonly key: string | null;
@@ -41,7 +68,8 @@ export type AsyncMapper = (
 
 /** One input can fan out into more records than `concurrency`. Those wait in the queue without being started. */
 export function mapAsync(map: AsyncMapper, concurrency: number): Operator {
-  return (context, emit) => {
+  const operator: Operator = (context, emit) => {
+    const { output } = context.time;
     // Each call has its own signal, because Node.js warns about more than ten listeners on one.
     const running = new Set<AbortController>();
     let head: Call | undefined;
@@ -78,6 +106,7 @@ export function mapAsync(map: AsyncMapper, concurrency: number): Operator {
     };
     context.on({
       resume() {
+        if (!head?.outcome) return;
         const latest = context.record;
         while (head?.outcome) {
           const call = head;
@@ -86,9 +115,15 @@ export function mapAsync(map: AsyncMapper, concurrency: number): Operator {
           context.detached = head.detached;
           head = head.next;
           resize(-1);
+          context.released++;
           if ('error' in outcome) context.operatorFailed(outcome.error, key, value, timestamp);
-          else inTraceOf(call, () => emit(key, outcome.result ?? null, timestamp));
+          else inTraceOf(call, () => emit(key, outcome.result, timestamp));
+          if (context.host.shouldYield()) break;
         }
+        if (head?.outcome) context.host.wake();
+        let oldest = NEVER;
+        for (let call = head; call; call = call.next) oldest = Math.min(oldest, call.timestamp);
+        holdAt(output, oldest);
         context.record = latest;
         context.detached = false;
       },
@@ -106,10 +141,12 @@ export function mapAsync(map: AsyncMapper, concurrency: number): Operator {
         head ??= call;
         unstarted ??= call;
         resize(1);
+        holdAt(output, Math.min(output.held, timestamp));
         start();
       },
     ];
   };
+  return timed(operator, { kind: 'buffer' });
 }
 
 /** Rejects the result of an async function where a synchronous one is required. Its work would escape the commit. */

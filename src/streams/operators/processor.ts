@@ -1,11 +1,14 @@
 /** The processor API: application code with state and timers for each key. */
 
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import type { Duration } from '../dsl/options.ts';
 import { copy } from '../state/codec.ts';
 import type { Slot } from '../state/timeline.ts';
+import { NEVER } from '../topology/clocks.ts';
 import type { Operator } from '../topology/node.ts';
 import { synchronous } from './buffers.ts';
-import { EventClock } from './event-clock.ts';
+import { EventClock, type Timing, timed } from './event-clock.ts';
+import { OrderedBuffer } from './ordered-buffer.ts';
 import { timeOf } from './topics.ts';
 
 /** A timer of one key. */
@@ -38,18 +41,31 @@ export interface ProcessorContext<S, R> {
 
 /** Handles values of type `V` with state of type `S`, and emits values of type `R`. */
 export interface Processor<V, S, R> {
-  /** Handles a record, after the event-time timers that are due at its timestamp. */
+  /** Handles a record, after the event-time timers of its key that are due at its timestamp. */
   readonly onRecord: (value: V, context: ProcessorContext<S, R>) => void;
   /** Handles a timer. Timers survive restarts. */
   readonly onTimer?: (timer: Timer, context: ProcessorContext<S, R>) => void;
   /** Raise it when the layout of the state changes, so that old state is rejected at start. The default is 1. */
   readonly version?: number;
+  /**
+   * Delivers records in event-time order, without their headers. Each waits until the watermark has passed it by this
+   * much, which may be 0. By default, records are delivered at once, in the order of their arrival.
+   */
+  readonly grace?: Duration;
+  /** After this long without a record, event time advances with the wall clock, as for a window. */
+  readonly idle?: Duration;
 }
 
 export const STATE_PREFIX = 's';
 
-export function processor(name: string, handlers: Processor<unknown, unknown, unknown>): Operator {
-  return (context, emit) => {
+export function processor(
+  name: string,
+  handlers: Processor<unknown, unknown, unknown>,
+  timing: Timing,
+): Operator {
+  const isOrdered = handlers.grace !== undefined;
+  const operator: Operator = (context, emit) => {
+    const { host, time } = context;
     const store = context.store(name);
     const timers = {
       event: context.timeline(name, 'e', 'start'),
@@ -93,7 +109,7 @@ export function processor(name: string, handlers: Processor<unknown, unknown, un
         headers: context.headers,
         state: copy(old?.[1]),
         emit(result) {
-          const snapshot = copy(result) ?? null;
+          const snapshot = copy(result);
           defer(() => emit(key, snapshot, timestamp));
         },
         setTimer: changeTimer(true),
@@ -110,30 +126,39 @@ export function processor(name: string, handlers: Processor<unknown, unknown, un
     };
 
     const onTimer = context.guard((key, timer, at) => invoke(key as string, at, null, timer as Timer));
-    const scheduleOf = (clock: Timer['clock']) => ({
-      nextDue: () => timers[clock].oldest?.start ?? Number.POSITIVE_INFINITY,
-      fire() {
-        const slot = timers[clock].oldest as Slot;
-        timers[clock].remove(slot);
-        context.emitDetached(onTimer, slot.key, { at: slot.start, clock }, slot.start);
-      },
+    const onRecord = context.guard((key, value, timestamp) => invoke(key as string, timestamp, value));
+    const firstOf = (clock: Timer['clock']): number => timers[clock].oldest?.start ?? NEVER;
+    const fire = (clock: Timer['clock'], slot = timers[clock].oldest as Slot): void => {
+      timers[clock].remove(slot);
+      context.emitDetached(onTimer, slot.key, { at: slot.start, clock }, slot.start);
+    };
+    // The buffer exists without `grace` too, so that records left by a version with `grace` are still delivered.
+    const buffer = new OrderedBuffer(context, name);
+    const eventClock = new EventClock(context, name, timing, {
+      nextDue: () => Math.min(firstOf('event'), buffer.nextDue()),
+      held: () => Math.min(firstOf('event'), firstOf('wall'), buffer.held()),
+      fire: () => (buffer.held() < firstOf('event') ? buffer.release(onRecord) : fire('event')),
     });
-    const eventClock = new EventClock(context, name, { graceMs: 0, idleMs: undefined }, scheduleOf('event'));
-    const wall = scheduleOf('wall');
-    context.on({
-      tick() {
-        for (const now = context.host.wallMs(); wall.nextDue() <= now; ) wall.fire();
-        eventClock.fireDue();
-      },
-    });
+    const route = time.routeTo(time.node.inputs);
+    const wall = {
+      // A record that was written before a timer was due may cancel it, so the timer waits for all such records.
+      nextDue: () =>
+        firstOf('wall') <= host.wallMs() && host.isCaughtUp(route, firstOf('wall')) ? 0 : NEVER,
+      fire: () => fire('wall'),
+    };
+    context.on({ advance: (isTick) => !isTick || context.fire(wall, 0) });
     return [
       (key, value, timestamp) => {
-        if (key === null) return context.host.dropped('null-key', name);
+        if (key === null) return host.dropped('null-key', name);
         eventClock.observe(timestamp);
-        eventClock.fireDue();
+        if (isOrdered && timestamp >= eventClock.watermark) return buffer.add(key, value, timestamp);
+        if (isOrdered) host.dropped('late', name);
+        // The watermark may lag behind the partition that this key comes from.
+        const own = () => timers.event.of(key).at(0);
+        for (let slot = own(); slot && slot.start <= timestamp; slot = own()) fire('event', slot);
         invoke(key, timestamp, value);
-        eventClock.fireDue();
       },
     ];
   };
+  return isOrdered || handlers.onTimer ? timed(operator) : operator;
 }

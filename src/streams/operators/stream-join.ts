@@ -2,9 +2,10 @@
 
 import { copy } from '../state/codec.ts';
 import type { Slot } from '../state/timeline.ts';
+import { NEVER } from '../topology/clocks.ts';
 import type { Emit } from '../topology/context.ts';
 import type { Operator } from '../topology/node.ts';
-import { EventClock, type Timing } from './event-clock.ts';
+import { EventClock, type Timing, timed } from './event-clock.ts';
 
 export type JoinKind = 'join' | 'leftJoin' | 'outerJoin';
 export type Joiner = (left: unknown, right: unknown, key: string | null) => unknown;
@@ -18,41 +19,44 @@ export function streamJoin(
   timing: Timing,
 ): Operator {
   // A record whose window is still open can match a partner that is one more window older.
-  const retentionMs = withinMs + Math.max(withinMs, 1) + timing.graceMs;
-  return (context, emit, late) => {
+  const retentionMs = withinMs + Math.max(withinMs, 1);
+  const operator: Operator = (context, emit, late) => {
     const sideOf = (prefix: string, outer: boolean, join: Joiner) => ({
       outer,
       records: context.timeline(name, prefix, 'start'),
       unmatched: context.timeline(name, prefix.toUpperCase(), 'start'),
       newest: context.register(name, prefix, 0),
       emit: context.guard((key, value, timestamp, partner = null) =>
-        emit(key, join(copy(value), copy(partner), key) ?? null, timestamp),
+        emit(key, join(copy(value), copy(partner), key), timestamp),
       ),
     });
     const left = sideOf('l', kind !== 'join', joiner);
     const right = sideOf('r', kind === 'outerJoin', (own, other, key) => joiner(other, own, key));
     type Side = typeof left;
     const sequence = context.register(name, 'sequence', 0);
-    const dueOf = (side: Side) => (side.unmatched.oldest?.start ?? Number.POSITIVE_INFINITY) + withinMs + 1;
+    const oldestOf = (side: Side) => side.unmatched.oldest?.start ?? NEVER;
+    const oldestUnmatched = () => Math.min(oldestOf(left), oldestOf(right));
     const clock = new EventClock(context, name, timing, {
-      nextDue: () => Math.min(dueOf(left), dueOf(right)),
+      nextDue: () => oldestUnmatched() + withinMs + 1,
+      held: oldestUnmatched,
       fire() {
-        const side = dueOf(left) < dueOf(right) ? left : right;
+        const side = oldestOf(left) < oldestOf(right) ? left : right;
         const slot = side.unmatched.oldest as Slot;
         const [timestamp, value] = side.unmatched.get(slot);
         side.unmatched.remove(slot);
         context.emitDetached(side.emit, slot.key, value, timestamp);
       },
     });
+    // As in Kafka Streams, a side expires only by its own records, including tombstones. It also waits for the watermark.
+    const expiredOf = (side: Side) =>
+      Math.min(side.newest.value - timing.graceMs, clock.watermark) - retentionMs;
 
     const input =
       (own: Side, other: Side): Emit =>
       (key, value, timestamp) => {
         clock.observe(timestamp);
-        clock.fireDue();
-        // As in Kafka Streams, each side expires by its own records, including tombstones.
         if (key !== null) own.newest.value = Math.max(own.newest.value, timestamp);
-        const expired = own.newest.value - retentionMs;
+        const expired = expiredOf(own);
         own.records.removeThrough(expired);
         if (value === null) return context.host.dropped('null-value', name);
         if (key === null)
@@ -69,11 +73,15 @@ export function streamJoin(
           if (timestamp + withinMs < clock.watermark) own.emit(key, value, timestamp);
           else own.unmatched.add(key, timestamp, number, row);
         }
-        const mayMissPartners = timestamp - withinMs <= other.newest.value - retentionMs;
-        if (mayMissPartners || timestamp <= expired) context.host.dropped('late', name);
+        const mayMissPartners = timestamp - withinMs <= expiredOf(other);
+        const mayBeReportedMissing =
+          other.outer && partners.length > 0 && partners[0].start + withinMs < clock.watermark;
+        if (mayMissPartners || mayBeReportedMissing || timestamp <= expired)
+          context.host.dropped('late', name);
         if (timestamp > expired) return own.records.add(key, timestamp, number, row);
         late(key, value, timestamp);
       };
     return [input(left, right), input(right, left)];
   };
+  return timed(operator, { kind: 'clock', lateOutput: 1 });
 }

@@ -31,7 +31,7 @@ export function tableWriter(context: TaskContext, name: string, emit: Emit): Emi
     if (key === null) return context.host.dropped('null-key', name);
     const old = emit === DISCARD ? null : store.get(key);
     store.set(key, value === null ? null : [timestamp, copy(value)]);
-    emit(key, value, timestamp, old && copy(old[1]));
+    emit(key, value, timestamp, old && copy(old[1]), old?.[0]);
   };
 }
 
@@ -81,10 +81,10 @@ export function derivedTable(
     value === null ? null : (derive(value, key as string) ?? null);
   return [
     (context, emit) => [
-      (key, value, timestamp, old) => {
+      (key, value, timestamp, old, oldTimestamp) => {
         const before = reapply(() => apply(old, key));
         const after = computeRow(context, key, value, timestamp, () => apply(value, key));
-        if (after !== null || before !== null) emit(key, after, timestamp, before);
+        if (after !== null || before !== null) emit(key, after, timestamp, before, oldTimestamp);
       },
     ],
     (context) => {
@@ -130,7 +130,8 @@ export function aggregate(name: string, aggregator: AnyAggregator, input: 'value
             : change(before, key, value as unknown[], timestamp);
         const time = Math.max(timestamp, old?.[0] ?? 0);
         store.set(key, [time, state]);
-        if (emit !== DISCARD) emit(key, result(state) ?? null, time, old && (result(before) ?? null));
+        if (emit !== DISCARD)
+          emit(key, result(state) ?? null, time, old && (result(before) ?? null), old?.[0]);
       },
     ];
   };
@@ -158,30 +159,6 @@ export function regroup(select: KeySelector): Operator {
       if (to !== null) emit(to, [value, from === to ? old : null], timestamp);
     },
   ];
-}
-
-/** Joins each record of a stream with the current row of a table. The table's changes emit nothing. */
-export function lookupJoin(
-  name: string,
-  kind: JoinKind,
-  table: Lookup,
-  joiner: Joiner,
-  on?: KeySelector,
-): Operator {
-  return (context, emit) => {
-    const get = table(context);
-    return [
-      (key, value, timestamp) => {
-        if (value === null) return context.host.dropped('null-value', name);
-        const wanted = on ? keyOf(on(value, key)) : key;
-        if (wanted === null && kind === 'join') return context.host.dropped('null-key', name);
-        const row = wanted === null ? null : get(wanted);
-        if (row !== null || kind !== 'join')
-          emit(key, joiner(value, row?.[1] ?? null, key) ?? null, timestamp);
-      },
-      DISCARD,
-    ];
-  };
 }
 
 export function tableJoin(

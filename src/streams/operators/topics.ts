@@ -67,6 +67,7 @@ export function sourceOf<V>(topic: string, options: SourceOptions<V>): Source {
   const { key: keys = string, value: values = json<V>(), timestamp: extract } = options;
   return {
     topic: checkName('a topic name', topic),
+    extractsTime: extract !== undefined,
     prepare({ key, value, headers }) {
       const forKey = key && keys.prepareFor?.(key, topic, headers);
       const forValue = value && values.prepareFor?.(value, topic, headers);

@@ -4,13 +4,14 @@ import { firstIndex } from '../../platform/binary-search.ts';
 import { copy } from '../state/codec.ts';
 import type { Row } from '../state/store.ts';
 import type { Slot, Timeline } from '../state/timeline.ts';
+import { NEVER } from '../topology/clocks.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
 import { DISCARD, type Operator } from '../topology/node.ts';
 import type { AnyAggregator } from './aggregator.ts';
-import { EventClock } from './event-clock.ts';
+import { EventClock, timed } from './event-clock.ts';
 
 /** A way to divide event time. Create one with `tumbling`, `hopping`, `sliding` or `session`. */
-export interface Window<Kind extends string = 'tumbling' | 'hopping' | 'sliding' | 'session'> {
+export interface Window<Kind extends string = 'tumbling' | 'hopping' | 'sliding' | 'session' | 'calendar'> {
   /** The kind of window. */
   readonly kind: Kind;
   /** The length of a window, or the gap that ends a session. */
@@ -21,6 +22,8 @@ export interface Window<Kind extends string = 'tumbling' | 'hopping' | 'sliding'
   readonly graceMs: number;
   /** The time without records after which the wall clock closes windows. */
   readonly idleMs: number | undefined;
+  /** Returns the calendar window that contains a time. Its end is excluded. */
+  boundsOf?(timestamp: number): readonly [start: number, end: number];
 }
 
 export const WINDOW_PREFIX = 'w';
@@ -48,9 +51,13 @@ class OpenWindows {
     this.rows = rows;
     this.aggregator = aggregator;
     this.#updates = updates;
-    this.#closeAfterMs = { tumbling: 0, hopping: 0, sliding: 1, session: window.sizeMs + 1 }[window.kind];
+    this.#closeAfterMs = { tumbling: 0, hopping: 0, calendar: 0, sliding: 1, session: window.sizeMs + 1 }[
+      window.kind
+    ];
     this.clock = new EventClock(context, name, window, {
-      nextDue: () => (rows.oldest?.end ?? Number.POSITIVE_INFINITY) + this.#closeAfterMs,
+      nextDue: () => (rows.oldest?.end ?? NEVER) + this.#closeAfterMs,
+      // A result has the largest timestamp of its window, which for a session is the end.
+      held: () => rows.oldest?.[window.kind === 'session' ? 'end' : 'start'] ?? NEVER,
       fire() {
         const slot = rows.oldest as Slot;
         const row = finals === DISCARD ? null : rows.get(slot);
@@ -129,6 +136,18 @@ function fixedWindows(
   };
 }
 
+function calendarWindows(windows: OpenWindows, window: Window): Assign {
+  const calendar = window as Required<Window>;
+  return (key, value, timestamp) => {
+    const [start, end] = calendar.boundsOf(timestamp);
+    if (!windows.isOpen(end)) return false;
+    const slot = windows.rows.find(key, start, end);
+    if (slot) windows.update(slot, value, timestamp);
+    else windows.create(key, start, end, windows.plus(null, value, timestamp));
+    return true;
+  };
+}
+
 function sessionWindows(windows: OpenWindows, { sizeMs: gapMs }: Window): Assign {
   return (key, value, timestamp) => {
     // The sessions of a key do not overlap, so they are ordered by end as well as by start.
@@ -195,13 +214,14 @@ function slidingWindows(
 const ASSIGNERS = {
   tumbling: fixedWindows,
   hopping: fixedWindows,
+  calendar: calendarWindows,
   sliding: slidingWindows,
   session: sessionWindows,
 };
 
 /** The outputs are the updates, the final results and the late records. */
 export function windowAggregate(name: string, window: Window, aggregator: AnyAggregator): Operator {
-  return (context, updates, finals, late) => {
+  const operator: Operator = (context, updates, finals, late) => {
     const windows = new OpenWindows(context, name, window, aggregator, updates, finals);
     const assign = ASSIGNERS[window.kind](windows, window, context, name);
     return [
@@ -209,11 +229,11 @@ export function windowAggregate(name: string, window: Window, aggregator: AnyAgg
         if (key === null) return context.host.dropped('null-key', name);
         if (value === null && window.kind === 'sliding') return context.host.dropped('null-value', name);
         windows.clock.observe(timestamp);
-        windows.clock.fireDue();
         if (assign(key, value, timestamp)) return;
         context.host.dropped('late', name);
         late(key, value, timestamp);
       },
     ];
   };
+  return timed(operator, { kind: 'clock', lateOutput: 2 });
 }

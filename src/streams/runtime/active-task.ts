@@ -6,19 +6,20 @@ import { headersOf } from '../../client/producer/record-serializer.ts';
 import type { ConsumerTracer, ProcessSpan } from '../../client/tracing.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { ProcessingError } from '../errors.ts';
+import { isWatermark, lowestTime, type Progress } from '../topology/clocks.ts';
+import type { InputTime } from '../topology/task-time.ts';
+import type { Route } from '../topology/time-plan.ts';
 import type { RawRecord, Subtopology, Task, TaskHost } from '../topology/types.ts';
-import { encodeMetadata } from './commit-metadata.ts';
+import { CatchUp } from './catch-up.ts';
+import { decodeMetadata, encodeMetadata } from './commit-metadata.ts';
 import { awaitSchema, type Context, reasonOf, reportOrStop } from './context.ts';
-import type { Input } from './input.ts';
+import type { GroupProgress, Signals } from './group-progress.ts';
+import { type Input, savedTimeOf } from './input.ts';
 import type { Replica } from './storage.ts';
 import type { Writer } from './writer.ts';
 
 /** A task processes records for this long before other tasks get a turn. */
 const SLICE_MS = 10;
-const RECORDS_PER_CLOCK_CHECK = 16;
-const LATE_WARNING =
-  'Records arrived too late and are missing from window or join results. Raise the option "grace". After a change ' +
-  'of key, it must also cover how far input partitions drift apart during a backlog or a failover';
 
 export interface TaskParts {
   readonly subtopology: Subtopology;
@@ -27,7 +28,7 @@ export interface TaskParts {
 }
 
 /**
- * Why a task stopped processing: it has nothing to do, its turn is over, or it waits for an input that lags.
+ * Why a task stopped processing: it has nothing to do, its turn is over, or it waits for an input or another task.
  * A promise must be awaited before the next turn.
  */
 type Pause = 'idle' | 'runnable' | 'lagging' | Promise<void>;
@@ -37,9 +38,16 @@ export class ActiveTask {
   readonly inputs: readonly Input[];
   /** The number of records processed since the last commit. */
   records = 0;
+  /** True if an input was paused in the last turn, because it is too far ahead of its peers. */
+  isAhead = false;
   readonly #context: Context;
   readonly #parts: TaskParts;
   readonly #writer: Writer;
+  readonly #group: GroupProgress;
+  readonly #signals: Signals;
+  readonly #catchUps = new Map<Route, CatchUp>();
+  readonly #isMigrated: boolean;
+  #turnEndsAtMs = 0;
   /** The position of each changelog, including the open transaction. */
   readonly #changelogOffsets: number[];
   readonly #changelogs = new Map<string, Delivery>();
@@ -54,8 +62,15 @@ export class ActiveTask {
     parts: TaskParts,
     inputs: readonly Input[],
     writer: Writer,
-    wake: () => void,
+    group: GroupProgress,
+    signals: Signals,
   ) {
+    this.#group = group;
+    this.#signals = signals;
+    this.#isMigrated = inputs.some(
+      ({ startMetadata }) =>
+        savedTimeOf(startMetadata)?.isMigrated ?? decodeMetadata(startMetadata) !== undefined,
+    );
     this.#context = context;
     this.#parts = parts;
     this.#writer = writer;
@@ -69,61 +84,76 @@ export class ActiveTask {
       });
       this.#changelogs.set(topic, delivery);
     }
-    this.task = parts.subtopology.createTask(this.#host(wake));
+    this.task = parts.subtopology.createTask(this.#host());
+    for (const input of inputs) input.time = this.task.times.get(input.topic);
   }
 
   get hasChanges(): boolean {
-    return this.#hasWritten || this.inputs.some(({ offset, committedOffset }) => offset !== committedOffset);
+    return (
+      this.#hasWritten ||
+      this.inputs.some(
+        (input) =>
+          input.offset !== input.committedOffset ||
+          input.encodeTime(this.#isMigrated) !== input.committedTime,
+      )
+    );
+  }
+
+  get eventTime(): number | undefined {
+    const clocks = this.inputs.flatMap<Progress>(
+      ({ time }) => time?.repartition ?? time?.sources.flatMap((source) => source?.clock ?? []) ?? [],
+    );
+    const time = lowestTime(clocks);
+    return Number.isFinite(time) ? time : undefined;
+  }
+
+  /** True while a join or timer waits for inputs to be read to an end offset. */
+  get isCatchingUp(): boolean {
+    for (const catchUp of this.#catchUps.values()) if (catchUp.isChecking) return true;
+    return false;
   }
 
   /** Processes queued records in timestamp order for one turn. */
   process(): Pause {
-    const { task, inputs } = this;
-    const { clock } = this.#context.cluster.runtime.realTime;
-    const untilMs = clock.monotonicMs() + SLICE_MS;
-    task.resume();
-    for (let count = 1; !task.blocked; count++) {
-      let oldest: Input | undefined;
-      let isLagging = false;
-      for (const input of inputs) {
-        const { head } = input;
-        if (head === undefined) {
-          isLagging ||= input.unpolled !== 0;
-          continue;
-        }
-        if (input.headTimestamp === undefined) {
-          const loading = task.prepare(head);
-          if (loading) return this.#awaitSchema(loading, input, head);
-          input.headTimestamp = inputs.length > 1 ? task.timestampOf(head) : 0;
-        }
-        if (oldest === undefined || input.headTimestamp < (oldest.headTimestamp as number)) oldest = input;
-      }
-      if (oldest === undefined) break;
-      // An input with unread records may have an older one, so wait for it. An exhausted input delays nothing (KIP-695).
-      if (isLagging) return 'lagging';
-      const record = oldest.take();
-      const span = this.#tracer?.resume(record);
-      if (span) this.#processTraced(record, span);
-      else task.process(record);
-      this.records++;
-      const isTimeUp =
-        (count === 1 || count % RECORDS_PER_CLOCK_CHECK === 0) && clock.monotonicMs() >= untilMs;
-      if (isTimeUp || this.#writer.isFull) return 'runnable';
+    const { task } = this;
+    this.#startTurn();
+    this.#stepCatchUps();
+    for (const { time } of this.inputs) time?.repartition?.suspend(this.#group.hasOlderRelease);
+    const floors = this.inputs.map(({ time, partition }) =>
+      (time?.sources ?? []).map((source) => source && this.#group.reportOf(source.peers, partition).floor),
+    );
+    while (!task.blocked) {
+      const loading = this.#peek();
+      if (loading) return loading;
+      if (!task.advance()) return task.blocked ? 'idle' : 'runnable';
+      if (task.blocked) break;
+      const next = this.#next(floors);
+      if (next === 'idle' && this.#stepCatchUps()) continue;
+      if (next === 'idle') return this.isAhead || this.isCatchingUp ? 'lagging' : 'idle';
+      if (next === 'lagging') return next;
+      const record = next.take();
+      const span = isWatermark(record) ? undefined : this.#tracer?.resume(record);
+      if (span ? this.#processTraced(record, span) : task.process(record)) this.records++;
+      if (this.#shouldYield()) return 'runnable';
     }
     return 'idle';
+  }
+
+  /** Emits what the operators hold for one turn. Once that is all, it writes watermarks and changelogs and returns true. */
+  flush(): boolean {
+    this.#startTurn();
+    return this.task.flush(this.#group.maySendWatermarks);
   }
 
   /** Returns the offsets to commit. The writer must be flushed. */
   commits(owner: string): Commit[] {
     const metadata = encodeMetadata(owner, this.#parts.subtopology.stores, this.#changelogOffsets);
-    return this.inputs.map(({ topic, topicId, partition, offset, leaderEpoch }) => ({
-      topic,
-      topicId,
-      partition,
-      offset,
-      leaderEpoch,
-      metadata,
-    }));
+    return this.inputs.map((input) => {
+      const { topic, topicId, partition, offset, leaderEpoch } = input;
+      // A clock may move while the commit is in flight. A commit that fails ends the task.
+      input.committedTime = input.encodeTime(this.#isMigrated);
+      return { topic, topicId, partition, offset, leaderEpoch, metadata: metadata + input.committedTime };
+    });
   }
 
   /** Makes the flushed changes part of the committed state. */
@@ -135,15 +165,103 @@ export class ActiveTask {
     for (const input of this.inputs) input.committedOffset = input.offset;
     this.#hasWritten = false;
     this.records = 0;
+    this.#stepCatchUps();
   }
 
-  #processTraced(record: RawRecord, span: ProcessSpan): void {
+  #startTurn(): void {
+    this.#turnEndsAtMs = this.#context.cluster.runtime.realTime.clock.monotonicMs() + SLICE_MS;
+    this.task.resume();
+  }
+
+  /** Reads the clock every time, because any call of the application's functions may be the first slow one. */
+  #shouldYield(): boolean {
+    return (
+      this.#context.cluster.runtime.realTime.clock.monotonicMs() >= this.#turnEndsAtMs || this.#writer.isFull
+    );
+  }
+
+  /** Finds the event time of the next record of each input. Returns a promise if one of them needs a schema first. */
+  #peek(): Promise<void> | undefined {
+    for (const input of this.inputs) {
+      const { head } = input;
+      if (head === undefined || input.headTimestamp !== undefined) continue;
+      const loading = this.task.prepare(head);
+      if (loading) return this.#awaitSchema(loading, input, head);
+      input.headTimestamp = this.task.peek(head);
+    }
+    return undefined;
+  }
+
+  /** Chooses the input with the lowest event time, among those that need not wait. */
+  #next(floors: readonly (readonly (number | undefined)[])[]): Input | 'idle' | 'lagging' {
+    const { inputs } = this;
+    let next: Input | undefined;
+    let lowest = 0;
+    let isLagging = false;
+    this.isAhead = false;
+    for (let i = 0; i < inputs.length; i++) {
+      const input = inputs[i];
+      const { headTimestamp, time } = input;
+      if (headTimestamp === undefined) isLagging ||= input.unpolled !== 0;
+      if (headTimestamp === undefined || this.#mustWait(input, headTimestamp, floors[i])) continue;
+      // A repartition topic is not in order, so only its watermark says how far it has been read.
+      const position = Math.min(headTimestamp, time?.repartition?.time ?? headTimestamp);
+      if (next !== undefined && position >= lowest) continue;
+      next = input;
+      lowest = position;
+    }
+    if (this.isAhead) this.#group.expectProgress();
+    // An input with unread records may have an older one, so wait for it. An exhausted input delays nothing (KIP-695).
+    return next === undefined ? 'idle' : isLagging ? 'lagging' : next;
+  }
+
+  #mustWait(input: Input, timestamp: number, floors: readonly (number | undefined)[]): boolean {
+    const { sources, waits } = input.time as InputTime;
+    let isWaiting = false;
+    for (const { route, graceMs, covers } of waits) {
+      if (timestamp < 0 || covers(timestamp)) continue;
+      const delayMs = Math.min(graceMs, this.#context.settings.idleTimeoutMs);
+      if (!this.#catchUp(route).coversHead(input, delayMs)) isWaiting = true;
+    }
+    for (const source of sources) if (source) source.clock.isWaiting = isWaiting;
+    let isAhead = false;
+    for (let i = 0; i < sources.length; i++) {
+      const clock = sources[i]?.clock;
+      if (!clock) continue;
+      // Of two sources that read one topic with different times, the slower one may be what the other waits for.
+      if (!clock.isAheadOf(floors[i] as number)) return isWaiting;
+      isAhead = true;
+    }
+    this.isAhead ||= isAhead;
+    return isWaiting || isAhead;
+  }
+
+  #catchUp(route: Route): CatchUp {
+    let catchUp = this.#catchUps.get(route);
+    if (!catchUp) {
+      catchUp = new CatchUp(this.#context, this.#group, this.#signals, route, this.inputs);
+      this.#catchUps.set(route, catchUp);
+    }
+    return catchUp;
+  }
+
+  /** Returns true if a check has completed. */
+  #stepCatchUps(): boolean {
+    let hasCompleted = false;
+    for (const catchUp of this.#catchUps.values())
+      if (catchUp.step(this.task.pending === 0)) hasCompleted = true;
+    if (hasCompleted) this.task.tick();
+    return hasCompleted;
+  }
+
+  #processTraced(record: RawRecord, span: ProcessSpan): boolean {
     // Results inherit these headers, even after an asynchronous step. The record is changed in place, because the
     // task recognizes a record that it has already decoded by identity.
     Object.assign(record, { headers: span.inject(record.headers) });
     this.#traced = { record, span };
     try {
       span.run(() => this.task.process(record));
+      return true;
     } finally {
       this.#traced = undefined;
       span.end();
@@ -163,11 +281,19 @@ export class ActiveTask {
     if (error) this.#fail(error, input.take());
   }
 
-  #host(wake: () => void): TaskHost {
-    const { cluster, state, telemetry } = this.#context;
+  #host(): TaskHost {
+    const { cluster, settings, state, telemetry } = this.#context;
     return {
       partition: this.#parts.partition,
       budget: state.budget,
+      inputs: new Map(
+        this.inputs.map(({ topic, startMetadata }) => [topic, savedTimeOf(startMetadata)?.clocks]),
+      ),
+      isMigrated: this.#isMigrated,
+      timestampAheadMsMax: settings.timestampAheadMsMax,
+      partitionCount: (topic) => this.#group.partitionCount(topic),
+      shouldYield: () => this.#shouldYield(),
+      isCaughtUp: (route, sinceMs) => this.#catchUp(route).coversTime(sinceMs),
       backend: (store) => {
         const replica =
           this.#parts.replicas.find(({ name }) => name === store) ?? state.globals.get(store)?.[0];
@@ -185,16 +311,8 @@ export class ActiveTask {
         );
       },
       fail: (error, record) => this.#fail(error, record),
-      dropped: (reason, operator) => {
-        const { counts } = telemetry;
-        if (reason === 'late') telemetry.warn({ operator, recordsLate: ++counts.recordsLate }, LATE_WARNING);
-        else
-          telemetry.warn(
-            { reason, operator, recordsDropped: ++counts.recordsDropped },
-            'An operator ignored a record',
-          );
-      },
-      wake,
+      dropped: (reason, operator) => telemetry.countAnomaly(reason, operator),
+      wake: () => this.#signals.wake(),
       inTrace: this.#tracer?.within.bind(this.#tracer),
     };
   }

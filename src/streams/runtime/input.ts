@@ -3,10 +3,23 @@
 import type { Commit } from '../../client/consumer/offset-committer.ts';
 import type { PolledRecord } from '../../client/task-loop.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
+import { type InputTime, savedClocksOf } from '../topology/task-time.ts';
 
 /** A partition is paused while its queue exceeds this size. */
 const QUEUE_BYTES_MAX = 262_144;
 const RECORD_OVERHEAD_BYTES = 256;
+
+/** The event time that is committed with an offset. */
+interface SavedTime {
+  readonly isMigrated: boolean;
+  readonly clocks: string;
+}
+
+/** Reads the last field of an offset's metadata. A release without watermarks ignores it, and writes none. */
+export function savedTimeOf(metadata: string | null | undefined): SavedTime | undefined {
+  const match = / @([mn])(\S*)$/.exec(metadata ?? '');
+  return match ? { isMigrated: match[1] === 'm', clocks: match[2] } : undefined;
+}
 
 export class Input implements TopicPartition {
   readonly topic: string;
@@ -19,12 +32,19 @@ export class Input implements TopicPartition {
   /** The number of offsets that the consumer has yet to return, or undefined before its first fetch. */
   unpolled: number | undefined;
   isPaused = false;
+  /** The metadata of the offset at which the task was taken over. */
+  readonly startMetadata: string | null;
+  /** Set once the task runs. */
+  time: InputTime | undefined;
+  /** The result of `encodeTime` as of the last commit. */
+  committedTime = '';
   /** The event time of `head`, once it has been determined. */
   headTimestamp: number | undefined;
   #queue: PolledRecord[] = [];
   #next = 0;
 
-  constructor(start: Omit<Commit, 'metadata'>) {
+  constructor(start: Omit<Commit, 'metadata'> & { readonly metadata?: string | null }) {
+    this.startMetadata = start.metadata ?? null;
     this.topic = start.topic;
     this.partition = start.partition;
     this.topicId = start.topicId;
@@ -41,6 +61,11 @@ export class Input implements TopicPartition {
     return this.unpolled === undefined ? undefined : this.unpolled + this.#queue.length - this.#next;
   }
 
+  /** An offset that the partition is known to have reached. */
+  get endOffset(): number {
+    return (this.#queue.at(-1)?.offset ?? this.offset - 1) + 1 + (this.unpolled ?? 0);
+  }
+
   get isFull(): boolean {
     let bytes = 0;
     for (let i = this.#next; i < this.#queue.length && bytes < QUEUE_BYTES_MAX; i++) {
@@ -48,6 +73,11 @@ export class Input implements TopicPartition {
       bytes += RECORD_OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0);
     }
     return bytes >= QUEUE_BYTES_MAX;
+  }
+
+  /** Returns the field that `savedTimeOf` reads. */
+  encodeTime(isMigrated: boolean): string {
+    return ` @${isMigrated ? 'm' : 'n'}${this.time ? savedClocksOf(this.time) : ''}`;
   }
 
   append(records: PolledRecord[]): void {

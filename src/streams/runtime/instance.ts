@@ -52,7 +52,7 @@ export class Instance {
         if (wasReset) state.invalidateAll();
         wasReset = false;
         if (member.isLost) member.rejoin();
-        this.session = new Session(this.#context, member);
+        this.session = new Session(this.#context, member, this.session?.neededTimeoutMs);
         return this.session.run(signal);
       });
     } finally {

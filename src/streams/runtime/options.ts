@@ -28,6 +28,16 @@ export type StreamsLimits = {
    * Default 10,000, or twice `commitIntervalMs` if that is more.
    */
   transactionTimeoutMs: number;
+  /**
+   * The time in milliseconds for which an input partition without new records holds back the watermark. A record is on
+   * time if it is written at most this long after newer records in other partitions. Default 5,000.
+   */
+  idleTimeoutMs: number;
+  /**
+   * How far an event time may be ahead of the wall clock and of its record's timestamp, in milliseconds. A record
+   * beyond that follows `onError` and moves no clock. Default one hour.
+   */
+  timestampAheadMsMax: number;
   /** The number of other instances that keep a copy of each task's state (Kafka: `num.standby.replicas`). Default 0. */
   standbyReplicas: number;
   /** The estimated size of the state in memory at which the instance stops, in bytes. Default 512 MiB. */
@@ -66,6 +76,8 @@ const LIMITS: StreamsLimits = {
   version: 0,
   commitIntervalMs: 100,
   transactionTimeoutMs: 10_000,
+  idleTimeoutMs: 5_000,
+  timestampAheadMsMax: 3_600_000,
   standbyReplicas: 0,
   stateBytesMax: 536_870_912,
   queryRowsMax: 10_000,
@@ -116,6 +128,8 @@ export function settingsOf(options: StreamsOptions): Settings {
   const limits = withLimits('streams', defaults, options, {
     version: { min: 0, max: 0x7fff_ffff },
     standbyReplicas: { min: 0 },
+    idleTimeoutMs: { min: 0 },
+    timestampAheadMsMax: { min: 0 },
     transactionTimeoutMs: { min: timeoutMsMin, max: 0x7fff_ffff },
   });
   return { ...limits, applicationId, from, onError, compression, storage, queries };

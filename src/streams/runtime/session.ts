@@ -10,6 +10,8 @@ import type { GlobalTableSpec } from '../topology/types.ts';
 import { ActiveTask, type TaskParts } from './active-task.ts';
 import { type Context, lookupDeadline, READER_OPTIONS, reasonOf } from './context.ts';
 import { RestartError, StreamsError } from './failures.ts';
+import { GroupProgress } from './group-progress.ts';
+import { IdleInputs } from './idle-inputs.ts';
 import type { Input } from './input.ts';
 import type { AssignedTask, Assignment, Member, Role } from './member.ts';
 import { Restorer } from './restorer.ts';
@@ -24,6 +26,8 @@ const YIELD_MS = 50;
 const MAINTENANCE_INTERVAL_MS = 30_000;
 /** A transaction commits early at this many changed keys, which bounds the size and duration of a flush. */
 const DIRTY_KEYS_MAX = 50_000;
+/** The default of the brokers' `transactionMaxTimeoutMs`. */
+const TRANSACTION_MS_MAX = 900_000;
 
 interface Slot extends TaskParts {
   readonly role: Role;
@@ -35,12 +39,16 @@ interface Slot extends TaskParts {
 
 export class Session {
   hasGlobalTables = false;
+  /** The transaction timeout for the next session. It grows if the work of single records has not fit. */
+  neededTimeoutMs: number;
   readonly #context: Context;
   readonly #member: Member;
   readonly #consumer: Consumer;
   readonly #loop: TaskLoop<Input>;
   readonly #writer: Writer;
   readonly #restorer: Restorer;
+  readonly #group: GroupProgress;
+  readonly #idle: IdleInputs;
   readonly #slots = new Map<string, Slot>();
   /** Fires with the first failure as its reason. */
   readonly #ended = new AbortController();
@@ -49,16 +57,23 @@ export class Session {
   #active: ActiveTask[] = [];
   #applied: Assignment | undefined;
   #pollMs = 0;
+  /** True if `wake` was called since a commit last waited for it. */
+  #isWoken = false;
   #tickAtMs = 0;
   #maintainAtMs: number;
 
-  constructor(context: Context, member: Member) {
+  constructor(context: Context, member: Member, timeoutMs = context.settings.transactionTimeoutMs) {
     const { cluster, settings } = context;
+    this.neededTimeoutMs = timeoutMs;
     this.#context = context;
     this.#member = member;
     this.#consumer = new Consumer(cluster, { ...READER_OPTIONS, group: settings.applicationId });
     this.#loop = new TaskLoop(this.#consumer, cluster.runtime.realTime.clock, settings.commitIntervalMs);
-    this.#writer = new Writer(context, member);
+    this.#writer = new Writer(context, member, timeoutMs);
+    this.#group = new GroupProgress(context, this, (topic, partition) =>
+      this.#loop.get({ topic, partition }),
+    );
+    this.#idle = new IdleInputs(context, this.#group, this);
     this.#restorer = new Restorer(context);
     this.#changes = new ChangeSignal(cluster.runtime.realTime);
     this.#maintainAtMs = this.#nowMs() + MAINTENANCE_INTERVAL_MS;
@@ -103,6 +118,7 @@ export class Session {
   }
 
   wake(): void {
+    this.#isWoken = true;
     this.#loop.wake();
     this.#changes.notify();
   }
@@ -116,6 +132,7 @@ export class Session {
       id,
       role,
       lag: active && sumIfKnown(active.inputs.map(({ lag }) => lag)),
+      ...(active?.eventTime !== undefined && { eventTime: active.eventTime }),
       restoreLag: sumIfKnown(
         replicas.map(({ endOffset, checkpoint }) => endOffset && endOffset - checkpoint.offset),
       ),
@@ -190,7 +207,10 @@ export class Session {
   async #restore(slot: Slot): Promise<void> {
     const { signal } = slot.released;
     if (slot.role === 'active')
-      slot.inputs = await takeOver(this.#context, slot, this.#writer, this.#restorer, signal);
+      [slot.inputs] = await Promise.all([
+        takeOver(this.#context, slot, this.#writer, this.#restorer, signal),
+        this.#group.loadTopics(slot.subtopology),
+      ]);
     else await Promise.all(slot.replicas.map((replica) => this.#restorer.follow(replica, signal)));
     this.wake();
   }
@@ -201,7 +221,7 @@ export class Session {
     for (const slot of slots) {
       if (!slot.inputs) continue;
       for (const replica of slot.replicas) this.#restorer.unfollow(replica);
-      slot.active = new ActiveTask(this.#context, slot, slot.inputs, this.#writer, () => this.wake());
+      slot.active = new ActiveTask(this.#context, slot, slot.inputs, this.#writer, this.#group, this);
       this.#active.push(slot.active);
       added.push(...slot.inputs);
     }
@@ -224,28 +244,49 @@ export class Session {
   async #process(polled: ReadonlyMap<Input, PolledRecord[]>): Promise<void> {
     const { signal } = this.#ended;
     for (const [input, records] of polled) input.append(records);
+    const inputs = this.#loop.partitions;
+    for (const input of inputs) input.unpolled = this.#consumer.lag(input);
+    if (inputs.length > 0) this.#group.refresh();
     const isTick = this.#nowMs() >= this.#tickAtMs;
-    if (isTick) this.#tickAtMs = this.#nowMs() + TICK_MS;
+    if (isTick || this.#active.some(({ isCatchingUp }) => isCatchingUp)) this.#skipMarkers();
+    if (isTick) {
+      this.#tickAtMs = this.#nowMs() + TICK_MS;
+      this.#idle.tick(inputs);
+      for (const { task } of this.#active) task.tick();
+    }
+    const commitAtMs = this.#nowMs() + this.#context.settings.commitIntervalMs;
     let yieldAtMs = this.#nowMs() + YIELD_MS;
     let dirtyKeys = 0;
+    let isAwaited = false;
     this.#pollMs = POLL_MS.idle;
-    for (const active of this.#active) {
+    for (const [i, active] of this.#active.entries()) {
       signal.throwIfAborted();
-      const { inputs, task } = active;
-      for (const input of inputs) input.unpolled = this.#consumer.lag(input);
       let pause = active.process();
       for (; typeof pause !== 'string'; pause = active.process()) await abortable(pause, signal);
       this.#pollMs = Math.min(this.#pollMs, POLL_MS[pause]);
-      // An instance that cannot reach the cluster must not mistake that for idle inputs.
-      if (isTick) task.tick(this.#member.isConfirmed && inputs.every(({ lag }) => lag === 0));
-      for (const input of inputs) this.#applyBackpressure(input);
-      dirtyKeys += task.dirtyKeys;
+      dirtyKeys += active.task.dirtyKeys;
+      // The task that this one waits for may be waiting to learn how far this one is.
+      isAwaited ||= active.isAhead && active.records > 0 && this.#context.settings.commitIntervalMs > TICK_MS;
       if (this.#writer.isFull) await this.#writer.flush(signal);
       if (this.#nowMs() < yieldAtMs) continue;
-      await new Promise<void>((resolve) => this.#context.cluster.runtime.timers.soon(resolve));
+      await this.#yield();
       yieldAtMs = this.#nowMs() + YIELD_MS;
+      if (this.#nowMs() < commitAtMs) continue;
+      // Slow turns of many tasks must not add up in one transaction. The other tasks go first after the commit.
+      this.#active = [...this.#active.slice(i + 1), ...this.#active.slice(0, i + 1)];
+      this.#pollMs = POLL_MS.runnable;
+      break;
     }
-    if (dirtyKeys >= DIRTY_KEYS_MAX) await this.#commit();
+    for (const input of inputs) this.#applyBackpressure(input);
+    if (dirtyKeys >= DIRTY_KEYS_MAX || isAwaited) await this.#commit();
+  }
+
+  #yield(): Promise<void> {
+    return new Promise((resolve) => this.#context.cluster.runtime.timers.soon(resolve));
+  }
+
+  #skipMarkers(): void {
+    for (const position of this.#consumer.consumed().commits) this.#loop.get(position)?.skipTo(position);
   }
 
   #applyBackpressure(input: Input): void {
@@ -261,7 +302,7 @@ export class Session {
     const { signal } = this.#ended;
     const startMs = this.#nowMs();
     await this.#flushTasks();
-    for (const position of this.#consumer.consumed().commits) this.#loop.get(position)?.skipTo(position);
+    this.#skipMarkers();
     const changed = this.#active.filter((active) => active.hasChanges || released.includes(active));
     const records = changed.reduce((sum, active) => sum + active.records, 0);
     if (changed.length > 0) {
@@ -286,26 +327,46 @@ export class Session {
     const { transactionTimeoutMs } = this.#context.settings;
     // This clock excludes pauses of the process, for which no call is to blame.
     const { clock } = this.#context.cluster.runtime;
-    const deadlineMs = clock.monotonicMs() + transactionTimeoutMs;
-    for (let left = this.#active; ; ) {
-      this.#ended.signal.throwIfAborted();
-      for (const { task } of left) task.resume();
-      left = left.filter(({ task }) => !task.flush());
-      if (left.length === 0) return;
-      if (clock.monotonicMs() >= deadlineMs) {
-        const at = left[0].inputs.map(
-          ({ topic, partition, committedOffset }) =>
-            `topic ${topic}, partition ${partition}, offset ${committedOffset}`,
-        );
-        throw new StreamsError(
-          'PROCESSING_TIMEOUT',
-          `a mapAsync call at or after ${at.join(' or ')} took longer than transactionTimeoutMs ` +
-            `(${transactionTimeoutMs}). Give the call a timeout, or raise transactionTimeoutMs`,
-        );
+    const startMs = clock.monotonicMs();
+    const left = new Map(this.#active.map((active) => [active, startMs]));
+    for (;;) {
+      for (const [active, progressAtMs] of left) {
+        this.#ended.signal.throwIfAborted();
+        const { released } = active.task;
+        const turnAtMs = this.#nowMs();
+        if (active.flush()) left.delete(active);
+        else if (active.task.released > released) left.set(active, clock.monotonicMs());
+        else if (clock.monotonicMs() >= progressAtMs + transactionTimeoutMs)
+          throw timeoutOf(
+            active,
+            `took longer than transactionTimeoutMs (${transactionTimeoutMs}). Give the call a timeout, or raise transactionTimeoutMs`,
+          );
+        if (this.#writer.isFull) await this.#writer.flush(this.#ended.signal);
+        else if (this.#nowMs() >= turnAtMs + YIELD_MS) await this.#yield();
       }
+      const [slowest] = left.keys();
+      if (!slowest) return;
+      this.#allowFor(clock.monotonicMs() - startMs, slowest);
       this.#pollMs = POLL_MS.runnable;
-      await this.#changes.next(this.#nowMs() + TICK_MS);
+      await (this.#isWoken ? this.#yield() : this.#changes.next(this.#nowMs() + TICK_MS));
+      this.#isWoken = false;
     }
+  }
+
+  /** The results of one record cannot be split among transactions. If this one times out, the next gets more time. */
+  #allowFor(elapsedMs: number, active: ActiveTask): void {
+    if (elapsedMs > Math.max(TRANSACTION_MS_MAX, this.#context.settings.transactionTimeoutMs))
+      throw timeoutOf(
+        active,
+        'is one of so many for a single record that they exceed the longest transaction. Raise the option ' +
+          '"concurrency", or call repartition() before mapAsync',
+      );
+    if (2 * elapsedMs <= this.neededTimeoutMs || this.neededTimeoutMs >= TRANSACTION_MS_MAX) return;
+    this.neededTimeoutMs = Math.min(4 * this.neededTimeoutMs, TRANSACTION_MS_MAX);
+    this.#context.telemetry.warn(
+      { transactionTimeoutMs: this.neededTimeoutMs },
+      'A commit waits long for the calls of mapAsync. If it times out, they are repeated with a longer timeout',
+    );
   }
 
   /** Purges repartition topics, deletes unused state and looks for new partitions. */
@@ -338,6 +399,14 @@ export class Session {
   #nowMs(): number {
     return this.#context.cluster.runtime.realTime.clock.monotonicMs();
   }
+}
+
+function timeoutOf({ inputs }: ActiveTask, problem: string): StreamsError {
+  const at = inputs.map(
+    ({ topic, partition, committedOffset }) =>
+      `topic ${topic}, partition ${partition}, offset ${committedOffset}`,
+  );
+  return new StreamsError('PROCESSING_TIMEOUT', `a mapAsync call at or after ${at.join(' or ')} ${problem}`);
 }
 
 const sumIfKnown = (values: readonly (number | undefined)[]): number | undefined =>

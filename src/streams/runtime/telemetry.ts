@@ -3,6 +3,7 @@
 import type { ClientRuntime } from '../../client/cluster/rpc.ts';
 import { Emitter } from '../../client/emitter.ts';
 import type { ProcessingError } from '../errors.ts';
+import { ANOMALIES, type Anomaly, noRecordCounts, type RecordCounts } from '../topology/anomalies.ts';
 
 /** The state of an instance. It is `running` once all of its active tasks process records. */
 export type StreamsState = 'created' | 'starting' | 'restoring' | 'running' | 'stopped';
@@ -57,12 +58,14 @@ export interface TaskMetrics {
   readonly role: 'active' | 'standby' | 'warmup';
   /** The number of input offsets left to process, or undefined until the task has fetched its inputs. */
   readonly lag: number | undefined;
+  /** The lowest event time of the inputs that feed time-based operators, or undefined while one of them has none. */
+  readonly eventTime?: number | undefined;
   /** The number of changelog offsets left to restore, or undefined while it is unknown. */
   readonly restoreLag: number | undefined;
 }
 
 /** The result of `app.metrics()`. */
-export interface StreamsMetrics {
+export interface StreamsMetrics extends RecordCounts {
   /** The state of the instance. */
   state: StreamsState;
   /** The records of source and repartition topics whose results have been committed. */
@@ -71,10 +74,6 @@ export interface StreamsMetrics {
   recordsRestored: number;
   /** The records that were skipped or sent to the dead letter topic. */
   recordsFailed: number;
-  /** The records that arrived after one of their windows had closed, or after possible join partners had expired. */
-  recordsLate: number;
-  /** The records that an operator ignored because of a null key or value. */
-  recordsDropped: number;
   /** The number of committed transactions. */
   commits: number;
   /** The number of `recovery` events. */
@@ -95,8 +94,7 @@ export class Telemetry {
     recordsProcessed: 0,
     recordsRestored: 0,
     recordsFailed: 0,
-    recordsLate: 0,
-    recordsDropped: 0,
+    ...noRecordCounts(),
     commits: 0,
     recoveries: 0,
     queriesRejected: 0,
@@ -118,6 +116,12 @@ export class Telemetry {
     if (state === 'stopped') this.flushWarnings(Number.POSITIVE_INFINITY);
     this.info({ state }, 'The application changed its state');
     this.events.emit('state', { state });
+  }
+
+  countAnomaly(reason: Anomaly, operator: string): void {
+    const { counter, warning } = ANOMALIES[reason];
+    const count = counter && { [counter]: ++this.counts[counter] };
+    if (warning) this.warn({ reason, operator, ...count }, warning);
   }
 
   info(fields: object, message: string): void {

@@ -17,12 +17,14 @@ const ABORT_MS = 2_000;
 export class Writer {
   readonly #context: Context;
   readonly #member: Member;
+  readonly #transactionTimeoutMs: number;
   readonly #producer: TransactionalProducer;
   readonly #fencing = new Map<string, Promise<void>>();
   readonly #output = this.delivery(() => {});
   #failure: Error | undefined;
 
-  constructor(context: Context, member: Member) {
+  constructor(context: Context, member: Member, transactionTimeoutMs: number) {
+    this.#transactionTimeoutMs = transactionTimeoutMs;
     this.#context = context;
     this.#member = member;
     this.#producer = this.#producerOf(member.id);
@@ -94,7 +96,7 @@ export class Writer {
     const { applicationId, transactionTimeoutMs, compression } = this.#context.settings;
     return new TransactionalProducer(this.#context.cluster, {
       transactionalId: `${applicationId}-${memberId}`,
-      transactionTimeoutMs,
+      transactionTimeoutMs: this.#transactionTimeoutMs,
       deliveryTimeoutMs: transactionTimeoutMs,
       maxBlockMs: transactionTimeoutMs,
       compression,

@@ -31,6 +31,9 @@ export function slotOf(id: string): Slot {
   return { key: id.slice(1, separator), start, end: Number(id.slice(second + 1)), id, heapIndex: -1 };
 }
 
+/** What a timeline needs of its store. */
+export type Rows<V = unknown> = Pick<Store<V>, 'committedKeys' | 'require' | 'set'>;
+
 type Precedes = (a: Slot, b: Slot) => boolean;
 const ORDERS: Readonly<Record<'start' | 'end', Precedes>> = {
   start: (a, b) =>
@@ -43,7 +46,7 @@ const positionIn = (slots: readonly Slot[], start: number, end: number): number 
 
 /** The index lives in memory and is rebuilt from the keys of the store. A heap finds the next row to expire. */
 export class Timeline<V = unknown> {
-  readonly #store: Store<V>;
+  readonly #store: Rows<V>;
   readonly #prefix: string;
   readonly #precedes: Precedes;
   readonly #byKey = new Map<string, Slot[]>();
@@ -52,7 +55,7 @@ export class Timeline<V = unknown> {
   #lastEmptied = '';
 
   /** @param prefix A letter that separates these rows from the others in the store. */
-  constructor(store: Store<V>, prefix: string, expiresBy: 'start' | 'end') {
+  constructor(store: Rows<V>, prefix: string, expiresBy: 'start' | 'end') {
     this.#store = store;
     this.#prefix = prefix;
     this.#precedes = ORDERS[expiresBy];

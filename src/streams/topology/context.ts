@@ -6,17 +6,33 @@ import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
 import { Store } from '../state/store.ts';
 import { Timeline } from '../state/timeline.ts';
+import type { OperatorTime } from './task-time.ts';
 import type { RawRecord, TaskHost } from './types.ts';
 
-/** Passes a record to an operator. A change of a table also carries the old value, or null for a new row. */
-export type Emit = (key: string | null, value: unknown, timestamp: number, old?: unknown) => void;
+/** Passes a record to an operator. A change of a table also carries the old row, whose value is null for a new one. */
+export type Emit = (
+  key: string | null,
+  value: unknown,
+  timestamp: number,
+  old?: unknown,
+  oldTimestamp?: number,
+) => void;
+
+/** Work that waits for a time, such as open windows. */
+export interface Schedule {
+  /** Returns the time at which the next item is due, or Infinity. */
+  nextDue(): number;
+  /** Removes and handles the next item. */
+  fire(): void;
+}
 
 /** The events of a task that an operator may take part in. See `Task`. */
 export interface Hooks {
-  tick?(caughtUp: boolean): void;
+  /** Follows the time of the inputs, and also the wall clock if `isTick`. Returns false if due work is left. */
+  advance?(isTick: boolean): boolean;
   resume?(): void;
-  /** Emits held results. */
-  release?(): void;
+  /** Emits held results. Returns false if some are left. */
+  release?(): boolean;
   /** Writes values that the operator keeps in fields to its store. */
   save?(): void;
   close?(): void;
@@ -39,6 +55,15 @@ export class TaskContext {
   detached = false;
   pending = 0;
   fullOperators = 0;
+  /** The number of records that have left `mapAsync` and `coalesce`. */
+  released = 0;
+  /** False during a flush. Due work then stays in its store, so that the commit does not wait for it. */
+  mayFire = true;
+  /** Asks for another tick without delay. */
+  tickAgain = false;
+  /** The operator that is being created. */
+  time!: OperatorTime;
+  readonly #names = new Map<string, number>();
   #reported: RawRecord | undefined;
   #fatal: { error: unknown } | undefined;
 
@@ -90,6 +115,26 @@ export class TaskContext {
     return register;
   }
 
+  /** Returns the name, with a suffix if another operator of the task has asked for the same. */
+  uniqueName(name: string): string {
+    const count = this.#names.get(name) ?? 0;
+    this.#names.set(name, count + 1);
+    return count === 0 ? name : `${name}#${count}`;
+  }
+
+  /**
+   * Handles the items that are due by `time`, and returns false if it had to stop early. Any number of items can be
+   * due at once, so they must not all end up in one transaction.
+   */
+  fire(schedule: Schedule, time: number): boolean {
+    while (schedule.nextDue() <= time) {
+      if (!this.mayFire || this.fullOperators > 0) return false;
+      schedule.fire();
+      if (this.host.shouldYield()) return schedule.nextDue() > time;
+    }
+    return true;
+  }
+
   /** Stops the task permanently, even if application code catches the error. */
   abort(error: unknown): never {
     this.#fatal ??= { error };
@@ -102,9 +147,9 @@ export class TaskContext {
 
   /** Applies the error policy where an operator throws, so that a skip leaves upstream operators consistent. */
   guard(operator: Emit): Emit {
-    return (key, value, timestamp, old) => {
+    return (key, value, timestamp, old, oldTimestamp) => {
       try {
-        operator(key, value, timestamp, old);
+        operator(key, value, timestamp, old, oldTimestamp);
       } catch (error) {
         this.operatorFailed(error, key, value, timestamp);
       }

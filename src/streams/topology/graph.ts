@@ -3,6 +3,7 @@
 import { TopologyError } from '../errors.ts';
 import type { Node, Port } from './node.ts';
 import { OperatorTask } from './task.ts';
+import { TimePlan } from './time-plan.ts';
 import type { GlobalTableSpec, InternalTopic, StoreSpec, Subtopology, Topology } from './types.ts';
 
 /** Checks a name that is, or becomes part of, a topic name. */
@@ -88,9 +89,11 @@ export class Graph {
     const nodes = [...this.#upstream.keys()];
     if (nodes.length === 0)
       throw new TopologyError('the application reads no topic; call stream() or table() first');
+    const plan = new TimePlan(nodes);
     this.#topology ??= {
       applicationId: this.applicationId,
-      subtopologies: [...this.components()].map(([id, members]) => this.#subtopology(id, members)),
+      subtopologies: [...this.components()].map(([id, members]) => this.#subtopology(id, members, plan)),
+      hasWatermarks: plan.hasWatermarks,
       globalTables: this.globalTables,
       async prepare() {
         await Promise.all(nodes.map((node) => node.sink?.prepare?.()));
@@ -99,7 +102,7 @@ export class Graph {
     return this.#topology;
   }
 
-  #subtopology(id: string, nodes: readonly Node[]): Subtopology {
+  #subtopology(id: string, nodes: readonly Node[], plan: TimePlan): Subtopology {
     const sources = nodes.flatMap((node) => node.source ?? []);
     const sinks = nodes.flatMap((node) => node.sink ?? []);
     const topics = (ends: readonly { topic: string }[]) => distinct(ends.map(({ topic }) => topic));
@@ -115,7 +118,7 @@ export class Graph {
         (group) => group.length > 1,
       ),
       stores: nodes.flatMap((node) => node.store ?? []),
-      createTask: (host) => new OperatorTask(nodes, host),
+      createTask: (host) => new OperatorTask(nodes, plan, host),
     };
   }
 

@@ -19,12 +19,23 @@ export interface Source {
   readonly topic: string;
   readonly internal?: InternalTopic;
   readonly isTable?: boolean;
+  /** True if event time comes from the value. The timestamp of a tombstone is then on another time scale. */
+  readonly extractsTime?: boolean;
   prepare(record: RawRecord): Promise<unknown> | undefined;
   decode(record: RawRecord): DecodedRecord;
 }
 
+/** How an operator takes part in event time. Any other operator passes the time of its inputs on. */
+export type TimeUse =
+  /** It has an `EventClock`. The records of `lateOutput` are behind the watermark, so that output has none. */
+  | { readonly kind: 'clock'; readonly lateOutput?: number }
+  /** It delays records, and holds the time back for them. */
+  | { readonly kind: 'buffer' }
+  /** It joins its first input with the table that is its second. */
+  | { readonly kind: 'lookup'; readonly isAsOf: boolean; readonly graceMs: number };
+
 /** Creates an operator and returns a handler for each input. An output without readers is `DISCARD`. */
-export type Operator = (context: TaskContext, ...outputs: Emit[]) => Emit[];
+export type Operator = ((context: TaskContext, ...outputs: Emit[]) => Emit[]) & { readonly time?: TimeUse };
 
 export interface Node {
   readonly label: string;

@@ -1,54 +1,83 @@
 /** Runs the operators of one subtopology for one partition. */
 
-import { type Emit, NO_HEADERS, TaskContext, utf8 } from './context.ts';
+import { isWatermark, type SourceClock } from './clocks.ts';
+import { type Emit, type Hooks, NO_HEADERS, TaskContext, utf8 } from './context.ts';
 import { type DecodedRecord, DISCARD, type Node, type Source } from './node.ts';
+import { type InputTime, TaskTime } from './task-time.ts';
+import type { TimePlan } from './time-plan.ts';
 import type { RawRecord, StoreSpec, Task, TaskHost } from './types.ts';
 
 interface Reader {
   readonly source: Source;
   readonly emit: Emit;
-  /** The record that `timestampOf` has decoded ahead of `process`. */
+  readonly clock: SourceClock | undefined;
+  /** The record that `peek` has decoded ahead of `process`. */
   peeked: RawRecord | undefined;
   decoded: DecodedRecord | undefined;
+  /** Set if the timestamp of that record is too far ahead. */
+  rejection: RangeError | undefined;
 }
 
 function fanOut(targets: readonly Emit[]): Emit {
   if (targets.length <= 1) return targets[0] ?? DISCARD;
-  return (key, value, timestamp, old) => {
-    for (const target of targets) target(key, value, timestamp, old);
+  return (key, value, timestamp, old, oldTimestamp) => {
+    for (const target of targets) target(key, value, timestamp, old, oldTimestamp);
   };
 }
 
-function decode(reader: Reader, record: RawRecord): DecodedRecord {
-  if (reader.peeked !== record) {
-    reader.decoded = reader.source.decode(record);
-    reader.peeked = record;
-  }
-  return reader.decoded as DecodedRecord;
-}
+/** True if a timestamp outlasts its record in this node, so that one far in the future would do harm. */
+const keepsTime = ({ store, sink, operator }: Node): boolean => Boolean(store ?? sink ?? operator.time);
 
 export class OperatorTask implements Task {
   readonly #context: TaskContext;
+  readonly #time: TaskTime;
   readonly #readers = new Map<string, Reader[]>();
   readonly #stores: readonly StoreSpec[];
+  readonly #advancing: readonly Hooks[];
+  /** Set while a record whose timestamp is too far ahead passes through the stateless operators. */
+  #rejection: RangeError | undefined;
+  /** A recent reading of the wall clock. */
+  #wallMs = 0;
 
   /** @param nodes Each node comes after its inputs, so the first is a source. */
-  constructor(nodes: readonly Node[], host: TaskHost) {
+  constructor(nodes: readonly Node[], plan: TimePlan, host: TaskHost) {
     const context = new TaskContext(host, (nodes[0].source as Source).topic);
     this.#context = context;
+    this.#time = new TaskTime(nodes, plan, host);
     this.#stores = nodes.flatMap((node) => node.store ?? []);
     const targets = new Map(
       nodes.map((node) => [node, Array.from({ length: node.outputs ?? 1 }, (): Emit[] => [])]),
     );
     for (const node of nodes.toReversed()) {
+      context.time = this.#time.of(node);
       const handlers = node.operator(context, ...(targets.get(node) ?? []).map(fanOut));
-      for (const [i, port] of [...node.inputs.entries()].reverse())
-        targets.get(port.node)?.[port.index].unshift(context.guard(handlers[i]));
+      for (const [i, port] of [...node.inputs.entries()].reverse()) {
+        const handler = keepsTime(node) ? this.#checkingTime(handlers[i]) : handlers[i];
+        targets.get(port.node)?.[port.index].unshift(context.guard(handler));
+      }
       const { source } = node;
       if (source === undefined) continue;
-      const reader = { source, emit: handlers[0], peeked: undefined, decoded: undefined };
-      this.#readers.set(source.topic, [reader, ...(this.#readers.get(source.topic) ?? [])]);
+      const later = this.#readers.get(source.topic) ?? [];
+      const clock = this.times.get(source.topic)?.sources.at(-1 - later.length)?.clock;
+      const reader = {
+        source,
+        emit: handlers[0],
+        clock,
+        peeked: undefined,
+        decoded: undefined,
+        rejection: undefined,
+      };
+      this.#readers.set(source.topic, [reader, ...later]);
     }
+    this.#advancing = context.hooks.filter((hooks) => hooks.advance);
+  }
+
+  get times(): ReadonlyMap<string, InputTime> {
+    return this.#time.inputs;
+  }
+
+  get released(): number {
+    return this.#context.released;
   }
 
   get pending(): number {
@@ -74,46 +103,79 @@ export class OperatorTask implements Task {
     return all;
   }
 
-  timestampOf(record: RawRecord): number {
-    try {
-      return decode(this.#readersOf(record)[0], record).timestamp;
-    } catch {
-      // The record goes first, and `process` reports the error.
-      return -1;
+  peek(record: RawRecord): number {
+    const readers = this.#readersOf(record);
+    if (readers[0].source.internal && isWatermark(record)) return -1;
+    let newest = -1;
+    for (const reader of readers) {
+      try {
+        const { value, timestamp } = this.#decode(reader, record);
+        if (reader.rejection || (value === null && reader.source.extractsTime)) continue;
+        reader.clock?.observe(timestamp, record);
+        newest = Math.max(newest, timestamp);
+      } catch {
+        // `process` reports the error.
+      }
     }
+    return newest;
   }
 
-  process(record: RawRecord): void {
+  advance(): boolean {
     const context = this.#context;
+    let isDone = true;
+    do {
+      const isTick = context.tickAgain && context.mayFire;
+      if (isTick) context.tickAgain = false;
+      for (const hooks of this.#advancing) if (!hooks.advance?.(isTick)) isDone = false;
+      if (isTick && !isDone) context.tickAgain = true;
+    } while (context.tickAgain && context.mayFire && isDone);
+    context.throwIfAborted();
+    return isDone;
+  }
+
+  process(record: RawRecord): boolean {
+    const context = this.#context;
+    const readers = this.#readersOf(record);
+    if (readers[0].source.internal && isWatermark(record)) {
+      this.#applyWatermark(record);
+      return false;
+    }
     context.record = record;
-    for (const reader of this.#readersOf(record)) {
+    for (const reader of readers) {
       let decoded: DecodedRecord;
       try {
-        decoded = decode(reader, record);
+        decoded = this.#decode(reader, record);
       } catch (error) {
         context.fail('DESERIALIZATION_FAILED', error, record);
         continue;
       }
       reader.peeked = undefined;
+      this.#rejection = reader.rejection;
       reader.emit(decoded.key, decoded.value, decoded.timestamp);
+      this.#rejection = undefined;
     }
     context.throwIfAborted();
+    return true;
   }
 
   resume(): void {
     for (const hooks of this.#context.hooks) hooks.resume?.();
   }
 
-  tick(caughtUp: boolean): void {
-    for (const hooks of this.#context.hooks) hooks.tick?.(caughtUp && this.pending === 0);
+  tick(): void {
+    this.#context.tickAgain = true;
   }
 
-  flush(): boolean {
+  flush(withWatermarks: boolean): boolean {
     const context = this.#context;
     const { host } = context;
-    for (const hooks of context.hooks) if (this.pending === 0) hooks.release?.();
+    const isEmpty = context.hooks.every((hooks) => this.pending === 0 && hooks.release?.() !== false);
     context.throwIfAborted();
-    if (this.pending > 0) return false;
+    if (!isEmpty || this.pending > 0) return false;
+    context.mayFire = false;
+    this.advance();
+    context.mayFire = true;
+    if (withWatermarks) this.#time.sendWatermarks();
     for (const hooks of context.hooks) hooks.save?.();
     for (const entry of context.indexes) {
       host.budget.charge(entry.store, entry.index.bytes - entry.chargedBytes);
@@ -145,6 +207,46 @@ export class OperatorTask implements Task {
     const { hooks, indexes, host } = this.#context;
     for (const operator of hooks.splice(0)) operator.close?.();
     for (const { store, chargedBytes } of indexes.splice(0)) host.budget.charge(store, -chargedBytes);
+  }
+
+  #decode(reader: Reader, record: RawRecord): DecodedRecord {
+    if (reader.peeked !== record) {
+      const { source } = reader;
+      reader.decoded = source.decode(record);
+      reader.peeked = record;
+      reader.rejection = source.internal ? undefined : this.#rejectionOf(reader.decoded.timestamp, record);
+    }
+    return reader.decoded as DecodedRecord;
+  }
+
+  /** The record's own timestamp counts too, so that a replay rejects what a live run has rejected. */
+  #rejectionOf(timestamp: number, record: RawRecord): RangeError | undefined {
+    const { host } = this.#context;
+    const aheadMsMax = host.timestampAheadMsMax;
+    if (timestamp > this.#wallMs + aheadMsMax) this.#wallMs = host.wallMs();
+    const usesRecord = record.timestamp > 0 && record.timestamp < this.#wallMs && !host.isMigrated;
+    if (timestamp <= (usesRecord ? record.timestamp : this.#wallMs) + aheadMsMax) return undefined;
+    return new RangeError(
+      `the event time ${new Date(timestamp).toISOString()} is more than timestampAheadMsMax (${aheadMsMax}) after ` +
+        `${usesRecord ? 'the timestamp of its record' : 'the current time'}. Filter such records out, set onError, ` +
+        'or raise timestampAheadMsMax',
+    );
+  }
+
+  #checkingTime(operator: Emit): Emit {
+    return (key, value, timestamp, old, oldTimestamp) => {
+      if (this.#rejection) throw this.#rejection;
+      operator(key, value, timestamp, old, oldTimestamp);
+    };
+  }
+
+  #applyWatermark(record: RawRecord): void {
+    try {
+      // A new version of the application may no longer need the watermarks that its predecessor has sent.
+      this.times.get(record.topic)?.repartition?.apply(record);
+    } catch (error) {
+      this.#context.fail('DESERIALIZATION_FAILED', error, record);
+    }
   }
 
   #readersOf({ topic }: RawRecord): readonly Reader[] {

@@ -3,6 +3,9 @@
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { ProcessingError } from '../errors.ts';
 import type { MemoryBudget, StoreBackend } from '../state/backend.ts';
+import type { Anomaly } from './anomalies.ts';
+import type { InputTime } from './task-time.ts';
+import type { Route } from './time-plan.ts';
 
 /** An input record before decoding. */
 export interface RawRecord {
@@ -86,6 +89,8 @@ export interface Topology {
   readonly applicationId: string;
   readonly subtopologies: readonly Subtopology[];
   readonly globalTables: readonly GlobalTableSpec[];
+  /** True if any task sends watermarks to another. */
+  readonly hasWatermarks: boolean;
   /** Lets the serializers of the output topics load their schemas. */
   prepare(): Promise<void>;
 }
@@ -94,6 +99,20 @@ export interface Topology {
 export interface TaskHost {
   readonly partition: number;
   readonly budget: MemoryBudget;
+  /** The topics of which the task has a partition, with the clocks that were saved with their offsets. */
+  readonly inputs: ReadonlyMap<string, string | undefined>;
+  /** True if the task has run under a release without watermarks since the application was last reset. */
+  readonly isMigrated: boolean;
+  readonly timestampAheadMsMax: number;
+  /** Returns the partition count of a topic that the task reads or writes. */
+  readonly partitionCount: (topic: string) => number;
+  /** True if the task's turn is over. */
+  shouldYield(): boolean;
+  /**
+   * True if the task has processed every record that entered the route before the wall-clock time `sinceMs`.
+   * If that is not known yet, the host finds out and ticks the task.
+   */
+  isCaughtUp(route: Route, sinceMs: number): boolean;
   /** Returns this partition of a store, or a global table. */
   backend(store: string): StoreBackend;
   wallMs(): number;
@@ -108,8 +127,8 @@ export interface TaskHost {
   ): void;
   /** Applies the error policy: throws to stop, or returns to continue. `record` is the dead letter. */
   fail(error: ProcessingError, record: RawRecord): void;
-  /** Reports that an operator has ignored a record. */
-  dropped(reason: 'late' | 'null-key' | 'null-value', operator: string): void;
+  /** Counts a record that an operator has ignored or could not fully use. */
+  dropped(reason: Anomaly, operator: string): void;
   /** Reports that an asynchronous call has settled, so `resume` has work to do. */
   wake(): void;
   /** If the client traces, calls `action` in the trace context of these headers. */
@@ -122,23 +141,33 @@ export interface Task {
   readonly pending: number;
   /** True while a `mapAsync` operator is full. Do not call `process` then. */
   readonly blocked: boolean;
+  /** The number of records that have left `mapAsync` and `coalesce`. */
+  readonly released: number;
+  /** The clocks of each input topic. */
+  readonly times: ReadonlyMap<string, InputTime>;
   /** The number of keys changed since the last flush. */
   readonly dirtyKeys: number;
   /** Returns a promise if a deserializer must load a schema before it can decode the record. */
   prepare(record: RawRecord): Promise<unknown> | undefined;
-  /** Returns the event time of a record, for choosing among inputs. `process` reuses the decoded record. */
-  timestampOf(record: RawRecord): number;
-  process(record: RawRecord): void;
+  /**
+   * Moves the clock of an input to its next record, and returns the event time of that record, or -1 if it has none.
+   * Call it once for each record, and then `advance`. `process` reuses the decoded record.
+   */
+  peek(record: RawRecord): number;
+  /** Closes windows and fires timers that are due. Do not call `process` until it has returned true. */
+  advance(): boolean;
+  /** Returns false for a watermark. */
+  process(record: RawRecord): boolean;
   /** Forwards the settled results of `mapAsync` in input order. */
   resume(): void;
-  /** Fires wall-clock timers. If every input is read to its end, it also closes idle windows. */
-  tick(caughtUp: boolean): void;
+  /** Makes the next `advance` fire wall-clock timers and close idle windows. */
+  tick(): void;
   /**
-   * Sends held results, then changelog records. Returns false, before any changelog record, while records are
-   * pending: wait for `wake`, call `resume` and try again.
+   * Sends held results, then watermarks if `withWatermarks`, then changelog records. Returns false, before any
+   * watermark, while records are pending: wait for `wake`, call `resume` and try again.
    * @throws StateLimitError
    */
-  flush(): boolean;
+  flush(withWatermarks: boolean): boolean;
   /** Writes the flushed changes to the backends. Call it when their transaction has committed. */
   committed(): void;
   /** Discards uncommitted state and cancels asynchronous calls. The backends stay valid. */

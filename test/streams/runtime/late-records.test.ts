@@ -7,28 +7,33 @@ import { setUp } from './support.ts';
 const times = (app: StreamsApp, topic = 'in') =>
   app.stream(topic, { value: json<number>(), timestamp: (ms) => ms });
 
-test('regrouping a backlog warns about late records, with the remedy and their number', async () => {
-  const t = await setUp();
-  const backlog = [0, 1].flatMap((partition) =>
-    Array.from({ length: 20 }, (_, second) => ({ topic: 'in', partition, value: `${second * 1000}` })),
+test('disorder beyond the grace period causes warnings, with the remedy and the number of late records', async () => {
+  const t = await setUp({ in: 1 });
+  const backlog = [0, 0].flatMap((partition) =>
+    Array.from({ length: 20 }, (_, second) => ({
+      topic: 'in',
+      partition,
+      key: 'a',
+      value: `${second * 1000}`,
+    })),
   );
   // The warning about this tombstone must not use up the rate limit.
   await t.run(t.producer.sendMany([{ topic: 'in', partition: 0, key: 'a', value: null }, ...backlog]));
   const { app, processed, warnings, stop } = t.launch((app) => {
     times(app)
-      .groupBy(() => 'all')
+      .groupByKey()
       .window(tumbling({ seconds: 1 }))
       .aggregate('seconds', count());
   });
   const late = () =>
     warnings.filter(({ message }) => /late.*grace/.test(message)).map(({ fields }) => fields);
-  await processed(81);
+  await processed(41);
   expect(app.metrics().recordsLate).toBe(19);
   expect(late()).toMatchObject([{ operator: 'seconds', recordsLate: 1 }]);
   await t.wait(11_000);
   expect(late().slice(1)).toMatchObject([{ recordsLate: 19, suppressed: 17 }]);
   await t.send(['a'], 0);
-  await processed(83);
+  await processed(42);
   await stop();
   expect(late().slice(2)).toMatchObject([{ recordsLate: 20 }]);
 });
@@ -47,6 +52,7 @@ test('a record that misses only some windows, or expired join partners, counts a
     ['in', 1009, 0],
     ['in', 1000, 0],
     ['in', 999, 1],
+    ['other', 1009, 1],
     ['other', 909, 2],
     ['other', 910, 2],
   ] as const;

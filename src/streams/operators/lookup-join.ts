@@ -1,0 +1,92 @@
+/** Joins each record of a stream with a row of a table. The table's changes emit nothing. */
+
+import { lowestTime, NEVER } from '../topology/clocks.ts';
+import type { Emit, TaskContext } from '../topology/context.ts';
+import { DISCARD, type Node, type Operator } from '../topology/node.ts';
+import { timed } from './event-clock.ts';
+import type { Joiner, JoinKind } from './stream-join.ts';
+import { TableHistory } from './table-history.ts';
+import type { KeySelector, Lookup } from './tables.ts';
+import { keyOf } from './topics.ts';
+
+/** The history that a join keeps for a stream that has nothing to read: about 50,000 versions. */
+const IDLE_HISTORY_BYTES_MAX = 10_000_000;
+
+interface Join {
+  readonly name: string;
+  readonly kind: JoinKind;
+  readonly table: Lookup;
+  readonly joiner: Joiner;
+}
+
+/** Returns the value of a row, or null. */
+type Find = (key: string, timestamp: number) => unknown;
+
+function streamInput(
+  { host }: TaskContext,
+  { name, kind, joiner }: Join,
+  emit: Emit,
+  find: Find,
+  on?: KeySelector,
+): Emit {
+  return (key, value, timestamp) => {
+    if (value === null) return host.dropped('null-value', name);
+    const wanted = on ? keyOf(on(value, key)) : key;
+    if (wanted === null && kind === 'join') return host.dropped('null-key', name);
+    const row = wanted === null ? null : find(wanted, timestamp);
+    if (row === null) host.dropped(kind === 'join' ? 'no-row' : 'joined-null', name);
+    if (row !== null || kind !== 'join') emit(key, joiner(value, row, key), timestamp);
+  };
+}
+
+/** Joins with the current row, as a global table has it. */
+export function currentRowJoin(join: Join, on?: KeySelector): Operator {
+  return (context, emit) => {
+    const get = join.table(context);
+    return [streamInput(context, join, emit, (key) => get(key)?.[1] ?? null, on), DISCARD];
+  };
+}
+
+/** A derived table has the store of the table that it is derived from. */
+const storeOf = (node: Node): string => node.store?.name ?? storeOf(node.inputs[0].node);
+
+/** Joins with a partitioned table. The task holds each record back until the table is ready for it. */
+export function tableLookupJoin(join: Join, mode: 'as-of' | 'loaded' | undefined, graceMs: number): Operator {
+  if (mode === 'loaded') return timed(currentRowJoin(join), { kind: 'lookup', isAsOf: false, graceMs });
+  const operator: Operator = (context, emit) => {
+    const { host, time } = context;
+    const [stream, table] = time.node.inputs;
+    const history = new TableHistory(context, storeOf(table.node), join.name, join.table(context), graceMs);
+    const route = time.routeTo([stream]);
+    let fullSinceMs = NEVER;
+    context.on({
+      advance(isTick) {
+        const watermark = lowestTime(time.inputs[0]) - graceMs;
+        for (let oldest = history.oldest(); oldest <= watermark && oldest < NEVER; oldest = history.oldest())
+          history.expireOldest();
+        if (!isTick) return true;
+        fullSinceMs =
+          history.indexBytes > IDLE_HISTORY_BYTES_MAX ? Math.min(fullSinceMs, host.wallMs()) : NEVER;
+        if (fullSinceMs === NEVER || !host.isCaughtUp(route, fullSinceMs)) return true;
+        while (history.indexBytes > IDLE_HISTORY_BYTES_MAX) history.expireOldest();
+        fullSinceMs = NEVER;
+        return true;
+      },
+    });
+    // An earlier release joined a record with a newer row, and a running application may depend on that.
+    const acceptsNewer = host.isMigrated && mode === undefined;
+    const find: Find = (key, timestamp) => {
+      const { value, isExact, hasExpired } = history.at(key, timestamp);
+      if (isExact) return value;
+      if (hasExpired) host.dropped('late', join.name);
+      else if (value !== null) host.dropped('newer-row', join.name);
+      return hasExpired || acceptsNewer ? value : null;
+    };
+    return [
+      streamInput(context, join, emit, find),
+      (key, value, timestamp, old = null, oldTimestamp = 0) =>
+        history.record(key as string, value, timestamp, old, oldTimestamp),
+    ];
+  };
+  return timed(operator, { kind: 'lookup', isAsOf: true, graceMs });
+}

@@ -1,0 +1,56 @@
+/** The reasons for which a record is missing from a result, or may be, with the counter and the warning of each. */
+
+/** The records that are missing from results, or may be. */
+export interface RecordCounts {
+  /** The records that arrived after one of their windows had closed, or after possible join partners had expired. */
+  recordsLate: number;
+  /** The records that an operator ignored because of a null key or value. */
+  recordsDropped: number;
+  /** The records of a stream for which a join or left join found no row in a table or global table. */
+  joinMisses: number;
+  /** The records that were not in the partition of their key, so that a join could miss them. */
+  keysMisplaced: number;
+}
+
+export const noRecordCounts = (): RecordCounts => ({
+  recordsLate: 0,
+  recordsDropped: 0,
+  joinMisses: 0,
+  keysMisplaced: 0,
+});
+
+const IGNORED = { counter: 'recordsDropped', warning: 'An operator ignored a record' } as const;
+
+const KINDS = {
+  late: {
+    counter: 'recordsLate',
+    warning:
+      'Records arrived too late, so window or join results are incomplete. Raise the option "grace" if a partition is ' +
+      'out of order, or idleTimeoutMs if the producer of a partition pauses while others continue',
+  },
+  'null-key': IGNORED,
+  'null-value': IGNORED,
+  'misplaced-key': {
+    counter: 'keysMisplaced',
+    warning:
+      'A record is not in the partition that the default partitioner (murmur2) gives its key, so joins can miss it. ' +
+      'Call repartition() on the stream',
+  },
+  'no-row': {
+    counter: 'joinMisses',
+    warning:
+      'A join dropped a record, because the table has no row for its key. Use leftJoin to keep such records',
+  },
+  'joined-null': { counter: 'joinMisses' },
+  'newer-row': {
+    warning:
+      "A record is older than the table's first row for its key, so an as-of join does not find that row. If the " +
+      "timestamps of the table only say when it was loaded, join with { table: 'loaded' }",
+  },
+} as const;
+
+export type Anomaly = keyof typeof KINDS;
+
+export const ANOMALIES: Readonly<
+  Record<Anomaly, { readonly counter?: keyof RecordCounts; readonly warning?: string }>
+> = KINDS;

@@ -1,0 +1,132 @@
+/** The event time of one task: it connects the clocks of the inputs to the operators, and sends watermarks. */
+
+import {
+  lowestHeld,
+  lowestTime,
+  NEVER,
+  type Progress,
+  RepartitionClock,
+  SourceClock,
+  UNKNOWN,
+  watermarkHeaders,
+} from './clocks.ts';
+import type { Node, Port } from './node.ts';
+import type { Peer, Route, TimePlan } from './time-plan.ts';
+import type { TaskHost } from './types.ts';
+
+/** The place of an operator in the flow of event time. */
+export interface OperatorTime {
+  readonly node: Node;
+  /** For each input, the clocks and buffers before it. The lowest one counts. */
+  readonly inputs: readonly (readonly Progress[])[];
+  /** What the operator tells the following ones. It is read only if the operator has a `TimeUse`. */
+  readonly output: Progress;
+  routeTo(ports: readonly Port[]): Route;
+}
+
+/** A table join for which the records of an input must wait. */
+export interface TableWait {
+  readonly route: Route;
+  /** How long to wait for changes of the table that have yet to be written. */
+  readonly graceMs: number;
+  /** True if the table is complete up to this timestamp, however many of its changes are unread. */
+  covers(timestamp: number): boolean;
+}
+
+/** The event time of one input partition. */
+export interface InputTime {
+  /** One entry for each source that reads the topic, or undefined if its time matters to no operator. */
+  readonly sources: ({ readonly clock: SourceClock; readonly peers: readonly Peer[] } | undefined)[];
+  repartition: RepartitionClock | undefined;
+  readonly waits: TableWait[];
+}
+
+interface Announcer {
+  readonly topic: string;
+  readonly inputs: readonly Progress[];
+  sent: Progress;
+}
+
+/** Returns what an input must store with its offset. `TaskHost.inputs` gives it back. */
+export const savedClocksOf = ({ sources, repartition }: InputTime): string =>
+  repartition?.encode() ?? sources.map((source) => source?.clock.encode() ?? '').join(';');
+
+export const savedClockOf = (saved: string | undefined, reader: number): string | undefined =>
+  saved?.split(';')[reader];
+
+export class TaskTime {
+  readonly inputs = new Map<string, InputTime>();
+  readonly #host: TaskHost;
+  readonly #operators = new Map<Node, OperatorTime>();
+  readonly #clocks = new Map<Node, Progress>();
+  readonly #announcers: Announcer[] = [];
+
+  constructor(nodes: readonly Node[], plan: TimePlan, host: TaskHost) {
+    this.#host = host;
+    for (const node of nodes) {
+      const inputs = node.inputs.map((port) => this.#progressAt(port));
+      const output = { time: node.operator.time?.kind === 'clock' ? UNKNOWN : NEVER, held: NEVER };
+      this.#operators.set(node, { node, inputs, output, routeTo: (ports) => plan.routeTo(ports) });
+      if (node.source) this.#addSource(node, node.source.topic, plan);
+      if (node.sink?.internal && plan.carriesWatermarks(node.sink.topic))
+        this.#announcers.push({
+          topic: node.sink.topic,
+          inputs: inputs[0],
+          sent: { time: UNKNOWN, held: NEVER },
+        });
+      const use = node.operator.time;
+      if (use?.kind !== 'lookup') continue;
+      const wait: TableWait = {
+        route: plan.routeTo(node.inputs.slice(1)),
+        graceMs: use.graceMs,
+        covers: (timestamp) => use.isAsOf && lowestTime(inputs[1]) - use.graceMs > timestamp,
+      };
+      for (const topic of plan.topicsWaitingFor(node)) this.inputs.get(topic)?.waits.push(wait);
+    }
+  }
+
+  of(node: Node): OperatorTime {
+    return this.#operators.get(node) as OperatorTime;
+  }
+
+  /** Sends each watermark that has changed to all partitions of its topic, behind the records that it covers. */
+  sendWatermarks(): void {
+    const host = this.#host;
+    for (const announcer of this.#announcers) {
+      const { topic, inputs, sent } = announcer;
+      const progress = { time: lowestTime(inputs), held: lowestHeld(inputs) };
+      if (progress.time === sent.time && progress.held === sent.held) continue;
+      announcer.sent = progress;
+      const tasks = Math.max(host.partition + 1, ...[...this.inputs.keys()].map(host.partitionCount));
+      const headers = watermarkHeaders(host.partition, tasks, progress);
+      for (let partition = 0; partition < host.partitionCount(topic); partition++)
+        host.send(topic, null, null, Math.floor(host.wallMs()), headers, partition);
+    }
+  }
+
+  #addSource(node: Node, topic: string, plan: TimePlan): void {
+    const input = this.inputs.get(topic) ?? { sources: [], repartition: undefined, waits: [] };
+    this.inputs.set(topic, input);
+    const saved = this.#host.inputs.get(topic);
+    // Merged topics may differ in their partition counts, so a task may lack an input.
+    if (!plan.isTimed(node) || !this.#host.inputs.has(topic)) input.sources.push(undefined);
+    else if (node.source?.internal) {
+      input.repartition = new RepartitionClock(saved);
+      this.#clocks.set(node, input.repartition);
+    } else {
+      const clock = new SourceClock(savedClockOf(saved, input.sources.length), this.#host.wallMs());
+      input.sources.push({ clock, peers: plan.peersOf(node) });
+      this.#clocks.set(node, clock);
+    }
+  }
+
+  #progressAt({ node, index }: Port): readonly Progress[] {
+    const clock = this.#clocks.get(node);
+    if (clock) return [clock];
+    const { inputs, output } = this.of(node);
+    const use = node.operator.time;
+    if (use?.kind === 'clock') return index === use.lateOutput ? [] : [output];
+    if (use?.kind === 'lookup') return inputs[0];
+    return [...new Set(inputs.flat()), ...(use ? [output] : [])];
+  }
+}
