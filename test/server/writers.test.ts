@@ -156,19 +156,21 @@ test('a writer with a key pattern continues its sequence when ids get owners, an
     return client;
   };
   const request = { ...NO_ID, transactionalId: null, transactionTimeoutMs: 60_000 };
-  const { producerId } = await (await signIn('ann')).call(InitProducerId, request);
+  const initialized = await (await signIn('ann')).call(InitProducerId, request);
+  const producerId = 'producerId' in initialized ? initialized.producerId : expect.unreachable();
   const write = async (user: string, baseSequence: number) => {
     const batch = batchOf([{ key: Buffer.from(user) }]);
     stampProducer(batch, 0, { producerId, producerEpoch: 0, baseSequence });
     const topicId = node.image?.topicByName('t')?.id ?? '';
     const topicData = [{ name: 't', topicId, partitionData: [{ index: 0, records: [batch] }] }];
     const client = await signIn(user);
-    const { responses } = await client.call(Produce, {
+    const response = await client.call(Produce, {
       transactionalId: null,
       acks: -1,
       timeoutMs: 5000,
       topicData,
     });
+    const responses = 'responses' in response ? response.responses : [];
     const { errorCode, baseOffset } = responses[0]?.partitionResponses[0] ?? expect.unreachable();
     return errorCode === 0 ? baseOffset : errorName(errorCode);
   };

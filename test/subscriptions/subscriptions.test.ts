@@ -82,7 +82,7 @@ test(
     for (let i = 0; i < 100; i++) await sleep(20).then(() => reader.returnCredit());
     expect(reader.values).toHaveLength(100);
     const read = fetch.mock.settledResults
-      .flatMap(({ value }) => value?.responses ?? [])
+      .flatMap((result) => (result.type === 'fulfilled' ? result.value.responses : []))
       .flatMap(({ partitions }) => partitions.flatMap(({ records }) => records));
     const readBytes = read.reduce((sum, { length }) => sum + length, 0);
     expect(readBytes / (100 * KILOBYTE.length)).toSatisfy((copies) => copies > 1 && copies < 3);
