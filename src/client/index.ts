@@ -51,6 +51,7 @@ export type { RecordHeader } from '../protocol/record-batch-builder.ts';
 export { BatchLimitError } from '../protocol/record-decoder.ts';
 export type { Admin } from './admin/admin.ts';
 export type * from './admin/operation-types.ts';
+export type * from './admin/queues/job-types.ts';
 export type * from './admin/queues/types.ts';
 export type * from './admin/types.ts';
 export type { ClientEvents } from './client-events.ts';

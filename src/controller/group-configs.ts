@@ -1,6 +1,6 @@
 /** Alters group configs. */
 
-import { groupConfigProblem, groupConfigsConflict } from '../metadata/group-config.ts';
+import { groupConfigProblem, groupConfigsConflict, QUEUE_CONTROL_CONFIGS } from '../metadata/group-config.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { AlterConfigsRequest } from '../protocol/messages/alter-configs.ts';
@@ -37,6 +37,12 @@ export function alterGroup(
     throw new KafkaError(
       'UNSUPPORTED_VERSION',
       `the configs of streams groups require feature level ${level}. Upgrade the nodes that "odradek cluster describe" names`,
+    );
+  const control = records.find(({ name }) => QUEUE_CONTROL_CONFIGS.includes(name));
+  if (control && draft.image.featureLevel < FEATURE_LEVEL.jobLeases)
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `${control.name} requires feature level ${FEATURE_LEVEL.jobLeases}. Upgrade the nodes that "odradek cluster describe" names`,
     );
   if (overrides.size === 0) checkNewGroup(draft, groupId, config);
   for (const { name, value } of records) {

@@ -141,6 +141,8 @@ export function restoreState(
     draft.push({
       type: 'SharePartition',
       ...state,
+      // The workers of the original cluster hold nothing here.
+      ranges: ranges.map((range) => ({ ...range, holder: null })),
       stateEpoch: image.index + 1,
       leaderEpoch: -1,
       sequence: 0,

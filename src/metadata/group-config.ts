@@ -17,6 +17,9 @@ export const RECORD_LOCKS_MIN = 100;
 /** The config that makes brokers write to a topic on behalf of a group. */
 export const DEAD_LETTER_TOPIC_CONFIG = 'errors.deadletterqueue.topic.name';
 
+/** The configs that nodes below the feature level `jobLeases` would ignore. */
+export const QUEUE_CONTROL_CONFIGS: readonly string[] = ['share.paused', 'share.concurrency.limit'];
+
 /** A config whose value is text with its own syntax. */
 interface TextRow {
   readonly type: 'string';
@@ -141,6 +144,19 @@ const TABLE = {
     max: 7 * DAY_MS,
     doc: 'The interval of `share.rate.limit.records`. Odradek only.',
   },
+  'share.concurrency.limit': {
+    type: 'int',
+    default: '0',
+    min: 0,
+    max: INT_MAX,
+    doc: 'The maximum number of records that all members together hold at a time, or 0 for no limit. Odradek only.',
+  },
+  'share.paused': {
+    type: 'boolean',
+    default: 'false',
+    values: BOOLEANS,
+    doc: 'While `true`, no records are delivered. Members can finish those that they hold. Odradek only.',
+  },
   [DEAD_LETTER_TOPIC_CONFIG]: {
     type: 'string',
     default: '',
@@ -257,6 +273,9 @@ export interface ShareGroupConfig {
   };
   readonly orderBy: 'none' | 'key';
   readonly rateLimit: { readonly records: number; readonly intervalMs: number } | undefined;
+  /** 0 if there is no limit. */
+  readonly concurrencyLimit: number;
+  readonly isPaused: boolean;
   readonly deadLetters: { readonly topic: string; readonly copiesRecord: boolean } | undefined;
 }
 
@@ -285,6 +304,8 @@ export function parseShareConfig(overrides: Overrides): ShareGroupConfig {
     },
     orderBy: text('share.order.by') === 'key' ? 'key' : 'none',
     rateLimit: records > 0 ? { records, intervalMs: number('share.rate.limit.interval.ms') } : undefined,
+    concurrencyLimit: number('share.concurrency.limit'),
+    isPaused: text('share.paused') === 'true',
     deadLetters: topic === '' ? undefined : { topic, copiesRecord },
   };
 }

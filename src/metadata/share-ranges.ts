@@ -7,7 +7,7 @@
 import type { shareRange } from '../protocol/messages/write-share-state.ts';
 import type { Infer } from '../protocol/schema.ts';
 
-/** The durable states of a record, numbered as in Kafka. Acquisitions are not durable. */
+/** The durable states of a record, numbered as in Kafka. A leased record is stored as available. */
 export const RANGE_STATE = {
   available: 0,
   /** Acknowledged or archived. Storing both alike lets their ranges merge. */
@@ -41,6 +41,8 @@ export function finishedRange({ firstOffset, lastOffset }: OffsetRange): ShareRa
     deliveryCount: 0,
     retryAtMs: 0,
     error: null,
+    holder: null,
+    isPostponed: false,
   };
 }
 
@@ -146,7 +148,8 @@ class RangeCursor {
 }
 
 function append(ranges: ShareRange[], range: ShareRange): void {
-  if (range.state === RANGE_STATE.available && range.deliveryCount === 0 && range.retryAtMs === 0) return;
+  const isUntouched = range.deliveryCount === 0 && range.retryAtMs === 0 && !range.holder;
+  if (range.state === RANGE_STATE.available && isUntouched) return;
   const last = ranges.at(-1);
   if (last?.lastOffset === range.firstOffset - 1 && haveSameState(last, range))
     ranges[ranges.length - 1] = resized(last, last.firstOffset, range.lastOffset);
@@ -156,6 +159,7 @@ function append(ranges: ShareRange[], range: ShareRange): void {
 function haveSameState(a: ShareRange, b: ShareRange): boolean {
   if (a.state !== b.state) return false;
   if (a.state === RANGE_STATE.finished) return true;
+  if (a.holder !== b.holder || a.isPostponed !== b.isPostponed) return false;
   return a.deliveryCount === b.deliveryCount && a.retryAtMs === b.retryAtMs && a.error === b.error;
 }
 

@@ -5,6 +5,7 @@
  */
 
 import type { Connection, ConnectionHandlers, Logger } from '../platform/ports.ts';
+import { PROXIED_CALLER_TIMED_OUT } from '../transport/close-reason.ts';
 import type { Peers } from './peers.ts';
 
 /**
@@ -61,9 +62,9 @@ export class ConnectionProxy {
         caller.retain?.(node.bufferedBytes);
       },
       onDrain: () => node?.setReading(true),
-      onClose: () => {
+      onClose: ({ code }) => {
         isClosed = true;
-        node?.close();
+        node?.close(code === 'timeout' ? PROXIED_CALLER_TIMED_OUT : undefined);
       },
     };
   }

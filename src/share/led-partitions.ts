@@ -1,6 +1,5 @@
 /** The share partitions that this node leads. They are opened on first use or by the periodic check. */
 
-import type { ShareGroupConfig } from '../metadata/group-config.ts';
 import { inOrder, inStableOrder } from '../metadata/in-order.ts';
 import { shareConfigOf } from '../metadata/sections/group-configs.ts';
 import { sharePartitionOf } from '../metadata/sections/share-state.ts';
@@ -18,7 +17,7 @@ interface Group {
   readonly partitions: Map<Partition, SharePartition>;
   /** The partitions whose start offset is being looked up. */
   readonly starting: Map<Partition, Promise<void>>;
-  rate?: { readonly config: ShareGroupConfig; readonly permits: Permits };
+  rate?: { readonly records: number; readonly intervalMs: number; readonly permits: Permits };
 }
 
 export class LedPartitions {
@@ -81,13 +80,14 @@ export class LedPartitions {
 
   /** Returns the group's permits, or undefined if it has no rate limit. */
   permitsOf(groupId: string): Permits | undefined {
-    const config = shareConfigOf(this.#host.image(), groupId);
-    if (!config.rateLimit) return undefined;
+    const { rateLimit } = shareConfigOf(this.#host.image(), groupId);
+    if (!rateLimit) return undefined;
     const group = this.#group(groupId);
     const wake = () => {
       for (const partition of group.partitions.values()) partition.wake();
     };
-    if (group.rate?.config !== config) group.rate = { config, permits: new Permits(groupId, wake) };
+    if (group.rate?.records !== rateLimit.records || group.rate.intervalMs !== rateLimit.intervalMs)
+      group.rate = { ...rateLimit, permits: new Permits(groupId, wake) };
     return group.rate.permits;
   }
 
@@ -107,7 +107,7 @@ export class LedPartitions {
     for (const [groupId, { partitions, starting }] of this.#groups) {
       for (const [replica, partition] of partitions) {
         partition.refresh();
-        partition.update();
+        if (!partition.isIdle) partition.update();
         if (partition.isClosed && image.index >= partition.writtenIndex) partitions.delete(replica);
       }
       if (partitions.size + starting.size === 0) this.#groups.delete(groupId);

@@ -68,8 +68,7 @@ export class PendingWrites {
   }
 
   /** Builds the next write. Its `onResponse` must be called only if the partition had no error. */
-  prepare(rangesMax: number): StateWrite | undefined {
-    if (!this.hasChanges && !this.hasWaiters) return undefined;
+  prepare(rangesMax: number): StateWrite {
     const { ranges, upTo } = this.#window.changes(rangesMax);
     const covered = [...this.#waiters].filter(({ change }) => change <= upTo);
     const transactions = covered.flatMap(({ records }) => {

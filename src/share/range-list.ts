@@ -15,6 +15,19 @@ export interface Holder {
   heldRecords: number;
   /** The `suspicion` of the one suspect that the member holds, or 0 if it holds none. */
   suspicion: number;
+  readonly memberId?: string;
+  /** Set if the member's locks are leases. It names the member in the stored state. */
+  readonly leaseId?: string | undefined;
+  /** True if records that this node does not know of may crash the member. */
+  readonly hasOtherWork?: boolean;
+}
+
+/** Describes a range of an ordered partition whose records all wait for earlier records with their keys. */
+export interface Backlog {
+  /** Includes the key of every record in the range. */
+  readonly keys: ReadonlySet<number>;
+  /** The number of offsets without a record. */
+  readonly gaps: number;
 }
 
 /** A transaction that has acknowledged records. */
@@ -32,13 +45,25 @@ export interface Range {
   deliveryCount: number;
   /** The end of the backoff in job time, or 0. */
   retryAtMs: number;
+  /** True if a member chose `retryAtMs`. */
+  isPostponed: boolean;
   error: string | null;
   /** The hash of the records' key, `NO_KEY` or `UNSCANNED`. */
   key: number;
+  /** Invariant: set only on an `UNSCANNED` range, and dropped when the range is split. */
+  backlog: Backlog | undefined;
   /** Invariant: set if and only if the state is `acquired`. An acquired range is settled. */
   holder: Holder | undefined;
   /** The monotonic time at which the holder's lock expires. */
   lockedUntilMs: number;
+  /** The monotonic time at which the lock began. */
+  lockedAtMs: number;
+  /** True if the stored state names the holder, or is going to. */
+  isLeaseStored: boolean;
+  /** The number of the last change of `isLeaseStored`. Unlike `change`, nothing waits for it. */
+  leaseChange: number;
+  /** True if the last attempt ended with the loss of its holder. */
+  wasLost: boolean;
   /** 0 normally, 1 for a suspect, and more for each time that it was lost as a suspect. */
   suspicion: number;
   /** The number of the last change that must be stored. */
@@ -75,7 +100,15 @@ export class RangeList {
 
   constructor(stored: Pick<SharePartitionImage, 'startOffset' | 'ranges' | 'pending'>) {
     this.endOffset = stored.startOffset;
-    for (const { firstOffset, lastOffset, state, deliveryCount, retryAtMs, error } of stored.ranges) {
+    for (const {
+      firstOffset,
+      lastOffset,
+      state,
+      deliveryCount,
+      retryAtMs,
+      error,
+      isPostponed,
+    } of stored.ranges) {
       if (firstOffset > this.endOffset) this.extendTo(firstOffset - 1);
       if (state === RANGE_STATE.finished) {
         this.endOffset = lastOffset + 1;
@@ -85,6 +118,7 @@ export class RangeList {
       if (state === RANGE_STATE.archiving) range.state = 'archiving';
       range.deliveryCount = deliveryCount;
       range.retryAtMs = retryAtMs;
+      range.isPostponed = isPostponed ?? false;
       range.error = error ?? null;
     }
     for (const pending of stored.pending) {
@@ -107,10 +141,16 @@ export class RangeList {
       state: 'available',
       deliveryCount: 0,
       retryAtMs: 0,
+      isPostponed: false,
       error: null,
       key: UNSCANNED,
+      backlog: undefined,
       holder: undefined,
       lockedUntilMs: 0,
+      lockedAtMs: 0,
+      isLeaseStored: false,
+      leaseChange: 0,
+      wasLost: false,
       suspicion: 0,
       change: 0,
       transaction: undefined,
@@ -124,6 +164,7 @@ export class RangeList {
   splitAfter(index: number, lastOffset: number): void {
     const range = this.items[index];
     if (!range || lastOffset < range.firstOffset || lastOffset >= range.lastOffset) return;
+    range.backlog = undefined;
     this.items.splice(index + 1, 0, { ...range, firstOffset: lastOffset + 1 });
     range.lastOffset = lastOffset;
   }
@@ -141,6 +182,7 @@ export class RangeList {
     assert(this.isSettled(range), 'a range changes only after its last change is decided');
     assert(!range.holder, 'a range is unlocked before its outcome is stored');
     range.state = state;
+    range.backlog = undefined;
     range.change = ++this.lastChange;
   }
 

@@ -1,6 +1,6 @@
 /** Chooses the records that a fetch can acquire. This is the only place where the window grows. */
 
-import { NO_KEY, type Range, type RangeList, sizeOf, UNSCANNED } from './range-list.ts';
+import { type Backlog, NO_KEY, type Range, type RangeList, sizeOf, UNSCANNED } from './range-list.ts';
 
 /** Consecutive offsets of one batch that the window can treat alike. */
 export interface Run {
@@ -46,8 +46,16 @@ export interface Selection {
   isWindowFull: boolean;
 }
 
+/** Bounds the offsets that are read again when one of a backlog's keys becomes free. */
+const BACKLOG_OFFSETS_MAX = 4_096;
+/** Every selection checks all keys of a backlog, and this many checks cost about as much as one range. */
+const BACKLOG_KEYS_PER_RECORD = 16;
+
 /** Consecutive records with one key are delivered one at a time, so they never need more state than one. */
-const weightOf = (range: Range): number => (range.key >= 0 || range.state === 'finished' ? 1 : sizeOf(range));
+function weightOf(range: Range): number {
+  if (range.backlog) return Math.ceil(range.backlog.keys.size / BACKLOG_KEYS_PER_RECORD);
+  return range.key >= 0 || range.state === 'finished' ? 1 : sizeOf(range);
+}
 
 /** Selects the oldest deliverable records without locking them. */
 export function select(list: RangeList, source: RecordSource, limits: SelectionLimits): Selection {
@@ -64,6 +72,13 @@ export function select(list: RangeList, source: RecordSource, limits: SelectionL
   const busyKeys = new Set<number>();
   let weight = 0;
   for (let index = 0; selection.count < recordsWanted && !selection.isSuspect; index++) {
+    if (busyKeys.size > 0 && weight < limits.windowRecordsMax && isBacklog(list, index, source, busyKeys)) {
+      const previous = list.items[index - 1] as Range;
+      const previousWeight = weightOf(previous);
+      if (mergeBacklog(list, index)) weight += weightOf(list.items[--index] as Range) - previousWeight;
+      else weight += weightOf(list.items[index] as Range);
+      continue;
+    }
     let range: Range | undefined = list.items[index];
     const isScanned: boolean =
       range !== undefined && (range.key !== UNSCANNED || !(limits.isOrdered || isDue(range)));
@@ -76,10 +91,6 @@ export function select(list: RangeList, source: RecordSource, limits: SelectionL
     const isKeyed = range.key >= 0;
     const isBlocked = isKeyed && busyKeys.has(range.key);
     if (isKeyed && !isBlocked) busyKeys.add(range.key);
-    if (isBlocked && !isScanned && mergeBacklog(list, index, selection)) {
-      index--;
-      continue;
-    }
     if (!isBlocked && isDue(range)) {
       const isSuspect = range.suspicion > 0;
       if (isSuspect && (!limits.acceptsSuspect || selection.count > 0)) selection.hasSkippedSuspect = true;
@@ -106,8 +117,7 @@ function scan(list: RangeList, index: number, source: RecordSource, room: number
   if (!run) return undefined;
   const isCounted = run.hasRecords && run.key === NO_KEY;
   const lastOffset = isCounted ? Math.min(run.lastOffset, firstOffset + room - 1) : run.lastOffset;
-  const range = known ?? list.extendTo(lastOffset);
-  list.splitAfter(index, lastOffset);
+  const range = carve(list, index, lastOffset, run.hasRecords ? 0 : lastOffset - firstOffset + 1);
   range.key = run.key;
   range.deliveryCount = Math.max(range.deliveryCount, run.attempts);
   if (!run.hasRecords && range.state === 'available' && list.isSettled(range))
@@ -115,14 +125,72 @@ function scan(list: RangeList, index: number, source: RecordSource, room: number
   return range;
 }
 
-/** Joins a range with its predecessor if both wait for the same key, so that a burst for one key is one range. */
-function mergeBacklog(list: RangeList, index: number, selection: Selection): boolean {
+/** Makes the offsets up to `lastOffset` the range at `index`. The rest of a backlog need not be read again. */
+function carve(list: RangeList, index: number, lastOffset: number, gaps: number): Range {
+  const range = list.items[index] ?? list.extendTo(lastOffset);
+  const { backlog } = range;
+  const hasRest = lastOffset < range.lastOffset;
+  list.splitAfter(index, lastOffset);
+  range.backlog = undefined;
+  if (backlog && hasRest)
+    (list.items[index + 1] as Range).backlog = { keys: backlog.keys, gaps: Math.max(0, backlog.gaps - gaps) };
+  return range;
+}
+
+const isUntouched = (range: Range): boolean =>
+  range.state === 'available' &&
+  range.deliveryCount + range.retryAtMs + range.change + range.leaseChange === 0 &&
+  !range.transaction;
+
+/**
+ * True if all records of the range at `index` wait for busy keys. If only the first ones do, they become that range.
+ * One range thus covers thousands of waiting records, however their keys alternate.
+ */
+function isBacklog(list: RangeList, index: number, source: RecordSource, busyKeys: Set<number>): boolean {
+  const known = list.items[index];
+  if (known && (known.key !== UNSCANNED || !isUntouched(known))) return false;
+  if (known?.backlog && isSubset(known.backlog.keys, busyKeys)) return true;
+  const firstOffset = known?.firstOffset ?? list.endOffset;
+  const limit = known?.lastOffset ?? Number.POSITIVE_INFINITY;
+  const keys = new Set<number>();
+  let [offset, gaps] = [firstOffset, 0];
+  while (offset <= limit && offset - firstOffset < BACKLOG_OFFSETS_MAX) {
+    const run = source.runAt(offset);
+    if (!run) break;
+    // Finishing a transaction marker between waiting records would cost a stored range.
+    const waits = run.hasRecords
+      ? busyKeys.has(run.key) && run.attempts === 0
+      : keys.size > 0 || (!known && list.items[index - 1]?.backlog !== undefined);
+    if (!waits) break;
+    const next = Math.min(run.lastOffset, limit) + 1;
+    if (run.hasRecords) keys.add(run.key);
+    else gaps += next - offset;
+    offset = next;
+  }
+  if (offset === firstOffset) return false;
+  // Markers alone wait for the keys of the backlog before them.
+  if (keys.size === 0) for (const key of list.items[index - 1]?.backlog?.keys ?? []) keys.add(key);
+  carve(list, index, offset - 1, gaps).backlog = { keys, gaps };
+  return true;
+}
+
+function isSubset(keys: ReadonlySet<number>, of: ReadonlySet<number>): boolean {
+  for (const key of keys) if (!of.has(key)) return false;
+  return true;
+}
+
+/** Joins a backlog with the one before it, so that records that arrive one by one do not each cost a range. */
+function mergeBacklog(list: RangeList, index: number): boolean {
   const previous = list.items[index - 1] as Range;
   const range = list.items[index] as Range;
-  const isUntouched = (each: Range) =>
-    each.state === 'available' && each.deliveryCount === 0 && each.change === 0 && !each.transaction;
-  if (previous.key !== range.key || previous.lastOffset + 1 !== range.firstOffset) return false;
-  if (previous === selection.ranges.at(-1) || !isUntouched(previous) || !isUntouched(range)) return false;
+  if (!previous.backlog || previous.lastOffset + 1 !== range.firstOffset) return false;
+  if (sizeOf(previous) + sizeOf(range) > BACKLOG_OFFSETS_MAX) return false;
+  const { keys, gaps } = range.backlog as Backlog;
+  const before = previous.backlog.keys;
+  previous.backlog = {
+    keys: isSubset(keys, before) ? before : new Set([...before, ...keys]),
+    gaps: previous.backlog.gaps + gaps,
+  };
   previous.lastOffset = range.lastOffset;
   list.items.splice(index, 1);
   return true;

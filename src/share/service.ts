@@ -3,25 +3,37 @@
  *
  * - `window.ts` is the pure core, with `range-list.ts` and `selection.ts`. `share-partition.ts` is its shell.
  * - `sessions.ts` tracks the members, and `waiting-fetch.ts` acquires records for them from `batch-cache.ts`.
+ * - `takeover.ts` keeps the members' leases through a leader change, and `slots.ts` applies a concurrency limit.
  * - `pending-writes.ts` and `state-writer.ts` store outcomes in the metadata log.
  *
  * Membership is the group coordinator's job, and authorization is the broker's.
  */
 
 import { countRecords } from '../log/record-count.ts';
+import { deltaOf } from '../metadata/delta.ts';
+import type { MetadataImage } from '../metadata/image.ts';
 import { shareConfigOf } from '../metadata/sections/group-configs.ts';
-import type { OffsetRange } from '../metadata/share-ranges.ts';
+import { sharePartitionOf } from '../metadata/sections/share-state.ts';
+import { areAscending, type OffsetRange } from '../metadata/share-ranges.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Meter, Sample, Timer } from '../platform/ports.ts';
+import { Deadlines } from '../platform/time/deadlines.ts';
 import { jobTimeMs, onJobTimeAdvanced } from '../platform/time/job-time.ts';
-import { KafkaError } from '../protocol/errors.ts';
+import { sleep } from '../platform/time/retry.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../protocol/errors.ts';
 import { NO_LEADER } from '../protocol/messages/leader-hints.ts';
 import {
+  LEASE_GRACE_MS,
   SHARE_SESSION_EPOCH,
   type ShareAcknowledgeRequest,
   type ShareAcknowledgeResponse,
 } from '../protocol/messages/share-acknowledge.ts';
 import type { ShareFetchResponse } from '../protocol/messages/share-fetch.ts';
+import {
+  type ListedShareRange,
+  type ListShareRecordsRequest,
+  SHARE_RANGES_PER_REQUEST_MAX,
+} from '../protocol/messages/share-records.ts';
 import type {
   WriteShareStateRequest,
   WriteShareStateResponse,
@@ -31,13 +43,14 @@ import type { ReplicaManager } from '../replication/replica-manager.ts';
 import type { ReplicaLog } from '../replication/types.ts';
 import { parseAcknowledgements } from './acknowledgements.ts';
 import { LedPartitions } from './led-partitions.ts';
+import { listRanges } from './listing.ts';
 import { SHARE_METRICS } from './metrics.ts';
 import { type ShareSession, ShareSessions } from './sessions.ts';
 import { readRulesOf, type ShareHost, TICK_MS } from './share-partition.ts';
 import { StateWriter } from './state-writer.ts';
 import { type Backlog, type ShareStatistics, sampleBacklogs, statisticsOf } from './statistics.ts';
 import { type FetchTarget, type SessionFetch, WaitingFetch } from './waiting-fetch.ts';
-import type { RecordEvent } from './window.ts';
+import type { NotHeld, RecordEvent } from './window.ts';
 
 interface ShareServiceOptions
   extends Pick<ShareHost, 'clock' | 'timers' | 'random' | 'logger' | 'mover' | 'image'> {
@@ -59,8 +72,10 @@ type RequestedPartition = ShareAcknowledgeRequest['topics'][number]['partitions'
 interface Acknowledged {
   readonly errorCode: number;
   readonly errorMessage: string | null;
-  readonly notAcquired: OffsetRange[];
+  readonly notAcquired: NotHeld[];
 }
+
+const OPEN_RETRY_MS = 20;
 
 export class ShareService {
   /** The share sessions of this node. */
@@ -69,6 +84,8 @@ export class ShareService {
   readonly #host: ShareHost;
   readonly #partitions: LedPartitions;
   readonly #stopWatchingTime: () => void;
+  readonly #graces: Deadlines;
+  #topics: MetadataImage['topics'];
   #timer: Timer | undefined;
   #isClosed = false;
 
@@ -76,6 +93,8 @@ export class ShareService {
     const meter = options.meter ?? silentMeter;
     const counters: Partial<Record<RecordEvent, Counter>> = {};
     this.#options = options;
+    this.#graces = new Deadlines(options.clock, options.timers);
+    this.#topics = options.image().topics;
     this.#host = {
       ...options,
       meter,
@@ -85,11 +104,15 @@ export class ShareService {
         counters[event] ??= meter.counter(SHARE_METRICS.events, event);
         counters[event].add(count);
       },
+      permitsOf: (groupId) => this.#partitions.permitsOf(groupId),
     };
     this.#partitions = new LedPartitions(this.#host, options.replicas);
     this.sessions = new ShareSessions({
       sessionsMax: options.limits.shareSessionsMax,
       hasPartition: (topicId, partition) => options.image().partition(topicId, partition) !== undefined,
+      nowMs: () => options.clock.monotonicMs(),
+      onDetached: () =>
+        this.#graces.set(LEASE_GRACE_MS, () => this.sessions.expire(options.clock.monotonicMs())),
       onEnded: (session, cause) => this.#release(session, cause),
     });
     this.#stopWatchingTime = onJobTimeAdvanced(options.clock, () => this.#partitions.tick());
@@ -99,6 +122,7 @@ export class ShareService {
   /** Call it after each change of the metadata, once the replicas have their assignments. */
   onApplied(): void {
     for (const partition of this.#partitions.all()) partition.refresh();
+    this.#announceTopics();
     this.#scheduleTick();
   }
 
@@ -134,8 +158,16 @@ export class ShareService {
       acquires ? this.#acquire(fetch, targets) : undefined,
       ...acknowledging,
     ]);
-    const { hasSuspects = false, rateLimitedMs = 0 } = waited ?? {};
-    return { ...this.#success(session), responses, hasSuspects, rateLimitedMs };
+    const { hasSuspects = false, rateLimitedMs = 0, waitedMs = 0 } = waited ?? {};
+    const { deliveryCountLimit } = shareConfigOf(this.#host.image(), session.groupId);
+    return {
+      ...this.#success(session, request),
+      responses,
+      hasSuspects,
+      rateLimitedMs,
+      waitedMs,
+      deliveryCountLimit,
+    };
   }
 
   /** Applies acknowledgements, and resolves when they are durable. */
@@ -143,6 +175,8 @@ export class ShareService {
     session: ShareSession,
     request: ShareAcknowledgeRequest,
   ): Promise<ShareAcknowledgeResponse> {
+    session.hasOtherWork = request.hasOtherWork === true;
+    this.#scheduleTick();
     const responses = request.topics.map(async ({ topicId, partitions }) => {
       const results = partitions.map(async (requested) => ({
         partitionIndex: requested.partitionIndex,
@@ -152,7 +186,7 @@ export class ShareService {
       return { topicId, partitions: await Promise.all(results) };
     });
     if (request.shareSessionEpoch === SHARE_SESSION_EPOCH.close) this.sessions.end(session, 'closed');
-    return { ...this.#success(session), responses: await Promise.all(responses) };
+    return { responses: await Promise.all(responses), ...this.#success(session, request) };
   }
 
   /**
@@ -160,23 +194,81 @@ export class ShareService {
    * @throws KafkaError if this node does not lead the partition
    */
   async stats(groupId: string, topicId: string, partition: number): Promise<ShareStatistics> {
-    const replica = this.#partitions.replica(topicId, partition);
-    if (typeof replica === 'string') throw new KafkaError(replica);
-    await replica.opening;
-    if (!replica.led) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-    const backlog = this.#backlog(groupId, replica);
+    const backlog = this.#backlog(groupId, await this.#led(topicId, partition));
     const countUnread = async (from: number, to: number) => (await countRecords(backlog.log, from, to)).count;
     return statisticsOf(backlog, jobTimeMs(this.#host.clock), countUnread);
+  }
+
+  /**
+   * Lists a group's unfinished records in a partition.
+   * @throws KafkaError if this node does not lead the partition
+   */
+  async list(topicId: string, request: ListShareRecordsRequest): Promise<ListedShareRange[]> {
+    const { clock } = this.#host;
+    const backlog = this.#backlog(request.groupId, await this.#led(topicId, request.partition));
+    return listRanges(backlog, request, { monotonicMs: clock.monotonicMs(), jobTimeMs: jobTimeMs(clock) });
+  }
+
+  /**
+   * Finishes waiting jobs of a queue without delivering them, even before its first worker has started.
+   * @throws KafkaError if this node does not lead the partition, or the topic does not belong to the queue
+   */
+  async discard(
+    groupId: string,
+    topicId: string,
+    partition: number,
+    ranges: readonly OffsetRange[],
+  ): Promise<OffsetRange[]> {
+    const { clock, timers, image, writeState } = this.#options;
+    if (!areAscending(ranges) || ranges.length > SHARE_RANGES_PER_REQUEST_MAX)
+      throw new KafkaError(
+        'INVALID_REQUEST',
+        `give at most ${SHARE_RANGES_PER_REQUEST_MAX} ascending, disjoint ranges`,
+      );
+    const replica = await this.#led(topicId, partition);
+    if (!readRulesOf(image(), groupId, topicId).isQueue)
+      throw new KafkaError(
+        'INVALID_REQUEST',
+        `${replica.assignment.topicName} is not a topic of the queue ${groupId}`,
+      );
+    if (!sharePartitionOf(image(), groupId, topicId, partition)) {
+      const { errorCode } = await writeState({ partitions: [], creations: [{ groupId, topicId }] }).catch(
+        () => ({
+          errorCode: ERROR_CODE.COORDINATOR_NOT_AVAILABLE,
+        }),
+      );
+      if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode);
+    }
+    // A new leader must first learn which records its members hold.
+    for (
+      const deadlineMs = clock.monotonicMs() + 2 * LEASE_GRACE_MS;
+      replica.led && clock.monotonicMs() < deadlineMs;
+    ) {
+      await this.#partitions.start(groupId, replica);
+      const opened = this.#partitions.open(groupId, replica);
+      if (opened?.isReady) return opened.discard(ranges);
+      await sleep(timers, OPEN_RETRY_MS);
+    }
+    throw new KafkaError('LEADER_NOT_AVAILABLE');
   }
 
   /** Stops serving. The records that members hold lose no attempt. */
   close(): void {
     this.#isClosed = true;
     if (this.#timer) this.#host.timers.clear(this.#timer);
+    this.#graces.clear();
     this.#stopWatchingTime();
     this.#host.writer.close();
     this.#partitions.close();
     this.sessions.close();
+  }
+
+  async #led(topicId: string, partition: number): Promise<Partition> {
+    const replica = this.#partitions.replica(topicId, partition);
+    if (typeof replica === 'string') throw new KafkaError(replica);
+    await replica.opening;
+    if (!replica.led) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    return replica;
   }
 
   async #acquire(fetch: SessionFetch, targets: readonly FetchTarget[]): Promise<WaitingFetch> {
@@ -196,6 +288,7 @@ export class ShareService {
     session: ShareSession,
     {
       isRenewAck = false,
+      isReport = false,
       transactionalId = null,
       producerId = -1,
       producerEpoch = -1,
@@ -210,11 +303,19 @@ export class ShareService {
       const acknowledgements = parseAcknowledgements(acknowledgementBatches, rules);
       const replica = this.#partitions.replica(topicId, partitionIndex);
       if (typeof replica === 'string') throw new KafkaError(replica);
-      if (acknowledgements.length === 0) return { errorCode: 0, errorMessage: null, notAcquired: [] };
       const partition = this.#partitions.open(session.groupId, replica);
+      // The log may still be opening, after which the member can reclaim its locks.
+      if (!partition && session.leaseId && (!replica.led || acknowledgements.length > 0))
+        throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+      if (acknowledgements.length === 0 && !(partition && isReport))
+        return { errorCode: 0, errorMessage: null, notAcquired: [] };
       if (!partition)
         throw new KafkaError('INVALID_RECORD_STATE', 'the member holds no records of this partition');
-      const notAcquired = await partition.acknowledge(session, acknowledgements, isKafka, producer);
+      const notAcquired = await partition.acknowledge(session, acknowledgements, {
+        isKafka,
+        isReport,
+        producer,
+      });
       return { errorCode: 0, errorMessage: null, notAcquired };
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;
@@ -222,9 +323,45 @@ export class ShareService {
     }
   }
 
-  #success({ groupId }: ShareSession) {
+  #success(session: ShareSession, { topics }: Pick<ShareAcknowledgeRequest, 'topics'>) {
+    const { groupId, leaseId } = session;
     const acquisitionLockTimeoutMs = shareConfigOf(this.#host.image(), groupId).lockDurationMs;
-    return { throttleTimeMs: 0, errorCode: 0, errorMessage: null, acquisitionLockTimeoutMs };
+    let wantsReport = false;
+    for (const each of this.#partitions.ofGroup(groupId))
+      wantsReport ||=
+        !each.isClosed &&
+        each.awaits(session) &&
+        topics.some(
+          ({ topicId, partitions }) =>
+            topicId === each.topicId &&
+            partitions.some(({ partitionIndex }) => partitionIndex === each.partition),
+        );
+    // A leader without its lease may have been replaced without knowing it.
+    const isMetadataStale = leaseId !== undefined && (session.isMetadataStale || !this.#options.hasLease());
+    if (leaseId !== undefined) session.isMetadataStale = false;
+    return {
+      throttleTimeMs: 0,
+      errorCode: 0,
+      errorMessage: null,
+      acquisitionLockTimeoutMs,
+      wantsReport,
+      isMetadataStale,
+    };
+  }
+
+  /** Members with leases poll rarely, so they are told when their topics appear, grow or change leaders. */
+  #announceTopics(): void {
+    const { topics, groups } = this.#host.image();
+    const before = this.#topics;
+    this.#topics = topics;
+    if (topics === before || this.sessions.size === 0) return;
+    const changed = new Set(deltaOf(before, topics).changed.map(({ name }) => name));
+    for (const session of this.sessions.all()) {
+      const member = groups.get(session.groupId)?.members.get(session.memberId);
+      if (!session.leaseId || !member?.subscribedTopicNames.some((name) => changed.has(name))) continue;
+      session.isMetadataStale = true;
+      session.wakeFetch?.();
+    }
   }
 
   #release(session: ShareSession, cause: 'closed' | 'disconnected'): void {
@@ -245,6 +382,8 @@ export class ShareService {
       this.#timer = undefined;
       this.#partitions.tick();
       this.sessions.expire(this.#host.clock.monotonicMs());
+      if (!this.#options.hasLease())
+        for (const session of this.sessions.all()) if (session.leaseId) session.endFetch();
       this.#scheduleTick();
     });
   }

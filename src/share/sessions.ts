@@ -1,9 +1,10 @@
 /** Share sessions (KIP-932): the partitions that a member fetches from this node, and the owner of its locks. */
 
 import { KafkaError } from '../protocol/errors.ts';
-import { SHARE_SESSION_EPOCH } from '../protocol/messages/share-acknowledge.ts';
+import { LEASE_GRACE_MS, SHARE_SESSION_EPOCH } from '../protocol/messages/share-acknowledge.ts';
 import type { ShareFetchRequest } from '../protocol/messages/share-fetch.ts';
 import type { Holder } from './range-list.ts';
+import { leaseIdOf } from './takeover.ts';
 
 const EPOCH_MAX = 0x7fff_ffff;
 const MEMBER_ID_CHARS_MAX = 255;
@@ -20,6 +21,8 @@ export interface ShareCaller {
   readonly connectionId: number;
   /** The callbacks to run when the connection closes. */
   readonly closeCallbacks: Map<unknown, () => void>;
+  /** True once this node has closed the connection because the member was silent. */
+  isTimedOut?(): boolean;
 }
 
 type SessionRequest = Pick<ShareFetchRequest, 'groupId' | 'memberId' | 'shareSessionEpoch'>;
@@ -32,7 +35,17 @@ export class ShareSession implements Holder {
   readonly topics = new Map<string, { priority: number; readonly partitions: Set<number> }>();
   heldRecords = 0;
   suspicion = 0;
-  /** The sender of the latest fetch. The session ends with its connection. */
+  /** Set by the member's first report. */
+  leaseId: string | undefined;
+  hasOtherWork = false;
+  /**
+   * Set while a session with leases has no connection: the monotonic time at which the member is presumed dead. It
+   * is infinite if the member was merely silent, in which case its locks run until they expire.
+   */
+  lostAtMs: number | undefined;
+  /** True until the member has been told that its topics may have changed. */
+  isMetadataStale = true;
+  /** The sender of the latest fetch or report. Without leases, the session ends with its connection. */
   caller: ShareCaller;
   /** The epoch that a Kafka client must send next. */
   nextEpoch = 1;
@@ -61,6 +74,9 @@ export class ShareSession implements Holder {
 interface ShareSessionsOptions {
   readonly sessionsMax: number;
   hasPartition(topicId: string, partition: number): boolean;
+  /** Called when a session has lost its connection, so that `expire` is called after `LEASE_GRACE_MS`. */
+  onDetached(): void;
+  nowMs(): number;
   /** Called to release the records of a session that has ended. */
   onEnded(session: ShareSession, cause: 'closed' | 'disconnected'): void;
 }
@@ -78,25 +94,44 @@ export class ShareSessions {
     return this.#sessions.size;
   }
 
+  /** Lists the sessions. */
+  all(): Iterable<ShareSession> {
+    return this.#sessions.values();
+  }
+
+  /**
+   * Opens or resumes the session of a member with leases. Its current fetch ends, because the report cannot list
+   * what that fetch would acquire.
+   * @throws KafkaError if the request does not fit the session
+   */
+  forReport(request: SessionRequest, caller: ShareCaller, nowMs: number): ShareSession {
+    const key = keyOf(request, caller);
+    this.#checkOrder(key, caller);
+    const session = this.#open(key, request, caller);
+    session.leaseId = leaseIdOf(session.memberId, caller.principal);
+    this.#attach(session, caller, nowMs);
+    return session;
+  }
+
   /**
    * Opens or continues the session of a fetch. Reopening a session keeps the member's locks, as in Kafka.
    * @throws KafkaError if the request does not fit the session
    */
   forFetch(request: ShareFetchRequest, caller: ShareCaller, nowMs: number): ShareSession {
     const key = keyOf(request, caller);
-    const known = this.#sessions.get(key);
-    if (known && caller.connectionId < known.caller.connectionId)
-      throw new KafkaError(
-        'INVALID_SHARE_SESSION_EPOCH',
-        'the share session has moved to a newer connection',
-      );
+    this.#checkOrder(key, caller);
     const isOpening = request.shareSessionEpoch === SHARE_SESSION_EPOCH.open;
+    const acknowledges = () =>
+      request.topics.some(({ partitions }) =>
+        partitions.some((each) => each.acknowledgementBatches.length > 0),
+      );
+    if (isOpening && acknowledges())
+      throw new KafkaError(
+        'INVALID_REQUEST',
+        'a request that opens a share session cannot acknowledge records',
+      );
     const session = isOpening ? this.#open(key, request, caller) : this.continued(request, caller, nowMs);
-    session.usedAtMs = nowMs;
-    session.endFetch();
-    session.caller.closeCallbacks.delete(session);
-    session.caller = caller;
-    caller.closeCallbacks.set(session, () => this.end(session, 'disconnected'));
+    this.#attach(session, caller, nowMs);
     this.#updatePartitions(session, request);
     return session;
   }
@@ -116,6 +151,11 @@ export class ShareSessions {
       );
     if (!session) throw new KafkaError('SHARE_SESSION_NOT_FOUND');
     if (epoch === SHARE_SESSION_EPOCH.close) return session;
+    if (session.leaseId !== undefined && caller.connectionId !== session.caller.connectionId)
+      throw new KafkaError(
+        'INVALID_SHARE_SESSION_EPOCH',
+        'a member must report its locks on a new connection',
+      );
     if (caller.isKafka ? epoch !== session.nextEpoch : epoch < 0)
       throw new KafkaError('INVALID_SHARE_SESSION_EPOCH');
     session.nextEpoch = (epoch % EPOCH_MAX) + 1;
@@ -132,10 +172,14 @@ export class ShareSessions {
     this.#options.onEnded(session, cause);
   }
 
-  /** Drops the sessions that were abandoned on a connection that is still open. */
+  /** Ends the sessions whose member has not reconnected, and those that were abandoned on an open connection. */
   expire(nowMs: number): void {
-    for (const session of this.#sessions.values())
-      if (session.heldRecords === 0 && nowMs - session.usedAtMs > IDLE_MS_MAX) this.end(session, 'closed');
+    for (const session of this.#sessions.values()) {
+      const { lostAtMs, heldRecords, usedAtMs } = session;
+      if (lostAtMs !== undefined && (nowMs >= lostAtMs || heldRecords === 0))
+        this.end(session, 'disconnected');
+      else if (heldRecords === 0 && nowMs - usedAtMs > IDLE_MS_MAX) this.end(session, 'closed');
+    }
   }
 
   /** Ends all sessions. */
@@ -143,12 +187,36 @@ export class ShareSessions {
     for (const session of this.#sessions.values()) this.end(session, 'closed');
   }
 
-  #open(key: string, { groupId, memberId, topics }: ShareFetchRequest, caller: ShareCaller): ShareSession {
-    if (topics.some(({ partitions }) => partitions.some((each) => each.acknowledgementBatches.length > 0)))
+  #checkOrder(key: string, caller: ShareCaller): void {
+    const known = this.#sessions.get(key);
+    if (known && caller.connectionId < known.caller.connectionId)
       throw new KafkaError(
-        'INVALID_REQUEST',
-        'a request that opens a share session cannot acknowledge records',
+        'INVALID_SHARE_SESSION_EPOCH',
+        'the share session has moved to a newer connection',
       );
+  }
+
+  #attach(session: ShareSession, caller: ShareCaller, nowMs: number): void {
+    session.usedAtMs = nowMs;
+    session.lostAtMs = undefined;
+    session.endFetch();
+    session.caller.closeCallbacks.delete(session);
+    session.caller = caller;
+    caller.closeCallbacks.set(session, () => this.#onClosed(session));
+  }
+
+  #onClosed(session: ShareSession): void {
+    if (session.leaseId === undefined || session.heldRecords === 0) {
+      this.end(session, 'disconnected');
+      return;
+    }
+    const graceMs = session.caller.isTimedOut?.() ? Number.POSITIVE_INFINITY : LEASE_GRACE_MS;
+    session.lostAtMs = this.#options.nowMs() + graceMs;
+    session.endFetch();
+    this.#options.onDetached();
+  }
+
+  #open(key: string, { groupId, memberId }: SessionRequest, caller: ShareCaller): ShareSession {
     const { sessionsMax } = this.#options;
     if (!this.#sessions.has(key) && this.#sessions.size >= sessionsMax)
       throw new KafkaError(

@@ -9,9 +9,10 @@ import {
   recordLocksOf,
   type SharePartitionImage,
   sharePartitionOf,
+  slotsOf,
   truncated,
 } from '../metadata/sections/share-state.ts';
-import type { OffsetRange } from '../metadata/share-ranges.ts';
+import { type OffsetRange, overlapping, within } from '../metadata/share-ranges.ts';
 import type { Clock, Logger, Meter, Random, Timer, Timers } from '../platform/ports.ts';
 import { jobTimeMs } from '../platform/time/job-time.ts';
 import { ERROR_CODE, errorDefinition, KafkaError } from '../protocol/errors.ts';
@@ -19,15 +20,25 @@ import { ACKNOWLEDGE_TYPE } from '../protocol/messages/share-acknowledge.ts';
 import type { Partition } from '../replication/partition.ts';
 import type { ReplicaLog } from '../replication/types.ts';
 import type { Acknowledgement } from './acknowledgements.ts';
-import { BatchCache, type CacheBudget, ResponseBatches } from './batch-cache.ts';
+import { BatchCache, type CacheBudget, ResponseBatches, readableEndOf } from './batch-cache.ts';
 import type { ReadRules } from './cached-batch.ts';
 import { SHARE_METRICS } from './metrics.ts';
 import type { MovableRecord, MoveKind, MoveSource, RecordMover, TransactionProducer } from './move-source.ts';
 import { PendingWrites, type TransactionalRecords } from './pending-writes.ts';
-import { type Holder, sizeOf } from './range-list.ts';
+import { type Holder, type Range, sizeOf } from './range-list.ts';
 import { type Selection, select } from './selection.ts';
-import type { StateWrite, StateWriter } from './state-writer.ts';
-import { type AcquiredRecords, type Now, type RecordEvent, ShareWindow } from './window.ts';
+import type { ShareSession } from './sessions.ts';
+import { Slots } from './slots.ts';
+import type { Permits, StateWrite, StateWriter } from './state-writer.ts';
+import { Takeover } from './takeover.ts';
+import {
+  type AcquiredRecords,
+  type NotHeld,
+  type Now,
+  type RecordEvent,
+  ShareWindow,
+  STORE_LEASE_AFTER_MS,
+} from './window.ts';
 
 /** Backoffs that end close together share a timer event. It is also the retry delay of a busy transaction. */
 const TIMER_MS_MIN = 2;
@@ -48,6 +59,7 @@ export interface ShareHost {
   readonly limits: { readonly shareRangesMax: number; readonly shareWindowRecordsMax: number };
   image(): MetadataImage;
   countEvent(event: RecordEvent, count: number): void;
+  permitsOf(groupId: string): Permits | undefined;
 }
 
 /** The room that is left in a response. */
@@ -63,6 +75,14 @@ export interface Room {
 export interface Offer {
   readonly selection: Selection;
   readonly batches: ResponseBatches;
+}
+
+/** The properties of a request that acknowledges records. */
+export interface AcknowledgeMode {
+  /** True if one offset that the member does not hold rejects all. */
+  readonly isKafka: boolean;
+  readonly isReport: boolean;
+  readonly producer: TransactionProducer | undefined;
 }
 
 /** Returns how a group reads a topic. A queue skips aborted records, since delayed jobs arrive in transactions. */
@@ -87,8 +107,13 @@ export class SharePartition implements MoveSource {
   readonly #replica: Partition;
   readonly #led: Partition['led'];
   readonly #writes: PendingWrites;
+  readonly #takeover: Takeover;
+  readonly #slots: Slots;
   readonly #warnedAtMs = new Map<string, number>();
   #stored: SharePartitionImage;
+  /** The state of all the group's partitions and its members, at the last refresh. */
+  #groupState: unknown;
+  #members: unknown;
   #resolvedIndex = 0;
   #hasTransactions: boolean;
   #cache: BatchCache;
@@ -121,6 +146,15 @@ export class SharePartition implements MoveSource {
       random: () => host.random.float(),
       onEvent: (event, records) => this.#onEvent(event, records),
     });
+    const mayBeHeld = stored.startOffset >= 0 && state.startOffset < this.log.logEndOffset;
+    const members = [...((mayBeHeld && host.image().groups.get(groupId)?.members.values()) || [])].filter(
+      (member) =>
+        member.assignedPartitions.some(
+          (each) => each.topicId === topicId && each.partitions.includes(partition),
+        ),
+    );
+    this.#takeover = new Takeover(this.window, state.ranges, members, this.#now());
+    this.#slots = new Slots(stored.slots ?? 0);
     const { stateEpoch, sequence } = stored;
     const { leaderEpoch } = replica.assignment;
     this.#writes = new PendingWrites(
@@ -147,9 +181,40 @@ export class SharePartition implements MoveSource {
     host.mover.wake(this);
   }
 
-  /** False until the group's start offset is durable. */
-  get isInitialized(): boolean {
-    return this.#writes.isInitialized;
+  /** False until the group's start offset is durable, and the members have reported their leases. */
+  get isReady(): boolean {
+    return this.#writes.isInitialized && !this.#takeover.isWaiting;
+  }
+
+  /** True if time alone changes nothing, because all records are finished. */
+  get isIdle(): boolean {
+    const { items, endOffset } = this.window.ranges;
+    return items.length === 0 && endOffset >= this.log.logEndOffset && this.isReady && !this.#needsWrite;
+  }
+
+  /** Under a concurrency limit, the number of records that may be delivered now. */
+  get spareSlots(): number {
+    return this.#slots.spare;
+  }
+
+  /** Under a concurrency limit, the number of slots that no partition has. */
+  get freeSlots(): number {
+    const image = this.#host.image();
+    const own = sharePartitionOf(image, this.groupId, this.topicId, this.partition)?.slots ?? 0;
+    // The image may not have this partition's latest write yet.
+    const others = slotsOf(image, this.groupId) - own;
+    return Math.max(0, this.window.config.concurrencyLimit - others - this.#heldSlots - this.#slots.spare);
+  }
+
+  /** Asks the coordinator for slots, and wakes the fetches when it has responded. */
+  requestSlots(count: number): void {
+    this.#slots.request(count);
+    this.#host.writer.enqueue(this);
+  }
+
+  /** True if a member has yet to report its leases to this leader. */
+  awaits({ memberId, leaseId }: ShareSession): boolean {
+    return leaseId !== undefined && this.#takeover.awaits(memberId, leaseId);
   }
 
   /** Lets the waiting fetches try again. The replica calls it when the high watermark advances. */
@@ -163,8 +228,8 @@ export class SharePartition implements MoveSource {
    * @throws KafkaError or RecordBatchError if the log cannot be read
    */
   offer(room: Room): Offer | undefined {
-    if (this.#isDrained || !this.isInitialized) return undefined;
     const { window } = this;
+    if (this.#isDrained || !this.isReady || window.config.isPaused) return undefined;
     const { limits, meter, clock, timers, logger } = this.#host;
     const image = this.#host.image();
     const locksMax = recordLocksOf(image, window.config, limits.shareRangesMax);
@@ -197,7 +262,10 @@ export class SharePartition implements MoveSource {
 
   /** Locks the offered records. */
   acquire({ selection }: Offer, holder: Holder): AcquiredRecords[] {
-    return this.window.acquire(selection.ranges, holder, this.#now());
+    const now = this.#now();
+    if (this.window.config.concurrencyLimit > 0) this.#slots.spare -= selection.count;
+    if (holder.leaseId) this.#arm(STORE_LEASE_AFTER_MS, now.monotonicMs);
+    return this.window.acquire(selection.ranges, holder, now);
   }
 
   /**
@@ -205,19 +273,22 @@ export class SharePartition implements MoveSource {
    * did not hold. For a Kafka client or a transaction, such an offset rejects them all.
    */
   async acknowledge(
-    holder: Holder,
+    holder: ShareSession,
     acknowledgements: readonly Acknowledgement[],
-    isKafka: boolean,
-    producer: TransactionProducer | undefined,
-  ): Promise<OffsetRange[]> {
+    { isKafka, isReport, producer }: AcknowledgeMode,
+  ): Promise<NotHeld[]> {
     const { window } = this;
     const now = this.#now();
-    if (!window.config.isRenewEnabled && acknowledgements.some(({ type }) => type === ACKNOWLEDGE_TYPE.renew))
+    const isRenewal = ({ type }: Acknowledgement) => type === ACKNOWLEDGE_TYPE.renew;
+    if (!window.config.isRenewEnabled && !isReport && acknowledgements.some(isRenewal))
       throw new KafkaError('INVALID_RECORD_STATE', 'the group has share.renew.acknowledge.enable=false');
-    const notHeld = window.notHeld(holder, acknowledgements);
+    this.#takeover.onContact(holder);
+    let notHeld = window.notHeld(holder, acknowledgements);
+    if (notHeld.length > 0 && holder.leaseId) notHeld = this.#reclaim(holder, acknowledgements, now);
+    const joined = notHeld.map((offsets) => (producer ? this.#pendingIn(producer, offsets) : []));
     // Kafka ignores acknowledgements below the start offset.
-    const stale = notHeld.find(
-      ({ lastOffset }) => producer || (isKafka && lastOffset >= window.ranges.startOffset),
+    const stale = notHeld.find(({ lastOffset }, i) =>
+      producer ? joined[i]?.length === 0 : isKafka && lastOffset >= window.ranges.startOffset,
     );
     if (stale)
       throw new KafkaError(
@@ -229,16 +300,49 @@ export class SharePartition implements MoveSource {
     if (producer) {
       const transaction = { index: Number.POSITIVE_INFINITY };
       for (const each of acknowledgements) window.acceptInTransaction(holder, each, transaction, now);
+      for (const range of joined.flat()) range.transaction = transaction;
       await this.#store({ producer, ranges: acknowledgements, transaction });
-    } else {
-      for (const each of acknowledgements) window.acknowledge(holder, each, now);
-      if (window.ranges.lastChange > lastChange) await this.#store();
+      return [];
     }
+    for (const each of acknowledgements)
+      if (window.config.isRenewEnabled || !isRenewal(each)) window.acknowledge(holder, each, now);
+    if (isReport) {
+      window.giveBackAll(holder, acknowledgements);
+      this.#takeover.onReported(holder.memberId);
+    }
+    if (this.#needsWrite) this.#host.writer.enqueue(this);
+    // The outcome of a repeated acknowledgement may still be on its way to the controller.
+    const isRepeated = this.#writes.hasChanges && notHeld.some(({ isDecided }) => isDecided);
+    if (!isReport && (window.ranges.lastChange > lastChange || isRepeated)) await this.#store();
     return notHeld;
   }
 
+  /**
+   * Finishes the records at these offsets that wait for a member or a backoff, and resolves with them once that is
+   * durable. A crowded window skips offsets that would split one of its ranges.
+   */
+  async discard(wanted: readonly OffsetRange[]): Promise<OffsetRange[]> {
+    // A record whose failure is still being stored would be skipped.
+    if (this.#writes.hasChanges) await this.#store();
+    if (this.isClosed || !this.isReady) throw new KafkaError('LEADER_NOT_AVAILABLE');
+    const { window } = this;
+    const rangesMax = this.#host.limits.shareWindowRecordsMax + window.config.recordLocksMax;
+    const discarded = within(
+      wanted,
+      window.ranges.startOffset,
+      readableEndOf(this.log, this.#cache.rules),
+    ).flatMap((offsets) =>
+      window.ranges.items.length < rangesMax || offsets.firstOffset <= window.ranges.startOffset
+        ? window.discard(offsets)
+        : [],
+    );
+    if (discarded.length > 0) await this.#store();
+    return discarded;
+  }
+
   movable(kind: MoveKind, countMax: number, fromOffset = 0): MovableRecord[] {
-    if (this.isClosed || !this.isInitialized || (kind === 'delay' && !this.#cache.rules.isQueue)) return [];
+    if (this.isClosed || !this.#writes.isInitialized || (kind === 'delay' && !this.#cache.rules.isQueue))
+      return [];
     return this.window.movable(kind, countMax, fromOffset, this.#now());
   }
 
@@ -265,8 +369,9 @@ export class SharePartition implements MoveSource {
 
   /** Builds this partition's part of the node's next write. */
   prepareWrite(rangesMax: number): StateWrite | undefined {
-    const write = this.isClosed ? undefined : this.#writes.prepare(rangesMax);
-    if (!write) return undefined;
+    if (this.isClosed || !(this.#needsWrite || this.#writes.hasWaiters)) return undefined;
+    const write = this.#writes.prepare(rangesMax);
+    const slots = this.#slots.prepare(this.#heldSlots);
     const onResponse: StateWrite['onResponse'] = (response, index) => {
       this.writtenIndex = Math.max(this.writtenIndex, index);
       if (response.errorCode !== ERROR_CODE.NONE) {
@@ -279,10 +384,11 @@ export class SharePartition implements MoveSource {
       }
       if (this.isClosed) return;
       write.onResponse(response, index);
+      this.#slots.onResponse(slots, response.slotsGranted ?? 0, this.#host.clock.monotonicMs());
       this.#resolveTransactions();
       this.update();
     };
-    return { request: write.request, onResponse };
+    return { request: { ...write.request, ...slots }, onResponse };
   }
 
   /** Follows the metadata: leadership, offset resets, configs and the outcomes of transactions. */
@@ -300,11 +406,18 @@ export class SharePartition implements MoveSource {
     const isQueue = image.topics.get(this.topicId)?.config.queueGroup === this.groupId;
     const isReconfigured = config !== this.window.config || isQueue !== this.#cache.rules.isQueue;
     if (isReconfigured) {
+      if (config.concurrencyLimit !== this.window.config.concurrencyLimit) this.#slots.reset();
       this.window.configure(config);
       this.#cache.clear();
       this.#cache = this.#createCache();
     }
-    if (!isReconfigured && !(mayBeDecided && this.#hasTransactions)) return;
+    // Another partition may have returned slots, and a member with restored leases may have left.
+    const groupState = config.concurrencyLimit > 0 ? image.shareStates.get(this.groupId) : undefined;
+    const members = this.#takeover.isComplete ? undefined : image.groups.get(this.groupId)?.members;
+    const hasGroupChanged = groupState !== this.#groupState || members !== this.#members;
+    this.#groupState = groupState;
+    this.#members = members;
+    if (!isReconfigured && !hasGroupChanged && !(mayBeDecided && this.#hasTransactions)) return;
     this.#resolveTransactions();
     this.update();
   }
@@ -313,11 +426,15 @@ export class SharePartition implements MoveSource {
   update(): void {
     if (this.isClosed) return;
     const now = this.#now();
-    const waitMs = this.window.expire(now);
+    const waitMs = Math.min(
+      this.#takeover.update(this.#host.image().groups.get(this.groupId)?.members, now.monotonicMs),
+      this.#slots.expire(now.monotonicMs),
+      this.window.expire(now),
+    );
     this.#dropDeleted();
     this.#writes.expire(now.monotonicMs);
     this.#cache.clearIfBefore(this.window.ranges.startOffset);
-    if (this.#writes.hasChanges) this.#host.writer.enqueue(this);
+    if (this.#needsWrite) this.#host.writer.enqueue(this);
     const hasBusyTransaction = this.#writes.hasWaiters && !this.#writes.hasChanges;
     this.#arm(hasBusyTransaction ? 0 : waitMs, now.monotonicMs);
     this.#host.mover.wake(this);
@@ -335,6 +452,56 @@ export class SharePartition implements MoveSource {
     this.#writes.abandon(new KafkaError('NOT_LEADER_OR_FOLLOWER'));
     this.#host.mover.wake(this);
     this.wake();
+  }
+
+  get #needsWrite(): boolean {
+    return this.#writes.hasChanges || this.#slots.needsWrite(this.#heldSlots);
+  }
+
+  /** The slots that members use. Until they have reported, those of the former leader may all be in use. */
+  get #heldSlots(): number {
+    const { config, lockedRecords } = this.window;
+    if (config.concurrencyLimit === 0) return 0;
+    return this.#takeover.isWaiting ? Math.max(lockedRecords, this.#slots.stored) : lockedRecords;
+  }
+
+  /** Restores the leases that a member names, and returns the offsets that it still does not hold. */
+  #reclaim(holder: Holder, acknowledgements: readonly Acknowledgement[], now: Now): NotHeld[] {
+    const { window, log } = this;
+    const { shareWindowRecordsMax } = this.#host.limits;
+    const { recordLocksMax } = window.config;
+    const notHeld = acknowledgements.flatMap((each): NotHeld[] => {
+      const { lastOffset, deliveryCount = 0, leaderEpoch = -1 } = each;
+      const missing = window.notHeld(holder, [each]);
+      if (missing.length === 0 || deliveryCount <= 0) return missing;
+      if (lastOffset < log.logStartOffset) return missing;
+      // After an unclean election, the offsets may belong to other records.
+      const written = log.endOffsetForEpoch(leaderEpoch);
+      if (written.epoch !== leaderEpoch || lastOffset >= written.endOffset)
+        return missing.map((part) => ({ ...part, isDecided: false }));
+      const fits =
+        missing.reduce((count, part) => count + sizeOf(part), window.lockedRecords) <= recordLocksMax &&
+        window.ranges.items.length < shareWindowRecordsMax + 2 * recordLocksMax;
+      if (fits) window.reclaim(holder, each, now);
+      return window.notHeld(holder, [each]);
+    });
+    this.#arm(STORE_LEASE_AFTER_MS, now.monotonicMs);
+    return notHeld;
+  }
+
+  /**
+   * Returns the ranges of these offsets if an earlier request, whose response was lost, added them to the producer's
+   * transaction. The coordinator checks that again.
+   */
+  #pendingIn({ transactionalId }: TransactionProducer, offsets: OffsetRange): Range[] {
+    const pending = overlapping(this.#stored.pending, offsets);
+    const ranges = overlapping(this.window.ranges.items, offsets);
+    const isOwn =
+      pending.length > 0 &&
+      pending.every((each) => each.transactionalId === transactionalId) &&
+      ranges.every(({ transaction }) => transaction) &&
+      ranges.reduce((count, range) => count + sizeOf(range), 0) === sizeOf(offsets);
+    return isOwn ? ranges : [];
   }
 
   #store(records?: TransactionalRecords): Promise<void> {
@@ -371,9 +538,16 @@ export class SharePartition implements MoveSource {
     });
   }
 
-  #onEvent(event: RecordEvent, records: OffsetRange): void {
+  #onEvent(event: RecordEvent, records: OffsetRange & { readonly lockedAtMs?: number }): void {
     const { logger } = this.#host;
     this.#host.countEvent(event, sizeOf(records));
+    if (event === 'unprocessed')
+      this.#host.permitsOf(this.groupId)?.refund(sizeOf(records), records.lockedAtMs ?? 0);
+    if (event === 'disconnected' && this.#mayWarn(event))
+      logger.warn(
+        { ...this.#names(), offset: records.firstOffset },
+        'A share group member disconnected while it held records; they are delivered again',
+      );
     if (event === 'expired' && this.#mayWarn(event))
       logger.warn(
         { ...this.#names(), offset: records.firstOffset, configKey: 'share.record.lock.duration.ms' },

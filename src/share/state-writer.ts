@@ -45,6 +45,8 @@ export class Permits {
   readonly #onGranted: () => void;
   #count = 0;
   #validUntilMs = 0;
+  /** The time of the first grant in the current interval. */
+  #validFromMs = 0;
 
   constructor(groupId: string, onGranted: () => void) {
     this.groupId = groupId;
@@ -61,13 +63,22 @@ export class Permits {
     this.#count -= count;
   }
 
+  /** Returns the permits of records that were delivered at `usedAtMs` but not started. */
+  refund(count: number, usedAtMs: number): void {
+    if (usedAtMs >= this.#validFromMs) this.#count += count;
+  }
+
   /** Applies a response. The coordinator measured the remaining time between `sentMs` and `nowMs`. */
   grant(
     { granted, remainingMs }: WriteShareStateResponse['permits'][number],
     sentMs: number,
     nowMs: number,
   ): void {
-    this.#count = granted;
+    if (nowMs >= this.#validUntilMs) {
+      this.#count = 0;
+      this.#validFromMs = nowMs;
+    }
+    this.#count += granted;
     this.#validUntilMs = sentMs + remainingMs;
     if (granted < this.requested) this.exhaustedUntilMs = nowMs + remainingMs;
     this.requested = 0;

@@ -48,7 +48,7 @@ export async function statisticsOf(
   for (const range of unfinished) {
     if (range.holder || range.transaction) running += sizeOf(range);
     else if (range.state === 'archiving' || range.retryAtMs > jobTimeMs) retrying += sizeOf(range);
-    else waiting += sizeOf(range);
+    else waiting += sizeOf(range) - (range.backlog?.gaps ?? 0);
   }
   const unreadOffset = Math.max(ranges?.endOffset ?? 0, log.logStartOffset);
   const startOffset = unfinished[0]?.firstOffset ?? unreadOffset;

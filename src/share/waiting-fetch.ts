@@ -25,6 +25,9 @@ const BUSY_WAIT_MS_MAX = 500;
 /** A member that excludes suspects learns of one after this delay, which keeps it from polling in a tight loop. */
 const SUSPECT_NOTICE_MS = 50;
 
+/** At the concurrency limit, a member with several leaders tries them again by priority after this long. */
+const SLOT_RETRY_MS = 50;
+
 /** A partition of the fetch, and its entry in the response. */
 export interface FetchTarget {
   readonly topicId: string;
@@ -50,14 +53,19 @@ interface Pass {
   isFinal: boolean;
   /** True if records are expected in a moment. */
   isBusy: boolean;
+  /** The number of records for which slots of the concurrency limit were requested. */
+  awaitingSlots: number;
+  isAtConcurrencyLimit: boolean;
   retryInMs: number;
 }
 
 export class WaitingFetch {
   /** True if a suspect was left for another fetch. */
   hasSuspects = false;
-  /** If the rate limit held records back, the time until it allows more. */
+  /** If the rate or concurrency limit held records back, the time until it may allow more. */
   rateLimitedMs = 0;
+  /** The time before the records were locked. */
+  waitedMs = 0;
   readonly #host: ShareHost;
   readonly #partitions: LedPartitions;
   readonly #fetch: SessionFetch;
@@ -96,16 +104,19 @@ export class WaitingFetch {
         const permits = this.#partitions.permitsOf(session.groupId);
         const permitted = permits?.available(nowMs);
         // Without permits, the pass only determines how many to request.
-        const pass = this.#pass(hasLease() ? permitted || Number.POSITIVE_INFINITY : 0);
+        const pass = this.#pass(hasLease() ? permitted || Number.POSITIVE_INFINITY : 0, permitted === 0);
         const isAtRateLimit = permitted !== undefined && pass.count >= Math.max(1, permitted);
         if (permits && permitted === 0 && pass.count > 0) this.#requestPermits(permits, pass, nowMs);
         if (this.hasSuspects && request.excludesSuspects)
           deadlineMs = Math.min(deadlineMs, startMs + SUSPECT_NOTICE_MS);
+        if (session.leaseId && session.isMetadataStale) deadlineMs = Math.min(deadlineMs, nowMs);
         const endMs = deadlineMs + (pass.isBusy && pass.count === 0 ? BUSY_WAIT_MS_MAX : 0);
         if (pass.isFinal || nowMs >= endMs || this.#isEnough(pass, permitted)) {
           permits?.use(pass.count);
           if (permits && isAtRateLimit)
             this.rateLimitedMs = Math.max(0, Math.ceil(permits.exhaustedUntilMs - nowMs));
+          if (pass.isAtConcurrencyLimit) this.rateLimitedMs ||= SLOT_RETRY_MS;
+          this.waitedMs = Math.floor(nowMs - startMs);
           this.#acquire(pass);
           return;
         }
@@ -119,7 +130,7 @@ export class WaitingFetch {
     }
   }
 
-  #pass(permitted: number): Pass {
+  #pass(permitted: number, isCounting: boolean): Pass {
     const { session, request, reserve } = this.#fetch;
     const bytesMax = reserve(Math.max(0, Math.min(request.maxBytes, servedFetchBytesMax)));
     const isStrict = request.shareAcquireMode === SHARE_ACQUIRE_MODE.recordLimit;
@@ -131,22 +142,28 @@ export class WaitingFetch {
       // The client is over its quota or has too many unread responses.
       isFinal: bytesMax <= 0 && request.maxBytes > 0,
       isBusy: false,
+      awaitingSlots: 0,
+      isAtConcurrencyLimit: false,
       retryInMs: permitted > 0 ? Number.POSITIVE_INFINITY : POLL_MS,
     };
     let priorityMax = Number.POSITIVE_INFINITY;
     this.hasSuspects = false;
     for (const target of this.#targets) {
       const partition = this.#find(target, pass);
-      if (!partition || pass.count >= recordsWanted || target.priority > priorityMax) continue;
+      const taken = pass.count + pass.awaitingSlots;
+      if (!partition || taken >= recordsWanted || target.priority > priorityMax) continue;
       if (isIsolated(session)) continue;
+      const isLimited = partition.window.config.concurrencyLimit > 0;
+      const slots = isLimited ? partition.spareSlots || partition.freeSlots : Number.POSITIVE_INFINITY;
       const offer = this.#offer(target, partition, pass, {
-        recordsWanted: recordsWanted - pass.count,
-        recordsMax: (isStrict ? recordsWanted : permitted) - pass.count,
+        recordsWanted: recordsWanted - taken,
+        // Without slots, one record shows whether the limit holds anything back.
+        recordsMax: Math.min((isStrict ? recordsWanted : permitted) - taken, Math.max(1, slots)),
         bytesMax: bytesMax - pass.bytes,
         isEmpty: pass.count === 0,
         acceptsSuspect: pass.count === 0 && !request.excludesSuspects && session.suspicion === 0,
       });
-      if (!partition.isInitialized || offer?.batches.stoppedBy) {
+      if (!partition.isReady || offer?.batches.stoppedBy) {
         // Records of a lower priority must not overtake those that are still being read.
         priorityMax = target.priority;
         pass.isBusy = true;
@@ -155,6 +172,12 @@ export class WaitingFetch {
       const { selection, batches } = offer;
       this.hasSuspects ||= selection.hasSkippedSuspect;
       if (selection.count === 0) continue;
+      if (isLimited && (slots === 0 || (partition.spareSlots === 0 && !isCounting))) {
+        priorityMax = target.priority;
+        this.#requestSlots(partition, pass, Math.min(slots, selection.count));
+        continue;
+      }
+      pass.isAtConcurrencyLimit ||= selection.count >= slots && partition.freeSlots === 0;
       pass.offers.push([target, partition, offer]);
       pass.count += selection.count;
       pass.bytes += batches.bytes;
@@ -177,6 +200,7 @@ export class WaitingFetch {
       pass.retryInMs = POLL_MS;
       return undefined;
     }
+    if (partition.awaits(this.#fetch.session)) pass.isFinal = true;
     this.#watched.add(partition);
     partition.waiters.add(this.#wake);
     return partition;
@@ -199,6 +223,17 @@ export class WaitingFetch {
     if (count === 0) return false;
     if (bytes >= minBytes || count >= Math.min(maxRecords, permitted)) return true;
     return offers.some(([, , { selection, batches }]) => selection.isSuspect || batches.stoppedBy);
+  }
+
+  #requestSlots(partition: SharePartition, pass: Pass, count: number): void {
+    if (count === 0) {
+      pass.isAtConcurrencyLimit = true;
+      this.#host.meter.counter(SHARE_METRICS.limited, 'concurrency').add();
+      return;
+    }
+    partition.requestSlots(count);
+    pass.awaitingSlots += count;
+    pass.isBusy = true;
   }
 
   #requestPermits(permits: Permits, pass: Pass, nowMs: number): void {

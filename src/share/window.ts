@@ -1,8 +1,9 @@
 /**
  * The pure core of a share partition (KIP-932): locks, attempts and backoffs of its unfinished records.
  *
- * Acquiring a record is not stored. Every outcome is, and until that write is durable neither the record nor a
- * later record with its key is delivered. A new leader therefore never goes back behind what a member has seen.
+ * Every outcome is stored, and until that write is durable neither the record nor a later record with its key is
+ * delivered. A new leader therefore never goes back behind what a member has seen. Acquiring a record waits for no
+ * write: a lease is stored only once it has lasted a while.
  */
 
 import type { ShareGroupConfig } from '../metadata/group-config.ts';
@@ -16,7 +17,7 @@ import {
   type ShareRange,
 } from '../metadata/share-ranges.ts';
 import { assert } from '../platform/assert.ts';
-import { ACKNOWLEDGE_TYPE } from '../protocol/messages/share-acknowledge.ts';
+import { ACKNOWLEDGE_TYPE, POSTPONE_MS_MAX } from '../protocol/messages/share-acknowledge.ts';
 import type { Acknowledgement } from './acknowledgements.ts';
 import type { MovableRecord, MoveKind } from './move-source.ts';
 import {
@@ -42,8 +43,11 @@ export type RecordEvent =
   | 'released'
   | 'rejected'
   | 'unprocessed'
+  | 'postponed'
+  | 'reclaimed'
   | 'expired'
   | 'disconnected'
+  | 'discarded'
   | 'deleted'
   | 'exhausted';
 
@@ -51,7 +55,7 @@ export type RecordEvent =
 export interface WindowOptions {
   /** Returns a number in [0, 1) for the jitter of a backoff. */
   random(): number;
-  onEvent(event: RecordEvent, records: OffsetRange): void;
+  onEvent(event: RecordEvent, records: OffsetRange & { readonly lockedAtMs?: number }): void;
 }
 
 /** Acquired records, as a ShareFetch response lists them. */
@@ -60,6 +64,13 @@ export interface AcquiredRecords {
   lastOffset: number;
   deliveryCount: number;
   isSuspect: boolean;
+  isIsolated: boolean;
+}
+
+/** Offsets that a member acknowledged without holding them. */
+export interface NotHeld extends OffsetRange {
+  /** True if the records already have the requested outcome. */
+  readonly isDecided?: boolean;
 }
 
 /** A lost record becomes a suspect from this attempt on, or before its last attempt if that comes earlier. */
@@ -69,6 +80,8 @@ const LONG_BACKOFF_MS = 10_000;
 /** Replaces `LONG_BACKOFF_MS` while the window has more than `CROWDED_RANGES` ranges. */
 const CROWDED_LONG_BACKOFF_MS = 1_000;
 const CROWDED_RANGES = 5_000;
+/** A lease is stored once it is this old. Shorter jobs cost no extra write. */
+export const STORE_LEASE_AFTER_MS = 200;
 
 const LOSS_ERRORS = {
   expired: 'the lock expired before the record was acknowledged',
@@ -80,6 +93,26 @@ const LOSS_ERRORS = {
  * of those could crash it and the suspect would take the blame.
  */
 export const isIsolated = (holder: Holder): boolean => holder.suspicion >= 2;
+
+/** Offsets, and the attempt that a member with leases means. */
+type Attempt = Pick<Acknowledgement, 'firstOffset' | 'lastOffset' | 'deliveryCount'>;
+
+const holds = (holder: Holder, range: Range, { deliveryCount }: Attempt): boolean =>
+  range.holder === holder && (!deliveryCount || range.deliveryCount === deliveryCount);
+
+function storedRangeOf(range: Range): ShareRange {
+  const { firstOffset, lastOffset, state, retryAtMs, isPostponed, holder } = range;
+  return {
+    firstOffset,
+    lastOffset,
+    state: state === 'archiving' ? RANGE_STATE.archiving : RANGE_STATE.available,
+    deliveryCount: range.deliveryCount - (holder ? 1 : 0),
+    retryAtMs,
+    error: state === 'archiving' ? range.error : null,
+    holder: (range.isLeaseStored && holder?.leaseId) || null,
+    isPostponed,
+  };
+}
 
 export class ShareWindow {
   /** The unfinished records. */
@@ -112,45 +145,91 @@ export class ShareWindow {
   /** Applies new configs. Ordering and isolation may have changed, so the records are looked up again. */
   configure(config: ShareGroupConfig): void {
     this.#config = config;
-    for (const range of this.ranges.items) range.key = UNSCANNED;
+    for (const range of this.ranges.items) {
+      range.key = UNSCANNED;
+      range.backlog = undefined;
+    }
   }
 
   /** Locks the ranges of a selection for a member, and counts the attempt. */
   acquire(selected: readonly Range[], holder: Holder, now: Now): AcquiredRecords[] {
     const acquired: AcquiredRecords[] = [];
     for (const range of selected) {
-      assert(range.state === 'available' && !range.holder, 'only an available record is acquired');
-      assert(this.ranges.isSettled(range), 'a record is delivered only after its last outcome is durable');
-      range.state = 'acquired';
-      range.holder = holder;
-      range.lockedUntilMs = now.monotonicMs + this.#config.lockDurationMs;
-      range.retryAtMs = 0;
-      range.deliveryCount++;
+      this.#lock(range, holder, range.deliveryCount + 1, now);
       const { firstOffset, lastOffset, deliveryCount } = range;
       const isSuspect = range.suspicion > 0;
-      if (isSuspect) holder.suspicion = range.suspicion;
-      holder.heldRecords += sizeOf(range);
-      this.#lockedRecords += sizeOf(range);
       const last = acquired.at(-1);
       if (last?.lastOffset === firstOffset - 1 && last.deliveryCount === deliveryCount)
         last.lastOffset = lastOffset;
-      else acquired.push({ firstOffset, lastOffset, deliveryCount, isSuspect });
+      else
+        acquired.push({
+          firstOffset,
+          lastOffset,
+          deliveryCount,
+          isSuspect,
+          isIsolated: isSuspect && isIsolated(holder),
+        });
     }
     for (const records of acquired) this.#options.onEvent('delivered', records);
     return acquired;
   }
 
-  /** Returns those of the given offsets that the member does not hold. */
-  notHeld(holder: Holder, offsets: readonly OffsetRange[]): OffsetRange[] {
-    const missing: OffsetRange[] = [];
-    for (const wanted of offsets) {
+  /** Locks records whose lease a former leader has stored. The lease starts over, since its age is unknown. */
+  restore(stored: ShareRange, holder: Holder, now: Now): void {
+    for (const range of this.ranges.isolate(stored)) {
+      if (range.transaction) continue;
+      this.#lock(range, holder, stored.deliveryCount + 1, now);
+      range.isLeaseStored = true;
+    }
+  }
+
+  /** Moves restored locks to the session of their member. */
+  transfer(from: Holder, to: Holder): void {
+    for (const range of this.ranges.items) if (range.holder === from) range.holder = to;
+    to.heldRecords += from.heldRecords;
+    from.heldRecords = 0;
+  }
+
+  /**
+   * Locks the records that a member still runs, but whose lock a former leader granted or this one has ended. That
+   * succeeds unless another member has acquired them or the attempt has an outcome.
+   */
+  reclaim(holder: Holder, attempt: Attempt, now: Now): void {
+    const { ranges } = this;
+    const { deliveryCount = 0 } = attempt;
+    const isFree = (range: Range) =>
+      range.state === 'available' &&
+      ranges.isSettled(range) &&
+      (range.deliveryCount < deliveryCount ||
+        (range.deliveryCount === deliveryCount && range.retryAtMs === 0));
+    if (attempt.lastOffset >= ranges.endOffset) ranges.extendTo(attempt.lastOffset);
+    for (const free of overlapping(ranges.items, attempt).filter(isFree)) {
+      const firstOffset = Math.max(free.firstOffset, attempt.firstOffset);
+      const lastOffset = Math.min(free.lastOffset, attempt.lastOffset);
+      const range = ranges.isolate({ firstOffset, lastOffset })[0] as Range;
+      // The member has survived, so its loss was no evidence.
+      if (range.wasLost) range.suspicion = Math.max(0, range.suspicion - 1);
+      range.wasLost = range.suspicion > 0;
+      this.#lock(range, holder, deliveryCount, now);
+      this.#options.onEvent('reclaimed', range);
+    }
+  }
+
+  /** Returns those of the acknowledged offsets that the member does not hold. */
+  notHeld(holder: Holder, acknowledgements: readonly Acknowledgement[]): NotHeld[] {
+    const missing: NotHeld[] = [];
+    for (const wanted of acknowledgements) {
+      const add = (part: OffsetRange) =>
+        missing.push(
+          wanted.deliveryCount ? { ...part, isDecided: this.#isDecided(part, wanted.type) } : part,
+        );
       let firstOffset = wanted.firstOffset;
       for (const range of overlapping(this.ranges.items, wanted)) {
-        if (range.holder !== holder) continue;
-        if (range.firstOffset > firstOffset) missing.push({ firstOffset, lastOffset: range.firstOffset - 1 });
+        if (!holds(holder, range, wanted)) continue;
+        if (range.firstOffset > firstOffset) add({ firstOffset, lastOffset: range.firstOffset - 1 });
         firstOffset = range.lastOffset + 1;
       }
-      if (firstOffset <= wanted.lastOffset) missing.push({ firstOffset, lastOffset: wanted.lastOffset });
+      if (firstOffset <= wanted.lastOffset) add({ firstOffset, lastOffset: wanted.lastOffset });
     }
     return missing;
   }
@@ -163,6 +242,7 @@ export class ShareWindow {
       if (type === ACKNOWLEDGE_TYPE.renew)
         range.lockedUntilMs = now.monotonicMs + this.#config.lockDurationMs;
       else if (type === ACKNOWLEDGE_TYPE.unprocessed) this.#giveBack(range);
+      else if (type === ACKNOWLEDGE_TYPE.postpone) this.#postpone(range, acknowledgement.delayMs ?? 0, now);
       else if (type === ACKNOWLEDGE_TYPE.release) this.#release(range, error, now);
       else if (type === ACKNOWLEDGE_TYPE.reject) {
         this.#unlock(range);
@@ -177,7 +257,7 @@ export class ShareWindow {
   }
 
   /** Hands held records over to a transaction. They are stored as failed, and a commit overrides that. */
-  acceptInTransaction(holder: Holder, offsets: OffsetRange, transaction: PendingTransaction, now: Now): void {
+  acceptInTransaction(holder: Holder, offsets: Attempt, transaction: PendingTransaction, now: Now): void {
     for (const range of this.#heldWithin(holder, offsets)) {
       this.#unlock(range);
       const isLast = range.deliveryCount >= this.#config.deliveryCountLimit;
@@ -199,29 +279,32 @@ export class ShareWindow {
     });
   }
 
-  /** Releases the records of a member that closed its session. This costs no attempt. */
-  giveBackAll(holder: Holder): void {
-    for (const range of this.ranges.items) if (range.holder === holder) this.#giveBack(range);
+  /** Releases a member's records, except those that it has listed. This costs no attempt. */
+  giveBackAll(holder: Holder, listed: readonly Attempt[] = []): void {
+    const kept = new Set(listed.flatMap((each) => this.#heldWithin(holder, each)));
+    for (const range of this.ranges.items)
+      if (range.holder === holder && !kept.has(range)) this.#giveBack(range);
   }
 
-  /** Releases the records of a member whose connection was lost, and that held `heldRecords` on this node. */
+  /** Releases the records of a member that is presumed dead, and that held `heldRecords` on this node. */
   disconnect(holder: Holder, heldRecords: number): void {
     for (const range of this.ranges.items)
       if (range.holder === holder) this.#lose(range, 'disconnected', heldRecords === 1);
   }
 
-  /** Expires locks, and returns the time until the next lock or backoff ends. */
+  /** Expires locks and stores lasting leases. Returns the time until there is more to do. */
   expire(now: Now): number {
     const { backoff, deadLetters } = this.#config;
     const expired: [Range, boolean][] = [];
-    let waitMs = Number.POSITIVE_INFINITY;
+    let waitMs = this.#storeLeases(now);
     for (const range of this.ranges.items) {
       if (range.holder) {
         if (range.lockedUntilMs <= now.monotonicMs) expired.push([range, range.holder.heldRecords === 1]);
         else waitMs = Math.min(waitMs, range.lockedUntilMs - now.monotonicMs);
       } else if (range.retryAtMs > now.jobTimeMs) {
         // The time may come from a clock that was far ahead.
-        range.retryAtMs = Math.min(range.retryAtMs, Math.ceil(now.jobTimeMs + 2 * backoff.maxDelayMs));
+        const delayMsMax = range.isPostponed ? POSTPONE_MS_MAX : 2 * backoff.maxDelayMs;
+        range.retryAtMs = Math.min(range.retryAtMs, Math.ceil(now.jobTimeMs + delayMsMax));
         waitMs = Math.min(waitMs, range.retryAtMs - now.jobTimeMs);
       } else if (range.state === 'archiving' && !deadLetters && this.ranges.isSettled(range))
         this.ranges.transition(range, 'finished');
@@ -246,6 +329,22 @@ export class ShareWindow {
     }
   }
 
+  /** Finishes those of the offsets that wait for a member or a backoff, and returns them. */
+  discard(offsets: OffsetRange): OffsetRange[] {
+    const { ranges } = this;
+    if (offsets.lastOffset >= ranges.endOffset) ranges.extendTo(offsets.lastOffset);
+    const discarded: { firstOffset: number; lastOffset: number }[] = [];
+    for (const range of ranges.isolate(offsets)) {
+      if (range.state !== 'available' || !ranges.isSettled(range)) continue;
+      ranges.transition(range, 'finished');
+      this.#options.onEvent('discarded', range);
+      const last = discarded.at(-1);
+      if (last?.lastOffset === range.firstOffset - 1) last.lastOffset = range.lastOffset;
+      else discarded.push({ firstOffset: range.firstOffset, lastOffset: range.lastOffset });
+    }
+    return discarded;
+  }
+
   /** Gives up all locks, because this node no longer serves the partition. */
   close(): void {
     for (const range of this.ranges.items) if (range.holder) this.#unlock(range);
@@ -258,14 +357,12 @@ export class ShareWindow {
     const upTo = Math.min(lastChange, durableChange + rangesMax);
     const ranges: ShareRange[] = [];
     for (const range of items) {
-      if (range.change <= durableChange || range.change > upTo) continue;
-      const { firstOffset, lastOffset, state, deliveryCount, retryAtMs } = range;
-      assert(state !== 'acquired', 'a range with an unstored change is not acquired');
+      const change = Math.max(range.change, range.leaseChange);
+      if (change <= durableChange || change > upTo) continue;
+      const { firstOffset, lastOffset, state } = range;
       const last = ranges.at(-1);
-      if (state !== 'finished') {
-        const error = state === 'archiving' ? range.error : null;
-        ranges.push({ firstOffset, lastOffset, state: RANGE_STATE[state], deliveryCount, retryAtMs, error });
-      } else if (last?.state === RANGE_STATE.finished && last.lastOffset === firstOffset - 1)
+      if (state !== 'finished') ranges.push(storedRangeOf(range));
+      else if (last?.state === RANGE_STATE.finished && last.lastOffset === firstOffset - 1)
         ranges[ranges.length - 1] = finishedRange({ firstOffset: last.firstOffset, lastOffset });
       else ranges.push(finishedRange(range));
     }
@@ -312,6 +409,17 @@ export class ShareWindow {
     return true;
   }
 
+  /** True if records are in the state in which an acknowledgement would have left them, or in a later one. */
+  #isDecided(offsets: OffsetRange, type: number): boolean {
+    const { accept, gap, reject, renew } = ACKNOWLEDGE_TYPE;
+    if (type === renew || offsets.lastOffset >= this.ranges.endOffset) return false;
+    return overlapping(this.ranges.items, offsets).every(({ state, deliveryCount, isPostponed }) => {
+      if (state === 'finished') return true;
+      if (type === accept || type === gap) return false;
+      return type === reject ? state === 'archiving' : deliveryCount > 0 || isPostponed;
+    });
+  }
+
   #isMovable(range: Range, kind: MoveKind, afterMs: number): boolean {
     if (!this.ranges.isSettled(range)) return false;
     if (kind === 'dead') return range.state === 'archiving';
@@ -319,13 +427,44 @@ export class ShareWindow {
   }
 
   /** Splits only the member's own ranges, so that stale acknowledgements cannot fragment the window. */
-  #heldWithin(holder: Holder, offsets: OffsetRange): Range[] {
-    const held = overlapping(this.ranges.items, offsets).filter((range) => range.holder === holder);
+  #heldWithin(holder: Holder, offsets: Attempt): Range[] {
+    const isHeld = (range: Range) => holds(holder, range, offsets);
+    const held = overlapping(this.ranges.items, offsets).filter(isHeld);
     const [first, last] = [held[0], held.at(-1)];
     if (!first || !last) return held;
     const firstOffset = Math.max(first.firstOffset, offsets.firstOffset);
     const lastOffset = Math.min(last.lastOffset, offsets.lastOffset);
-    return this.ranges.isolate({ firstOffset, lastOffset }).filter((range) => range.holder === holder);
+    return this.ranges.isolate({ firstOffset, lastOffset }).filter(isHeld);
+  }
+
+  #lock(range: Range, holder: Holder, deliveryCount: number, now: Now): void {
+    assert(range.state === 'available' && !range.holder, 'only an available record is acquired');
+    assert(this.ranges.isSettled(range), 'a record is delivered only after its last outcome is durable');
+    range.state = 'acquired';
+    range.holder = holder;
+    range.lockedAtMs = now.monotonicMs;
+    range.lockedUntilMs = now.monotonicMs + this.#config.lockDurationMs;
+    range.retryAtMs = 0;
+    range.isPostponed = false;
+    range.backlog = undefined;
+    range.deliveryCount = deliveryCount;
+    if (range.suspicion > 0) holder.suspicion = range.suspicion;
+    holder.heldRecords += sizeOf(range);
+    this.#lockedRecords += sizeOf(range);
+  }
+
+  /** Once the oldest unstored lease is due, all are stored with one write. Returns the time until then. */
+  #storeLeases(now: Now): number {
+    if (this.#lockedRecords === 0) return Number.POSITIVE_INFINITY;
+    const unstored = this.ranges.items.filter((range) => range.holder?.leaseId && !range.isLeaseStored);
+    const oldestMs = unstored.reduce((ms, range) => Math.min(ms, range.lockedAtMs), Number.POSITIVE_INFINITY);
+    const waitMs = oldestMs + STORE_LEASE_AFTER_MS - now.monotonicMs;
+    if (waitMs > 0) return waitMs;
+    for (const range of unstored) {
+      range.isLeaseStored = true;
+      range.leaseChange = ++this.ranges.lastChange;
+    }
+    return Number.POSITIVE_INFINITY;
   }
 
   #unlock(range: Range): void {
@@ -336,14 +475,27 @@ export class ShareWindow {
     this.#lockedRecords -= sizeOf(range);
     assert(holder.heldRecords >= 0 && this.#lockedRecords >= 0, 'a record is unlocked once per lock');
     range.holder = undefined;
+    range.isLeaseStored = false;
     range.state = 'available';
   }
 
-  /** Undoes an acquisition. That needs no write, because the acquisition was not stored either. */
+  /** Undoes an acquisition. That needs a write only if the lease was stored. */
   #giveBack(range: Range): void {
+    if (range.isLeaseStored) range.leaseChange = ++this.ranges.lastChange;
     this.#unlock(range);
     range.deliveryCount--;
     this.#options.onEvent('unprocessed', range);
+  }
+
+  #postpone(range: Range, delayMs: number, now: Now): void {
+    this.#unlock(range);
+    range.deliveryCount--;
+    range.suspicion = 0;
+    range.wasLost = false;
+    range.retryAtMs = Math.ceil(now.jobTimeMs + delayMs);
+    range.isPostponed = true;
+    this.ranges.transition(range, 'available');
+    this.#options.onEvent('postponed', range);
   }
 
   #release(range: Range, error: string | null, now: Now): void {
@@ -351,6 +503,7 @@ export class ShareWindow {
     this.#unlock(range);
     this.#options.onEvent('released', range);
     range.suspicion = 0;
+    range.wasLost = false;
     if (range.deliveryCount >= deliveryCountLimit) {
       this.#archive(range, error ?? 'the record reached share.delivery.count.limit');
       this.#options.onEvent('exhausted', range);
@@ -373,8 +526,13 @@ export class ShareWindow {
    * record only with evidence: it was a suspect, and it was either held alone or lost as a suspect before. Other
    * records keep their last attempt. There is no backoff, since most lost records have not failed.
    */
-  #lose(range: Range, cause: keyof typeof LOSS_ERRORS, wasAlone: boolean): void {
+  #lose(range: Range, cause: keyof typeof LOSS_ERRORS, wasAloneHere: boolean): void {
     const limit = this.#config.deliveryCountLimit;
+    const { leaseId, hasOtherWork } = range.holder as Holder;
+    const wasAlone = wasAloneHere && !hasOtherWork;
+    // Suspects run one at a time, which one killed worker does not justify for all of its jobs.
+    const isExcused = leaseId !== undefined && !wasAlone && !range.wasLost;
+    range.wasLost = true;
     this.#unlock(range);
     this.#options.onEvent(cause, range);
     if (range.deliveryCount >= limit && range.suspicion >= (wasAlone ? 1 : 2)) {
@@ -382,7 +540,7 @@ export class ShareWindow {
       this.#options.onEvent('exhausted', range);
       return;
     }
-    if (range.deliveryCount >= Math.min(SUSPECT_FROM_ATTEMPT, limit - 1)) range.suspicion++;
+    if (!isExcused && range.deliveryCount >= Math.min(SUSPECT_FROM_ATTEMPT, limit - 1)) range.suspicion++;
     range.deliveryCount = Math.min(range.deliveryCount, limit - 1);
     this.ranges.transition(range, 'available');
   }

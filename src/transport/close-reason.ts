@@ -27,6 +27,7 @@ const CLOSE_TEXT_BYTES_MAX = 123;
  */
 export function reasonOfCode(code: number, message: string): CloseReason {
   if (code === 1006) return { code: 'reset', message: 'the connection was lost' };
+  if (message === PROXIED_CALLER_TIMED_OUT) return { code: 'timeout', message };
   if (code === 1000 || code === 1001 || code === 1005)
     return { code: 'closed', message: message || 'closed by peer' };
   return {
@@ -34,6 +35,9 @@ export function reasonOfCode(code: number, message: string): CloseReason {
     message: message || `closed by peer with code ${code}`,
   };
 }
+
+/** The close text with which a proxying node reports that its client was silent, and may still be alive. */
+export const PROXIED_CALLER_TIMED_OUT = 'the proxied client timed out';
 
 /** Truncates text at a character boundary so that it fits in a close frame. */
 export function closeText(text: string): string {

@@ -66,9 +66,18 @@ test.each([
 });
 
 test('a handover between connected nodes does not wait for the lease', async () => {
-  const { sim, reassign, acceptOnNewLeader } = await beforeHandover();
+  const { sim, stale, reassign, acceptOnNewLeader } = await beforeHandover();
+  await sim.run(stale.worker.close());
   const startMs = sim.world.nowMs;
   await reassign();
   await acceptOnNewLeader();
   expect(sim.world.nowMs - startMs).toBeLessThan(400);
+});
+
+test('a paused worker reports to the new leader before the grace period is over', async () => {
+  const { sim, reassign, acceptOnNewLeader } = await beforeHandover();
+  const startMs = sim.world.nowMs;
+  await reassign();
+  await acceptOnNewLeader();
+  expect(sim.world.nowMs - startMs).toBeLessThan(1_500);
 });

@@ -24,6 +24,8 @@ function setUp() {
   const sessions = new ShareSessions({
     sessionsMax: 1,
     hasPartition: () => true,
+    nowMs: () => 0,
+    onDetached: () => {},
     onEnded: (_, cause) => ended.push(cause),
   });
   const caller = connection(1);

@@ -93,6 +93,61 @@ test('one held record stalls nothing, and the stored state stays one range', () 
   expect(p.stored).toMatchObject({ startOffset: 0, ranges: [{ firstOffset: 1, lastOffset: 9_999 }] });
 });
 
+test('a postponed record spends no attempt, outlasts the longest backoff and a failover, and blocks its key', () => {
+  const p = partition([1, 1], { 'share.delivery.count.limit': '1', 'share.retry.backoff.max.ms': '1000' });
+  const holder = member();
+  p.fetch(holder);
+  const postponed = {
+    firstOffset: 0,
+    lastOffset: 0,
+    type: ACKNOWLEDGE_TYPE.postpone,
+    error: null,
+    delayMs: 60_000,
+  };
+  p.window.acknowledge(holder, postponed, { monotonicMs: 0, jobTimeMs: 1 });
+  p.flush();
+  p.failOver();
+  for (const ms of [1, 59_998]) p.pass(ms);
+  expect(p.fetch(holder)).toEqual([]);
+  p.pass(1);
+  expect(p.fetch(holder)).toEqual([0]);
+  expect(p.window.ranges.items[0]?.deliveryCount).toBe(1);
+});
+
+test('backlogs that alternate with each other and with markers neither block other keys nor lose their order', () => {
+  const keys = [...Array.from({ length: 60_000 }, (_, i) => (i % 3 === 2 ? MARKER : i % 15)), 99];
+  const p = partition(keys);
+  const holder = member();
+  expect(p.fetch(holder)).toEqual([0, 1, 3, 4, 6, 7, 9, 10, 12, 13, 60_000]);
+  for (const offset of [4, 19, 34]) {
+    p.report(holder, 'accept', offset, offset);
+    p.flush();
+    expect(p.fetch(holder)).toEqual([offset + 15]);
+  }
+  expect(p.window.ranges.items.length).toBeLessThan(40);
+});
+
+test('a lock is reclaimed only while the attempt has no outcome and no other holder', () => {
+  const p = partition(unkeyed(4));
+  const [former, other] = [member(), member()];
+  const now = { monotonicMs: 0, jobTimeMs: 1 };
+  p.fetch(former);
+  p.report(former, 'release', 1, 1);
+  p.report(former, 'accept', 2, 2);
+  p.flush();
+  p.failOver();
+  expect(p.fetch(other, 1)).toEqual([0]);
+  const claim = {
+    firstOffset: 0,
+    lastOffset: 3,
+    deliveryCount: 1,
+    type: ACKNOWLEDGE_TYPE.renew,
+    error: null,
+  };
+  p.window.reclaim(former, claim, now);
+  expect(p.window.notHeld(former, [claim])).toEqual([{ firstOffset: 0, lastOffset: 2, isDecided: false }]);
+});
+
 test('the backoff doubles up to its maximum across failovers, and the last attempt ends as a dead letter', () => {
   const p = partition(unkeyed(1), { ...DEAD_LETTERS, 'share.retry.backoff.max.ms': '5000' });
   const holder = member();

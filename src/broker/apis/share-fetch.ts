@@ -40,7 +40,14 @@ export const shareFetch = serves(ShareFetch, guarded(groupOnly, fetchInSession),
 /** Applies a member's acknowledgements, and responds once they are durable. */
 export const shareAcknowledge = serves(ShareAcknowledge, async (context, request, from) => {
   const { shares, clock } = context;
-  const session = shares.sessions.continued(request, callerOf(context, from), clock.monotonicMs());
+  if (request.isReport) {
+    checkLevel(context, FEATURE_LEVEL.jobLeases, 'leases');
+    if (from.caller.closed) return undefined;
+  }
+  const caller = callerOf(context, from);
+  const session = request.isReport
+    ? shares.sessions.forReport(request, caller, clock.monotonicMs())
+    : shares.sessions.continued(request, caller, clock.monotonicMs());
   const { transactionalId, producerId, producerEpoch } = request;
   const error =
     transactionalId && transactionHolderError(context, from, transactionalId, producerId, producerEpoch);
@@ -95,18 +102,22 @@ function checkLimits({
     throw new KafkaError('INVALID_REQUEST', `${shareAcquireMode} is not a share acquire mode`);
 }
 
-function callerOf(context: BrokerContext, { caller }: RequestContext): ShareCaller {
-  const level = FEATURE_LEVEL.shareGroups;
+function checkLevel(context: BrokerContext, level: number, feature: string): void {
   if (context.image().featureLevel < level)
     throw new KafkaError(
       'UNSUPPORTED_VERSION',
-      `share groups require feature level ${level}; upgrade all nodes`,
+      `${feature} require feature level ${level}; upgrade all nodes`,
     );
+}
+
+function callerOf(context: BrokerContext, { caller }: RequestContext): ShareCaller {
+  checkLevel(context, FEATURE_LEVEL.shareGroups, 'share groups');
   return {
     principal: principalText(caller.principal),
     isKafka: caller.encoding === 'kafka',
     connectionId: caller.connectionId,
     closeCallbacks: closeCallbacks(caller),
+    isTimedOut: () => caller.timedOut === true,
   };
 }
 

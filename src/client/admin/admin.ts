@@ -30,6 +30,7 @@ import type {
   StreamsGroupDescription,
   StreamsReset,
 } from './operation-types.ts';
+import type { JobPage, ListJobsOptions } from './queues/job-types.ts';
 import type {
   DeadLetterPage,
   DeadLetterSelection,
@@ -479,6 +480,11 @@ export class Admin {
    */
   async deleteQueue(name: string): Promise<string[]> {
     return (await queues()).deleteQueue(this.#calls, name);
+  }
+
+  /** Returns one page of a queue's waiting, running and retrying jobs, highest priority first. */
+  async listJobs(queue: string, options: ListJobsOptions = {}): Promise<JobPage> {
+    return (await queues()).listJobs(this.#calls, queue, options);
   }
 
   /** Returns one page of a queue's dead letters, oldest first. */

@@ -83,7 +83,10 @@ export class JobRunner<V, R> implements AttemptHost<V, R> {
       renewsLocks: true,
       bufferedMsMax: BUFFERED_MS_MAX,
       demand: () => (this.#isActive ? this.#prefetch.demand(this.#busy + this.#member.buffer.size) : 0),
-      onRecords: () => this.wake(),
+      onRecords: () => {
+        this.attemptsMax = this.#member.deliveryCountLimit || this.attemptsMax;
+        this.wake();
+      },
       onError: (error) => this.#onFailure(error),
       onAssigned: () => spec.onReady(),
       onSurplus: () => this.#prefetch.reset(),
@@ -164,8 +167,10 @@ export class JobRunner<V, R> implements AttemptHost<V, R> {
 
   async #syncSettings(): Promise<void> {
     try {
-      if (this.#isConfigured) this.attemptsMax = await readAttempts(this.#queue);
-      else {
+      if (this.#isConfigured) {
+        // Only older nodes do not report the limit with each fetch.
+        if (this.#member.deliveryCountLimit === 0) this.attemptsMax = await readAttempts(this.#queue);
+      } else {
         this.attemptsMax = await configureQueue(this.#queue, this.#spec.options);
         if (this.#closing !== undefined) return;
         this.#isConfigured = true;

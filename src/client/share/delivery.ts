@@ -18,7 +18,9 @@ export interface SharePartition {
 /** The records of one partition that the member holds on one leader. */
 export interface HeldPartition extends SharePartition {
   readonly deliveries: Map<number, Delivery>;
-  readonly locks: {
+  /** With leases, this changes when the partition gets a new leader. */
+  locks: {
+    readonly hasLeases: boolean;
     acknowledge(delivery: Delivery): void;
     /** Resolves once the leader has renewed the lock or, given a transaction, added the record to it. */
     confirm(delivery: Delivery, transaction?: OpenTransaction): Promise<void>;
@@ -32,11 +34,19 @@ export class Delivery {
   readonly leaderEpoch: number;
   /** The earliest time at which the lock can expire on the leader, on the monotonic real-time clock. */
   expiresAtMs: number;
-  /** `queued` and `sent` describe the acknowledgement. */
+  /** `queued` and `sent` describe the acknowledgement. With leases, one that fails is queued again. */
   state: 'held' | 'queued' | 'sent' | 'settled' = 'held';
   type: number = ACKNOWLEDGE_TYPE.accept;
   /** The error text of a release or rejection. */
   reason: string | null = null;
+  /** The time for which the record is postponed. */
+  delayMs = 0;
+  /** The request whose response decides the acknowledgement. */
+  request: object | undefined;
+  /** True if an earlier request may have applied the acknowledgement. */
+  isRepeated = false;
+  /** True once the leader has added the record to a transaction, which ends its lock. */
+  isPrepared = false;
   /** Set if the delivery ended without a confirmed acknowledgement. */
   error: ClientError | undefined;
   observer: { onSettled(error: ClientError | undefined): void } | undefined;
@@ -64,6 +74,18 @@ export class Delivery {
     this.type = type;
     this.reason = reason;
     this.source.locks.acknowledge(this);
+  }
+
+  /** False if the cluster's feature level does not allow `postpone`. */
+  get canPostpone(): boolean {
+    return this.source.locks.hasLeases;
+  }
+
+  /** Returns the record for `delayMs`, without counting an attempt. */
+  postpone(delayMs: number): void {
+    if (this.state !== 'held') return;
+    this.delayMs = Math.ceil(delayMs);
+    this.acknowledge(ACKNOWLEDGE_TYPE.postpone);
   }
 
   /** Ends the delivery: with a confirmed acknowledgement or, given a `cause`, with a lost lock. */
@@ -99,7 +121,6 @@ export class Delivery {
   enlist(): TransactionParticipant {
     this.checkUndecided();
     let resolve: (error: Error | undefined) => void;
-    let isPrepared = false;
     this.transaction = new Promise((resolveTransaction) => {
       resolve = resolveTransaction;
     });
@@ -109,7 +130,7 @@ export class Delivery {
         this.state = 'sent';
         try {
           await this.source.locks.confirm(this, transaction);
-          isPrepared = true;
+          this.isPrepared = true;
         } catch (error) {
           if (this.state === 'sent') this.state = 'held';
           throw this.error ?? error;
@@ -117,7 +138,7 @@ export class Delivery {
       },
       onEnd: (error) => {
         this.transaction = undefined;
-        if (isPrepared) this.settle(error);
+        if (this.isPrepared) this.settle(error);
         resolve(error);
       },
     };

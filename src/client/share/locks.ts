@@ -1,61 +1,99 @@
-/** The record locks that a member holds on one leader: their renewal, expiry and batched acknowledgement. */
+/**
+ * The record locks that a member holds on one leader: their renewal, expiry and batched acknowledgement.
+ *
+ * Without leases, a lock ends with its connection or leader. With leases, it ends only when it expires or the leader
+ * has given the record to another member. After any other failure, the session reports its locks again, and the
+ * acknowledgements are repeated.
+ */
 
 import { asError } from '../../platform/as-error.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { sleep } from '../../platform/time/retry.ts';
+import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import {
   ACKNOWLEDGE_TYPE,
-  ACKNOWLEDGEMENT_ERROR_CHARS_MAX,
+  LEASE_GRACE_MS,
   type ShareAcknowledgeRequest,
   type ShareAcknowledgeResponse,
 } from '../../protocol/messages/share-acknowledge.ts';
 import type { Time } from '../cluster/rpc.ts';
-import { addTo, topicsOf } from '../grouping.ts';
+import { isRetriable, isTokenUnavailable } from '../errors.ts';
+import { addTo } from '../grouping.ts';
 import type { OpenTransaction } from '../producer/transactional-producer.ts';
 import { Alarm } from '../waiting.ts';
 import type { Delivery, HeldPartition, SharePartition } from './delivery.ts';
+import { addFailures, type Failures, NotHeldError, topicsFor } from './lock-requests.ts';
 
 export type Acknowledgements = Omit<ShareAcknowledgeRequest, 'groupId' | 'memberId' | 'shareSessionEpoch'>;
 
 interface LocksHost {
   readonly realTime: Time;
   readonly renewsLocks: boolean;
+  hasLeases(): boolean;
+  /** False while the locks must be reported before any other request. */
+  isOpen(): boolean;
+  /** Returns the assigned partitions that this node leads. */
+  assigned(): readonly SharePartition[];
   send(request: Acknowledgements): Promise<ShareAcknowledgeResponse>;
+  /** Called when a partition failed in a way that a later report can repair. */
+  onInterrupted(error: Error): void;
   /** Schedules a call of `flush`. */
   wake(): void;
 }
-
-/** The deliveries of a request for which it failed. */
-type Failures = Map<Delivery, Error>;
 
 /** An acknowledgement takes a replicated write, so several requests overlap. */
 const REQUESTS_IN_FLIGHT_MAX = 4;
 /** Keeps a request small even if every record has its own error text. */
 const RECORDS_PER_REQUEST_MAX = 2_000;
-/** A lock is renewed after a third of its duration, so four checks can try before it expires. */
-const CHECKS_PER_LOCK = 6;
+/** A lease is renewed at least this often, so that its member finds a new leader within the grace period. */
+export const LEASE_RENEWAL_MS = LEASE_GRACE_MS / 3;
+/** A transaction waits this long for a connection or a leader, which is its default timeout. */
+const TRANSACTION_WAIT_MS = 10_000;
+const TRANSACTION_RETRY_MS = 50;
+
+/** The errors after which a session must be opened again. A request that merely times out does not end it. */
+export const SESSION_ERRORS: readonly ErrorName[] = [
+  'NETWORK_EXCEPTION',
+  'BROKER_NOT_AVAILABLE',
+  'SHARE_SESSION_NOT_FOUND',
+  'INVALID_SHARE_SESSION_EPOCH',
+];
+
+const keyOf = ({ topicId, partition }: SharePartition) => `${topicId} ${partition}`;
 
 export class Locks {
   readonly #host: LocksHost;
   readonly #partitions = new Map<string, HeldPartition>();
-  readonly #queued: Delivery[] = [];
+  #queued: Delivery[] = [];
   /** The calls of `confirm` in the current microtask, which share one request per transaction. */
   readonly #confirming = new Map<
     OpenTransaction | undefined,
     { deliveries: Set<Delivery>; failures: Promise<Failures> }
   >();
+  /** The acknowledgement requests whose responses are awaited. */
+  readonly #requests = new Set<object>();
   readonly #alarm: Alarm;
   #checkAtMs = Number.POSITIVE_INFINITY;
   #durationMs = 0;
-  #requestsInFlight = 0;
+  #renewals = 0;
 
   constructor(host: LocksHost) {
     this.#host = host;
     this.#alarm = new Alarm(host.realTime, () => this.#check());
   }
 
+  get hasLeases(): boolean {
+    return this.#host.hasLeases();
+  }
+
   /** True if no acknowledgement is waiting to be sent or confirmed. */
   get isFlushed(): boolean {
-    return this.#requestsInFlight === 0 && this.#queued.length === 0;
+    return this.#requests.size === 0 && this.#all().every(({ state }) => state !== 'queued');
+  }
+
+  /** True if the member holds no record here. */
+  get isEmpty(): boolean {
+    for (const { deliveries } of this.#partitions.values()) if (deliveries.size > 0) return false;
+    return true;
   }
 
   /** True if acknowledgements pile up, in which case more records would only add to the redeliveries. */
@@ -68,7 +106,7 @@ export class Locks {
   }
 
   partition(assigned: SharePartition): HeldPartition {
-    const key = `${assigned.topicId} ${assigned.partition}`;
+    const key = keyOf(assigned);
     const held = this.#partitions.get(key) ?? { ...assigned, deliveries: new Map(), locks: this };
     this.#partitions.set(key, held);
     return held;
@@ -77,7 +115,17 @@ export class Locks {
   /** Starts to watch the locks that a fetch has acquired. */
   watch(durationMs: number): void {
     this.#durationMs = durationMs;
-    this.#checkBy(this.#host.realTime.clock.monotonicMs() + durationMs / CHECKS_PER_LOCK);
+    this.#checkBy(this.#nowMs() + this.#renewalMs / 2);
+  }
+
+  /** Moves the leases of a partition to its new leader, whose session must then report them. */
+  handOver(held: HeldPartition, to: Locks): void {
+    this.#partitions.delete(keyOf(held));
+    this.#queued = this.#queued.filter(({ source }) => source !== held);
+    for (const delivery of held.deliveries.values()) this.#interrupt(delivery);
+    held.locks = to;
+    to.#partitions.set(keyOf(held), held);
+    to.watch(this.#durationMs);
   }
 
   acknowledge(delivery: Delivery): void {
@@ -85,11 +133,102 @@ export class Locks {
   }
 
   flush(): void {
-    while (this.#queued.length > 0 && this.#requestsInFlight < REQUESTS_IN_FLIGHT_MAX)
+    if (!this.#host.isOpen()) return;
+    while (this.#queued.length > 0 && this.#requests.size < REQUESTS_IN_FLIGHT_MAX)
       void this.#sendQueued(this.#queued.splice(0, RECORDS_PER_REQUEST_MAX));
   }
 
+  /**
+   * Renews all locks with a report, and queues the acknowledgements whose outcome is unknown. Responses to earlier
+   * requests no longer count, because the report may restore a lock that one of them has released.
+   */
+  async report(): Promise<void> {
+    this.#requests.clear();
+    for (const delivery of this.#all()) {
+      this.#interrupt(delivery);
+      // The report returns the records that it does not list.
+      if (delivery.state === 'queued' && delivery.type === ACKNOWLEDGE_TYPE.unprocessed) delivery.settle();
+    }
+    const listed = this.#all().filter(({ isPrepared }) => !isPrepared);
+    this.#queued = listed.filter(({ state }) => state === 'queued');
+    await this.#renew(listed, true);
+  }
+
   async confirm(delivery: Delivery, transaction?: OpenTransaction): Promise<void> {
+    const deadlineMs = this.#nowMs() + TRANSACTION_WAIT_MS;
+    let error = await this.#confirm(delivery, transaction);
+    while (transaction && error && this.#canRepair(error) && isCurrent(delivery)) {
+      if (this.#nowMs() >= Math.min(deadlineMs, delivery.expiresAtMs)) break;
+      await sleep(this.#host.realTime.timers, TRANSACTION_RETRY_MS);
+      error = await (delivery.source.locks as Locks).#confirm(delivery, transaction);
+    }
+    if (error === undefined) return;
+    if (transaction !== undefined && (!isCurrent(delivery) || this.#meansLost(error))) delivery.settle(error);
+    throw delivery.error ?? error;
+  }
+
+  /** Renews all locks now, to find out whether they and their session still exist. */
+  verify(): void {
+    if (this.#host.renewsLocks && this.#host.isOpen()) void this.#renew(this.#unsent());
+  }
+
+  loseAll(cause: Error): void {
+    for (const delivery of this.#unsent()) delivery.lose(cause);
+    for (const { deliveries } of this.#partitions.values()) deliveries.clear();
+    this.#checkAtMs = Number.POSITIVE_INFINITY;
+    this.#alarm.clear();
+  }
+
+  /** A lock is renewed at this age, and checked twice as often, so at least four checks can try before it expires. */
+  get #renewalMs(): number {
+    return Math.min(this.#durationMs / 3, this.hasLeases ? LEASE_RENEWAL_MS : Number.POSITIVE_INFINITY);
+  }
+
+  #nowMs(): number {
+    return this.#host.realTime.clock.monotonicMs();
+  }
+
+  #unsent(): Delivery[] {
+    return this.#all().filter(({ state }) => state !== 'sent');
+  }
+
+  #all(): Delivery[] {
+    return [...this.#partitions.values()].flatMap(({ deliveries }) => [...deliveries.values()]);
+  }
+
+  /** Stops waiting for the response to a delivery's acknowledgement. The next report queues it again. */
+  #interrupt(delivery: Delivery): void {
+    if (delivery.state !== 'sent' || delivery.request === undefined) return;
+    delivery.request = undefined;
+    delivery.state = 'queued';
+    delivery.isRepeated = true;
+  }
+
+  #checkBy(atMs: number): void {
+    this.#checkAtMs = Math.min(this.#checkAtMs, atMs);
+    this.#alarm.set(this.#checkAtMs);
+  }
+
+  #check(): void {
+    const nowMs = this.#nowMs();
+    this.#checkAtMs = Number.POSITIVE_INFINITY;
+    let nextMs = nowMs + this.#renewalMs / 2;
+    const all = this.#all();
+    const due: Delivery[] = [];
+    for (const delivery of all) {
+      delivery.expire(nowMs);
+      if (delivery.state === 'settled') this.#host.wake();
+      if (delivery.state === 'sent' || delivery.state === 'settled') continue;
+      nextMs = Math.min(nextMs, delivery.expiresAtMs);
+      if (delivery.expiresAtMs - nowMs <= this.#durationMs - this.#renewalMs) due.push(delivery);
+    }
+    const mayRenew = this.#host.renewsLocks && this.#host.isOpen() && this.#renewals < REQUESTS_IN_FLIGHT_MAX;
+    if (mayRenew && due.length > 0) void this.#renew(due);
+    if (all.length > 0) this.#checkBy(Math.max(nextMs, nowMs + 1));
+  }
+
+  async #confirm(delivery: Delivery, transaction: OpenTransaction | undefined): Promise<Error | undefined> {
+    if (!this.#host.isOpen()) return new KafkaError('BROKER_NOT_AVAILABLE', 'the leader is not connected');
     let batch = this.#confirming.get(transaction);
     if (batch === undefined) {
       const deliveries = new Set<Delivery>();
@@ -101,80 +240,72 @@ export class Locks {
       this.#confirming.set(transaction, batch);
     }
     batch.deliveries.add(delivery);
-    const error = (await batch.failures).get(delivery);
-    if (error === undefined) return;
-    const isReplaced = delivery.source.deliveries.get(delivery.record.offset) !== delivery;
-    if (transaction !== undefined && (isReplaced || meansLost(error))) delivery.settle(error);
-    throw delivery.error ?? error;
+    return (await batch.failures).get(delivery);
   }
 
-  /** Renews all locks now, to find out whether they still exist. */
-  verify(): void {
-    if (this.#host.renewsLocks) void this.#renew(this.#unsent());
-  }
-
-  loseAll(cause: Error): void {
-    for (const delivery of this.#unsent()) delivery.lose(cause);
-    for (const { deliveries } of this.#partitions.values()) deliveries.clear();
-    this.#checkAtMs = Number.POSITIVE_INFINITY;
-    this.#alarm.clear();
-  }
-
-  #unsent(): Delivery[] {
-    return this.#all().filter(({ state }) => state !== 'sent');
-  }
-
-  #all(): Delivery[] {
-    return [...this.#partitions.values()].flatMap(({ deliveries }) => [...deliveries.values()]);
-  }
-
-  #checkBy(atMs: number): void {
-    this.#checkAtMs = Math.min(this.#checkAtMs, atMs);
-    this.#alarm.set(this.#checkAtMs);
-  }
-
-  #check(): void {
-    const nowMs = this.#host.realTime.clock.monotonicMs();
-    this.#checkAtMs = Number.POSITIVE_INFINITY;
-    let nextMs = nowMs + this.#durationMs / CHECKS_PER_LOCK;
-    const all = this.#all();
-    const due: Delivery[] = [];
-    for (const delivery of all) {
-      delivery.expire(nowMs);
-      if (delivery.state === 'sent' || delivery.state === 'settled') continue;
-      nextMs = Math.min(nextMs, delivery.expiresAtMs);
-      if (delivery.expiresAtMs - nowMs <= (this.#durationMs * 2) / 3) due.push(delivery);
-    }
-    if (this.#host.renewsLocks) void this.#renew(due);
-    if (all.length > 0) this.#checkBy(Math.max(nextMs, nowMs + 1));
-  }
-
-  async #renew(deliveries: readonly Delivery[]): Promise<Failures> {
-    const sentAtMs = this.#host.realTime.clock.monotonicMs();
-    const failures = await this.#exchange(deliveries, { isRenewAck: true });
+  async #renew(deliveries: readonly Delivery[], isReport = false): Promise<Failures> {
+    const sentAtMs = this.#nowMs();
+    this.#renewals++;
+    const failures = await this.#exchange(deliveries, { isRenewAck: true, isReport });
+    this.#renewals--;
     for (const delivery of deliveries) {
       const error = failures.get(delivery);
+      // A former leader's response says nothing about the lease.
+      if (delivery.source.locks !== this) continue;
       if (error === undefined) {
         delivery.expiresAtMs = sentAtMs + this.#durationMs;
         // The group's lock duration may have been shortened.
-        if (delivery.state === 'held') this.#checkBy(sentAtMs + this.#durationMs / 3);
-      } else if (meansLost(error)) delivery.lose(error);
+        if (delivery.state === 'held') this.#checkBy(sentAtMs + this.#renewalMs);
+      } else if (this.#meansLost(error) && !delivery.isRepeated) {
+        delivery.lose(error);
+        this.#host.wake();
+      }
     }
     return failures;
   }
 
   async #sendQueued(queued: readonly Delivery[]): Promise<void> {
-    const nowMs = this.#host.realTime.clock.monotonicMs();
+    const nowMs = this.#nowMs();
     // After an expiry, the acknowledgement could apply to a later delivery of the record to this member.
     for (const delivery of queued) delivery.expire(nowMs);
     const deliveries = queued.filter(({ state }) => state === 'queued');
-    for (const delivery of deliveries) delivery.state = 'sent';
-    this.#requestsInFlight++;
+    const request = {};
+    for (const delivery of deliveries) {
+      delivery.state = 'sent';
+      delivery.request = request;
+    }
+    this.#requests.add(request);
     const failures = await this.#exchange(deliveries, {});
-    this.#requestsInFlight--;
-    for (const delivery of deliveries)
-      delivery.settle(failures.size > 0 ? failures.get(delivery) : undefined);
+    this.#requests.delete(request);
+    for (const delivery of deliveries) {
+      if (delivery.request !== request) continue;
+      const error = failures.size > 0 ? failures.get(delivery) : undefined;
+      if (error === undefined || this.#wasApplied(delivery, error)) delivery.settle();
+      else if (this.#canRepair(error) && isCurrent(delivery)) this.#interrupt(delivery);
+      else delivery.settle(error);
+    }
     this.#host.wake();
+  }
+
+  /**
+   * True if the record's outcome comes from this member's earlier request. No other member can have acquired the
+   * record within the grace period after the last renewal.
+   */
+  #wasApplied({ isRepeated, expiresAtMs }: Delivery, error: Error): boolean {
+    const exclusiveUntilMs = expiresAtMs - Math.max(0, this.#durationMs - LEASE_GRACE_MS);
+    return isRepeated && error instanceof NotHeldError && error.isDecided && this.#nowMs() < exclusiveUntilMs;
+  }
+
+  #canRepair(error: Error): boolean {
+    const isSessionError = error instanceof KafkaError && SESSION_ERRORS.includes(error.code);
+    return this.hasLeases && (isSessionError || isRetriable(error) || isTokenUnavailable(error));
+  }
+
+  #meansLost(error: Error): boolean {
+    if (!(error instanceof KafkaError)) return false;
+    return (
+      error.code === 'INVALID_RECORD_STATE' || (error.code === 'NOT_LEADER_OR_FOLLOWER' && !this.hasLeases)
+    );
   }
 
   /** Sends one ShareAcknowledge request. Never rejects. */
@@ -183,19 +314,24 @@ export class Locks {
     fields: Omit<Acknowledgements, 'topics'>,
   ): Promise<Failures> {
     const failures: Failures = new Map();
-    if (deliveries.length === 0) return failures;
+    const { hasLeases } = this;
+    const isRenewal = fields.isRenewAck === true;
     const bySource = new Map<HeldPartition, Delivery[]>();
+    // Listing all partitions lets each of them ask for a report.
+    if (hasLeases && isRenewal)
+      for (const each of this.#host.assigned()) bySource.set(this.partition(each), []);
     for (const delivery of deliveries) addTo(bySource, delivery.source, delivery);
-    const topics = new Map<string, { partitionIndex: number; acknowledgementBatches: Range[] }[]>();
-    for (const [{ topicId, partition }, ofPartition] of bySource)
-      addTo(topics, topicId, {
-        partitionIndex: partition,
-        acknowledgementBatches: rangesOf(ofPartition, fields.isRenewAck),
-      });
+    if (bySource.size === 0 && !fields.isReport) return failures;
     try {
-      const response = await this.#host.send({ ...fields, topics: topicsOf(topics) });
+      const response = await this.#host.send({
+        ...fields,
+        topics: topicsFor(bySource, isRenewal, hasLeases),
+      });
       this.#durationMs = response.acquisitionLockTimeoutMs || this.#durationMs;
-      for (const [source, ofPartition] of bySource) addFailures(failures, response, source, ofPartition);
+      for (const [source, ofPartition] of bySource) {
+        const error = addFailures(failures, response, source, ofPartition);
+        if (error !== undefined && this.#canRepair(error)) this.#host.onInterrupted(error);
+      }
     } catch (error) {
       for (const delivery of deliveries) failures.set(delivery, asError(error));
     }
@@ -203,48 +339,6 @@ export class Locks {
   }
 }
 
-const meansLost = (error: Error): boolean =>
-  error instanceof KafkaError &&
-  (error.code === 'INVALID_RECORD_STATE' || error.code === 'NOT_LEADER_OR_FOLLOWER');
-
-type Range = { firstOffset: number; lastOffset: number; acknowledgeTypes: number[]; error: string | null };
-
-/** Sorts the deliveries of a partition, and merges adjacent ones that have the same outcome. */
-function rangesOf(deliveries: Delivery[], isRenewal = false): Range[] {
-  const ranges: Range[] = [];
-  let last: Range | undefined;
-  for (const delivery of deliveries.sort((a, b) => a.record.offset - b.record.offset)) {
-    const { offset } = delivery.record;
-    const type = isRenewal ? ACKNOWLEDGE_TYPE.renew : delivery.type;
-    const error = delivery.reason?.slice(0, ACKNOWLEDGEMENT_ERROR_CHARS_MAX) ?? null;
-    if (last?.lastOffset === offset - 1 && last.acknowledgeTypes[0] === type && last.error === error) {
-      last.lastOffset = offset;
-    } else {
-      last = { firstOffset: offset, lastOffset: offset, acknowledgeTypes: [type], error };
-      ranges.push(last);
-    }
-  }
-  return ranges;
-}
-
-function addFailures(
-  failures: Failures,
-  { responses }: ShareAcknowledgeResponse,
-  source: SharePartition,
-  deliveries: readonly Delivery[],
-): void {
-  const result = responses
-    .find(({ topicId }) => topicId === source.topicId)
-    ?.partitions.find(({ partitionIndex }) => partitionIndex === source.partition);
-  if (result?.errorCode !== ERROR_CODE.NONE) {
-    const error = errorFor(result?.errorCode ?? ERROR_CODE.UNKNOWN_SERVER_ERROR, result?.errorMessage);
-    for (const delivery of deliveries) failures.set(delivery, error);
-    return;
-  }
-  for (const { firstOffset, lastOffset } of result.notAcquired ?? []) {
-    const error = new KafkaError('INVALID_RECORD_STATE', 'this member no longer holds its lock');
-    for (const delivery of deliveries)
-      if (delivery.record.offset >= firstOffset && delivery.record.offset <= lastOffset)
-        failures.set(delivery, error);
-  }
-}
+/** False if the delivery has ended, or the record was delivered to this member again. */
+const isCurrent = (delivery: Delivery): boolean =>
+  delivery.source.deliveries.get(delivery.record.offset) === delivery;

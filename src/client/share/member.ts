@@ -7,19 +7,23 @@
  * all. Records that the application does not take soon are returned, so that an idle member can have them.
  */
 
+import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { uuidFrom } from '../../protocol/uuid.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { closedError } from '../errors.ts';
 import { Alarm, atMostUntil, ChangeSignal } from '../waiting.ts';
-import type { Delivery } from './delivery.ts';
+import type { SharePartition } from './delivery.ts';
 import { DeliveryBuffer } from './delivery-buffer.ts';
+import { LEASE_RENEWAL_MS } from './locks.ts';
 import { Membership } from './membership.ts';
-import { type FetchPlan, type SessionHost, ShareSession } from './session.ts';
+import { type FetchPlan, isSamePartition, type SessionHost, ShareSession } from './session.ts';
+import { Suspects } from './suspects.ts';
 
 interface MemberOptions {
   readonly groupId: string;
   /** The priority of each subscribed topic. Topics with a lower number are served first. */
   readonly topics: ReadonlyMap<string, number>;
+  /** If true, the locks are also leases, as soon as the cluster supports them. */
   readonly renewsLocks: boolean;
   /** The time after which records that were not taken are returned, or earlier if their locks would expire. */
   readonly bufferedMsMax: number;
@@ -45,6 +49,8 @@ const memberNumbers = new WeakMap<Cluster, Set<number>>();
 
 export class ShareMember {
   readonly buffer = new DeliveryBuffer();
+  /** The group's attempt limit as of the last fetch, or 0 if the cluster does not report it. */
+  deliveryCountLimit = 0;
   readonly #cluster: Cluster;
   readonly #options: MemberOptions;
   readonly #host: SessionHost;
@@ -57,11 +63,12 @@ export class ShareMember {
   readonly #alarm: Alarm;
   readonly #flushed: ChangeSignal;
   readonly #cleanUps: readonly (() => void)[];
-  /** The member holds at most one record that is suspected of crashing its holders. See `ShareFetch`. */
-  #suspect: Delivery | undefined;
+  readonly #suspects: Suspects;
   /** The first fetch waits briefly for the metadata of all topics, since one may have a higher priority. */
   #startAtMs: number | undefined;
+  #hasLeases = false;
   #isAwake = false;
+  #isClosed = false;
   #closing: Promise<void> | undefined;
 
   constructor(cluster: Cluster, options: MemberOptions) {
@@ -71,12 +78,20 @@ export class ShareMember {
     let number = 0;
     while (numbers.has(number)) number++;
     memberNumbers.set(cluster, numbers.add(number));
+    this.#suspects = options.renewsLocks ? Suspects.of(cluster.runtime.realTime.timers) : new Suspects();
+    this.#suspects.members.add(this);
     this.#host = {
       cluster,
       groupId: options.groupId,
       memberId: uuidFrom(cluster.runtime.random.bytes(16)),
       channel: `shares ${Math.floor(number / MEMBERS_PER_CONNECTION)}`,
       renewsLocks: options.renewsLocks,
+      hasLeases: false,
+      hasOtherWork: () => this.#suspects.members.size > 1 || this.#leaders().length > 1,
+      onMetadataStale: () => {
+        cluster.requestUpdate();
+        this.#membership.heartbeatSoon();
+      },
       wake: () => this.wake(),
       onError: (error) => {
         if (this.#closing === undefined) options.onError(error);
@@ -87,15 +102,27 @@ export class ShareMember {
     this.#flushed = new ChangeSignal(cluster.runtime);
     this.#cleanUps = [
       () => numbers.delete(number),
-      cluster.onUpdate(() => (cluster.closed ? void this.close() : this.#route())),
+      () => this.#suspects.members.delete(this),
+      cluster.onUpdate(() => {
+        if (cluster.closed) void this.close();
+        else this.#route();
+        this.#flushed.notify();
+      }),
       cluster.onReset(() => {
         for (const session of this.#sessions.values())
           session.end(new Error('the cluster was restored or replaced'));
+        this.#membership.heartbeatSoon();
+        this.wake();
       }),
       cluster.events.on('disconnected', () => {
         for (const { locks } of this.#sessions.values()) locks.verify();
+        if (this.#host.hasLeases) this.#membership.heartbeatSoon();
       }),
     ];
+  }
+
+  get isFetchingSuspect(): boolean {
+    return [...this.#sessions.values()].some(({ fetching }) => fetching?.includesSuspects);
   }
 
   /** Joins the group. */
@@ -122,30 +149,42 @@ export class ShareMember {
   async #close(timeoutMs: number): Promise<void> {
     const { runtime } = this.#cluster;
     const deadlineMs = runtime.clock.monotonicMs() + timeoutMs;
-    const sessions = [...this.#sessions.values()];
+    this.buffer.release();
+    for (const { locks } of this.#sessions.values()) locks.flush();
+    const isFlushed = () => [...this.#sessions.values()].every(({ locks }) => locks.isFlushed);
+    while (!isFlushed() && !this.#cluster.closed && runtime.clock.monotonicMs() < deadlineMs)
+      await this.#flushed.next(deadlineMs);
+    this.#isClosed = true;
     this.#alarm.clear();
     for (const cleanUp of this.#cleanUps) cleanUp();
-    this.buffer.release();
-    for (const { locks } of sessions) locks.flush();
-    while (sessions.some(({ locks }) => !locks.isFlushed) && runtime.clock.monotonicMs() < deadlineMs)
-      await this.#flushed.next(deadlineMs);
-    const closed = Promise.all(sessions.map((session) => session.close(closedError('share group member'))));
+    const cause = closedError('share group member');
+    const closed = Promise.all([...this.#sessions.values()].map((session) => session.close(cause)));
+    this.#suspects.update();
     await atMostUntil(runtime, deadlineMs, closed);
     await atMostUntil(runtime, deadlineMs, this.#membership.leave());
   }
 
-  /** Distributes the assigned partitions over the sessions of their leaders. */
+  /** Distributes the assigned partitions and the leases over the sessions of their leaders. */
   #route(): void {
-    if (this.#closing !== undefined) return;
+    if (this.#isClosed) return;
     const { metadata } = this.#cluster;
-    for (const [nodeId, session] of this.#sessions) {
+    const { hasLeases } = this.#host;
+    const before = new Map<ShareSession, readonly SharePartition[]>();
+    for (const [nodeId, session] of [...this.#sessions]) {
+      if (hasLeases === this.#hasLeases) before.set(session, session.partitions);
       session.partitions = [];
-      for (const held of session.locks.partitions()) {
-        if ((metadata.partitionById(held)?.leaderId ?? nodeId) === nodeId) continue;
-        for (const delivery of held.deliveries.values())
-          delivery.lose(new Error('the partition has a new leader'));
+      for (const held of [...session.locks.partitions()]) {
+        const leaderId = metadata.partitionById(held)?.leaderId ?? nodeId;
+        if (leaderId === nodeId) continue;
+        if (hasLeases) {
+          session.locks.handOver(held, this.#session(leaderId).locks);
+          this.#session(leaderId).reportAtMs = 0;
+        } else
+          for (const delivery of held.deliveries.values())
+            delivery.lose(new Error('the partition has a new leader'));
       }
     }
+    this.#hasLeases = hasLeases;
     let hasUnknownTopics = false;
     for (const { topicId, partitions } of this.#membership.assignment) {
       const topic = metadata.topicById(topicId);
@@ -162,6 +201,11 @@ export class ShareMember {
         else this.#session(leaderId).partitions.push({ topic: topic.name, topicId, partition, priority });
       }
     }
+    for (const session of this.#sessions.values()) {
+      const isKnown = (each: SharePartition) =>
+        before.get(session)?.some((old) => isSamePartition(old, each));
+      if (!session.partitions.every(isKnown)) session.reportAtMs = 0;
+    }
     if (hasUnknownTopics)
       this.#startAtMs ??= this.#cluster.runtime.realTime.clock.monotonicMs() + PROBE_MS_MAX;
     else if (this.#membership.assignment.length > 0) {
@@ -177,37 +221,53 @@ export class ShareMember {
     return session;
   }
 
+  #leaders(): ShareSession[] {
+    return [...this.#sessions.values()].filter(({ partitions }) => partitions.length > 0);
+  }
+
   #step(): void {
     const nowMs = this.#cluster.runtime.realTime.clock.monotonicMs();
     if (nowMs >= this.buffer.releaseAtMs) {
       this.buffer.release();
       this.#options.onSurplus?.();
     }
-    for (const { locks } of this.#sessions.values()) locks.flush();
-    if (this.#closing !== undefined) {
+    this.#suspects.update();
+    if (this.#isClosed) return;
+    let reportAtMs = Number.POSITIVE_INFINITY;
+    for (const session of this.#sessions.values()) {
+      if (this.#hasLeases && nowMs >= session.reportAtMs) void session.report();
+      if (this.#hasLeases) reportAtMs = Math.min(reportAtMs, session.reportAtMs);
+      session.locks.flush();
+    }
+    const startAtMs = this.#closing === undefined ? (this.#startAtMs ?? 0) : Number.POSITIVE_INFINITY;
+    if (nowMs < startAtMs) {
+      this.#alarm.set(Math.ceil(Math.min(startAtMs, reportAtMs)));
       this.#flushed.notify();
       return;
     }
-    if (this.#startAtMs !== undefined && nowMs < this.#startAtMs) {
-      this.#alarm.set(Math.ceil(this.#startAtMs));
-      return;
-    }
-    const sessions = [...this.#sessions.values()].filter(({ partitions }) => partitions.length > 0);
-    const demand = this.buffer.bytes < BUFFERED_BYTES_MAX ? this.#options.demand() : 0;
+    const sessions = this.#leaders();
+    const mayFetch = this.buffer.bytes < BUFFERED_BYTES_MAX && !this.#suspects.isIsolated;
+    const demand = mayFetch ? this.#options.demand() : 0;
     if (demand <= 0) this.#drained.clear();
     else if (sessions.every((session) => probeEndMs(session) <= nowMs)) this.#plan(sessions, demand, nowMs);
     const times = sessions.flatMap((session) => [session.pausedUntilMs, probeEndMs(session)]);
-    const nextMs = Math.min(this.buffer.releaseAtMs, ...times.filter((ms) => ms > nowMs));
+    // A new leader waits for every member, so one that does not fetch must also notice it.
+    for (const session of this.#hasLeases && demand <= 0 ? sessions : []) {
+      if (session.fetching || !session.isOpen) continue;
+      if (nowMs >= session.sentAtMs + LEASE_RENEWAL_MS) session.locks.verify();
+      times.push(session.sentAtMs + LEASE_RENEWAL_MS);
+    }
+    const nextMs = Math.min(this.buffer.releaseAtMs, reportAtMs, ...times.filter((ms) => ms > nowMs));
     this.#alarm.set(Math.ceil(nextMs));
   }
 
   #plan(sessions: readonly ShareSession[], recordsMax: number, nowMs: number): void {
     const idle = sessions.filter(
-      (each) => !each.fetching && each.pausedUntilMs <= nowMs && !each.locks.isCongested,
+      (each) => each.isOpen && !each.fetching && each.pausedUntilMs <= nowMs && !each.locks.isCongested,
     );
     const plan = { recordsMax, priorityMax: ALL_PRIORITIES, waits: false, includesSuspects: false };
     const suspecting = idle.find(({ hasSuspects }) => hasSuspects);
-    if (suspecting !== undefined && !this.#mayHoldSuspect()) {
+    if (suspecting !== undefined && this.#suspects.hasRoom) {
       void this.#fetch(suspecting, { ...plan, includesSuspects: true });
       return;
     }
@@ -229,15 +289,14 @@ export class ShareMember {
     for (const session of idle) void this.#fetch(session, { ...plan, waits: true });
   }
 
-  #mayHoldSuspect(): boolean {
-    if (this.#suspect !== undefined && this.#suspect.state !== 'settled') return true;
-    return [...this.#sessions.values()].some(({ fetching }) => fetching?.includesSuspects);
-  }
-
   async #fetch(session: ShareSession, plan: FetchPlan): Promise<void> {
-    const { deliveries, isFull, suspect, rateLimitedMs } = await session.fetch(plan);
+    const { deliveries, isFull, suspect, isIsolated, rateLimitedMs } = await session.fetch(plan);
     if (this.#closing !== undefined) return;
-    this.#suspect = suspect ?? this.#suspect;
+    this.deliveryCountLimit = session.deliveryCountLimit;
+    // A long poll can return after the isolation has begun.
+    if (this.#suspects.isIsolated)
+      for (const delivery of deliveries.splice(0)) delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
+    else if (suspect !== undefined) this.#suspects.hold(suspect, isIsolated);
     const nowMs = this.#cluster.runtime.realTime.clock.monotonicMs();
     // Long polls on several leaders would compete for the next interval's permits regardless of priority.
     if (rateLimitedMs > 0 && this.#sessions.size > 1)
@@ -256,6 +315,6 @@ export class ShareMember {
   }
 }
 
-/** Returns the time until which other fetches wait for this session's probe. */
-const probeEndMs = ({ fetching, fetchedAtMs }: ShareSession): number =>
-  fetching?.waits === false ? fetchedAtMs + PROBE_MS_MAX : Number.NEGATIVE_INFINITY;
+/** Returns the time until which other fetches wait for this session's probe or report. */
+const probeEndMs = ({ fetching, fetchedAtMs, isOpen }: ShareSession): number =>
+  fetching?.waits === false || !isOpen ? fetchedAtMs + PROBE_MS_MAX : Number.NEGATIVE_INFINITY;

@@ -15,6 +15,8 @@ import { Alarm } from '../waiting.ts';
 import { isWorthReporting, type SessionHost } from './session.ts';
 
 const MEMBER_EPOCH = { join: 0, leave: -1 } as const;
+/** Bounds the heartbeats that `heartbeatSoon` adds. */
+const HEARTBEAT_PAUSE_MS_MIN = 100;
 
 export class Membership {
   assignment: readonly { readonly topicId: string; readonly partitions: readonly number[] }[] = [];
@@ -25,6 +27,8 @@ export class Membership {
   #epoch: number = MEMBER_EPOCH.join;
   #failures = 0;
   #inFlight: Promise<void> | undefined;
+  #sentAtMs = Number.NEGATIVE_INFINITY;
+  #isWanted = false;
   #isStopped = false;
 
   constructor(host: SessionHost, topics: readonly string[], onAssignment: () => void) {
@@ -39,6 +43,13 @@ export class Membership {
     if (!this.#isStopped) this.#inFlight ??= this.#heartbeat();
   }
 
+  /** Brings the next heartbeat forward, because the assignment may have changed or the connection may be lost. */
+  heartbeatSoon(): void {
+    if (this.#isStopped || this.#failures > 0 || this.#sentAtMs === Number.NEGATIVE_INFINITY) return;
+    this.#isWanted = true;
+    if (this.#inFlight === undefined) this.#alarm.set(this.#sentAtMs + HEARTBEAT_PAUSE_MS_MIN);
+  }
+
   /** Leaves the group. If that fails, the coordinator removes the member after its session timeout. */
   async leave(): Promise<void> {
     this.#isStopped = true;
@@ -51,15 +62,19 @@ export class Membership {
   async #heartbeat(): Promise<void> {
     const { cluster } = this.#host;
     let pauseMs: number;
+    this.#sentAtMs = cluster.runtime.realTime.clock.monotonicMs();
+    this.#isWanted = false;
     try {
       const response = await this.#send(this.#epoch);
       this.#failures = 0;
       this.#epoch = response.memberEpoch;
-      if (response.assignment !== null && !this.#isStopped) {
-        this.assignment = response.assignment.topicPartitions;
+      const hadLeases = this.#host.hasLeases;
+      this.#host.hasLeases = response.hasLeases === true;
+      if ((response.assignment !== null || hadLeases !== this.#host.hasLeases) && !this.#isStopped) {
+        this.assignment = response.assignment?.topicPartitions ?? this.assignment;
         this.#onAssignment();
       }
-      pauseMs = response.heartbeatIntervalMs;
+      pauseMs = this.#isWanted ? HEARTBEAT_PAUSE_MS_MIN : response.heartbeatIntervalMs;
     } catch (error) {
       if (this.#isStopped) return;
       pauseMs = retryDelayMs(cluster.limits, ++this.#failures, cluster.runtime.random);
@@ -72,11 +87,11 @@ export class Membership {
   }
 
   async #send(memberEpoch: number): Promise<ShareGroupHeartbeatResponse> {
-    const { cluster, groupId, memberId } = this.#host;
+    const { cluster, groupId, memberId, renewsLocks: wantsLeases } = this.#host;
     // Repeating the topics requests the assignment, which a lost response may have contained.
     const subscribedTopicNames =
       memberEpoch === MEMBER_EPOCH.join || this.#failures > 0 ? [...this.#topics] : null;
-    const request = { groupId, memberId, memberEpoch, rackId: null, subscribedTopicNames };
+    const request = { groupId, memberId, memberEpoch, rackId: null, subscribedTopicNames, wantsLeases };
     const response = await cluster.coordinators.send(
       groupId,
       ShareGroupHeartbeat,

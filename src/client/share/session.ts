@@ -3,8 +3,12 @@
 import { asError } from '../../platform/as-error.ts';
 import type { Api } from '../../protocol/api.ts';
 import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/compression.ts';
-import { ERROR_CODE, type ErrorName, errorFor, KafkaError } from '../../protocol/errors.ts';
-import { SHARE_SESSION_EPOCH, ShareAcknowledge } from '../../protocol/messages/share-acknowledge.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import {
+  SHARE_SESSION_EPOCH,
+  ShareAcknowledge,
+  type ShareAcknowledgeResponse,
+} from '../../protocol/messages/share-acknowledge.ts';
 import {
   SHARE_ACQUIRE_MODE,
   ShareFetch,
@@ -18,7 +22,7 @@ import { isRetriable, isTokenUnavailable } from '../errors.ts';
 import { addTo, topicsOf } from '../grouping.ts';
 import { acquire, type FetchedPartition } from './acquired-records.ts';
 import type { Delivery, SharePartition } from './delivery.ts';
-import { Locks } from './locks.ts';
+import { Locks, SESSION_ERRORS } from './locks.ts';
 
 export interface SessionHost {
   readonly cluster: Cluster;
@@ -27,6 +31,12 @@ export interface SessionHost {
   /** Names the connection. All requests of a session use the same one, so that they arrive in order. */
   readonly channel: string;
   readonly renewsLocks: boolean;
+  /** True once the coordinator has confirmed that the member's locks are leases. */
+  hasLeases: boolean;
+  /** See `ShareAcknowledge`. */
+  hasOtherWork(): boolean;
+  /** Called when a leader reports that the member's topics or their leaders may have changed. */
+  onMetadataStale(): void;
   wake(): void;
   onError(error: Error): void;
 }
@@ -45,22 +55,19 @@ interface FetchResult {
   /** True if the response reached a limit, so that the leader probably has more records. */
   isFull: boolean;
   suspect: Delivery | undefined;
+  isIsolated: boolean;
   /** If the group's rate limit held records back, the time until it is worth fetching again. */
   rateLimitedMs: number;
 }
 
 const FETCH_BYTES_MAX = 4 * 2 ** 20;
-/** Locks are timed from the start of the fetch, so a long poll must be short compared to a lock. */
+/** Without leases, locks are timed from the start of the fetch, so a long poll must be short compared to a lock. */
 const WAIT_MS_MAX = 500;
+/** With leases, empty long polls grow to this length. An idle queue then costs little, but notices a hung leader later. */
+const IDLE_WAIT_MS_MAX = 20_000;
+const IDLE_WAIT_GROWTH = 4;
 /** Over WebSocket, the broker does not count session epochs. */
 const CONTINUE_EPOCH = 1;
-/** A session ends with its connection. A request that merely times out does not end it. */
-const SESSION_ENDED: readonly ErrorName[] = [
-  'NETWORK_EXCEPTION',
-  'BROKER_NOT_AVAILABLE',
-  'SHARE_SESSION_NOT_FOUND',
-  'INVALID_SHARE_SESSION_EPOCH',
-];
 
 export class ShareSession {
   readonly locks: Locks;
@@ -69,9 +76,15 @@ export class ShareSession {
   /** The fetch in flight. */
   fetching: FetchPlan | undefined;
   fetchedAtMs = Number.NEGATIVE_INFINITY;
+  /** The time of the latest request of any kind. */
+  sentAtMs = 0;
   /** The end of a backoff or of a quota's throttle time. */
   pausedUntilMs = Number.NEGATIVE_INFINITY;
   hasSuspects = false;
+  /** The group's attempt limit as of the last fetch, or 0 if the leader does not report it. */
+  deliveryCountLimit = 0;
+  /** With leases, the time at which the locks must be reported to the leader. */
+  reportAtMs = Number.POSITIVE_INFINITY;
   readonly #host: SessionHost;
   readonly #nodeId: number;
   /** The partitions in the broker's session, or undefined if the next fetch has to open the session. */
@@ -80,6 +93,9 @@ export class ShareSession {
   #generation = 0;
   #failures = 0;
   #waitMs = 0;
+  #isReported = false;
+  #reportFailures = 0;
+  #isClosed = false;
 
   constructor(host: SessionHost, nodeId: number) {
     this.#host = host;
@@ -89,20 +105,63 @@ export class ShareSession {
       realTime: host.cluster.runtime.realTime,
       renewsLocks,
       wake,
+      hasLeases: () => host.hasLeases && !this.#isClosed,
+      isOpen: () => this.isOpen,
+      assigned: () => this.partitions,
+      onInterrupted: (error) => {
+        host.cluster.requestUpdate();
+        this.#reportLater(error);
+      },
       send: (request) =>
-        this.#send(ShareAcknowledge, { groupId, memberId, shareSessionEpoch: CONTINUE_EPOCH, ...request }),
+        this.#send(ShareAcknowledge, {
+          groupId,
+          memberId,
+          shareSessionEpoch: CONTINUE_EPOCH,
+          hasOtherWork: host.hasLeases && host.hasOtherWork(),
+          ...request,
+        }),
     });
+  }
+
+  /** False while the member's leases must be reported before any other request. */
+  get isOpen(): boolean {
+    return this.#isReported || !this.#host.hasLeases;
+  }
+
+  /** Abandons the requests in flight, and tells the leader which locks the member holds. Never rejects. */
+  async report(): Promise<void> {
+    this.reportAtMs = Number.POSITIVE_INFINITY;
+    this.#isReported = false;
+    this.fetching = undefined;
+    const generation = ++this.#generation;
+    if (this.partitions.length === 0 && this.locks.isEmpty) return;
+    // Fetches from other leaders wait briefly, since this one may have a higher priority.
+    if (this.#reportFailures === 0) this.fetchedAtMs = this.#nowMs();
+    await this.locks.report();
+    // A failed request has started another generation.
+    if (generation !== this.#generation) return;
+    this.#isReported = true;
+    this.#registered = [];
+    this.#waitMs = WAIT_MS_MAX;
+    if (this.reportAtMs === Number.POSITIVE_INFINITY) this.#reportFailures = 0;
+    this.#host.wake();
   }
 
   /** Acquires records. Never rejects: after an error, the session pauses. */
   async fetch(plan: FetchPlan): Promise<FetchResult> {
-    const result: FetchResult = { deliveries: [], isFull: false, suspect: undefined, rateLimitedMs: 0 };
+    const result: FetchResult = {
+      deliveries: [],
+      isFull: false,
+      suspect: undefined,
+      isIsolated: false,
+      rateLimitedMs: 0,
+    };
     const generation = this.#generation;
     const partitions = this.partitions.filter(({ priority }) => priority <= plan.priorityMax);
     this.fetching = plan;
     this.fetchedAtMs = this.#nowMs();
     try {
-      const response = await this.#send(ShareFetch, this.#request(plan, partitions));
+      const response = await this.#send(ShareFetch, this.#request(plan, partitions), this.#waitMs);
       const runs = response.responses.flatMap((topic) => topic.partitions.flatMap(({ records }) => records));
       // If a codec cannot be loaded, decoding reports the error.
       for (const id of new Set(runs.flatMap((run) => [...compressionsIn(run)])))
@@ -110,26 +169,36 @@ export class ShareSession {
       if (generation !== this.#generation) return result;
       this.#registered = partitions;
       this.#receive(response, partitions, result);
+      if (this.#host.hasLeases && plan.waits && result.deliveries.length === 0)
+        this.#waitMs = Math.min(
+          IDLE_WAIT_MS_MAX,
+          Math.max(WAIT_MS_MAX, IDLE_WAIT_GROWTH * (response.waitedMs ?? 0)),
+        );
       const bytes = runs.reduce((sum, run) => sum + run.length, 0);
       result.isFull = result.deliveries.length >= plan.recordsMax || bytes >= FETCH_BYTES_MAX / 2;
     } catch (error) {
-      this.#registered = undefined;
-      this.#backOff(asError(error));
+      if (!this.#host.hasLeases) {
+        this.#registered = undefined;
+        this.#backOff(asError(error));
+      }
     } finally {
-      this.fetching = undefined;
+      if (this.fetching === plan) this.fetching = undefined;
     }
     return result;
   }
 
-  /** Gives up the session and its locks. The next fetch opens a new session. */
+  /** Gives up the session and its locks. The next fetch or report opens a new session. */
   end(cause: Error): void {
     this.#generation++;
+    this.#isReported = false;
+    this.reportAtMs = 0;
     this.#registered = undefined;
     this.locks.loseAll(cause);
   }
 
   /** Closes the session, which releases its records without counting an attempt. */
   async close(cause: Error): Promise<void> {
+    this.#isClosed = true;
     this.end(cause);
     const { groupId, memberId } = this.#host;
     const request = { groupId, memberId, shareSessionEpoch: SHARE_SESSION_EPOCH.close, topics: [] };
@@ -171,10 +240,11 @@ export class ShareSession {
     const lockMs = response.acquisitionLockTimeoutMs;
     this.#waitMs = Math.min(WAIT_MS_MAX, Math.ceil(lockMs / 4)) || WAIT_MS_MAX;
     this.hasSuspects = response.hasSuspects === true;
+    this.deliveryCountLimit = response.deliveryCountLimit ?? 0;
     this.pausedUntilMs = this.#nowMs() + response.throttleTimeMs;
     // The limit may be raised before its interval ends.
     result.rateLimitedMs = Math.min(response.rateLimitedMs ?? 0, WAIT_MS_MAX);
-    const times = { nowMs: this.#nowMs(), expiresAtMs: this.fetchedAtMs + lockMs };
+    const times = { nowMs: this.#nowMs(), expiresAtMs: this.fetchedAtMs + (response.waitedMs ?? 0) + lockMs };
     let error: Error | undefined;
     for (const { topicId, partitions } of response.responses) {
       for (const fetched of partitions) {
@@ -184,15 +254,21 @@ export class ShareSession {
         if (assigned === undefined) continue;
         if (fetched.errorCode !== ERROR_CODE.NONE) error = this.#partitionError(assigned, fetched);
         if (fetched.acquiredRecords.length === 0) continue;
+        // The leases of this partition have moved to a newer leader.
+        if (this.#host.hasLeases && !this.partitions.some((each) => isSamePartition(each, assigned)))
+          continue;
         const source = this.locks.partition(assigned);
         this.locks.watch(lockMs);
         result.deliveries = result.deliveries.concat(acquire(source, fetched, times, this.#host.onError));
         const suspect = fetched.acquiredRecords.find(({ isSuspect }) => isSuspect);
-        if (suspect !== undefined) result.suspect = source.deliveries.get(suspect.firstOffset);
+        if (suspect === undefined) continue;
+        result.suspect = source.deliveries.get(suspect.firstOffset);
+        result.isIsolated = suspect.isIsolated === true;
       }
     }
     // A failing partition must not slow down the others while they have records.
-    if (error !== undefined && result.deliveries.length === 0) this.#backOff(error);
+    if (response.wantsReport) this.pausedUntilMs = Math.max(this.pausedUntilMs, this.reportAtMs);
+    else if (error !== undefined && result.deliveries.length === 0) this.#backOff(error);
     else this.#failures = 0;
   }
 
@@ -212,30 +288,62 @@ export class ShareSession {
     if (isWorthReporting(error, this.#failures)) this.#host.onError(error);
   }
 
-  async #send<Request, Response extends { errorCode: number; errorMessage: string | null }>(
+  #reportLater(error: Error): void {
+    if (this.reportAtMs < Number.POSITIVE_INFINITY) return;
+    const { cluster } = this.#host;
+    this.reportAtMs =
+      this.#nowMs() + retryDelayMs(cluster.limits, ++this.#reportFailures, cluster.runtime.random);
+    this.#host.wake();
+    if (cluster.closed) return;
+    cluster.noteRetry('fetch', error, this.#reportFailures);
+    if (isWorthReporting(error, this.#reportFailures)) this.#host.onError(error);
+  }
+
+  async #send<Request, Response extends ShareFetchResponse | ShareAcknowledgeResponse>(
     api: Api<Request, Response>,
     request: Request,
+    waitMs = 0,
   ): Promise<Response> {
     const { cluster, channel } = this.#host;
     const generation = this.#generation;
+    this.sentAtMs = this.#nowMs();
     try {
-      const slowMs = cluster.limits.slowRequestMs + WAIT_MS_MAX;
-      const timeoutMs = cluster.limits.requestTimeoutMs + WAIT_MS_MAX;
+      const slowMs = cluster.limits.slowRequestMs + waitMs;
+      const timeoutMs = cluster.limits.requestTimeoutMs + waitMs;
       const response = await cluster.send(this.#nodeId, api, request, { channel, slowMs, timeoutMs });
       if (response.errorCode !== ERROR_CODE.NONE) throw errorFor(response.errorCode, response.errorMessage);
+      if (response.isMetadataStale) this.#host.onMetadataStale();
+      if (response.wantsReport && generation === this.#generation)
+        this.#reportLater(
+          new KafkaError('FENCED_LEADER_EPOCH', 'the leader does not know the locks of this member'),
+        );
       return response;
     } catch (error) {
-      const hasEnded =
-        isTokenUnavailable(error) || (error instanceof KafkaError && SESSION_ENDED.includes(error.code));
-      if (generation === this.#generation && hasEnded) this.end(error);
+      if (generation === this.#generation) this.#onFailure(asError(error));
       throw error;
     }
+  }
+
+  #onFailure(error: Error): void {
+    if (this.#host.hasLeases) {
+      // The request may have acquired or released records, so only a report brings both sides into agreement.
+      this.#generation++;
+      this.#isReported = false;
+      this.#reportLater(error);
+    } else if (
+      isTokenUnavailable(error) ||
+      (error instanceof KafkaError && SESSION_ERRORS.includes(error.code))
+    )
+      this.end(error);
   }
 
   #nowMs(): number {
     return this.#host.cluster.runtime.realTime.clock.monotonicMs();
   }
 }
+
+export const isSamePartition = (a: SharePartition, b: SharePartition): boolean =>
+  a.topicId === b.topicId && a.partition === b.partition;
 
 /** With the default backoff, this many consecutive failures take about 10 s, which is longer than a failover. */
 const QUIET_FAILURES_MAX = 14;

@@ -19,7 +19,7 @@ import type { GroupLog } from '../group-log.ts';
 import type { GroupLimits } from '../limits.ts';
 import { checkLevel } from '../validate.ts';
 import { describeShareGroup, describeShareOffsets, startedPartitions } from './describe.ts';
-import { alterShareOffsets, deleteShareOffsets } from './offsets.ts';
+import { alterShareOffsets, createSharePartitions, deleteShareOffsets } from './offsets.ts';
 import { grantPermits, inEntries, StateWrites } from './state-writes.ts';
 
 type Handles<A> = (request: RequestOf<A>) => Promise<ResponseOf<A>>;
@@ -71,7 +71,9 @@ export class ShareCoordinator {
     log: GroupLog,
     request: RequestOf<typeof WriteShareState>,
   ): Promise<ResponseOf<typeof WriteShareState>> {
-    const { clock } = this.#options;
+    const { clock, limits } = this.#options;
+    for (const { groupId, topicId } of request.creations ?? [])
+      await log.append([groupId], createSharePartitions(log.image(), groupId, topicId, limits));
     const permits = grantPermits(log.image(), request.permits ?? [], Math.floor(jobTimeMs(clock)));
     const partitions: ResponseOf<typeof WriteShareState>['partitions'] = [];
     let index = -1;

@@ -81,6 +81,24 @@ export function missingSharePartitions(
     .map((partition) => freshState(image, groupId, partition, startOffset));
 }
 
+/**
+ * Returns the records that create a group and its state of a topic, as its first member would.
+ * @throws KafkaError if the group is of another kind or exceeds a limit
+ */
+export function createSharePartitions(
+  image: MetadataImage,
+  groupId: string,
+  topicId: string,
+  limits: GroupLimits,
+): MetadataRecord[] {
+  const topic = image.topics.get(topicId);
+  if (!topic) throw new KafkaError('UNKNOWN_TOPIC_ID');
+  checkMemberProtocol(image.groups.get(groupId), 'share');
+  const exceeded = exceededLimit(image, groupId, [topic], limits);
+  if (exceeded) throw exceeded;
+  return [...admitShareGroup(image, groupId, null, limits), ...missingSharePartitions(image, groupId, topic)];
+}
+
 function freshState(
   image: MetadataImage,
   groupId: string,

@@ -8,7 +8,10 @@ import type { GroupImage, GroupMemberImage, MetadataImage, TopicImage } from '..
 import { isForeignPriority } from '../../metadata/queue-topics.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
 import { shareConfigOf } from '../../metadata/sections/group-configs.ts';
+import { hasLeases } from '../../metadata/sections/share-state.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';
 import type {
   ShareGroupHeartbeatRequest as Request,
   ShareGroupHeartbeatResponse as Response,
@@ -72,7 +75,13 @@ export class ShareGroups {
     session.reconnectMs = client.usesServerTimeouts ? 0 : heartbeatIntervalMs;
     const isNews = member.memberEpoch !== memberEpoch || request.subscribedTopicNames !== null;
     const assignment = isNews ? assignmentOf(member) : null;
-    const reply = { ...replyTo(request), memberEpoch: member.memberEpoch, heartbeatIntervalMs, assignment };
+    const reply = {
+      ...replyTo(request),
+      memberEpoch: member.memberEpoch,
+      heartbeatIntervalMs,
+      assignment,
+      hasLeases: hasLeases(member) && request.wantsLeases === true,
+    };
     return { ...decision, reply };
   }
 
@@ -115,9 +124,15 @@ export class ShareGroups {
     const topics = names
       .flatMap((name) => image.topicByName(name) ?? [])
       .filter((topic) => !isForeignPriority(image, groupId, topic));
-    const { sessionTimeoutMs } = shareConfigOf(image, groupId);
+    const config = shareConfigOf(image, groupId);
+    const isLeasing = request.wantsLeases === true && image.featureLevel >= FEATURE_LEVEL.jobLeases;
+    // A new leader ends the leases of a member that has left, so a silent member stays for as long as its locks.
+    const sessionTimeoutMs = isLeasing
+      ? Math.max(config.sessionTimeoutMs, config.lockDurationMs + Math.ceil(config.sessionTimeoutMs / 3))
+      : config.sessionTimeoutMs;
     const isSubscribed = known !== undefined && hasSubscription(known, names);
-    if (isSubscribed && hasAllPartitions(known, topics) && known.sessionTimeoutMs === sessionTimeoutMs)
+    const hasSameTerms = known?.sessionTimeoutMs === sessionTimeoutMs && hasLeases(known) === isLeasing;
+    if (isSubscribed && hasAllPartitions(known, topics) && hasSameTerms)
       return { member: known, records: [] };
 
     const exceeded = exceededLimit(image, groupId, topics, this.#limits);
@@ -137,7 +152,7 @@ export class ShareGroups {
       clientHost: client.clientHost,
       subscribedTopicNames: names,
       subscribedTopicRegex: null,
-      rebalanceTimeoutMs: -1,
+      rebalanceTimeoutMs: isLeasing ? LEASE_GRACE_MS : -1,
       assignedPartitions: topics.map(({ id, partitions }) => ({
         topicId: id,
         partitions: [...partitions.keys()],
@@ -157,9 +172,13 @@ export class ShareGroups {
     return { member, records };
   }
 
-  /** Members learn of new topics only from heartbeats, so one that waits for a topic sends them more often. */
+  /**
+   * Members learn of new topics from heartbeats, so one that waits for a topic sends them more often. A member with
+   * leases is notified by its leaders, and needs only enough heartbeats to keep its session.
+   */
   #intervalMs(image: MetadataImage, groupId: string, member: GroupMemberImage, client: ClientInfo): number {
-    const { heartbeatIntervalMs } = shareConfigOf(image, groupId);
+    const { heartbeatIntervalMs, sessionTimeoutMs } = shareConfigOf(image, groupId);
+    if (hasLeases(member) && member.assignedPartitions.length > 0) return Math.floor(sessionTimeoutMs / 3);
     const awaitsTopic = member.assignedPartitions.length < member.subscribedTopicNames.length;
     if (!awaitsTopic && !client.usesServerTimeouts) return heartbeatIntervalMs;
     return Math.min(heartbeatIntervalMs, this.#limits.groupHeartbeatIntervalMs);

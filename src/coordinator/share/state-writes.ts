@@ -6,6 +6,7 @@ import { shareConfigOf } from '../../metadata/sections/group-configs.ts';
 import {
   type SharePartitionImage,
   sharePartitionOf,
+  slotsOf,
   truncated,
   withPending,
 } from '../../metadata/sections/share-state.ts';
@@ -63,7 +64,7 @@ export function inEntries(writes: readonly Write[]): Write[][] {
 /** Estimates the encoded size of a write. A UTF-16 code unit needs at most three bytes in UTF-8. */
 function bytesOf({ groupId, ranges, transactions = [] }: Write): number {
   let bytes = ITEM_BYTES + 3 * groupId.length;
-  for (const { error } of ranges) bytes += ITEM_BYTES + 3 * (error?.length ?? 0);
+  for (const { error, holder } of ranges) bytes += ITEM_BYTES + 3 * (error ?? holder ?? '').length;
   for (const each of transactions) bytes += 3 * each.transactionalId.length + ITEM_BYTES * each.ranges.length;
   return bytes;
 }
@@ -76,6 +77,8 @@ export class StateWrites {
   #image: MetadataImage;
   readonly #wallMs: number;
   readonly #written = new Set<SharePartitionImage>();
+  /** The slots of each group with a concurrency limit, including this entry's changes. */
+  readonly #slots = new Map<string, number>();
 
   constructor(image: MetadataImage, wallMs: number) {
     this.#image = image;
@@ -103,6 +106,8 @@ export class StateWrites {
     const isRepeated = sequence === lastSequence;
     const before = isRepeated ? stored : truncated(stored, truncateAt);
     const { transactions, transactionErrorCodes } = this.#acknowledge(before, write, isRepeated);
+    const { slotsUsed = 0 } = write;
+    const slots = isRepeated ? (stored.slots ?? 0) : this.#allotSlots(stored, write);
     this.records.push({
       type: 'SharePartitionChange',
       groupId,
@@ -114,8 +119,23 @@ export class StateWrites {
       ranges: asStored(write.ranges),
       transactions,
       truncateAt: isRepeated ? -1 : truncateAt,
+      slots,
     });
-    return { errorCode: ERROR_CODE.NONE, transactionErrorCodes };
+    return {
+      errorCode: ERROR_CODE.NONE,
+      transactionErrorCodes,
+      slotsGranted: Math.max(0, slots - slotsUsed),
+    };
+  }
+
+  /** Returns a partition's new number of slots. It keeps those in use, even if the limit has been lowered. */
+  #allotSlots(stored: SharePartitionImage, { groupId, slotsUsed = 0, slotsWanted = 0 }: Write): number {
+    const { concurrencyLimit } = shareConfigOf(this.#image, groupId);
+    if (concurrencyLimit === 0) return slotsUsed;
+    const others = (this.#slots.get(groupId) ?? slotsOf(this.#image, groupId)) - (stored.slots ?? 0);
+    const slots = slotsUsed + Math.max(0, Math.min(slotsWanted, concurrencyLimit - others - slotsUsed));
+    this.#slots.set(groupId, others + slots);
+    return slots;
   }
 
   /** Adds the group to each transaction of a write, and returns the ranges that become pending. */
@@ -203,12 +223,20 @@ function asStored(ranges: readonly ShareRange[]): ShareRange[] {
   const archiving = ranges.filter(({ state }) => state === RANGE_STATE.archiving).length;
   const lengthMax = Math.min(ERROR_LENGTH_MAX, Math.floor(ERRORS_LENGTH_MAX / archiving));
   return ranges.map((range) => {
-    const { firstOffset, lastOffset, state, deliveryCount, retryAtMs } = range;
+    const {
+      firstOffset,
+      lastOffset,
+      state,
+      deliveryCount,
+      retryAtMs,
+      holder = null,
+      isPostponed = false,
+    } = range;
     if (state === RANGE_STATE.finished) return finishedRange(range);
     const text = state === RANGE_STATE.archiving ? range.error : null;
     // Truncating can split a surrogate pair, whose remaining half UTF-8 cannot encode.
     const error = text?.slice(0, lengthMax).replace(/[\uD800-\uDBFF]$/, '') ?? null;
-    return { firstOffset, lastOffset, state, deliveryCount, retryAtMs, error };
+    return { firstOffset, lastOffset, state, deliveryCount, retryAtMs, error, holder, isPostponed };
   });
 }
 

@@ -16,7 +16,7 @@ import { topics } from './topics.ts';
 
 const since = FEATURE_LEVEL.shareGroups;
 
-/** An error text counts as one more range for this many characters, so that the count reflects memory use. */
+/** A text counts as one more range for this many characters, so that the count reflects memory use. */
 const CHARACTERS_PER_RANGE = 128;
 
 const key = { groupId: string(), topicId: uuid(), partition: int32() };
@@ -32,6 +32,9 @@ const progress = {
   transactions: array(struct({ transactionalId: string(), ranges: array(struct(offsetRange)) })),
 };
 
+/** The part of the group's concurrency limit that the partition has. */
+const slots = int32().optional().sinceProtocol(FEATURE_LEVEL.jobLeases);
+
 const records = {
   /** Creates or replaces the whole state of a share partition. */
   SharePartition: {
@@ -42,10 +45,15 @@ const records = {
       /** Grows when the state is reset or created again, which fences the leader's writes to the old state. */
       stateEpoch: int64(),
       ...progress,
+      slots,
     }),
   },
   /** One write of a leader. It holds only the changed ranges and the newly pending ones. */
-  SharePartitionChange: { id: 63, since, fields: struct({ ...key, ...progress, truncateAt: int64() }) },
+  SharePartitionChange: {
+    id: 63,
+    since,
+    fields: struct({ ...key, ...progress, truncateAt: int64(), slots }),
+  },
   RemoveSharePartitions: { id: 64, since, fields: struct({ groupId: string(), topicId: uuid() }) },
   /** The number of deliveries that were granted in the current interval of a group's rate limit. */
   ShareRateInterval: {
@@ -108,7 +116,7 @@ export const shareState = section({
       withPartition(
         state,
         { groupId, topicId, partition },
-        { ...fields, pending: withPending([], transactions) },
+        { ...fields, slots: fields.slots ?? 0, pending: withPending([], transactions) },
       ),
     SharePartitionChange(state, change) {
       const stored = sharePartitionOf(state, change.groupId, change.topicId, change.partition);
@@ -122,6 +130,7 @@ export const shareState = section({
         sequence: change.sequence,
         startOffset,
         ranges,
+        slots: change.slots ?? 0,
         pending: within(pending, startOffset),
       });
     },
@@ -194,6 +203,21 @@ export function recordLocksOf(
   return shareRangeCount > shareRangesMax ? RECORD_LOCKS_MIN : recordLocksMax;
 }
 
+/**
+ * True if the locks of a share group member are leases. Share groups do not rebalance, so the rebalance timeout
+ * stores the time that a new leader waits for the member, or -1.
+ */
+export const hasLeases = (member: { readonly rebalanceTimeoutMs: number }): boolean =>
+  member.rebalanceTimeoutMs >= 0;
+
+/** Returns the part of a group's concurrency limit that its partitions have. */
+export function slotsOf({ shareStates }: Pick<ShareState, 'shareStates'>, groupId: string): number {
+  let count = 0;
+  for (const partitions of shareStates.get(groupId)?.values() ?? [])
+    for (const { slots = 0 } of partitions.values()) count += slots;
+  return count;
+}
+
 /** Discards the state from `endOffset` on, unless that offset is -1. */
 export function truncated(stored: SharePartitionImage, endOffset: number): SharePartitionImage {
   if (endOffset < 0) return stored;
@@ -239,7 +263,8 @@ function withoutTransaction(
 function rangeCountOf(stored: SharePartitionImage | undefined): number {
   if (!stored) return 0;
   let count = stored.ranges.length + stored.pending.length;
-  for (const { error } of stored.ranges) if (error) count += Math.floor(error.length / CHARACTERS_PER_RANGE);
+  for (const { error, holder } of stored.ranges)
+    count += Math.floor((error ?? holder ?? '').length / CHARACTERS_PER_RANGE);
   return count;
 }
 

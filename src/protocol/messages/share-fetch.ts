@@ -1,7 +1,10 @@
 import { api, type RequestOf, type ResponseOf } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { array, bool, int8, int16, int32, int64, records, string, struct, uuid } from '../schema.ts';
 import { currentLeader, NO_LEADER, nodeEndpoints } from './leader-hints.ts';
-import { acknowledgementBatches } from './share-acknowledge.ts';
+import { acknowledgementBatches, leaseNotices } from './share-acknowledge.ts';
+
+const IGNORABLE = [FEATURE_LEVEL.jobLeases, { ignorable: true }] as const;
 
 /** Whether a fetch may exceed `maxRecords` to complete a batch (KIP-1206). */
 export const SHARE_ACQUIRE_MODE = { batchOptimized: 0, recordLimit: 1 } as const;
@@ -77,6 +80,11 @@ export const ShareFetch = api({
                 lastOffset: int64(),
                 deliveryCount: int16(),
                 isSuspect: bool().notInKafka().optional(),
+                /** True for a suspect whose next loss may be final. Its process should start nothing else. */
+                isIsolated: bool()
+                  .notInKafka()
+                  .optional()
+                  .sinceProtocol(...IGNORABLE),
               }),
             ),
           }),
@@ -86,8 +94,19 @@ export const ShareFetch = api({
     nodeEndpoints: nodeEndpoints(),
     /** True if a suspect was available but was not acquired. */
     hasSuspects: bool().notInKafka().optional(),
-    /** If the group's rate limit held records back, the time until it allows more. Otherwise 0. */
+    /** If the group's rate or concurrency limit held records back, the time until it may allow more. Otherwise 0. */
     rateLimitedMs: int32().notInKafka().optional(),
+    ...leaseNotices(),
+    /** The time that the fetch waited before its locks began. */
+    waitedMs: int32()
+      .notInKafka()
+      .optional()
+      .sinceProtocol(...IGNORABLE),
+    /** The group's `share.delivery.count.limit`, or 0 if the leader does not report it. */
+    deliveryCountLimit: int16()
+      .notInKafka()
+      .optional()
+      .sinceProtocol(...IGNORABLE),
   }),
   errorResponse: ({ topics }, { code, message }) => ({
     throttleTimeMs: 0,

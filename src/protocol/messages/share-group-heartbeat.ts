@@ -1,6 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
-import { array, int16, int32, string, struct, uuid } from '../schema.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
+import { array, bool, int16, int32, string, struct, uuid } from '../schema.ts';
 
 /** A member joins a share group (member epoch 0), stays in it, or leaves it (-1). See KIP-932. */
 export const ShareGroupHeartbeat = api({
@@ -22,6 +23,8 @@ export const ShareGroupHeartbeat = api({
     rackId: string().nullable(),
     /** The subscribed topics, or null if they have not changed since the last heartbeat. */
     subscribedTopicNames: array(string()).nullable(),
+    /** True if the member can keep its locks through reconnections and leader changes. */
+    wantsLeases: bool().notInKafka().optional().sinceProtocol(FEATURE_LEVEL.jobLeases, { ignorable: true }),
   }),
   response: struct({
     throttleTimeMs: int32(),
@@ -34,6 +37,8 @@ export const ShareGroupHeartbeat = api({
     assignment: struct({
       topicPartitions: array(struct({ topicId: uuid(), partitions: array(int32()) })),
     }).nullable(),
+    /** True if the member wants leases and the feature level allows them. */
+    hasLeases: bool().notInKafka().optional().sinceProtocol(FEATURE_LEVEL.jobLeases),
   }),
   errorResponse: ({ memberId, memberEpoch }, { code, message }) => ({
     throttleTimeMs: 0,

@@ -1,7 +1,10 @@
 import { NODES_ONLY } from '../access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
-import { array, int8, int16, int32, int64, string, struct, uuid } from '../schema.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
+import { array, bool, int8, int16, int32, int64, string, struct, uuid } from '../schema.ts';
+
+const LEASES = FEATURE_LEVEL.jobLeases;
 
 /** The number of ranges at which a leader leaves further changes for its next request. */
 export const SHARE_WRITE_RANGES_MAX = 5_000;
@@ -19,6 +22,10 @@ export const shareRange = struct({
   retryAtMs: int64(),
   /** The last error. It is stored only while the records wait to be written to the dead-letter topic. */
   error: string().nullable().optional(),
+  /** The member whose lease the next leader must honor. The state and the count are those from before its attempt. */
+  holder: string().nullable().optional().sinceProtocol(LEASES),
+  /** True if a member chose `retryAtMs`, so the group's longest backoff does not limit it. */
+  isPostponed: bool().optional().sinceProtocol(LEASES),
 });
 
 /**
@@ -57,17 +64,30 @@ export const WriteShareState = api({
             ranges: array(struct(offsetRange)),
           }),
         ).optional(),
+        /** Under a concurrency limit, the slots that the partition keeps, and those that it requests in addition. */
+        slotsUsed: int32().optional().sinceProtocol(LEASES),
+        slotsWanted: int32().optional().sinceProtocol(LEASES),
       }),
     ),
     /** Requests to deliver `count` records of a group that has a rate limit. */
     permits: array(struct({ groupId: string(), count: int32() })).optional(),
+    /** Topics whose share partitions a leader needs although the group has not had a member yet. */
+    creations: array(struct({ groupId: string(), topicId: uuid() }))
+      .optional()
+      .sinceProtocol(LEASES),
   }),
   /** Unless the request fails as a whole, each list has the length and order of its counterpart in the request. */
   response: struct({
     errorCode: int16(),
     /** Every metadata image from this index on contains the write. */
     index: int64(),
-    partitions: array(struct({ errorCode: int16(), transactionErrorCodes: array(int16()) })),
+    partitions: array(
+      struct({
+        errorCode: int16(),
+        transactionErrorCodes: array(int16()),
+        slotsGranted: int32().optional().sinceProtocol(LEASES),
+      }),
+    ),
     /** The granted permits expire after `remainingMs`, when the next interval can begin. */
     permits: array(struct({ granted: int32(), remainingMs: int32() })),
   }),

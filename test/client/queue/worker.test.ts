@@ -1,6 +1,7 @@
 /** Workers against simulated clusters. A link names a report of the same scenario in another job queue. */
 
 import { describe, expect, test } from 'vitest';
+import type { JobHandler } from '../../../src/client/index.ts';
 import { json, UnrecoverableError } from '../../../src/client/index.ts';
 import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';
 
@@ -137,7 +138,7 @@ describe('running jobs', () => {
             : sleep(100),
         { concurrency: 9, attempts: 2 },
       );
-      await wait(2_000);
+      await wait(5_000);
     }
     expect(await deadLetters()).toMatchObject([{ value: 4 }]);
     expect(await run(queue.describe())).toMatchObject({ waiting: 0, running: 0, retrying: 0 });
@@ -286,7 +287,7 @@ describe('locks', () => {
         [...world.nodes].map(({ name }) => name),
       );
     const second = work(() => fault === 'cut off' && expect(signal?.aborted).toBe(true));
-    await until(() => second.completed.includes('a#2'), 2_000);
+    await until(() => second.completed.includes('a#2'), fault === 'killed' ? 4_000 : 2_000);
     if (fault === 'killed') return;
     await until(() => first.lost.length === 1);
     expect(signal?.reason.code).toBe('LOCK_LOST');
@@ -373,7 +374,9 @@ describe('closing', () => {
     const second = work();
     await wait(300);
     void second.worker.close();
-    await until(() => first.worker.closed && second.worker.closed, 1_000);
+    await until(() => second.worker.closed, 1_000);
+    // The worker waits for a restart, so that its finished job need not run again.
+    await until(() => first.worker.closed, 11_000);
     expect(first.lost).toEqual(['a#1']);
   });
 
@@ -414,18 +417,19 @@ describe('transactions', () => {
   test('a worker that has lost its lock cannot commit the jobs that it added', async () => {
     const { queue, add, work, until, wait } = await simulatedQueue();
     await add('parent');
-    const w = work(
-      ({ value, attempt }, { transaction }) =>
-        transaction(async (tx) => {
-          if (value !== 'parent') return;
-          await queue.add(`child of ${attempt}`, { transaction: tx });
-          if (attempt === 1) await w.block(2_000);
-        }),
-      { lockDurationMs: 1_000, ...NO_BACKOFF },
-    );
-    await until(() => w.completed.length === 2);
+    const handler: JobHandler = ({ value, attempt }, { transaction }) =>
+      transaction(async (tx) => {
+        if (value !== 'parent') return;
+        await queue.add(`child of ${attempt}`, { transaction: tx });
+        if (attempt === 1) await w.block(3_000);
+      });
+    const w = work(handler, { lockDurationMs: 1_000, ...NO_BACKOFF });
+    await until(() => w.started.length === 1);
+    const successor = work(handler);
+    await until(() => w.completed.length + successor.completed.length === 2);
     await wait(500);
-    expect(w).toMatchObject({ lost: ['parent#1'], completed: ['parent#2', 'child of 2#1'] });
+    expect(w.lost).toEqual(['parent#1']);
+    expect([...successor.completed, ...w.completed]).toEqual(['parent#2', 'child of 2#1']);
   });
 
   test('returning does not acknowledge a job whose transaction is still open', async () => {

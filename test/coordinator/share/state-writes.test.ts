@@ -15,6 +15,8 @@ const failed = (offset: number, deliveryCount = 1) => ({
   deliveryCount,
   retryAtMs: 9000,
   error: null,
+  holder: null,
+  isPostponed: false,
 });
 
 let world: Awaited<ReturnType<typeof shareWorld>>;

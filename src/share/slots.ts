@@ -1,0 +1,65 @@
+/**
+ * One partition's part of its group's concurrency limit, as a pure core. The coordinator grants slots with the
+ * partition's state writes and stores their number, so the next leader inherits them.
+ *
+ * A slot serves one delivery and then returns to the coordinator. A partition with a backlog could otherwise keep all
+ * slots forever, even from a higher priority.
+ */
+
+/** A slot that no fetch has used after this long is returned. */
+const SPARE_MS_MAX = 100;
+
+/** The slots that a write keeps and requests. */
+export interface SlotRequest {
+  readonly slotsUsed: number;
+  readonly slotsWanted: number;
+}
+
+export class Slots {
+  /** The number of records that may be delivered now. */
+  spare = 0;
+  /** The number of slots in the stored state. */
+  stored: number;
+  #wanted = 0;
+  #spareUntilMs = 0;
+
+  constructor(stored: number) {
+    this.stored = stored;
+  }
+
+  /** Asks for slots with the next write. */
+  request(count: number): void {
+    this.#wanted = count;
+  }
+
+  /** Returns the slots that were not used in time, and the time until the others are. */
+  expire(nowMs: number): number {
+    if (nowMs >= this.#spareUntilMs) this.spare = 0;
+    return this.spare > 0 ? this.#spareUntilMs - nowMs : Number.POSITIVE_INFINITY;
+  }
+
+  /** Gives up the spare and requested slots, because the limit was changed. */
+  reset(): void {
+    this.spare = 0;
+    this.#wanted = 0;
+  }
+
+  /** True if a write is needed, given the number of records that members hold. */
+  needsWrite(held: number): boolean {
+    return this.#wanted > 0 || this.stored !== held + this.spare;
+  }
+
+  /** Returns the fields of the next write. */
+  prepare(held: number): SlotRequest {
+    return { slotsUsed: held + this.spare, slotsWanted: this.#wanted };
+  }
+
+  /** Applies the response to a write. */
+  onResponse({ slotsUsed, slotsWanted }: SlotRequest, granted: number, nowMs: number): void {
+    this.stored = slotsUsed + granted;
+    if (slotsWanted > 0) this.#wanted = 0;
+    if (granted === 0) return;
+    this.spare += granted;
+    this.#spareUntilMs = nowMs + SPARE_MS_MAX;
+  }
+}
