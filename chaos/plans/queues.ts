@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { anyNode, pair, theController } from '../faults/target.ts';
-import { QUEUE_WORKLOADS } from '../workloads/queues/index.ts';
+import { LEASED_QUEUE, QUEUE_WORKLOADS } from '../workloads/queues/index.ts';
 import { type Plan, planArbitrary } from './plan.ts';
 import { aPlan, aStep, brief, kind, quickKill, slowDisks } from './scenario-parts.ts';
 
@@ -8,7 +8,9 @@ import { aPlan, aStep, brief, kind, quickKill, slowDisks } from './scenario-part
 const STEPS_MAX = 12;
 const SEVERAL = { minLength: 4, maxLength: 7, size: 'max' } as const;
 
-const aQueue = fc.noBias(fc.constantFrom(...QUEUE_WORKLOADS.map(({ name }) => name)));
+const aQueue = fc.noBias(
+  fc.constantFrom(...QUEUE_WORKLOADS.map(({ name }) => name).filter((name) => name !== LEASED_QUEUE)),
+);
 const target = fc.oneof(anyNode, theController);
 
 const failover = fc.oneof(
@@ -80,6 +82,8 @@ export const QUEUES = {
   queueOrder: busy('orderedQueue'),
   /** Like `queueFailovers`, with backoffs that move jobs to the delay topic. */
   queueBackoffs: busy('longBackoffQueue'),
+  /** Like `queueFailovers`, with long handlers that must run once unless their worker exits. */
+  queueLeases: busy(LEASED_QUEUE),
   /** Reassignments replace leaders that workers can still reach, but that receive no metadata. */
   queueHandovers: withAnyQueue(handovers, { moves: 100 }),
   /** Acknowledgements, state writes and moves are duplicated, reordered, interrupted or late. */

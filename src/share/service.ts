@@ -76,6 +76,8 @@ interface Acknowledged {
 }
 
 const OPEN_RETRY_MS = 20;
+/** The periodic check reads the clock, so a longer gap between two readings means that the process was stalled. */
+const STALL_MS_MIN = 1.5 * TICK_MS;
 
 export class ShareService {
   /** The share sessions of this node. */
@@ -85,6 +87,8 @@ export class ShareService {
   readonly #partitions: LedPartitions;
   readonly #stopWatchingTime: () => void;
   readonly #graces: Deadlines;
+  #clockReadAtMs = 0;
+  #stalledMs = 0;
   #topics: MetadataImage['topics'];
   #timer: Timer | undefined;
   #isClosed = false;
@@ -104,13 +108,14 @@ export class ShareService {
         counters[event] ??= meter.counter(SHARE_METRICS.events, event);
         counters[event].add(count);
       },
+      awakeMs: () => this.#awakeMs(),
       permitsOf: (groupId) => this.#partitions.permitsOf(groupId),
     };
     this.#partitions = new LedPartitions(this.#host, options.replicas);
     this.sessions = new ShareSessions({
       sessionsMax: options.limits.shareSessionsMax,
       hasPartition: (topicId, partition) => options.image().partition(topicId, partition) !== undefined,
-      nowMs: () => options.clock.monotonicMs(),
+      awakeMs: () => this.#awakeMs(),
       onDetached: () =>
         this.#graces.set(LEASE_GRACE_MS, () => this.sessions.expire(options.clock.monotonicMs())),
       onEnded: (session, cause) => this.#release(session, cause),
@@ -372,6 +377,13 @@ export class ShareService {
       else partition.window.disconnect(session, heldRecords);
       partition.update();
     }
+  }
+
+  #awakeMs(): number {
+    const nowMs = this.#host.clock.monotonicMs();
+    if (nowMs - this.#clockReadAtMs > STALL_MS_MIN) this.#stalledMs += nowMs - this.#clockReadAtMs;
+    this.#clockReadAtMs = nowMs;
+    return nowMs - this.#stalledMs;
   }
 
   /** The timer runs only while share groups are in use. */

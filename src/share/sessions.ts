@@ -39,7 +39,7 @@ export class ShareSession implements Holder {
   leaseId: string | undefined;
   hasOtherWork = false;
   /**
-   * Set while a session with leases has no connection: the monotonic time at which the member is presumed dead. It
+   * Set while a session with leases has no connection: the `awakeMs` at which the member is presumed dead. It
    * is infinite if the member was merely silent, in which case its locks run until they expire.
    */
   lostAtMs: number | undefined;
@@ -76,7 +76,8 @@ interface ShareSessionsOptions {
   hasPartition(topicId: string, partition: number): boolean;
   /** Called when a session has lost its connection, so that `expire` is called after `LEASE_GRACE_MS`. */
   onDetached(): void;
-  nowMs(): number;
+  /** The clock of the grace period. See `ShareHost`. */
+  awakeMs(): number;
   /** Called to release the records of a session that has ended. */
   onEnded(session: ShareSession, cause: 'closed' | 'disconnected'): void;
 }
@@ -174,9 +175,10 @@ export class ShareSessions {
 
   /** Ends the sessions whose member has not reconnected, and those that were abandoned on an open connection. */
   expire(nowMs: number): void {
+    const awakeMs = this.#options.awakeMs();
     for (const session of this.#sessions.values()) {
       const { lostAtMs, heldRecords, usedAtMs } = session;
-      if (lostAtMs !== undefined && (nowMs >= lostAtMs || heldRecords === 0))
+      if (lostAtMs !== undefined && (awakeMs >= lostAtMs || heldRecords === 0))
         this.end(session, 'disconnected');
       else if (heldRecords === 0 && nowMs - usedAtMs > IDLE_MS_MAX) this.end(session, 'closed');
     }
@@ -211,7 +213,7 @@ export class ShareSessions {
       return;
     }
     const graceMs = session.caller.isTimedOut?.() ? Number.POSITIVE_INFINITY : LEASE_GRACE_MS;
-    session.lostAtMs = this.#options.nowMs() + graceMs;
+    session.lostAtMs = this.#options.awakeMs() + graceMs;
     session.endFetch();
     this.#options.onDetached();
   }

@@ -58,6 +58,8 @@ export interface ShareHost {
   readonly cacheBudget: CacheBudget;
   readonly limits: { readonly shareRangesMax: number; readonly shareWindowRecordsMax: number };
   image(): MetadataImage;
+  /** A monotonic time that stands still while this node is stalled, and members cannot report to it. */
+  awakeMs(): number;
   countEvent(event: RecordEvent, count: number): void;
   permitsOf(groupId: string): Permits | undefined;
 }
@@ -153,7 +155,7 @@ export class SharePartition implements MoveSource {
           (each) => each.topicId === topicId && each.partitions.includes(partition),
         ),
     );
-    this.#takeover = new Takeover(this.window, state.ranges, members, this.#now());
+    this.#takeover = new Takeover(this.window, state.ranges, members, this.#now(), host.awakeMs());
     this.#slots = new Slots(stored.slots ?? 0);
     const { stateEpoch, sequence } = stored;
     const { leaderEpoch } = replica.assignment;
@@ -184,6 +186,11 @@ export class SharePartition implements MoveSource {
   /** False until the group's start offset is durable, and the members have reported their leases. */
   get isReady(): boolean {
     return this.#writes.isInitialized && !this.#takeover.isWaiting;
+  }
+
+  /** True if the partition belongs to the group's queue. */
+  get isQueue(): boolean {
+    return this.#cache.rules.isQueue;
   }
 
   /** True if time alone changes nothing, because all records are finished. */
@@ -427,7 +434,7 @@ export class SharePartition implements MoveSource {
     if (this.isClosed) return;
     const now = this.#now();
     const waitMs = Math.min(
-      this.#takeover.update(this.#host.image().groups.get(this.groupId)?.members, now.monotonicMs),
+      this.#takeover.update(this.#host.image().groups.get(this.groupId)?.members, this.#host.awakeMs()),
       this.#slots.expire(now.monotonicMs),
       this.window.expire(now),
     );

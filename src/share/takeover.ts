@@ -39,16 +39,17 @@ export class Takeover {
   readonly #absentees = new Map<string, Absentee>();
   readonly #graceEndMs: number;
 
-  /** `members` are those that may have acquired records of the partition. */
+  /** `members` are those that may have acquired records of the partition. Grace periods run on `awakeMs`. */
   constructor(
     window: ShareWindow,
     stored: readonly ShareRange[],
     members: readonly GroupMemberImage[],
     now: Now,
+    awakeMs: number,
   ) {
     this.#window = window;
     this.#awaited = new Set(members.filter(hasLeases).map(({ memberId }) => memberId));
-    this.#graceEndMs = now.monotonicMs + LEASE_GRACE_MS;
+    this.#graceEndMs = awakeMs + LEASE_GRACE_MS;
     for (const range of stored) {
       const leaseId = range.holder;
       if (!leaseId) continue;
@@ -94,17 +95,17 @@ export class Takeover {
   }
 
   /** Acts on the time and on the group's current members. Returns the time until the next deadline. */
-  update(members: Members, nowMs: number): number {
-    if (nowMs >= this.#graceEndMs) this.#awaited.clear();
+  update(members: Members, awakeMs: number): number {
+    if (awakeMs >= this.#graceEndMs) this.#awaited.clear();
     let nextMs = this.isWaiting ? this.#graceEndMs : Number.POSITIVE_INFINITY;
     for (const absentee of this.#absentees.values()) {
       absentee.lostAtMs = members?.has(absentee.memberId)
         ? Number.POSITIVE_INFINITY
-        : Math.min(absentee.lostAtMs, Math.max(this.#graceEndMs, nowMs + REJOIN_MS));
-      if (nowMs >= absentee.lostAtMs) this.#window.disconnect(absentee, absentee.heldRecords);
+        : Math.min(absentee.lostAtMs, Math.max(this.#graceEndMs, awakeMs + REJOIN_MS));
+      if (awakeMs >= absentee.lostAtMs) this.#window.disconnect(absentee, absentee.heldRecords);
       if (absentee.heldRecords === 0) this.#absentees.delete(absentee.leaseId);
       else nextMs = Math.min(nextMs, absentee.lostAtMs);
     }
-    return nextMs - nowMs;
+    return nextMs - awakeMs;
   }
 }

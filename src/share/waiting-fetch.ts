@@ -133,7 +133,6 @@ export class WaitingFetch {
   #pass(permitted: number, isCounting: boolean): Pass {
     const { session, request, reserve } = this.#fetch;
     const bytesMax = reserve(Math.max(0, Math.min(request.maxBytes, servedFetchBytesMax)));
-    const isStrict = request.shareAcquireMode === SHARE_ACQUIRE_MODE.recordLimit;
     const recordsWanted = bytesMax > 0 ? Math.min(request.maxRecords, permitted) : 0;
     const pass: Pass = {
       offers: [],
@@ -153,6 +152,8 @@ export class WaitingFetch {
       const taken = pass.count + pass.awaitingSlots;
       if (!partition || taken >= recordsWanted || target.priority > priorityMax) continue;
       if (isIsolated(session)) continue;
+      // Jobs take time, and librdkafka cannot ask for a strict limit, so a whole batch would outlast its locks.
+      const isStrict = partition.isQueue || request.shareAcquireMode === SHARE_ACQUIRE_MODE.recordLimit;
       const isLimited = partition.window.config.concurrencyLimit > 0;
       const slots = isLimited ? partition.spareSlots || partition.freeSlots : Number.POSITIVE_INFINITY;
       const offer = this.#offer(target, partition, pass, {

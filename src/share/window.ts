@@ -80,6 +80,8 @@ const LONG_BACKOFF_MS = 10_000;
 /** Replaces `LONG_BACKOFF_MS` while the window has more than `CROWDED_RANGES` ranges. */
 const CROWDED_LONG_BACKOFF_MS = 1_000;
 const CROWDED_RANGES = 5_000;
+/** A retry time is trusted if it is at most this much later than its backoff explains. */
+const CLOCK_SKEW_MS_MAX = 10_000;
 /** A lease is stored once it is this old. Shorter jobs cost no extra write. */
 export const STORE_LEASE_AFTER_MS = 200;
 
@@ -294,7 +296,7 @@ export class ShareWindow {
 
   /** Expires locks and stores lasting leases. Returns the time until there is more to do. */
   expire(now: Now): number {
-    const { backoff, deadLetters } = this.#config;
+    const { deadLetters } = this.#config;
     const expired: [Range, boolean][] = [];
     let waitMs = this.#storeLeases(now);
     for (const range of this.ranges.items) {
@@ -303,7 +305,9 @@ export class ShareWindow {
         else waitMs = Math.min(waitMs, range.lockedUntilMs - now.monotonicMs);
       } else if (range.retryAtMs > now.jobTimeMs) {
         // The time may come from a clock that was far ahead.
-        const delayMsMax = range.isPostponed ? POSTPONE_MS_MAX : 2 * backoff.maxDelayMs;
+        const delayMsMax = range.isPostponed
+          ? POSTPONE_MS_MAX
+          : 2 * this.#backoffMs(range) + CLOCK_SKEW_MS_MAX;
         range.retryAtMs = Math.min(range.retryAtMs, Math.ceil(now.jobTimeMs + delayMsMax));
         waitMs = Math.min(waitMs, range.retryAtMs - now.jobTimeMs);
       } else if (range.state === 'archiving' && !deadLetters && this.ranges.isSettled(range))
@@ -551,10 +555,15 @@ export class ShareWindow {
   }
 
   /** Jitter only lengthens a backoff, so a retry never comes earlier than the configured delay. */
-  #retryTime({ deliveryCount }: Range, now: Now): number {
-    const { type, delayMs, maxDelayMs, jitter } = this.#config.backoff;
+  #retryTime(range: Range, now: Now): number {
+    const { delayMs, jitter } = this.#config.backoff;
     if (delayMs === 0) return 0;
-    const baseMs = type === 'fixed' ? delayMs : Math.min(maxDelayMs, delayMs * 2 ** (deliveryCount - 1));
-    return Math.ceil(now.jobTimeMs + baseMs * (1 + jitter * this.#options.random()));
+    return Math.ceil(now.jobTimeMs + this.#backoffMs(range) * (1 + jitter * this.#options.random()));
+  }
+
+  #backoffMs({ deliveryCount }: Range): number {
+    const { type, delayMs, maxDelayMs } = this.#config.backoff;
+    if (type === 'fixed' || delayMs === 0) return delayMs;
+    return Math.min(maxDelayMs, delayMs * 2 ** (deliveryCount - 1));
   }
 }

@@ -1,4 +1,5 @@
 /** Tests the share consumers of Java and Python, and Kafka's share group tools, against three node processes. */
+import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { string } from '../../src/client/node.ts';
@@ -269,3 +270,24 @@ describe.runIf(hasJava)("Kafka's tools", () => {
     await expect.poll(async () => (await shareGroups('--list')).split('\n')).not.toContain(topic);
   });
 });
+
+test.runIf(python)(
+  "the guide's Python worker runs each job once, although a batch outlasts the lock",
+  async () => {
+    const queue = cluster.client.queue('emails');
+    await queue.configure({ lockDurationMs: 2_000 });
+    await queue.addMany(numbers(400).map((value) => ({ value })));
+    const [, example = ''] =
+      /```python\n(.*?)```/s.exec(readFileSync('docs/guides/share-groups.md', 'utf8')) ?? [];
+    const send = `import os, time
+seen = set()
+def send(value):
+    if value in seen: os._exit(1)
+    seen.add(value)
+    time.sleep(0.01)
+`;
+    const script = `${send}${example.replace(/127\.0\.0\.1:9091[^"]*/, cluster.kafka)}        if len(seen) == 400: break`;
+    expect(await run(python ?? '', ['-c', script])).toMatchObject({ status: 0 });
+    expect(await queue.describe()).toMatchObject({ waiting: 0, running: 0, retrying: 0 });
+  },
+);

@@ -24,7 +24,7 @@ function setUp() {
   const sessions = new ShareSessions({
     sessionsMax: 1,
     hasPartition: () => true,
-    nowMs: () => 0,
+    awakeMs: () => 0,
     onDetached: () => {},
     onEnded: (_, cause) => ended.push(cause),
   });

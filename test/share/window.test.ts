@@ -93,6 +93,17 @@ test('one held record stalls nothing, and the stored state stays one range', () 
   expect(p.stored).toMatchObject({ startOffset: 0, ranges: [{ firstOffset: 1, lastOffset: 9_999 }] });
 });
 
+test('a record that fails while the clock is a day ahead is retried soon after the clock is back', () => {
+  const p = partition(unkeyed(1));
+  const holder = member();
+  p.fetch(holder);
+  const release = { firstOffset: 0, lastOffset: 0, type: ACKNOWLEDGE_TYPE.release, error: null };
+  p.window.acknowledge(holder, release, { monotonicMs: 0, jobTimeMs: 86_400_000 });
+  p.flush();
+  for (const ms of [1, 12_000]) p.pass(ms);
+  expect(p.fetch(holder)).toEqual([0]);
+});
+
 test('a postponed record spends no attempt, outlasts the longest backoff and a failover, and blocks its key', () => {
   const p = partition([1, 1], { 'share.delivery.count.limit': '1', 'share.retry.backoff.max.ms': '1000' });
   const holder = member();

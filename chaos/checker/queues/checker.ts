@@ -5,6 +5,7 @@ import {
   deliveriesOfFinishedJobs,
   earlyDeliveries,
   reorderedKeys,
+  repeatedRuns,
 } from './delivery-rules.ts';
 import { eventsOf, type QueueAnomaly, type QueueHistory } from './history.ts';
 import {
@@ -24,6 +25,7 @@ export function checkQueueHistory(history: QueueHistory): QueueAnomaly[] {
     ...jobsEnqueuedTwice(unique),
     ...conflictingLocks(unique),
     ...deliveriesOfFinishedJobs(unique),
+    ...repeatedRuns(unique),
     ...earlyDeliveries(unique),
     ...reorderedKeys(unique),
     ...jobsFinishedTwice(unique),

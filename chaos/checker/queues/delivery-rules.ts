@@ -5,6 +5,7 @@ import {
   type Deliver,
   deliveryText,
   eventsOf,
+  type Handler,
   jobsByPosition,
   positionOf,
   type QueueAnomaly,
@@ -51,7 +52,8 @@ class Locks {
     if (event.type === 'acknowledge') this.#acknowledge(event);
     if (event.type !== 'disconnect') return;
     for (const lock of this.#expiries.keys())
-      if (lock.member === event.member && lock.node === event.node) this.#expiries.delete(lock);
+      if (lock.member === event.member && lock.node === event.node && !event.kept?.includes(positionOf(lock)))
+        this.#expiries.delete(lock);
   }
 
   #acknowledge(event: Acknowledge): void {
@@ -78,6 +80,29 @@ function* conflicts(delivery: Deliver, locks: Deliver[], isOrdered: boolean): It
     if (lock.job === delivery.job) yield { rule: 'two locks', message };
     else if (isOrdered && lock.key !== null && lock.key === delivery.key)
       yield { rule: 'key order', message };
+  }
+}
+
+/** A lease this young may not be stored yet, since the controller can be failing over. Only its worker can then keep it. */
+const UNSTORED_LEASE_MS_MAX = 4_000;
+
+/** Finds jobs that started again although their worker stayed alive, could reach the cluster and had not failed them. */
+export function* repeatedRuns({ events, isAlwaysReachable }: QueueHistory): Iterable<QueueAnomaly> {
+  if (!isAlwaysReachable) return;
+  const runs = new Map<string, Handler>();
+  for (const event of events) {
+    if (event.type === 'start') {
+      const first = runs.get(event.job);
+      const text = ({ worker, trueMs }: Handler) => `${worker} at ${Math.round(trueMs)} ms`;
+      if (first)
+        yield { rule: 'ran twice', message: `${event.job}, on ${text(first)} and on ${text(event)}` };
+      runs.set(event.job, event);
+    }
+    if (event.type === 'stop' && runs.get(event.job)?.worker === event.worker) runs.delete(event.job);
+    if (event.type !== 'exit' && event.type !== 'pause') continue;
+    for (const { job, worker, trueMs } of runs.values())
+      if (worker === event.worker && (event.type === 'exit' || event.trueMs - trueMs < UNSTORED_LEASE_MS_MAX))
+        runs.delete(job);
   }
 }
 

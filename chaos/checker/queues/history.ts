@@ -63,11 +63,28 @@ export interface Acknowledge extends AtLeader {
   isConfirmed: boolean;
 }
 
-/** A member's share session on a node was closed or lost its connection, which ends its locks there. */
+/** A member's share session on a node has ended, or the member has reported its locks. That ends its locks there. */
 interface Disconnect {
   readonly type: 'disconnect';
   readonly member: string;
   readonly node: number;
+  /** For a report, the positions of the locks that continue. */
+  readonly kept?: readonly string[];
+}
+
+/** `start`: a worker called its handler. `stop`: that handler threw, or left the outcome to a transaction. */
+export interface Handler {
+  readonly type: 'start' | 'stop';
+  readonly job: string;
+  readonly worker: string;
+  readonly trueMs: number;
+}
+
+/** `exit`: a worker was killed or told to close. `pause`: its event loop stopped, for less than a lock. */
+interface Absence {
+  readonly type: 'exit' | 'pause';
+  readonly worker: string;
+  readonly trueMs: number;
 }
 
 /**
@@ -79,7 +96,7 @@ interface Progress {
   readonly job: string;
 }
 
-export type QueueEvent = Add | Withdraw | Deliver | Acknowledge | Disconnect | Progress;
+export type QueueEvent = Add | Withdraw | Deliver | Acknowledge | Disconnect | Progress | Handler | Absence;
 
 export interface QueueHistory {
   readonly lockMs: number;
@@ -87,6 +104,8 @@ export interface QueueHistory {
   /** The shortest backoff that the queue's settings allow, including jitter. */
   readonly backoffMsMin: number;
   readonly isOrdered: boolean;
+  /** True if no fault keeps a living worker from the cluster for as long as a lock. */
+  readonly isAlwaysReachable?: boolean;
   /** The interval of the cron schedule. */
   readonly tickMs: number;
   readonly events: readonly QueueEvent[];
@@ -97,6 +116,7 @@ export interface QueueAnomaly {
     | 'job lost'
     | 'delivered after acknowledgement'
     | 'two locks'
+    | 'ran twice'
     | 'delivered early'
     | 'key order'
     | 'enqueued twice'
@@ -116,7 +136,8 @@ export function eventsOf<Type extends QueueEvent['type']>(
   return events.filter((event): event is QueueEvent & { type: Type } => event.type === type);
 }
 
-export const positionOf = ({ partition, offset }: AtLeader): string => `${partition}@${offset}`;
+export const positionOf = ({ partition, offset }: Pick<AtLeader, 'partition' | 'offset'>): string =>
+  `${partition}@${offset}`;
 
 /** Describes a delivery in an anomaly's message. */
 export const deliveryText = (delivery: Deliver): string =>

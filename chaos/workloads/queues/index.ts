@@ -34,16 +34,23 @@ const DISTANT = { id: 'distant', delayMs: 90 * 24 * 3_600_000 };
  */
 const EMPTY_POLLS_MAX = 50;
 
-function queueWorkload(name: string, overrides: QueueSettings): WorkloadKind {
+/** The workload that requires every job to run once. It suits only faults that leave the cluster reachable. */
+export const LEASED_QUEUE = 'leasedQueue';
+
+function queueWorkload(name: string, overrides: QueueSettings, checksLeases = false): WorkloadKind {
   const start = (context: WorkloadContext) =>
-    new QueueWorkload(context, {
-      attempts: 3,
-      backoff: { type: 'exponential', delayMs: 300 },
-      orderBy: 'none',
-      lockDurationMs: context.random.pick([1000, 2500]),
-      rateLimit: context.random.chance(0.2) ? { jobs: 10, intervalMs: 250 } : null,
-      ...overrides,
-    });
+    new QueueWorkload(
+      context,
+      {
+        attempts: 3,
+        backoff: { type: 'exponential', delayMs: 300 },
+        orderBy: 'none',
+        lockDurationMs: context.random.pick([1000, 2500]),
+        rateLimit: context.random.chance(0.2) ? { jobs: 10, intervalMs: 250 } : null,
+        ...overrides,
+      },
+      checksLeases,
+    );
   return { name, pausesMs: [], start };
 }
 
@@ -52,6 +59,7 @@ export const QUEUE_WORKLOADS: readonly WorkloadKind[] = [
   queueWorkload('orderedQueue', { orderBy: 'key' }),
   // A backoff of more than ten seconds moves to the delay topic.
   queueWorkload('longBackoffQueue', { backoff: { type: 'fixed', delayMs: 10_500 } }),
+  queueWorkload(LEASED_QUEUE, { lockDurationMs: 20_000, rateLimit: null }, true),
 ];
 
 class QueueWorkload implements Workload {
@@ -67,8 +75,8 @@ class QueueWorkload implements Workload {
   readonly #deadLetters = new Set<string>();
   #waitingFor: string | undefined = 'its setup';
 
-  constructor(context: WorkloadContext, settings: Required<QueueSettings>) {
-    const run = new QueueRun(context, NAME, settings);
+  constructor(context: WorkloadContext, settings: Required<QueueSettings>, checksLeases: boolean) {
+    const run = new QueueRun(context, NAME, settings, checksLeases);
     tapLeaders(run);
     this.#run = run;
     this.#machine = context.machine('queue-owner');
@@ -113,6 +121,7 @@ class QueueWorkload implements Workload {
       attempts: settings.attempts,
       backoffMsMin: settings.backoff.delayMs,
       isOrdered: settings.orderBy === 'key',
+      isAlwaysReachable: this.#run.checksLeases,
       tickMs: TICK_SECONDS * 1000,
       events,
     };

@@ -15,7 +15,7 @@ import { splitBatches } from '../../../src/protocol/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../src/protocol/record-decoder.ts';
 import { readUtf8 } from '../../../src/protocol/utf8.ts';
 import type { OdradekNode } from '../../../src/server/odradek-node.ts';
-import type { Acknowledge } from '../../checker/queues/history.ts';
+import { type Acknowledge, positionOf } from '../../checker/queues/history.ts';
 import { jobName, type QueueRun, SCHEDULE } from './queue-run.ts';
 
 const KINDS = new Map(Object.entries<number>(ACKNOWLEDGE_TYPE).map(([kind, type]) => [type, kind]));
@@ -97,6 +97,10 @@ function tapAcknowledgements(run: QueueRun, node: OdradekNode): void {
           );
       }),
     );
+    if (request.isReport) {
+      const kept = byPartition.flat().map(positionOf);
+      run.record({ type: 'disconnect', member: session.memberId, node: node.config.nodeId, kept });
+    }
     const response = await acknowledge(session, request);
     const results = response.responses.flatMap(({ partitions }) => partitions);
     for (const [index, { errorCode, notAcquired = [] }] of results.entries())

@@ -28,13 +28,21 @@ export class QueueRun {
   readonly context: WorkloadContext;
   readonly name: string;
   readonly settings: Required<QueueSettings>;
+  /** True if handlers are long, and the scenario lets living workers keep their leases. */
+  readonly checksLeases: boolean;
   readonly clocks: NodeClocks;
   readonly events: QueueEvent[] = [];
   /** True once the faults are over. From then on no jobs are added and handlers succeed. */
   isDraining = false;
   readonly #partitions: number;
 
-  constructor(context: WorkloadContext, name: string, settings: Required<QueueSettings>) {
+  constructor(
+    context: WorkloadContext,
+    name: string,
+    settings: Required<QueueSettings>,
+    checksLeases: boolean,
+  ) {
+    this.checksLeases = checksLeases;
     this.context = context;
     this.name = name;
     this.settings = settings;

@@ -8,6 +8,9 @@ const CONCURRENCY_MAX = 8;
 const JOB_MS = 30;
 /** The share of attempts that outlast a lock, so that it must be renewed. Some of them time out. */
 const SLOW_CHANCE = 0.04;
+/** Where leases are checked, this share of the attempts lasts through several faults. */
+const LONG_CHANCE = 0.3;
+const LONG_MS_MAX = 15_000;
 const FAIL_CHANCE = 0.15;
 /** A retry fails more often, so that some jobs run out of attempts. */
 const FAIL_AGAIN_CHANCE = 0.5;
@@ -16,6 +19,10 @@ const TRANSACTION_CHANCE = 0.15;
 const ABORT_CHANCE = 0.2;
 /** The longest time for which a worker is down or paused. */
 const AWAY_MS_MAX = 4000;
+/** Where leases are checked, a pause outlasts the grace period of a new leader. */
+const LONG_PAUSE_MS = 6000;
+/** A worker that is paused before it has reconnected cannot be told from a dead one. */
+const RECONNECT_MS = 2000;
 
 /** A machine that runs one worker, whose handler is sometimes slow, fails or uses a transaction. */
 export class WorkerMachine {
@@ -23,6 +30,7 @@ export class WorkerMachine {
   readonly #client: ClientMachine;
   /** Undefined while the worker is closing. */
   #worker: ReturnType<TextQueue['work']> | undefined;
+  #resetAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(run: QueueRun, name: string) {
     this.#run = run;
@@ -39,6 +47,7 @@ export class WorkerMachine {
     const { world, random } = this.#run.context;
     const { machine } = this.#client;
     if (!machine.running) return;
+    this.#note('exit');
     if (random.chance(0.5)) machine.processCrash();
     else machine.powerLoss();
     world.schedule(random.between(1, AWAY_MS_MAX), 'worker is back', () => {
@@ -47,27 +56,52 @@ export class WorkerMachine {
     });
   }
 
-  /** Kills, pauses or gracefully restarts the worker. */
+  /** Kills, pauses or gracefully restarts the worker, or resets its connections. */
   disturb(): void {
     const { running, paused } = this.#client.machine;
     if (!running || paused) return;
     const restart = () => this.#run.watch(this.#restart());
-    this.#run.context.random.pick([() => this.crash(), () => this.#pause(), restart])();
+    const [crash, pause, reset] = [() => this.crash(), () => this.#pause(), () => this.#reset()];
+    const mild = this.#run.checksLeases ? [pause, pause, reset, reset] : [];
+    this.#run.context.random.pick([crash, pause, restart, reset, ...mild])();
+  }
+
+  #reset(): void {
+    const { world, cluster } = this.#run.context;
+    const { name } = this.#client.machine;
+    this.#resetAtMs = world.nowMs;
+    for (const { machine } of cluster.nodes)
+      if (!world.network.isCut(name, machine.name)) world.network.resetConnections(name, machine.name);
+  }
+
+  #note(type: 'exit' | 'pause'): void {
+    this.#run.record({ type, worker: this.#client.machine.name, trueMs: this.#run.context.world.nowMs });
+  }
+
+  #noteHandler(type: 'start' | 'stop', job: string): void {
+    this.#run.record({ type, job, worker: this.#client.machine.name, trueMs: this.#run.context.world.nowMs });
   }
 
   #pause(): void {
     const { world, random } = this.#run.context;
     const { machine } = this.#client;
+    if (this.#run.checksLeases && world.nowMs < this.#resetAtMs + RECONNECT_MS) return;
+    this.#note('pause');
     machine.pause();
-    world.schedule(random.between(1, AWAY_MS_MAX), 'end of pause', () => {
-      if (machine.paused) machine.resume();
-    });
+    world.schedule(
+      this.#run.checksLeases ? LONG_PAUSE_MS : random.between(1, AWAY_MS_MAX),
+      'end of pause',
+      () => {
+        if (machine.paused) machine.resume();
+      },
+    );
   }
 
   async #restart(): Promise<void> {
     const worker = this.#worker;
     if (!worker) return;
     this.#worker = undefined;
+    this.#note('exit');
     await worker.close({ timeoutMs: this.#run.context.random.pick([10, AWAY_MS_MAX]) }).catch(tolerate);
     this.crash();
   }
@@ -77,7 +111,8 @@ export class WorkerMachine {
     const queue = this.#run.open(this.#client.client());
     this.#worker = queue.work((job, jobContext) => this.#handle(queue, job, jobContext), {
       ...settings,
-      concurrency: context.random.between(1, CONCURRENCY_MAX),
+      concurrency:
+        context.random.between(1, CONCURRENCY_MAX) + (this.#run.checksLeases ? CONCURRENCY_MAX : 0),
       timeoutMs: 2 * settings.lockDurationMs,
     });
     this.#worker.on('completed', ({ job }) => this.#run.record({ type: 'complete', job: jobName(job) }));
@@ -88,12 +123,20 @@ export class WorkerMachine {
     const { context, settings } = this.#run;
     const { random } = context;
     const name = jobName(job);
-    const slowMs = settings.lockDurationMs * (1 + 1.3 * random.float());
-    await this.#client.sleep(this.#happens(SLOW_CHANCE) ? slowMs : random.exponential(JOB_MS));
-    if (this.#happens(REJECT_CHANCE)) throw new UnrecoverableError('rejected on purpose');
-    if (this.#happens(job.attempt > 1 ? FAIL_AGAIN_CHANCE : FAIL_CHANCE))
-      throw new Error('failed on purpose');
-    if (this.#happens(TRANSACTION_CHANCE)) await this.#addFollowUp(queue, name, transaction);
+    this.#noteHandler('start', name);
+    const { checksLeases } = this.#run;
+    const slowMs = checksLeases
+      ? LONG_MS_MAX * random.float()
+      : settings.lockDurationMs * (1 + 1.3 * random.float());
+    const isSlow = this.#happens(checksLeases ? LONG_CHANCE : SLOW_CHANCE);
+    await this.#client.sleep(isSlow ? slowMs : random.exponential(JOB_MS));
+    const isRejected = this.#happens(REJECT_CHANCE);
+    const isFailed = this.#happens(job.attempt > 1 ? FAIL_AGAIN_CHANCE : FAIL_CHANCE);
+    const isTransactional = this.#happens(TRANSACTION_CHANCE);
+    if (isRejected || isFailed || isTransactional) this.#noteHandler('stop', name);
+    if (isRejected) throw new UnrecoverableError('rejected on purpose');
+    if (isFailed) throw new Error('failed on purpose');
+    if (isTransactional) await this.#addFollowUp(queue, name, transaction);
     else this.#run.record({ type: 'succeed', job: name });
     return name;
   }

@@ -9,7 +9,14 @@ import type {
   Withdraw,
 } from '../../../chaos/checker/queues/history.ts';
 
-const SETTINGS = { lockMs: 100, attempts: 2, backoffMsMin: 50, isOrdered: true, tickMs: 1000 };
+const SETTINGS = {
+  isAlwaysReachable: true,
+  lockMs: 100,
+  attempts: 2,
+  backoffMsMin: 50,
+  isOrdered: true,
+  tickMs: 1000,
+};
 const OFFSETS = { a: 0, b: 1, c: 2 };
 type Job = keyof typeof OFFSETS;
 
@@ -45,6 +52,26 @@ const complete = (job: Job): QueueEvent => ({ type: 'complete', job });
 const dead = (job: Job): QueueEvent => ({ type: 'dead', job });
 const disconnect = (member: string, node: number): QueueEvent => ({ type: 'disconnect', member, node });
 
+const handler = (type: 'start' | 'stop', worker: string): QueueEvent => ({
+  type,
+  job: 'a',
+  worker,
+  trueMs: 0,
+});
+const absence = (type: 'exit' | 'pause', worker: string, trueMs = 0): QueueEvent => ({
+  type,
+  worker,
+  trueMs,
+});
+/** Two runs of a job, with events in between. */
+const rerun = (...between: QueueEvent[]) => [
+  add('a'),
+  handler('start', 'w1'),
+  between,
+  handler('start', 'w2'),
+  run('a'),
+];
+
 /** A successful attempt whose confirmation has not reached the worker yet. */
 function run(job: Job, fields?: Partial<Deliver>): QueueEvent[] {
   const delivery = deliver(job, fields);
@@ -65,6 +92,11 @@ const rulesOf = (events: Cases[string], isOrdered = true) =>
   checkQueueHistory({ ...SETTINGS, isOrdered, events: events.flat() }).map(({ rule }) => rule);
 
 const VIOLATIONS: Record<QueueAnomaly['rule'], Cases> = {
+  'ran twice': {
+    'while its worker lives': rerun(),
+    'after another worker exited': rerun(absence('exit', 'w2')),
+    'during a pause of its worker': rerun(absence('pause', 'w1', 5_000)),
+  },
   'job lost': {
     'never delivered': [add('a')],
     'an unconfirmed add that was delivered': [add('a', { outcome: 'unknown' }), deliver('a')],
@@ -142,6 +174,9 @@ const VIOLATIONS: Record<QueueAnomaly['rule'], Cases> = {
 };
 
 const ALLOWED: Cases = {
+  'a rerun after a failure': rerun(handler('stop', 'w1')),
+  'a rerun after the worker exited': rerun(absence('exit', 'w1')),
+  'a rerun after a pause that began before the lease was stored': rerun(absence('pause', 'w1', 10)),
   'an unconfirmed add without a job': [add('a', { outcome: 'unknown' })],
   'either outcome of an unconfirmed cancellation': [
     add('a'),

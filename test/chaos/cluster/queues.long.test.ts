@@ -13,3 +13,7 @@ test('an ordered queue survives failovers, and the run replays identically', {
 }, async () => {
   await simulate('queues', ['--scenario', 'queueOrder', '--seeds', '1', '--twice']);
 });
+
+test('long jobs run once through failovers and connection resets', { timeout: TIMEOUT_MS }, async () => {
+  await simulate('queues', ['--scenario', 'queueLeases', '--seeds', '2']);
+});

@@ -93,6 +93,24 @@ describe('a running job keeps its lock', () => {
   });
 });
 
+test('the grace period does not run while the leader is stalled', async () => {
+  const sim = await simulatedQueue();
+  await sim.add('a');
+  const w = sim.work(() => sim.sleep(12_000));
+  await sim.until(() => w.started.length === 1);
+  const idle = sim.work();
+  await sim.wait(1_000);
+  const { machine } = sim.cluster.member(1);
+  sim.world.network.resetConnections(w.machine.name, machine.name);
+  void w.block(5_500);
+  await sim.wait(100);
+  machine.pause();
+  await sim.wait(5_000);
+  machine.resume();
+  await sim.until(() => w.completed.length === 1);
+  expect(idle.started).toEqual([]);
+});
+
 test('short jobs run and complete once while their connection is reset all the time', async () => {
   const sim = await simulatedQueue();
   await sim.add(...range(300));
