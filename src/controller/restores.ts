@@ -23,6 +23,8 @@ import { checkCredential } from './scram-users.ts';
 import type { Entropy, Topics } from './topics.ts';
 
 const RESTORE_ID_CHARS_MAX = 512;
+/** A sink that has not run during this many restores of a topic resumes at its group's offsets. */
+const ORIGINS_MAX = 16;
 const DONE = { throttleTimeMs: 0 };
 const STATES: ReadonlySet<number> = new Set(Object.values(RANGE_STATE));
 
@@ -102,7 +104,7 @@ export function endRestore(
 /** Handles RestoreState. */
 export function restoreState(
   image: MetadataImage,
-  { credentials, offsets, sharePartitions }: RestoreStateRequest,
+  { credentials, offsets, sharePartitions, lineages = [] }: RestoreStateRequest,
   wallMs: number,
   config: ControllerConfig,
 ): Decision<typeof DONE> {
@@ -149,6 +151,15 @@ export function restoreState(
       transactions: [],
     });
   }
+  for (const { topicId, origins } of lineages) {
+    checkLevel(image, FEATURE_LEVEL.topicOrigins);
+    const { partitions } = stagedById(image, topicId);
+    if (origins.some(({ endOffsets }) => endOffsets.length > partitions.length))
+      throw invalid(`an origin of the topic ${topicId} has more partitions than the topic`);
+    // Sinks order the generations of a topic by this time, so it must grow even if the clock is behind.
+    const restoredMs = Math.max(Math.floor(wallMs), (origins.at(-1)?.restoredMs ?? 0) + 1);
+    draft.push({ type: 'TopicOrigins', topicId, restoredMs, origins: origins.slice(-ORIGINS_MAX) });
+  }
   return { draft, reply: () => DONE };
 }
 
@@ -192,11 +203,11 @@ function checkPartition(image: MetadataImage, topicId: string, partition: number
   if (!topic.partitions[partition]) throw unknownPartition(publishedNameOf(topic), partition);
 }
 
-function checkLevel({ featureLevel }: MetadataImage): void {
-  if (featureLevel < FEATURE_LEVEL.backups)
+function checkLevel({ featureLevel }: MetadataImage, level = FEATURE_LEVEL.backups): void {
+  if (featureLevel < level)
     throw new KafkaError(
       'UNSUPPORTED_VERSION',
-      `a restore requires feature level ${FEATURE_LEVEL.backups}. Upgrade the nodes that "odradek cluster describe" names`,
+      `a restore requires feature level ${level}. Upgrade the nodes that "odradek cluster describe" names`,
     );
 }
 

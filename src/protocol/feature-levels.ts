@@ -80,4 +80,6 @@ export const FEATURE_LEVEL = {
   jobLeases: 15,
   /** Schedules by interval, schedules that skip ticks, and the topic config `queue.name`. */
   queueOperations: 15, // An older leader would deliver such a schedule once, as a delayed job.
+  /** A restored topic remembers the topic that it continues, so that sinks write no record twice. */
+  topicOrigins: 15,
 };

@@ -79,6 +79,8 @@ export class SchemasTopic {
 
   /** Queries the in-memory state. On a miss, catches up with the topic and tries once more. */
   async read<T>(find: (state: RegistryState) => T): Promise<T> {
+    // Another node or a restore may have created the topic, and a listing has no miss that would reveal it.
+    if (!this.#reading) await this.refresh();
     const [state, nextOffset] = [this.#state, this.#nextOffset];
     try {
       return this.peek(find);

@@ -1,6 +1,7 @@
 /** Sends rejected records to the dead-letter topic, exactly once. */
 
 import type { Consumer, Odradek, TransactionalProducer } from '../client/node.ts';
+import { DEAD_LETTERS_PREFIX, SINK_COMMIT } from '../client/sink-commits.ts';
 import { nodeRandom } from '../platform/crypto/random.ts';
 import type { Logger, Meter } from '../platform/ports.ts';
 import { SINK_METRICS } from './metrics.ts';
@@ -139,7 +140,7 @@ export class DeadLetters {
           .filter(
             (commit) => commit.topicId === partition.topicId && commit.partition === partition.partition,
           )
-          .map((commit) => ({ ...commit, offset: next, leaderEpoch: -1, metadata: mark }));
+          .map((commit) => ({ ...commit, offset: next, leaderEpoch: -1, metadata: mark ?? SINK_COMMIT }));
         await tx.sendOffsets({ consumed: () => ({ ...consumed, commits }) });
       });
     } catch (error) {
@@ -198,4 +199,4 @@ const isRejection = (error: unknown): boolean =>
  * at the group's offset instead.
  */
 export const markOf = (position: number | undefined): string | null =>
-  position === undefined ? null : `dead letters since ${position}`;
+  position === undefined ? null : DEAD_LETTERS_PREFIX + position;

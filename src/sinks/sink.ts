@@ -6,6 +6,7 @@
 import { isRetriable } from '../client/errors.ts';
 import type { Consumer, Odradek, TopicPartition } from '../client/node.ts';
 import { ClientError } from '../client/node.ts';
+import { SINK_COMMIT } from '../client/sink-commits.ts';
 import { type PolledRecord, TaskLoop } from '../client/task-loop.ts';
 import { asError } from '../platform/as-error.ts';
 import type { Logger, Meter } from '../platform/ports.ts';
@@ -14,6 +15,7 @@ import { DeadLetters, markOf, shortened } from './dead-letters.ts';
 import { Decoder } from './decoding.ts';
 import { SinkError } from './errors.ts';
 import { SINK_METRICS } from './metrics.ts';
+import { GenerationStore, lineageOf } from './restored-topics.ts';
 import { hasLostMembership, retrying } from './retrying.ts';
 import type { CommonSettings } from './settings.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from './store.ts';
@@ -59,6 +61,7 @@ export interface SinkPorts {
 export class Sink {
   readonly #settings: CommonSettings;
   readonly #ports: SinkPorts;
+  readonly #store: GenerationStore;
   readonly #acceptsPartialRows: boolean;
   readonly #consumer: BytesConsumer;
   readonly #deadLetters: DeadLetters | undefined;
@@ -72,6 +75,7 @@ export class Sink {
     this.#acceptsPartialRows = acceptsPartialRows;
     this.#settings = settings;
     this.#ports = ports;
+    this.#store = new GenerationStore(ports.store);
     const { group, batchRecords, retryMs, deadLetterTopic } = settings;
     this.#consumer = ports.client.consumer({
       group,
@@ -175,8 +179,14 @@ export class Sink {
         commit: (...offset) => this.#commitFor(partition, ...offset),
       };
     });
+    const cluster = client.attach({ closed: true, close() {} });
+    for (const [topic, topicId] of new Map(sinkPartitions.map(({ topic, topicId }) => [topic, topicId]))) {
+      const lineage = await this.#retrying(() => lineageOf(cluster, topic, topicId));
+      for (const [index, at] of sinkPartitions.entries())
+        if (at.topicId === topicId) this.#store.assign(at, lineage, committed[index]?.offset);
+    }
     const positions = await this.#retrying(() =>
-      Promise.all(sinkPartitions.map((at) => store.position?.(at))),
+      Promise.all(sinkPartitions.map((at) => this.#store.position(at))),
     );
     for (const [index, at] of sinkPartitions.entries()) {
       const { topic, partition } = at;
@@ -193,7 +203,8 @@ export class Sink {
         ...at,
         read: offset ?? 0,
         stored: offset ?? 0,
-        committed: group?.offset ?? -1,
+        // An offset without metadata is committed again, so that a restore can tell that it belongs to a sink.
+        committed: group?.metadata ? group.offset : -1,
         mark: isAfterDeadLetters ? mark : null,
       });
       logger.info({ topic, partition, offset }, 'The sink was assigned a partition');
@@ -211,8 +222,7 @@ export class Sink {
   }
 
   async #finish(owned: AssignedPartition): Promise<Written | undefined> {
-    const { store } = this.#ports;
-    const written = store.finish && (await this.#timed(async () => store.finish?.(owned)));
+    const written = this.#ports.store.finish && (await this.#timed(() => this.#store.finish(owned)));
     if (written) owned.stored = Math.max(owned.stored, written.stored);
     return written;
   }
@@ -220,7 +230,7 @@ export class Sink {
   async #drop(partitions: readonly TopicPartition[]): Promise<void> {
     const dropped = this.#ownedOf(partitions);
     for (const owned of dropped) this.#loop.remove(owned);
-    await all(dropped.map(async (owned) => this.#ports.store.drop?.(owned)));
+    await all(dropped.map((owned) => this.#store.drop(owned)));
   }
 
   async #processBatch(
@@ -249,7 +259,7 @@ export class Sink {
     for (let rest = records; ; ) {
       const unreadable = rest.findIndex(isRejected);
       const good = (unreadable < 0 ? rest : rest.slice(0, unreadable)) as readonly SinkRecord[];
-      let written = await this.#timed(() => this.#ports.store.write(owned, good));
+      let written = await this.#timed(() => this.#store.write(owned, good));
       if (!written.isOvertaken) this.#count(owned, good, written);
       if (unreadable >= 0 && !written.isOvertaken && !written.rejected?.length) {
         // A record could not be decoded, and sending it to the dead-letter topic commits an offset beyond it.
@@ -281,13 +291,13 @@ export class Sink {
 
   async #resumeAt(owned: AssignedPartition, offset: number): Promise<void> {
     const { topic, partition } = owned;
-    await this.#ports.store.drop?.(owned);
+    await this.#store.drop(owned);
     this.#consumer.seek({ topic, partition, offset });
     Object.assign(owned, { read: offset, stored: offset });
   }
 
   async #reject(owned: AssignedPartition, first: RejectedRecord, written: Written): Promise<void> {
-    const { store, logger, meter } = this.#ports;
+    const { logger, meter } = this.#ports;
     const { topic, partition } = owned;
     const { stored, rejected = [] } = written;
     const { offset } = first.source;
@@ -297,7 +307,7 @@ export class Sink {
     const { deadLetterTopic } = this.#settings;
     const log = { topic, partition, offset, records: rejected.length, reason, deadLetterTopic };
     logger.warn(log, 'Records were rejected');
-    const mark = markOf(await this.#retrying(async () => store.position?.(owned)));
+    const mark = markOf(await this.#retrying(() => this.#store.position(owned)));
     await this.#retrying(async () => this.#deadLetters?.send(owned, rejected, stored, mark));
     meter.counter(SINK_METRICS.rejected, topic).add(rejected.length);
     Object.assign(owned, { mark, stored, committed: stored });
@@ -338,7 +348,9 @@ export class Sink {
         // If everything is stored, commit the consumer's position, which also skips trailing transaction
         // markers.
         const offset = read === stored ? Math.max(stored, consumed.get(keyOf(owned)) ?? 0) : stored;
-        return offset > owned.committed ? [{ owned, topic, partition, offset, metadata: mark }] : [];
+        return offset > owned.committed
+          ? [{ owned, topic, partition, offset, metadata: mark ?? SINK_COMMIT }]
+          : [];
       });
       if (advanced.length > 0) await this.#consumer.commitSync(advanced);
       for (const { owned, offset } of advanced) owned.committed = offset;

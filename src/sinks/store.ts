@@ -7,6 +7,8 @@ import type { Typed } from '../values/type.ts';
 /** A partition with its topic id, which distinguishes a recreated topic from its predecessor. */
 export interface SinkPartition extends TopicPartition {
   readonly topicId: string;
+  /** The time at which the topic was restored, if it continues another topic (see `restored-topics.ts`). */
+  readonly restoredMs?: number;
   /** The metadata of the committed offset at the time when the partition was assigned. */
   readonly metadata: string | null;
   /**

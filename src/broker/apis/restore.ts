@@ -5,6 +5,7 @@ import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import {
   BeginRestore,
   DescribeRestores,
+  DescribeTopicOrigins,
   EndRestore,
   RestoreRecords,
   RestoreState,
@@ -16,6 +17,16 @@ export const beginRestore = forwardedToController(BeginRestore);
 export const restoreState = forwardedToController(RestoreState);
 export const endRestore = forwardedToController(EndRestore);
 export const describeRestores = forwardedToController(DescribeRestores);
+
+export const describeTopicOrigins = serves(DescribeTopicOrigins, ({ image }, { topic, topicId }) => {
+  // A broker that knows the topic by its name has applied its origins, which precede its publication.
+  if (image().topicIds.get(topic) !== topicId) throw new KafkaError('UNKNOWN_TOPIC_ID');
+  const { restoredMs = 0, origins = [] } = image().topicOrigins.get(topicId) ?? {};
+  return {
+    restoredMs,
+    origins: origins.map((origin) => ({ ...origin, endOffsets: [...origin.endOffsets] })),
+  };
+});
 
 export const restoreRecords = serves(RestoreRecords, async ({ image, replicas }, request) => {
   const { topicId, partition, records, startOffset, timeoutMs } = request;

@@ -11,6 +11,7 @@ import { producerIds } from './producer-ids.ts';
 import { remoteLogs } from './remote-logs.ts';
 import { scramCredentials } from './scram-credentials.ts';
 import { shareState } from './share-state.ts';
+import { topicOrigins } from './topic-origins.ts';
 import { topics } from './topics.ts';
 import { transactions } from './transactions.ts';
 
@@ -22,6 +23,7 @@ export const SECTIONS = [
   clientQuotas,
   topics,
   remoteLogs,
+  topicOrigins,
   producerIds,
   groups,
   transactions,

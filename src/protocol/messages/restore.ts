@@ -72,6 +72,18 @@ export const RestoreRecords = api({
   response: struct({ endOffset: int64() }),
 });
 
+/** The topics that a restored topic continues, oldest first. */
+export const topicOrigins = () =>
+  array(
+    struct({
+      topicId: uuid(),
+      /** The time at which that topic was itself restored, or 0. */
+      restoredMs: int64(),
+      /** For each partition, the offset below which the records are the same in both topics. */
+      endOffsets: array(int64()),
+    }),
+  );
+
 const groupTopic = { groupId: string(), owner: string().nullable(), topicId: uuid() };
 
 /** Restores the metadata that no other API can write. It never changes a credential or a published topic. */
@@ -100,6 +112,9 @@ export const RestoreState = api({
     sharePartitions: array(
       struct({ ...groupTopic, partition: int32(), startOffset: int64(), ranges: array(shareRange) }),
     ),
+    lineages: array(struct({ topicId: uuid(), origins: topicOrigins() }))
+      .sinceProtocol(FEATURE_LEVEL.topicOrigins)
+      .optional(),
   }),
   response: struct({ throttleTimeMs: int32() }),
 });
@@ -132,6 +147,19 @@ export const DescribeRestores = api({
   response: stagedTopics,
 });
 
+/** Returns the time at which a topic was restored, and the topics that it continues. Any broker responds. */
+export const DescribeTopicOrigins = api({
+  key: 10075,
+  name: 'DescribeTopicOrigins',
+  since: FEATURE_LEVEL.topicOrigins,
+  minVersion: 0,
+  maxVersion: 0,
+  access: [{ operation: 'describe', on: 'topic', named: 'topic', isWhole: true }],
+  request: struct({ topic: string(), topicId: uuid() }),
+  response: struct({ restoredMs: int64(), origins: topicOrigins() }),
+});
+
+export type TopicLineage = ResponseOf<typeof DescribeTopicOrigins>;
 export type BeginRestoreRequest = RequestOf<typeof BeginRestore>;
 export type RestoreStateRequest = RequestOf<typeof RestoreState>;
 export type EndRestoreRequest = RequestOf<typeof EndRestore>;

@@ -3,6 +3,7 @@
  * the sink reads this metadata to find the offset at which to resume.
  */
 
+import { NEXT_FILE_PREFIX } from '../../client/sink-commits.ts';
 import { SinkError } from '../errors.ts';
 import type { SinkPartition } from '../store.ts';
 import type { Directory } from './format.ts';
@@ -48,13 +49,11 @@ export function contentsOf(name: string, metadata: Metadata, group: string): Con
   );
 }
 
-const ANNOUNCEMENT = 'next file: ';
-
 /**
  * Returns the offset metadata that names the next file. It is committed before the upload, so that a new
  * partition owner can check for the file.
  */
-export const announcementOf = (name: string): string => ANNOUNCEMENT + name;
+export const announcementOf = (name: string): string => NEXT_FILE_PREFIX + name;
 
 export const announcedIn = ({ metadata }: SinkPartition): string | undefined =>
-  metadata?.startsWith(ANNOUNCEMENT) ? metadata.slice(ANNOUNCEMENT.length) : undefined;
+  metadata?.startsWith(NEXT_FILE_PREFIX) ? metadata.slice(NEXT_FILE_PREFIX.length) : undefined;

@@ -112,7 +112,7 @@ export const openSearch = kindOf({
     const target = { ...settings, documents: await Documents.create(settings) };
     await target.documents.prepare(records);
     const texts = records.map((record) => {
-      const operation = operationOf(record, record.topic, target);
+      const operation = operationOf(record, { topicId: record.topic }, target);
       if (!operation) return '';
       return 'reason' in operation ? `rejected: ${operation.reason}\n` : operation.lines;
     });

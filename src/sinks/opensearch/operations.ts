@@ -1,7 +1,7 @@
 /** Converts a record to an operation of a bulk request. */
 
 import { ValueError } from '../../values/errors.ts';
-import type { RejectedRecord, SinkRecord } from '../store.ts';
+import type { RejectedRecord, SinkPartition, SinkRecord } from '../store.ts';
 import type { DocumentSettings, Documents } from './documents.ts';
 
 export interface Target {
@@ -27,6 +27,11 @@ export const HAS_TIME = /\{(date|month|year)\}/;
  * different format.
  */
 const LAST_MS = Date.UTC(9999, 11, 31);
+/**
+ * New records of a restored topic reuse the offsets of lost ones, so their versions start above all earlier versions,
+ * at a multiple of the restore's time. The result fits OpenSearch's 63 bits until the year 2248.
+ */
+const VERSIONS_PER_MS = 2n ** 20n;
 
 /**
  * Converts a record to a bulk operation, or rejects it. Returns undefined for a tombstone outside upsert
@@ -34,7 +39,7 @@ const LAST_MS = Date.UTC(9999, 11, 31);
  */
 export function operationOf(
   record: SinkRecord,
-  topicId: string,
+  { topicId, restoredMs = 0 }: Pick<SinkPartition, 'topicId' | 'restoredMs'>,
   { index: template, mode, documents }: Target,
 ): Operation | RejectedRecord | undefined {
   const { topic, partition, offset, timestamp, source } = record;
@@ -49,12 +54,18 @@ export function operationOf(
       // The document id uses the topic id rather than its name, because a recreated topic reuses the same
       // name and offsets.
       const id = `${topicId}-${partition}-${offset}`;
-      return { record, index, id, lines: linesOf({ create: { _index: index, _id: id } }, document) };
+      return {
+        record,
+        index,
+        id,
+        lines: `${JSON.stringify({ create: { _index: index, _id: id } })}\n${document}\n`,
+      };
     }
     const id = documents.idOf(record);
     // With the offset as the external version, an older record cannot overwrite a newer one.
-    const action = { _index: index, _id: id, version: offset, version_type: 'external' };
-    const lines = document === undefined ? linesOf({ delete: action }) : linesOf({ index: action }, document);
+    const version = restoredMs === 0 ? offset : BigInt(restoredMs) * VERSIONS_PER_MS + BigInt(offset);
+    const action = `{"_index":${JSON.stringify(index)},"_id":${JSON.stringify(id)},"version":${version},"version_type":"external"}`;
+    const lines = document === undefined ? `{"delete":${action}}\n` : `{"index":${action}}\n${document}\n`;
     return { record, index, id, lines };
   } catch (error) {
     if (!(error instanceof ValueError)) throw error;
@@ -73,6 +84,3 @@ function indexOf(template: string, topic: string, time: string): string {
   // Index names must be lower case, unlike topic names.
   return template.replace(/\{(\w+)\}/g, (_, part: string) => parts[part] ?? '').toLowerCase();
 }
-
-const linesOf = (action: object, document?: string): string =>
-  `${JSON.stringify(action)}\n${document === undefined ? '' : `${document}\n`}`;

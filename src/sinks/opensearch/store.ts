@@ -50,9 +50,7 @@ export class OpenSearchStore implements Store {
     const rejected: RejectedRecord[] = [];
     const operations: Operation[] = [];
     for (const record of records) {
-      const operation = written.has(record.offset)
-        ? undefined
-        : operationOf(record, partition.topicId, this.#target);
+      const operation = written.has(record.offset) ? undefined : operationOf(record, partition, this.#target);
       if (!operation) continue;
       if ('reason' in operation) rejected.push(operation);
       else operations.push(operation);

@@ -1,0 +1,14 @@
+/** The metadata that sinks commit with their offsets. A restore recognizes the group of a sink by it. */
+
+/** The metadata of a commit that has nothing else to say. */
+export const SINK_COMMIT = 'sink';
+/** Precedes the name of the file that a sink is about to upload. */
+export const NEXT_FILE_PREFIX = 'next file: ';
+/** Precedes the position that the destination had when records went to the dead-letter topic. */
+export const DEAD_LETTERS_PREFIX = 'dead letters since ';
+
+/** True if a sink committed this metadata. */
+export const isSinkCommit = (metadata: string): boolean =>
+  metadata === SINK_COMMIT ||
+  metadata.startsWith(NEXT_FILE_PREFIX) ||
+  metadata.startsWith(DEAD_LETTERS_PREFIX);
