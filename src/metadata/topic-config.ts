@@ -247,6 +247,14 @@ const TABLE = {
     featureLevel: FEATURE_LEVEL.shareGroups,
     doc: 'Makes the topic a job queue of this share group. Records are deleted once this group and every other share group that reads the topic have finished them. Requires feature level 12.',
   },
+  'queue.finished.retention.ms': {
+    type: 'long',
+    default: '0',
+    min: 0,
+    max: LONG_MAX,
+    featureLevel: FEATURE_LEVEL.restorableQueues,
+    doc: 'A finished job of a queue is deleted only once it is older than this. Set it above the interval of your backups, so that the queue can be restored to any point in time. Requires feature level 15.',
+  },
   'queue.name': {
     type: 'string',
     default: '',
@@ -268,6 +276,13 @@ const TABLE = {
     form: 'topic names',
     featureLevel: FEATURE_LEVEL.shareGroups,
     doc: 'Makes a new topic a delay topic, whose records are moved to one of these topics when they are due. The first is the default. Setting it requires the WRITE permission on each, and feature level 12.',
+  },
+  'delay.schedules.paused': {
+    type: 'boolean',
+    default: 'false',
+    values: BOOLEANS,
+    featureLevel: FEATURE_LEVEL.restorableQueues,
+    doc: 'Whether the schedules of a delay topic are paused. Delayed records are still delivered. Requires feature level 15.',
   },
   'delay.records.max': {
     type: 'int',
@@ -346,6 +361,10 @@ export interface TopicConfig {
   readonly queueGroup?: string;
   /** True for a dead-letter topic. The field is absent otherwise. */
   readonly holdsDeadLetters?: boolean;
+  /** The value of `queue.finished.retention.ms`. The field is absent if that is 0. */
+  readonly finishedRetentionMs?: number;
+  /** True if `delay.schedules.paused` is set. The field is absent otherwise. */
+  readonly pausesSchedules?: boolean;
   /** The settings of a delay topic. The field is absent for other topics. */
   readonly delay?: { readonly targets: readonly string[]; readonly recordsMax: number };
 }
@@ -477,6 +496,10 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     ...(text('keep.tombstones') === 'true' && { keepsTombstones: true }),
     ...(text('queue.group') !== '' && { queueGroup: text('queue.group') }),
     ...(text('errors.deadletterqueue.group.enable') === 'true' && { holdsDeadLetters: true }),
+    ...(number('queue.finished.retention.ms') > 0 && {
+      finishedRetentionMs: number('queue.finished.retention.ms'),
+    }),
+    ...(text('delay.schedules.paused') === 'true' && { pausesSchedules: true }),
     ...(targets.length > 0 && { delay: { targets, recordsMax: number('delay.records.max') } }),
   };
 }

@@ -82,4 +82,6 @@ export const FEATURE_LEVEL = {
   queueOperations: 15, // An older leader would deliver such a schedule once, as a delayed job.
   /** A restored topic remembers the topic that it continues, so that sinks write no record twice. */
   topicOrigins: 15,
+  /** The topic configs `delay.schedules.paused` and `queue.finished.retention.ms`. */
+  restorableQueues: 15,
 };

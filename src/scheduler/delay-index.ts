@@ -40,6 +40,8 @@ export const MOVE_BYTES_MAX = 4 * 2 ** 20;
 const RESERVATION_SLACK_MS = 1_000;
 
 export class DelayIndex {
+  /** While this is true, no schedule is due. */
+  pausesSchedules = false;
   /** Invariant: an id is in at most one table. */
   readonly tables: Readonly<Record<EntryKind, DueTable>> = {
     schedule: new DueTable(),
@@ -176,6 +178,7 @@ export class DelayIndex {
   }
 
   #workMs(kind: EntryKind): number {
+    if (kind === 'schedule' && this.pausesSchedules) return Number.POSITIVE_INFINITY;
     const dueMs = this.tables[kind].first()?.dueMs ?? Number.POSITIVE_INFINITY;
     return kind === 'reservation' ? dueMs + RESERVATION_SLACK_MS : dueMs;
   }

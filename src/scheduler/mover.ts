@@ -132,6 +132,7 @@ export class Mover {
     const { index, isLeading, isLoaded, leader } = this.#log;
     if (this.#timer) timers.clear(this.#timer);
     this.#timer = undefined;
+    index.pausesSchedules = this.#log.topic.config.pausesSchedules === true;
     // Records of an aborted move must be retried before later records with the same key are moved.
     if (this.#isMoving || index.hasOpenMove || !isLeading || !isLoaded || !leader.core.hasEnoughReplicas)
       return;

@@ -78,6 +78,7 @@ export class ShareRetention {
 
   async #check(): Promise<void> {
     const { replicas, logs, crash } = this.#options;
+    const keptFrom = await this.#keptOffsets();
     const image = this.#options.image();
     const readers = groupsByTopic(image);
     const led = [...logs.all()].flatMap((log) => {
@@ -92,12 +93,33 @@ export class ShareRetention {
       led
         .filter(({ topic }) => topic.config.queueGroup !== undefined)
         .filter(({ log }) => !log.hasRoom || !isHeldForBackup(image, log.topicId))
-        .map(({ log, groups }) =>
-          this.#attempt(log, log.advanceLogStartOffset(finishedOffset(image, log, groups))),
-        ),
+        .map(({ log, topic, groups }) => {
+          const kept = topic.config.finishedRetentionMs ? (keptFrom.get(log) ?? -1) : log.logEndOffset;
+          return this.#attempt(
+            log,
+            log.advanceLogStartOffset(Math.min(kept, finishedOffset(image, log, groups))),
+          );
+        }),
     );
     // The assessment may wait for tiered storage, which must not delay the next deletions.
     if (!this.#isAssessing) this.#assess(led).catch((error: unknown) => crash(asError(error)));
+  }
+
+  /** Finds the first offset that `queue.finished.retention.ms` keeps, in each led log that has the config. */
+  async #keptOffsets(): Promise<Map<PartitionLog, number>> {
+    const { replicas, logs, clock, image } = this.#options;
+    const offsets = new Map<PartitionLog, number>();
+    for (const log of [...logs.all()]) {
+      const retentionMs = image().topics.get(log.topicId)?.config.finishedRetentionMs;
+      if (!retentionMs || !replicas.partition(log.topicId, log.partition)?.led) continue;
+      const { logEndOffset } = log;
+      const search = log.offsetForTimestamp(Math.max(0, clock.wallMs() - retentionMs));
+      await this.#attempt(
+        log,
+        search.then((found) => void offsets.set(log, found?.offset ?? logEndOffset)),
+      );
+    }
+    return offsets;
   }
 
   async #assess(led: readonly SharedLog[]): Promise<void> {

@@ -61,7 +61,8 @@ export class TransactionRanges {
 export class BatchRewriter {
   readonly #selection: Selection;
   readonly #omitted: TransactionRanges;
-  readonly #fromOffset: number;
+  /** Earlier offsets have been handled. Two backups of a compacted log can overlap within a batch. */
+  #fromOffset: number;
   readonly #packer: BatchPacker;
   /** The end of the output so far. Invariant: each batch starts where the previous one ended. */
   #nextOffset: number;
@@ -93,6 +94,7 @@ export class BatchRewriter {
     for (let position = 0; position < run.length; ) {
       const header = readBatchHeader(run, position);
       this.#addBatch(run.subarray(position, position + header.sizeBytes), header, aborted);
+      this.#fromOffset = Math.max(this.#fromOffset, lastOffsetOf(header) + 1);
       position += header.sizeBytes;
     }
   }

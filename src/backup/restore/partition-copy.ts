@@ -3,15 +3,13 @@
  * retry, a leader change and a resumed restore all continue in the same way.
  */
 
-import { readFooter, readSegmentObject } from '../../log/segment-object/reader.ts';
 import type { ReadableObjectStore } from '../../object-store/object-store.ts';
-import { hasCompressor, loadCompressor } from '../../protocol/compression.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { RESTORE_OFFSETS_MAX, RestoreRecords, type StagedTopic } from '../../protocol/messages/restore.ts';
-import { compressionsIn } from '../../protocol/record-batch.ts';
-import { abortedIn, bytesOf, type PartitionBackup } from '../manifest.ts';
-import { BatchRewriter, type Selection, TransactionRanges } from './batch-rewriter.ts';
-import { PointInTime } from './point-in-time.ts';
+import { bytesOf } from '../manifest.ts';
+import { BatchRewriter } from './batch-rewriter.ts';
+import { type OffsetSpan, type Run, readPiece } from './partition-reader.ts';
+import type { PartitionPlan } from './survey.ts';
 import { RestoreError, type Target } from './target.ts';
 
 const REQUEST_BYTES = 1024 * 1024;
@@ -29,7 +27,7 @@ interface Chunk {
 interface CopyOptions {
   readonly target: Target;
   readonly store: ReadableObjectStore;
-  readonly backup: PartitionBackup;
+  readonly plan: PartitionPlan;
   readonly topic: StagedTopic;
   /** Modifies the batches in place before they are rewritten. */
   readonly edit: ((run: Uint8Array) => void) | undefined;
@@ -40,56 +38,34 @@ interface CopyOptions {
 /** The restore of one partition. */
 export class PartitionCopy {
   readonly #options: CopyOptions;
-  #selection: Selection;
   #leaderId: number;
   #reportedBytes = 0;
 
   constructor(options: CopyOptions) {
-    const { partition, startOffset, endOffset } = options.backup;
     this.#options = options;
-    this.#selection = { startOffset, endOffset, plainEndOffset: endOffset, omitted: [] };
-    this.#leaderId = options.topic.leaders[partition] ?? -1;
+    this.#leaderId = options.topic.leaders[options.plan.partition] ?? -1;
   }
 
   /** The size of the partition's objects. */
   get sizeBytes(): number {
-    return bytesOf(this.#options.backup.segments);
-  }
-
-  /** The offsets of the restored partition. */
-  get selection(): Selection {
-    return this.#selection;
-  }
-
-  /** Reads the partition's backup, and limits the copy to a point in time. */
-  async limitTo(untilMs: number, commitTimes: ReadonlyMap<number, number>): Promise<void> {
-    const { target, backup } = this.#options;
-    const scan = new PointInTime(untilMs, backup.startOffset);
-    let offset = backup.startOffset;
-    await target.retry(async (_, progressed) => {
-      for await (const { run } of this.#read(offset)) {
-        offset = scan.add(run);
-        progressed();
-      }
-    });
-    this.#selection = scan.end(commitTimes);
+    return bytesOf(this.#options.plan.segments);
   }
 
   /** Appends whatever the log lacks, and sets its start offset. */
   async complete(): Promise<void> {
-    const { target, topic, backup } = this.#options;
-    const { startOffset, endOffset } = this.#selection;
+    const { target, topic, plan } = this.#options;
+    const { startOffset, endOffset } = this.#options.plan.selection;
     await target.retry(async (attempt, progressed) => {
       if (attempt > 0) await this.#findLeader();
       const fromOffset = await this.#send([]);
       if (fromOffset > endOffset)
         throw new RestoreError(
-          `${topic.name}-${backup.partition} has records that are not in the backup; cancel the restore and start it again`,
+          `${topic.name}-${plan.partition} has records that are not in the backup; cancel the restore and start it again`,
         );
       if (fromOffset < endOffset) await this.#append(fromOffset, progressed);
       if (startOffset > 0) await this.#send([], startOffset);
     });
-    this.#report(backup.endOffset);
+    this.#report(Number.POSITIVE_INFINITY);
   }
 
   async #append(fromOffset: number, progressed: () => void): Promise<void> {
@@ -114,7 +90,7 @@ export class PartitionCopy {
   /** Yields the records of each request. */
   async *#chunks(fromOffset: number): AsyncGenerator<Chunk> {
     const chunks: Chunk[] = [];
-    const rewriter = new BatchRewriter(this.#selection, fromOffset, (batch, endOffset) => {
+    const rewriter = new BatchRewriter(this.#options.plan.selection, fromOffset, (batch, endOffset) => {
       let chunk = chunks.at(-1);
       if (
         !chunk ||
@@ -128,7 +104,7 @@ export class PartitionCopy {
       chunk.sizeBytes += batch.length;
       chunk.endOffset = endOffset;
     });
-    for await (const { run, aborted } of this.#read(Math.max(fromOffset, this.#selection.startOffset))) {
+    for await (const { run, aborted } of this.#read(fromOffset)) {
       this.#options.edit?.(run);
       rewriter.add(run, aborted);
       yield* chunks.splice(0, chunks.length - 1);
@@ -137,17 +113,25 @@ export class PartitionCopy {
     yield* chunks;
   }
 
-  async *#read(fromOffset: number): AsyncGenerator<{ run: Uint8Array; aborted: TransactionRanges }> {
-    const { store, backup, target } = this.#options;
-    const signal = target.newSignal();
-    for (const segment of backup.segments) {
-      if (segment.endOffset <= fromOffset || segment.baseOffset >= this.#selection.endOffset) continue;
-      const footer = await readFooter(store, segment, { signal });
-      const aborted = new TransactionRanges(abortedIn(backup, footer.aborted));
-      for await (const run of readSegmentObject(store, segment, { footer, fromOffset, signal })) {
+  async *#read(fromOffset: number): AsyncGenerator<Run> {
+    const { store, plan, target } = this.#options;
+    const onGap = ({ baseOffset, endOffset }: OffsetSpan, error: Error) => {
+      const end = Math.min(endOffset, plan.selection.endOffset);
+      if (!plan.gaps.some((gap) => gap.baseOffset <= baseOffset && end <= gap.endOffset))
+        throw new RestoreError(`${error.message}; add --allow-gaps to restore all other records`, {
+          cause: error,
+        });
+    };
+    for (const { backup, ...whole } of plan.pieces) {
+      const baseOffset = Math.max(whole.baseOffset, fromOffset);
+      const endOffset = Math.min(whole.endOffset, plan.selection.endOffset);
+      if (baseOffset >= endOffset) continue;
+      for await (const run of readPiece(
+        { backup, baseOffset, endOffset },
+        { store, signal: target.newSignal(), onGap },
+      )) {
         target.checkRunning();
-        for (const id of compressionsIn(run)) if (!hasCompressor(id)) await loadCompressor(id);
-        yield { run, aborted };
+        yield run;
       }
     }
   }
@@ -157,7 +141,7 @@ export class PartitionCopy {
     const {
       target,
       topic,
-      backup: { partition },
+      plan: { partition },
     } = this.#options;
     target.checkRunning();
     if (this.#leaderId < 0)
@@ -173,18 +157,18 @@ export class PartitionCopy {
   }
 
   async #findLeader(): Promise<void> {
-    const { target, topic, backup } = this.#options;
+    const { target, topic, plan } = this.#options;
     const [current] = await target.stagedTopics(topic.name);
     if (current?.topicId !== topic.topicId)
       throw new RestoreError(`another command has completed or cancelled the restore of ${topic.name}`);
-    this.#leaderId = current.leaders[backup.partition] ?? -1;
+    this.#leaderId = current.leaders[plan.partition] ?? -1;
   }
 
   /** Reports progress, assuming that the records within an object are of equal size. */
   #report(offset: number): void {
     let bytes = 0;
-    for (const { baseOffset, endOffset, sizeBytes } of this.#options.backup.segments) {
-      if (baseOffset >= offset) break;
+    for (const { baseOffset, endOffset, sizeBytes } of this.#options.plan.segments) {
+      if (baseOffset >= offset) continue;
       bytes += Math.floor(sizeBytes * Math.min(1, (offset - baseOffset) / (endOffset - baseOffset)));
     }
     if (bytes <= this.#reportedBytes) return;

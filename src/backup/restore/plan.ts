@@ -4,34 +4,56 @@ import type { Admin } from '../../client/admin/admin.ts';
 import type { Cluster } from '../../client/cluster/cluster.ts';
 import { ALL_BROKERS } from '../../metadata/broker-configs.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
-import { TOPIC_DEFAULTS } from '../../metadata/topic-config.ts';
-import {
-  corruptObject,
-  ObjectStoreError,
-  type ReadableObjectStore,
-} from '../../object-store/object-store.ts';
+import type { ReadableObjectStore } from '../../object-store/object-store.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { BeginRestore, type StagedTopic } from '../../protocol/messages/restore.ts';
-import { listData, newestBackups, readImage, readManifest } from '../catalog.ts';
-import { BackupError } from '../errors.ts';
+import { DATA } from '../catalog.ts';
 import type { Manifest } from '../manifest.ts';
-import { inRequests, Target, type TargetOptions } from './target.ts';
-import { listOf, planTopics, type RestoreOptions, type TargetFacts, type TopicPlan } from './topic-plan.ts';
+import { type Contents, planContents } from './contents.ts';
+import { type History, readHistory } from './history.ts';
+import { planOffsets } from './offsets.ts';
+import type { RestoreOptions, RestorePart } from './options.ts';
+import type { Gap } from './survey.ts';
+import { inRequests, RestoreError, Target, type TargetOptions } from './target.ts';
+import { describeTarget, type TargetFacts } from './target-facts.ts';
+import { defaultsAfter, listOf } from './topic-plan.ts';
+
+const WHOLE_CLUSTER: readonly RestorePart[] = ['users', 'acls', 'quotas', 'configs'];
 
 /** Everything that a restore will do. */
-export interface RestorePlan {
+export interface RestorePlan extends Contents {
   readonly store: ReadableObjectStore;
   readonly manifest: Manifest;
   /** The metadata in the backup. */
   readonly image: MetadataImage;
+  /** The point in time, unless the backup is restored whole. */
+  readonly untilMs: number | undefined;
+  /** The last backup before `untilMs`, to which consumers are rewound. */
+  readonly earlierId: string | undefined;
   readonly targetClusterId: string;
-  /** True if users, ACLs, quotas and cluster-wide configs are restored too. */
-  readonly isWholeCluster: boolean;
-  readonly restoresAcls: boolean;
+  /** What is restored apart from the topics and their groups. */
+  readonly parts: ReadonlySet<RestorePart>;
+  /** The users that the cluster does not have yet. */
+  readonly newUsers: readonly string[];
   readonly overwrite: boolean;
-  readonly topics: readonly TopicPlan[];
-  /** The ways in which the result will differ from the backup. */
-  readonly warnings: readonly string[];
+  /** True if the cluster can store which topics the restored ones continue. */
+  readonly storesOrigins: boolean;
+  /** The offsets that are lost to corruption. */
+  readonly gaps: readonly (Gap & { readonly topic: string; readonly partition: number })[];
+}
+
+/** A plan has losses that the operator has not accepted. */
+export class LossError extends RestoreError {
+  readonly plan: RestorePlan;
+
+  constructor(plan: RestorePlan) {
+    const losses = plan.losses.map((loss) => `\n- ${loss}.`).join('');
+    super(
+      `the restore could lose records or skip work, so nothing was changed:${losses}\nTo restore anyway, add --accept-loss.`,
+    );
+    this.plan = plan;
+  }
 }
 
 /** Plans a restore, and has the controller validate it. @throws RestoreError, BackupError, ObjectStoreError, KafkaError */
@@ -41,112 +63,117 @@ export async function planRestore(
   options: RestoreOptions & TargetOptions = {},
 ): Promise<RestorePlan> {
   const target = new Target(cluster, options);
-  const manifest = await readManifest(store, options.backupId ?? (await newestBackupId(store)));
-  const image = await readImage(store, manifest);
-  const facts = await describeTarget(target);
-  const { topics, warnings } = planTopics(manifest, image, facts, options);
-  await checkObjects(store, topics);
-  const isWholeCluster = !options.topics;
-  const restoresAcls = isWholeCluster && image.acls.size > 0 && (await enforcesAcls(target.admin));
-  if (isWholeCluster) warnings.push(...(await clusterWarnings(target.admin, image, restoresAcls)));
+  const history = await target.retry(() => readHistory(store, options));
+  const { manifest, image } = history.backup;
+  const parts = new Set(options.only ?? (options.topics ? [] : WHOLE_CLUSTER));
+  const facts = await describeTarget(
+    target,
+    options.only ? parts.has('offsets') : options.newName === undefined,
+  );
+  const contents = await contentsOf(target, store, history, facts, options);
+  checkGroupKinds(contents, facts);
+  const { warnings } = contents;
+  const newUsers = await planAccess(target.admin, image, parts, options, warnings);
   if ((options.untilMs ?? 0) > manifest.timeMs)
     warnings.push(
       `The backup was taken at ${new Date(manifest.timeMs).toISOString()}, before the time of --until`,
     );
-  const { overwrite = false } = options;
-  const plan = {
+  const storesOrigins =
+    !options.only && (await target.admin.describeQuorum()).catalogueLevel >= FEATURE_LEVEL.topicOrigins;
+  const sinks = contents.groups.filter(({ kind }) => kind === 'sink').map(({ groupId }) => groupId);
+  if (!options.only && !storesOrigins && sinks.length > 0)
+    warnings.push(
+      `Below feature level ${FEATURE_LEVEL.topicOrigins}, these sinks may write records twice: ${listOf(sinks)}`,
+    );
+  const plan: RestorePlan = {
+    ...contents,
     store,
     manifest,
     image,
+    untilMs: history.untilMs,
+    earlierId: history.earlier?.manifest.id,
     targetClusterId: facts.clusterId,
-    isWholeCluster,
-    restoresAcls,
-    overwrite,
-    topics,
-    warnings,
+    parts,
+    newUsers,
+    overwrite: options.overwrite === true,
+    storesOrigins,
+    gaps: contents.topics.flatMap(({ name: topic, partitions }) =>
+      partitions.flatMap(({ partition, gaps }) => gaps.map((gap) => ({ topic, partition, ...gap }))),
+    ),
   };
-  await stageTopics(target, plan, { validateOnly: true });
+  await stageTopics(target, plan, { validateWith: defaultsAfter(image, facts, options) });
+  if (plan.losses.length > 0 && !options.acceptLoss) throw new LossError(plan);
   return plan;
 }
 
-/** Stages the topics of a plan, or finds them if the restore is being resumed. Returns them by name. */
+/**
+ * Stages the topics of a plan, or finds them if the restore is being resumed. Returns them by name.
+ * With `validateWith`, it only validates them, under defaults that the cluster may not have yet.
+ */
 export async function stageTopics(
   target: Target,
-  plan: RestorePlan,
-  { validateOnly = false } = {},
+  { topics: planned, overwrite }: RestorePlan,
+  { validateWith }: { readonly validateWith?: ReadonlyMap<string, string> } = {},
 ): Promise<Map<string, StagedTopic>> {
-  const all = plan.topics.map(({ name, restoreId, partitions, replicationFactor, configs }) => ({
+  const all = planned.map(({ name, restoreId, partitions, replicationFactor, configs }) => ({
     name,
     restoreId,
     numPartitions: partitions.length,
     replicationFactor,
-    configs: Array.from(configs, ([key, value]) => ({ name: key, value })),
+    configs: Array.from(new Map([...(validateWith ?? []), ...configs]), ([key, value]) => ({
+      name: key,
+      value,
+    })),
   }));
   const staged = new Map<string, StagedTopic>();
   for (const topics of inRequests(all, ({ numPartitions }) => numPartitions)) {
-    const response = await target.send(BeginRestore, { topics, overwrite: plan.overwrite, validateOnly });
+    const response = await target.send(BeginRestore, {
+      topics,
+      overwrite,
+      validateOnly: validateWith !== undefined,
+    });
     for (const topic of response.topics) staged.set(topic.name, topic);
   }
   return staged;
 }
 
-async function newestBackupId(store: ReadableObjectStore): Promise<string> {
-  const { byCluster, unreadable } = await newestBackups(store);
-  if (byCluster.size > 1) {
-    const choices = Array.from(byCluster, ([clusterId, id]) => `${id} (cluster ${clusterId})`);
-    throw new BackupError(
-      'CONFLICT',
-      `${store.location} has backups of several clusters; choose one with --id. The newest are ${choices.join(', ')}`,
-    );
-  }
-  // An unreadable manifest prevents the restore only if it is the newest.
-  const id = [...byCluster.values(), ...unreadable].sort().at(-1);
-  if (id !== undefined) return id;
-  throw new BackupError(
-    'NOT_FOUND',
-    `${store.location} has no complete backup; use the location that "odradek backup create" was given`,
-  );
-}
-
-async function describeTarget({ admin, cluster }: Target): Promise<TargetFacts> {
-  const { clusterId, brokers, controllerId } = await admin.describeCluster();
-  const [topics, own, common] = await Promise.all([
-    admin.listTopics(),
-    admin.describeConfigs({ broker: controllerId ?? brokers[0]?.id ?? 'all' }),
-    admin.describeConfigs({ broker: 'all' }),
-  ]);
-  const topicDefaults = new Map<string, string>();
-  for (const { name, value, source } of common) {
-    const definition = TOPIC_DEFAULTS.get(name);
-    if (definition && value !== null && source === 'dynamic-default')
-      topicDefaults.set(definition.name, value);
-  }
-  return {
-    clusterId,
-    // Fenced brokers count, so that a brief outage does not reduce the replication factor.
-    brokerCount: brokers.length,
-    topicNames: new Set(topics.filter(({ isInternal }) => !isInternal).map(({ name }) => name)),
-    hasTieredStorage: own.some(
-      ({ name, value }) => name === 'remote.log.storage.system.enable' && value === 'true',
-    ),
-    topicDefaults,
-    wallMs: cluster.runtime.clock.wallMs(),
-  };
-}
-
-/** Finds a missing or truncated object now, instead of hours into the copy. */
-async function checkObjects(store: ReadableObjectStore, topics: readonly TopicPlan[]): Promise<void> {
-  const sizes = await listData(store);
-  for (const { source, partitions } of topics)
-    for (const { name, sizeBytes } of partitions.flatMap(({ segments }) => segments)) {
-      if (!sizes.has(name))
-        throw new ObjectStoreError(
-          'not-found',
-          name,
-          `the object ${name} of the topic ${source.name} is missing; restore another backup, or other topics`,
+async function contentsOf(
+  target: Target,
+  store: ReadableObjectStore,
+  history: History,
+  facts: TargetFacts,
+  options: RestoreOptions,
+): Promise<Contents> {
+  if (options.only?.includes('offsets')) return planOffsets(target, history.backup, facts, options);
+  if (options.only) return { topics: [], groups: [], warnings: [], losses: [] };
+  const archived = await target.retry(() => archivedObjects(store));
+  for (const { manifest } of history.earlier ? [history.backup, history.earlier] : [history.backup])
+    for (const { name, partitions } of manifest.topics) {
+      const object = partitions
+        .flatMap(({ segments }) => segments)
+        .find((segment) => archived.has(segment.name));
+      if (object && (options.topics?.includes(name) ?? true))
+        throw new RestoreError(
+          `the object ${object.name} of the topic ${name} is archived; retrieve the archived objects of the backup ${manifest.id} first`,
         );
-      if (sizes.get(name) !== sizeBytes) throw corruptObject(name, `its size is not ${sizeBytes} bytes`);
     }
+  return planContents({ target, store }, history, facts, options);
+}
+
+async function archivedObjects(store: ReadableObjectStore): Promise<Set<string>> {
+  const names = new Set<string>();
+  for await (const object of store.list(DATA))
+    if ('isArchived' in object && object.isArchived) names.add(object.name);
+  return names;
+}
+
+/** The controller would reject the group only after all records have been copied. */
+function checkGroupKinds({ groups }: Contents, facts: TargetFacts): void {
+  for (const { groupId, isShare, positions } of groups)
+    if (positions.length > 0 && facts.groups.get(groupId)?.isShare === !isShare)
+      throw new RestoreError(
+        `the group ${groupId} is ${isShare ? 'not ' : ''}a share group here, unlike in the backup; delete the group first`,
+      );
 }
 
 async function enforcesAcls(admin: Admin): Promise<boolean> {
@@ -159,22 +186,33 @@ async function enforcesAcls(admin: Admin): Promise<boolean> {
   }
 }
 
-async function clusterWarnings(admin: Admin, image: MetadataImage, restoresAcls: boolean): Promise<string[]> {
-  const warnings: string[] = [];
-  if (image.acls.size > 0 && !restoresAcls)
+/** Removes the parts that the cluster cannot accept, and returns the users that the restore adds. */
+async function planAccess(
+  admin: Admin,
+  image: MetadataImage,
+  parts: Set<RestorePart>,
+  { only }: RestoreOptions,
+  warnings: string[],
+): Promise<string[]> {
+  if (parts.has('acls') && image.acls.size > 0 && !(await enforcesAcls(admin))) {
+    if (only) throw new RestoreError('the cluster cannot store ACLs; set security.acls on its nodes first');
+    parts.delete('acls');
     warnings.push(
       'The ACLs are not restored, and every client can read the data, because the cluster has no security.acls config',
     );
-  const users = new Set(Array.from(image.scramCredentials.values(), ({ user }) => user));
+  }
+  const users = new Set(
+    parts.has('users') ? Array.from(image.scramCredentials.values(), ({ user }) => user) : [],
+  );
   const kept =
     users.size === 0
       ? []
       : (await admin.listUsers()).map(({ user }) => user).filter((user) => users.has(user));
   if (kept.length > 0) warnings.push(`Existing users keep their passwords: ${listOf(kept)}`);
   const brokerIds = [...image.brokerConfigs.keys()].filter((id) => id !== ALL_BROKERS);
-  if (brokerIds.length > 0)
+  if (parts.has('configs') && brokerIds.length > 0)
     warnings.push(
       `The dynamic configs of individual brokers are not restored: ${listOf(brokerIds.map(String).sort())}`,
     );
-  return warnings;
+  return [...users].filter((user) => !kept.includes(user)).sort();
 }

@@ -1,7 +1,8 @@
 /**
  * Restores a backup into a running cluster. Start reading here.
  *
- * A restore stages its topics, copies their records, restores the other metadata, and then publishes all topics
+ * The plan (`plan.ts`) computes the whole result first. A restore then stages its topics,
+ * copies their records, restores the other metadata, and then publishes all topics
  * in one step. Every step is idempotent, so running the same plan again resumes an interrupted restore.
  */
 
@@ -13,13 +14,20 @@ import { forEachConcurrently } from '../../platform/worker-pool.ts';
 import { EndRestore, type StagedTopic } from '../../protocol/messages/restore.ts';
 import { bytesOf } from '../manifest.ts';
 import { replaceText } from './batch-rewriter.ts';
+import { restoreOffsets } from './offsets.ts';
 import { PartitionCopy } from './partition-copy.ts';
 import { type RestorePlan, stageTopics } from './plan.ts';
-import { restoreAccess, restoreClusterConfigs, restoreGroups } from './state.ts';
+import {
+  restoreAccess,
+  restoreClusterConfigs,
+  restoreGroupConfigs,
+  restoreOrigins,
+  restorePositions,
+} from './state.ts';
 import { RestoreError, Target, type TargetOptions } from './target.ts';
 import type { TopicPlan } from './topic-plan.ts';
 
-export { planRestore, type RestorePlan } from './plan.ts';
+export { LossError, planRestore, type RestorePlan } from './plan.ts';
 
 /** Each large partition holds about 30 MiB in memory. */
 const LARGE_AT_ONCE = 4;
@@ -87,63 +95,56 @@ async function run(
   onProgress: RunOptions['onProgress'],
   stop: () => void,
 ): Promise<RestoreResult> {
-  const { store, image, isWholeCluster } = plan;
+  const { store, image, parts } = plan;
+  // The configs of a topic may be valid only under the cluster's defaults.
+  if (parts.has('configs')) await restoreClusterConfigs(target, image);
   const staged = await stageTopics(target, plan);
-  if (isWholeCluster) await restoreClusterConfigs(target, image);
+  const stagedAs = (name: string) => {
+    const topic = staged.get(name);
+    if (!topic) throw new Error(`the controller did not stage the topic ${name}`);
+    return topic;
+  };
+  const idOf = (name: string) => stagedAs(name).topicId;
   const totalBytes = bytesOf(plan.topics);
   let bytes = 0;
   const onBytes = (more: number) => {
     bytes += more;
     onProgress?.({ bytes, totalBytes });
   };
-  const topics = plan.topics.map((planned) => {
-    const topic = staged.get(planned.name);
-    if (!topic) throw new Error(`the controller did not stage the topic ${planned.name}`);
-    const edit = editOf(planned, image, staged);
-    const copies = planned.partitions.map(
-      (backup) => new PartitionCopy({ target, store, backup, topic, edit, onBytes }),
+  const copies = plan.topics.flatMap((planned) => {
+    const [topic, edit] = [stagedAs(planned.name), editOf(planned, image, staged)];
+    return planned.partitions.map(
+      (each) => new PartitionCopy({ target, store, plan: each, topic, edit, onBytes }),
     );
-    return { ...planned, topicId: topic.topicId, copies };
   });
-  await copyAll(topics, image, stop);
-  const copied = topics.map((topic) => ({
-    ...topic,
-    endOffsets: topic.copies.map(({ selection }) => selection.endOffset),
-  }));
-  const originals = copied.filter(({ name, source }) => name === source.name);
-  const groups = await restoreGroups(
-    target,
-    plan,
-    new Map(originals.map((topic) => [topic.source.id, topic])),
-  );
+  await copyAll(copies, stop);
+  if (parts.has('offsets')) await restoreOffsets(target, plan.groups);
+  else await restorePositions(target, plan, idOf);
+  await restoreGroupConfigs(target, plan);
+  if (plan.storesOrigins) await restoreOrigins(target, plan, idOf);
   // Quotas come after the copy so that they do not throttle it, and ACLs before the topics become readable.
-  if (isWholeCluster) await restoreAccess(target, plan);
-  await target.send(EndRestore, {
-    topics: topics.map(({ name, topicId }) => ({ name, topicId, publish: true })),
-  });
-  return { topics: copied.map(({ name, topicId, endOffsets }) => ({ name, topicId, endOffsets })), groups };
+  await restoreAccess(target, plan);
+  const topics = plan.topics.map(({ name, partitions }) => ({
+    name,
+    topicId: idOf(name),
+    endOffsets: partitions.map(({ selection }) => selection.endOffset),
+  }));
+  if (topics.length > 0)
+    await target.send(EndRestore, {
+      topics: topics.map(({ name, topicId }) => ({ name, topicId, publish: true })),
+    });
+  return { topics, groups: plan.groups.filter(({ positions }) => positions.length > 0).length };
 }
 
 /** After one partition has failed, `stop` interrupts the others. */
-async function copyAll(
-  topics: readonly (TopicPlan & { readonly copies: readonly PartitionCopy[] })[],
-  image: MetadataImage,
-  stop: () => void,
-): Promise<void> {
-  const commitTimes = new Map<number, number>();
-  for (const { state, marker, producerId, changedMs } of image.openTransactions.values())
-    if (state === 'PrepareCommit') commitTimes.set(marker?.producerId ?? producerId, changedMs);
-  const all = topics.flatMap(({ copies, untilMs }) => copies.map((copy) => ({ copy, untilMs })));
-  const restore = async ({ copy, untilMs }: (typeof all)[number]) => {
-    if (untilMs !== undefined) await copy.limitTo(untilMs, commitTimes);
-    await copy.complete();
-  };
-  const small = all.filter(({ copy }) => copy.sizeBytes <= SMALL_BYTES_MAX);
-  const large = all.filter(({ copy }) => copy.sizeBytes > SMALL_BYTES_MAX);
-  await forEachConcurrently(small, SMALL_AT_ONCE, restore, stop);
-  await forEachConcurrently(large, LARGE_AT_ONCE, restore, stop);
+async function copyAll(copies: readonly PartitionCopy[], stop: () => void): Promise<void> {
+  const complete = (copy: PartitionCopy) => copy.complete();
+  const small = copies.filter(({ sizeBytes }) => sizeBytes <= SMALL_BYTES_MAX);
+  const large = copies.filter(({ sizeBytes }) => sizeBytes > SMALL_BYTES_MAX);
+  await forEachConcurrently(small, SMALL_AT_ONCE, complete, stop);
+  await forEachConcurrently(large, LARGE_AT_ONCE, complete, stop);
   // A partition with one replica or with flush=os may have lost records since it was copied.
-  await forEachConcurrently(all, SMALL_AT_ONCE, ({ copy }) => copy.complete(), stop);
+  await forEachConcurrently(copies, SMALL_AT_ONCE, complete, stop);
 }
 
 /**

@@ -6,7 +6,6 @@ import { ALL_BROKERS } from '../../metadata/broker-configs.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';
 import { quotaEntityKey } from '../../metadata/sections/client-quotas.ts';
-import { truncated } from '../../metadata/sections/share-state.ts';
 import { AlterClientQuotas } from '../../protocol/messages/alter-client-quotas.ts';
 import { CreateAcls } from '../../protocol/messages/create-acls.ts';
 import { DescribeClientQuotas } from '../../protocol/messages/describe-client-quotas.ts';
@@ -16,12 +15,6 @@ import { inRequests, type Target } from './target.ts';
 
 const NOTHING: RestoreStateRequest = { credentials: [], offsets: [], sharePartitions: [] };
 
-/** The topics whose groups are restored, keyed by their id in the backup. */
-export type GroupTopics = ReadonlyMap<
-  string,
-  { readonly topicId: string; readonly endOffsets: readonly number[] }
->;
-
 /** Restores the cluster-wide dynamic configs. */
 export async function restoreClusterConfigs({ admin }: Target, image: MetadataImage): Promise<void> {
   const configs = new Map(image.brokerConfigs.get(ALL_BROKERS));
@@ -30,35 +23,88 @@ export async function restoreClusterConfigs({ admin }: Target, image: MetadataIm
   if (configs.size > 0) await admin.alterConfigs({ broker: 'all' }, Object.fromEntries(configs));
 }
 
-/** Restores the positions of all groups in the topics, and the configs of these groups. Returns their number. */
-export async function restoreGroups(target: Target, plan: RestorePlan, topics: GroupTopics): Promise<number> {
-  const { image } = plan;
-  const groupIds = new Set<string>();
-  for (const offsets of inRequests(offsetsIn(image, topics), ({ partitions }) => partitions.length)) {
-    await target.send(RestoreState, { ...NOTHING, offsets });
-    for (const { groupId } of offsets) groupIds.add(groupId);
-  }
-  for (const sharePartitions of inRequests(
-    sharePartitionsIn(image, topics),
-    ({ ranges }) => 1 + ranges.length,
-  )) {
-    await target.send(RestoreState, { ...NOTHING, sharePartitions });
-    for (const { groupId } of sharePartitions) groupIds.add(groupId);
-  }
-  const queues = new Set(plan.topics.map(({ configs }) => configs.get('queue.group')));
-  for (const [group, { overrides }] of inOrder(image.groupConfigs)) {
-    if (!plan.isWholeCluster && !groupIds.has(group) && !queues.has(group)) continue;
-    // The configs of a group depend on each other, so two sets are not merged.
-    const isConfigured = (await target.admin.describeConfigs({ group })).some(
-      ({ source }) => source === 'group',
+/** Restores the positions of all groups in the staged topics, whose ids `idOf` returns. */
+export async function restorePositions(
+  target: Target,
+  { groups }: RestorePlan,
+  idOf: (topic: string) => string,
+): Promise<void> {
+  const offsets = groups
+    .filter(({ isShare }) => !isShare)
+    .flatMap(({ groupId, owner, positions }) => {
+      const byTopic = new Map<string, RestoreStateRequest['offsets'][number]['partitions']>();
+      for (const { topic, partition, offset, metadata } of positions)
+        addTo(byTopic, idOf(topic), { partition, offset, metadata });
+      return [...byTopic].flatMap(([topicId, all]) =>
+        Array.from(inRequests(all), (partitions) => ({ groupId, owner, topicId, partitions })),
+      );
+    });
+  for (const some of inRequests(offsets, ({ partitions }) => partitions.length))
+    await target.send(RestoreState, { ...NOTHING, offsets: some });
+  const shares = groups
+    .filter(({ isShare }) => isShare)
+    .flatMap(({ groupId, owner, positions }) =>
+      positions.map(({ topic, partition, offset, ranges }) => ({
+        groupId,
+        owner,
+        topicId: idOf(topic),
+        partition,
+        startOffset: offset,
+        ranges: [...ranges],
+      })),
     );
-    if (!isConfigured) await target.admin.alterConfigs({ group }, Object.fromEntries(overrides));
-  }
-  return groupIds.size;
+  for (const sharePartitions of inRequests(shares, ({ ranges }) => 1 + ranges.length))
+    await target.send(RestoreState, { ...NOTHING, sharePartitions });
 }
 
-/** Restores users, quotas and ACLs. */
-export async function restoreAccess(target: Target, { image, restoresAcls }: RestorePlan): Promise<void> {
+/** Records which topics the staged ones continue, and up to which offsets. */
+export async function restoreOrigins(
+  target: Target,
+  { image, topics }: RestorePlan,
+  idOf: (topic: string) => string,
+): Promise<void> {
+  const all = topics
+    .filter(({ name, source }) => name === source.name)
+    .map(({ name, source, partitions }) => {
+      const ends = partitions.map(({ selection }) => selection.endOffset);
+      const { restoredMs = 0, origins = [] } = image.topicOrigins.get(source.id) ?? {};
+      return {
+        topicId: idOf(name),
+        origins: [...origins, { topicId: source.id, restoredMs, endOffsets: ends }].map((origin) => ({
+          ...origin,
+          endOffsets: origin.endOffsets.map((offset, partition) => Math.min(offset, ends[partition] ?? 0)),
+        })),
+      };
+    });
+  for (const lineages of inRequests(
+    all,
+    ({ origins }) => origins.flatMap(({ endOffsets }) => endOffsets).length,
+  ))
+    await target.send(RestoreState, { ...NOTHING, lineages });
+}
+
+/** Restores the configs of the planned groups, or those of all groups. */
+export async function restoreGroupConfigs(
+  { admin }: Target,
+  { image, groups, parts }: RestorePlan,
+): Promise<void> {
+  const planned = new Set(groups.map(({ groupId }) => groupId));
+  for (const [group, { overrides }] of inOrder(image.groupConfigs)) {
+    if (!parts.has('configs') && !planned.has(group)) continue;
+    // The configs of a group depend on each other, so two sets are not merged.
+    const isConfigured = (await admin.describeConfigs({ group })).some(({ source }) => source === 'group');
+    if (!isConfigured) await admin.alterConfigs({ group }, Object.fromEntries(overrides));
+  }
+}
+
+/** Restores the planned users, quotas and ACLs. */
+export async function restoreAccess(target: Target, { image, parts }: RestorePlan): Promise<void> {
+  if (parts.has('users')) await restoreUsers(target, image);
+  if (parts.has('quotas')) await restoreQuotas(target, image);
+  if (parts.has('acls')) await restoreAcls(target, image);
+}
+
+async function restoreUsers(target: Target, image: MetadataImage): Promise<void> {
   // An existing user gets no credential for another mechanism either, which would make the old password valid.
   const users = new Set((await target.admin.listUsers()).map(({ user }) => user));
   const byUser = new Map<string, RestoreStateRequest['credentials']>();
@@ -66,8 +112,9 @@ export async function restoreAccess(target: Target, { image, restoresAcls }: Res
     if (!users.has(credential.user)) addTo(byUser, credential.user, credential);
   for (const some of inRequests(byUser.values()))
     await target.send(RestoreState, { ...NOTHING, credentials: some.flat() });
-  await restoreQuotas(target, image);
-  if (!restoresAcls) return;
+}
+
+async function restoreAcls(target: Target, image: MetadataImage): Promise<void> {
   const acls = inOrder(image.acls).map(([, { patternType, ...acl }]) => ({
     ...acl,
     resourcePatternType: patternType,
@@ -97,39 +144,4 @@ async function restoreQuotas(target: Target, image: MetadataImage): Promise<void
         await target.cluster.sendAny(AlterClientQuotas, { entries, validateOnly: false }, attempt)
       ).entries.forEach(check),
     );
-}
-
-/** Yields the committed offsets. One beyond the end of a restored partition would skip new records, so it is lowered. */
-function* offsetsIn(
-  image: MetadataImage,
-  topics: GroupTopics,
-): Generator<RestoreStateRequest['offsets'][number]> {
-  for (const [groupId, { owner, offsets }] of inOrder(image.groups))
-    for (const [oldId, committed] of inOrder(offsets)) {
-      const topic = topics.get(oldId);
-      if (!topic) continue;
-      const all = inOrder(committed).map(([partition, { offset, metadata }]) => ({
-        partition,
-        offset: Math.min(offset, topic.endOffsets[partition] ?? 0),
-        metadata,
-      }));
-      for (const partitions of inRequests(all)) yield { groupId, owner, topicId: topic.topicId, partitions };
-    }
-}
-
-/** Yields the share state without the acknowledgements of open transactions, which the restore aborts. */
-function* sharePartitionsIn(
-  image: MetadataImage,
-  topics: GroupTopics,
-): Generator<RestoreStateRequest['sharePartitions'][number]> {
-  for (const [groupId, ofGroup] of inOrder(image.shareStates))
-    for (const [oldId, partitions] of inOrder(ofGroup)) {
-      const topic = topics.get(oldId);
-      if (!topic) continue;
-      const owner = image.groups.get(groupId)?.owner ?? null;
-      for (const [partition, stored] of inOrder(partitions)) {
-        const { startOffset, ranges } = truncated(stored, topic.endOffsets[partition] ?? 0);
-        yield { groupId, owner, topicId: topic.topicId, partition, startOffset, ranges: [...ranges] };
-      }
-    }
 }

@@ -1,7 +1,8 @@
 /** Runs `odradek restore`. */
-import { bytesOf } from '../../backup/manifest.ts';
+import type { RestoreOptions, RestorePart } from '../../backup/restore/options.ts';
 import {
   cancelRestore,
+  LossError,
   listRestores,
   planRestore,
   type RestorePlan,
@@ -12,7 +13,6 @@ import type { Cluster } from '../../client/cluster/cluster.ts';
 import { readOnly } from '../../object-store/object-store.ts';
 import { asError } from '../../platform/as-error.ts';
 import { collectLessOften } from '../../platform/process/v8-flags.ts';
-import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import { keyValues } from '../options.ts';
@@ -20,6 +20,7 @@ import { note, say, sayJson, table } from '../output.ts';
 import { sizeText } from '../partition-table.ts';
 import { UsageError } from '../run.ts';
 import { ProgressLine } from './progress-line.ts';
+import { resultText, showPlan, summaryOf } from './restore-plan.ts';
 import { type StoreArguments, withStore } from './store-options.ts';
 
 const PROGRESS_INTERVAL_MS = 200;
@@ -32,6 +33,11 @@ interface Arguments extends StoreArguments {
   readonly topic: readonly string[] | undefined;
   readonly as: string | undefined;
   readonly until: number | undefined;
+  readonly only: readonly RestorePart[] | undefined;
+  readonly group: readonly string[] | undefined;
+  readonly acceptLoss: boolean | undefined;
+  readonly allowGaps: boolean | undefined;
+  readonly pauseSchedules: boolean | undefined;
   readonly overwrite: boolean | undefined;
   readonly replicationFactor: number | undefined;
   readonly config: readonly string[] | undefined;
@@ -42,27 +48,14 @@ interface Arguments extends StoreArguments {
 
 /** Restores a backup, or lists or cancels unfinished restores. */
 export async function restore(options: Arguments): Promise<void> {
-  const {
-    bootstrap,
-    json,
-    id: backupId,
-    topic: topics,
-    as: newName,
-    until: untilMs,
-    overwrite,
-    replicationFactor,
-    dryRun = false,
-  } = options;
+  const { bootstrap, json, dryRun = false } = options;
   const connected = (work: (cluster: Cluster) => Promise<void>) =>
     withConnection(bootstrap, ({ client }) => work(client.attach({ closed: true, close() {} })));
   if (options.status) return connected((cluster) => showStatus(cluster, json));
   if (options.cancel) return connected((cluster) => cancel(cluster, options));
   if (!options.location)
     throw new UsageError('specify the location of the backup: a directory, or s3://bucket/prefix');
-  if (newName !== undefined && topics?.length !== 1)
-    throw new UsageError('--as requires exactly one --topic');
-  if (untilMs !== undefined && !topics) throw new UsageError('--until requires --topic');
-  const configs = keyValues(options.config ?? [], '--config');
+  const requested = restoreOptionsOf(options);
   await withStore(options, (store) =>
     connected(async (cluster) => {
       const line = new ProgressLine();
@@ -70,27 +63,48 @@ export async function restore(options: Arguments): Promise<void> {
         line.clear();
         note(`${message}; retrying`);
       });
-      const plan = await planRestore(cluster, readOnly(store), {
-        backupId,
-        topics,
-        newName,
-        untilMs,
-        overwrite,
-        replicationFactor,
-        configs,
-        onRetry,
-      });
-      if (!json) say(planText(plan));
-      for (const warning of plan.warnings) note(`warning: ${warning}`);
+      const plan = await planRestore(cluster, readOnly(store), { ...requested, onRetry }).catch(
+        (error: unknown) => {
+          if (!(error instanceof LossError)) throw error;
+          showPlan(error.plan, json);
+          if (json) sayJson(summaryOf(error.plan, undefined));
+          throw error;
+        },
+      );
+      showPlan(plan, json);
+      for (const loss of plan.losses) note(`accepted: ${loss}`);
       const result = dryRun ? undefined : await execute(cluster, plan, line, onRetry);
       if (json) sayJson(summaryOf(plan, result));
-      else if (!result) say('this was a dry run; nothing has changed');
-      else
-        say(
-          `restored ${sizeText(bytesOf(plan.topics))} (topics: ${result.topics.length}, groups: ${result.groups})`,
-        );
+      else say(result ? resultText(plan, result) : 'this was a dry run; nothing has changed');
     }),
   );
+}
+
+function restoreOptionsOf(options: Arguments): RestoreOptions {
+  const { topic: topics, as: newName, only, group: groups } = options;
+  if (newName !== undefined && topics?.length !== 1)
+    throw new UsageError('--as requires exactly one --topic');
+  if ((groups || (only && (topics || options.overwrite))) && !only?.includes('offsets'))
+    throw new UsageError(
+      groups
+        ? '--group requires --only offsets'
+        : 'with --only, --topic and --overwrite apply only to offsets',
+    );
+  return {
+    backupId: options.id,
+    topics,
+    newName,
+    untilMs: options.until,
+    only,
+    groups,
+    overwrite: options.overwrite,
+    acceptLoss: options.acceptLoss,
+    allowGaps: options.allowGaps,
+    isThorough: options.dryRun,
+    pauseSchedules: options.pauseSchedules,
+    replicationFactor: options.replicationFactor,
+    configs: keyValues(options.config ?? [], '--config'),
+  };
 }
 
 async function execute(
@@ -120,40 +134,6 @@ async function execute(
   } finally {
     line.clear();
   }
-}
-
-function planText({ manifest, targetClusterId, topics }: RestorePlan): string {
-  const heading = `backup ${manifest.id} of cluster ${manifest.clusterId}, into ${targetClusterId === manifest.clusterId ? 'the same cluster' : `cluster ${targetClusterId}`}`;
-  const rows = topics.map(({ name, partitions, replicationFactor, sizeBytes, replaces }) => [
-    name,
-    partitions.length,
-    replicationFactor,
-    sizeText(sizeBytes),
-    replaces ? 'replace' : 'create',
-  ]);
-  return `${printable(heading)}\n${table(['topic', 'partitions', 'replicas', 'size', 'action'], rows)}`;
-}
-
-function summaryOf(
-  { manifest, targetClusterId, topics, warnings }: RestorePlan,
-  result: RestoreResult | undefined,
-): object {
-  return {
-    backupId: manifest.id,
-    sourceClusterId: manifest.clusterId,
-    clusterId: targetClusterId,
-    isDryRun: !result,
-    topics: topics.map(({ name, partitions, replicationFactor, sizeBytes, replaces }, index) => ({
-      name,
-      partitions: partitions.length,
-      replicationFactor,
-      sizeBytes,
-      replaces,
-      ...result?.topics[index],
-    })),
-    groups: result?.groups,
-    warnings,
-  };
 }
 
 async function showStatus(cluster: Cluster, json: boolean): Promise<void> {

@@ -1,4 +1,5 @@
 import type { Argv } from 'yargs';
+import { RESTORE_PARTS } from '../../backup/restore/options.ts';
 import { storeOptions } from '../backup/store-options.ts';
 import { example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { UsageError } from '../run.ts';
@@ -13,7 +14,8 @@ interface Common {
 const TIME_MS_MIN = 1e11;
 const TIME_MS_MAX = 1e14;
 const REPLICAS_MAX = 32_767;
-const COPY_OPTIONS = ['id', 'as', 'until', 'overwrite', 'config', 'replication-factor', 'dry-run'];
+const RECORD_OPTIONS = ['as', 'until', 'config', 'replication-factor', 'allow-gaps', 'pause-schedules'];
+const COPY_OPTIONS = [...RECORD_OPTIONS, 'id', 'only', 'group', 'overwrite', 'accept-loss', 'dry-run'];
 
 /** Defines the command `odradek restore`. */
 export function restoreCommand(cli: Argv<Common>): Argv<Common> {
@@ -31,7 +33,7 @@ const restoreOptions = (command: Argv<Common>) =>
       type: 'string',
       nargs: 1,
       coerce: oneText('--id'),
-      describe: 'The backup to restore (default: the newest, if all are of one cluster)',
+      describe: 'The backup to restore (default: the first after --until, or else the newest)',
     })
     .option('topic', {
       type: 'string',
@@ -49,11 +51,37 @@ const restoreOptions = (command: Argv<Common>) =>
       type: 'string',
       nargs: 1,
       coerce: optional('--until', parseUntil),
-      describe: 'Restore the topics as of this time (ISO 8601, UTC by default, or ms)',
+      describe: 'Restore the state at this time (ISO 8601, UTC by default, or ms)',
     })
     .option('overwrite', {
       type: 'boolean',
       describe: 'Replace existing topics, which permanently deletes their records',
+    })
+    .option('accept-loss', {
+      type: 'boolean',
+      describe: 'Restore even if the plan shows that records may be lost or work skipped',
+    })
+    .option('allow-gaps', {
+      type: 'boolean',
+      describe: 'Restore everything except corrupt or missing records, and name each gap',
+    })
+    .option('only', {
+      type: 'string',
+      array: true,
+      nargs: 1,
+      choices: RESTORE_PARTS,
+      conflicts: RECORD_OPTIONS,
+      describe: 'Restore only this part, and no records; can be repeated',
+    })
+    .option('group', {
+      type: 'string',
+      array: true,
+      nargs: 1,
+      describe: 'With --only offsets, restore only this group; can be repeated',
+    })
+    .option('pause-schedules', {
+      type: 'boolean',
+      describe: 'Restore the schedules of queues paused, for a drill',
     })
     .option('replication-factor', {
       ...NUMERIC,
@@ -65,9 +93,9 @@ const restoreOptions = (command: Argv<Common>) =>
       type: 'string',
       array: true,
       nargs: 1,
-      describe: 'Set a config of the restored topics, as key=value; can be repeated',
+      describe: 'Set a config of the restored topics, as key=value or topic:key=value; can be repeated',
     })
-    .option('dry-run', { type: 'boolean', describe: 'Only show what would be restored' })
+    .option('dry-run', { type: 'boolean', describe: 'Read the backup and show the plan, but change nothing' })
     .option('status', {
       type: 'boolean',
       conflicts: [...COPY_OPTIONS, 'topic', 'cancel'],

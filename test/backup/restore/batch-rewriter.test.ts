@@ -55,8 +55,8 @@ test('the restored log is contiguous and has exactly the selected records, where
         const { bytes, records, aborted, endOffset } = logOf(steps, base);
         const startOffset = Math.min(base + deleted, endOffset);
         const commitTimes = new Map([[1, 10]]);
-        const scan = new PointInTime(untilMs, startOffset);
-        scan.add(bytes);
+        const scan = new PointInTime({ untilMs, startOffset });
+        scan.add(bytes, new TransactionRanges(aborted));
         const selection = scan.end(commitTimes);
         const rewrite = (fromOffset: number) => {
           const batches: { batch: Uint8Array; end: number }[] = [];
@@ -88,6 +88,7 @@ test('the restored log is contiguous and has exactly the selected records, where
             producerId === 0 ? offset < late : committedMs <= untilMs,
         );
         expect(restored).toEqual(expected.map((each) => [each.offset, each.timestamp]));
+        expect(scan.tally.records).toBe(expected.length);
         expect(offset).toBe(selection.endOffset);
       },
     ),

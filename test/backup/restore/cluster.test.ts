@@ -126,9 +126,9 @@ test('a queue continues with its waiting jobs, delayed jobs and remaining dead l
     await queue.add('waiting');
     await queue.add('delayed', { delayMs: 3_600_000 });
     await backup();
-    expect((await plan({ topics: ['jobs'], overwrite: true })).warnings).toEqual([
-      expect.stringMatching(/also consists of .*jobs.delayed/),
-    ]);
+    await expect(plan({ topics: ['jobs'], overwrite: true })).rejects.toThrow(
+      /also consists of .*jobs.delayed/,
+    );
     const copy = await plan({ topics: ['jobs.delayed'], newName: 'copy' });
     expect(copy.topics[0]?.configs.has('delay.targets')).toBe(false);
     return store;
@@ -142,7 +142,7 @@ test('a queue continues with its waiting jobs, delayed jobs and remaining dead l
     await machine.sleep(3000);
     expect(handled).toEqual(['redriven', 'waiting']);
     for (const each of world.nodes) each.wallOffsetMs += 3_700_000;
-    await machine.sleep(3000);
+    await machine.sleep(15_000);
     expect(handled).toEqual(['redriven', 'waiting', 'delayed']);
     expect(await queue.describe()).toMatchObject({ waiting: 0, delayed: 0, dead: 1 });
   });

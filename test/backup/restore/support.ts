@@ -3,8 +3,8 @@ import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
 import { createBackup } from '../../../src/backup/create.ts';
+import type { RestoreOptions } from '../../../src/backup/restore/options.ts';
 import { planRestore, runRestore } from '../../../src/backup/restore/restore.ts';
-import type { RestoreOptions } from '../../../src/backup/restore/topic-plan.ts';
 import { string } from '../../../src/client/index.ts';
 // Modules load in real time, which a simulated world does not wait for.
 import '../../../src/client/admin/operations.ts';

@@ -1,7 +1,7 @@
 /** Restores of single topics into a running cluster, and restores that are interrupted. */
 import { expect, test } from 'vitest';
 import { segmentsOf } from '../../../src/backup/manifest.ts';
-import { cancelRestore, listRestores } from '../../../src/backup/restore/restore.ts';
+import { cancelRestore, listRestores, runRestore } from '../../../src/backup/restore/restore.ts';
 import { BatchPacker } from '../../../src/log/compaction/batch-packer.ts';
 import { decodeSnapshot, encodeSnapshot } from '../../../src/metadata/snapshot.ts';
 import { ObjectStoreError } from '../../../src/object-store/object-store.ts';
@@ -108,18 +108,22 @@ test('a point in time keeps a transaction whole, even if the clocks of its leade
 
 test('a corrupt object is named, nothing becomes visible, and the restore resumes after a restart', () =>
   inCluster({}, async (scene) => {
-    const { admin, cluster, machine, link, store, image, plan, restore, read, world } = scene;
+    const { admin, cluster, machine, link, store, image, plan, read, world } = scene;
     const names = await largeBackup(scene);
     const name = names[4] as string;
     const object = store.objects.get(name) as { bytes: Uint8Array; modifiedMs: number };
+    const planned = await plan(COPY);
     store.objects.delete(name);
-    await expect(plan(COPY)).rejects.toThrow(`${name} of the topic t is missing`);
+    await expect(plan(COPY)).rejects.toThrow(name);
     store.objects.set(name, { ...object, bytes: object.bytes.with(100, 0) });
-    await expect(restore(COPY)).rejects.toThrow(`${name} is corrupt`);
+    await expect(plan({ ...COPY, isThorough: true })).rejects.toThrow(`${name} is corrupt`);
+    await expect(runRestore(link, planned)).rejects.toThrow(`${name} is corrupt`);
     expect((await admin.listTopics()).filter(({ isInternal }) => !isInternal)).toMatchObject([{ name: 't' }]);
     expect(await listRestores(link)).toMatchObject([{ name: 'copy' }]);
     await expect(admin.createTopic({ name: 'copy' })).rejects.toThrow('is being restored');
-    await expect(plan({ ...COPY, untilMs: 1 })).rejects.toThrow('another restore of copy is unfinished');
+    await expect(plan({ ...COPY, untilMs: 1, allowGaps: true })).rejects.toThrow(
+      'another restore of copy is unfinished',
+    );
     const reloaded = decodeSnapshot(Buffer.concat([...encodeSnapshot(image())]), 1);
     for (const part of ['topics', 'topicIds', 'stagedTopicIds'] as const)
       expect(reloaded[part].toJS()).toEqual(image()[part].toJS());
@@ -134,8 +138,9 @@ test('a corrupt object is named, nothing becomes visible, and the restore resume
     expect((await plan(COPY)).warnings).toEqual([
       expect.stringContaining('Retention will delete old records'),
     ]);
+    const resumed = await plan({ ...COPY, configs: { 'retention.ms': '-1' } });
     store.requests.length = 0;
-    await restore({ ...COPY, configs: { 'retention.ms': '-1' } });
+    await runRestore(link, resumed);
     expect(store.requests.map((request) => request.name)).not.toContain(names[0]);
     expect(image().topicByName('copy')?.config.retentionMs).toBe(-1);
     expect(await read('copy')).toEqual(original);
@@ -143,8 +148,9 @@ test('a corrupt object is named, nothing becomes visible, and the restore resume
 
 test('a restore survives the loss of its leader and an outage of the store', () =>
   inCluster({ nodes: 3 }, async (scene) => {
-    const { cluster, store, image, restore, read } = scene;
+    const { cluster, link, store, image, plan, read } = scene;
     const names = await largeBackup(scene);
+    const planned = await plan(COPY);
     let outages = 2;
     store.before = ({ name }) => {
       if (name === names[2] && outages-- > 0)
@@ -156,7 +162,7 @@ test('a restore survives the loss of its leader and an outage of the store', () 
         'power',
       );
     };
-    await restore(COPY);
+    await runRestore(link, planned);
     expect(cluster.isReady).toBe(false);
     expect(await read('copy')).toEqual(await read('t'));
   }));
