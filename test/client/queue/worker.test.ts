@@ -159,7 +159,7 @@ describe('running jobs', () => {
     [{ concurrency: 0 }, 'concurrency must be an integer from 1'],
     [{ attempts: '3' }, 'not "3"'],
     [{ backoff: 1_000 }, 'backoff must be { type, delayMs'],
-    [{ backoff: { type: 'fixed', delay: 5 } }, 'did you mean delayMs?'],
+    [{ backoff: { type: 'fixed', delay: 5 } }, 'use delayMs'],
     [{ limiter: {} }, 'did you mean rateLimit?'],
     [{ rateLimit: { jobs: 5 } }, 'intervalMs must be'],
   ])('work() rejects %j', async (options, message) => {
