@@ -8,7 +8,7 @@ import { Verdict } from './test/verdict.ts';
 
 /** Matches tests that replace modules or globals, measure the process, or depend on its codecs or disk queues. */
 const USES_PROCESS_STATE =
-  /vi\.(mock|doMock|stub|spyOn|useFake|resetModules)|\b(set|has)Codec|setCrc32c|process\.(env\.\w+ =|chdir|memoryUsage|cpuUsage|getActive|on)|\/proc\/self|globalThis|largestAllocation|zstd|no codec|platform\/disk\/(disk-calls|removal|direct-appends)|node:v8/;
+  /vi\.(mock|doMock|stub|useFake|resetModules)|\b(set|has)Codec|setCrc32c|process\.(env\.\w+ =|chdir|memoryUsage|cpuUsage|getActive|on)|\/proc\/self|globalThis|largestAllocation|zstd|no codec|platform\/disk\/(disk-calls|removal|direct-appends)|node:v8/;
 
 const files = readdirSync(join(import.meta.dirname, 'test'), { recursive: true, encoding: 'utf8' })
   .filter((name) => name.endsWith('.test.ts'))
@@ -46,9 +46,11 @@ export default defineConfig({
         test: { name: 'shared', include: shared, isolate: false },
       },
     ],
-    setupFiles: ['test/seed.ts'],
+    setupFiles: ['test/seed.ts', 'test/restore-spies.ts'],
     // Three workers even on two cores, because tests of real processes mostly wait.
     maxWorkers: Math.max(3, availableParallelism()),
+    // Every core has a worker, so V8's helper threads only add work. A large nursery saves collections.
+    execArgv: ['--single-threaded', '--min-semi-space-size=32', '--max-semi-space-size=32'],
     testTimeout: TEST_TIMEOUT_MS,
     hookTimeout: TEST_TIMEOUT_MS,
     expect: { poll: PATIENCE },

@@ -17,7 +17,7 @@ const SEEDS_MAX = 2000;
 /** A bug whose `seedsMax` is larger is rare: a search for it can take longer than a whole CI run. */
 const COMMON_SEEDS_MAX = 60;
 /** The seeds that a quick run tries for a rare bug if its known seed no longer catches it. */
-const RARE_SEEDS_TRIED = 10;
+const RARE_SEEDS_TRIED = 5;
 /** A quick run allows a common bug this multiple of its `seedsMax`, so that bad luck does not fail the run. */
 const COMMON_MARGIN = 3;
 

@@ -1,10 +1,18 @@
 /** Runs the stages of `.ci/run`, which passes the seconds that the build and the installation took. */
 import { spawnSync } from 'node:child_process';
 import { longTestFiles, readDurations, recordDurations } from './long-tests.ts';
-import { type Commit, commitSeed, commitShard, FUZZING, SHARDS, selectLongTests } from './selection.ts';
+import {
+  type Commit,
+  commitSeed,
+  commitShard,
+  FUZZING,
+  plantedPart,
+  SHARDS,
+  selectLongTests,
+} from './selection.ts';
 import { runStage, type Stage, type StageResult } from './stage.ts';
 
-const RANDOM_PLANS = 40;
+const RANDOM_PLANS = 12;
 const MINUTES_GOAL = 25;
 const SEED_MAX = 2 ** 30;
 
@@ -28,10 +36,10 @@ const files = longTests.filter((name) => name !== FUZZING);
 
 const results: StageResult[] = [];
 console.log(repeatLine);
-await runInOrder([{ title: 'quick tests', command: 'make test' }]);
 // Tests of real processes mostly wait, and the simulator uses virtual time, so it can use the idle CPU time.
 await Promise.all([
   runInOrder([
+    { title: 'quick tests', command: 'make test' },
     {
       title: `${files.length} long test files`,
       command: `SEED=${seed} npx --no-install vitest run ${files.join(' ')}`,
@@ -46,7 +54,7 @@ await Promise.all([
       { title: 'every scenario', command: `make sim SCENARIO=all SEEDS=1 SEED_BASE=${seed} SIM_FLAGS=--all` },
       {
         title: 'planted bugs',
-        command: `make planted QUICK=1 SEED_BASE=${seed} SHARD=${shard}/${SHARDS}${baseArgument}`,
+        command: `make planted QUICK=1 SEED_BASE=${seed} SHARD=${plantedPart(shard, seed)}${baseArgument}`,
       },
     ].map((stage) => ({ ...stage, isBackground: true })),
   ),

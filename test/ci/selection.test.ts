@@ -7,6 +7,7 @@ import {
   commitSeed,
   commitShard,
   FUZZING,
+  plantedPart,
   SHARDS,
   selectLongTests,
   splitIntoShards,
@@ -17,13 +18,16 @@ const durations = Object.fromEntries(files.map((file, index) => [file, 5 + ((ind
 const hash = '3e0675930a';
 
 test.each([1, 1706, 1707])(
-  'four consecutive commits from number %i run every long test and planted bug',
+  'four consecutive commits from number %i run every long test, and with three seeds every planted bug',
   (first) => {
     const shards = [0, 1, 2, 3].map((later) => commitShard({ hash, sourceHash: hash, depth: first + later }));
     const runs = shards.map((shard) => selectLongTests(files, durations, shard, []));
     expect(new Set(runs.flat())).toEqual(new Set([...files, FUZZING]));
     for (const run of runs) expect(run).toEqual(expect.arrayContaining([...CLIENT_TESTS]));
-    const bugs = shards.flatMap((number) => selectBugs(PLANTED_BUGS, { number, count: SHARDS }, []));
+    const parts = shards.flatMap((shard) => [7, 8, 9].map((seed) => plantedPart(shard, seed).split('/')));
+    const bugs = parts.flatMap(([number, count]) =>
+      selectBugs(PLANTED_BUGS, { number: Number(number), count: Number(count) }, []),
+    );
     expect(bugs.map(({ name }) => name).sort()).toEqual(PLANTED_BUGS.map(({ name }) => name).sort());
   },
 );

@@ -1,6 +1,8 @@
 /** Decides which long tests and seeds a CI run uses. */
 
 export const SHARDS = 4;
+/** Hunting a planted bug takes about 20 s, and there are about 200. */
+const PLANTED_PARTS_PER_SHARD = 3;
 
 /** The name under which one minute of `make fuzz` joins the shards. */
 export const FUZZING = 'make fuzz';
@@ -41,6 +43,11 @@ export function commitSeed({ sourceHash }: Commit): number {
 /** Returns a shard from 1 to `SHARDS`. Consecutive commits use the shards in turn. */
 export function commitShard(commit: Commit): number {
   return 1 + ((commit.depth ?? numberOf(commit.hash)) % SHARDS);
+}
+
+/** Returns the part of the planted bugs that a run hunts, such as `7/12`: a third of its shard's, chosen by the seed. */
+export function plantedPart(shard: number, seed: number): string {
+  return `${shard + SHARDS * (seed % PLANTED_PARTS_PER_SHARD)}/${SHARDS * PLANTED_PARTS_PER_SHARD}`;
 }
 
 /** Splits the tests into shards of nearly equal duration: the longest test goes to the shortest shard, and so on. */

@@ -13,6 +13,7 @@ import {
 } from '../../src/protocol/codec.ts';
 import { DEPTH_MAX, ELEMENTS_MAX, packArrays, readMsgpack } from '../../src/protocol/msgpack.ts';
 import { ProtocolError } from '../../src/protocol/protocol-error.ts';
+import { runs } from '../runs.ts';
 import { anyValue, join } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';
 import { corrupt, corruptions, largestAllocation } from './support/fuzz.ts';
@@ -71,7 +72,7 @@ describe.each(apis)('%s', (_name, each) => {
         checkDecoding(corrupted, each);
         checkDecoding(framed(corrupted.subarray(4)), each);
       }),
-      { numRuns: 60 },
+      { numRuns: runs(60) },
     );
   });
 
@@ -91,7 +92,7 @@ describe.each(apis)('%s', (_name, each) => {
         checkDecoding(framed(packArrays([[each.key, 0, 1, null], body])), each);
         checkDecoding(framed(packArrays(body)), each);
       }),
-      { numRuns: 60 },
+      { numRuns: runs(60) },
     );
   });
 });
@@ -104,7 +105,7 @@ test('random bytes', () => {
       if (each) checkDecoding(framed(bytes), each);
       onlyProtocolErrors(() => readMsgpack(bytes));
     }),
-    { numRuns: 2000 },
+    { numRuns: runs(2000) },
   );
 });
 

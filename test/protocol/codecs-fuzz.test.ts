@@ -12,6 +12,7 @@ import { COMPRESSION, type CompressionId, setCodec } from '../../src/protocol/co
 import { RecordBatchError } from '../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';
+import { runs } from '../runs.ts';
 
 const BYTES_MAX = 300_000;
 const names = ['gzip', 'snappy', 'lz4', 'zstd'] as const;
@@ -43,7 +44,7 @@ test.each(cases)('$name, $kind: corrupt streams', async ({ load, name }) => {
         expect(error).toBeInstanceOf(Error);
       }
     }),
-    { numRuns: 3_000 },
+    { numRuns: runs(3_000) },
   );
 });
 
@@ -59,7 +60,7 @@ test.each(cases)('$name, $kind: random bytes after a valid prefix', async ({ loa
         expect(error).toBeInstanceOf(Error);
       }
     }),
-    { numRuns: 3_000 },
+    { numRuns: runs(3_000) },
   );
 });
 
@@ -78,6 +79,6 @@ test.each(cases)('$name, $kind: a corrupt batch fails with CORRUPT_MESSAGE', asy
         expect(error).toBeInstanceOf(RecordBatchError);
       }
     }),
-    { numRuns: 300 },
+    { numRuns: runs(300) },
   );
 });

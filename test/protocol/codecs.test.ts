@@ -17,6 +17,7 @@ import {
 import { ATTRIBUTE, verifyBatch } from '../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';
+import { runs } from '../runs.ts';
 
 const golden: {
   readonly batches: Readonly<Record<string, Readonly<Record<string, string>>>>;
@@ -152,7 +153,7 @@ test.each(names)("%s: each implementation reads the other's output", (name) => {
         }
       }
     }),
-    { numRuns: 60 },
+    { numRuns: runs(60) },
   );
 });
 

@@ -23,6 +23,7 @@ import { Produce, type ProduceRequest } from '../../src/protocol/messages/produc
 import { ProtocolError } from '../../src/protocol/protocol-error.ts';
 import { array, bytes, int8, int32, string, struct } from '../../src/protocol/schema.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
+import { runs } from '../runs.ts';
 import { anyDraft, anyValue, join } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';
 import { kafkaView } from './support/kafka-view.ts';
@@ -55,7 +56,7 @@ describe.each(versions)('%s version %i', (_name, version, each) => {
         expect(read).toMatchObject({ apiKey: each.key, apiVersion: version, correlationId: 7, clientId });
         expect(decodeKafkaRequestBody(each, read)).toEqual(kafkaView(each.request, version, body));
       }),
-      { numRuns: 30 },
+      { numRuns: runs(30) },
     );
   });
 
@@ -65,7 +66,7 @@ describe.each(versions)('%s version %i', (_name, version, each) => {
         const read = decodeKafkaResponse(each, version, frame(encodeKafkaResponse(each, version, -5, body)));
         expect(read).toEqual({ correlationId: -5, body: kafkaView(each.response, version, body) });
       }),
-      { numRuns: 30 },
+      { numRuns: runs(30) },
     );
   });
 });
@@ -90,7 +91,7 @@ describe.each([...declaredApis.values()].filter(({ kafka }) => kafka))('$name', 
         );
         expect(inKafkaToo.body).toEqual(kafkaView(each.response, newest, decoded));
       }),
-      { numRuns: 30 },
+      { numRuns: runs(30) },
     );
   });
 });

@@ -14,6 +14,7 @@ import {
   encodeKafkaResponse,
 } from '../../src/protocol/kafka-codec.ts';
 import { ProtocolError } from '../../src/protocol/protocol-error.ts';
+import { runs } from '../runs.ts';
 import { join } from './support/arbitrary.ts';
 import { declaredApis } from './support/declared-apis.ts';
 import { corrupt, corruptions, largestAllocation } from './support/fuzz.ts';
@@ -89,10 +90,12 @@ function checkDecoding(golden: GoldenMessage, frame: Uint8Array): void {
     try {
       write(golden, read(golden, frame));
     } catch (error) {
-      expect(error).toBeInstanceOf(ProtocolError);
+      if (!(error instanceof ProtocolError)) throw error;
     }
   });
-  expect(largest).toBeLessThanOrEqual(Math.max(8192, 50 * frame.length));
+  // This runs for every byte, and `expect` costs more than the decoding.
+  if (largest > Math.max(8192, 50 * frame.length))
+    throw new Error(`${frame.length} bytes caused an allocation of ${largest} bytes`);
 }
 
 const versions = messages.filter(
@@ -105,9 +108,15 @@ describe.each(versions.map((golden) => [golden.message, golden.version, golden] 
     const frame = fromBase64(golden.frame);
 
     test('truncated at every byte', () => {
-      for (let length = 0; length < frame.length; length++) {
-        expect(() => read(golden, frame.slice(0, length)), `${length} bytes`).toThrow(ProtocolError);
-      }
+      const isRejected = (length: number) => {
+        try {
+          read(golden, frame.slice(0, length));
+          return false;
+        } catch (error) {
+          return error instanceof ProtocolError;
+        }
+      };
+      expect([...frame.keys()].filter((length) => !isRejected(length))).toEqual([]);
     });
 
     test('with bit flips and heavier corruption', () => {
@@ -118,7 +127,7 @@ describe.each(versions.map((golden) => [golden.message, golden.version, golden] 
       }
       fc.assert(
         fc.property(corruptions, (mutations) => checkDecoding(golden, corrupt(frame, mutations))),
-        { numRuns: 30 },
+        { numRuns: runs(30) },
       );
     });
   },
