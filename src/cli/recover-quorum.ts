@@ -11,6 +11,7 @@ import { addressText } from '../platform/text/address.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 import { parseQuorumId } from '../raft/quorum-id.ts';
+import { checkOldVoters, type VoterProbe } from '../server/quorum-recovery/old-voters.ts';
 import {
   type JoinPreview,
   planJoin,
@@ -22,7 +23,7 @@ import {
   readStoppedNode,
   type StoppedNode,
 } from '../server/quorum-recovery/stopped-node.ts';
-import { isListening } from './cluster/readiness.ts';
+import { probePort } from './cluster/readiness.ts';
 import { dataDirOf } from './dump/run-dump.ts';
 import { type Cell, note, say, sayJson, table } from './output.ts';
 import { UsageError } from './run.ts';
@@ -32,6 +33,7 @@ export interface RecoverArguments {
   readonly dataDir: string | undefined;
   readonly config: string | undefined;
   readonly lost: readonly number[] | undefined;
+  readonly fenced: readonly number[] | undefined;
   readonly join: string | undefined;
   readonly dryRun: boolean;
   readonly yes: boolean;
@@ -72,8 +74,12 @@ async function runOn(ports: RecoveryPorts, node: StoppedNode, options: RecoverAr
   } else print('The data directory needs no change.');
   const applied = plan !== undefined && !dryRun;
   if (applied) {
-    if (join === undefined && !options.force) await checkVotersAreDown(node);
-    if (!options.yes) await confirm();
+    if (join === undefined) await checkVoters(node, options);
+    if (!options.yes) {
+      await confirm();
+      // A voter may have started while the prompt was waiting.
+      if (join === undefined) await checkVoters(node, options);
+    }
     quorumId = await plan.apply();
   }
   if (json)
@@ -81,15 +87,19 @@ async function runOn(ports: RecoveryPorts, node: StoppedNode, options: RecoverAr
   else if (!dryRun) say(nextSteps(self.id, quorumId, join !== undefined));
 }
 
-/** A recovered node shuts the old voters down, so a recovery on the wrong machine would stop a healthy cluster. */
-async function checkVotersAreDown({ self, voterSet }: StoppedNode): Promise<void> {
-  for (const { id, endpoint } of voterSet.voters) {
-    if (id === self.id || !endpoint || !(await isListening(endpoint.host, endpoint.port))) continue;
-    throw new Error(
-      `voter ${id} accepts connections at ${addressText(endpoint.host, endpoint.port)}, so the quorum may not be lost; ` +
-        'stop all nodes first, or pass --force if another program uses that address',
-    );
-  }
+async function checkVoters(
+  { self, voterSet: { voters } }: StoppedNode,
+  { force, fenced = [] }: RecoverArguments,
+): Promise<void> {
+  const probes = voters
+    .filter(({ id }) => id !== self.id)
+    .map(async ({ id, endpoint }): Promise<VoterProbe> => {
+      if (!endpoint) return { id, address: 'an unknown address', state: 'silent' };
+      const state = await probePort(endpoint.host, endpoint.port);
+      const address = addressText(endpoint.host, endpoint.port);
+      return { id, address, state: force && state === 'running' ? 'stopped' : state };
+    });
+  checkOldVoters(await Promise.all(probes), voters.length, fenced);
 }
 
 async function confirm(): Promise<void> {
@@ -110,6 +120,7 @@ function recoveryText(preview: RecoveryPreview): string {
   const having = (wanted: string) => partitions.filter(({ outcome }) => outcome === wanted);
   return [
     'Later changes to topics, offsets, users and ACLs are lost. Use the survivor with the highest epoch, then index.',
+    'Make sure that the lost nodes can never start with their old data. Writes that a majority of them acknowledges are lost.',
     '',
     `Lost nodes: ${lostNodes.join(', ') || 'none'}`,
     `Other surviving nodes: ${survivingNodes.join(', ') || 'none'}`,
@@ -157,7 +168,8 @@ function joinText({ newerEntries }: JoinPreview): string {
   if (newerEntries === 0) return text;
   return (
     `${text}\nIts metadata log is ahead of the recovered one by ${newerEntries} entries. ` +
-    'The node will delete the partitions that these entries created or moved to it.'
+    'The node will delete the partitions that these entries created or moved to it.\n' +
+    'If it has run with other old voters since the recovery, it may have acknowledged writes. Copy its data directory first.'
   );
 }
 
@@ -166,7 +178,7 @@ function nextSteps(nodeId: number, quorumId: string, isJoin: boolean): string {
   const start = `Node ${nodeId} is the only voter. Start it.`;
   if (parseQuorumId(quorumId).generation === 0) return start;
   return [
-    start,
+    `${start} It shuts down the old voters that it can reach, so start no other node before it.`,
     'On every other surviving node, run this command and then start the node:',
     `  odradek quorum recover --data-dir DIR --join=${quorumId}`,
     `Start the replacements of lost nodes with their old ids, empty data directories, and node ${nodeId} in "voters".`,

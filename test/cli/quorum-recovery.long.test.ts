@@ -35,6 +35,7 @@ test('odradek quorum recover brings real nodes back after the loss of two voters
     status: 2,
     stdout: expect.stringContaining('Lost nodes: 2, 3'),
   });
+  expect((await recover(1, ['--yes', '--fenced', '1'])).stderr).toContain('not one of the other voters');
   const preview = await recover(1, ['--dry-run', '--json', '--lost', '2,3']);
   expect(JSON.parse(preview.stdout)).toMatchObject({ applied: false, groups: 1 });
   const [joinOption = 'missing'] = /--join=\S+/.exec((await recover(1, [], 'recover\n')).stdout) ?? [];

@@ -35,16 +35,23 @@ export async function probeReadiness(host: string, port: number, caFile?: string
   });
 }
 
-export function isListening(host: string, port: number): Promise<boolean> {
+export async function isListening(host: string, port: number): Promise<boolean> {
+  return (await probePort(host, port)) === 'running';
+}
+
+/** Only a refused connection shows that nothing listens. After a timeout or any other error, the port is `silent`. */
+export function probePort(host: string, port: number): Promise<'running' | 'stopped' | 'silent'> {
   return new Promise((resolve) => {
     // Without a timeout, connecting to an unreachable host would block for a minute or two.
     const socket = connect({ host, port, timeout: PROBE_TIMEOUT_MS });
-    const finish = (listening: boolean) => {
+    const finish = (state: 'running' | 'stopped' | 'silent') => {
       socket.destroy();
-      resolve(listening);
+      resolve(state);
     };
-    socket.on('connect', () => finish(true));
-    socket.on('timeout', () => finish(false));
-    socket.on('error', () => finish(false));
+    socket.on('connect', () => finish('running'));
+    socket.on('timeout', () => finish('silent'));
+    socket.on('error', ({ code }: NodeJS.ErrnoException) =>
+      finish(code === 'ECONNREFUSED' ? 'stopped' : 'silent'),
+    );
   });
 }

@@ -74,11 +74,16 @@ const withRecovery = (command: Argv<Common>) =>
     .option('config', text('--config', 'Node config file from which to read the data directory'))
     .option('lost', {
       type: 'string',
-      coerce: optional('--lost', nodeIds),
+      coerce: optional('--lost', nodeIds('--lost')),
       describe: 'Comma-separated ids of the nodes whose data is gone (default: all other voters)',
     })
+    .option('fenced', {
+      type: 'string',
+      coerce: optional('--fenced', nodeIds('--fenced')),
+      describe: 'Comma-separated ids of unreachable voters that can never run with their data again',
+    })
     .option('join', text('--join', 'Join the quorum with this id, which was recovered on another node'))
-    .conflicts('join', 'lost')
+    .conflicts('join', ['lost', 'fenced'])
     .option('dry-run', flag('Only show what may be lost'))
     .option('yes', flag('Do not ask for confirmation'))
     .option('force', flag("Recover even if another voter's address accepts connections"))
@@ -89,10 +94,12 @@ const withRecovery = (command: Argv<Common>) =>
       ),
     );
 
-function nodeIds(list: string): number[] {
-  if (/^\d{1,10}(,\d{1,10})*$/.test(list)) return [...new Set(list.split(',').map(Number))];
-  throw new UsageError(`--lost must be a list of node ids such as 2,3, not "${list}"`);
-}
+const nodeIds =
+  (option: string) =>
+  (list: string): number[] => {
+    if (/^\d{1,10}(,\d{1,10})*$/.test(list)) return [...new Set(list.split(',').map(Number))];
+    throw new UsageError(`${option} must be a list of node ids such as 2,3, not "${list}"`);
+  };
 
 function describe(options: Common & WatchOptions): Promise<void> {
   return withConnection(options.bootstrap, ({ admin }) =>
