@@ -89,11 +89,21 @@ export async function planContents(
   const warnings = [
     ...Array.from(concerned, ([text, names]) => `${text}: ${listOf(names)}`),
     ...found.warnings,
+    ...(horizon.omitsRecords ? rewindWarning(groups, history) : []),
   ];
   // A copy replaces nothing and has no consumers.
   if (isCopy && !topics.some(({ replaces }) => replaces))
     return { topics, groups, warnings: [...warnings, ...found.losses], losses: [] };
   return { topics, groups, warnings, losses: [...found.losses, ...torn, ...losses] };
+}
+
+function rewindWarning(groups: readonly GroupPlan[], { backup }: History): string[] {
+  const rewound = groups.filter(({ kind, repeated }) => kind === 'group' && repeated > 0);
+  if (rewound.length === 0) return [];
+  return [
+    `These groups will process records again, because they may have written records that are not restored: ${listOf(rewound.map(({ groupId }) => groupId))}. ` +
+      `If one writes to no restored topic, move it forward afterwards with --id ${backup.manifest.id} --only offsets --group GROUP --overwrite`,
+  ];
 }
 
 function sourceOf(

@@ -78,7 +78,7 @@ export class Horizon {
     return this.#earliest.length > 0;
   }
 
-  /** True if all results of a commit are restored, unless they are in `exceptTopic`. */
+  /** True if all results of a commit are restored, apart from those in `exceptTopic`. */
   covers({ commitTimestampMs }: CommittedOffset, exceptTopic?: string): boolean {
     return this.#earliest.every(({ name, timeMs }) => name === exceptTopic || commitTimestampMs < timeMs);
   }
@@ -187,13 +187,15 @@ class GroupPlanner {
       if (live?.isSameLog) chosen = live;
       if (reached > selection.endOffset)
         this.#notes.add('its destination keeps records that are not restored');
-    } else if (app ? app.source !== 'backup' : stored && !this.#context.horizon.covers(stored, topic.name)) {
+    } else if (app ? app.source !== 'backup' : stored && !this.#context.horizon.covers(stored)) {
       const earlierId = isInternal ? this.#earlier?.topicIds.get(topic.name) : topic.source.id;
       const earlier = app?.source === 'start' ? undefined : commitIn(this.#earlier, earlierId);
       // The state of an application fixes its offsets. Other groups may have been reset since the earlier backup.
       chosen = !app && earlier && stored && stored.offset < earlier.offset ? stored : earlier;
       this.#noteRewind(chosen !== undefined, app !== undefined);
-      if (!isInternal) this.#checkMissing(topic, plan, chosen?.offset ?? 0, stored?.offset ?? 0);
+      // Few groups write to their own input, so that possibility alone does not reject the restore.
+      if (!isInternal && stored && (app || !this.#context.horizon.covers(stored, topic.name)))
+        this.#checkMissing(topic, plan, chosen?.offset ?? 0, stored.offset);
     } else if (!stored) this.#noteRewind(false, false);
     // An offset beyond the end would skip new records. One that is absent could, with `from: latest`.
     const offset = Math.min(chosen?.offset ?? selection.startOffset, selection.endOffset);

@@ -181,11 +181,13 @@ test.skipIf(!hasS3)(
     await cluster.up();
     const listing = async () => (await s3.objects()).map(({ name, bytes }) => [name, bytes.length]);
     const objects = await listing();
+    expect(await registry('/subjects')).toEqual([]);
     expect(await runBin('odradek', ['restore', ...where])).toMatchObject({
       status: 0,
       stderr: expect.not.stringMatching(/odradek: warning|MaxListeners/),
     });
     expect(await listing()).toEqual(objects);
+    expect(await registry('/subjects')).toEqual(['s']);
     expect(await registry('/schemas/ids/1')).toMatchObject({ schema: '"long"' });
     expect((await producer.send({ topic: 'transfers', value: { id: TRANSFERS, amount: 5 } })).offset).toBe(
       TRANSFERS,

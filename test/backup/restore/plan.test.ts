@@ -93,6 +93,23 @@ describe('a point in time', () => {
       }),
   );
 
+  test('rewinds a group that may write to its own input, and names the way to move it forward', () =>
+    inCluster({}, async (scene) => {
+      const { admin, backup, link, plan, restore } = scene;
+      await write(scene, 'pages', ['root']);
+      const untilMs = await pause(scene);
+      await write(scene, 'pages', ['link']);
+      await admin.alterOffsets('crawler', [at('pages', 2)]);
+      await backup();
+      const planned = await plan({ topics: ['pages'], untilMs, overwrite: true });
+      expect(planned.warnings).toEqual([expect.stringContaining('--only offsets --group GROUP')]);
+      await runRestore(link, planned);
+      expect(await admin.fetchOffsets('crawler')).toMatchObject([{ offset: 0 }]);
+      await write(scene, 'pages', ['new']);
+      await restore({ only: ['offsets'], groups: ['crawler'], overwrite: true });
+      expect(await admin.fetchOffsets('crawler')).toMatchObject([{ offset: 1 }]);
+    }));
+
   test('keeps an offset that was committed long before, and what an earlier backup contains', () =>
     inCluster({}, async (scene) => {
       const { admin, backup, now, plan, world } = scene;

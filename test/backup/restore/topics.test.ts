@@ -103,7 +103,7 @@ test('a point in time keeps a transaction whole, even if the clocks of its leade
     await restore({ topics: ['t'], untilMs, overwrite: true });
     await machine.sleep(500);
     for (const partition of [0, 1, 2]) expect(valuesOf(await read('t', partition))).toEqual(['before']);
-    expect(await admin.fetchOffsets('g')).toMatchObject([{ offset: 2 }]);
+    expect(await admin.fetchOffsets('g')).toMatchObject([{ offset: 0 }]);
   }));
 
 test('a corrupt object is named, nothing becomes visible, and the restore resumes after a restart', () =>
