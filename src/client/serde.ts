@@ -2,6 +2,7 @@
 
 import type { RecordHeader } from '../protocol/record-batch-builder.ts';
 import { writeUtf8 } from '../protocol/utf8.ts';
+import { parseExact, stringifyExact } from './exact-json.ts';
 
 /** Converts a value to bytes. If it throws, `send` rejects with `SERIALIZATION_FAILED`. */
 export interface Serializer<T> {
@@ -100,23 +101,14 @@ export const bytes: Serde<Uint8Array> = {
 export const tagOf = (value: unknown): string => Object.prototype.toString.call(value);
 
 /**
- * Creates a JSON serde. Deserialized values are not validated against `T`. Serialization throws a `TypeError`
- * for a value that JSON cannot represent, such as a function, `Map` or `Promise`.
+ * Creates a JSON serde. Deserialized values are not validated against `T`. An integer that a number would round is
+ * read as a bigint, and a bigint is written with all its digits. Serialization throws a `TypeError` for a value
+ * that JSON would lose, such as a `Map`, a `Set`, a `Uint8Array` or NaN, at any depth.
  */
 export function json<T = unknown>(): Serde<T> {
   return {
-    serialize(value) {
-      const text = JSON.stringify(value);
-      // Despite its declared type, JSON.stringify returns undefined for a function or for undefined.
-      if (typeof text !== 'string') throw new TypeError(`a ${typeof value} has no JSON form`);
-      // A Map, Error or Promise is stringified as `{}`, which would silently lose its contents.
-      if (text === '{}' && tagOf(value) !== '[object Object]')
-        throw new TypeError(
-          `${tagOf(value)} would be serialized as {}; convert it to a plain object or an array`,
-        );
-      return encodeText(text);
-    },
-    deserialize: (value) => JSON.parse(decoder.decode(value)) as T,
+    serialize: (value) => encodeText(stringifyExact(value)),
+    deserialize: (value) => parseExact(decoder.decode(value)) as T,
   };
 }
 

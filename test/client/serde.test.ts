@@ -1,5 +1,5 @@
 import { describe, expect, expectTypeOf, test } from 'vitest';
-import { json, text } from '../../src/client/serde.ts';
+import { json, string, text } from '../../src/client/serde.ts';
 
 describe('text', () => {
   test('decodes the bytes of a record', () => {
@@ -29,4 +29,42 @@ test('json rejects values whose contents would be lost, such as an unawaited pro
   for (const value of [{}, [], { a: new Date(0) }, null, '', 0]) {
     expect(text(serialize(value, 't'))).toBe(JSON.stringify(value));
   }
+});
+
+test.each([
+  '{"id":1234567890123456789,"name":"1234567890123456789"}',
+  '[-9007199254740993,9007199254740992,"#0#1",0.30000000000000004]',
+  '{"price":{"net":12345678901234567.89,"rates":[1,0.12345678901234567890123]},"__proto__":1.00000000000000000001}',
+  '123456789012345678901234567890',
+])('json writes %s as it has read it', (given) => {
+  const { serialize, deserialize } = json();
+  for (let padding = 0; padding < 17; padding++)
+    expect(text(serialize(deserialize(string.serialize(' '.repeat(padding) + given, 't'), 't'), 't'))).toBe(
+      given,
+    );
+});
+
+test('json reads a bigint only where a number would print other digits, and forgets the digits of a changed field', () => {
+  const { serialize, deserialize } = json<Record<string, unknown>>();
+  const given = `{"id":1234567890123456789,"double":${2 ** 60},"third":0.33333333333333333333,"text":"\\u00230#7"}`;
+  const value = deserialize(string.serialize(given, 't'), 't');
+  expect(value).toEqual({ id: 1234567890123456789n, double: 2 ** 60, third: 1 / 3, text: '#0#7' });
+  value.third = 0.5;
+  expect(text(serialize(value, 't'))).toContain('"third":0.5,"text":"#0#7"');
+});
+
+test.each([
+  new Set([1]),
+  new Map(),
+  new Error('gone'),
+  Uint8Array.of(1),
+  Number.NaN,
+  1 / 0,
+  new Date(Number.NaN),
+])('json rejects a nested %s and names its field', (lost) => {
+  class Order {
+    items = [{ extra: lost }];
+  }
+  for (const value of [{ order: { extra: lost } }, new Order()])
+    expect(() => json().serialize(value, 't')).toThrow(/^the field "extra": /);
 });

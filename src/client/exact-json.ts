@@ -1,0 +1,133 @@
+/**
+ * JSON without silent loss. The native functions are several times faster than any others, so they do the work,
+ * and a second pass runs only for the values that they would alter.
+ */
+
+/** The original text of the rounded numbers in an object or array, by field. */
+export type Digits = Readonly<Record<string, string>>;
+
+/** It is created on demand, so that a program without such numbers pays for no lookups. */
+let digits: WeakMap<object, Digits> | undefined;
+
+export const digitsOf = (holder: object): Digits | undefined => digits?.get(holder);
+
+export function rememberDigits<T extends object>(holder: T, texts: Digits): T {
+  digits ??= new WeakMap();
+  digits.set(holder, texts);
+  return holder;
+}
+
+/** A double holds every number with fewer digits. */
+const RUN_MIN = 16;
+/** Converting digits to a bigint takes more than linear time. */
+const INTEGER = /^-?\d{1,10000}$/;
+const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
+const DEPTH_CHECKED = 100;
+
+const isDigitOrPoint = (code: number): boolean => (code >= 48 && code <= 57) || code === 46;
+const isRounded = (number: string): boolean => number.length >= RUN_MIN && `${Number(number)}` !== number;
+
+/** Looks at every 16th character, which cannot miss a long number. */
+function mayBeRounded(text: string): boolean {
+  for (let at = RUN_MIN - 1; at < text.length; at += RUN_MIN) {
+    if (!isDigitOrPoint(text.charCodeAt(at))) continue;
+    let start = at;
+    while (start > 0 && isDigitOrPoint(text.charCodeAt(start - 1))) start--;
+    while (at + 1 < text.length && isDigitOrPoint(text.charCodeAt(at + 1))) at++;
+    if (at - start >= RUN_MIN - 2 && text[start - 1] !== '"') {
+      const isScaled = text[at + 1] === 'e' || text[at + 1] === 'E';
+      if (isScaled || isRounded(text.slice(start, at + 1))) return true;
+    }
+  }
+  return false;
+}
+
+/** Returns a prefix that no string of a JSON text starts with. */
+function markerFor(text: string): string {
+  let marker = '#0#';
+  for (let i = 1; text.includes(marker); i++) marker = `#${i}#`;
+  return marker;
+}
+
+/**
+ * An integer that a number would round becomes a bigint. A longer fraction becomes the nearest number, and its
+ * object remembers the digits for `stringifyExact`.
+ */
+export function parseExact(text: string): unknown {
+  const parsed: unknown = JSON.parse(text);
+  if (!mayBeRounded(text)) return parsed;
+  // The text may spell a string with escapes, which printing it again resolves.
+  const marker = markerFor(JSON.stringify(parsed));
+  const marked = text.replace(TOKENS, (token) =>
+    token[0] !== '"' && isRounded(token) ? `"${marker}${token}"` : token,
+  );
+  const found = new Map<object, Record<string, string>>();
+  const value: unknown = JSON.parse(marked, function (this: object, name, field: unknown) {
+    if (typeof field !== 'string' || !field.startsWith(marker)) return field;
+    const number = field.slice(marker.length);
+    if (INTEGER.test(number)) return BigInt(number);
+    const texts = found.get(this) ?? Object.create(null);
+    texts[name] = number;
+    found.set(this, texts);
+    return Number(number);
+  });
+  for (const [holder, texts] of found) rememberDigits(holder, texts);
+  return value;
+}
+
+/** True if `JSON.stringify` loses nothing. False means that the value needs a closer look. */
+function isOrdinary(value: unknown, depth: number): boolean {
+  if (typeof value === 'number') return Number.isFinite(value);
+  if (typeof value !== 'object') return typeof value !== 'bigint';
+  if (value === null) return true;
+  if (depth > DEPTH_CHECKED || digits?.has(value)) return false;
+  if (Array.isArray(value)) {
+    for (let i = 0; i < value.length; i++) if (!isOrdinary(value[i], depth + 1)) return false;
+    return true;
+  }
+  if (value.constructor !== Object) return value instanceof Date && !Number.isNaN(value.getTime());
+  for (const name in value) {
+    const field = value[name as keyof object];
+    if (typeof field !== 'string' && !isOrdinary(field, depth + 1)) return false;
+  }
+  return true;
+}
+
+/** Returns why JSON cannot hold a value. `given` is the value before `toJSON`. */
+function problemOf(given: unknown, value: unknown): string | undefined {
+  if (typeof value === 'number' && !Number.isFinite(value))
+    return `${value} would be serialized as null; convert it to null or a string`;
+  if (given instanceof Date && value === null) return 'the Date is invalid';
+  if (typeof value !== 'object' || value === null) return undefined;
+  const tag = Object.prototype.toString.call(value);
+  if (ArrayBuffer.isView(value))
+    return `${tag} has no JSON form; convert it to base64 or an array, or use the serde for bytes`;
+  return tag !== '[object Object]' && Object.keys(value).length === 0 && JSON.stringify(value) === '{}'
+    ? `${tag} would be serialized as {}; convert it to a plain object or an array`
+    : undefined;
+}
+
+/**
+ * Writes a bigint as a number with all its digits.
+ * @throws TypeError for a value that JSON would lose, such as a `Set` or NaN, at any depth
+ */
+export function stringifyExact(value: unknown): string {
+  let hasLongNumbers = false;
+  const print = (marker: string): string =>
+    JSON.stringify(value, function (this: Record<string, unknown>, name, field: unknown) {
+      const text = typeof field === 'number' ? digits?.get(this)?.[name] : undefined;
+      if (typeof field === 'bigint' || (typeof text === 'string' && Number(text) === field)) {
+        hasLongNumbers = true;
+        return marker + (text ?? field);
+      }
+      const problem = problemOf(this[name], field);
+      if (problem) throw new TypeError(name ? `the field ${JSON.stringify(name)}: ${problem}` : problem);
+      return field;
+    });
+  const text = isOrdinary(value, 0) ? JSON.stringify(value) : print('');
+  // Despite its declared type, JSON.stringify returns undefined for a function or for undefined.
+  if (typeof text !== 'string') throw new TypeError(`a ${typeof value} has no JSON form`);
+  if (!hasLongNumbers) return text;
+  const marker = markerFor(text);
+  return print(marker).replace(new RegExp(`"${marker}([^"]*)"`, 'g'), '$1');
+}
