@@ -3,10 +3,10 @@
  * @packageDocumentation
  */
 
+export { avroBranch } from '../values/branches.ts';
 export { Decimal } from '../values/numbers.ts';
 export { Interval, type TimeKind, type TimeUnit, TimeValue } from '../values/times.ts';
 export { anySchema } from './any.ts';
-export { avroBranch } from './avro/branches.ts';
 export type { AvroValue } from './avro/value-type.ts';
 export { type AvroOptions, avro } from './avro.ts';
 export { type JsonSchemaOptions, jsonSchema } from './json-schema.ts';

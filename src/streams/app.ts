@@ -89,7 +89,7 @@ export class StreamsApp extends StreamsBuilder {
   }
 
   /** Returns a view for querying a table, aggregation or processor state by its name, while the application runs. */
-  store<V = unknown>(name: string): StoreView<V> {
+  store<V = unknown, K = string>(name: string): StoreView<V, K> {
     return new StoreView((query) => {
       if (!this.#router || this.closed)
         throw new StreamsError('STORE_UNAVAILABLE', 'the application is not running');

@@ -1,5 +1,6 @@
 /** The errors of topologies, operators and state stores. */
 
+import { string } from '../client/serde.ts';
 import { asError } from '../platform/as-error.ts';
 
 /** A topology cannot be built as written. The message gives the cause and the remedy. */
@@ -18,13 +19,62 @@ export class StateLimitError extends Error {
   readonly code = 'STATE_LIMIT_EXCEEDED';
 }
 
+interface Position {
+  readonly topic: string;
+  readonly partition: number;
+  readonly offset: number;
+}
+
+/** What a record of a repartition topic has in addition. */
+export interface Repartitioned {
+  /** The result of `originOf`, or null if the record does not stem from one input record. */
+  origin?: Uint8Array | null;
+}
+
+/** Encodes the position of the input record from which a record stems. */
+export const originOf = (record: Position & Repartitioned): Uint8Array | null =>
+  record.origin === undefined
+    ? string.serialize(`${record.topic} ${record.partition} ${record.offset}`, '')
+    : record.origin;
+
+const lenient = new TextDecoder();
+
+function inputOf(at: Position & Repartitioned): Position {
+  const [, topic, partition, offset] =
+    (at.origin && /^(\S+) (\d+) (\d+)$/.exec(lenient.decode(at.origin))) ?? [];
+  return topic ? { topic, partition: Number(partition), offset: Number(offset) } : at;
+}
+
+const describe = ({ topic, partition, offset }: Position): string =>
+  `topic ${topic}, partition ${partition}, offset ${offset}`;
+
+const KEY_BYTES_SHOWN = 200;
+const POLICY = "set onError to 'skip' or a dead letter topic";
+
+type Failed = Position & Repartitioned & { readonly key?: Uint8Array | null; readonly isResult?: boolean };
+
+function messageOf(code: ProcessingError['code'], at: Failed, cause: unknown): string {
+  const what = code === 'OPERATOR_FAILED' ? 'an operator failed' : 'cannot decode the record';
+  const reason = asError(cause).message;
+  if (at.origin === undefined && !at.isResult) return `${what} at ${describe(at)}: ${reason}`;
+  const remedy = `so a filter on the input cannot remove it. Make the failing function handle it, or ${POLICY}`;
+  if (at.origin)
+    return `${what} at ${describe(inputOf(at))}: ${reason}. The record has already been repartitioned (${describe(at)}), ${remedy}`;
+  const key = at.key
+    ? `the key ${JSON.stringify(lenient.decode(at.key.subarray(0, KEY_BYTES_SHOWN)))}`
+    : 'no key';
+  return at.isResult
+    ? `${what} on a result with ${key}, after ${describe(at)}: ${reason}. The result comes from stored state, ${remedy}`
+    : `${what} on a result with ${key}, at ${describe(at)}: ${reason}. The result has already been repartitioned, ${remedy}`;
+}
+
 /** A record could not be decoded, or an operator threw `cause`. */
 export class ProcessingError extends Error {
   /** The name of the error class. */
   override readonly name = 'ProcessingError';
   /** The kind of failure. */
   readonly code: 'DESERIALIZATION_FAILED' | 'OPERATOR_FAILED';
-  /** The topic of the input record. */
+  /** The topic of the input record. Behind a repartition, it is still the topic that the application reads. */
   readonly topic: string;
   /** The partition of the input record. */
   readonly partition: number;
@@ -37,14 +87,11 @@ export class ProcessingError extends Error {
     at: { topic: string; partition: number; offset: number },
     cause: unknown,
   ) {
-    const what = code === 'OPERATOR_FAILED' ? 'an operator failed' : 'cannot decode the record';
-    super(
-      `${what} at topic ${at.topic}, partition ${at.partition}, offset ${at.offset}: ${asError(cause).message}`,
-      { cause },
-    );
+    super(messageOf(code, at, cause), { cause });
+    const input = inputOf(at);
     this.code = code;
-    this.topic = at.topic;
-    this.partition = at.partition;
-    this.offset = at.offset;
+    this.topic = input.topic;
+    this.partition = input.partition;
+    this.offset = input.offset;
   }
 }

@@ -7,7 +7,7 @@ export { bytes, json, string } from '../client/serde.ts';
 export { StreamsApp, streams } from './app.ts';
 export * from './dsl/index.ts';
 export { type HttpQueriesOptions, httpQueries } from './queries/http.ts';
-export { type KeyRange, StoreView } from './queries/store-view.ts';
+export { type KeyedRow, type KeyRange, StoreView } from './queries/store-view.ts';
 export type { QueryChannel, QueryEndpoint, QueryHandler, QueryTransport } from './queries/transport.ts';
 export { StreamsError } from './runtime/failures.ts';
 export { type LmdbOptions, lmdb } from './runtime/lmdb.ts';

@@ -2,8 +2,8 @@
 
 import type { AvroType, UnionType } from '../../registry/formats/avro/types.ts';
 import { isArray, isNumber, isObject, type Json } from '../../registry/formats/json.ts';
+import { rememberBranch } from '../../values/branches.ts';
 import { compactInteger } from '../../values/numbers.ts';
-import { rememberBranch } from './branches.ts';
 import { richValue } from './rich-values.ts';
 
 /**

@@ -1,10 +1,10 @@
 /** Matches plain JavaScript values to Avro types and union branches. */
 
 import type { AvroType, RecordType, UnionType } from '../../registry/formats/avro/types.ts';
+import { avroBranch } from '../../values/branches.ts';
 import { Mismatch } from '../../values/conform-scalar.ts';
 import { Decimal } from '../../values/numbers.ts';
 import { Interval, TimeValue } from '../../values/times.ts';
-import { avroBranch } from './branches.ts';
 import { logicalTypeOf } from './logical-types.ts';
 import { branchName } from './model.ts';
 import { storedValue } from './rich-values.ts';

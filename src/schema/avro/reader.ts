@@ -6,8 +6,8 @@
 import { avroIncompatibilities } from '../../registry/formats/avro/resolution.ts';
 import type { AvroType, EnumType, RecordType } from '../../registry/formats/avro/types.ts';
 import type { Json } from '../../registry/formats/json.ts';
+import { rememberBranch } from '../../values/branches.ts';
 import type { Reader } from '../bytes.ts';
-import { rememberBranch } from './branches.ts';
 import { plainDefault } from './defaults.ts';
 import { branchName } from './model.ts';
 import { recordReader } from './records.ts';

@@ -2,17 +2,18 @@
 
 import { checkedLater, ofType } from '../../client/option-rules.ts';
 import { string } from '../../client/serde.ts';
-import { globalTableOf, type SourceOptions, sourceOf } from '../operators/topics.ts';
+import { checkingPartitions, globalTableOf, type SourceOptions, sourceOf } from '../operators/topics.ts';
+import type { Key } from '../state/keys.ts';
 import { describeGraph } from '../topology/describe.ts';
 import { Graph } from '../topology/graph.ts';
-import type { Operator, Source } from '../topology/node.ts';
+import type { Node, Operator, Source } from '../topology/node.ts';
 import type { Topology } from '../topology/types.ts';
 import type { GlobalTable, Stream, Table } from './api.ts';
 import { StreamChain } from './chain.ts';
 import { checkOptions, serdeRules } from './options.ts';
 
 /** How to read a topic as a table. */
-export interface TableSourceOptions<V> extends SourceOptions<V> {
+export interface TableSourceOptions<V, K = Key> extends SourceOptions<V, K> {
   /** The name of the store. The default is the name of the topic. */
   readonly name?: string;
 }
@@ -24,7 +25,12 @@ export function topologyOf(builder: StreamsBuilder): Topology {
   return (graphs.get(builder) as Graph).build();
 }
 
-function checkedSource<V>(what: string, topic: string, options: SourceOptions<V>, extra: string): Source {
+function checkedSource<V>(
+  what: string,
+  topic: string,
+  options: SourceOptions<V, unknown>,
+  extra: string,
+): Source {
   checkOptions(what, options, {
     ...serdeRules('deserialize'),
     timestamp: ofType('function'),
@@ -44,10 +50,23 @@ export class StreamsBuilder {
   }
 
   /** Reads a topic as a stream, and ignores records with a null value. */
-  stream<V = unknown>(topic: string, options?: SourceOptions<V> & { tombstones?: false }): Stream<V>;
+  stream<V = unknown, K = string>(
+    topic: string,
+    options?: SourceOptions<V, K> & { tombstones?: false },
+  ): Stream<V, K | null>;
   /** Reads a topic as a stream that includes records with a null value. */
-  stream<V = unknown>(topic: string, options: SourceOptions<V> & { tombstones: boolean }): Stream<V | null>;
-  stream<V>(topic: string, options: SourceOptions<V> & { tombstones?: boolean } = {}): unknown {
+  stream<V = unknown, K = string>(
+    topic: string,
+    options: SourceOptions<V, K> & { tombstones: boolean },
+  ): Stream<V | null, K | null>;
+  /** Reads a stream whose value type is given, but not its key type. */
+  stream<V>(topic: string, options: SourceOptions<V, unknown> & { tombstones?: false }): Stream<V, unknown>;
+  /** Reads a stream with null values whose value type is given, but not its key type. */
+  stream<V>(
+    topic: string,
+    options: SourceOptions<V, unknown> & { tombstones: boolean },
+  ): Stream<V | null, unknown>;
+  stream<V>(topic: string, options: SourceOptions<V, unknown> & { tombstones?: boolean } = {}): unknown {
     return this.#read(
       checkedSource('stream', topic, options, 'tombstones'),
       options,
@@ -56,13 +75,16 @@ export class StreamsBuilder {
   }
 
   /** Reads a topic as a table that is partitioned among the instances. A tombstone deletes its key. */
-  table<V = unknown>(topic: string, options: TableSourceOptions<V> = {}): Table<V> {
+  table<V = unknown, K = string>(topic: string, options?: TableSourceOptions<V, K>): Table<V, NonNullable<K>>;
+  /** Reads a table whose value type is given, but not its key type. */
+  table<V>(topic: string, options: TableSourceOptions<V, unknown>): Table<V, unknown>;
+  table<V>(topic: string, options: TableSourceOptions<V, unknown> = {}): unknown {
     const source = { ...checkedSource('table', topic, options, 'name'), isTable: true };
-    return this.#read(source, options, true).toTable(options.name ?? topic) as unknown as Table<V>;
+    return this.#read(source, options, true).toTable(options.name ?? topic);
   }
 
   /** Reads a topic as a table that every instance loads in full before it starts processing. */
-  globalTable<V = unknown>(topic: string, options: TableSourceOptions<V> = {}): GlobalTable<V> {
+  globalTable<V = unknown>(topic: string, options: TableSourceOptions<V, unknown> = {}): GlobalTable<V> {
     const table = globalTableOf(options.name ?? topic, checkedSource('globalTable', topic, options, 'name'));
     this.#graph.addGlobalTable(table);
     return table;
@@ -73,18 +95,29 @@ export class StreamsBuilder {
     return describeGraph(this.#graph);
   }
 
-  #read<V>(source: Source, { key: keys = string }: SourceOptions<V>, tombstones: boolean): StreamChain {
-    const operator: Operator = (context, emit) => [
-      (key, value, timestamp) =>
-        value !== null || tombstones
-          ? emit(key, value, timestamp)
-          : context.host.dropped('null-value', source.topic),
-    ];
+  #read<V>(
+    source: Source,
+    { key: keys = string }: SourceOptions<V, unknown>,
+    tombstones: boolean,
+  ): StreamChain {
     // A key in another encoding hashes to another partition than its text does.
-    return new StreamChain(
-      this.#graph,
-      this.#graph.add({ label: 'source', inputs: [], source, operator }),
-      keys === string,
-    );
+    const isText = keys === string;
+    const operator: Operator = (context, next) => {
+      const emit =
+        isText && this.#graph.isReadByKey(node) ? checkingPartitions(context, source.topic, next) : next;
+      return [
+        (key, value, timestamp) =>
+          value !== null || tombstones
+            ? emit(key, value, timestamp)
+            : context.host.dropped('null-value', source.topic),
+      ];
+    };
+    const node: Node = { label: 'source', inputs: [], source, operator };
+    return new StreamChain(this.#graph, this.#graph.add(node), {
+      partitioned: isText,
+      typed: !isText,
+      windows: false,
+      filtered: false,
+    });
   }
 }

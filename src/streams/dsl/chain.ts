@@ -1,12 +1,20 @@
 /** Implements the interfaces of api.ts without their type parameters. Each method adds nodes to the graph. */
 
-import { checkedLater, integer, oneOf } from '../../client/option-rules.ts';
+import { checkedLater, integer, ofType, oneOf } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { aggregatorOf } from '../operators/aggregator.ts';
 import { type AsyncMapper, coalesce, mapAsync, synchronous } from '../operators/buffers.ts';
-import { resolveResponses, serveSubscriptions, subscribe } from '../operators/foreign-key-join.ts';
+import { distinct, type Identified } from '../operators/distinct.ts';
+import {
+  partitionOfResponse,
+  resolveResponses,
+  serveSubscriptions,
+  subscribe,
+} from '../operators/foreign-key-join.ts';
+import { toIds, toTokens, toWindowTokens } from '../operators/key-conversion.ts';
 import { currentRowJoin, tableLookupJoin } from '../operators/lookup-join.ts';
-import { type Processor, processor, STATE_PREFIX } from '../operators/processor.ts';
+import { type Processor, type ProcessorContext, processor, STATE_PREFIX } from '../operators/processor.ts';
+import { repartition } from '../operators/repartition.ts';
 import { type Joiner, type JoinKind, streamJoin } from '../operators/stream-join.ts';
 import {
   aggregate,
@@ -18,26 +26,74 @@ import {
   tableJoin,
   tableWriter,
 } from '../operators/tables.ts';
-import { type Key, keyOf, repartition, type SinkOptions, sinkNode } from '../operators/topics.ts';
+import { type SinkOptions, sinkNode } from '../operators/topics.ts';
 import { WINDOW_PREFIX, type Window, windowAggregate } from '../operators/windows.ts';
+import { idOf, idOfToken, type Key, KeyTypes, keyFrom, textTokenOf, tokenOf } from '../state/keys.ts';
 import { keyValueReader, windowReader } from '../state/queries.ts';
 import type { Emit } from '../topology/context.ts';
-import { checkName, type Graph } from '../topology/graph.ts';
+import { checkName, type Graph, HIDDEN } from '../topology/graph.ts';
 import type { Operator, Port } from '../topology/node.ts';
-import type { JoinWindow, RecordFunction, Stream, Table, TableJoinOptions } from './api.ts';
+import type { DistinctOptions, JoinWindow, RecordFunction, Stream, Table, TableJoinOptions } from './api.ts';
+import { labelOf } from './calendar.ts';
 import { CLOSING_RULES, checkFunction, checkOptions, msOf, serdeRules, timingOf } from './options.ts';
 
-type Callback<R = unknown> = RecordFunction<unknown, string | null, R>;
-type JoinArguments = [name: string, other: unknown, joiner: Joiner, options?: { on?: KeySelector }];
+type Callback<R = unknown> = RecordFunction<unknown, unknown, R>;
+type RowFunction<R = unknown> = (value: unknown, key: unknown) => R;
+type JoinArguments = [
+  name: string,
+  other: unknown,
+  joiner: (left: unknown, right: unknown, key: unknown) => unknown,
+  options?: { on?: RowFunction<Key> },
+];
+type Handlers = Processor<unknown, unknown, unknown>;
+
+/** What is known about the records of a stream. */
+interface Traits {
+  /** True if each record is in the partition of its key. */
+  readonly partitioned: boolean;
+  /** False if all keys are strings. */
+  readonly typed: boolean;
+  /** True if keys may be those of windows. */
+  readonly windows: boolean;
+  /** True if the values have passed a filter since they were computed. */
+  readonly filtered: boolean;
+}
 
 const output = ({ node }: Port, index: number): Port => ({ node, index });
 const forward: Operator = (_, emit) => [emit, emit];
+const step = (graph: Graph, input: Port, operator: Operator): Port =>
+  graph.add({ label: HIDDEN, inputs: [input], operator });
 
-function checkedJoiner(kind: JoinKind, ...[name, , joiner, options]: JoinArguments): Joiner {
+/** Returns the key that application code sees inside a stateful operator. */
+const keyIn = (types: KeyTypes | undefined, id: string | null): unknown =>
+  types ? types.keyOf(id) : keyFrom(id);
+
+function checkJoin(kind: JoinKind, ...[name, , joiner, options]: JoinArguments): void {
   checkName(`the name of a ${kind}`, name);
   checkFunction(kind, joiner);
   if (options?.on !== undefined) checkFunction('the option on', options.on);
-  return (left, right, key) => synchronous(joiner(left, right, key));
+}
+
+const joinerOf =
+  (types: KeyTypes | undefined, [, , joiner]: JoinArguments): Joiner =>
+  (left, right, id) =>
+    synchronous(joiner(left, right, keyIn(types, id)));
+
+const selectorOf =
+  (types: KeyTypes | undefined, select: RowFunction<Key>): KeySelector =>
+  (value, id) =>
+    synchronous(select(value, keyIn(types, id)));
+
+function handlersOf(types: KeyTypes | undefined, handlers: Handlers): Handlers {
+  const typed = (call: ProcessorContext<unknown, unknown>) => {
+    (call as { key: unknown }).key = keyIn(types, call.key);
+    return call;
+  };
+  // Inheriting keeps the options of handlers that are an instance of a class.
+  return Object.assign(Object.create(handlers), {
+    onRecord: (value, call) => handlers.onRecord(value, typed(call)),
+    ...(handlers.onTimer && { onTimer: (timer, call) => handlers.onTimer?.(timer, typed(call)) }),
+  } satisfies Handlers);
 }
 
 function aggregateTable(
@@ -46,6 +102,7 @@ function aggregateTable(
   name: string,
   given: object,
   of: 'values' | 'changes',
+  keys: Pick<TableChain, 'types' | 'hasWindows'>,
 ): TableChain {
   const aggregator = aggregatorOf(given, of === 'changes' ? 'subtract' : undefined);
   const store = graph.store(name, `${aggregator.signature} of ${of}`, keyValueReader('', aggregator.result));
@@ -53,68 +110,89 @@ function aggregateTable(
     label: 'aggregate',
     inputs: [input],
     store,
+    subtracts: of === 'changes',
     operator: aggregate(name, aggregator, of),
   });
-  return new TableChain(graph, port, storeLookup(name, aggregator.result));
+  return new TableChain(graph, port, storeLookup(name, aggregator.result), keys);
 }
 
 export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
   readonly #graph: Graph;
   readonly #port: Port;
-  /** True if each record is in the partition of its key. */
-  readonly #partitioned: boolean;
+  readonly #traits: Traits;
 
-  constructor(graph: Graph, port: Port, partitioned: boolean) {
+  constructor(graph: Graph, port: Port, traits: Traits) {
     this.#graph = graph;
     this.#port = port;
-    this.#partitioned = partitioned;
+    this.#traits = traits;
   }
 
   map(map: Callback): StreamChain {
     return this.#each(
       'map',
       map,
-      (emit) => (key, value, time) => emit(key, synchronous(map(value, key, time)) ?? null, time),
+      (emit) => (key, value, time) => emit(key, synchronous(map(value, keyFrom(key), time)), time),
+      { filtered: false },
     );
   }
 
   filter(keep: Callback): StreamChain {
-    return this.#each('filter', keep, (emit) => (key, value, time) => {
-      if (synchronous(keep(value, key, time))) emit(key, value, time);
-    });
+    return this.#each(
+      'filter',
+      keep,
+      (emit) => (key, value, time) => {
+        if (synchronous(keep(value, keyFrom(key), time))) emit(key, value, time);
+      },
+      { filtered: true },
+    );
   }
 
   flatMap(map: Callback<Iterable<unknown>>): StreamChain {
-    return this.#each('flatMap', map, (emit) => (key, value, time) => {
-      for (const item of synchronous(map(value, key, time))) emit(key, item ?? null, time);
-    });
+    return this.#each(
+      'flatMap',
+      map,
+      (emit) => (key, value, time) => {
+        for (const item of synchronous(map(value, keyFrom(key), time))) emit(key, item, time);
+      },
+      { filtered: false },
+    );
   }
 
-  mapAsync(map: AsyncMapper, options: { concurrency?: number } = {}): StreamChain {
+  mapAsync(
+    map: (value: unknown, key: unknown, call: Parameters<AsyncMapper>[2]) => unknown,
+    options: { concurrency?: number } = {},
+  ): StreamChain {
     checkFunction('mapAsync', map);
     checkOptions('mapAsync', options, { concurrency: integer(1) });
     const { concurrency = 16 } = options;
-    return this.#append('mapAsync', mapAsync(map, concurrency));
+    return this.#append(
+      'mapAsync',
+      mapAsync((value, key, call) => map(value, keyFrom(key), call), concurrency),
+      { filtered: false },
+    );
   }
 
   peek(action: Callback): StreamChain {
     return this.#each('peek', action, (emit) => (key, value, time) => {
-      synchronous(action(value, key, time));
+      synchronous(action(value, keyFrom(key), time));
       emit(key, value, time);
     });
   }
 
   forEach(action: Callback): void {
-    this.#each('forEach', action, () => (key, value, time) => synchronous(action(value, key, time)));
+    this.#each('forEach', action, () => (key, value, time) => synchronous(action(value, keyFrom(key), time)));
   }
 
-  keyBy(select: Callback<Key>): StreamChain {
-    const keyed = this.#each(
+  keyBy(select: Callback<Key>, options: { keepType?: boolean } = {}): StreamChain {
+    checkOptions('keyBy', options, { keepType: ofType('boolean') });
+    const convert = options.keepType ? tokenOf : textTokenOf;
+    return this.#each(
       'keyBy',
       select,
-      (emit) => (key, value, time) => emit(keyOf(synchronous(select(value, key, time))), value, time),
+      (emit) => (key, value, time) =>
+        emit(convert(synchronous(select(value, keyFrom(key), time))), value, time),
+      { partitioned: false, typed: true, windows: false },
     );
-    return this.#at(keyed.#port, false);
   }
 
   branch(conditions: Record<string, Callback>): Record<string, StreamChain> {
@@ -125,8 +203,10 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       );
     for (const test of tests) checkFunction('branch', test);
     const operator: Operator = (_, ...branches) => [
-      (key, value, time) =>
-        branches.at(tests.findIndex((test) => synchronous(test(value, key, time))))?.(key, value, time),
+      (token, value, time) => {
+        const key = keyFrom(token);
+        branches.at(tests.findIndex((test) => synchronous(test(value, key, time))))?.(token, value, time);
+      },
     ];
     const port = this.#graph.add({
       label: 'branch',
@@ -135,7 +215,10 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       operator,
     });
     return Object.fromEntries(
-      [...Object.keys(conditions), 'rest'].map((name, i) => [name, this.#at(output(port, i))]),
+      [...Object.keys(conditions), 'rest'].map((name, i) => [
+        name,
+        this.#at(output(port, i), { filtered: true }),
+      ]),
     );
   }
 
@@ -145,16 +228,50 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
         'merge requires one stream; call toStream() on a table, and chain calls to merge more streams',
       );
     const port = this.#graph.add({ label: 'merge', inputs: [this.#port, other.#port], operator: forward });
-    return this.#at(port, this.#partitioned && other.#partitioned);
+    const [a, b] = [this.#traits, other.#traits];
+    return this.#at(port, {
+      partitioned: a.partitioned && b.partitioned,
+      typed: a.typed || b.typed,
+      windows: a.windows || b.windows,
+      filtered: a.filtered || b.filtered,
+    });
   }
 
   coalesce(): StreamChain {
     return this.#append('coalesce', coalesce);
   }
 
+  distinct(name: string, id: Callback<Key>, options: DistinctOptions): StreamChain {
+    const graph = this.#graph;
+    checkName('the name of distinct', name);
+    checkFunction('distinct', id);
+    if (options?.within === undefined)
+      throw new TopologyError('distinct requires a time, as in { within: { minutes: 5 } }');
+    const flag = ofType('boolean');
+    checkOptions('distinct', options, {
+      within: checkedLater,
+      perKey: flag,
+      ordered: flag,
+      ...CLOSING_RULES,
+    });
+    const { perKey = false, ordered = false } = options;
+    const operator = distinct(name, msOf('within', options.within), timingOf(options), ordered);
+    const store = graph.store(name, perKey ? 'distinct per key' : 'distinct');
+    const input = perKey && !this.#traits.partitioned ? repartition(graph, this.#port, name) : this.#port;
+    const identified = step(graph, input, (_, emit) => [
+      (key, value, time) => {
+        const own = idOf(synchronous(id(value, keyFrom(key), time)));
+        const scoped = perKey && own !== null ? idOf([key && idOfToken(key), own]) : own;
+        emit(scoped, [key, value] satisfies Identified, time);
+      },
+    ]);
+    const inputs = [perKey ? identified : repartition(graph, identified, name)];
+    return this.#at(graph.add({ label: 'distinct', inputs, store, operator }), { partitioned: perKey });
+  }
+
   repartition(name: string, options: { partitions?: number } = {}): StreamChain {
     checkOptions('repartition', options, { partitions: integer(1) });
-    return this.#at(repartition(this.#graph, this.#port, name, options.partitions), true);
+    return this.#at(repartition(this.#graph, this.#port, name, options), { partitioned: true });
   }
 
   groupBy(select: Callback<Key>): object {
@@ -164,8 +281,10 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
 
   groupByKey(): object {
     return {
-      aggregate: (name: string, given: object) =>
-        aggregateTable(this.#graph, this.#byKey(name), name, given, 'values'),
+      aggregate: (name: string, given: object) => {
+        const keys = this.#tableKeys();
+        return aggregateTable(this.#graph, this.#byKey(name, keys.types, name), name, given, 'values', keys);
+      },
       window: (window: Window) => ({
         aggregate: (name: string, given: object) => this.#windowed(window, name, given),
       }),
@@ -184,60 +303,83 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     return this.#join('outerJoin', ...args);
   }
 
-  process(name: string, handlers: Processor<unknown, unknown, unknown>): StreamChain {
+  process(name: string, handlers: Handlers): StreamChain {
     const store = this.#graph.store(
       name,
       `processor(${handlers?.version ?? 1})`,
       keyValueReader(STATE_PREFIX),
     );
     checkFunction('onRecord', handlers?.onRecord);
-    return this.#at(
-      this.#graph.add({
-        label: 'process',
-        inputs: [this.#byKey(name)],
-        store,
-        operator: processor(name, handlers, timingOf(handlers)),
-      }),
-      true,
-    );
+    const types = this.#types();
+    const port = this.#graph.add({
+      label: 'process',
+      inputs: [this.#byKey(name, types, name)],
+      store,
+      operator: processor(name, handlersOf(types, handlers), timingOf(handlers)),
+    });
+    return this.#resultAt(port, types);
   }
 
   toTable(name: string): TableChain {
     const store = this.#graph.store(name, 'table', keyValueReader());
     const operator: Operator = (context, emit) => [tableWriter(context, name, emit)];
-    const port = this.#graph.add({ label: 'table', inputs: [this.#byKey(name)], store, operator });
-    return new TableChain(this.#graph, port, storeLookup(name));
+    const keys = this.#tableKeys();
+    const port = this.#graph.add({
+      label: 'table',
+      inputs: [this.#defined().#byKey(name, keys.types, name)],
+      store,
+      operator,
+    });
+    return new TableChain(this.#graph, port, storeLookup(name), keys);
   }
 
-  to(topic: string, options: SinkOptions<unknown> = {}): void {
+  to(topic: string, options: SinkOptions<unknown, unknown> = {}): void {
     checkOptions('to', options, serdeRules('serialize'));
-    this.#graph.add(sinkNode(this.#port, topic, options));
+    this.#graph.add(sinkNode(this.#defined().#port, topic, options, this.#traits.windows));
   }
 
   #windowed(window: Window, name: string, given: object): object {
     if (window?.kind === undefined)
-      throw new TopologyError('window requires the result of tumbling(), hopping(), sliding() or session()');
+      throw new TopologyError(
+        'window requires the result of tumbling(), hopping(), sliding(), session() or calendar()',
+      );
     const aggregator = aggregatorOf(given, window.kind === 'session' ? 'merge' : undefined);
-    const label = `${window.kind} ${window.sizeMs} ms${window.kind === 'hopping' ? ` every ${window.stepMs} ms` : ''}`;
+    const label = labelOf(window);
     const store = this.#graph.store(
       name,
       `${aggregator.signature} over ${label}`,
       windowReader(WINDOW_PREFIX, aggregator.result),
     );
     const operator = windowAggregate(name, window, aggregator);
-    const port = this.#graph.add({ label, inputs: [this.#byKey(name)], outputs: 3, store, operator });
+    const types = this.#types();
+    const port = this.#graph.add({
+      label,
+      inputs: [this.#byKey(name, types, name)],
+      outputs: 3,
+      store,
+      operator,
+    });
+    const results = (from: Port) =>
+      this.#at(types ? step(this.#graph, from, toWindowTokens(types)) : from, {
+        partitioned: false,
+        typed: false,
+        windows: true,
+        filtered: false,
+      });
     return {
-      updates: () => this.#at(port, false),
-      final: () => this.#at(output(port, 1), false),
-      late: () => this.#at(output(port, 2), true),
+      updates: () => results(port),
+      final: () => results(output(port, 1)),
+      late: () => this.#resultAt(output(port, 2), types),
     };
   }
 
   #join(kind: JoinKind, ...args: JoinArguments): StreamChain {
-    const joiner = checkedJoiner(kind, ...args);
+    checkJoin(kind, ...args);
     const [name, other, , options = {}] = args;
+    const types = (kind === 'outerJoin' && other instanceof StreamChain && other.#types()) || this.#types();
+    const joiner = joinerOf(types, args);
     if (other instanceof StreamChain)
-      return this.#joinStream(kind, name, other, joiner, options as JoinWindow);
+      return this.#joinStream(kind, name, other, joiner, options as JoinWindow, types);
     if (kind === 'outerJoin')
       throw new TopologyError('outerJoin of a stream requires another stream; use leftJoin with a table');
     const label = `${kind}: ${name}`;
@@ -254,10 +396,8 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
         mode,
         msOf('grace', grace),
       );
-      return this.#at(
-        this.#graph.add({ label, inputs: [this.#byKey(name), other.port], keyed: true, operator }),
-        true,
-      );
+      const inputs = [this.#byKey(name, types), other.port];
+      return this.#resultAt(this.#graph.add({ label, inputs, keyed: true, operator }), types);
     }
     const table = this.#graph.globalTables.find((spec) => spec === other);
     if (!table)
@@ -265,8 +405,13 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     checkOptions('a join with a global table', options, { on: checkedLater });
     // A global table changes outside the task, so its rows must not be cached.
     const lookup: Lookup = (context) => (key) => context.store(table.name).getCommitted(key);
-    const operator = currentRowJoin({ name, kind, table: lookup, joiner }, options.on);
-    return this.#at(this.#graph.add({ label, inputs: [this.#port], globalTopic: table.topic, operator }));
+    const operator = currentRowJoin(
+      { name, kind, table: lookup, joiner },
+      options.on && selectorOf(types, options.on),
+    );
+    const inputs = [step(this.#graph, this.#port, toIds(types))];
+    const port = this.#graph.add({ label, inputs, globalTopic: table.topic, operator });
+    return this.#resultAt(port, types, this.#traits.partitioned);
   }
 
   #joinStream(
@@ -275,6 +420,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     other: StreamChain,
     joiner: Joiner,
     window: JoinWindow,
+    types: KeyTypes | undefined,
   ): StreamChain {
     checkOptions('a join of two streams', window, { within: checkedLater, ...CLOSING_RULES });
     if (window.within === undefined)
@@ -283,29 +429,74 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     const port = this.#graph.add({
       label: kind,
       store: this.#graph.store(name, `${kind} of streams within ${withinMs} ms`),
-      inputs: [this.#byKey(`${name}-left`), other.#byKey(`${name}-right`)],
+      inputs: [
+        this.#byKey(`${name}-left`, types, name),
+        // Only an outer join emits the keys of its right side.
+        kind === 'outerJoin'
+          ? other.#byKey(`${name}-right`, types, name)
+          : other.#byKey(`${name}-right`, other.#types()),
+      ],
       outputs: 2,
       operator: streamJoin(name, kind, joiner, withinMs, timingOf(window)),
     });
-    return Object.assign(this.#at(port, true), { late: () => this.#at(output(port, 1), true) });
+    return Object.assign(this.#resultAt(port, types), { late: () => this.#resultAt(output(port, 1), types) });
   }
 
-  /** Returns the records partitioned by key, through a topic named after the operator if necessary. */
-  #byKey(name: string): Port {
-    return this.#partitioned ? this.#port : repartition(this.#graph, this.#port, name);
+  /**
+   * Guards an operator for which undefined deletes a key. That suits `map((row) => row?.field)`, but a filter was
+   * probably meant to remove the value, as a test for null did while `map` converted undefined to null.
+   */
+  #defined(): StreamChain {
+    if (!this.#traits.filtered) return this;
+    return this.#append(HIDDEN, (_, emit) => [
+      (key, value, time) => {
+        if (value !== undefined) return emit(key, value, time);
+        throw new TypeError(
+          'an undefined value has passed a filter and would delete its key; make the filter remove it, or map to null instead',
+        );
+      },
+    ]);
   }
 
-  #each(label: string, callback: unknown, handler: (emit: Emit) => Emit): StreamChain {
+  #types(): KeyTypes | undefined {
+    return this.#traits.typed ? new KeyTypes() : undefined;
+  }
+
+  #tableKeys(): Pick<TableChain, 'types' | 'hasWindows'> {
+    return { types: this.#types(), hasWindows: this.#traits.windows };
+  }
+
+  /** Returns the input of a stateful operator: records with IDs, through a repartition topic if necessary. */
+  #byKey(name: string, types: KeyTypes | undefined, store?: string): Port {
+    const port = this.#traits.partitioned ? this.#port : repartition(this.#graph, this.#port, name);
+    return step(this.#graph, port, toIds(types, store));
+  }
+
+  /** Returns an output of a stateful operator as a stream. */
+  #resultAt(port: Port, types: KeyTypes | undefined, partitioned = true): StreamChain {
+    return this.#at(types ? step(this.#graph, port, toTokens(types)) : port, {
+      partitioned,
+      typed: types !== undefined,
+      filtered: false,
+    });
+  }
+
+  #each(
+    label: string,
+    callback: unknown,
+    handler: (emit: Emit) => Emit,
+    changes?: Partial<Traits>,
+  ): StreamChain {
     checkFunction(label, callback);
-    return this.#append(label, (_, emit) => [handler(emit)]);
+    return this.#append(label, (_, emit) => [handler(emit)], changes);
   }
 
-  #append(label: string, operator: Operator): StreamChain {
-    return this.#at(this.#graph.add({ label, inputs: [this.#port], operator }));
+  #append(label: string, operator: Operator, changes?: Partial<Traits>): StreamChain {
+    return this.#at(this.#graph.add({ label, inputs: [this.#port], operator }), changes);
   }
 
-  #at(port: Port, partitioned = this.#partitioned): StreamChain {
-    return new StreamChain(this.#graph, port, partitioned);
+  #at(port: Port, changes: Partial<Traits> = {}): StreamChain {
+    return new StreamChain(this.#graph, port, { ...this.#traits, ...changes });
   }
 }
 
@@ -313,30 +504,49 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
   readonly #graph: Graph;
   readonly port: Port;
   readonly lookup: Lookup;
+  /** Restores keys from the IDs that a table carries. It is undefined if all keys are strings. */
+  readonly types: KeyTypes | undefined;
+  readonly hasWindows: boolean;
 
-  constructor(graph: Graph, port: Port, lookup: Lookup) {
+  constructor(graph: Graph, port: Port, lookup: Lookup, keys: Pick<TableChain, 'types' | 'hasWindows'>) {
+    this.types = keys.types;
+    this.hasWindows = keys.hasWindows;
     this.#graph = graph;
     this.port = port;
     this.lookup = lookup;
   }
 
-  map(map: (value: unknown, key: string) => unknown): TableChain {
+  map(map: RowFunction): TableChain {
     checkFunction('map', map);
     return this.#derive('map', (value, key) => synchronous(map(value, key)));
   }
 
-  filter(keep: (value: unknown, key: string) => unknown): TableChain {
+  filter(keep: RowFunction): TableChain {
     checkFunction('filter', keep);
     return this.#derive('filter', (value, key) => (synchronous(keep(value, key)) ? value : null));
   }
 
-  groupBy(select: KeySelector): object {
+  groupBy(select: RowFunction<Key>): object {
     checkFunction('groupBy', select);
     const graph = this.#graph;
-    const changes = graph.add({ label: 'groupBy', inputs: [this.port], operator: regroup(select) });
+    const selectKey = selectorOf(this.types, select);
+    // `regroup` emits IDs, and the task that aggregates them must learn their types from tokens.
+    const selected = new KeyTypes();
+    const operator = regroup((value, id) => {
+      const token = textTokenOf(selectKey(value, id));
+      return token && (keyFrom(selected.idOf(token)) as Key);
+    });
+    const changes = step(
+      graph,
+      graph.add({ label: 'groupBy', inputs: [this.port], operator }),
+      toTokens(selected),
+    );
     return {
-      aggregate: (name: string, given: object) =>
-        aggregateTable(graph, repartition(graph, changes, name), name, given, 'changes'),
+      aggregate(name: string, given: object) {
+        const types = new KeyTypes();
+        const input = step(graph, repartition(graph, changes, name), toIds(types, name));
+        return aggregateTable(graph, input, name, given, 'changes', { types, hasWindows: false });
+      },
     };
   }
 
@@ -353,27 +563,40 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
   }
 
   toStream(): StreamChain {
-    return new StreamChain(this.#graph, this.port, true);
+    const { types, port } = this;
+    return new StreamChain(this.#graph, types ? step(this.#graph, port, toTokens(types)) : port, {
+      partitioned: true,
+      typed: types !== undefined,
+      windows: this.hasWindows,
+      filtered: false,
+    });
   }
 
-  to(topic: string, options?: SinkOptions<unknown>): void {
+  to(topic: string, options?: SinkOptions<unknown, unknown>): void {
     this.toStream().to(topic, options);
   }
 
-  #derive(label: string, derive: (value: unknown, key: string) => unknown): TableChain {
-    const [operator, lookup] = derivedTable(this.lookup, derive);
-    return new TableChain(this.#graph, this.#graph.add({ label, inputs: [this.port], operator }), lookup);
+  #derive(label: string, derive: RowFunction): TableChain {
+    const [operator, lookup] = derivedTable(this.lookup, (value, id) => derive(value, keyIn(this.types, id)));
+    return new TableChain(
+      this.#graph,
+      this.#graph.add({ label, inputs: [this.port], derivesTable: true, operator }),
+      lookup,
+      this,
+    );
   }
 
   #join(kind: JoinKind, ...args: JoinArguments): TableChain {
-    const joiner = checkedJoiner(kind, ...args);
+    checkJoin(kind, ...args);
     const [name, other, , options = {}] = args;
     if (!(other instanceof TableChain))
       throw new TopologyError(
         `${kind} of a table requires another table; use toTable() or toStream() on one side`,
       );
     checkOptions(`${kind} of two tables`, options, kind === 'outerJoin' ? {} : { on: checkedLater });
-    const { on } = options;
+    const types = this.types ?? (kind === 'outerJoin' ? other.types : undefined);
+    const joiner = joinerOf(types, args);
+    const on = options.on && selectorOf(types, options.on);
     const port = this.#graph.add({
       label: kind,
       store: this.#graph.store(name, `${kind} of tables by ${on ? 'foreign key' : 'key'}`, keyValueReader()),
@@ -382,7 +605,7 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
         ? resolveResponses(name, kind, this.lookup, on, joiner)
         : tableJoin(name, kind, this.lookup, other.lookup, joiner),
     });
-    return new TableChain(this.#graph, port, storeLookup(name));
+    return new TableChain(this.#graph, port, storeLookup(name), { types, hasWindows: this.hasWindows });
   }
 
   /** Returns the remote and the local responses of a foreign-key join. */
@@ -402,6 +625,9 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
       store,
       operator: serveSubscriptions(store.name, other.lookup),
     });
-    return [repartition(graph, responses, `${name}-responses`), output(requests, 1)];
+    return [
+      repartition(graph, responses, `${name}-responses`, { partitionOf: partitionOfResponse }),
+      output(requests, 1),
+    ];
   }
 }

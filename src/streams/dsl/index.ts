@@ -16,19 +16,24 @@ export {
   sum,
 } from '../operators/aggregator.ts';
 export type { Processor, ProcessorContext, Timer } from '../operators/processor.ts';
-export type { Key, SinkOptions, SourceOptions } from '../operators/topics.ts';
+export type { SinkOptions, SourceOptions } from '../operators/topics.ts';
 export type { Window } from '../operators/windows.ts';
+export type { Key, ScalarKey } from '../state/keys.ts';
 export type { RecordCounts } from '../topology/anomalies.ts';
 export type { StoreRow } from '../topology/types.ts';
 export type {
+  DistinctOptions,
   GlobalTable,
   Grouped,
   GroupedStream,
   JoinedStream,
+  JoinedTable,
   JoinOn,
   JoinWindow,
   RecordFunction,
+  SelectedKey,
   Stream,
+  Synchronous,
   Table,
   TableJoinOptions,
   Windowed,
@@ -36,6 +41,7 @@ export type {
   WindowedStream,
 } from './api.ts';
 export { StreamsBuilder, type TableSourceOptions } from './builder.ts';
+export { type CalendarOptions, calendar } from './calendar.ts';
 export type { ClosingOptions, Duration, HoppingOptions, TimeUnits, WindowOptions } from './options.ts';
 export { hopping, session, sliding, tumbling } from './options.ts';
 export { TestDriver, type TestDriverOptions, type TestInput, type TestOutput } from './test-driver.ts';

@@ -5,13 +5,15 @@ import { type Deserializer, json, type Serializer, string } from '../../client/s
 import { murmur2 } from '../../protocol/murmur2.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { ProcessingError, TopologyError } from '../errors.ts';
-import { type Key, keyOf } from '../operators/topics.ts';
+import { keyBytesOf } from '../operators/topics.ts';
+import type { KeyedRow } from '../queries/store-view.ts';
 import { MemoryBackend, MemoryBudget } from '../state/backend.ts';
+import { idOf, type Key, keyFrom, tokenOf } from '../state/keys.ts';
+import { unpackState } from '../state/packing.ts';
 import { ANOMALIES, noRecordCounts, type RecordCounts } from '../topology/anomalies.ts';
 import { UNKNOWN } from '../topology/clocks.ts';
-import { utf8 } from '../topology/context.ts';
 import { savedClocksOf } from '../topology/task-time.ts';
-import type { RawRecord, StoreRow, Subtopology, Task, TaskHost, Topology } from '../topology/types.ts';
+import type { RawRecord, Subtopology, Task, TaskHost, Topology } from '../topology/types.ts';
 import { StreamsBuilder, topologyOf } from './builder.ts';
 import { checkOptions, type Duration, msOf } from './options.ts';
 
@@ -31,8 +33,8 @@ export interface TestDriverOptions {
 
 /** A record for `TestDriver.send`. */
 export interface TestInput<V> {
-  /** The key. Bytes are sent as they are. */
-  readonly key?: Key | Uint8Array;
+  /** The key. Without a serializer, scalars are sent as text, bytes as they are, and objects as JSON. */
+  readonly key?: Key;
   /** The value, or null for a tombstone. */
   readonly value: V | null;
   /** The timestamp. The default is the driver's wall clock. */
@@ -42,9 +44,9 @@ export interface TestInput<V> {
 }
 
 /** A record that a topology has written. */
-export interface TestOutput<V> {
+export interface TestOutput<V, K = string> {
   /** The key. */
-  readonly key: string | null;
+  readonly key: K | null;
   /** The value, or null for a tombstone. */
   readonly value: V | null;
   /** The timestamp. */
@@ -108,29 +110,40 @@ export class TestDriver extends StreamsBuilder {
   send<V>(
     topic: string,
     records: TestInput<V> | TestInput<V>[],
-    serdes: { value?: Serializer<V> } = {},
+    serdes: { key?: Serializer<never>; value?: Serializer<V> } = {},
   ): void {
     const { globalTables } = this.#start();
     if (!this.#readers.has(`${topic}/0`) && !globalTables.some((table) => table.topic === topic))
       throw new TopologyError(`the topology does not read the topic ${JSON.stringify(topic)}`);
     for (const { key, value, timestamp = this.#now, headers = [] } of [records].flat()) {
-      const text = key instanceof Uint8Array ? key : keyOf(key);
+      const token = tokenOf(key);
+      const keyBytes =
+        token === null ? null : (serdes.key?.serialize(key as never, topic) ?? keyBytesOf(token));
       const bytes = value === null ? null : (serdes.value ?? json()).serialize(value, topic);
-      this.#append(topic, typeof text === 'string' ? utf8(text) : text, bytes, timestamp, headers);
+      this.#append(topic, keyBytes, bytes, timestamp, headers);
     }
     this.#run();
   }
 
   /** Returns the records written to a topic since the last call. Values are decoded as JSON by default. */
-  read<V = unknown>(
+  read<V = unknown, K = string>(
     topic: string,
-    serdes: { key?: Deserializer<Key>; value?: Deserializer<V> } = {},
-  ): TestOutput<V>[] {
+    serdes?: { key?: Deserializer<K>; value?: Deserializer<V> },
+  ): TestOutput<V, K>[];
+  /** Returns records whose value type is given, but not their key type. */
+  read<V>(
+    topic: string,
+    serdes: { key: Deserializer<unknown>; value?: Deserializer<V> },
+  ): TestOutput<V, unknown>[];
+  read<V>(
+    topic: string,
+    serdes: { key?: Deserializer<unknown>; value?: Deserializer<V> } = {},
+  ): TestOutput<V, unknown>[] {
     this.#start();
     const records = this.#outputs.get(topic);
     if (!records) throw new TopologyError(`the topology does not write the topic ${JSON.stringify(topic)}`);
     return records.splice(0).map(({ key, value, timestamp, headers }) => ({
-      key: key && keyOf((serdes.key ?? string).deserialize(key, topic, headers)),
+      key: key && (serdes.key ?? string).deserialize(key, topic, headers),
       value: value && (serdes.value ?? json<V>()).deserialize(value, topic, headers),
       timestamp,
       ...(headers.length > 0 && { headers }),
@@ -138,7 +151,10 @@ export class TestDriver extends StreamsBuilder {
   }
 
   /** Returns the rows of a store in key order: all, those of one key, or those with `from <= key < to`. */
-  rows<V = unknown>(store: string, keys: { key?: string; from?: string; to?: string } = {}): StoreRow<V>[] {
+  rows<V = unknown, K = string>(
+    store: string,
+    keys: { key?: Key; from?: string; to?: string } = {},
+  ): KeyedRow<V, K>[] {
     const { subtopologies, globalTables } = this.#start();
     const query = [...subtopologies.flatMap(({ stores }) => stores), ...globalTables].find(
       ({ name }) => name === store,
@@ -148,9 +164,10 @@ export class TestDriver extends StreamsBuilder {
       Array.from({ length: this.#partitions }, (_, partition) => this.#backend(store, partition)),
     );
     const rows = [...backends].flatMap((backend) =>
-      query(backend, { ...keys, limit: Number.POSITIVE_INFINITY }),
+      query(backend, { ...keys, key: idOf(keys.key) ?? undefined, limit: Number.POSITIVE_INFINITY }),
     );
-    return rows.sort((a, b) => Number(a.key > b.key) - Number(a.key < b.key)) as StoreRow<V>[];
+    rows.sort((a, b) => Number(a.key > b.key) - Number(a.key < b.key));
+    return rows.map((row) => ({ ...row, key: keyFrom(row.key) })) as KeyedRow<V, K>[];
   }
 
   /** Returns the numbers of late and ignored records, join misses and misplaced keys. */
@@ -181,7 +198,7 @@ export class TestDriver extends StreamsBuilder {
       throw new TopologyError('calls of mapAsync are pending; await settle() before restart()');
     for (const { backend, rows } of this.#changelogs.values()) {
       backend.clear();
-      for (const [key, value] of rows) backend.put(key, string.deserialize(value, ''));
+      for (const [key, value] of rows) backend.put(key, unpackState(value));
     }
     for (const running of this.#running) {
       for (const [topic, time] of running.task.times) running.saved.set(topic, savedClocksOf(time));

@@ -51,7 +51,7 @@ function finite(name: string, number: number): number {
   if (Number.isFinite(number)) return number;
   const given = typeof number === 'number' || number == null ? number : `a value of type ${typeof number}`;
   throw new TypeError(
-    `${name}() requires a finite number, but got ${given}; convert the value or filter the record out`,
+    `${name}() requires a finite number, but got ${given}; make its function return one for every record`,
   );
 }
 
@@ -79,7 +79,7 @@ export function sum<V>(select: (value: V) => number): Aggregator<V, number> {
   });
 }
 
-/** Computes the arithmetic mean. It is NaN for a group of a table that has lost all its rows. */
+/** Computes the arithmetic mean. As in SQL, it is null for a group of a table that has lost all its rows. */
 export function mean<V>(select: (value: V) => number): Aggregator<V, number> {
   return define<V, [total: number, count: number], number>({
     signature: 'mean',
@@ -90,7 +90,7 @@ export function mean<V>(select: (value: V) => number): Aggregator<V, number> {
       return [n === 1 ? 0 : rest, n - 1];
     },
     merge: (a, b) => [a[0] + b[0], a[1] + b[1]],
-    result: (state) => state[0] / state[1],
+    result: (state) => (state[1] === 0 ? (null as never) : state[0] / state[1]),
   });
 }
 

@@ -1,6 +1,7 @@
 /**
  * The foreign-key join (KIP-213). A left row subscribes to a right row through one internal topic. The task
- * that holds the right row responds through another, at once and after every change.
+ * that holds the right row responds through another, at once and after every change. It responds to the partition
+ * that the request came from, because the left topic may have any partitioner.
  */
 
 import type { Operator } from '../topology/node.ts';
@@ -9,8 +10,12 @@ import { computeRow, type KeySelector, type Lookup, reapply, resultWriter, selec
 import { keyOf } from './topics.ts';
 
 /** `move` and `delete` both end a subscription. Only `delete` gets a response. */
-type Request = [action: 'subscribe' | 'move' | 'delete', leftKey: string];
-type Response = [foreignKey: string | null, right: unknown];
+type Request = [action: 'subscribe' | 'move' | 'delete', leftKey: string, partition?: number];
+/** The partition is unknown for a subscription that an earlier release made. */
+type Response = [foreignKey: string | null, right: unknown, partition?: number | null];
+
+export const partitionOfResponse = (response: unknown): number | undefined =>
+  (response as Response)[2] ?? undefined;
 
 /** The approximate memory of a subscription in the index. */
 const SUBSCRIPTION_BYTES = 120;
@@ -20,10 +25,12 @@ export function subscribe(kind: JoinKind, on: KeySelector): Operator {
   return (context, request, respond) => [
     (key, value, timestamp, old) => {
       const [to, from] = selectedKeys(context, on, key, value, timestamp, old);
+      const { partition } = context.host;
       // As in Kafka Streams, the tombstone of an inner join is no older than the right row.
       const deletesRemotely = kind === 'join' && from !== null && to === null;
-      if (from !== null && from !== to) request(from, [deletesRemotely ? 'delete' : 'move', key], timestamp);
-      if (to !== null) request(to, ['subscribe', key], timestamp);
+      if (from !== null && from !== to)
+        request(from, [deletesRemotely ? 'delete' : 'move', key, partition], timestamp);
+      if (to !== null) request(to, ['subscribe', key, partition], timestamp);
       else if (!deletesRemotely) respond(key, [null, null], timestamp);
     },
   ];
@@ -32,7 +39,7 @@ export function subscribe(kind: JoinKind, on: KeySelector): Operator {
 /** The inputs are the requests and the changes of the right table. */
 export function serveSubscriptions(name: string, right: Lookup): Operator {
   return (context, respond) => {
-    const store = context.store(name);
+    const store = context.store<number | null>(name);
     const getRight = right(context);
     const subscribers = new Map<string, Set<string>>();
     const index = { bytes: 0 };
@@ -50,22 +57,23 @@ export function serveSubscriptions(name: string, right: Lookup): Operator {
     return [
       (key, request, timestamp) => {
         const foreignKey = key as string;
-        const [action, leftKey] = request as Request;
+        const [action, leftKey, partition = null] = request as Request;
         const subscribed = action === 'subscribe';
-        if (track(foreignKey, leftKey, subscribed))
-          store.set(JSON.stringify([foreignKey, leftKey]), subscribed ? [timestamp, null] : null);
+        const id = JSON.stringify([foreignKey, leftKey]);
+        if (track(foreignKey, leftKey, subscribed) || (subscribed && store.get(id)?.[1] !== partition))
+          store.set(id, subscribed ? [timestamp, partition] : null);
         if (action === 'move') return;
         const row = getRight(foreignKey);
         respond(
           leftKey,
-          subscribed ? [foreignKey, row?.[1] ?? null] : [null, null],
+          subscribed ? [foreignKey, row?.[1] ?? null, partition] : [null, null, partition],
           Math.max(timestamp, row?.[0] ?? 0),
         );
       },
       (key, value, timestamp) => {
         // Sorting makes the order of results independent of restores.
         for (const leftKey of [...(subscribers.get(key as string) ?? [])].sort())
-          respond(leftKey, [key, value], timestamp);
+          respond(leftKey, [key, value, store.require(JSON.stringify([key, leftKey]))[1]], timestamp);
       },
     ];
   };

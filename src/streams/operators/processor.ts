@@ -20,9 +20,9 @@ export interface Timer {
 }
 
 /** One call of a processor. Its changes take effect when it returns, and none does if it throws. */
-export interface ProcessorContext<S, R> {
+export interface ProcessorContext<S, R, K = string> {
   /** The key of the record or timer. */
-  readonly key: string;
+  readonly key: K;
   /** The event time of the record, or the time of the timer. */
   readonly timestamp: number;
   /** The wall clock in milliseconds since the epoch. The test driver controls it. */
@@ -40,11 +40,11 @@ export interface ProcessorContext<S, R> {
 }
 
 /** Handles values of type `V` with state of type `S`, and emits values of type `R`. */
-export interface Processor<V, S, R> {
+export interface Processor<V, S, R, K = string> {
   /** Handles a record, after the event-time timers of its key that are due at its timestamp. */
-  readonly onRecord: (value: V, context: ProcessorContext<S, R>) => void;
+  readonly onRecord: (value: V, context: ProcessorContext<S, R, K>) => void;
   /** Handles a timer. Timers survive restarts. */
-  readonly onTimer?: (timer: Timer, context: ProcessorContext<S, R>) => void;
+  readonly onTimer?: (timer: Timer, context: ProcessorContext<S, R, K>) => void;
   /** Raise it when the layout of the state changes, so that old state is rejected at start. The default is 1. */
   readonly version?: number;
   /**

@@ -1,59 +1,40 @@
 /** Reads records from topics and writes them to topics. */
 
-import {
-  type Deserializer,
-  json,
-  bytes as rawBytes,
-  type Serde,
-  type Serializer,
-  string,
-} from '../../client/serde.ts';
+import { type Deserializer, json, bytes as rawBytes, type Serializer, string } from '../../client/serde.ts';
+import { partitionOfKey } from '../../protocol/murmur2.ts';
 import { ProcessingError } from '../errors.ts';
-import { decodeState, encodeState } from '../state/codec.ts';
+import { encodeState } from '../state/codec.ts';
+import { idOfToken, isEncoded, type Key, keyFrom, tokenOf, wellFormed } from '../state/keys.ts';
 import { keyValueReader } from '../state/queries.ts';
-import { utf8 } from '../topology/context.ts';
-import { checkName, type Graph } from '../topology/graph.ts';
+import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
+import { checkName } from '../topology/graph.ts';
 import type { Node, Port, Source } from '../topology/node.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
 
-/** A value that can serve as a key. It is converted to a string. Null and undefined mean that there is no key. */
-export type Key = string | number | bigint | boolean | null | undefined;
+export { idOf as keyOf, type Key } from '../state/keys.ts';
 
 /** How to read a topic. */
-export interface SourceOptions<V> {
+export interface SourceOptions<V, K = Key> {
   /** Decodes values. The default is `json()`. */
   readonly value?: Deserializer<V>;
   /** Decodes keys that are not UTF-8 text. Such a topic is repartitioned before any stateful operator. */
-  readonly key?: Deserializer<Key>;
+  readonly key?: Deserializer<K>;
   /** Returns the event time of a value. The default is the record's timestamp, which tombstones always use. */
   readonly timestamp?: (value: V, recordTimestamp: number) => number | Date;
 }
 
 /** How to write a topic. */
-export interface SinkOptions<V> {
+export interface SinkOptions<V, K = string> {
   /** Encodes values. The default is `json()`. Null is written as a tombstone. */
   readonly value?: Serializer<NonNullable<V>>;
-  /** Encodes keys. The default is UTF-8. */
-  readonly key?: Serializer<string>;
+  /** Encodes keys. By default, scalars are written as UTF-8 text, bytes as they are, and objects as JSON. */
+  readonly key?: Serializer<NonNullable<K>>;
 }
 
 /** The largest time that a Date can hold. */
 const TIME_MAX = 8.64e15;
-const LONE_SURROGATE = /\p{Surrogate}/u;
-
-export function keyOf(key: Key): string | null {
-  if (typeof key === 'string') {
-    // UTF-8 cannot represent half a character, so the key would change in the changelog.
-    if (LONE_SURROGATE.test(key))
-      throw new TypeError('the key contains a lone surrogate; call toWellFormed() on it');
-    return key;
-  }
-  if (typeof key === 'number' || typeof key === 'bigint' || typeof key === 'boolean') return `${key}`;
-  if (key === null || key === undefined) return null;
-  throw new TypeError(
-    `a key must be a string or a number, but has the type ${typeof key}; combine several fields into one string`,
-  );
-}
+/** The end of the key of a window. */
+const WINDOW_BOUNDS = /@\d+\/\d+$/;
 
 export function timeOf(time: number | Date): number {
   const ms = time instanceof Date ? time.getTime() : time;
@@ -63,8 +44,20 @@ export function timeOf(time: number | Date): number {
   );
 }
 
-export function sourceOf<V>(topic: string, options: SourceOptions<V>): Source {
-  const { key: keys = string, value: values = json<V>(), timestamp: extract } = options;
+const textKeys: Deserializer<string> = {
+  deserialize(bytes, topic) {
+    try {
+      return string.deserialize(bytes, topic);
+    } catch (cause) {
+      throw new TypeError('the key is not UTF-8 text; set the option key to its serde, or to bytes', {
+        cause,
+      });
+    }
+  },
+};
+
+export function sourceOf<V>(topic: string, options: SourceOptions<V, unknown>): Source {
+  const { key: keys = textKeys, value: values = json<V>(), timestamp: extract } = options;
   return {
     topic: checkName('a topic name', topic),
     extractsTime: extract !== undefined,
@@ -74,7 +67,7 @@ export function sourceOf<V>(topic: string, options: SourceOptions<V>): Source {
       return forKey || forValue ? Promise.all([forKey, forValue]) : undefined;
     },
     decode(record) {
-      const key = record.key && keyOf(keys.deserialize(record.key, topic, record.headers));
+      const key = record.key && tokenOf(keys.deserialize(record.key, topic, record.headers));
       const value = record.value && (values.deserialize(record.value, topic, record.headers) ?? null);
       const time = extract && value !== null ? extract(value, record.timestamp) : record.timestamp;
       return { key, value, timestamp: timeOf(time) };
@@ -82,45 +75,96 @@ export function sourceOf<V>(topic: string, options: SourceOptions<V>): Source {
   };
 }
 
-export function sinkNode(input: Port, topic: string, options: SinkOptions<unknown>, internal = false): Node {
-  const { key: keys = string, value: values = json() } = options;
+/** Reports each record that the default partitioner would have written to another partition. */
+export function checkingPartitions(context: TaskContext, topic: string, emit: Emit): Emit {
+  const { host } = context;
+  return (key, value, timestamp) => {
+    const bytes = context.record.key;
+    if (bytes && partitionOfKey(bytes, host.partitionCount(topic)) !== host.partition)
+      host.dropped('misplaced-key', topic);
+    emit(key, value, timestamp);
+  };
+}
+
+const jsonKeys = json();
+
+/** Writes a key without a serializer. */
+export function keyBytesOf(token: string): Uint8Array {
+  if (!isEncoded(token)) return utf8(token);
+  const key = keyFrom(token);
+  if (key instanceof Uint8Array) return key;
+  return typeof key === 'object' ? jsonKeys.serialize(key, '') : utf8(`${key}`);
+}
+
+/** Checks what the producer checks for its own records, because a task writes past it. */
+function serialized(
+  what: string,
+  serializer: Serializer<unknown>,
+  given: unknown,
+  topic: string,
+): Uint8Array {
+  if (serializer === string) {
+    if (typeof given === 'string') return utf8(wellFormed(what, given));
+    throw new TypeError(
+      `the serde string cannot write a ${what} of type ${typeof given}; convert it, or use json()`,
+    );
+  }
+  const bytes = serializer.serialize(given, topic);
+  if (ArrayBuffer.isView(bytes) || bytes === null) return bytes;
+  throw new TypeError(
+    `the serializer of the ${what} must return a Uint8Array, but returned a ${typeof bytes}`,
+  );
+}
+
+/** Returns the key of a window's group. A merged stream may also have keys that are not those of windows. */
+function groupOf(key: string): Uint8Array | undefined {
+  const end = key.search(WINDOW_BOUNDS);
+  return end < 0 ? undefined : utf8(key.slice(0, end));
+}
+
+/** @param hasWindows True if keys may be those of windows, which are partitioned by the key of their group */
+export function sinkNode(
+  input: Port,
+  topic: string,
+  options: SinkOptions<unknown, unknown>,
+  hasWindows: boolean,
+): Node {
+  const { value: values = json() } = options;
+  const keys = options.key === string ? undefined : options.key;
   checkName('a topic name', topic);
   // The schema ID of the input would make consumers decode the newly encoded bytes with the wrong schema.
   const stillApplies = ({ key }: { key: string }) =>
-    key !== '__key_schema_id' && (key !== '__value_schema_id' || (values as object) === rawBytes);
+    (key !== '__key_schema_id' || (keys as object) === rawBytes) &&
+    (key !== '__value_schema_id' || (values as object) === rawBytes);
+  const keyBytesFrom = (token: string) =>
+    keys ? serialized('key', keys, keyFrom(token), topic) : keyBytesOf(token);
   return {
-    label: internal ? 'repartition' : 'to',
+    label: 'to',
     inputs: [input],
-    sink: { topic, internal, prepare: () => Promise.all([keys.prepare?.(topic), values.prepare?.(topic)]) },
+    sink: {
+      topic,
+      internal: false,
+      prepare: () => Promise.all([keys?.prepare?.(topic), values.prepare?.(topic)]),
+    },
     operator: (context) => [
       (key, value, timestamp) => {
-        const keyBytes = key === null ? null : keys.serialize(key, topic);
-        const valueBytes = value === null || value === undefined ? null : values.serialize(value, topic);
+        const keyBytes = key === null ? null : keyBytesFrom(key);
+        const valueBytes =
+          value === null || value === undefined ? null : serialized('value', values, value, topic);
         let { headers } = context;
-        if (!internal && headers.length > 0) headers = headers.filter(stillApplies);
-        if (keyBytes && keys.headersFor) headers = keys.headersFor(topic, headers);
+        if (headers.length > 0) headers = headers.filter(stillApplies);
+        if (keyBytes && keys?.headersFor) headers = keys.headersFor(topic, headers);
         if (valueBytes && values.headersFor) headers = values.headersFor(topic, headers);
+        const group = hasWindows && key !== null ? groupOf(key) : undefined;
         try {
-          context.host.send(topic, keyBytes, valueBytes, timestamp, headers);
+          const partition = group && partitionOfKey(group, context.host.partitionCount(topic));
+          context.host.send(topic, keyBytes, valueBytes, timestamp, headers, partition);
         } catch (error) {
           context.abort(error);
         }
       },
     ],
   };
-}
-
-const exact: Serde<unknown> = {
-  serialize: (value) => utf8(encodeState(value)),
-  deserialize: (bytes, topic) => decodeState(string.deserialize(bytes, topic)),
-};
-
-/** Sends records through an internal topic, so that all records of a key reach the same task. */
-export function repartition(graph: Graph, input: Port, name: string, partitions?: number): Port {
-  const internal = graph.repartitionTopic(name, partitions);
-  graph.add(sinkNode(input, internal.name, { value: exact }, true));
-  const source = { ...sourceOf(internal.name, { value: exact }), internal };
-  return graph.add({ label: 'source', inputs: [], source, operator: (_, emit) => [emit] });
 }
 
 export function globalTableOf(name: string, source: Source): GlobalTableSpec {
@@ -134,7 +178,7 @@ export function globalTableOf(name: string, source: Source): GlobalTableSpec {
       let text: string | undefined;
       try {
         const decoded = source.decode(record);
-        key = decoded.key;
+        key = decoded.key && idOfToken(decoded.key);
         text = decoded.value === null ? undefined : encodeState([decoded.timestamp, decoded.value]);
       } catch (error) {
         throw new ProcessingError('DESERIALIZATION_FAILED', record, error);

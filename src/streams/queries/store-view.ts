@@ -1,5 +1,7 @@
 /** The query methods of `app.store()`. */
 
+import { asError } from '../../platform/as-error.ts';
+import { idOf, type Key, keyFrom } from '../state/keys.ts';
 import type { StoreQuery, StoreRow } from '../topology/types.ts';
 import { checkQuery } from './router.ts';
 
@@ -13,11 +15,17 @@ export interface KeyRange {
   readonly limit?: number | undefined;
 }
 
+/** An entry of a state store whose keys have the type `K`. */
+export interface KeyedRow<V, K> extends Omit<StoreRow<V>, 'key'> {
+  /** The record key. */
+  readonly key: K;
+}
+
 /**
  * Reads the committed contents of a store, on whichever instances they are. All methods throw a `StreamsError`
  * with the code `INVALID_QUERY` or `STORE_UNAVAILABLE`.
  */
-export class StoreView<V> {
+export class StoreView<V, K = string> {
   readonly #query: (query: StoreQuery) => Promise<StoreRow[]>;
   readonly #rowsMax: number;
 
@@ -28,27 +36,33 @@ export class StoreView<V> {
   }
 
   /** Returns the value of a key, or undefined. For a windowed store, it is the value of the latest open window. */
-  async get(key: string | number): Promise<V | undefined> {
+  async get(key: NonNullable<Key>): Promise<V | undefined> {
     return (await this.windows(key)).at(-1)?.value;
   }
 
   /** Returns the open windows of a key, oldest first. */
-  async windows(key: string | number): Promise<StoreRow<V>[]> {
-    checkQuery(typeof key === 'string' || typeof key === 'number', 'a key must be a string or a number');
-    return this.#rows({ key: String(key) });
+  async windows(key: NonNullable<Key>): Promise<KeyedRow<V, K>[]> {
+    let id: string | null = null;
+    try {
+      id = idOf(key);
+    } catch (error) {
+      checkQuery(false, `the key is invalid: ${asError(error).message}`);
+    }
+    checkQuery(id !== null, 'a key must not be null or undefined');
+    return this.#rows({ key: id });
   }
 
-  /** Returns the rows of a range of keys, in key order. */
-  range({ from, to, limit }: KeyRange = {}): Promise<StoreRow<V>[]> {
+  /** Returns the rows of a range of keys, in key order. A row has a scalar key as a string. */
+  range({ from, to, limit }: KeyRange = {}): Promise<KeyedRow<V, K>[]> {
     return this.#rows({ from, to }, limit);
   }
 
-  async #rows(keys: Omit<StoreQuery, 'limit'>, limit = this.#rowsMax + 1): Promise<StoreRow<V>[]> {
+  async #rows(keys: Omit<StoreQuery, 'limit'>, limit = this.#rowsMax + 1): Promise<KeyedRow<V, K>[]> {
     const rows = await this.#query({ ...keys, limit });
     checkQuery(
       rows.length <= this.#rowsMax,
       `the result exceeds queryRowsMax (${this.#rowsMax}); narrow the range, set a limit, or raise queryRowsMax`,
     );
-    return rows as StoreRow<V>[];
+    return rows.map((row) => ({ ...row, key: keyFrom(row.key) })) as KeyedRow<V, K>[];
   }
 }

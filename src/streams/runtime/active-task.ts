@@ -147,7 +147,7 @@ export class ActiveTask {
 
   /** Returns the offsets to commit. The writer must be flushed. */
   commits(owner: string): Commit[] {
-    const metadata = encodeMetadata(owner, this.#parts.subtopology.stores, this.#changelogOffsets);
+    const metadata = encodeMetadata(owner, this.#parts.subtopology, this.#changelogOffsets);
     return this.inputs.map((input) => {
       const { topic, topicId, partition, offset, leaderEpoch } = input;
       // A clock may move while the commit is in flight. A commit that fails ends the task.

@@ -5,41 +5,49 @@
 
 import { string } from '../../client/serde.ts';
 import { murmur2 } from '../../protocol/murmur2.ts';
-import type { StoreSpec } from '../topology/types.ts';
+import type { StoreSpec, Subtopology } from '../topology/types.ts';
 import { resetAdvice, StreamsError } from './failures.ts';
+import type { Settings } from './options.ts';
 
 const FORMAT = 'streams/1';
+/** Starts the word that lists `feeds`. Earlier releases take a word that they do not know for a removed store. */
+const FEEDS = '>';
 
-interface CommitMetadata {
+export interface CommitMetadata {
   /** The member id of the task's owner, or an empty string if the owner released the task. */
   readonly owner: string;
   /** Names and signatures are hashed, because brokers limit the size of the metadata. */
   readonly stores: readonly { readonly name: string; readonly signature: string; readonly offset: number }[];
+  /** The hashed inputs of each store that the task feeds, by hashed name. Earlier releases did not record them. */
+  readonly feeds: ReadonlyMap<string, string> | undefined;
 }
 
-const hashOf = (text: string): string => (murmur2(string.serialize(text, '')) >>> 0).toString(36);
+export const hashOf = (text: string): string => (murmur2(string.serialize(text, '')) >>> 0).toString(36);
 
 /** `offsets` has the changelog position of each store. */
-export function encodeMetadata(
-  owner: string,
-  stores: readonly StoreSpec[],
-  offsets: readonly number[],
-): string {
-  const entries = stores.map(
+export function encodeMetadata(owner: string, subtopology: Subtopology, offsets: readonly number[]): string {
+  const entries = subtopology.stores.map(
     ({ name, signature }, i) => `${hashOf(name)}:${hashOf(signature)}:${offsets[i]}`,
   );
-  return [FORMAT, owner, ...entries].join(' ');
+  const feeds = subtopology.feeds.map(({ store, inputs }) => `${hashOf(store)}=${hashOf(inputs)}`);
+  return [FORMAT, owner, ...entries, FEEDS + feeds.join()].join(' ');
 }
 
 /** Returns undefined for an offset that something else committed, such as `odradek groups`. */
 export function decodeMetadata(text: string | null): CommitMetadata | undefined {
-  const [format, owner = '', ...entries] = (text ?? '').split(' ');
+  const [format, owner = '', ...words] = (text ?? '').split(' ');
   if (format !== FORMAT) return undefined;
-  const stores = entries.map((entry) => {
-    const [name, signature, offset] = entry.split(':');
-    return { name, signature, offset: Number(offset) };
-  });
-  return { owner, stores };
+  const stores = words
+    .filter((word) => /^\w/.test(word))
+    .map((entry) => {
+      const [name, signature, offset] = entry.split(':');
+      return { name, signature, offset: Number(offset) };
+    });
+  const feeds = words
+    .find((word) => word.startsWith(FEEDS))
+    ?.slice(1)
+    .split(',');
+  return { owner, stores, feeds: feeds && new Map(feeds.map((pair) => pair.split('=') as [string, string])) };
 }
 
 type Commits = readonly (CommitMetadata | undefined)[];
@@ -49,9 +57,8 @@ function entriesOf(store: StoreSpec, commits: Commits): CommitMetadata['stores']
   return commits.flatMap((commit) => commit?.stores.filter(({ name }) => name === hash) ?? []);
 }
 
-/** True if the application has run before, but without this store. */
-export const isNewStore = (store: StoreSpec, commits: Commits): boolean =>
-  commits.some(Boolean) && entriesOf(store, commits).length === 0;
+const remedyOf = (applicationId: string): string =>
+  `To start the store empty, give it a new name and list that in acceptChanges. To rebuild it, ${resetAdvice(applicationId)}`;
 
 /** @throws StreamsError if the store has state that was written under another definition */
 export function checkSignature(applicationId: string, store: StoreSpec, commits: Commits): void {
@@ -60,7 +67,7 @@ export function checkSignature(applicationId: string, store: StoreSpec, commits:
   throw new StreamsError(
     'INCOMPATIBLE_CHANGE',
     `the store "${store.name}" is now defined as ${store.signature}, but its state was written under another ` +
-      `definition. Undo the change, give the store a new name, or ${resetAdvice(applicationId)}`,
+      `definition. Undo the change. ${remedyOf(applicationId)}`,
   );
 }
 
@@ -69,21 +76,21 @@ export function checkSignature(applicationId: string, store: StoreSpec, commits:
  * @param commits One entry for each input that has a committed offset
  */
 export function checkChangelog(
-  applicationId: string,
+  { applicationId, acceptChanges }: Settings,
   store: StoreSpec,
   commits: Commits,
   endOffset: number,
 ): void {
   checkSignature(applicationId, store, commits);
   const entries = entriesOf(store, commits);
-  const remedy = `Give the store a new name, or ${resetAdvice(applicationId)}`;
+  const remedy = remedyOf(applicationId);
   if (entries.some(({ offset }) => offset > endOffset))
     throw new StreamsError(
       'STATE_LOST',
       `${store.changelog.name} was deleted or truncated, so the store "${store.name}" cannot be restored. ${remedy}`,
     );
   const wasMovedByOperator = commits.includes(undefined);
-  if (endOffset > 0 && entries.length === 0 && !wasMovedByOperator)
+  if (endOffset > 0 && entries.length === 0 && !wasMovedByOperator && !acceptChanges.includes(store.name))
     throw new StreamsError(
       'INCOMPATIBLE_CHANGE',
       `the state of the store "${store.name}" does not match the committed offsets, so records would be missed or ` +

@@ -62,6 +62,11 @@ export interface StreamsOptions extends Partial<StreamsLimits> {
         /** The topic that receives such records, exactly once. It is created if necessary. */
         readonly deadLetterTopic: string;
       };
+  /**
+   * The stores that may continue from the committed offsets although they are new or their inputs have changed, and the
+   * removed repartition topics whose records may be discarded. Set it for one deployment only.
+   */
+  readonly acceptChanges?: readonly string[];
   /** The compression of output, repartition and changelog records. Default `none`. */
   readonly compression?: CompressionName;
   /** Keeps state on disk, as in `lmdb({ directory })`. By default, state is in memory. */
@@ -103,6 +108,7 @@ const RULES: Rules<Omit<StreamsOptions, keyof StreamsLimits>> = {
     "'stop', 'skip' or { deadLetterTopic: 'name' }",
     (value) => value === 'stop' || value === 'skip' || isName(Object(value).deadLetterTopic),
   ),
+  acceptChanges: rule('a list of names', (value) => Array.isArray(value) && value.every(isName)),
   compression: keyOf(COMPRESSION),
   storage: unlessAbsent(withMethods('lmdb({ directory })', 'open')),
   queries: unlessAbsent(withMethods('httpQueries({ host, secret })', 'listen')),
@@ -119,6 +125,7 @@ export function settingsOf(options: StreamsOptions): Settings {
     applicationId,
     from = 'earliest',
     onError = 'stop',
+    acceptChanges = [],
     compression = 'none',
     storage,
     queries,
@@ -132,5 +139,5 @@ export function settingsOf(options: StreamsOptions): Settings {
     timestampAheadMsMax: { min: 0 },
     transactionTimeoutMs: { min: timeoutMsMin, max: 0x7fff_ffff },
   });
-  return { ...limits, applicationId, from, onError, compression, storage, queries };
+  return { ...limits, applicationId, from, onError, acceptChanges, compression, storage, queries };
 }

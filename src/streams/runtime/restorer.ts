@@ -7,6 +7,7 @@ import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
 import { abortable } from '../../client/waiting.ts';
 import { ProcessingError } from '../errors.ts';
+import { unpackState } from '../state/packing.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
 import { awaitSchema, type Context, lookupDeadline, READER_OPTIONS, reportOrStop } from './context.ts';
 import { RestartError } from './failures.ts';
@@ -227,7 +228,7 @@ function applyChangelog({ store, topic }: Replica, records: readonly PolledRecor
     try {
       if (record.key === null) throw new TypeError('a changelog record must have a key');
       key = string.deserialize(record.key, topic);
-      value = record.value === null ? undefined : string.deserialize(record.value, topic);
+      value = record.value === null ? undefined : unpackState(record.value);
     } catch (cause) {
       throw new ProcessingError('DESERIALIZATION_FAILED', record, cause);
     }

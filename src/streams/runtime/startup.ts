@@ -1,10 +1,12 @@
 /** The checks before an instance joins its group, so that a faulty deployment does not disturb running instances. */
 
+import { topicName } from '../../client/admin/topics.ts';
 import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
 import { DEAD_LETTER_BYTES_MAX } from '../../protocol/dead-letter-headers.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { Topology as WireTopology } from '../../protocol/messages/streams-group-heartbeat.ts';
 import type { InternalTopic, Subtopology } from '../topology/types.ts';
+import { type Committed, checkLineages, checkRemovedTopics } from './changes.ts';
 import { checkSignature, decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { StreamsError } from './failures.ts';
@@ -42,6 +44,15 @@ export async function checkStartup(context: Context): Promise<void> {
     checkCopartitioning(subtopology, new Map(counts));
     for (const store of subtopology.stores) checkSignature(applicationId, store, commits);
   }
+  const offsets: Committed[] = [];
+  for (const [key, { offset, metadata }] of committed) {
+    const [topicId, partition] = key.split(':');
+    const topic = await cluster.retry(lookupDeadline(cluster), () => topicName(cluster, topicId));
+    if (topic !== undefined)
+      offsets.push({ topic, partition: Number(partition), offset, metadata: decodeMetadata(metadata) });
+  }
+  checkLineages(context, offsets);
+  await checkRemovedTopics(context, offsets);
 }
 
 async function partitionCountOf({ cluster }: Context, name: string): Promise<number> {

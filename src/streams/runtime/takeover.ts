@@ -6,7 +6,7 @@ import { keyOf, partitionName, type TopicPartition } from '../../client/topic-pa
 import { KafkaError } from '../../protocol/errors.ts';
 import type { Subtopology } from '../topology/types.ts';
 import type { TaskParts } from './active-task.ts';
-import { checkChangelog, decodeMetadata, isNewStore } from './commit-metadata.ts';
+import { checkChangelog, decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { RestartError, resetAdvice, StreamsError } from './failures.ts';
 import { Input } from './input.ts';
@@ -55,25 +55,15 @@ export async function takeOver(
   const restoring = replicas.map(async (replica, i) => {
     const endOffset = await restorer.follow(replica, signal);
     try {
-      checkChangelog(settings.applicationId, subtopology.stores[i], commits, endOffset);
+      checkChangelog(settings, subtopology.stores[i], commits, endOffset);
     } catch {
       // If this instance was paused between the two lookups, another owner may have written in the meantime.
       if (JSON.stringify([...(await fetchOffsets(true))]) !== JSON.stringify([...committed]))
         throw new KafkaError('FENCED_MEMBER_EPOCH', 'another instance has taken over the task');
-      checkChangelog(
-        settings.applicationId,
-        subtopology.stores[i],
-        commits,
-        await confirmedEndOf(context, replica),
-      );
+      checkChangelog(settings, subtopology.stores[i], commits, await confirmedEndOf(context, replica));
       throw new RestartError(`a deposed leader returned an outdated end offset of ${partitionName(replica)}`);
     }
     signal.throwIfAborted();
-    if (isNewStore(subtopology.stores[i], commits))
-      context.telemetry.warn(
-        { store: replica.name },
-        'A new store starts empty; reset the application if it needs the earlier records',
-      );
     await restorer.reach(replica, endOffset);
   });
   const positioning = sources.map(async (source) => {

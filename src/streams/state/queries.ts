@@ -3,14 +3,26 @@
 import type { StoreQuery, StoreRow } from '../topology/types.ts';
 import type { StoreBackend } from './backend.ts';
 import { decodeState } from './codec.ts';
+import { INTERNAL_IDS, SHAPE_ID } from './keys.ts';
 import type { Row } from './store.ts';
 import { slotOf } from './timeline.ts';
 
 type Reader = (backend: StoreBackend, query: StoreQuery) => StoreRow[];
 type Result = (state: unknown) => unknown;
 
+/** The rows of a table have no prefix, so the range must skip the internal rows among them. */
+function tableRange(backend: StoreBackend, from: string, to: string | undefined, limit: number) {
+  const endsBefore = to !== undefined && to <= INTERNAL_IDS.from;
+  const rows = backend
+    .range(from, endsBefore ? to : INTERNAL_IDS.from, limit + 1)
+    .filter(([id]) => id !== SHAPE_ID);
+  if (endsBefore || rows.length >= limit) return rows.slice(0, limit);
+  return rows.concat(backend.range(from > INTERNAL_IDS.to ? from : INTERNAL_IDS.to, to, limit - rows.length));
+}
+
 function rangeOf(backend: StoreBackend, prefix: string, { from = '', to, limit }: StoreQuery) {
-  const afterPrefix = prefix === '' ? undefined : String.fromCharCode(prefix.charCodeAt(0) + 1);
+  if (prefix === '') return tableRange(backend, from, to, limit);
+  const afterPrefix = String.fromCharCode(prefix.charCodeAt(0) + 1);
   return backend.range(prefix + from, to === undefined ? afterPrefix : prefix + to, limit);
 }
 

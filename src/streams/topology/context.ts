@@ -4,6 +4,7 @@ import { string } from '../../client/serde.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
+import { textOfId } from '../state/keys.ts';
 import { Store } from '../state/store.ts';
 import { Timeline } from '../state/timeline.ts';
 import type { OperatorTime } from './task-time.ts';
@@ -164,9 +165,10 @@ export class TaskContext {
           partition,
           offset,
           timestamp,
-          key: key === null ? null : utf8(key),
+          key: key === null ? null : utf8(textOfId(key)),
           value: deadLetterValue(value),
           headers: NO_HEADERS,
+          isResult: true,
         }
       : this.record;
     this.fail('OPERATOR_FAILED', cause, letter);

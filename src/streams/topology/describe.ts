@@ -1,7 +1,9 @@
 /** Draws a topology as a Mermaid flowchart. Labels need no escaping, because they hold only checked names. */
 
-import type { Graph } from './graph.ts';
+import { type Graph, HIDDEN } from './graph.ts';
 import type { Node } from './node.ts';
+
+const shown = (node: Node): Node => (node.label === HIDDEN ? shown(node.inputs[0].node) : node);
 
 export function describeGraph(graph: Graph): string {
   const ids = new Map<Node | string, string>();
@@ -14,9 +16,9 @@ export function describeGraph(graph: Graph): string {
   const edges = graph.globalTables.map((table) => `  ${topic(table.topic)}`);
   for (const [index, [id, nodes]] of [...graph.components()].entries()) {
     lines.push(`  subgraph s${index} ["subtopology ${id}"]`);
-    for (const node of nodes) {
+    for (const node of nodes.filter(({ label }) => label !== HIDDEN)) {
       const box = idOf(node) + (node.store ? `[("${node.label}: ${node.store.name}")]` : `["${node.label}"]`);
-      const inputs = node.inputs.map((port) => idOf(port.node)).join(' & ');
+      const inputs = node.inputs.map((port) => idOf(shown(port.node))).join(' & ');
       lines.push(`    ${inputs && `${inputs} --> `}${box}`);
       if (node.source) edges.push(`  ${topic(node.source.topic)} --> ${idOf(node)}`);
       if (node.globalTopic) edges.push(`  ${idOf(node.globalTopic)} -.-> ${idOf(node)}`);

@@ -1,10 +1,11 @@
 /** Collects the nodes that the DSL creates, and divides them into subtopologies. */
 
 import { TopologyError } from '../errors.ts';
+import { lineagesOf } from './lineage.ts';
 import type { Node, Port } from './node.ts';
 import { OperatorTask } from './task.ts';
 import { TimePlan } from './time-plan.ts';
-import type { GlobalTableSpec, InternalTopic, StoreSpec, Subtopology, Topology } from './types.ts';
+import type { GlobalTableSpec, InternalTopic, Lineage, StoreSpec, Subtopology, Topology } from './types.ts';
 
 /** Checks a name that is, or becomes part of, a topic name. */
 export function checkName(what: string, name: string): string {
@@ -12,6 +13,9 @@ export function checkName(what: string, name: string): string {
   const given = typeof name === 'string' ? JSON.stringify(name) : `a value of type ${typeof name}`;
   throw new TopologyError(`${what} must be 1 to 249 letters, digits, ".", "_" or "-", but is ${given}`);
 }
+
+/** The label of a step that the application did not ask for, and that `describe` leaves out. */
+export const HIDDEN = '';
 
 const distinct = (names: readonly string[]): string[] => [...new Set(names)].sort();
 
@@ -73,6 +77,17 @@ export class Graph {
     return { name: this.#topicName(name, 'repartition'), partitions, configs };
   }
 
+  /** True if an operator relies on all records of a key of this topic being in one partition. */
+  isReadByKey(source: Node): boolean {
+    const reached = new Set([source]);
+    for (const node of this.#upstream.keys()) {
+      if (!node.inputs.some((port) => reached.has(port.node))) continue;
+      if (node.store || node.keyed) return true;
+      reached.add(node);
+    }
+    return false;
+  }
+
   /** Returns the nodes of each subtopology by its ID. */
   components(): Map<string, Node[]> {
     const nodes = [...this.#upstream.keys()];
@@ -90,9 +105,12 @@ export class Graph {
     if (nodes.length === 0)
       throw new TopologyError('the application reads no topic; call stream() or table() first');
     const plan = new TimePlan(nodes);
+    const lineages = lineagesOf(nodes);
     this.#topology ??= {
       applicationId: this.applicationId,
-      subtopologies: [...this.components()].map(([id, members]) => this.#subtopology(id, members, plan)),
+      subtopologies: [...this.components()].map(([id, members]) =>
+        this.#subtopology(id, members, plan, lineages),
+      ),
       hasWatermarks: plan.hasWatermarks,
       globalTables: this.globalTables,
       async prepare() {
@@ -102,7 +120,12 @@ export class Graph {
     return this.#topology;
   }
 
-  #subtopology(id: string, nodes: readonly Node[], plan: TimePlan): Subtopology {
+  #subtopology(
+    id: string,
+    nodes: readonly Node[],
+    plan: TimePlan,
+    lineages: readonly Lineage[],
+  ): Subtopology {
     const sources = nodes.flatMap((node) => node.source ?? []);
     const sinks = nodes.flatMap((node) => node.sink ?? []);
     const topics = (ends: readonly { topic: string }[]) => distinct(ends.map(({ topic }) => topic));
@@ -118,6 +141,7 @@ export class Graph {
         (group) => group.length > 1,
       ),
       stores: nodes.flatMap((node) => node.store ?? []),
+      feeds: lineages.filter((lineage) => sources.some(({ topic }) => lineage.topics.has(topic))),
       createTask: (host) => new OperatorTask(nodes, plan, host),
     };
   }

@@ -47,6 +47,10 @@ export interface Node {
   readonly store?: StoreSpec;
   /** True if the node reads the store of another node by key, and therefore needs co-partitioned inputs. */
   readonly keyed?: boolean;
+  /** True if the node computes the rows of a table from those of another. */
+  readonly derivesTable?: boolean;
+  /** True if the node subtracts the old values of a table from its store. */
+  readonly subtracts?: boolean;
   readonly globalTopic?: string;
   readonly operator: Operator;
 }

@@ -1,5 +1,6 @@
 /** Runs the operators of one subtopology for one partition. */
 
+import { packState } from '../state/packing.ts';
 import { isWatermark, type SourceClock } from './clocks.ts';
 import { type Emit, type Hooks, NO_HEADERS, TaskContext, utf8 } from './context.ts';
 import { type DecodedRecord, DISCARD, type Node, type Source } from './node.ts';
@@ -190,7 +191,7 @@ export class OperatorTask implements Task {
           host.send(
             changelog.name,
             utf8(key),
-            text === undefined ? null : utf8(text),
+            text === undefined ? null : packState(text),
             now,
             NO_HEADERS,
             host.partition,

@@ -68,6 +68,17 @@ export interface GlobalTableSpec {
   query(backend: StoreBackend, query: StoreQuery): StoreRow[];
 }
 
+/** Where the records of a store come from. */
+export interface Lineage {
+  readonly store: string;
+  /** Describes the inputs of the store. It ends at the nearest stores, and omits the stateless steps of streams. */
+  readonly inputs: string;
+  /** The topics whose records reach the store, including repartition topics. */
+  readonly topics: ReadonlySet<string>;
+  /** The stores whose old values this one subtracts. It is wrong unless it has seen each of their changes. */
+  readonly subtracts: readonly string[];
+}
+
 /** Operators that are connected without a topic between them. Each partition number is one task. */
 export interface Subtopology {
   /** The name of its first input topic, which unrelated changes to the topology leave alone. */
@@ -81,6 +92,8 @@ export interface Subtopology {
   /** Disjoint sets of input topics that must have equal partition counts. */
   readonly copartitionGroups: readonly (readonly string[])[];
   readonly stores: readonly StoreSpec[];
+  /** The stores that its records reach, in this subtopology or behind a repartition. */
+  readonly feeds: readonly Lineage[];
   /** Creates a task over backends that are fully restored. */
   createTask(host: TaskHost): Task;
 }

@@ -30,6 +30,7 @@ public class Oracle {
     var kept = Materialized.<String, String, WindowStore<Bytes, byte[]>>as("s").withRetention(Duration.ofDays(1));
     var sessions = Materialized.<String, String, SessionStore<Bytes, byte[]>>as("s")
         .withRetention(name.endsWith("-final") ? Duration.ofDays(1) : size.plus(grace).plusMillis(1));
+    var versioned = Materialized.<String, String>as(Stores.persistentVersionedKeyValueStore("r", Duration.ofDays(1)));
     return switch (name.replace("-final", "")) {
       case "tumbling" -> windows(stream.apply("l").groupByKey()
           .windowedBy(TimeWindows.ofSizeAndGrace(size, grace)).emitStrategy(emit).aggregate(() -> "", APPEND, kept));
@@ -48,6 +49,8 @@ public class Oracle {
       case "stream-outerJoin" -> stream.apply("l").outerJoin(stream.apply("r"), PAIR, within);
       case "lookup-join" -> stream.apply("l").join(table.apply("r"), PAIR);
       case "lookup-leftJoin" -> stream.apply("l").leftJoin(table.apply("r"), PAIR);
+      case "as-of-join" -> stream.apply("l").join(app.table("r", versioned), PAIR);
+      case "as-of-leftJoin" -> stream.apply("l").leftJoin(app.table("r", versioned), PAIR);
       case "global-join" -> stream.apply("l").join(app.<String, String>globalTable("r"), (key, value) -> value == null ? null : REFERENCE.apply(value), PAIR);
       case "global-leftJoin" -> stream.apply("l").leftJoin(app.<String, String>globalTable("r"), (key, value) -> value == null ? null : REFERENCE.apply(value), PAIR);
       case "table-filter" -> table.apply("l").filter((key, value) -> !value.startsWith("a")).mapValues(value -> value + "!").toStream();

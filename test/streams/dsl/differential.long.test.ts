@@ -75,7 +75,8 @@ for (const name of ['join', 'leftJoin', 'outerJoin']) {
     stream(app)[kind]('s', stream(app, 'r'), pair, { within: ms, grace });
   TOPOLOGIES[`table-${kind}`] = (app) => app.table('l')[kind]('s', app.table('r'), pair).toStream();
   if (name === 'outerJoin') continue;
-  TOPOLOGIES[`lookup-${kind}`] = (app) => stream(app)[kind]('s', app.table('r'), pair);
+  TOPOLOGIES[`lookup-${kind}`] = (app) => stream(app)[kind]('s', app.table('r'), pair, { table: 'loaded' });
+  TOPOLOGIES[`as-of-${kind}`] = (app) => stream(app)[kind]('s', app.table('r'), pair, { grace: { days: 1 } });
   TOPOLOGIES[`global-${kind}`] = (app) => stream(app)[kind]('s', app.globalTable('r'), pair, { on });
   TOPOLOGIES[`table-foreign-${kind}`] = (app) =>
     app.table<string>('l')[kind]('s', app.table('r'), pair, { on }).toStream();
@@ -117,7 +118,10 @@ const scenarios = Object.keys(TOPOLOGIES).flatMap((name) =>
       now += advance;
       let timestamp = Math.max(0, now - delay);
       while (differs(name, sizes, streamTime - timestamp)) timestamp++;
-      if (!name.startsWith('sliding') || (key && value)) streamTime = Math.max(streamTime, timestamp);
+      // A record that a window ignores still advances our watermark, but not Kafka's stream time.
+      const isIgnored = name.split('-')[0] in WINDOWS && (!key || (!value && name.startsWith('sliding')));
+      if (isIgnored) timestamp = Math.min(timestamp, streamTime);
+      streamTime = Math.max(streamTime, timestamp);
       return { topic: /join/i.test(name) ? topic : 'l', key, value: value && value + i, timestamp, restart };
     });
     inputs.push({ topic: 'l', key: 'z', value: `z${INPUTS}`, timestamp: now + 1000, restart: true });

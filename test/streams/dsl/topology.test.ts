@@ -83,8 +83,8 @@ test('types flow through a chain without annotations', () => {
   const originOf = (flight: Flight) => flight.origin;
   // @ts-expect-error: A string cannot be summed.
   sum(originOf);
-  // @ts-expect-error: An object is not a key.
-  flights.keyBy((flight) => flight);
+  // @ts-expect-error: A promise is not a key.
+  flights.keyBy(async (flight) => flight.origin);
 });
 
 test('names and signatures survive compatible changes, and signatures reveal the others', () => {

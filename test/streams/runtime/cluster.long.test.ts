@@ -50,18 +50,21 @@ test('a new store is rolled out with a higher version, and rejected without one'
     grouped.aggregate('counts', count()).to('out');
     grouped.aggregate('more', count());
   };
+  const acceptChanges = ['more'];
   const old = t.launch();
   await t.send();
   await old.processed(8);
-  expect(await t.launch(extended).failure()).toMatchObject({ code: 'INCOMPATIBLE_CHANGE' });
-  const upgraded = t.launch(extended, { version: 1 });
+  expect(await t.launch(extended, { acceptChanges }).failure()).toMatchObject({
+    code: 'INCOMPATIBLE_CHANGE',
+  });
+  const upgraded = t.launch(extended, { version: 1, acceptChanges });
   await t.wait(3_000);
   await old.stop();
   await t.send();
   await upgraded.processed(8);
   expect(await t.table()).toEqual(each(2));
   expect(await t.run(upgraded.app.store('more').get('a'))).toBe(1);
-  expect(upgraded.warnings).toMatchObject([{ fields: { store: 'more' } }]);
+  expect(upgraded.warnings).toMatchObject([{ fields: { stores: ['more'] } }]);
 });
 
 test('added partitions are read by a stateless application, and stop a stateful one', async () => {

@@ -1,0 +1,85 @@
+/** Sends records through an internal topic, so that all records of a key reach the same task. */
+
+import { string } from '../../client/serde.ts';
+import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { originOf, type Repartitioned } from '../errors.ts';
+import { decodeState, encodeState } from '../state/codec.ts';
+import { idOfToken } from '../state/keys.ts';
+import { packState, unpackState } from '../state/packing.ts';
+import { NO_HEADERS, utf8 } from '../topology/context.ts';
+import type { Graph } from '../topology/graph.ts';
+import type { Operator, Port, Source } from '../topology/node.ts';
+import type { RawRecord } from '../topology/types.ts';
+
+/** Names the input record, for errors. */
+const ORIGIN_HEADER = '__streams.origin';
+/** Holds the token of a key if it differs from the ID, which is the key of the record. */
+const KEY_HEADER = '__streams.key';
+
+interface RepartitionOptions {
+  readonly partitions?: number | undefined;
+  /** Returns the partition of a value, or undefined for that of its key. */
+  readonly partitionOf?: (value: unknown) => number | undefined;
+}
+
+type Received = RawRecord & Repartitioned & { token?: string };
+
+export function repartition(graph: Graph, input: Port, name: string, options: RepartitionOptions = {}): Port {
+  const internal = graph.repartitionTopic(name, options.partitions);
+  const topic = internal.name;
+  graph.add({
+    label: 'repartition',
+    inputs: [input],
+    sink: { topic, internal: true },
+    operator: writer(topic, options),
+  });
+  const source: Source = { topic, internal, prepare: () => undefined, decode };
+  return graph.add({ label: 'source', inputs: [], source, operator: (_, emit) => [emit] });
+}
+
+function writer(topic: string, { partitionOf }: RepartitionOptions): Operator {
+  return (context) => [
+    (token, value, timestamp) => {
+      const id = token === null ? null : idOfToken(token);
+      const bytes = value === null ? null : packState(encodeState(value));
+      const origin = context.detached ? null : originOf(context.record);
+      const headers: RecordHeader[] = [...context.headers];
+      if (origin) headers.push({ key: ORIGIN_HEADER, value: origin });
+      if (id !== token) headers.push({ key: KEY_HEADER, value: utf8(token as string) });
+      try {
+        context.host.send(
+          topic,
+          id === null ? null : utf8(id),
+          bytes,
+          timestamp,
+          headers,
+          partitionOf?.(value),
+        );
+      } catch (error) {
+        context.abort(error);
+      }
+    },
+  ];
+}
+
+/** Moves the internal headers into fields, so that neither application code nor an output topic sees them. */
+function unwrap(record: Received): void {
+  let own: RecordHeader[] | undefined;
+  record.origin = null;
+  for (const header of record.headers) {
+    if (header.key === ORIGIN_HEADER) record.origin = header.value;
+    else if (header.key === KEY_HEADER && header.value) record.token = string.deserialize(header.value, '');
+    else if (own) own.push(header);
+    else own = [header];
+  }
+  (record as { headers: unknown }).headers = own ?? NO_HEADERS;
+}
+
+function decode(record: Received): ReturnType<Source['decode']> {
+  if (record.origin === undefined) unwrap(record);
+  return {
+    key: record.token ?? (record.key && string.deserialize(record.key, '')),
+    value: record.value && decodeState(unpackState(record.value)),
+    timestamp: record.timestamp,
+  };
+}
