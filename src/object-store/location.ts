@@ -13,8 +13,15 @@ export interface S3Settings {
   readonly secretAccessKey?: string | undefined;
 }
 
+/** The values of the header `x-amz-server-side-encryption`: SSE-S3, SSE-KMS and DSSE-KMS. */
+export const ENCRYPTIONS = ['AES256', 'aws:kms', 'aws:kms:dsse'] as const;
+
 /** A bucket or a directory. */
 export interface StoreSettings extends S3Settings {
+  /** The server-side encryption that uploads request. Defaults to that of the bucket. */
+  readonly sse?: (typeof ENCRYPTIONS)[number] | undefined;
+  /** The id, alias or ARN of the KMS key. Defaults to the AWS managed key. */
+  readonly sseKmsKeyId?: string | undefined;
   /** `s3://bucket`, `s3://bucket/prefix`, or the path of a directory. */
   readonly url: string;
 }
@@ -37,7 +44,7 @@ export function bucketOf(url: string): BucketLocation | undefined {
 export function invalidSetting(
   settings: StoreSettings,
 ): [key: keyof StoreSettings, rule: string] | undefined {
-  const { url, endpoint, accessKeyId, secretAccessKey } = settings;
+  const { url, endpoint, accessKeyId, secretAccessKey, sse, sseKmsKeyId } = settings;
   if (!bucketOf(url)) {
     // A misspelled URL must not become a local directory. A single letter is a Windows drive.
     if (url.trim() === '' || /^\s*([a-z][a-z\d+.-]+:(\/|$)|s3(:|\/\/))/i.test(url))
@@ -45,13 +52,15 @@ export function invalidSetting(
         'url',
         'must be the path of a directory, or s3://bucket/prefix with only letters, digits and "._=-" in its parts',
       ];
-    const stray = (['endpoint', 'region', 'accessKeyId', 'secretAccessKey'] as const).find(
-      (key) => settings[key] !== undefined,
-    );
+    const stray = (
+      ['endpoint', 'region', 'accessKeyId', 'secretAccessKey', 'sse', 'sseKmsKeyId'] as const
+    ).find((key) => settings[key] !== undefined);
     return stray && [stray, 'requires a location that starts with s3://'];
   }
   if (endpoint !== undefined && !(/^https?:\/\/[^@?#]+$/.test(endpoint) && URL.canParse(endpoint)))
     return ['endpoint', 'must be an http:// or https:// URL without credentials or a query'];
+  if (sseKmsKeyId !== undefined && !sse?.startsWith('aws:kms'))
+    return ['sse', 'must be aws:kms or aws:kms:dsse if a KMS key is set'];
   if (accessKeyId === undefined && secretAccessKey !== undefined)
     return ['accessKeyId', 'must be set with secretAccessKey'];
   if (accessKeyId !== undefined && secretAccessKey === undefined)

@@ -24,6 +24,14 @@ export class ObjectStoreError extends Error {
   }
 }
 
+/** An object cannot be read until an operator retrieves it from an archive. */
+export class ArchivedObjectError extends ObjectStoreError {
+  constructor(location: string, name: string) {
+    const remedy = 'retrieve it, for example with "aws s3api restore-object", and remove the lifecycle rule';
+    super('denied', name, `the object ${name} in ${location} is archived; ${remedy}`);
+  }
+}
+
 /** Returns whether `error` is an `ObjectStoreError`, optionally of one kind. */
 export function isStoreError(error: unknown, kind?: StoreErrorKind): error is ObjectStoreError {
   return error instanceof ObjectStoreError && (kind === undefined || error.kind === kind);

@@ -2,6 +2,7 @@
 
 import { S3Client, type S3ClientConfig } from '@aws-sdk/client-s3';
 import type { S3Settings } from './location.ts';
+import { rejectsCredentials } from './s3-errors.ts';
 
 const CONNECT_MS_MAX = 10_000;
 const IDLE_TIMEOUT_MS = 60_000;
@@ -17,9 +18,11 @@ export function createS3Client(settings: S3Settings, overrides: S3ClientConfig =
   } = settings;
   // Most compatible servers have no regions, but a signature requires one.
   const fallback = region === undefined && endpoint !== undefined ? configuredRegion('us-east-1') : undefined;
-  return new S3Client({
-    ...(region !== undefined && { region }),
-    ...(fallback && { region: () => fallback }),
+  const location = { ...(region !== undefined && { region }), ...(fallback && { region: () => fallback }) };
+  const rotating = accessKeyId && secretAccessKey ? undefined : new RotatingCredentials(location);
+  const client = new S3Client({
+    ...location,
+    ...(rotating && { credentials: rotating.provider }),
     ...(endpoint !== undefined && { endpoint }),
     ...(accessKeyId && secretAccessKey && { credentials: { accessKeyId, secretAccessKey } }),
     forcePathStyle,
@@ -33,6 +36,52 @@ export function createS3Client(settings: S3Settings, overrides: S3ClientConfig =
     requestHandler: { connectionTimeout: CONNECT_MS_MAX, socketTimeout: IDLE_TIMEOUT_MS },
     ...overrides,
   });
+  rotating?.attach(client);
+  return client;
+}
+
+/** The SDK's default credentials, looked up again when the server rejects them. The SDK reads a file only once. */
+class RotatingCredentials {
+  /** `memoized` keeps the client from caching the result. */
+  readonly provider = Object.assign(() => this.#current(), { memoized: true });
+  readonly #config: S3ClientConfig;
+  #current: S3Client['config']['credentials'];
+
+  constructor(location: S3ClientConfig) {
+    this.#config = { ...location, ignoreCache: true } as S3ClientConfig;
+    this.#current = new S3Client(this.#config).config.credentials;
+  }
+
+  /** Repeats a rejected request if the credentials have changed. */
+  attach(client: S3Client): void {
+    client.middlewareStack.add(
+      (next) => async (args) => {
+        const used = this.#current;
+        try {
+          return await next(args);
+        } catch (error) {
+          if (!rejectsCredentials(error) || !(await this.#differFrom(used))) throw error;
+          const { Body } = args.input as { readonly Body?: unknown };
+          if (Body === undefined || Body instanceof Uint8Array) return next(args);
+          // A stream cannot be sent twice. Without a status, the caller retries the upload.
+          throw new Error('the credentials were rotated during the upload');
+        }
+      },
+      { step: 'initialize' },
+    );
+  }
+
+  async #differFrom(used: S3Client['config']['credentials']): Promise<boolean> {
+    try {
+      const fresh = this.#current === used ? new S3Client(this.#config).config.credentials : this.#current;
+      const [before, after] = await Promise.all([used(), fresh()]);
+      this.#current = fresh;
+      return before.secretAccessKey !== after.secretAccessKey || before.sessionToken !== after.sessionToken;
+    } catch {
+      // The file may be missing while it is replaced. The next rejection looks again.
+      return false;
+    }
+  }
 }
 
 /** Returns the region in the AWS environment variables or profile, which only a client can look up. */

@@ -21,8 +21,9 @@ import { asError } from '../platform/as-error.ts';
 import type { Timers } from '../platform/ports.ts';
 import { sleep } from '../platform/time/retry.ts';
 import { type Attempt, withDeadline } from './deadline.ts';
-import type { BucketLocation, S3Settings } from './location.ts';
+import type { BucketLocation, StoreSettings } from './location.ts';
 import {
+  ArchivedObjectError,
   checkName,
   checkNotCancelled,
   checkPrefix,
@@ -45,12 +46,16 @@ const TIMEOUT_MS = 30_000;
 /** Uploads report no progress, so their timeout allows for a slow link. An idle connection fails earlier. */
 const UPLOAD_TIMEOUT_MS = 300_000;
 const RETRY_DELAYS_MS = [100, 500];
+/** Glacier Instant Retrieval (`GLACIER_IR`) is read like any other storage class. */
+const ARCHIVES: ReadonlySet<string> = new Set(['GLACIER', 'DEEP_ARCHIVE']);
 
 interface Part {
   readonly bytes: Uint8Array;
   readonly sha256: string;
   readonly isLast: boolean;
 }
+
+type Settings = Omit<StoreSettings, 'url'>;
 
 interface Request extends StoreRequestOptions {
   readonly verb: 'read' | 'write' | 'list' | 'delete';
@@ -62,7 +67,7 @@ export class S3Store implements ObjectStore {
   readonly location: string;
   readonly #bucket: string;
   readonly #prefix: string;
-  readonly #settings: S3Settings;
+  readonly #settings: Settings;
   readonly #timers: Timers;
   readonly #onRetry: (reason: string) => void;
   readonly #client: S3Client;
@@ -72,7 +77,7 @@ export class S3Store implements ObjectStore {
 
   constructor(
     { bucket, prefix }: BucketLocation,
-    settings: S3Settings,
+    settings: Settings,
     timers: Timers,
     onRetry: (reason: string) => void = () => {},
   ) {
@@ -98,7 +103,10 @@ export class S3Store implements ObjectStore {
           return;
         }
         UploadId ??= await this.#send(request, async (attempt) => {
-          const created = await this.#client.send(new CreateMultipartUploadCommand(object), attempt);
+          const created = await this.#client.send(
+            new CreateMultipartUploadCommand({ ...object, ...this.#encryption }),
+            attempt,
+          );
           if (!created.UploadId) throw new Error('the response has no upload id');
           return created.UploadId;
         });
@@ -152,11 +160,17 @@ export class S3Store implements ObjectStore {
           throw new Error('the listing is incomplete; the server must support ListObjectsV2');
         return page;
       });
-      for (const { Key, Size = 0, LastModified } of page.Contents ?? []) {
+      for (const { Key, Size = 0, LastModified, StorageClass = '' } of page.Contents ?? []) {
         const name = this.#nameOf(Key, prefix);
         // An object of unknown age counts as new, so that it is never swept.
+        const modifiedMs = LastModified?.getTime() ?? Number.POSITIVE_INFINITY;
         if (name)
-          yield { name, sizeBytes: Size, modifiedMs: LastModified?.getTime() ?? Number.POSITIVE_INFINITY };
+          yield {
+            name,
+            sizeBytes: Size,
+            modifiedMs,
+            ...(ARCHIVES.has(StorageClass) && { isArchived: true }),
+          };
       }
       ContinuationToken = page.IsTruncated === false ? undefined : page.NextContinuationToken;
     } while (ContinuationToken);
@@ -200,6 +214,11 @@ export class S3Store implements ObjectStore {
     this.#client.destroy();
   }
 
+  /** S3 accepts these headers only on the request that creates an object, not on its parts. */
+  get #encryption(): { ServerSideEncryption: Settings['sse']; SSEKMSKeyId: string | undefined } {
+    return { ServerSideEncryption: this.#settings.sse, SSEKMSKeyId: this.#settings.sseKmsKeyId };
+  }
+
   #object(name: string): { Bucket: string; Key: string } {
     checkName(name);
     return { Bucket: this.#bucket, Key: this.#prefix + name };
@@ -222,7 +241,9 @@ export class S3Store implements ObjectStore {
       const input = { ...this.#object(request.name), Body: bytes, ContentMD5 };
       // The two commands have the same type as far as they are used here.
       const command = (
-        part ? new UploadPartCommand({ ...input, ...part }) : new PutObjectCommand(input)
+        part
+          ? new UploadPartCommand({ ...input, ...part })
+          : new PutObjectCommand({ ...input, ...this.#encryption })
       ) as PutObjectCommand;
       // Without this header, the signer would hash the whole part at once and block the event loop.
       command.middlewareStack.add(
@@ -279,15 +300,16 @@ export class S3Store implements ObjectStore {
         );
       } catch (error) {
         checkNotCancelled(name, signal);
+        if (asError(error).name === 'InvalidObjectState') throw new ArchivedObjectError(this.location, name);
         const { kind, reason } = describeFailure(error, this.#settings);
         if (kind === 'not-found') throw objectNotFound(this.location, name);
         const delayMs = RETRY_DELAYS_MS[retries];
-        if (kind !== 'unavailable' || delayMs === undefined)
-          throw new ObjectStoreError(
-            kind,
-            name,
-            `cannot ${verb} ${name || 'the objects'} in ${this.location}: ${reason}`,
-          );
+        if (kind !== 'unavailable' || delayMs === undefined) {
+          const mayLackEncryption = verb === 'write' && statusOf(error) === 403 && !this.#settings.sse;
+          const hint = mayLackEncryption ? ', or set sse if the bucket policy requires encryption' : '';
+          const message = `cannot ${verb} ${name || 'the objects'} in ${this.location}: ${reason}${hint}`;
+          throw new ObjectStoreError(kind, name, message);
+        }
         this.#onRetry(reason);
         await sleep(this.#timers, delayMs);
       }

@@ -18,6 +18,8 @@ export interface ObjectInfo {
   readonly sizeBytes: number;
   /** The time of the upload by the store's clock. For a multipart upload, S3 reports when it began. */
   readonly modifiedMs: number;
+  /** True if the object is in an archive, such as S3 Glacier, from which it must be retrieved before a read. */
+  readonly isArchived?: boolean;
 }
 
 /** The content of an object. Its bytes must not be modified until the upload has finished. */

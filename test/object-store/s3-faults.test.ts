@@ -1,10 +1,15 @@
 /** The S3 store against a scripted server. The references are public bug reports of other S3 clients. */
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { inspect } from 'node:util';
-import { expect, onTestFinished, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import type { StoreSettings } from '../../src/object-store/location.ts';
+import { ArchivedObjectError } from '../../src/object-store/object-store.ts';
 import { S3Store } from '../../src/object-store/s3-store.ts';
 import type { Timers } from '../../src/platform/ports.ts';
 import { MIB, namesIn } from './contract.ts';
@@ -16,6 +21,7 @@ const stored = (response: ServerResponse) => response.writeHead(200, { etag: '"e
 
 async function serve(
   respond: (response: ServerResponse, request: IncomingMessage, number: number) => unknown,
+  overrides: Omit<StoreSettings, 'url'> = {},
 ) {
   const requests: IncomingMessage[] = [];
   const server = createServer((request, response) =>
@@ -32,8 +38,11 @@ async function serve(
   const endpoint = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   const settings = { endpoint, region: 'us-east-1', accessKeyId: 'hunter1', secretAccessKey: 'hunter2' };
   const retries: string[] = [];
-  const store = new S3Store({ bucket: 'bucket', prefix: 'p/' }, settings, timers, (reason) =>
-    retries.push(reason),
+  const store = new S3Store(
+    { bucket: 'bucket', prefix: 'p/' },
+    { ...settings, ...overrides },
+    timers,
+    (reason) => retries.push(reason),
   );
   onTestFinished(() => {
     store.close();
@@ -135,4 +144,75 @@ test('a hanging request can be cancelled', async () => {
   const controller = new AbortController();
   const { store } = await serve(() => controller.abort());
   await expect(store.get('x', controller)).rejects.toThrow('cancelled');
+});
+
+test('a rotated credentials file is read again', async () => {
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-credentials-'));
+  const file = join(directory, 'credentials');
+  onTestFinished(() => {
+    vi.unstubAllEnvs();
+    rmSync(directory, { recursive: true });
+  });
+  for (const name of ['AWS_ACCESS_KEY_ID', 'AWS_SECRET_ACCESS_KEY', 'AWS_PROFILE'])
+    vi.stubEnv(name, undefined);
+  vi.stubEnv('AWS_EC2_METADATA_DISABLED', 'true');
+  vi.stubEnv('AWS_CONFIG_FILE', join(directory, 'config'));
+  vi.stubEnv('AWS_SHARED_CREDENTIALS_FILE', file);
+  const rotate = (key: string) =>
+    writeFileSync(file, `[default]\naws_access_key_id = ${key}\naws_secret_access_key = secret-${key}\n`);
+  let valid = 'first';
+  rotate(valid);
+  const { store, requests } = await serve(
+    (response, { headers }) =>
+      headers.authorization?.includes(`=${valid}/`)
+        ? stored(response)
+        : response.writeHead(403).end(errorXml('InvalidAccessKeyId')),
+    { accessKeyId: undefined, secretAccessKey: undefined },
+  );
+  await store.put('a', BODY);
+  valid = 'second';
+  await expect(store.put('a', BODY)).rejects.toMatchObject({ kind: 'denied' });
+  expect(requests).toHaveLength(2);
+  rotate(valid);
+  await Promise.all([store.put('a', BODY), store.put('b', BODY)]);
+});
+
+test('encryption is requested for whole objects and multipart uploads, but not for their parts', async () => {
+  const { store, requests } = await serve(
+    (response, { method, url }) => {
+      if (method !== 'POST') stored(response);
+      else if (url?.includes('uploads')) response.end('<Result><UploadId>u</UploadId></Result>');
+      else response.end('<Result><ETag>e</ETag></Result>');
+    },
+    { sse: 'aws:kms', sseKmsKeyId: 'alias/backups' },
+  );
+  await store.put('small', BODY);
+  await store.put('large', new Uint8Array(8 * MIB + 1));
+  const header = 'x-amz-server-side-encryption';
+  const [encrypted, plain] = [
+    ['aws:kms', 'alias/backups'],
+    [undefined, undefined],
+  ];
+  expect(requests.map(({ headers }) => [headers[header], headers[`${header}-aws-kms-key-id`]])).toEqual([
+    encrypted,
+    encrypted,
+    plain,
+    plain,
+    plain,
+  ]);
+});
+
+test('archived objects are listed as such, and reading one names the remedy', async () => {
+  const entry = (kind: string) =>
+    `<Contents><Key>p/${kind}</Key><StorageClass>${kind}</StorageClass></Contents>`;
+  const contents = ['GLACIER_IR', 'GLACIER', 'DEEP_ARCHIVE'].map(entry).join('');
+  const { store } = await serve((response, { url }) =>
+    url?.includes('list-type')
+      ? response.end(`<Result><IsTruncated>false</IsTruncated>${contents}</Result>`)
+      : response.writeHead(403).end(errorXml('InvalidObjectState')),
+  );
+  const archived: string[] = [];
+  for await (const { name, isArchived } of store.list('')) if (isArchived) archived.push(name);
+  expect(archived).toEqual(['GLACIER', 'DEEP_ARCHIVE']);
+  await expect(store.get('GLACIER')).rejects.toBeInstanceOf(ArchivedObjectError);
 });
