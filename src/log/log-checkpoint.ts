@@ -13,10 +13,14 @@ export function checkpointOf(name: string, state: LogState): OffsetsCheckpoint |
   // recovery point of a corrupt log above the corruption, so that the log is still reported as corrupt after
   // a restart.
   const isCorrupt = failed !== undefined && truncation === undefined;
+  // A salvage must know how far the log had come, or it would reuse offsets.
+  const missed = isCorrupt ? state.missed : undefined;
   return {
     name,
-    recoveryPoint: isCorrupt ? Math.max(durableOffset, validOffset + 1) : durableOffset,
-    highWatermark,
+    recoveryPoint: isCorrupt
+      ? Math.max(durableOffset, validOffset + 1, missed?.recoveryPoint ?? 0)
+      : durableOffset,
+    highWatermark: Math.max(highWatermark, missed?.highWatermark ?? 0),
     logStartOffset,
     // After a switch from `flush=os` to `sync`, keep recording `os` until the earlier writes are fsynced. A
     // power loss can leave holes in them, and recovery uses this field to tell such holes from corruption.

@@ -9,6 +9,7 @@
  */
 
 import { asError } from '../platform/as-error.ts';
+import { PartitionLogAggregator } from '../platform/logging/partition-log-aggregator.ts';
 import type {
   BackgroundThread,
   Clock,
@@ -23,6 +24,7 @@ import { Slabs } from '../platform/slabs.ts';
 import { sleep } from '../platform/time/retry.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { Cleaner } from './compaction/cleaner.ts';
+import { SegmentSwap } from './compaction/segment-swap.ts';
 import { trimTogether } from './end-user-producers.ts';
 import { Coalesced, forEachConcurrently, isDiskFull, makeDirectory } from './file-helpers.ts';
 import { FilePool } from './file-pool.ts';
@@ -36,7 +38,8 @@ import { DEFAULT_LOG_CONFIG, DEFAULT_LOG_LIMITS, type LogConfig, type LogLimits 
 import type { LogContext } from './log-context.ts';
 import { LogEvents } from './log-events.ts';
 import { LogFiles } from './log-files.ts';
-import { emptyLog } from './log-recovery.ts';
+import { emptyLog, recoverLog } from './log-recovery.ts';
+import { salvageLog } from './log-salvage.ts';
 import type { LogState } from './log-state.ts';
 import { LOG_METRICS } from './metrics.ts';
 import { OFFSETS_FILE, OffsetsFile } from './offsets-file.ts';
@@ -59,6 +62,8 @@ export interface LogPolicy {
   mayCheckpoint(): boolean;
   /** Returns whether a running backup needs a topic's records. Retention then waits, unless the disk is low. */
   isHeld(topicId: string): boolean;
+  /** Returns whether a corrupt log that no other replica can replace may be salvaged. Defaults to false. */
+  maySalvage?(): boolean;
   /** Returns the remote tier of a tiered partition. */
   remoteOf: LogContext['remoteOf'];
 }
@@ -262,8 +267,12 @@ export class LogDirectory {
   }
 
   #sample(sample: Sample): void {
-    let corrupt = 0;
-    for (const log of this.#logs.values()) if (log.failed) corrupt++;
+    let [corrupt, gaps] = [0, 0];
+    for (const log of this.#logs.values()) {
+      if (log.failed) corrupt++;
+      gaps += log.gaps.pending.length;
+    }
+    sample(LOG_METRICS.gaps, gaps);
     sample(LOG_METRICS.logs, this.#logs.size);
     sample(LOG_METRICS.tailCache, this.tailCacheBytes);
     sample(LOG_METRICS.cleanStart, this.cleanShutdown ? 1 : 0);
@@ -280,6 +289,66 @@ export class LogDirectory {
       existing?.setConfig(config);
       return existing ?? (await this.#create(name, config));
     });
+  }
+
+  /** True if `salvage` may be used. */
+  get maySalvage(): boolean {
+    return this.policy.maySalvage?.() ?? false;
+  }
+
+  /**
+   * Closes a failed log whose appends are all written, and opens it again with gaps in place of the corrupt
+   * batches of one segment. The new log has failed too if recovery finds further corruption.
+   */
+  salvage(topicId: string, partition: number, leaderEpoch: number): Promise<void> {
+    const name = `${topicId}-${partition}`;
+    return this.#change(name, async () => {
+      const log = this.#logs.get(name);
+      if (log === undefined || this.#isClosing)
+        throw new KafkaError('NOT_LEADER_OR_FOLLOWER', 'the log is closed');
+      try {
+        await this.#salvage(log, leaderEpoch);
+      } catch (cause) {
+        if (!isDiskFull(cause)) await this.#fail(cause);
+        const message = `cannot salvage the log ${name}: ${asError(cause).message}`;
+        throw new KafkaError('KAFKA_STORAGE_ERROR', message, { cause });
+      }
+    });
+  }
+
+  async #salvage(log: PartitionLog, leaderEpoch: number): Promise<void> {
+    const { name, topicId, partition, config } = log;
+    const { logger } = this.#options;
+    const [context, files] = [this.#context, this.#filesOf(name)];
+    // The closed log stays listed, so that the offsets checkpoint keeps its entry.
+    log.markClosed();
+    await this.#groupCommit.drop(log.flusher);
+    await log.idle();
+    const failed = log.prepareSalvage(leaderEpoch);
+    await this.#offsetsCheckpoint.run();
+    // An earlier attempt may have run out of space in the middle of its swap.
+    await SegmentSwap.finishAll(context.disk, context.pool, files.directory);
+    for (const { baseOffset, endOffset } of await salvageLog(context, files, failed))
+      logger.error(
+        { topicId, partition, firstOffset: baseOffset, lastOffset: endOffset - 1 },
+        'Records are corrupt, and no other replica has them; serving the rest of the partition',
+      );
+    const isAtStartup = failed.requiredOffset !== undefined;
+    const lines = new PartitionLogAggregator(logger);
+    const state = await recoverLog({
+      topicId,
+      partition,
+      context,
+      files,
+      config,
+      lines,
+      checkpoint: log.checkpoint(),
+      isClean: false,
+      pageCacheLost: isAtStartup && this.#marks.pageCacheLost,
+      mustRewrite: isAtStartup && this.#marks.isUnknown,
+    });
+    lines.end();
+    this.#add(name, state);
   }
 
   /** Closes a partition's log and durably moves it to the trash, where its files are deleted later. */

@@ -11,6 +11,7 @@ import {
   writeReplacing,
 } from './file-helpers.ts';
 import type { FilePool } from './file-pool.ts';
+import { type GapFiles, gapsIn } from './gaps.ts';
 import type { EpochStart } from './leader-epochs.ts';
 import type { Segment } from './segment.ts';
 import { decodeSegmentCheckpoint, type SegmentCheckpoint } from './segment-checkpoint.ts';
@@ -29,6 +30,7 @@ export interface DirectoryListing {
   readonly hasEpochs: boolean;
   readonly hasCheckpoint: boolean;
   readonly hasKeyFiles: boolean;
+  readonly gaps: GapFiles;
   /** True if a crash left temporary files or an unfinished segment swap. */
   readonly isUnfinished: boolean;
 }
@@ -54,6 +56,7 @@ export class LogFiles {
       hasEpochs: names.includes(EPOCHS_FILE),
       hasCheckpoint: names.includes(CHECKPOINT_FILE),
       hasKeyFiles: names.some((name) => name.endsWith('.keys')),
+      gaps: gapsIn(names),
       isUnfinished: names.some((name) => name.endsWith('.tmp') || name.endsWith('.swap')),
     };
   }

@@ -104,6 +104,7 @@ class Recovery {
       return state;
     }
     if (first === undefined || first > state.logStartOffset) {
+      state.epochs = new LeaderEpochs(await this.#readEpochs());
       this.#fail({ verdict: 'corrupt', reason: 'segments are missing' }, 0);
       return state;
     }
@@ -127,6 +128,7 @@ class Recovery {
     this.#hasEpochs = listing.hasEpochs;
     this.#state.hasCheckpoint = listing.hasCheckpoint;
     this.#state.hasKeyFiles = listing.hasKeyFiles;
+    this.#state.gapFiles = listing.gaps;
   }
 
   /**
@@ -402,6 +404,8 @@ class Recovery {
       .slice(unreachableFrom)
       .map((base) => Segment.ofFile(base, base, 0, this.#nowWallMs));
     this.#state.fail(logEndOffset, unreachable);
+    const highWatermark = this.#options.checkpoint?.highWatermark ?? 0;
+    this.#state.missed = { recoveryPoint: this.#recoveryPoint, highWatermark };
     const { logger, events } = this.#options.context;
     logger.error({ ...this.#ids, logEndOffset, reason }, 'The log is corrupt; taking it offline');
     events.corruptions.add();

@@ -30,7 +30,7 @@ export class LogScrub {
   readonly #reader: LogReader;
   readonly #isClosed: () => boolean;
 
-  /** `onCorruption` is called when the log has to be rebuilt from another replica. */
+  /** `onCorruption` is called when the log has to be rebuilt from another replica, or salvaged. */
   constructor(
     id: { readonly topicId: string; readonly partition: number },
     state: LogState,
@@ -43,11 +43,11 @@ export class LogScrub {
     this.#files = files;
     this.#isClosed = isClosed;
     this.#reader = new LogReader(state, files, context, (cause, validOffset) => {
-      if (state.isOnAnotherReplica) {
+      if (state.isOnAnotherReplica || state.isOnlyCopy) {
         onCorruption(cause, validOffset);
         return;
       }
-      // No other replica is in sync, so this one cannot be rebuilt. Log the corruption but stay online,
+      // This replica can be neither rebuilt nor salvaged now. Log the corruption but stay online,
       // because consumers may never read the corrupt part.
       context.logger.error(
         { ...id, reason: asError(cause).message, soundOffset: validOffset },

@@ -6,6 +6,7 @@
 
 import type { RecordBatchHeader } from '../protocol/record-batch.ts';
 import { encodeProducers } from './checkpoint-format.ts';
+import type { GapFiles } from './gaps.ts';
 import { type EpochStart, LeaderEpochs } from './leader-epochs.ts';
 import type { LogConfig } from './log-config.ts';
 import { openOffsetOf, type ProducerEntry, type ProducerStates } from './producer-states.ts';
@@ -56,6 +57,8 @@ export interface RolledSegment {
   readonly producers: Uint8Array;
 }
 
+const NO_GAPS: GapFiles = { gap: [], lost: [] };
+
 export class LogState {
   config: LogConfig;
   /** The flush mode in effect. After a config change, the writer updates it in its next flush. */
@@ -76,6 +79,10 @@ export class LogState {
   failed: 'corrupt' | undefined;
   /** If the log has `failed`, the records below this offset are still valid. */
   validOffset = 0;
+  /** If recovery found the corruption, the checkpoint that the log should have reached. */
+  missed: { readonly recoveryPoint: number; readonly highWatermark: number } | undefined;
+  /** The gaps that were recorded when the log was opened. */
+  gapFiles: GapFiles = NO_GAPS;
   /**
    * The segments that come after the point at which recovery found corruption. They are never read, and are
    * tracked so that the next truncation or reset deletes their files.
@@ -113,6 +120,8 @@ export class LogState {
    * layer.
    */
   isOnAnotherReplica = false;
+  /** True if corruption leads to a salvage, because no other replica has all records. Set by the replication layer. */
+  isOnlyCopy = false;
   /** True if the latest append was made as a follower. Only followers write with direct I/O. */
   isFollowing = false;
   /** A promise that is pending while compaction swaps segment files. Reads from disk wait for it. */
@@ -412,6 +421,7 @@ export class LogState {
   truncationDone(): void {
     if (this.truncation?.kind === 'reset' || this.validOffset >= this.logEndOffset) this.failed = undefined;
     this.truncation = undefined;
+    this.missed = undefined;
     this.unreachable = [];
   }
 

@@ -130,6 +130,13 @@ export class LogTiers {
     });
   }
 
+  /** Reads from the remote tier although the local log covers `offset`. Returns `undefined` if it is not uploaded. */
+  readUploaded(offset: number, bytesMax: number, endOffset: number): Promise<FetchedRecords> | undefined {
+    const { remote } = this;
+    if (!remote || offset < remote.startOffset || offset >= remote.endOffset) return undefined;
+    return this.#remotely(offset, remote.read(offset, bytesMax, Math.min(endOffset, remote.endOffset)));
+  }
+
   /** Returns the aborted transactions with records in a range of offsets, from the tiers that hold them. */
   abortedBetween(fromOffset: number, toOffset: number): Aborted | Promise<Aborted> {
     const remote = this.#holding(fromOffset);

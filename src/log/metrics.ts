@@ -39,7 +39,7 @@ export const LOG_METRICS = {
   corruptions: {
     name: 'odradek_log_corruptions_total',
     type: 'counter',
-    help: 'Logs found to be corrupt; each is rebuilt from its leader',
+    help: 'Logs found to be corrupt; each is rebuilt from its leader, or salvaged if it is the only copy',
     worry: 'it is above 0: check the disk',
   },
   corrupt: {
@@ -47,6 +47,12 @@ export const LOG_METRICS = {
     type: 'gauge',
     help: 'Logs that are currently offline because they are corrupt',
     worry: 'it stays above 0: no other replica can become leader, so the log cannot be rebuilt',
+  },
+  gaps: {
+    name: 'odradek_log_corrupt_ranges',
+    type: 'gauge',
+    help: 'Known ranges of corrupt records that no other replica can supply. Reads stop at them',
+    worry: 'it is above 0: restore a backup, or run `odradek topics accept-loss`',
   },
   diskFull: {
     name: 'odradek_log_disk_full',

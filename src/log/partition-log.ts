@@ -4,11 +4,13 @@
  */
 
 import { asError } from '../platform/as-error.ts';
+import { CorruptRecords } from '../protocol/corrupt-records.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './checkpoint-format.ts';
 import { LogCleaner } from './compaction/log-cleaner.ts';
 import type { EndUserProducers } from './end-user-producers.ts';
 import { isDiskFull } from './file-helpers.ts';
+import { emptyBatch, LogGaps } from './gaps.ts';
 import type { GroupCommit } from './group-commit.ts';
 import { LogFlusher } from './group-commit.ts';
 import { KeyIndex } from './keys/key-index.ts';
@@ -19,6 +21,7 @@ import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogFiles } from './log-files.ts';
 import { LogReader } from './log-reader.ts';
+import type { FailedLog } from './log-salvage.ts';
 import { LogScrub } from './log-scrub.ts';
 import type { FetchedRecords, LogState } from './log-state.ts';
 import { LogTiers } from './log-tiers.ts';
@@ -45,6 +48,8 @@ export class PartitionLog {
   readonly keys: KeyIndex;
   /** Joins this log with its remote tier, if it has one. */
   readonly tiers: LogTiers;
+  /** The corrupt ranges that no replica can supply. */
+  readonly gaps: LogGaps;
   /** Called after a flush that advanced `syncedOffset`. Set by the replication layer. */
   onSynced: (log: PartitionLog) => void = () => {};
   /** Called when corruption is found in an open log. See `failed`. */
@@ -76,6 +81,15 @@ export class PartitionLog {
     this.tiers = new LogTiers(o.state, this.#reader, search, () =>
       o.context.remoteOf(o.topicId, o.partition),
     );
+    this.gaps = new LogGaps({
+      disk: o.context.disk,
+      directory: o.files.directory,
+      files: o.state.gapFiles,
+      bounds: () => ({
+        startOffset: this.logStartOffset,
+        localOnlyOffset: Math.max(this.localLogStartOffset, this.tiers.remote?.endOffset ?? 0),
+      }),
+    });
     this.writer = new LogWriter(o.state, o.files, this.#reader, o.context, (error) =>
       o.groupCommit.fail(error),
     );
@@ -100,7 +114,8 @@ export class PartitionLog {
       this.writer,
       this.keys,
       o.context,
-      isClosed,
+      // Compaction would merge the empty batches of a gap with their neighbors.
+      () => this.#isClosed || this.gaps.local.length > 0,
     );
     this.scrub = new LogScrub(this.#ids, o.state, o.files, o.context, isClosed, onCorruption);
   }
@@ -286,7 +301,8 @@ export class PartitionLog {
   /**
    * Reads complete batches below `endOffset`, starting with the one that contains `offset`. Only the first
    * batch may exceed `bytesMax`. Returns a promise only if the batches must be read from disk or the remote tier.
-   * @throws KafkaError `OFFSET_OUT_OF_RANGE`, or `REPLICA_NOT_AVAILABLE` while the object store is down
+   * @throws KafkaError `OFFSET_OUT_OF_RANGE`, `CORRUPT_MESSAGE` in a gap, or `REPLICA_NOT_AVAILABLE` while the
+   * object store is down
    */
   read(offset: number, bytesMax: number, endOffset: number): FetchedRecords | Promise<FetchedRecords> {
     const { logStartOffset, logEndOffset } = this;
@@ -297,7 +313,35 @@ export class PartitionLog {
     this.#checkOpen();
     const end = Math.min(endOffset, logEndOffset);
     if (offset >= end) return { records: [], nextOffset: offset };
-    return this.tiers.read(offset, bytesMax, end);
+    const gap = this.gaps.affectsReads ? this.gaps.next(offset) : undefined;
+    if (!gap || offset < gap.baseOffset)
+      return this.#readTiers(offset, bytesMax, Math.min(end, gap?.baseOffset ?? end));
+    const nextOffset = Math.min(gap.endOffset, end);
+    if (gap.isLost)
+      return {
+        records: [emptyBatch({ baseOffset: offset, endOffset: nextOffset }, this.epochAt(offset))],
+        nextOffset,
+      };
+    const uploaded = this.tiers.readUploaded(offset, bytesMax, end);
+    if (uploaded) return this.#noting(offset, uploaded);
+    throw new CorruptRecords(gap, 'no other replica has them; see "odradek topics accept-loss"');
+  }
+
+  #readTiers(offset: number, bytesMax: number, endOffset: number): FetchedRecords | Promise<FetchedRecords> {
+    const found = this.tiers.read(offset, bytesMax, endOffset);
+    return offset < this.#state.logStartOffset ? this.#noting(offset, found) : found;
+  }
+
+  /** Notes whether a read from the remote tier finds corruption. */
+  async #noting(offset: number, read: FetchedRecords | Promise<FetchedRecords>): Promise<FetchedRecords> {
+    try {
+      const found = await read;
+      this.gaps.onRemoteRead(offset);
+      return found;
+    } catch (error) {
+      if (error instanceof CorruptRecords) this.gaps.onRemoteRead(offset, error);
+      throw error;
+    }
   }
 
   /**
@@ -308,7 +352,14 @@ export class PartitionLog {
     fromOffset: number,
     toOffset: number,
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]> {
-    return this.tiers.abortedBetween(fromOffset, toOffset);
+    const gap = this.gaps.affectsReads ? this.gaps.next(fromOffset) : undefined;
+    if (!gap?.isLost || gap.baseOffset >= toOffset) return this.tiers.abortedBetween(fromOffset, toOffset);
+    // A lost range has no records, and its object may be unreadable.
+    const before = fromOffset < gap.baseOffset ? this.tiers.abortedBetween(fromOffset, gap.baseOffset) : [];
+    const after = gap.endOffset < toOffset ? this.abortedBetween(gap.endOffset, toOffset) : [];
+    return Promise.all([before, after]).then((parts) => [
+      ...new Map(parts.flat().map((each) => [each.lastOffset, each])).values(),
+    ]);
   }
 
   /**
@@ -403,10 +454,14 @@ export class PartitionLog {
     this.keys.onChange();
   }
 
-  /** Records whether all replicas are in sync, and whether at least one other replica is. */
-  setOnAllReplicas(isOnAllReplicas: boolean, isOnAnotherReplica = false): void {
+  /** Records whether all replicas are in sync, whether another one is, and whether corruption leads to a salvage. */
+  setOnAllReplicas(isOnAllReplicas: boolean, isOnAnotherReplica = false, isOnlyCopy = false): void {
     this.#state.isOnAllReplicas = isOnAllReplicas;
     this.#state.isOnAnotherReplica = isOnAnotherReplica;
+    this.#state.isOnlyCopy = isOnlyCopy;
+    // No follower can fetch past a gap, so one that is in sync has had those records all along.
+    const [gap] = isOnAnotherReplica ? this.gaps.local : [];
+    if (gap) this.#fail(new Error('another replica has the records of a gap'), gap.baseOffset);
   }
 
   setConfig(config: LogConfig): void {
@@ -482,6 +537,7 @@ export class PartitionLog {
     state.dropBelowStart();
     if (state.dropped.length > 0) await this.#deleteDropped();
     else if (this.keys.isEnabled) await this.keys.removeStale();
+    if (this.gaps.affectsReads) await this.gaps.dropExpired(state.logStartOffset);
   }
 
   /** Returns the offset below which records would be deleted if retention were `fraction` of its configured value. */
@@ -506,6 +562,22 @@ export class PartitionLog {
   /** Returns this log's entry in the offsets checkpoint, or `undefined` while the log is being reset. */
   checkpoint(): OffsetsCheckpoint | undefined {
     return checkpointOf(this.name, this.#state);
+  }
+
+  /** @internal Describes a failed log for its salvage, and drops the epochs that only a corrupt batch can have begun. */
+  prepareSalvage(leaderEpoch: number): FailedLog {
+    const state = this.#state;
+    const { logStartOffset, logEndOffset, validOffset, missed } = state;
+    const epochs = state.epochs.entries;
+    state.epochs = new LeaderEpochs(epochs.filter(({ epoch }) => epoch <= leaderEpoch));
+    return {
+      logStartOffset,
+      logEndOffset,
+      validOffset,
+      requiredOffset: missed?.recoveryPoint,
+      epochs,
+      leaderEpoch,
+    };
   }
 
   /** @internal True while a truncation or reset is applied in memory but not yet on disk. */

@@ -38,7 +38,7 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
   WRONG_PARTITION:
     'Let the default partitioner choose the partition. An ACL with a key pattern allows no other.',
   CORRUPT_MESSAGE:
-    "Retry, since the data may have been corrupted in transit. If the same offset keeps failing, seek past it and check the leader's disk.",
+    'Retry, since the data may have been corrupted in transit. If the same offset keeps failing, seek past it, or see `odradek topics accept-loss`.',
   UNKNOWN_TOPIC_OR_PARTITION: 'Check the topic name and the partition number, or create the topic.',
   MESSAGE_TOO_LARGE: 'Send smaller records, or raise max.message.bytes of the topic.',
   OFFSET_METADATA_TOO_LARGE: 'Commit with a shorter metadata string, or raise limits.offsetMetadataBytesMax.',

@@ -84,4 +84,10 @@ export const FEATURE_LEVEL = {
   topicOrigins: 15,
   /** The topic configs `delay.schedules.paused` and `queue.finished.retention.ms`. */
   restorableQueues: 15,
+  /** A backup is rejected if a location that held earlier backups is empty. */
+  backupLocations: 15,
+  /** The only replica of a partition keeps serving the records around a corrupt range. */
+  corruptRanges: 15, // An older node would skip the range silently.
+  /** Tiered storage detects copies of the cluster, and a move to another store. */
+  tierOwnership: 15,
 };

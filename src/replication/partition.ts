@@ -311,7 +311,14 @@ export class Partition implements PartitionOwner {
   #reportIsrToLog(log: ReplicaLog): void {
     const { isr, replicas } = this.#assignment;
     const isOnAnother = isr.some((id) => id !== this.#host.nodeId);
-    log.setOnAllReplicas(isr.length === replicas.length, isOnAnother);
+    log.setOnAllReplicas(isr.length === replicas.length, isOnAnother, this.#isOnlyCopy);
+  }
+
+  /** True if no other replica is known to have all acknowledged records, so that a corrupt log is salvaged. */
+  get #isOnlyCopy(): boolean {
+    const { isr, elr } = this.#assignment;
+    const isOwn = (id: number) => id === this.#host.nodeId;
+    return isr.every(isOwn) && elr.every(isOwn) && this.#host.logs.maySalvage;
   }
 
   #onSynced(): void {
@@ -356,8 +363,8 @@ export class Partition implements PartitionOwner {
    * elected or join the ISR on the basis of records that it has lost. It rejoins the ISR by catching up, like
    * a new replica.
    *
-   * If no other replica is eligible, the partition has no leader until an operator repairs this one or runs
-   * an unclean election.
+   * If no other replica is eligible, the log is salvaged: it returns with gaps in place of its corrupt batches.
+   * That also waits for the metadata, so that the replica leads again in a new epoch.
    */
   #goOffline(): void {
     if (this.#state !== 'corrupt') {
@@ -376,6 +383,25 @@ export class Partition implements PartitionOwner {
     const isTrusted = isr.includes(nodeId) || elr.includes(nodeId);
     const isKnown = this.#host.isCorruptionKnown(this) || !this.#host.canReportCorruption();
     if (isr.includes(leader) && !isTrusted && isKnown) void this.#exclusively(() => this.#discardLog());
+    else if (isKnown && leader < 0 && this.#isOnlyCopy && !this.isRetrying && this.#isWritten)
+      void this.#exclusively(() => this.#salvageLog());
+  }
+
+  get #isWritten(): boolean {
+    return this.#log !== undefined && this.#log.syncedOffset >= this.#log.logEndOffset;
+  }
+
+  async #salvageLog(): Promise<void> {
+    await this.#host.logs.salvage(this.topicId, this.partition, this.#assignment.leaderEpoch);
+    if (this.#state === 'closed') return;
+    this.#log = this.#attach(this.#host.logs.get(this.topicId, this.partition));
+    if (this.#log?.failed) {
+      // Recovery found further corruption. The delay keeps a log that cannot be salvaged from spinning.
+      this.#retryAtMs = this.#host.clock.monotonicMs() + OPEN_RETRY_MS;
+      return;
+    }
+    this.#state = 'opening';
+    this.#host.corruptionChanged(this, false);
   }
 
   async #discardLog(): Promise<void> {

@@ -3,6 +3,7 @@
  * controller) and its limits.
  */
 
+import type { LogGaps } from '../log/gaps.ts';
 import type { KeyIndex } from '../log/keys/key-index.ts';
 import type { EpochStart } from '../log/leader-epochs.ts';
 import type { LogConfig } from '../log/log-config.ts';
@@ -96,6 +97,7 @@ export interface ReplicaLog extends LogView {
   readonly sizeBytes: number;
   readonly epochs: readonly EpochStart[];
   readonly keys: KeyIndex;
+  readonly gaps: Pick<LogGaps, 'pending' | 'accept'>;
   readonly tiers: Pick<LogTiers, 'remote' | 'lacksRemoteEnd' | 'bytesFrom' | 'describe'>;
   readonly failed: 'corrupt' | undefined;
   /** True after a write hit a full disk. Appends are rejected until that write succeeds. */
@@ -150,9 +152,10 @@ export interface ReplicaLog extends LogView {
   setConfig(config: LogConfig): void;
   /**
    * Records whether all replicas are in sync, which compaction requires to remove tombstones, and whether
-   * another replica is in sync, from which a corrupt log can be rebuilt.
+   * another replica is in sync, from which a corrupt log can be rebuilt. `isOnlyCopy` means that it
+   * would be salvaged instead.
    */
-  setOnAllReplicas(isOnAllReplicas: boolean, isOnAnotherReplica: boolean): void;
+  setOnAllReplicas(isOnAllReplicas: boolean, isOnAnotherReplica: boolean, isOnlyCopy?: boolean): void;
   advanceLogStartOffset(offset: number): Promise<void>;
   advanceLocalLogStartOffset(offset: number): Promise<void>;
 }
@@ -174,6 +177,9 @@ export interface ReplicaLogs {
   get(topicId: string, partition: number): ReplicaLog | undefined;
   create(topicId: string, partition: number, config: LogConfig): Promise<ReplicaLog>;
   remove(topicId: string, partition: number): Promise<void>;
+  readonly maySalvage: boolean;
+  /** Replaces a corrupt log with one that has gaps in place of the corrupt batches. */
+  salvage(topicId: string, partition: number, leaderEpoch: number): Promise<void>;
 }
 
 /** Sends requests to other nodes. Both methods must time out if there is no response. */

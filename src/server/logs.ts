@@ -35,6 +35,7 @@ function policyOf({ image, link, tiering }: LogOwner, platform: Platform): LogPo
     mayCompact: () => image().featureLevel >= FEATURE_LEVEL.compaction,
     mayPad: () => image().featureLevel >= FEATURE_LEVEL.segmentPadding,
     mayCheckpoint: () => image().featureLevel >= FEATURE_LEVEL.segmentCheckpoints,
+    maySalvage: () => image().featureLevel >= FEATURE_LEVEL.corruptRanges,
     remoteOf: (topicId, partition) => tiering().remoteOf(topicId, partition),
     ...backupHolds(image, link, platform),
   };

@@ -3,6 +3,7 @@
  * API is served, and reported by `ApiVersions`, as soon as its handler is exported here.
  */
 
+export { acceptRecordLoss } from './accept-record-loss.ts';
 export { addOffsetsToTxn } from './add-offsets-to-txn.ts';
 export { addPartitionsToTxn } from './add-partitions-to-txn.ts';
 export {

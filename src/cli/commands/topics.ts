@@ -17,6 +17,7 @@ import { note, say, sayJson, table } from '../output.ts';
 import { healthLine, partitionTable, sizeCells, sizeTitles } from '../partition-table.ts';
 import { UsageError } from '../run.ts';
 import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
+import { acceptLossCommand } from './accept-loss.ts';
 import { deleteRecordsCommand } from './delete-records.ts';
 import { electLeadersCommand } from './elect-leaders.ts';
 import { moveCommand } from './reassignments.ts';
@@ -39,7 +40,7 @@ const REPLICAS_MAX = 100;
 /** Defines the command `odradek topics` and its subcommands. */
 export function topicsCommand(cli: Argv<Common>): Argv<Common> {
   return cli.command('topics', 'Create, list, describe, alter, move and delete topics', (topics) =>
-    electLeadersCommand(deleteRecordsCommand(moveCommand(topics)))
+    acceptLossCommand(electLeadersCommand(deleteRecordsCommand(moveCommand(topics))))
       .command(
         'create <name>',
         'Create a topic',
@@ -111,7 +112,7 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
       )
       .demandCommand(
         1,
-        'Specify a subcommand: create, list, describe, alter, move, elect-leaders, delete or delete-records',
+        'Specify a subcommand: create, list, describe, alter, move, elect-leaders, delete, delete-records or accept-loss',
       ),
   );
 }

@@ -218,6 +218,12 @@ export class Fetcher {
       return;
     }
     if (errorCode !== ERROR_CODE.NONE) {
+      // Corrupt records stay so until an operator acts, so the application learns of them once it is there.
+      const { topic, partition, fetch, next, failures } = state;
+      if (errorCode === ERROR_CODE.CORRUPT_MESSAGE && failures > 1 && fetch.offset === next.offset)
+        this.#positions.report(
+          errorFor(errorCode, `${topic}-${partition} is corrupt at offset ${next.offset}`),
+        );
       this.#onFailure(state, errorFor(errorCode));
       // The error response may name the new leader (KIP-951). Apply that hint only after `#onFailure`: the
       // hint may start a fetch from the new leader, and `#onFailure` would then treat that fetch as the
