@@ -2,8 +2,8 @@
 
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import {
+  acceptsStore,
   EMPTY_REMOTE_LOG,
-  hasRemoteData,
   type RemoteContent,
   remoteLogIn,
 } from '../metadata/sections/remote-logs.ts';
@@ -48,8 +48,7 @@ function problemOf(image: MetadataImage, request: AlterRemoteLogRequest): ErrorN
   if (request.version !== before.version) return 'INVALID_UPDATE_VERSION';
   // The sweeper may already have deleted the objects of an upload that began before the fence.
   if (upload && upload.beginIndex < before.fenceIndex) return 'INVALID_UPDATE_VERSION';
-  if (upload && upload.storeId !== image.remoteStoreId && hasRemoteData(image))
-    return 'INVALID_UPDATE_VERSION';
+  if (upload && !acceptsStore(image, upload.storeId)) return 'INVALID_UPDATE_VERSION';
   if (request.startOffset < before.startOffset || request.endOffset < before.endOffset)
     return 'INVALID_REQUEST';
   return isContiguous(request) ? undefined : 'INVALID_REQUEST';

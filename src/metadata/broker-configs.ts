@@ -13,6 +13,8 @@ export const COPY_RATE = 'follower.replication.throttled.rate';
 export const UPLOAD_RATE = 'remote.log.manager.copy.max.bytes.per.second';
 /** The broker config that lets a cluster change its tiered storage after it has moved to new addresses. */
 export const STORE_OWNER = 'remote.log.storage.owner';
+/** The time at which an operator confirmed that no copy of the cluster uses its tiered storage. */
+export const STORE_CONFIRMED = 'remote.log.storage.owner.confirmed.ms';
 export const CLEANER_BACKOFF = 'log.cleaner.backoff.ms';
 export const CLEANER_RATE = 'log.cleaner.io.max.bytes.per.second';
 /** The broker config that keeps new replicas off a broker when it is set to `*` (KIP-1066). */
@@ -124,6 +126,18 @@ export const BROKER_CONFIGS: ReadonlyMap<string, BrokerConfigDefinition> = new M
       expects: 'the HOST:PORT of a voter',
       doc: 'A cluster whose voters all have new addresses may be a copy, so it only reads from tiered storage. Set this to one of the addresses in `voters` to confirm that the original no longer uses the store.',
       isValid: (value) => /^\S{1,255}:\d{1,5}$/.test(value),
+    },
+  ],
+  [
+    STORE_CONFIRMED,
+    {
+      ...wholeNumber(
+        'long',
+        0,
+        '0',
+        'Set this to the current time, in milliseconds since the epoch, to confirm that no copy or original of this cluster needs its tiered storage any more. The deletion of objects then resumes. Copies that start later suspend it again.',
+      ),
+      only: 'all',
     },
   ],
   ['replica.alter.log.dirs.io.max.bytes.per.second', rate('Has no effect: a broker has one log directory.')],

@@ -357,6 +357,11 @@ export interface Disk {
    * page cache have not been lost.
    */
   bootId(): Promise<string>;
+  /**
+   * Returns an id that tells a directory from any copy of it on this machine. Undefined if the disk cannot have
+   * such copies.
+   */
+  directoryId?(path: string): Promise<string | undefined>;
 }
 
 /** A worker thread that handles one request at a time. */

@@ -200,7 +200,7 @@ export class OdradekNode {
     });
     this.#lifecycle = this.#createLifecycle();
     this.replicas = this.#createReplicas();
-    this.#tiering = createTiering(this, this.#link, () => this.#identity.location);
+    this.#tiering = createTiering(this, this.#link, () => this.#identity);
     const queues = createQueues(this, {
       ports: this.#ports(),
       sender,

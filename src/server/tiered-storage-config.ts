@@ -1,7 +1,7 @@
 /** The config keys under `tieredStorage`, and the object store that they select. */
 
 import * as z from 'zod';
-import { invalidSetting } from '../object-store/location.ts';
+import { ENCRYPTIONS, invalidSetting } from '../object-store/location.ts';
 import type { ObjectStore } from '../object-store/object-store.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Metric, Platform } from '../platform/ports.ts';
@@ -38,6 +38,22 @@ export const tieredStorage = z
       .optional()
       .meta({ writeOnly: true })
       .describe('The secret of `tieredStorage.accessKeyId`.'),
+    sse: z
+      .enum(ENCRYPTIONS)
+      .optional()
+      .describe(
+        'The server-side encryption that uploads request: `AES256` (SSE-S3), `aws:kms` (SSE-KMS) or `aws:kms:dsse`. Defaults to the encryption of the bucket. Set it if a bucket policy requires the header.',
+      ),
+    sseKmsKeyId: text
+      .optional()
+      .describe(
+        'The id, alias or ARN of the KMS key for `tieredStorage.sse`. Defaults to the AWS managed key.',
+      ),
+    ownershipDelayMs: count(0, 2 ** 40)
+      .default(86_400_000)
+      .describe(
+        'A node deletes no objects for this long after its data directory may have been copied: after a reboot, or on another machine or volume. If it is a copy, the original must run within this time to be noticed.',
+      ),
     cacheBytesMax: count(64 * 1024, 2 ** 40)
       .default(REMOTE_READ_DEFAULTS.cacheBytesMax)
       .describe(
@@ -56,7 +72,11 @@ export const tieredStorage = z
     if (invalid) reject(...invalid);
     if (
       url === undefined &&
-      (settings.endpoint ?? settings.region ?? settings.accessKeyId ?? settings.secretAccessKey)
+      (settings.endpoint ??
+        settings.region ??
+        settings.accessKeyId ??
+        settings.secretAccessKey ??
+        settings.sse)
     )
       reject('url', 'required when an endpoint, a region or credentials are set');
   });

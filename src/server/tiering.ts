@@ -10,8 +10,8 @@ import { RemoteReader } from '../tiering/read/remote-reader.ts';
 import { Tiering } from '../tiering/tiering.ts';
 import type { NodeConfig } from './config.ts';
 import type { ControllerLink } from './controller-link.ts';
+import type { Identity } from './identity.ts';
 import type { MetadataStore } from './metadata-store.ts';
-import type { ClusterLocation } from './relocation.ts';
 
 interface NodeParts {
   readonly config: NodeConfig;
@@ -26,23 +26,34 @@ interface NodeParts {
 export function createTiering(
   { config, platform, store: metadata, logs, replicas, raft }: NodeParts,
   link: ControllerLink,
-  location: () => ClusterLocation | undefined,
+  identity: () => Identity,
 ): Tiering {
   const { objectStore: store, meter } = platform;
   const logger = boundedLogger(platform.logger, platform.clock);
-  const { cacheBytesMax, readsMax } = config.tieredStorage;
+  const { cacheBytesMax, readsMax, endpoint, ownershipDelayMs } = config.tieredStorage;
   return new Tiering({
     ...platform,
     nodeId: config.nodeId,
     limits: config.limits,
     logs,
-    remote: store && { store, reader: new RemoteReader({ store, logger, meter, cacheBytesMax, readsMax }) },
+    remote: store && {
+      store,
+      address: endpoint && `${store.location} at ${endpoint}`,
+      reader: new RemoteReader({ store, logger, meter, cacheBytesMax, readsMax }),
+    },
     image: () => metadata.image,
     clusterId: () => {
       if (raft.clusterId === undefined) throw new Error('the node has not joined a cluster yet');
       return raft.clusterId;
     },
-    relocatedTo: () => location()?.relocation && location()?.configured,
+    relocatedTo: () => identity().location?.relocation && identity().location?.configured,
+    directory: {
+      disk: platform.disk,
+      path: config.dataDir,
+      directoryId: identity().directoryId,
+      delayMs: ownershipDelayMs,
+      isRegistered: () => metadata.image.broker(config.nodeId)?.epoch === replicas.brokerEpoch,
+    },
     alterRemoteLog: (request) => link.send(AlterRemoteLog, request),
     ledEpochOf: (topicId, index) => {
       const partition = replicas.partition(topicId, index);

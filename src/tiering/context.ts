@@ -2,16 +2,19 @@
 
 import { ALL_BROKERS, brokerConfigIn, STORE_OWNER } from '../metadata/broker-configs.ts';
 import type { MetadataImage } from '../metadata/image.ts';
-import { hasRemoteData } from '../metadata/sections/remote-logs.ts';
+import { inOrder } from '../metadata/in-order.ts';
+import { hasRemoteData, remoteLogIn, successorId } from '../metadata/sections/remote-logs.ts';
 import { isStoreError, type ObjectStore, ObjectStoreError } from '../object-store/object-store.ts';
 import { asError } from '../platform/as-error.ts';
 import { InvariantError } from '../platform/assert.ts';
 import type { Platform } from '../platform/ports.ts';
 import { Pause } from '../platform/time/pause.ts';
+import { forEachConcurrently } from '../platform/worker-pool.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import type { AlterRemoteLogRequest, AlterRemoteLogResponse } from '../protocol/messages/alter-remote-log.ts';
 import { Manifests } from './manifests.ts';
 import { TIERING_METRICS } from './metrics.ts';
-import { newObjectId, prefixOf } from './object-names.ts';
+import { nameOf, newObjectId, prefixOf } from './object-names.ts';
 import type { RemoteReader } from './read/remote-reader.ts';
 
 /** The node's services on which tiered storage depends. */
@@ -19,7 +22,14 @@ export interface TieringHost extends Pick<Platform, 'clock' | 'timers' | 'random
   readonly meter?: Platform['meter'] | undefined;
   readonly nodeId: number;
   /** Undefined on a node without an object store. */
-  readonly remote: { readonly store: ObjectStore; readonly reader: RemoteReader } | undefined;
+  readonly remote:
+    | {
+        readonly store: ObjectStore;
+        readonly reader: RemoteReader;
+        /** Tells stores apart whose locations are equal, by the endpoint. Defaults to the location. */
+        readonly address?: string | undefined;
+      }
+    | undefined;
   readonly limits: {
     readonly retentionCheckMs: number;
     readonly tieredUploadIntervalMs: number;
@@ -41,9 +51,12 @@ const FAILURES = {
   upload: 'Could not upload to tiered storage; keeping the records on the local disk and retrying',
   retention: 'Could not apply retention to tiered storage; retrying',
   sweep: 'Could not delete unused objects from tiered storage; retrying',
+  claim: 'Could not check whether a copy of this cluster uses its tiered storage; retrying',
   lookup: 'Could not look up a segment in tiered storage',
 };
 const WARNING_INTERVAL_MS = 10_000;
+const MARKER_BYTES_MAX = 8192;
+const CONCURRENT_CHECKS = 16;
 
 export class TieringContext {
   readonly host: TieringHost;
@@ -53,6 +66,7 @@ export class TieringContext {
   readonly #waits = new Map<Pause, number>();
   readonly #quietUntilMs = new Map<string, number>();
   #newStoreId: string | undefined;
+  #isBound = false;
 
   constructor(host: TieringHost) {
     this.host = host;
@@ -93,36 +107,79 @@ export class TieringContext {
     );
   }
 
+  /** True until this process has seen that the committed marker names this node's store. */
+  get mayHaveMoved(): boolean {
+    return !this.#isBound && this.host.image().featureLevel >= FEATURE_LEVEL.tierOwnership;
+  }
+
   /**
-   * Checks that this node's store is the one that holds the cluster's data, and returns its id. A cluster
-   * without remote data accepts any store, and marks it.
+   * Returns the marker that the metadata names, or undefined if the store lacks it and the cluster has no remote
+   * data. Throws if this node's store is not the one that holds the cluster's data.
+   */
+  async readMarker(image = this.host.image()): Promise<string | undefined> {
+    if (image.remoteStoreId === '') return undefined;
+    const marker = this.#markerOf(image.remoteStoreId);
+    const range = { position: 0, length: MARKER_BYTES_MAX };
+    try {
+      return new TextDecoder().decode(await this.remote.store.get(marker, { range, signal: this.signal }));
+    } catch (error) {
+      if (!isStoreError(error, 'not-found')) throw error;
+    }
+    if (hasRemoteData(image)) throw this.#wrongStore(marker);
+    return undefined;
+  }
+
+  /**
+   * Checks this node's store, and returns the id with which to commit uploads. A cluster without remote data
+   * accepts any store, and marks it. A store to which the objects were copied gets a new marker, so that the
+   * former store, which has the same old marker, is rejected from then on.
    */
   async verifyStore(): Promise<string> {
-    const { store } = this.remote;
-    const { signal } = this;
+    const { store, address = store.location } = this.remote;
     const image = this.host.image();
-    const markerOf = (id: string) => `${prefixOf(this.host.clusterId())}${id}.store`;
-    if (image.remoteStoreId !== '') {
-      const marker = markerOf(image.remoteStoreId);
+    const note = `Odradek recognizes its tiered storage by this object.\nLocation: ${address}\n`;
+    const found = await this.readMarker(image);
+    // Nodes may reach one store by different paths, so each process replaces the marker only once.
+    if (found === note) this.#isBound = true;
+    if (found !== undefined && !this.mayHaveMoved) return image.remoteStoreId;
+    this.checkOwner();
+    if (found !== undefined) await this.#checkCopied(image);
+    this.#newStoreId ??= newObjectId(image.index, this.host.random);
+    const id = found === undefined ? this.#newStoreId : successorId(this.#newStoreId, image.remoteStoreId);
+    await store.put(this.#markerOf(id), new TextEncoder().encode(note), { signal: this.signal });
+    return id;
+  }
+
+  /** Checks that the store has the last upload of every partition, which a copy that was made too early lacks. */
+  async #checkCopied({ remoteLogs }: MetadataImage): Promise<void> {
+    const newest = inOrder(remoteLogs).flatMap(([topicId, partitions]) =>
+      inOrder(partitions).flatMap(([partition, { entries }]) =>
+        entries.slice(-1).map((entry) => ({ topicId, partition, entry })),
+      ),
+    );
+    await forEachConcurrently(newest, CONCURRENT_CHECKS, async ({ topicId, partition, entry }) => {
+      const name = nameOf(prefixOf(this.host.clusterId(), topicId, partition), entry);
       try {
-        await store.get(marker, { range: { position: 0, length: 1 }, signal });
-        return image.remoteStoreId;
+        await this.remote.store.get(name, { range: { position: 0, length: 1 }, signal: this.signal });
       } catch (error) {
         if (!isStoreError(error, 'not-found')) throw error;
+        const { startOffset, entries } = remoteLogIn(this.host.image(), topicId, partition);
+        if (entries.length > 0 && startOffset < entry.endOffset) throw this.#wrongStore(name);
       }
-      if (hasRemoteData(image))
-        throw new ObjectStoreError(
-          'denied',
-          marker,
-          `${store.location} is not the store that holds this cluster's data, because it lacks ${marker}: ` +
-            'give all nodes the same tieredStorage.url, and copy all objects before you change it',
-        );
-    }
-    this.checkOwner();
-    this.#newStoreId ??= newObjectId(image.index, this.host.random);
-    const note = new TextEncoder().encode('Odradek recognizes its tiered storage by this object.\n');
-    await store.put(markerOf(this.#newStoreId), note, { signal });
-    return this.#newStoreId;
+    });
+  }
+
+  #markerOf(storeId: string): string {
+    return `${prefixOf(this.host.clusterId())}${storeId}.store`;
+  }
+
+  #wrongStore(missing: string): ObjectStoreError {
+    return new ObjectStoreError(
+      'denied',
+      missing,
+      `${this.remote.store.location} is not the store that holds this cluster's data, because it lacks ${missing}: ` +
+        'give all nodes the same tieredStorage.url, and copy all objects before you change it',
+    );
   }
 
   /** Waits until the time is over, the node stops, or the metadata image reaches `index`. */

@@ -42,11 +42,18 @@ export const TIERING_METRICS = {
     type: 'counter',
     help: 'Expired and orphaned objects deleted from the object store',
   },
+  suspended: {
+    name: 'odradek_tiering_deletion_suspended',
+    type: 'gauge',
+    labels: ['reason'],
+    help: '1 if this node would delete no objects: a copy of the cluster uses the store (copy), or tieredStorage.ownershipDelayMs has not passed (delay)',
+    worry: 'it stays 1 for the reason copy: expired objects accumulate',
+  },
   errors: {
     name: 'odradek_tiering_errors_total',
     type: 'counter',
     labels: ['operation'],
-    help: 'Failed operations of tiered storage: upload, retention, sweep or lookup (of a segment to read)',
+    help: 'Failed operations of tiered storage: upload, retention, sweep, claim or lookup (of a segment to read)',
     worry: 'it keeps growing',
   },
 } as const satisfies Record<string, Metric>;

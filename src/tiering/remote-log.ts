@@ -14,6 +14,7 @@ import {
 import { isStoreError } from '../object-store/object-store.ts';
 import { asError } from '../platform/as-error.ts';
 import { assert } from '../platform/assert.ts';
+import { CorruptRecords, type Gap } from '../protocol/corrupt-records.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import type { AlterRemoteLogRequest } from '../protocol/messages/alter-remote-log.ts';
 import { GENERATION_ENTRIES } from '../protocol/messages/metadata.ts';
@@ -93,7 +94,32 @@ export class RemoteLog implements RemoteTier {
       // The next segment is only read ahead, so a problem with its manifest must not fail this read.
       const next = await segments.next().catch(() => undefined);
       return this.#context.remote.reader.read(segment, offset, bytesMax, endOffset, next?.value);
+    }).catch(async (cause: unknown) => {
+      if (!(cause instanceof KafkaError && cause.code === 'CORRUPT_MESSAGE')) throw cause;
+      throw new CorruptRecords(await this.#corruptRangeAt(offset), cause.message, { cause });
     });
+  }
+
+  /** Returns the offsets of the innermost unit that holds `offset`: a manifest, a segment or a block. */
+  async #corruptRangeAt(offset: number): Promise<Gap> {
+    const holds = ({ baseOffset, endOffset }: Gap) => baseOffset <= offset && offset < endOffset;
+    let entry = this.state.entries.find(holds);
+    let range: Gap | undefined = entry;
+    try {
+      while (entry && entry.level > 0) {
+        entry = (await this.childrenOf(entry)).find(holds);
+        range = entry;
+      }
+      if (entry) {
+        const { blocks } = await this.#context.remote.reader.footer(segmentRefOf(this.prefix, entry));
+        const { baseOffset, endOffset } = blocks.find(holds) ?? entry;
+        range = { baseOffset, endOffset: Math.min(endOffset, entry.endOffset) };
+      }
+    } catch (error) {
+      if (!isStoreError(error, 'corrupt') && !isStoreError(error, 'not-found')) throw error;
+    }
+    if (!range) throw new KafkaError('OFFSET_OUT_OF_RANGE', `offset ${offset} is not in tiered storage`);
+    return range;
   }
 
   abortedBetween(fromOffset: number, toOffset: number): Promise<readonly AbortedTransaction[]> {
@@ -231,7 +257,7 @@ export class RemoteLog implements RemoteTier {
       this.#context.crashOnBug(cause);
       if (!isStoreError(cause) || cause.kind === 'unavailable' || cause.kind === 'denied') throw cause;
       // In the wrong bucket or an unmounted directory every object is missing, but nothing is lost.
-      if (cause.kind === 'not-found') await this.#context.verifyStore();
+      if (cause.kind === 'not-found') await this.#context.readMarker();
       throw new KafkaError('CORRUPT_MESSAGE', cause.message, { cause });
     }
   }

@@ -2,6 +2,7 @@
  * Deletes the objects that the metadata no longer references: expired segments, those of deleted topics, and
  * orphans of failed uploads. Nothing else deletes objects. An object that is unused according to any committed
  * image is unused permanently, so safety depends neither on clocks nor on being the current controller.
+ * That holds within one lineage. `Ownership` suspends the sweeper while there may be another.
  */
 
 import { deltaOf } from '../metadata/delta.ts';
@@ -14,16 +15,24 @@ import type { TieringContext } from './context.ts';
 import { isReferenced } from './entry-tree.ts';
 import { TIERING_METRICS } from './metrics.ts';
 import { nameOf, type ParsedName, parseName, prefixBetween, prefixOf } from './object-names.ts';
+import type { Ownership } from './ownership.ts';
 
 /** A multipart upload of this age is considered abandoned. Aborting a live one only causes a retry. */
 const ABANDONED_MS = 24 * 3600 * 1000;
 const CONCURRENT_DELETES = 16;
+/** A long sweep looks for copies of the cluster this often. */
+const OWNERSHIP_CHECK_MS = 5_000;
+
+/** Ends a sweep, because another lineage may need the objects. */
+class Suspended extends Error {}
 
 export class Sweeper {
   readonly #context: TieringContext;
+  readonly #ownership: Ownership | undefined;
 
-  constructor(context: TieringContext) {
+  constructor(context: TieringContext, ownership?: Ownership) {
     this.#context = context;
+    this.#ownership = ownership;
   }
 
   /** Sweeps whenever this node is the controller, until the node stops. */
@@ -37,12 +46,12 @@ export class Sweeper {
       const nowMs = host.clock.monotonicMs();
       if (last && (!isController() || nowMs - last.fullMs >= host.limits.tieredSweepIntervalMs))
         last = undefined;
-      if (!isController() || image.index === 0 || signal.aborted) continue;
+      if (!isController() || image.index === 0 || signal.aborted || this.#ownership?.suspension) continue;
       try {
         await (last ? this.#sweepChanges(last.image, image) : this.sweepAll(image));
         last = { image, fullMs: last?.fullMs ?? nowMs };
       } catch (error) {
-        this.#context.failed('sweep', {}, error);
+        if (!(error instanceof Suspended)) this.#context.failed('sweep', {}, error);
       }
     }
   }
@@ -87,13 +96,19 @@ export class Sweeper {
     const { host, remote, signal } = this.#context;
     this.#context.checkOwner();
     const unused: string[] = [];
-    const deleteUnused = () =>
-      Promise.all(
+    let checkAtMs = Number.NEGATIVE_INFINITY;
+    const deleteUnused = async () => {
+      if (unused.length > 0 && host.clock.monotonicMs() >= checkAtMs) {
+        if (await this.#ownership?.check()) throw new Suspended();
+        checkAtMs = host.clock.monotonicMs() + OWNERSHIP_CHECK_MS;
+      }
+      await Promise.all(
         unused.splice(0).map(async (name) => {
           await remote.store.delete(name, { signal });
           host.meter?.counter(TIERING_METRICS.deletedObjects).add();
         }),
       );
+    };
     for await (const { name } of remote.store.list(prefix, { signal })) {
       const object = parseName(name);
       if (!object || object.baseOffset >= endOffset || !(await this.#isUnused(image, object))) continue;

@@ -14,6 +14,7 @@ import { forEachConcurrently } from '../platform/worker-pool.ts';
 import { CopyThrottle } from '../replication/copy-throttle.ts';
 import { TieringContext, type TieringHost } from './context.ts';
 import { TIERING_METRICS } from './metrics.ts';
+import { type OwnedDirectory, Ownership } from './ownership.ts';
 import { PartitionUploader } from './partition-uploader.ts';
 import { RemoteLog } from './remote-log.ts';
 import { Sweeper } from './sweeper.ts';
@@ -24,6 +25,7 @@ const CONCURRENT_RETENTION_CHECKS = 16;
 
 interface TieringOptions extends TieringHost {
   readonly logs: Pick<LogDirectory, 'all' | 'slabs'>;
+  readonly directory: OwnedDirectory;
   /** Returns the leader epoch if this node serves the partition as its leader. */
   ledEpochOf(topicId: string, partition: number): number | undefined;
   isController(): boolean;
@@ -33,6 +35,7 @@ interface TieringOptions extends TieringHost {
 export class Tiering {
   readonly #options: TieringOptions;
   readonly #context: TieringContext;
+  readonly #ownership: Ownership;
   readonly #quota: CopyThrottle;
   readonly #remoteLogs = new Map<string, RemoteLog[]>();
   #uploaders = new Map<PartitionLog, PartitionUploader>();
@@ -45,6 +48,7 @@ export class Tiering {
   constructor(options: TieringOptions) {
     this.#options = options;
     this.#context = new TieringContext(options);
+    this.#ownership = new Ownership(this.#context, options.directory);
     this.#quota = new CopyThrottle(() =>
       Number(brokerConfigIn(options.image(), options.nodeId, UPLOAD_RATE) ?? Number.POSITIVE_INFINITY),
     );
@@ -53,7 +57,9 @@ export class Tiering {
 
   /** Starts the sweeper. Uploads start with the first tiered topic. */
   start(): void {
-    if (this.#options.remote) this.#spawn(new Sweeper(this.#context).run(this.#options.isController));
+    if (!this.#options.remote) return;
+    this.#spawn(this.#ownership.run());
+    this.#spawn(new Sweeper(this.#context, this.#ownership).run(this.#options.isController));
   }
 
   /** Stops all background work, and cancels its requests. */
@@ -82,6 +88,31 @@ export class Tiering {
       this.#every(Math.min(POLL_MS_MAX, retentionCheckMs, tieredUploadIntervalMs), () => this.#poll()),
     );
     this.#spawn(this.#every(retentionCheckMs, () => this.#applyRetention()));
+    this.#spawn(this.#every(Math.min(POLL_MS_MAX, retentionCheckMs), () => this.#recordMove()));
+  }
+
+  /** Commits the marker of a new store without waiting for an upload, so that the old store is rejected at once. */
+  async #recordMove(): Promise<void> {
+    const { image, remote, limits } = this.#options;
+    if (!remote || !this.#context.mayHaveMoved) return;
+    // The commit moves the fence, which would give up the uploads that a quorum recovery has lost.
+    const { led } =
+      [...this.#uploaders.values()].find(
+        ({ led }) => led.remote.state.entries.length > 0 && led.log.tiers.continuesRemote,
+      ) ?? {};
+    if (!led) return;
+    try {
+      const before = image().remoteStoreId;
+      const storeId = await this.#context.verifyStore();
+      await led.remote.commit(
+        led.leaderEpoch,
+        (state) => (storeId !== before && image().remoteStoreId === before ? state : undefined),
+        () => ({ storeId, beginIndex: image().index }),
+      );
+    } catch (error) {
+      this.#context.failed('claim', {}, error);
+      await this.#context.wait(limits.retentionCheckMs);
+    }
   }
 
   #spawn(work: Promise<void>): void {
@@ -151,6 +182,9 @@ export class Tiering {
   }
 
   async #sample(sample: Sample): Promise<void> {
+    if (this.#options.remote)
+      for (const reason of ['copy', 'delay'])
+        sample(TIERING_METRICS.suspended, this.#ownership.suspension === reason ? 1 : 0, reason);
     if (!this.#isRunning) return;
     const { topics } = this.#options.image();
     const uploaders = [...this.#uploaders.values()];

@@ -6,7 +6,7 @@ import { isPlausible } from '../log/retention.ts';
 import type { SegmentFooter, SegmentState } from '../log/segment-object/footer.ts';
 import { readFooter } from '../log/segment-object/reader.ts';
 import { writeSegmentObject } from '../log/segment-object/writer.ts';
-import { hasRemoteData, type RemoteEntry, type RemoteLogImage } from '../metadata/sections/remote-logs.ts';
+import { acceptsStore, type RemoteEntry, type RemoteLogImage } from '../metadata/sections/remote-logs.ts';
 import { assert } from '../platform/assert.ts';
 import { pooledBytes } from '../platform/node-bytes.ts';
 import type { Slabs } from '../platform/slabs.ts';
@@ -217,7 +217,7 @@ export class Upload {
     const content = { startOffset: 0, endOffset, lastEpoch: log.epochAt(endOffset - 1), entries };
     // During a cluster's first uploads, several nodes mark the store, and the first commit selects the marker.
     for (let storeId = verifiedStoreId; ; storeId = await this.#context.verifyStore()) {
-      const isOtherStore = () => host.image().remoteStoreId !== storeId && hasRemoteData(host.image());
+      const isOtherStore = () => !acceptsStore(host.image(), storeId);
       await remote.commit(
         leaderEpoch,
         // DeleteRecords may have moved the start into the new segments, or past them.

@@ -20,6 +20,7 @@ test('the log start moves before objects go, and uploads continue after everythi
   const t = await tieredTopic(1, { 'retention.ms': '4000' });
   const early: string[] = [];
   t.store.onApplied.push((operation, name) => {
+    if (name.includes('/owners/')) return;
     if (operation === 'delete' && Number(/\d{20}/.exec(name)) >= t.log().logStartOffset) early.push(name);
   });
   await t.write(18);

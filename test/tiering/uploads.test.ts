@@ -15,7 +15,7 @@ test('a segment costs one put, and everything is readable through manifests afte
   expect(await t.read()).toEqual(range(0, 40));
 });
 
-test('a quiet topic uploads on the timer, and an idle one sends no requests', async () => {
+test('a quiet topic uploads on the timer, and an idle node only looks for copies of the cluster', async () => {
   const t = await tieredTopic(1, { 'segment.bytes': '1000000' }, { tieredUploadIntervalMs: 5000 });
   await t.write(3);
   await t.wait(4000);
@@ -23,9 +23,9 @@ test('a quiet topic uploads on the timer, and an idle one sends no requests', as
   await t.wait(2000);
   expect(t.remote()).toMatchObject({ endOffset: 6, entries: { length: 1 } });
   const requests: string[] = [];
-  t.store.onApplied.push((operation) => requests.push(operation));
+  t.store.onApplied.push((operation, name) => requests.push(`${operation} ${name}`));
   await t.wait(12_000);
-  expect(requests).toEqual([]);
+  expect(requests.filter((request) => !/^list .*\/owners\/$/.test(request))).toEqual([]);
 });
 
 test("a deposed leader's upload never counts, and its successor continues in the middle of a segment", async () => {

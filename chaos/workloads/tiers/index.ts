@@ -14,7 +14,7 @@ import { checkTieredLog } from './final-logs.ts';
 
 /** The node config of a tiered run. The cache is small enough to evict. */
 export const TIERED_NODE = {
-  tieredStorage: { url: 's3://tier', cacheBytesMax: 64 * 1024, readsMax: 3 },
+  tieredStorage: { url: 's3://tier', cacheBytesMax: 64 * 1024, readsMax: 3, ownershipDelayMs: 1000 },
   limits: { tieredUploadIntervalMs: 1000, tieredSweepIntervalMs: 4000 },
 };
 

@@ -80,6 +80,19 @@ export function remoteLogIn(image: State, topicId: string, partition: number): R
   return image.remoteLogs.get(topicId)?.get(partition) ?? EMPTY_REMOTE_LOG;
 }
 
+/** Returns a store id that may replace `formerId`. Only a node that has found the former marker knows that id. */
+export const successorId = (id: string, formerId: string): string => `${id}_${formerId.split('_')[0]}`;
+
+/** True if objects in the store with this id may be committed. */
+export function acceptsStore(
+  image: typeof remoteLogs.empty & { readonly featureLevel: number },
+  storeId: string,
+): boolean {
+  const { remoteStoreId, featureLevel } = image;
+  if (storeId === remoteStoreId || !hasRemoteData(image)) return true;
+  return featureLevel >= FEATURE_LEVEL.tierOwnership && storeId.endsWith(successorId('', remoteStoreId));
+}
+
 /** True if any partition has records in the object store. */
 export function hasRemoteData(image: State): boolean {
   return !image.remoteLogs.every((partitions) => partitions.every(({ entries }) => entries.length === 0));

@@ -17,6 +17,7 @@ export function boundedDisk(disk: Disk, callsMax: number): Disk {
     syncDir: (path) => calls.run(() => disk.syncDir(path)),
     space: (path) => disk.space(path),
     bootId: () => disk.bootId(),
+    directoryId: async (path) => disk.directoryId?.(path),
   };
 }
 

@@ -60,6 +60,11 @@ export const nodeDisk: Disk = {
   },
   space: (path) => diskCall(path, diskSpace(path)),
   bootId,
+  async directoryId(path) {
+    // An inode number can be reused, but not together with its birth time.
+    const { dev, ino, birthtimeNs } = await diskCall(path, stat(path, { bigint: true }));
+    return `${dev}-${ino}-${birthtimeNs}`;
+  },
 };
 
 class NodeFile implements DiskFile {

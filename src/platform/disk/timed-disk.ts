@@ -15,6 +15,7 @@ export function timedDisk(disk: Disk, meter: Meter | undefined, log: 'partitions
     syncDir: (path) => disk.syncDir(path),
     space: (path) => disk.space(path),
     bootId: () => disk.bootId(),
+    directoryId: async (path) => disk.directoryId?.(path),
   };
 }
 
