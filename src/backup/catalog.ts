@@ -20,6 +20,12 @@ const CATALOG = 'backups/catalog/';
 /** The prefix of data objects. The id of the backup that uploaded an object follows it. */
 export const DATA = 'backups/data/';
 
+/** The prefix of the second copies of manifests and metadata, without which no record could be restored. */
+export const SPARES = 'backups/spares/';
+
+/** Left by a prune that removes the last backup, so that the store is not mistaken for an empty mount point. */
+export const EMPTIED = 'backups/emptied';
+
 const BACKUP_ID = /^(\d{4})(\d\d)(\d\dT\d\d)(\d\d)(\d\d\.\d{3}Z)-[0-9a-f]{6}$/;
 
 /** A manifest or a checkpoint in the store. */
@@ -31,9 +37,12 @@ export interface CatalogEntry extends ObjectInfo {
 /** Returns the object name of a backup's manifest or checkpoint. */
 export const entryName = (id: string, kind: CatalogEntry['kind']): string => `${CATALOG}${id}.${kind}.json`;
 
-/** Returns the id of the backup that uploaded a data object, or undefined if no backup did. */
+/** Returns the object name of the second copy of a backup's manifest or metadata. */
+export const spareName = (id: string, kind: 'manifest' | 'metadata'): string => `${SPARES}${id}/${kind}`;
+
+/** Returns the id of the backup that uploaded a data object or a spare, or undefined if no backup did. */
 export function ownerOf(name: string): string | undefined {
-  const [id = ''] = name.slice(DATA.length).split('/');
+  const [, , id = ''] = name.split('/');
   return BACKUP_ID.test(id) ? id : undefined;
 }
 
@@ -85,20 +94,52 @@ export async function listData(store: ReadableObjectStore): Promise<Map<string, 
   return sizes;
 }
 
+/** True if no backup has ever written to the store, or if it is not mounted. */
+export async function isUnused(store: ReadableObjectStore): Promise<boolean> {
+  for await (const _ of store.list('backups/')) return false;
+  return true;
+}
+
+/** Returns a test for the data objects that exist with the expected size, and are not archived. */
+export async function listReadable(
+  store: ReadableObjectStore,
+): Promise<(object: Pick<ObjectInfo, 'name' | 'sizeBytes'>) => boolean> {
+  const sizes = new Map<string, number>();
+  for await (const { name, sizeBytes, isArchived } of store.list(DATA))
+    if (!isArchived) sizes.set(name, sizeBytes);
+  return ({ name, sizeBytes }) => sizes.get(name) === sizeBytes;
+}
+
 /** Reads a manifest or a checkpoint. Returns undefined if it does not exist. */
 export async function readEntry(
   store: ReadableObjectStore,
   { id, kind }: Pick<CatalogEntry, 'id' | 'kind'>,
 ): Promise<Manifest | Checkpoint | undefined> {
-  const name = entryName(id, kind);
   try {
-    const backup = (kind === 'manifest' ? decodeManifest : decodeCheckpoint)(name, await store.get(name));
-    if (backup.id !== id) throw corruptObject(name, 'it belongs to another backup');
-    return backup;
+    return await readDocument(store, entryName(id, kind), { id, kind });
   } catch (error) {
     if (isStoreError(error, 'not-found')) return undefined;
-    throw error;
+    if (kind !== 'manifest' || !isUnreadable(error)) throw error;
+    return orSpare(error, readDocument(store, spareName(id, kind), { id, kind }));
   }
+}
+
+/** Reads one copy of a manifest or a checkpoint. */
+export async function readDocument(
+  store: ReadableObjectStore,
+  name: string,
+  { id, kind }: Pick<CatalogEntry, 'id' | 'kind'>,
+): Promise<Manifest | Checkpoint> {
+  const backup = (kind === 'manifest' ? decodeManifest : decodeCheckpoint)(name, await store.get(name));
+  if (backup.id !== id) throw corruptObject(name, 'it belongs to another backup');
+  return backup;
+}
+
+/** Returns the spare, or throws the error of the first copy if the spare is lost too. */
+function orSpare<T>(first: unknown, spare: Promise<T>): Promise<T> {
+  return spare.catch((error: unknown) => {
+    throw isUnreadable(error) || isStoreError(error, 'not-found') ? first : error;
+  });
 }
 
 /** True for the error of an object that exists, but is corrupt or was written by a newer release. */
@@ -118,18 +159,32 @@ export async function readManifest(store: ReadableObjectStore, id: string): Prom
 
 /** Reads the cluster metadata of a backup. @throws BackupError, ObjectStoreError */
 export async function readImage(store: ReadableObjectStore, manifest: Manifest): Promise<MetadataImage> {
-  const { id, featureLevel, metadata } = manifest;
+  try {
+    return await readImageFrom(store, manifest.metadata.name, manifest);
+  } catch (error) {
+    if (!manifest.hasSpares || !(isStoreError(error, 'corrupt') || isStoreError(error, 'not-found')))
+      throw error;
+    return orSpare(error, readImageFrom(store, spareName(manifest.id, 'metadata'), manifest));
+  }
+}
+
+/** Reads one copy of the cluster metadata. */
+export async function readImageFrom(
+  store: ReadableObjectStore,
+  name: string,
+  { id, featureLevel, metadata }: Manifest,
+): Promise<MetadataImage> {
   if (featureLevel > PROTOCOL_VERSION)
     throw new BackupError(
       'UNSUPPORTED',
       `the backup ${id} has feature level ${featureLevel}, and this release supports ${PROTOCOL_VERSION}; upgrade Odradek`,
     );
-  const bytes = await store.get(metadata.name);
+  const bytes = await store.get(name);
   if (bytes.length !== metadata.sizeBytes || crc32c(bytes) !== metadata.checksum)
-    throw corruptObject(metadata.name, 'its checksum does not match');
+    throw corruptObject(name, 'its checksum does not match');
   try {
     return decodeSnapshot(bytes, metadata.index);
   } catch (error) {
-    throw corruptObject(metadata.name, asError(error).message);
+    throw corruptObject(name, asError(error).message);
   }
 }

@@ -5,25 +5,31 @@
 
 import type { Cluster } from '../client/cluster/cluster.ts';
 import { abortedError } from '../client/waiting.ts';
-import { isStoreError, type ObjectStore } from '../object-store/object-store.ts';
+import { KNOWN_IDS_MAX } from '../metadata/sections/backups.ts';
+import type { ObjectStore } from '../object-store/object-store.ts';
+import { whileUnavailable } from '../object-store/retrying-store.ts';
 import { asError } from '../platform/as-error.ts';
 import { assert } from '../platform/assert.ts';
-import { backoffMs, retry, sleep } from '../platform/time/retry.ts';
+import { sleep } from '../platform/time/retry.ts';
 import { TokenBucket } from '../platform/time/token-bucket.ts';
 import { forEachConcurrently } from '../platform/worker-pool.ts';
 import { crc32c } from '../protocol/crc32c.ts';
-import type { Cut } from '../protocol/messages/backups.ts';
+import { type Cut, isExcluded } from '../protocol/messages/backups.ts';
 import {
   type CatalogEntry,
   DATA,
   entryName,
   isUnreadable,
+  isUnused,
   listCatalog,
   listData,
+  listReadable,
   newBackupId,
   readEntry,
+  spareName,
 } from './catalog.ts';
 import { BackupError } from './errors.ts';
+import { isLost } from './inspect.ts';
 import {
   bytesOf,
   type Checkpoint,
@@ -34,7 +40,7 @@ import {
   uncoveredPartition,
 } from './manifest.ts';
 import { type CopyContext, PartitionCopy } from './partition-copy.ts';
-import { BackupSource, RETRY_MS } from './source.ts';
+import { BackupSource } from './source.ts';
 
 const ATTEMPTS_MAX = 5;
 const SEGMENT_BYTES = 128 * 2 ** 20;
@@ -46,8 +52,6 @@ const CHECKPOINT_INTERVAL_MS = 10_000;
 const PROGRESS_INTERVAL_MS = 250;
 /** Unused time counts towards later bytes up to this limit, so that latency does not lower the rate. */
 const BURST_MS = 250;
-const STORE_BACKOFF_MS = 200;
-const STORE_BACKOFF_MS_MAX = 5_000;
 
 /** The progress of a running backup. */
 interface BackupProgress {
@@ -64,6 +68,12 @@ export interface CreateOptions {
   readonly store: ObjectStore;
   /** Copies everything instead of sharing objects with earlier backups. */
   readonly isFull?: boolean | undefined;
+  /** Leaves out the records of these topics. A name that ends with `*` is a prefix. */
+  readonly excludedTopics?: readonly string[] | undefined;
+  /** Skips the records that are corrupt in the cluster, and lists them as gaps. Otherwise they fail the backup. */
+  readonly allowGaps?: boolean | undefined;
+  /** Accepts an empty store at a location that held earlier backups of the cluster. */
+  readonly isNewLocation?: boolean | undefined;
   /** Limits the rate at which records are read. Unlimited by default. */
   readonly bytesPerSecondMax?: number | undefined;
   /** The number of partitions that are copied at a time. */
@@ -82,14 +92,18 @@ export async function createBackup(options: CreateOptions): Promise<Manifest> {
   const { cluster, store, signal = new AbortController().signal } = options;
   const ownIds: string[] = [];
   for (;;) {
-    // Retrying the first request would only delay the report of a wrong location.
-    const list = () => listCatalog(store);
-    const catalog = await (ownIds.length === 0 ? list() : retrying(options, signal, list));
+    const catalog = await retrying(options, signal, () => listCatalog(store));
     const id = newBackupId(cluster.runtime.clock.wallMs(), cluster.runtime.random, catalog.at(-1)?.id);
     ownIds.push(id);
-    const candidates = catalog.filter((entry) => !options.isFull || ownIds.includes(entry.id));
+    const candidates = catalog.filter(
+      (entry) => !entry.isArchived && (!options.isFull || ownIds.includes(entry.id)),
+    );
+    const mustBeNew =
+      catalog.length === 0 &&
+      !options.isNewLocation &&
+      (await retrying(options, signal, () => isUnused(store)));
     try {
-      return await new Attempt(options, id).run(candidates, signal);
+      return await new Attempt(options, id, mustBeNew).run(candidates, signal);
     } catch (error) {
       if (!(error instanceof BackupError && error.code === 'INVALIDATED')) throw error;
       if (ownIds.length === ATTEMPTS_MAX)
@@ -109,15 +123,7 @@ function retrying<T>(
   request: () => Promise<T>,
 ): Promise<T> {
   const { clock, timers } = cluster.runtime;
-  let deadlineMs: number | undefined;
-  const onFailure = (error: unknown, failures: number): number => {
-    if (!isStoreError(error, 'unavailable') || signal.aborted) throw error;
-    if (deadlineMs === undefined) onWarning?.(`${error.message}; retrying`);
-    deadlineMs ??= clock.monotonicMs() + RETRY_MS;
-    if (clock.monotonicMs() >= deadlineMs) throw error;
-    return backoffMs(failures, STORE_BACKOFF_MS, STORE_BACKOFF_MS_MAX);
-  };
-  return retry(timers, request, onFailure, signal);
+  return whileUnavailable({ clock, timers, onWarning }, signal, request);
 }
 
 /** The earlier backup with which an attempt shares objects. */
@@ -129,6 +135,8 @@ interface Base {
 class Attempt {
   readonly #options: CreateOptions;
   readonly #id: string;
+  /** True if the store is empty, which is expected only of a location that the cluster has never used. */
+  readonly #mustBeNew: boolean;
   /** Fires with the first error, or when the attempt is over. */
   readonly #stop = new AbortController();
   readonly #source: BackupSource;
@@ -143,8 +151,9 @@ class Attempt {
   #mayBeComplete = false;
   #copiedBytes = 0;
 
-  constructor(options: CreateOptions, id: string) {
+  constructor(options: CreateOptions, id: string, mustBeNew: boolean) {
     this.#options = options;
+    this.#mustBeNew = mustBeNew;
     this.#id = id;
     this.#source = new BackupSource(options.cluster, id, this.#stop.signal);
   }
@@ -164,7 +173,7 @@ class Attempt {
       throw this.#stop.signal.reason;
     }
     await this.#source
-      .end({ timeMs: manifest.timeMs, sizeBytes: bytesOf(objectsOf(manifest)) })
+      .end({ timeMs: manifest.timeMs, sizeBytes: bytesOf(objectsOf(manifest)) }, store.location)
       .catch((error) =>
         onWarning?.(`the backup is complete, but the cluster did not record it: ${asError(error).message}`),
       );
@@ -174,8 +183,17 @@ class Attempt {
   }
 
   async #create(candidates: readonly CatalogEntry[]): Promise<Manifest> {
-    const { store } = this.#options;
-    const { holdId, leaseMs, cut } = await this.#source.begin();
+    const { store, excludedTopics = [], onWarning } = this.#options;
+    const { holdId, leaseMs, cut } = await this.#source.begin(excludedTopics);
+    if (this.#mustBeNew && cut.knownLocations.includes(store.location))
+      throw new BackupError(
+        'NOT_FOUND',
+        `${store.location} held backups of this cluster, but is empty now; check that it is mounted, ` +
+          'or use --new-location if they were removed on purpose',
+      );
+    for (const pattern of excludedTopics)
+      if (!cut.topics.some(({ name }) => isExcluded(name, [pattern])))
+        onWarning?.(`no topic matches the exclusion "${pattern}"`);
     this.#every(leaseMs / RENEWALS_PER_LEASE, () => this.#renew(holdId));
     const snapshot = await this.#source.readMetadata(holdId);
     await this.#plan(cut, await this.#findBase(candidates, cut));
@@ -183,6 +201,7 @@ class Attempt {
     this.#every(PROGRESS_INTERVAL_MS, async () => this.#report());
     const name = `${DATA}${this.#id}/metadata`;
     await this.#retrying(() => store.put(name, snapshot));
+    await this.#retrying(() => store.put(spareName(this.#id, 'metadata'), snapshot));
     await this.#copyPartitions();
     const metadata = {
       name,
@@ -190,18 +209,52 @@ class Attempt {
       checksum: crc32c(snapshot),
       index: cut.metadataIndex,
     };
-    const manifest: Manifest = { ...this.#contents(cut), featureLevel: cut.featureLevel, metadata };
+    const foreignIds = await this.#foreignIds(cut);
+    const manifest: Manifest = {
+      ...this.#contents(cut),
+      ...(foreignIds.length > 0 && { foreignIds }),
+      featureLevel: cut.featureLevel,
+      metadata,
+      hasSpares: true,
+    };
     // Readers make the same check, which would otherwise fail only when the backup is needed.
     const uncovered = uncoveredPartition(manifest);
     assert(uncovered === undefined, 'the segments of a manifest cover each partition', { uncovered });
     const stored = await this.#retrying(() => listData(store));
     const lost = objectsOf(manifest).find((object) => stored.get(object.name) !== object.sizeBytes);
     if (lost) throw new BackupError('INVALIDATED', `the object ${lost.name} disappeared from the store`);
+    const document = encodeDocument(manifest);
+    await this.#retrying(() => store.put(spareName(this.#id, 'manifest'), document));
     // Without the hold, compaction may have removed records in favor of ones that follow the cut.
     await this.#renew(holdId);
     this.#mayBeComplete = true;
-    await this.#retrying(() => store.put(entryName(this.#id, 'manifest'), encodeDocument(manifest)));
+    await this.#retrying(() => store.put(entryName(this.#id, 'manifest'), document));
     return manifest;
+  }
+
+  /** Finds the earlier backups that a copy of this cluster created, or its original. */
+  async #foreignIds({ clusterId, knownBackupIds }: Cut): Promise<string[]> {
+    const { store } = this.#options;
+    const known = new Set(knownBackupIds);
+    const catalog = await this.#retrying(() => listCatalog(store));
+    // The cluster forgets its oldest ids. For those, the oldest known backup in the store has the answer.
+    const [oldestKnown = ''] = known.size < KNOWN_IDS_MAX ? [] : knownBackupIds;
+    const read = (entry: CatalogEntry) =>
+      this.#retrying(() => readEntry(store, entry)).catch((error: unknown) => {
+        if (isUnreadable(error) || isLost(error)) return undefined;
+        throw error;
+      });
+    const witness = oldestKnown && catalog.find(({ id, kind }) => kind === 'manifest' && known.has(id));
+    const inherited = (witness && (await read(witness))?.foreignIds) || [];
+    const foreign = new Set<string>();
+    for (const entry of catalog) {
+      if (entry.id >= this.#id || known.has(entry.id)) continue;
+      if (
+        entry.id < oldestKnown ? inherited.includes(entry.id) : (await read(entry))?.clusterId === clusterId
+      )
+        foreign.add(entry.id);
+    }
+    return [...foreign];
   }
 
   async #findBase(
@@ -217,7 +270,7 @@ class Attempt {
         const backup = await this.#retrying(() => readEntry(store, entry));
         if (backup?.clusterId === clusterId) return { entry, backup };
       } catch (error) {
-        if (!isUnreadable(error)) throw error;
+        if (!isUnreadable(error) && !isLost(error)) throw error;
         onWarning?.(`${error.message}; this backup does not depend on it`);
       }
     }
@@ -231,7 +284,8 @@ class Attempt {
     const earlier = new Map(base?.backup.topics.map(({ topicId, partitions }) => [topicId, partitions]));
     for (const topic of cut.topics) {
       const before = earlier.get(topic.topicId);
-      const copies = topic.partitions.map(
+      // An excluded topic has no copies, so the first renewal ends its hold.
+      const copies = (this.#isExcluded(topic.name) ? [] : topic.partitions).map(
         (each) => new PartitionCopy(context, topic, each, before?.[each.partition]),
       );
       this.#copies.set(topic.topicId, copies);
@@ -242,9 +296,9 @@ class Attempt {
     // A prune that missed the checkpoint spares only the objects that the base still refers to.
     const current = await this.#retrying(() => readEntry(store, base.entry));
     const spared = new Set(current && segmentsOf(current).map(({ name }) => name));
-    const stored = await this.#retrying(() => listData(store));
+    const isReadable = await this.#retrying(() => listReadable(store));
     for (const copy of [...this.#copies.values()].flat())
-      copy.shareOnly(({ name, sizeBytes }) => spared.has(name) && stored.get(name) === sizeBytes);
+      copy.shareOnly((segment) => spared.has(segment.name) && isReadable(segment));
     if (current && 'isStopped' in current && current.isStopped)
       await store.delete(base.entry.name).catch(() => {});
   }
@@ -265,6 +319,7 @@ class Attempt {
       store,
       signal,
       segmentBytes,
+      allowGaps: this.#options.allowGaps === true,
       chunkBytes: Math.ceil(Math.min(CHUNK_BYTES, segmentBytes / 4, bytesPerSecondMax / 4)),
       retrying: (upload) => this.#retrying(upload),
       nameFor: ({ topicId, partition }, offset) => {
@@ -278,7 +333,7 @@ class Attempt {
         bytesMax,
       ) => {
         const request = { topic, topicId, partition, offset, bytesMax, metadataIndex, endOffset, lastEpoch };
-        const chunk = await this.#source.readRecords(leaderId, request);
+        const chunk = await this.#source.readRecords(leaderId, { ...request, reportsGaps: true });
         const bytes = chunk.records.reduce((sum, { length }) => sum + length, 0);
         const waitMs = budget?.take(bytes, bytesPerSecondMax, clock.monotonicMs()) ?? 0;
         if (waitMs > 0) await sleep(timers, waitMs, signal);
@@ -324,16 +379,24 @@ class Attempt {
   }
 
   #contents({ clusterId, timeMs, topics }: Cut): Omit<Checkpoint, 'isStopped'> {
+    const excludedTopics = topics.map(({ name }) => name).filter((name) => this.#isExcluded(name));
     return {
       id: this.#id,
       clusterId,
       timeMs,
-      topics: topics.map(({ name, topicId }) => ({
-        name,
-        topicId,
-        partitions: (this.#copies.get(topicId) ?? []).map(({ entry }) => entry),
-      })),
+      topics: topics
+        .filter(({ name }) => !this.#isExcluded(name))
+        .map(({ name, topicId }) => ({
+          name,
+          topicId,
+          partitions: (this.#copies.get(topicId) ?? []).map(({ entry }) => entry),
+        })),
+      ...(excludedTopics.length > 0 && { excludedTopics }),
     };
+  }
+
+  #isExcluded(topic: string): boolean {
+    return isExcluded(topic, this.#options.excludedTopics ?? []);
   }
 
   #report(): void {

@@ -4,8 +4,9 @@
  * `NOT_FOUND`: the store has no such complete backup. `UNSUPPORTED`: a newer release wrote it.
  * `INVALIDATED`: something that the operation relied on has changed, so it must start again.
  * `CONFLICT`: the operation could destroy data that another backup needs.
+ * `CORRUPT`: the cluster cannot read some of its records.
  */
-type BackupErrorCode = 'NOT_FOUND' | 'UNSUPPORTED' | 'INVALIDATED' | 'CONFLICT';
+type BackupErrorCode = 'NOT_FOUND' | 'UNSUPPORTED' | 'INVALIDATED' | 'CONFLICT' | 'CORRUPT';
 
 /** A backup could not be created, read or pruned. */
 export class BackupError extends Error {

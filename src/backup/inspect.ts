@@ -1,18 +1,36 @@
 /** Lists and verifies backups. Both need only read access to the store, and no cluster. */
 
 import { readFooter, verifySegmentObject } from '../log/segment-object/reader.ts';
-import { isStoreError, type ReadableObjectStore } from '../object-store/object-store.ts';
+import {
+  ArchivedObjectError,
+  corruptObject,
+  isStoreError,
+  type ObjectStoreError,
+  type ReadableObjectStore,
+} from '../object-store/object-store.ts';
 import { forEachConcurrently } from '../platform/worker-pool.ts';
 import {
   type CatalogEntry,
+  entryName,
   isUnreadable,
   listCatalog,
   ownerOf,
+  readDocument,
   readEntry,
-  readImage,
+  readImageFrom,
   readManifest,
+  spareName,
 } from './catalog.ts';
-import { bytesOf, type Checkpoint, type Manifest, objectsOf, segmentsOf } from './manifest.ts';
+import { BackupError } from './errors.ts';
+import {
+  type BackupGap,
+  bytesOf,
+  type Checkpoint,
+  gapsOf,
+  type Manifest,
+  objectsOf,
+  segmentsOf,
+} from './manifest.ts';
 
 const CONCURRENCY = 4;
 
@@ -28,6 +46,8 @@ export interface BackupSummary {
   readonly sizeBytes: number;
   /** The size of the objects that it does not share with earlier backups. */
   readonly addedBytes: number;
+  readonly gaps: readonly BackupGap[];
+  readonly excludedTopics: readonly string[];
 }
 
 /** A backup whose manifest or checkpoint is corrupt, or was written by a newer release. */
@@ -39,7 +59,7 @@ interface UnreadableBackup {
 
 /** Summarizes a manifest or a checkpoint. */
 export function summaryOf(backup: Manifest | Checkpoint): BackupSummary {
-  const { id, clusterId, timeMs, topics } = backup;
+  const { id, clusterId, timeMs, topics, excludedTopics = [] } = backup;
   const objects = objectsOf(backup);
   return {
     id,
@@ -49,6 +69,8 @@ export function summaryOf(backup: Manifest | Checkpoint): BackupSummary {
     topics: topics.length,
     sizeBytes: bytesOf(objects),
     addedBytes: bytesOf(objects.filter(({ name }) => ownerOf(name) === id)),
+    gaps: gapsOf(backup),
+    excludedTopics,
   };
 }
 
@@ -69,7 +91,11 @@ export async function listBackups(store: ReadableObjectStore): Promise<(BackupSu
   return listed.sort((a, b) => (a.id < b.id ? -1 : 1));
 }
 
-/** An object that is missing or corrupt. */
+/** True for the error of an object that is missing, corrupt or archived, as opposed to a failure of the store. */
+export const isLost = (error: unknown): error is ObjectStoreError =>
+  isStoreError(error, 'corrupt') || isStoreError(error, 'not-found') || error instanceof ArchivedObjectError;
+
+/** An object that is missing, corrupt or archived. */
 interface BackupProblem {
   readonly object: string;
   /** The partition that the object belongs to, such as `orders-0`, or `metadata` or `manifest`. */
@@ -83,6 +109,8 @@ export interface Verification {
   readonly objects: number;
   readonly sizeBytes: number;
   readonly problems: readonly BackupProblem[];
+  /** The records that were already corrupt when the backup was created. */
+  readonly gaps: readonly BackupGap[];
 }
 
 interface VerifyOptions {
@@ -102,13 +130,23 @@ export async function verifyBackup(
   const problems: BackupProblem[] = [];
   const check = <T>(contents: string, read: Promise<T>): Promise<T | undefined> =>
     read.catch((error: unknown) => {
-      if (!isStoreError(error) || (error.kind !== 'corrupt' && error.kind !== 'not-found')) throw error;
+      if (!isLost(error)) throw error;
       problems.push({ object: error.objectName, contents, message: error.message });
       return undefined;
     });
   const manifest = await check('manifest', readManifest(store, id));
-  if (!manifest) return { id, objects: 0, sizeBytes: 0, problems };
-  await check('metadata', readImage(store, manifest));
+  if (!manifest) return { id, objects: 0, sizeBytes: 0, problems, gaps: [] };
+  await check('metadata', readImageFrom(store, manifest.metadata.name, manifest));
+  if (manifest.hasSpares) {
+    await check('metadata', readImageFrom(store, spareName(id, 'metadata'), manifest));
+    for (const name of [entryName(id, 'manifest'), spareName(id, 'manifest')]) {
+      const copy = readDocument(store, name, { id, kind: 'manifest' }).catch((error: unknown) => {
+        // The other copy has a known version, so an unknown one is a corrupt byte.
+        throw error instanceof BackupError ? corruptObject(name, 'its version is invalid') : error;
+      });
+      await check('manifest', copy);
+    }
+  }
   const segments = manifest.topics.flatMap(({ name, partitions }) =>
     partitions.flatMap((each) =>
       each.segments.map((segment) => ({ segment, contents: `${name}-${each.partition}` })),
@@ -123,5 +161,5 @@ export async function verifyBackup(
     onProgress?.(checkedBytes, totalBytes);
   });
   const objects = objectsOf(manifest);
-  return { id, objects: objects.length, sizeBytes: bytesOf(objects), problems };
+  return { id, objects: objects.length, sizeBytes: bytesOf(objects), problems, gaps: gapsOf(manifest) };
 }

@@ -39,6 +39,8 @@ const partition = z.object({
   openTransactions: z.array(z.object({ producerId: count, firstOffset: count, isCommitted: z.boolean() })),
   /** The offsets that were corrupt in the cluster. The segments cover them with batches without records. */
   gaps: z.array(z.object({ baseOffset: count, endOffset: count })).optional(),
+  /** Compaction may have removed records below this offset. */
+  compactedOffset: count.optional(),
 });
 
 const contents = z.object({
@@ -53,7 +55,12 @@ const contents = z.object({
   foreignIds: z.array(z.string()).optional(),
 });
 
-const manifest = contents.extend({ featureLevel: count, metadata: z.object({ ...stored, index: count }) });
+const manifest = contents.extend({
+  featureLevel: count,
+  metadata: z.object({ ...stored, index: count }),
+  /** True if the manifest and the metadata have a second copy. */
+  hasSpares: z.boolean().optional(),
+});
 
 /** `isStopped` is true if the backup's process will write nothing more. */
 const checkpoint = contents.extend({ isStopped: z.boolean() });
@@ -133,6 +140,26 @@ export function segmentsOf({ topics }: Pick<Manifest, 'topics'>): SegmentBackup[
 /** Returns every data object that a backup refers to. */
 export function objectsOf(backup: Manifest | Checkpoint): Pick<SegmentBackup, 'name' | 'sizeBytes'>[] {
   return [...('metadata' in backup ? [backup.metadata] : []), ...segmentsOf(backup)];
+}
+
+/** Offsets of a partition that were corrupt in the cluster. `endOffset` is exclusive. */
+export interface BackupGap {
+  readonly topic: string;
+  readonly partition: number;
+  readonly baseOffset: number;
+  readonly endOffset: number;
+}
+
+/** Returns the gaps of all partitions. */
+export function gapsOf({ topics }: Pick<Manifest, 'topics'>): BackupGap[] {
+  return topics.flatMap(({ name: topic, partitions }) =>
+    partitions.flatMap(({ partition, gaps = [] }) => gaps.map((gap) => ({ topic, partition, ...gap }))),
+  );
+}
+
+/** True if `later` is a backup of the cluster that took `earlier`, and not of a copy of that cluster. */
+export function descendsFrom(later: Manifest, earlier: Pick<Manifest, 'id' | 'clusterId'>): boolean {
+  return later.clusterId === earlier.clusterId && !later.foreignIds?.includes(earlier.id);
 }
 
 /** Returns the total size of objects. */

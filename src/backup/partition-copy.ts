@@ -1,10 +1,12 @@
 /** Copies one partition up to the cut, and shares the segments of an earlier backup where that is safe. */
 
+import { emptyBatch } from '../log/gaps.ts';
 import type { EpochStart } from '../log/leader-epochs.ts';
 import { writeSegmentObject } from '../log/segment-object/writer.ts';
 import type { AbortedTransaction } from '../log/transactions.ts';
 import type { ObjectStore } from '../object-store/object-store.ts';
 import { assert } from '../platform/assert.ts';
+import type { Gap } from '../protocol/corrupt-records.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
@@ -27,6 +29,7 @@ export interface CopyContext {
   readonly signal: AbortSignal;
   readonly segmentBytes: number;
   readonly chunkBytes: number;
+  readonly allowGaps: boolean;
   read(topic: CutTopic, cut: CutPartition, offset: number, bytesMax: number): Promise<Chunk>;
   /** Returns an object name that has never been used. */
   nameFor(cut: CutPartition, offset: number): string;
@@ -43,6 +46,9 @@ interface Scanned {
   readonly epochs: EpochStart[];
   /** The first offset of each transaction without a marker so far, keyed by producer id. */
   readonly open: Map<number, number>;
+  readonly gaps: Gap[];
+  /** The records outside control batches. */
+  recordCount: number;
 }
 
 export class PartitionCopy {
@@ -59,6 +65,10 @@ export class PartitionCopy {
    * is set.
    */
   #segments: SegmentBackup[] = [];
+  /** Invariant: within `#segments`. */
+  #gaps: Gap[] = [];
+  /** True while some of the segments belong to an earlier backup. */
+  #isSharing = false;
   #open = new Map<number, number>();
   /** The leader epoch in which all copied batches were read, or `several`. */
   #readIn: number | 'several' | undefined;
@@ -89,6 +99,8 @@ export class PartitionCopy {
         firstOffset,
         isCommitted: committingProducerIds.includes(producerId),
       })),
+      ...(this.#gaps.length > 0 && { gaps: [...this.#gaps] }),
+      ...(this.cut.compactedOffset > 0 && { compactedOffset: this.cut.compactedOffset }),
     };
   }
 
@@ -111,7 +123,7 @@ export class PartitionCopy {
   async run(): Promise<void> {
     assert(!this.isDone && this.#segments.length === 0, 'a partition is copied once');
     if (this.#base && (await this.#continues(this.#base))) {
-      this.#segments = this.#base.segments;
+      await this.#adopt(this.#base);
       this.#readIn = 'several';
     }
     this.#base = undefined;
@@ -122,6 +134,8 @@ export class PartitionCopy {
         if (!(error instanceof Discontinuity)) throw error;
         if (++restarts > RESTARTS_MAX) throw this.#invalidated('kept changing while it was copied');
         this.#segments = [];
+        this.#gaps = [];
+        this.#isSharing = false;
         this.#open.clear();
         this.#readIn = undefined;
       }
@@ -143,6 +157,9 @@ export class PartitionCopy {
     );
     const [first, last] = [segments[0], segments.at(-1)];
     if (!first || !last || first.baseOffset > startOffset || base.endOffset > endOffset) return [];
+    // A topic that is no longer compacted would keep the values that compaction has since removed permanently.
+    const wasCompacted = base.isCompacted || (base.compactedOffset ?? 0) !== this.cut.compactedOffset;
+    if (wasCompacted && !this.topic.isCompacted) return [];
     if (this.#mayBeCompacted && bytesOf(segments) > GROWTH_MAX * sizeBytes + smallBytes) return [];
     return last.endOffset < endOffset && last.sizeBytes < smallBytes ? segments.slice(0, -1) : segments;
   }
@@ -154,9 +171,53 @@ export class PartitionCopy {
     return (await this.#context.read(this.topic, this.cut, endOffset, 0)).previousEpoch === lastEpoch;
   }
 
+  /** Adopts the earlier backup's segments, up to the first one with a gap that the cluster can now fill. */
+  async #adopt({ segments, gaps = [] }: PartitionBackup): Promise<void> {
+    const { startOffset } = this.cut;
+    let sharedOffset = segments.at(-1)?.endOffset ?? 0;
+    const current = gaps
+      .filter(({ endOffset }) => endOffset > startOffset)
+      .map(({ baseOffset, endOffset }) => ({ baseOffset: Math.max(baseOffset, startOffset), endOffset }));
+    for (const { baseOffset, endOffset } of current) {
+      if (baseOffset >= sharedOffset) break;
+      for (let offset = baseOffset; offset < endOffset && baseOffset < sharedOffset; ) {
+        const { gapEndOffset = 0 } = await this.#read(offset, 1);
+        if (gapEndOffset === 0) sharedOffset = baseOffset;
+        offset = gapEndOffset;
+      }
+    }
+    this.#segments = segments.filter(({ endOffset }) => endOffset <= sharedOffset);
+    this.#gaps = current.filter(({ endOffset }) => endOffset <= this.#offset);
+    this.#isSharing = this.#segments.length > 0;
+  }
+
+  /** Reads a chunk. A batch without records stands in for a corrupt range, so that offsets stay contiguous. */
+  async #read(offset: number, bytesMax: number): Promise<Chunk> {
+    const chunk = await this.#context.read(this.topic, this.cut, offset, bytesMax);
+    const { gapEndOffset: endOffset = 0, previousEpoch } = chunk;
+    if (endOffset === 0) return chunk;
+    if (!this.#context.allowGaps)
+      throw new BackupError(
+        'CORRUPT',
+        `the offsets ${offset} to ${endOffset - 1} of ${this.topic.name}-${this.cut.partition} are corrupt in the ` +
+          'cluster; use --allow-gaps to back up everything else',
+      );
+    return {
+      ...chunk,
+      records: [emptyBatch({ baseOffset: offset, endOffset }, previousEpoch)],
+      nextOffset: endOffset,
+    };
+  }
+
   async #copySegment(): Promise<void> {
     const { store, signal } = this.#context;
-    const scanned: Scanned = { aborted: new Map(), epochs: [], open: new Map(this.#open) };
+    const scanned: Scanned = {
+      aborted: new Map(),
+      epochs: [],
+      open: new Map(this.#open),
+      gaps: [],
+      recordCount: 0,
+    };
     const { name, sizeBytes, checksum, baseOffset, endOffset, maxTimestamp } = await writeSegmentObject(
       store,
       this.#context.nameFor(this.cut, this.#offset),
@@ -171,7 +232,12 @@ export class PartitionCopy {
     const continues = this.#segments.length === 0 ? baseOffset <= fromOffset : baseOffset === fromOffset;
     assert(continues, 'a segment continues the previous one', { name, baseOffset, fromOffset });
     assert(endOffset <= this.cut.endOffset, 'a segment ends within the cut', { name, endOffset });
-    this.#segments.push({ name, sizeBytes, checksum, baseOffset, endOffset, maxTimestamp });
+    const { recordCount } = scanned;
+    this.#segments.push({ name, sizeBytes, checksum, baseOffset, endOffset, maxTimestamp, recordCount });
+    for (const gap of scanned.gaps) {
+      const adjacent = this.#gaps.at(-1)?.endOffset === gap.baseOffset ? this.#gaps.pop() : undefined;
+      this.#gaps.push({ baseOffset: (adjacent ?? gap).baseOffset, endOffset: gap.endOffset });
+    }
     this.#open = scanned.open;
   }
 
@@ -179,7 +245,7 @@ export class PartitionCopy {
   async *#runs(scanned: Scanned): AsyncGenerator<Uint8Array> {
     const { segmentBytes, chunkBytes } = this.#context;
     const { stableOffset, endOffset } = this.cut;
-    const read = (offset: number) => this.#context.read(this.topic, this.cut, offset, chunkBytes);
+    const read = (offset: number) => this.#read(offset, chunkBytes);
     this.#readOffset = this.#offset;
     let next: Promise<Chunk> | undefined = read(this.#offset);
     for (let bytes = 0; next; ) {
@@ -192,6 +258,7 @@ export class PartitionCopy {
       this.#readIn = (this.#readIn ?? leaderEpoch) === leaderEpoch ? leaderEpoch : 'several';
       for (const each of chunk.aborted) scanned.aborted.set(each.lastOffset, each);
       if (records.length === 0) throw this.#invalidated('was compacted beyond the end of the backup');
+      if (chunk.gapEndOffset) scanned.gaps.push({ baseOffset: this.#readOffset, endOffset: nextOffset });
       for (const run of records) {
         for (let position = 0; position < run.length; ) {
           const header = readBatchHeader(run, position);
@@ -208,7 +275,8 @@ export class PartitionCopy {
     }
   }
 
-  #scan(header: RecordBatchHeader, { epochs, open }: Scanned): void {
+  #scan(header: RecordBatchHeader, scanned: Scanned): void {
+    const { epochs, open, gaps } = scanned;
     const { baseOffset, attributes, producerId, partitionLeaderEpoch: epoch } = header;
     const { startOffset, stableOffset, endOffset } = this.cut;
     const nextOffset = lastOffsetOf(header) + 1;
@@ -216,8 +284,11 @@ export class PartitionCopy {
     const isFirst = this.#readOffset === startOffset;
     if (isFirst ? baseOffset > startOffset : baseOffset !== this.#readOffset) throw new Discontinuity();
     // A removed record may be a tombstone whose key still has a value in batches from another replica or time.
-    const hasGaps = header.recordCount < nextOffset - baseOffset;
-    if (hasGaps && this.#mayBeCompacted && this.#readIn === 'several') throw new Discontinuity();
+    // The topic may also have been compacted only between two backups.
+    const hasRemoved = header.recordCount < nextOffset - baseOffset && gaps.at(-1)?.endOffset !== nextOffset;
+    if (hasRemoved && (this.#isSharing || (this.#mayBeCompacted && this.#readIn === 'several')))
+      throw new Discontinuity();
+    if ((attributes & ATTRIBUTE.control) === 0) scanned.recordCount += header.recordCount;
     this.#readOffset = nextOffset;
     if (epoch > (epochs.at(-1)?.epoch ?? -1)) epochs.push({ epoch, startOffset: baseOffset });
     if (nextOffset <= stableOffset || (attributes & ATTRIBUTE.transactional) === 0) return;

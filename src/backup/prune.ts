@@ -9,14 +9,20 @@ import { forEachConcurrently } from '../platform/worker-pool.ts';
 import {
   type CatalogEntry,
   DATA,
+  EMPTIED,
   isUnreadable,
+  isUnused,
   listCatalog,
   listData,
+  listReadable,
   ownerOf,
   readEntry,
+  SPARES,
+  spareName,
 } from './catalog.ts';
 import { BackupError } from './errors.ts';
 import { type Checkpoint, type Manifest, objectsOf } from './manifest.ts';
+import { Retention } from './retention.ts';
 
 const HOUR_MS = 3_600_000;
 /** A running backup rewrites its checkpoint every few seconds. One that is silent this long has lost its hold. */
@@ -45,29 +51,46 @@ interface Pruned {
   readonly kept: readonly string[];
   readonly deletedObjects: number;
   readonly deletedBytes: number;
+  /** Explains the backups that did not count, and those that were kept beyond the policy. */
+  readonly warnings: readonly string[];
 }
 
 /** Prunes the backups in a store. It can be interrupted and repeated. @throws BackupError, ObjectStoreError */
 export async function pruneBackups(store: ObjectStore, options: PruneOptions): Promise<Pruned> {
   const { nowMs, ids = [], isDryRun = false } = options;
   const catalog = await listCatalog(store);
+  if (catalog.length === 0 && (await isUnused(store)))
+    throw new BackupError(
+      'NOT_FOUND',
+      `${store.location} has no backups; check the location, and that it is mounted`,
+    );
   const unknown = ids.find((id) => !catalog.some((entry) => entry.id === id));
   if (unknown !== undefined)
     throw new BackupError(
       'NOT_FOUND',
       `${store.location} has no backup "${unknown}"; "odradek backup list" shows all backups`,
     );
-  const expired = await expiredIn(store, catalog, options);
+  const retention = new Retention(store, await listReadable(store), options);
+  const expired = await expiredIn(store, catalog, options, retention);
   const newest = catalog.findLast(({ kind, id }) => kind === 'manifest' && !ids.includes(id));
   assert(!newest || !expired.includes(newest), 'retention keeps the newest complete backup', newest);
+  if (!isDryRun && expired.length > 0 && expired.length === catalog.length)
+    await store.put(EMPTIED, new Uint8Array(1));
   // Manifests are deleted before their objects, so that every listed backup can be restored.
   if (!isDryRun) for (const { name } of expired) await store.delete(name);
   // Objects are listed before their references, so that the checkpoint of a new object's backup is seen.
   const sizes = await listData(store);
+  const spares: string[] = [];
+  for await (const { name } of store.list(SPARES)) spares.push(name);
   const isNeeded = await references(store, new Set(isDryRun ? expired.map(({ name }) => name) : []));
   const unneeded = [...sizes].filter(([name]) => !isNeeded(name));
   if (!isDryRun) {
     await forEachConcurrently(unneeded, CONCURRENCY, ([name]) => store.delete(name));
+    await forEachConcurrently(
+      spares.filter((name) => !isNeeded(name)),
+      CONCURRENCY,
+      (name) => store.delete(name),
+    );
     await store.abortUploads(DATA, nowMs - UPLOAD_MS_MAX);
   }
   const kept = new Set(catalog.filter((entry) => !expired.includes(entry)).map(({ id }) => id));
@@ -76,17 +99,19 @@ export async function pruneBackups(store: ObjectStore, options: PruneOptions): P
     kept: [...kept],
     deletedObjects: unneeded.length,
     deletedBytes: unneeded.reduce((sum, [, bytes]) => sum + bytes, 0),
+    warnings: retention.warnings,
   };
 }
 
 async function expiredIn(
   store: ObjectStore,
   catalog: readonly CatalogEntry[],
-  { nowMs, keepLast, keepMs, ids = [] }: PruneOptions,
+  options: PruneOptions,
+  retention: Retention,
 ): Promise<CatalogEntry[]> {
-  const newestKept = Math.max(1, keepLast ?? (keepMs === undefined ? Number.POSITIVE_INFINITY : 1));
-  const keptByCluster = new Map<string, number>();
+  const { nowMs, ids = [] } = options;
   const complete = new Set(catalog.filter(({ kind }) => kind === 'manifest').map(({ id }) => id));
+  const clusterIds = new Set<string>();
   const isExpired = async (entry: CatalogEntry): Promise<boolean> => {
     const isNamed = ids.includes(entry.id);
     const idleMs = nowMs - entry.modifiedMs;
@@ -94,17 +119,17 @@ async function expiredIn(
       return true;
     const backup = await readOrExplain(store, entry);
     if (!backup) return false;
-    const newer = keptByCluster.get(backup.clusterId) ?? 0;
     if ('isStopped' in backup) {
-      if (backup.isStopped || idleMs >= RUNNING_MS) return isNamed || newer > 0 || idleMs > RESUMABLE_MS;
+      if (backup.isStopped || idleMs >= RUNNING_MS)
+        return isNamed || clusterIds.has(backup.clusterId) || idleMs > RESUMABLE_MS;
       if (!isNamed) return false;
       throw new BackupError(
         'CONFLICT',
         `the backup ${entry.id} may still be running; stop it with Ctrl-C, or try again in an hour`,
       );
     }
-    keptByCluster.set(backup.clusterId, newer + 1);
-    return newer >= newestKept && (keepMs === undefined || nowMs - backup.timeMs >= keepMs);
+    clusterIds.add(backup.clusterId);
+    return !(await retention.keeps(backup));
   };
   const expired: CatalogEntry[] = [];
   for (const entry of catalog.toReversed()) if (await isExpired(entry)) expired.push(entry);
@@ -131,6 +156,7 @@ async function references(
     for (const entry of added) {
       read.add(entry.name);
       if (entry.kind === 'checkpoint') running.add(entry.id);
+      for (const kind of ['manifest', 'metadata'] as const) names.add(spareName(entry.id, kind));
       const backup = await readOrExplain(store, entry);
       for (const { name } of backup ? objectsOf(backup) : []) names.add(name);
     }

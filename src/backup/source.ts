@@ -14,8 +14,8 @@ import {
 } from '../protocol/messages/backups.ts';
 import { BackupError } from './errors.ts';
 
-/** The time for which a request to the cluster or to the store is retried before the backup fails. */
-export const RETRY_MS = 60_000;
+/** The time for which a request to the cluster is retried before the backup fails. */
+const RETRY_MS = 60_000;
 /** The hold expires anyway, so a failed backup does not wait long to end it. */
 const ABANDON_MS = 3_000;
 
@@ -39,8 +39,11 @@ export class BackupSource {
   }
 
   /** Acquires a hold and a cut. */
-  begin(): Promise<ResponseOf<typeof BeginBackup>> {
-    return this.#toController(BeginBackup, { backupId: this.#backupId }).catch((cause: unknown) => {
+  begin(excludedTopics: readonly string[]): Promise<ResponseOf<typeof BeginBackup>> {
+    return this.#toController(BeginBackup, {
+      backupId: this.#backupId,
+      excludedTopics: [...excludedTopics],
+    }).catch((cause: unknown) => {
       if (!(cause instanceof KafkaError && cause.code === 'UNSUPPORTED_VERSION')) throw cause;
       throw new KafkaError(
         cause.code,
@@ -56,10 +59,10 @@ export class BackupSource {
   }
 
   /** Ends the hold, even after the signal has fired. */
-  async end(completed: RequestOf<typeof EndBackup>['completed']): Promise<void> {
+  async end(completed: RequestOf<typeof EndBackup>['completed'], location = ''): Promise<void> {
     const cluster = this.#cluster;
     const deadlineMs = cluster.runtime.clock.monotonicMs() + (completed ? RETRY_MS : ABANDON_MS);
-    const request = { backupId: this.#backupId, completed };
+    const request = { backupId: this.#backupId, completed, location };
     await cluster.retry(deadlineMs, (attempt) => cluster.sendAny(EndBackup, request, attempt));
   }
 

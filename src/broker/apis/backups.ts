@@ -1,6 +1,7 @@
 /** Serves backups: the controller grants holds and takes cuts, and partition leaders return offsets and batches. */
 
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
+import { CorruptRecords } from '../../protocol/corrupt-records.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import {
   BeginBackup,
@@ -58,6 +59,7 @@ export async function localBackupOffsets(
         endOffset,
         lastEpoch: log.epochAt(endOffset - 1),
         sizeBytes,
+        compactedOffset: log.compactedOffset,
       };
     }),
   };
@@ -75,7 +77,16 @@ export const readBackupRecords = serves(ReadBackupRecords, async (context, reque
   const bytesMax = from.reserveResponse(Math.max(0, Math.min(request.bytesMax, READ_BYTES_MAX)));
   if (bytesMax <= 0 && request.bytesMax > 0)
     throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', 'too many responses are waiting to be sent');
-  const { records, nextOffset } = await log.read(offset, bytesMax, bytesMax > 0 ? endOffset : offset);
+  const read = async () => log.read(offset, bytesMax, bytesMax > 0 ? endOffset : offset);
+  // A tiered block may have been corrupted on its way from the store, so a gap requires two failures.
+  const found = await read()
+    .catch((error: unknown) => (error instanceof CorruptRecords ? read() : Promise.reject(error)))
+    .catch((error: unknown) =>
+      error instanceof CorruptRecords && request.reportsGaps ? error : Promise.reject(error),
+    );
+  const gapEndOffset = found instanceof CorruptRecords ? Math.min(found.endOffset, endOffset) : 0;
+  const { records, nextOffset } =
+    found instanceof CorruptRecords ? { records: [], nextOffset: offset } : found;
   const last = records.at(-1);
   if (last) from.afterSent?.(() => context.slabs.release(last));
   const aborted = last ? await log.abortedBetween(offset, nextOffset) : [];
@@ -87,6 +98,7 @@ export const readBackupRecords = serves(ReadBackupRecords, async (context, reque
     nextOffset,
     aborted: aborted.filter(({ lastOffset }) => lastOffset < endOffset),
     records,
+    gapEndOffset,
   };
 });
 

@@ -4,6 +4,7 @@ import { setMaxListeners } from 'node:events';
 import { listBackupIds, newestBackups } from '../../backup/catalog.ts';
 import { createBackup } from '../../backup/create.ts';
 import { listBackups, summaryOf, type Verification, verifyBackup } from '../../backup/inspect.ts';
+import type { BackupGap } from '../../backup/manifest.ts';
 import { pruneBackups } from '../../backup/prune.ts';
 import { silentLogger } from '../../client/cluster/rpc.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -16,7 +17,7 @@ import { note, say, sayJson, table } from '../output.ts';
 import { sizeText } from '../partition-table.ts';
 import { UsageError } from '../run.ts';
 import { ProgressLine } from './progress-line.ts';
-import { type StoreArguments, withStore } from './store-options.ts';
+import { type StoreArguments, withBareStore, withStore } from './store-options.ts';
 
 const MIB = 2 ** 20;
 const DAY_MS = 86_400_000;
@@ -28,6 +29,9 @@ interface Common extends StoreArguments {
 
 interface CreateArguments extends Common {
   readonly full: boolean;
+  readonly excludeTopic: readonly string[] | undefined;
+  readonly allowGaps: boolean;
+  readonly newLocation: boolean;
   readonly throttle: number | undefined;
   readonly concurrency: number | undefined;
 }
@@ -47,22 +51,31 @@ interface PruneArguments extends Common {
 
 const counted = (count: number, noun: string): string => `${count} ${noun}${count === 1 ? '' : 's'}`;
 
+const gapLine = ({ topic, partition, baseOffset, endOffset }: BackupGap): string =>
+  `  gap: offsets ${baseOffset} to ${endOffset - 1} of ${topic}-${partition} were corrupt in the cluster`;
+
 /** Runs `odradek backup create`. */
 export async function create(options: CreateArguments): Promise<void> {
-  const { bootstrap, json, full, throttle, concurrency } = options;
+  const { bootstrap, json, full, throttle, concurrency, excludeTopic = [], allowGaps, newLocation } = options;
+  const invalid = excludeTopic.find((pattern) => !/^([\w.-]+|[\w.-]*\*)$/.test(pattern));
+  if (invalid !== undefined)
+    throw new UsageError(`--exclude-topic must be a topic name, or a prefix followed by *, not "${invalid}"`);
   const line = new ProgressLine();
   // All requests in flight listen to one abort signal, which Node.js would report as a leak.
   setMaxListeners(0);
   const signal = interruption();
   const startedMs = performance.now();
-  const manifest = await withStore(options, (store) =>
+  const manifest = await withBareStore(options, (store) =>
     withConnection(bootstrap, ({ client }) =>
       createBackup({
         cluster: client.attach({ closed: true, close() {} }),
         store,
         signal,
         concurrency,
+        allowGaps,
         isFull: full,
+        isNewLocation: newLocation,
+        excludedTopics: excludeTopic,
         bytesPerSecondMax: throttle && throttle * MIB,
         onProgress: ({ partitions, copiedPartitions, copiedBytes, remainingBytes }) => {
           const rate = sizeText(Math.round((1000 * copiedBytes) / (performance.now() - startedMs)));
@@ -84,12 +97,13 @@ export async function create(options: CreateArguments): Promise<void> {
     ),
   );
   const summary = summaryOf(manifest);
-  const { id, topics, sizeBytes, addedBytes } = summary;
-  if (json) sayJson(summary);
-  else
-    say(
-      `created backup ${id}: ${counted(topics, 'topic')}, ${sizeText(sizeBytes)}, of which ${sizeText(addedBytes)} is new`,
-    );
+  const { id, topics, sizeBytes, addedBytes, gaps, excludedTopics } = summary;
+  if (json) return sayJson(summary);
+  say(
+    `created backup ${id}: ${counted(topics, 'topic')}, ${sizeText(sizeBytes)}, of which ${sizeText(addedBytes)} is new`,
+  );
+  if (excludedTopics.length > 0) say(`  excluded: ${excludedTopics.join(', ')}`);
+  for (const gap of gaps) say(gapLine(gap));
 }
 
 /** Runs `odradek backup list`. */
@@ -112,7 +126,13 @@ export function list(options: Common): Promise<void> {
       ];
     });
     say(table(['id', 'state', 'time', 'cluster', 'topics', 'size', 'new'], rows));
-    for (const backup of backups) if (backup.state === 'unreadable') note(backup.problem);
+    for (const backup of backups) {
+      if (backup.state === 'unreadable') note(backup.problem);
+      else if (backup.gaps.length > 0)
+        note(
+          `the backup ${backup.id} has ${counted(backup.gaps.length, 'gap')}; "odradek backup verify" names them`,
+        );
+    }
   });
 }
 
@@ -135,7 +155,8 @@ export function verify(options: VerifyArguments): Promise<void> {
         () => line.clear(),
       );
       results.push(result);
-      if (!options.json) say(verificationText(result, options.quick));
+      if (!options.json)
+        say([verificationText(result, options.quick), ...result.gaps.map(gapLine).map(printable)].join('\n'));
     }
     if (options.json) sayJson(results);
     if (results.some(({ problems }) => problems.length > 0))
@@ -158,10 +179,12 @@ export async function prune(options: PruneArguments): Promise<void> {
   if (keepLast === undefined && keepDays === undefined && ids === undefined)
     throw new UsageError('specify --keep-last, --keep-days or --id');
   const keepMs = keepDays && keepDays * DAY_MS;
+  await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, silentLogger);
   const pruned = await withStore(options, (store) =>
     pruneBackups(store, { nowMs: Date.now(), keepLast, keepMs, ids, isDryRun }),
   );
   if (options.json) return sayJson({ ...pruned, isDryRun });
+  for (const warning of pruned.warnings) note(warning);
   const verb = isDryRun ? 'would remove' : 'removed';
   for (const id of pruned.removed) say(`${verb} backup ${id}`);
   say(

@@ -1,5 +1,5 @@
 import type { Argv } from 'yargs';
-import { storeOptions } from '../backup/store-options.ts';
+import { encryptionOptions, storeOptions } from '../backup/store-options.ts';
 import { example, integer, NUMERIC } from '../options.ts';
 
 interface Common {
@@ -47,7 +47,23 @@ export function backupCommand(cli: Argv<Common>): Argv<Common> {
 }
 
 const createOptions = (command: Argv<Common>) =>
-  storeOptions(command)
+  encryptionOptions(storeOptions(command))
+    .option('exclude-topic', {
+      type: 'string',
+      array: true,
+      nargs: 1,
+      describe: "Leave out the records of this topic, or of all that match 'prefix*'; can be repeated",
+    })
+    .option('allow-gaps', {
+      type: 'boolean',
+      default: false,
+      describe: 'Skip the records that are corrupt in the cluster, and name each gap',
+    })
+    .option('new-location', {
+      type: 'boolean',
+      default: false,
+      describe: 'Accept that the location is empty although it held backups of this cluster',
+    })
     .option('full', {
       type: 'boolean',
       default: false,

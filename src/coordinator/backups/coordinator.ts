@@ -26,6 +26,8 @@ const LEASE_MS = 60_000;
 const TICK_MS = 10_000;
 /** Each running backup can keep a metadata snapshot in memory. Further backups wait for their turn. */
 const HOLDS_MAX = 8;
+const EXCLUSIONS_MAX = 1000;
+const LOCATION_LENGTH_MAX = 4096;
 const PAGE_BYTES = 512 * 1024;
 const BACKUP_ID = /^[\w.-]{1,64}$/;
 
@@ -106,11 +108,16 @@ export class BackupCoordinator {
     return api === DescribeBackups ? this.#describe : undefined;
   }
 
-  readonly #begin: Handles<typeof BeginBackup> = async ({ backupId }) => {
+  readonly #begin: Handles<typeof BeginBackup> = async ({ backupId, excludedTopics = [] }) => {
     const { log, clock, logger } = this.#options;
     const term = this.#leadership.requireTerm();
     const before = log.speculativeImage();
     checkRequest(before, backupId);
+    if (excludedTopics.length > EXCLUSIONS_MAX)
+      throw new KafkaError(
+        'INVALID_REQUEST',
+        `a backup can have at most ${EXCLUSIONS_MAX} exclusions; use prefixes`,
+      );
     const replaced = removalsOf(before, backupId);
     if (term.isCutting || before.backupHolds.size - replaced.length >= HOLDS_MAX)
       throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', 'other backups are running; wait for them to finish');
@@ -118,7 +125,11 @@ export class BackupCoordinator {
     const hold = { type: 'BackupHold', backupId, holdId, startedMs: Math.floor(clock.wallMs()) } as const;
     term.isCutting = true;
     try {
-      const { image, cut } = await takeCut(this.#options, await log.propose([...replaced, hold]));
+      const { image, cut } = await takeCut(
+        this.#options,
+        await log.propose([...replaced, hold]),
+        excludedTopics,
+      );
       this.#leadership.checkCurrent(term);
       this.#forgetEnded(term);
       term.snapshots.set(holdId, this.#encodings.run(snapshotOf(image)));
@@ -162,12 +173,15 @@ export class BackupCoordinator {
     return {};
   };
 
-  readonly #end: Handles<typeof EndBackup> = async ({ backupId, completed }) => {
+  readonly #end: Handles<typeof EndBackup> = async ({ backupId, completed, location = '' }) => {
     const { log, logger } = this.#options;
     const image = log.speculativeImage();
     checkRequest(image, backupId);
     const records = removalsOf(image, backupId);
     if (completed) records.push({ type: 'LastBackup', backupId, ...completed });
+    const isStorable = location !== '' && location.length <= LOCATION_LENGTH_MAX;
+    if (completed && isStorable && image.featureLevel >= FEATURE_LEVEL.backupLocations)
+      records.push({ type: 'BackupLocation', location });
     await log.propose(records);
     logger.info({ backupId, isComplete: completed !== null }, 'A backup ended');
     return {};

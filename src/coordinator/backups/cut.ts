@@ -11,7 +11,7 @@ import { asError } from '../../platform/as-error.ts';
 import type { Clock } from '../../platform/ports.ts';
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
-import type { Cut, ListBackupOffsets } from '../../protocol/messages/backups.ts';
+import { type Cut, isExcluded, type ListBackupOffsets } from '../../protocol/messages/backups.ts';
 import type { MetadataLog } from '../group-log.ts';
 import { type PartitionKey, partitionKey, toKeys } from '../partitions.ts';
 import type { TransactionCoordinator } from '../transactions/coordinator.ts';
@@ -42,8 +42,12 @@ export interface CutSources {
 export async function takeCut(
   sources: CutSources,
   held: MetadataImage,
+  excluded: readonly string[] = [],
 ): Promise<{ readonly image: MetadataImage; readonly cut: Cut }> {
   const { log, transactions, clock } = sources;
+  const topicsOf = (image: MetadataImage): TopicImage[] => topicsIn(image, excluded);
+  const describe = (image: MetadataImage, offsets: ReadonlyMap<PartitionKey, Offsets>) =>
+    describeTopics(image, topicsOf(image), offsets);
   // A leader that has not applied the hold could delete records that groups have yet to read in the image.
   // This request also finds an unresponsive leader before any transaction waits for it.
   await gather(sources, topicsOf(held), held.index);
@@ -72,14 +76,18 @@ export async function takeCut(
         metadataIndex,
         knownBackupIds,
         topics: describe(image, offsets),
+        knownLocations: [...image.backupLocations],
       },
     };
   });
 }
 
-/** Omits the topics that a restore has not published yet. */
-const topicsOf = (image: MetadataImage): TopicImage[] =>
-  image.sortedTopics().filter(({ name }) => image.topicIds.has(name));
+/** Omits the topics that a restore has not published yet, and the partitions of excluded topics. */
+const topicsIn = (image: MetadataImage, excluded: readonly string[]): TopicImage[] =>
+  image
+    .sortedTopics()
+    .filter(({ name }) => image.topicIds.has(name))
+    .map((topic) => (isExcluded(topic.name, excluded) ? { ...topic, partitions: [] } : topic));
 
 async function gather(
   sources: CutSources,
@@ -92,7 +100,7 @@ async function gather(
       if (leader === NO_LEADER)
         throw new KafkaError(
           'LEADER_NOT_AVAILABLE',
-          `${name}-${partition} has no leader; start one of its replicas`,
+          `${name}-${partition} has no leader; start one of its replicas, or exclude the topic`,
         );
       if (!byLeader.has(leader)) byLeader.set(leader, []);
       byLeader.get(leader)?.push({ topicId, partition, leaderEpoch });
@@ -110,7 +118,11 @@ async function gather(
   return new Map(all.map((each) => [partitionKey(each.topicId, each.partition), each]));
 }
 
-function describe(image: MetadataImage, offsets: ReadonlyMap<PartitionKey, Offsets>): Cut['topics'] {
+function describeTopics(
+  image: MetadataImage,
+  topics: readonly TopicImage[],
+  offsets: ReadonlyMap<PartitionKey, Offsets>,
+): Cut['topics'] {
   const committing = new Map<PartitionKey, number[]>();
   for (const { state, marker, partitions } of image.openTransactions.values()) {
     if (state !== 'PrepareCommit' || !marker) continue;
@@ -119,7 +131,7 @@ function describe(image: MetadataImage, offsets: ReadonlyMap<PartitionKey, Offse
       committing.get(key)?.push(marker.producerId);
     }
   }
-  return topicsOf(image).map(({ name, id, config, partitions }) => ({
+  return topics.map(({ name, id, config, partitions }) => ({
     name,
     topicId: id,
     isCompacted: config.isCompacted,

@@ -9,7 +9,8 @@ import { type FieldsOf, recordConflict, section } from '../section.ts';
 const since = FEATURE_LEVEL.backups;
 
 /** A store that has received none of this many backups gets a full backup next. */
-const KNOWN_IDS_MAX = 1000;
+export const KNOWN_IDS_MAX = 1000;
+const KNOWN_LOCATIONS_MAX = 32;
 
 const records = {
   BackupHold: {
@@ -28,6 +29,8 @@ const records = {
   LastBackup: { id: 93, since, fields: struct({ backupId: string(), timeMs: int64(), sizeBytes: int64() }) },
   /** Occurs only in snapshots. */
   KnownBackups: { id: 94, since, fields: struct({ backupIds: array(string()) }) },
+  /** A store in which a backup was completed. */
+  BackupLocation: { id: 89, since: FEATURE_LEVEL.backupLocations, fields: struct({ location: string() }) },
 };
 
 /** Suspends retention, compaction and DeleteRecords for every topic that it has not released. */
@@ -41,6 +44,8 @@ export const backups = section({
     backupHolds: persistentMap<number, BackupHold>(),
     /** The ids of the latest backups that began, oldest first. */
     knownBackupIds: [] as readonly string[],
+    /** The stores of the latest complete backups, oldest first. */
+    backupLocations: [] as readonly string[],
     lastBackup: null as FieldsOf<typeof records, 'LastBackup'> | null,
   },
   records,
@@ -59,15 +64,21 @@ export const backups = section({
     },
     RemoveBackupHold: ({ backupHolds }, { holdId }) => ({ backupHolds: backupHolds.delete(holdId) }),
     LastBackup: (_, { type, ...lastBackup }) => ({ lastBackup }),
+    BackupLocation: ({ backupLocations }, { location }) => ({
+      backupLocations: [...backupLocations.filter((each) => each !== location), location].slice(
+        -KNOWN_LOCATIONS_MAX,
+      ),
+    }),
   },
 
-  *recordsOf({ backupHolds, knownBackupIds, lastBackup }) {
+  *recordsOf({ backupHolds, knownBackupIds, backupLocations, lastBackup }) {
     for (const [holdId, { released, ...hold }] of inOrder(backupHolds)) {
       yield { type: 'BackupHold', ...hold };
       if (released.size > 0)
         yield { type: 'ReleaseBackupTopics', holdId, topicIds: [...released.keys()].sort() };
     }
     if (knownBackupIds.length > 0) yield { type: 'KnownBackups', backupIds: knownBackupIds };
+    for (const location of backupLocations) yield { type: 'BackupLocation', location };
     if (lastBackup) yield { type: 'LastBackup', ...lastBackup };
   },
 });

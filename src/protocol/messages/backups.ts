@@ -23,13 +23,24 @@ const partitionOffsets = {
   sizeBytes: int64(),
 };
 
+/** Compaction may have removed records below this offset, even if the topic is no longer compacted. */
+const compactedOffset = int64().sinceProtocol(15, { ignorable: true });
+
+/** Whether a topic matches one of the names, or one of the prefixes that end with `*`. */
+export const isExcluded = (topic: string, patterns: readonly string[]): boolean =>
+  patterns.some((each) => (each.endsWith('*') ? topic.startsWith(each.slice(0, -1)) : topic === each));
+
 /** Suspends the deletion of records, and returns a consistent cut. A retry replaces the earlier hold and cut. */
 export const BeginBackup = api({
   key: 10060,
   name: 'BeginBackup',
   ...VERSIONS,
   access: [ADMINISTRATOR],
-  request: struct({ backupId: string() }),
+  request: struct({
+    backupId: string(),
+    /** The cut lists no partitions for these topics, so they need no leader. See `isExcluded`. */
+    excludedTopics: array(string()).sinceProtocol(15, { ignorable: true }).optional(),
+  }),
   response: struct({
     holdId: int64(),
     /** The hold ends unless it is renewed within this time. */
@@ -52,10 +63,13 @@ export const BeginBackup = api({
               leaderId: int32(),
               /** The producers whose transaction is committed, although its marker may follow `endOffset`. */
               committingProducerIds: array(int64()),
+              compactedOffset,
             }),
           ),
         }),
       ),
+      /** The latest stores in which a backup of this cluster was completed. */
+      knownLocations: array(string()).sinceProtocol(15, { ignorable: true }),
     }),
   }),
 });
@@ -86,6 +100,8 @@ export const ReadBackupRecords = api({
     metadataIndex: int64(),
     endOffset: int64(),
     lastEpoch: int32(),
+    /** Reports corrupt records with `gapEndOffset` instead of the error CORRUPT_MESSAGE. */
+    reportsGaps: bool().sinceProtocol(15, { ignorable: true }).optional(),
   }),
   response: struct({
     leaderEpoch: int32(),
@@ -95,6 +111,8 @@ export const ReadBackupRecords = api({
     /** The aborted transactions that overlap the batches and whose marker is below the cut. */
     aborted: array(struct({ producerId: int64(), firstOffset: int64(), lastOffset: int64() })),
     records: records(),
+    /** If it is not 0, the records from the requested offset up to this one are corrupt. */
+    gapEndOffset: int64().sinceProtocol(15).optional(),
   }),
 });
 
@@ -117,6 +135,8 @@ export const EndBackup = api({
   request: struct({
     backupId: string(),
     completed: struct({ timeMs: int64(), sizeBytes: int64() }).nullable(),
+    /** The store that holds the completed backup. */
+    location: string().sinceProtocol(15, { ignorable: true }).optional(),
   }),
   response: struct({}),
 });
@@ -145,7 +165,7 @@ export const ListBackupOffsets = api({
     metadataIndex: int64(),
     partitions: array(struct({ topicId: uuid(), partition: int32(), leaderEpoch: int32() })),
   }),
-  response: struct({ partitions: array(struct(partitionOffsets)) }),
+  response: struct({ partitions: array(struct({ ...partitionOffsets, compactedOffset })) }),
 });
 
 /** A state of the whole cluster in which every transaction is committed on all of its partitions or on none. */
