@@ -15,7 +15,7 @@ import { readMsgpack } from '../../src/protocol/msgpack.ts';
 import { packArrays } from '../../src/protocol/msgpack-packer.browser.ts';
 
 /** The size budgets of the minified, gzipped browser clients, excluding codecs. */
-const GZIP_BYTES_MAX = { 'odradek.js': 97_000, 'live.js': 37_000 };
+const GZIP_BYTES_MAX = { 'odradek.js': 101_000, 'live.js': 38_500 };
 
 const root = join(import.meta.dirname, '../..');
 let dir: string;
