@@ -88,4 +88,8 @@ export const QUEUES = {
   queueHandovers: withAnyQueue(handovers, { moves: 100 }),
   /** Acknowledgements, state writes and moves are duplicated, reordered, interrupted or late. */
   queueNetwork: withAnyQueue(badNetwork),
+  /** Like `queueFailovers`, with tracked jobs, cancellations and flows. */
+  trackedJobs: busy('trackedJobs'),
+  /** The commands of tracked jobs are duplicated, reordered, interrupted or late. */
+  trackedJobsNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { trackedJobs: 250 } })),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

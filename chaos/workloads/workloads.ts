@@ -15,6 +15,7 @@ import { staleMembers } from './stale-member.ts';
 import { streamProcessing } from './streams/index.ts';
 import { SUBSCRIPTION_WORKLOADS } from './subscriptions/index.ts';
 import { TIER_WORKLOADS } from './tiers/index.ts';
+import { trackedJobs } from './tracked-jobs.ts';
 import type { Workload, WorkloadContext, WorkTopic } from './workload.ts';
 
 const DEFAULT_CONFIGS = { 'min.insync.replicas': '2', 'segment.bytes': '4096' };
@@ -106,6 +107,7 @@ export class Workloads {
       ...QUEUE_WORKLOADS,
       ...SUBSCRIPTION_WORKLOADS,
       lookups,
+      trackedJobs,
       staleMembers,
       ...TIER_WORKLOADS,
       ...(sasl ? [intruder] : []),

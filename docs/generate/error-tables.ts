@@ -18,7 +18,10 @@ const CLIENT_MEANING: Readonly<Record<ClientErrorCode, string>> = {
   INVALID_CONFIG: 'An option is invalid.',
   INVALID_RECORD: 'The record is invalid or names a partition that does not exist.',
   INVALID_STATE: "The call is not allowed in the object's current state.",
-  JOB_FAILED: 'The job of a `queue.request` call failed permanently, or its result could not be sent.',
+  JOB_CANCELLED: 'A tracked job was cancelled, replaced or drained.',
+  JOB_FAILED:
+    'A job whose result is awaited failed permanently or was removed, or its result could not be sent.',
+  JOB_NOT_FOUND: 'A job has no status, because it is not tracked or its status has expired.',
   LOCK_LOST: 'A job or share record is no longer locked for this client, and may be delivered again.',
   LOG_TRUNCATED: 'The log was truncated, and lost records that the consumer had already read.',
   NO_OFFSET: 'The group has no committed offset, and the consumer has no offset reset policy.',

@@ -7,6 +7,7 @@
 
 import type { GroupCoordinator } from '../coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts';
+import type { JobTracker } from '../jobs/tracker.ts';
 import type { BrokerImage, MetadataImage } from '../metadata/image.ts';
 import type { Clock, Disk, Logger, Timers } from '../platform/ports.ts';
 import type { Slabs } from '../platform/slabs.ts';
@@ -48,6 +49,7 @@ export interface BrokerContext {
   readonly decompression: DecompressionLimiter;
   readonly schemaValidator: SchemaValidator;
   readonly shares: ShareService;
+  readonly jobs: Pick<JobTracker, 'update'>;
   readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list'>;
   readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find' | 'onAuthenticated'>;
   readonly keyLookups: Pick<KeyLookups, 'serve'>;

@@ -12,7 +12,9 @@ export type ClientErrorCode =
   | 'INVALID_CONFIG'
   | 'INVALID_RECORD'
   | 'INVALID_STATE'
+  | 'JOB_CANCELLED'
   | 'JOB_FAILED'
+  | 'JOB_NOT_FOUND'
   | 'LOCK_LOST'
   | 'LOG_TRUNCATED'
   | 'MAX_POLL_INTERVAL_EXCEEDED'
@@ -42,7 +44,9 @@ export const CLIENT_ADVICE: Readonly<Record<ClientErrorCode, string>> = {
   INVALID_CONFIG: 'Correct the option that the message names.',
   INVALID_RECORD: 'Correct the record, or add partitions to the topic.',
   INVALID_STATE: 'Correct the call, or the order of the calls, as the message says.',
+  JOB_CANCELLED: 'Stop working on the job, or stop waiting for it.',
   JOB_FAILED: "See the worker's error in the message, and the queue's dead letters.",
+  JOB_NOT_FOUND: 'Add the job with jobId, or raise statusRetentionMs.',
   LOCK_LOST:
     'Stop working on the record. If locks expire, avoid blocking the event loop or raise the lock duration.',
   LOG_TRUNCATED:

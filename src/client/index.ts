@@ -51,6 +51,7 @@ export type { RecordHeader } from '../protocol/record-batch-builder.ts';
 export { BatchLimitError } from '../protocol/record-decoder.ts';
 export type { Admin } from './admin/admin.ts';
 export type * from './admin/operation-types.ts';
+export type { DrainedJobs, DrainOptions, FoundJob } from './admin/queues/job-control-types.ts';
 export type * from './admin/queues/job-types.ts';
 export type * from './admin/queues/types.ts';
 export type * from './admin/types.ts';
@@ -102,6 +103,8 @@ export type { HeadersInput, ProducerRecord, RecordMetadata } from './producer/re
 export type { Transaction, TransactionalProducer } from './producer/transactional-producer.ts';
 export * from './queue/add-types.ts';
 export type { DeadJob, DeadLetters } from './queue/dead-letters.ts';
+export type * from './queue/flow-types.ts';
+export type * from './queue/job-status.ts';
 export type { Queue } from './queue/queue.ts';
 export type * from './queue/types.ts';
 export type { Worker } from './queue/worker.ts';
@@ -337,7 +340,7 @@ export class OdradekClient {
       this.#cluster.warnOnce(
         `queue: ${name} was opened ${namesakes.length} times; reuse one object, or close them`,
       );
-    return this.#track(new Queue(this.#cluster, name, options));
+    return this.#track(new Queue(this.#cluster, name, options, (topic, read) => this.subscribe(topic, read)));
   }
 
   /**

@@ -19,6 +19,7 @@ import { alterGroup, replaceGroup } from './group-configs.ts';
 import { applyTopicConfig } from './partitions.ts';
 import { checkTieringConfigs, dropRemoteLogsIfDisabled } from './remote-logs.ts';
 import { attempt, countBy, unknownTopic } from './responses.ts';
+import { checkStatusConfigs } from './status-topics.ts';
 
 type ConfigChange = IncrementalAlterConfigsRequest['resources'][number]['configs'][number];
 type NewConfig = AlterConfigsRequest['resources'][number]['configs'][number];
@@ -192,6 +193,7 @@ function alterOne(
   const records = changes.flatMap((change) => recordOf(draft.image, topic, change) ?? []);
   checkFlush(draft.image, topic, records);
   checkDelayConfigs(records, topic);
+  checkStatusConfigs(records, topic);
   checkTieringConfigs(draft.image, config, records, topic);
   draft.pushAll(records);
   dropRemoteLogsIfDisabled(draft, topic);

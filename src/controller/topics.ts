@@ -29,6 +29,7 @@ import { checkManualReplicas, newPartitionRecord, placeReplicas } from './new-pa
 import { addLoad, clusterLoadOf, type Load } from './placement.ts';
 import { checkTieringConfigs } from './remote-logs.ts';
 import { attempt, countBy, unknownTopic } from './responses.ts';
+import { checkStatusConfigs, checkStatusPartitions, hasJobTargets } from './status-topics.ts';
 import { configRecord, withDefaults } from './topic-configs.ts';
 
 /** A topic to create. With a `restoreId`, it is staged for a restore. */
@@ -105,6 +106,7 @@ export class Topics {
         return this.#createOne(draft, topic, entropy.topicIds[index] ?? ZERO_UUID, budget, entropy.start);
       const configs = this.#configsOf(draft, topic, staged.id);
       if (hasDelayTargets(configs)) checkDelayPartitions(staged.partitions.length);
+      if (hasJobTargets(configs)) checkStatusPartitions(staged.partitions.length);
       // Replication and uploads have been relying on these configs, so a resumed restore keeps them.
       const isFixed = (name: string) => name === 'min.insync.replicas' || name === 'remote.storage.enable';
       const wanted = new Map(configs.map(({ name, value }) => [name, value]));
@@ -126,6 +128,7 @@ export class Topics {
       (config) => configRecord(draft.image, topicId, config),
     );
     checkDelayConfigs(configs);
+    checkStatusConfigs(configs);
     checkTieringConfigs(draft.image, this.#config, configs);
     return configs;
   }
@@ -144,6 +147,7 @@ export class Topics {
     const configs = this.#configsOf(draft, topic, topicId);
     const assignments = this.#assignmentsOf(draft.image, topic, budget, start);
     if (hasDelayTargets(configs)) checkDelayPartitions(assignments.length);
+    if (hasJobTargets(configs)) checkStatusPartitions(assignments.length);
     addLoad(budget.clusterLoad, assignments);
     draft.push(
       restoreId === undefined
@@ -244,6 +248,7 @@ export class Topics {
     const topic = draft.image.topicByName(requested.name);
     if (!topic) throw unknownTopic(requested.name);
     if (topic.config.delay) checkDelayPartitions(requested.count);
+    if (topic.config.jobs) checkStatusPartitions(requested.count);
     const before = topic.partitions.length;
     const count = requested.count - before;
     if (count < 1)

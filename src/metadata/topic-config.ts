@@ -292,6 +292,22 @@ const TABLE = {
     featureLevel: FEATURE_LEVEL.shareGroups,
     doc: 'The maximum number of delayed records, schedules and ids within their deduplication window in a delay topic. Requires feature level 12.',
   },
+  'job.targets': {
+    type: 'list',
+    default: '',
+    item: /^[\w.-]{1,249}$/,
+    form: 'topic names',
+    featureLevel: FEATURE_LEVEL.trackedJobs,
+    doc: 'Makes the topic the status topic of a queue, whose tracked jobs are written to these topics. Setting it requires the WRITE permission on each, and feature level 15.',
+  },
+  'job.status.retention.ms': {
+    type: 'long',
+    default: '86400000',
+    min: 1000,
+    max: Number.MAX_SAFE_INTEGER,
+    featureLevel: FEATURE_LEVEL.trackedJobs,
+    doc: 'The time for which a status topic keeps the status of a finished job. Requires feature level 15.',
+  },
 } as const satisfies Record<string, TopicConfigRow>;
 
 type TopicConfigName = keyof typeof TABLE;
@@ -367,6 +383,8 @@ export interface TopicConfig {
   readonly pausesSchedules?: boolean;
   /** The settings of a delay topic. The field is absent for other topics. */
   readonly delay?: { readonly targets: readonly string[]; readonly recordsMax: number };
+  /** The settings of a queue's status topic. The field is absent for other topics. */
+  readonly jobs?: { readonly targets: readonly string[]; readonly retentionMs: number };
 }
 
 /** The source of a config's value, numbered as in Kafka's ConfigSource. */
@@ -501,5 +519,8 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     }),
     ...(text('delay.schedules.paused') === 'true' && { pausesSchedules: true }),
     ...(targets.length > 0 && { delay: { targets, recordsMax: number('delay.records.max') } }),
+    ...(text('job.targets') !== '' && {
+      jobs: { targets: itemsOf(text('job.targets')), retentionMs: number('job.status.retention.ms') },
+    }),
   };
 }

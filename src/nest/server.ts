@@ -12,13 +12,13 @@ import {
   type Producer,
   UnrecoverableError,
 } from '../client/node.ts';
-import { REPLY_ID_HEADER } from '../client/queue/names.ts';
 import { headerText, lenientText } from '../client/queue/replies.ts';
 import { errorText } from '../client/share/delivery.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { backoffMs, sleep } from '../platform/time/retry.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 import { DEAD_LETTER_BYTES_MAX, DEAD_LETTER_HEADER_PREFIX } from '../protocol/dead-letter-headers.ts';
+import { REPLY_ID_HEADER } from '../protocol/delay-headers.ts';
 import { ensureTopic, OdradekContext, queueOf, type Reply, type Request, topicOf } from './messages.ts';
 
 /** The options of `ServerOdradek`. */

@@ -47,7 +47,7 @@ export const NODE_TRANSACTION_PREFIX = '__odradek.';
 /**
  * The topics that a config makes the nodes use. Nodes are not subject to ACLs, so the principal that sets the
  * config must have the permissions itself.
- * - `delayTargets`: the topics in `delay.targets`, to which the scheduler moves due records.
+ * - `delayTargets`: the topics in `delay.targets` and `job.targets`, to which the nodes write jobs.
  * - `deadLetterTopic`: a share group's `errors.deadletterqueue.topic.name`.
  * - `deadLetterSources`: the topics of a share group whose dead-letter topic is being set.
  */

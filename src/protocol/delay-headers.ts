@@ -56,3 +56,8 @@ export const positionalJobId = (topic: string, partition: number, offset: number
 
 /** The number of attempts that a job had used before a long backoff moved it to the delay topic. */
 export const ATTEMPTS_HEADER = 'odradek.attempts';
+
+/** On a job, requests a reply whose key is this header's value. */
+export const REPLY_ID_HEADER = 'odradek.reply.id';
+/** On a reply, the error of a job that failed permanently. */
+export const REPLY_ERROR_HEADER = 'odradek.reply.error';

@@ -78,6 +78,8 @@ export const FEATURE_LEVEL = {
   resignedWebhooks: 15, // An older node would reject every retry of such a request.
   /** A worker keeps the locks of its jobs through reconnections and leader changes. */
   jobLeases: 15,
+  /** Tracked jobs: unique ids, statuses, cancellation in every state, and flows. */
+  trackedJobs: 15,
   /** Schedules by interval, schedules that skip ticks, and the topic config `queue.name`. */
   queueOperations: 15, // An older leader would deliver such a schedule once, as a delayed job.
   /** A restored topic remembers the topic that it continues, so that sinks write no record twice. */

@@ -41,10 +41,13 @@ export const CONFIG_REFERENCES: Readonly<Record<ConfigReference, Resolver>> = {
     topics: (items) =>
       items
         .flatMap(({ configs }) => configs)
-        .filter(({ name, configOperation }) => name === 'delay.targets' && configOperation !== SUBTRACT)
+        .filter(
+          ({ name, configOperation }) =>
+            (name === 'delay.targets' || name === 'job.targets') && configOperation !== SUBTRACT,
+        )
         .flatMap(({ value }) => itemsOf(value ?? '')),
     denial: (topic) =>
-      `naming ${JSON.stringify(topic.slice(0, TOPIC_NAME_LENGTH_MAX))} in delay.targets requires the WRITE permission on that topic`,
+      `naming ${JSON.stringify(topic.slice(0, TOPIC_NAME_LENGTH_MAX))} in delay.targets or job.targets requires the WRITE permission on that topic`,
   },
   deadLetterTopic: { topics: (items) => items.flatMap(deadLetterTopics), denial: deadLetterDenial },
   deadLetterSources: {

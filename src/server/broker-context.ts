@@ -35,7 +35,8 @@ import { authenticationOptions } from './security-settings.ts';
 const LEADER_TIMEOUT_MS = 5000;
 
 /** The public members of the node. */
-interface Services extends Pick<BrokerContext, 'scheduler' | 'shares' | 'coordinator' | 'transactions'> {
+interface Services
+  extends Pick<BrokerContext, 'scheduler' | 'jobs' | 'shares' | 'coordinator' | 'transactions'> {
   readonly config: NodeConfig;
   readonly platform: Platform;
   readonly store: MetadataStore;
@@ -90,6 +91,7 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
     ...ports,
     fetchSessions,
     scheduler: node.scheduler,
+    jobs: node.jobs,
     shares: node.shares,
     catchUp: parts.catchUp,
     decompression,

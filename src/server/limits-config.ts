@@ -30,6 +30,11 @@ export const limits = z.strictObject({
     .describe(
       'The maximum number of delayed records, schedules and ids within their deduplication window in all delay topics that a node leads. Each needs 50 to 100 bytes of memory. A failover can exceed the limit; new records are then rejected.',
     ),
+  trackedJobsBytesMax: bytes(1024)
+    .default(512 * 1024 * 1024)
+    .describe(
+      'The memory for the tracked jobs of all status topics that a node leads: about 450 bytes per unfinished job and 300 per finished one. Near the limit, the oldest statuses of finished jobs are deleted early. At the limit, new tracked jobs are rejected.',
+    ),
   subscriptionEntriesMax: count(1, 1_000_000_000)
     .default(5_000_000)
     .describe(

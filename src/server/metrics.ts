@@ -6,6 +6,7 @@ import { COORDINATOR_METRICS } from '../coordinator/metrics.ts';
 import { TRANSACTION_METRICS } from '../coordinator/transactions/metrics.ts';
 import { sampledGroups } from '../coordinator/usage.ts';
 import { HTTP_API_METRICS } from '../http-api/metrics.ts';
+import { JOB_METRICS } from '../jobs/metrics.ts';
 import { LOG_METRICS } from '../log/metrics.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { PROCESS_METRICS } from '../platform/metrics/process-metrics.ts';
@@ -64,6 +65,7 @@ export function allMetrics(): Metric[] {
     TRANSACTION_METRICS,
     BACKUP_METRICS,
     SCHEDULER_METRICS,
+    JOB_METRICS,
     SHARE_METRICS,
     SUBSCRIPTION_METRICS,
     MOVE_METRICS,

@@ -14,6 +14,7 @@ import type { SchemaValidator } from '../broker/validation/schema-validator.ts';
 import type { Controller } from '../controller/controller.ts';
 import type { GroupCoordinator } from '../coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../coordinator/transactions/coordinator.ts';
+import type { JobTracker } from '../jobs/tracker.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
@@ -67,6 +68,8 @@ export class OdradekNode {
   readonly store: MetadataStore;
   readonly replicas: ReplicaManager;
   readonly scheduler: Scheduler;
+  /** Tracks jobs by id in the status topics that this node leads. */
+  readonly jobs: JobTracker;
   /** Serves share groups for the partitions that this node leads. */
   readonly shares: ShareService;
   /** The push subscriptions of this node's clients. */
@@ -208,6 +211,7 @@ export class OdradekNode {
       lifecycle: this.#lifecycle,
     });
     this.scheduler = queues.scheduler;
+    this.jobs = queues.jobs;
     this.shares = queues.shares;
     const hangingTransactions = new HangingTransactions({
       ...this.#ports(),
@@ -384,6 +388,7 @@ export class OdradekNode {
     void this.replicas.applyAssignments(delta);
     this.#onBrokerEpoch();
     this.scheduler.onAssignments(delta.changed);
+    this.jobs.onAssignments(delta.changed);
   }
 
   /** Applies changed broker configs and addresses. */

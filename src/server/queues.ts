@@ -1,8 +1,10 @@
-/** Assembles the server side of queues: the scheduler of delayed records, and the share partitions. */
+/** Assembles the server side of queues: the scheduler of delayed records, job tracking, and the share partitions. */
 
+import { JobTracker } from '../jobs/tracker.ts';
 import type { LogDirectory } from '../log/log-directory.ts';
 import type { Platform } from '../platform/ports.ts';
 import { Metadata } from '../protocol/messages/metadata.ts';
+import { DiscardShareRecords } from '../protocol/messages/share-records.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
 import { Scheduler } from '../scheduler/scheduler.ts';
@@ -42,6 +44,7 @@ export function createQueues(
   { ports, sender, link, lifecycle }: Parts,
 ): {
   readonly scheduler: Scheduler;
+  readonly jobs: JobTracker;
   readonly shares: ShareService;
   readonly services: readonly NodeService[];
 } {
@@ -76,6 +79,18 @@ export function createQueues(
     hasLease: () => lifecycle.sessionAgeMs < leaseMs && !formerLeaders.mayDeliver,
     writeState: (request) => link.send(WriteShareState, request),
   });
+  const jobs = new JobTracker({
+    ...ports,
+    nodeId: config.nodeId,
+    image,
+    replicas,
+    slabs: logs.slabs,
+    bytesMax: config.limits.trackedJobsBytesMax,
+    leaders: sender.leaders('produce', PEER_TIMEOUT_MS),
+    hasLease: () => lifecycle.sessionAgeMs < leaseMs,
+    sendDiscard: (leaderId, request) =>
+      sender.on('produce')(leaderId, DiscardShareRecords, request, PEER_TIMEOUT_MS),
+  });
   const retention = new ShareRetention({
     ...ports,
     image,
@@ -86,10 +101,11 @@ export function createQueues(
   const services: NodeService[] = [
     // Share partitions write through the scheduler, so it closes after them.
     scheduler,
+    jobs,
     // It must know of a handover before the share partitions deliver records as the new leader.
     formerLeaders,
     shares,
     { start: () => retention.start(), close: () => retention.stop() },
   ];
-  return { scheduler, shares, services };
+  return { scheduler, jobs, shares, services };
 }

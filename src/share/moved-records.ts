@@ -3,7 +3,11 @@
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { shareConfigOf } from '../metadata/sections/group-configs.ts';
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
-import { DEAD_LETTER_HEADER, DEAD_LETTER_HEADER_PREFIX } from '../protocol/dead-letter-headers.ts';
+import {
+  DEAD_LETTER_HEADER,
+  DEAD_LETTER_HEADER_PREFIX,
+  splitStack,
+} from '../protocol/dead-letter-headers.ts';
 import {
   ATTEMPTS_HEADER,
   DELAY_HEADER,
@@ -78,16 +82,19 @@ function deadLetterTopic(
       textHeader(DEAD_LETTER_HEADER.offset, offset),
       textHeader(DEAD_LETTER_HEADER.group, groupId),
       textHeader(DEAD_LETTER_HEADER.deliveryCount, deliveryCount),
-      textHeader(
-        DEAD_LETTER_HEADER.message,
-        error ?? 'the record was rejected or reached the delivery limit',
-      ),
+      ...errorHeaders(error ?? 'the record was rejected or reached the delivery limit'),
       original
         ? textHeader(DEAD_LETTER_HEADER.timestamp, original.timestamp)
         : textHeader(DEAD_LETTER_HEADER.omitted, 'true'),
     ],
   });
   return { topic, needsOriginals: deadLetters.copiesRecord, copy };
+}
+
+function errorHeaders(error: string): RecordHeader[] {
+  const [message, stack] = splitStack(error);
+  const headers = [textHeader(DEAD_LETTER_HEADER.message, message)];
+  return stack === undefined ? headers : [...headers, textHeader(DEAD_LETTER_HEADER.stack, stack)];
 }
 
 function delayTopic(

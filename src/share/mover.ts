@@ -13,6 +13,7 @@ import { KafkaError } from '../protocol/errors.ts';
 import { type OutgoingRecord, whyUndeliverable } from '../scheduler/routing.ts';
 import { type TransactionalWriter, UndeliverableRecords } from '../scheduler/transactional-writer.ts';
 import { MOVE_METRICS } from './move-metrics.ts';
+import { withNotices } from './move-notices.ts';
 import type { MovableRecord, MoveKind, MoveSource, RecordMover } from './move-source.ts';
 import { type Destination, destinationOf, readOriginals } from './moved-records.ts';
 
@@ -143,7 +144,7 @@ class PartitionMover {
     this.wake();
   }
 
-  /** Builds the copies of as many records as fit in one transaction. */
+  /** Builds the copies of as many records as fit in one transaction, and the notices that accompany them. */
   async #copies(
     failed: readonly MovableRecord[],
     destination: Destination,
@@ -162,8 +163,10 @@ class PartitionMover {
         continue;
       }
       const copy = destination.copy(record, original);
-      const problem = copy && whyUndeliverable(this.#options.image(), copy);
-      if (copy && !problem) copies.set(copy, record);
+      const image = this.#options.image();
+      const written = copy ? withNotices(image, this.#source, this.#kind, record, copy) : [];
+      const problem = written.map((each) => whyUndeliverable(image, each)).find(Boolean);
+      if (copy && !problem) for (const each of written) copies.set(each, record);
       else this.#block(record, problem);
     }
     return copies;
@@ -178,7 +181,7 @@ class PartitionMover {
         if (copies.size === 0)
           throw new KafkaError('INVALID_RECORD_STATE', 'the records no longer need to be moved');
         // Acknowledging first keeps a job whose backoff ends during the write from being delivered.
-        const offsets = Array.from(copies.values(), ({ offset }) => offset);
+        const offsets = Array.from(new Set(copies.values()), ({ offset }) => offset);
         await source.acknowledgeMoved(this.#kind, offsets, producer);
         await send([...copies.keys()]);
       });
@@ -190,7 +193,7 @@ class PartitionMover {
       return;
     }
     const metric = this.#kind === 'dead' ? MOVE_METRICS.deadLetters : MOVE_METRICS.delayedRetries;
-    this.#options.meter?.counter(metric, source.groupId, this.#topicName).add(copies.size);
+    this.#options.meter?.counter(metric, source.groupId, this.#topicName).add(new Set(copies.values()).size);
   }
 
   /** Removes the copies of records that were retried or deleted since they were listed. */

@@ -19,6 +19,7 @@ function programs(): string[] {
     'schemas',
     'admin',
     'queues',
+    'tracked-jobs',
     'lookups',
     'live-data',
   ]
@@ -49,6 +50,7 @@ test('the programs of the client guide run as written', async () => {
     output;
   expect(output.at(-1)).toBe('ada/1 tea\n');
   expect(output.at(-2)).toBe('7 [ 8, 7 ]\n');
+  expect(output.at(-3)).toBe('completed 1 { page: 3 } /reports/report-42.pdf\n');
   expect(queued).toBe('welcome-ada to ada@example.org\n');
   expect(admin).toContain('offline partitions: 0');
   expect(withSchema).toBe('Ada owes 4000\n');
@@ -65,5 +67,5 @@ test('the programs of the client guide run as written', async () => {
   expect(shared).toBe('reads 3 partitions\n');
   expect(invoiced).toMatch(/^4 invoices$/m);
   expect(failed).toContain('UNKNOWN_TOPIC_OR_PARTITION is surely not in the log\n');
-  expect(output).toHaveLength(13);
+  expect(output).toHaveLength(14);
 });

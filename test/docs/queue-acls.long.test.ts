@@ -47,12 +47,28 @@ test('the ACLs of the guide grant all of one queue, and nothing of another', {
   await expect.poll(() => done.toSorted()).toEqual(['delayed', 'high', 'low', 'request']);
   await expect.poll(async () => (await emails.deadLetters.list()).letters).toMatchObject([{ value: 'bad' }]);
 
+  expect(await emails.request('tracked', { jobId: 'one' })).toBe('tracked');
+  await emails.pause();
+  await emails.addFlow({ jobId: 'flow', value: 'parent', children: [{ value: 'child' }] });
+  await emails.add('drained');
+  expect(await emails.cancel('flow')).toBe(true);
+  expect(await emails.drain()).toEqual({ count: 1 });
+
   const denied = (resource: string) => ({ code: `${resource}_AUTHORIZATION_FAILED` });
   for (const name of ['emails-admin', 'dlq.emails-admin', 'emails2']) {
     await admin.createTopic({ name });
     await expect(mailer.admin().describeTopics([name])).rejects.toMatchObject(denied('TOPIC'));
   }
   await expect(mailer.queue('emails-admin').add('job')).rejects.toMatchObject(denied('TOPIC'));
+  // Nodes write the jobs of a flow, so the status topic must not become a way around the ACLs of another queue.
+  await cluster.client().queue('payouts').add('job', { jobId: 'secret' });
+  await expect(mailer.queue('payouts').getJob('secret')).rejects.toMatchObject(denied('TOPIC'));
+  await expect(mailer.admin().cancelJob('payouts', 'secret')).rejects.toMatchObject(denied('TOPIC'));
+  await run('odradek acls allow User:mailer describeConfigs alterConfigs --topic emails.status');
+  for (const name of ['payouts', 'dlq.payouts'])
+    await run(`odradek acls allow User:mailer describe --topic ${name}`);
+  const flow = { value: 'parent', children: [{ queue: 'payouts', value: 'child' }] };
+  await expect(emails.addFlow(flow)).rejects.toThrow(/job.targets requires the WRITE permission/);
   await expect(
     mailer.admin().alterConfigs({ group: 'emails-admin' }, { 'share.delivery.count.limit': '3' }),
   ).rejects.toMatchObject(denied('GROUP'));
@@ -69,7 +85,7 @@ test('the command of the guide turns an existing topic into a queue', { timeout:
   await cluster.client().queue('emails').add('job');
   expect(await admin.listQueues()).toEqual([]);
   const { stdout } = await run(
-    `${/`(odradek topics alter .*?)`/.exec(guide)?.[1]}; odradek topics describe emails`,
+    `${/`(odradek queues adopt .*?)`/.exec(guide)?.[1]}; odradek topics describe emails`,
   );
   expect(stdout).toContain('retention.ms=-1');
   expect(await admin.listQueues()).toEqual(['emails']);

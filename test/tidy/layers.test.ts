@@ -51,6 +51,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, readonly string[]>
       'http-api',
       'transport',
       'broker',
+      'jobs',
       'share',
       'subscriptions',
       'scheduler',
@@ -81,6 +82,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, readonly string[]>
     registry: ['client', 'transport', 'security', 'protocol', 'platform'],
     broker: [
       'subscriptions',
+      'jobs',
       'share',
       'scheduler',
       'coordinator',
@@ -91,6 +93,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, readonly string[]>
       'protocol',
       'platform',
     ],
+    jobs: ['scheduler', 'metadata', 'replication', 'protocol', 'platform'],
     share: ['scheduler', 'metadata', 'replication', 'log', 'protocol', 'platform'],
     subscriptions: ['metadata', 'replication', 'protocol', 'platform'],
     scheduler: ['metadata', 'replication', 'log', 'protocol', 'platform'],

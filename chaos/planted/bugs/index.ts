@@ -14,6 +14,7 @@ import { STORAGE_BUGS } from './storage.ts';
 import { STREAM_BUGS } from './streams.ts';
 import { SUBSCRIPTION_BUGS } from './subscriptions.ts';
 import { TIER_BUGS } from './tiers.ts';
+import { TRACKED_JOB_BUGS } from './tracked-jobs.ts';
 import { TRANSACTION_BUGS } from './transactions.ts';
 import { UPGRADE_BUGS } from './upgrades.ts';
 import { VOTER_BUGS } from './voters.ts';
@@ -32,6 +33,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...CLIENT_BUGS,
   ...BACKUP_BUGS,
   ...QUEUE_BUGS,
+  ...TRACKED_JOB_BUGS,
   ...SUBSCRIPTION_BUGS,
   ...LOOKUP_BUGS,
   ...TIER_BUGS,

@@ -15,7 +15,15 @@ import type { ClientMachine } from '../client-machine.ts';
 import { together, type Workload, type WorkloadContext, type WorkloadKind } from '../workload.ts';
 import { Adder } from './adder.ts';
 import { tapLeaders } from './leader-tap.ts';
-import { COMPACTION_LAG_MS, jobName, persist, QueueRun, SCHEDULE, type TextQueue } from './queue-run.ts';
+import {
+  COMPACTION_LAG_MS,
+  jobName,
+  persist,
+  QueueRun,
+  type RunSettings,
+  SCHEDULE,
+  type TextQueue,
+} from './queue-run.ts';
 import { situationsIn } from './situations.ts';
 import { WorkerMachine } from './worker-machine.ts';
 
@@ -75,7 +83,7 @@ class QueueWorkload implements Workload {
   readonly #deadLetters = new Set<string>();
   #waitingFor: string | undefined = 'its setup';
 
-  constructor(context: WorkloadContext, settings: Required<QueueSettings>, checksLeases: boolean) {
+  constructor(context: WorkloadContext, settings: RunSettings, checksLeases: boolean) {
     const run = new QueueRun(context, NAME, settings, checksLeases);
     tapLeaders(run);
     this.#run = run;

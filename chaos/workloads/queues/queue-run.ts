@@ -11,6 +11,7 @@ import { clientErrorOf } from '../member-history.ts';
 import type { WorkloadContext } from '../workload.ts';
 import { NodeClocks } from './node-clocks.ts';
 
+export type RunSettings = Required<Omit<QueueSettings, 'globalConcurrency' | 'statusRetentionMs'>>;
 export type TextQueue = Queue<string, string>;
 
 /** The id of the cron schedule and the value of its jobs. */
@@ -27,7 +28,7 @@ export const jobName = ({ id, value }: { readonly id: string; readonly value: st
 export class QueueRun {
   readonly context: WorkloadContext;
   readonly name: string;
-  readonly settings: Required<QueueSettings>;
+  readonly settings: RunSettings;
   /** True if handlers are long, and the scenario lets living workers keep their leases. */
   readonly checksLeases: boolean;
   readonly clocks: NodeClocks;
@@ -36,12 +37,7 @@ export class QueueRun {
   isDraining = false;
   readonly #partitions: number;
 
-  constructor(
-    context: WorkloadContext,
-    name: string,
-    settings: Required<QueueSettings>,
-    checksLeases: boolean,
-  ) {
+  constructor(context: WorkloadContext, name: string, settings: RunSettings, checksLeases: boolean) {
     this.checksLeases = checksLeases;
     this.context = context;
     this.name = name;

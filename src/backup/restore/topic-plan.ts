@@ -180,7 +180,13 @@ function adaptConfigs(
   }
   // A copy of a delay topic would deliver its jobs to the original queue a second time.
   if (name !== source.name)
-    for (const key of ['queue.group', 'queue.name', 'delay.targets', 'errors.deadletterqueue.group.enable'])
+    for (const key of [
+      'queue.group',
+      'queue.name',
+      'delay.targets',
+      'job.targets',
+      'errors.deadletterqueue.group.enable',
+    ])
       if (configs.delete(key)) warn(`The copy is an ordinary topic without ${key}`);
 }
 

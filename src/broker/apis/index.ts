@@ -68,4 +68,5 @@ export * from './subscribe.ts';
 export { syncGroup } from './sync-group.ts';
 export { txnOffsetCommit } from './txn-offset-commit.ts';
 export { updateFeatures } from './update-features.ts';
+export { updateJobs } from './update-jobs.ts';
 export { writeTxnMarkers } from './write-txn-markers.ts';

@@ -54,10 +54,10 @@ export interface ScopedBatch {
 /** Returns the batch to store in place of the writer's own, or the error with which to reject it. */
 export function scopedBatch(batch: Uint8Array, write: ScopedWrite): ScopedBatch | KafkaError {
   // A delayed record names its final key in a header, so its own key restricts nothing.
-  if (write.topic.config.delay)
+  if (write.topic.config.delay || write.topic.config.jobs)
     return new KafkaError(
       'TOPIC_AUTHORIZATION_FAILED',
-      'writing to a delay topic requires an ACL without a key pattern',
+      `writing to a ${write.topic.config.delay ? 'delay' : 'status'} topic requires an ACL without a key pattern`,
     );
   let header: RecordBatchHeader | undefined;
   try {

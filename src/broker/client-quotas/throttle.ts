@@ -18,6 +18,7 @@ import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { Produce, type ProduceRequest } from '../../protocol/messages/produce.ts';
 import { ShareFetch } from '../../protocol/messages/share-fetch.ts';
+import { addedBytesOf, UpdateJobs } from '../../protocol/messages/update-jobs.ts';
 import { rejectionFor } from '../../protocol/rejection.ts';
 import { loggable } from '../logging/loggable.ts';
 import { BROKER_METRICS } from '../metrics.ts';
@@ -155,7 +156,9 @@ export class ClientThrottle {
     // A `request_percentage` of 100 allows 1,000 ms of handler time per second, so 10 ms are charged as one
     // unit.
     const mutated = mutations && !isRejectable ? { controller_mutation_rate: mutations.count } : {};
-    const requestMs = this.#charge(from, { request_percentage: busyMs / 10, ...mutated });
+    const added =
+      api.key === UpdateJobs.key ? { producer_byte_rate: addedBytesOf(request as never) } : undefined;
+    const requestMs = this.#charge(from, { request_percentage: busyMs / 10, ...mutated, ...added });
     const throttleTimeMs = Math.max(producedMs, fetchedMs, requestMs);
     return response === undefined || throttleTimeMs === 0
       ? response

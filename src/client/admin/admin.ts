@@ -30,6 +30,7 @@ import type {
   StreamsGroupDescription,
   StreamsReset,
 } from './operation-types.ts';
+import type { DrainedJobs, DrainOptions, FoundJob } from './queues/job-control-types.ts';
 import type { JobPage, ListJobsOptions } from './queues/job-types.ts';
 import type {
   DeadLetterPage,
@@ -485,6 +486,29 @@ export class Admin {
   /** Returns one page of a queue's waiting, running and retrying jobs, highest priority first. */
   async listJobs(queue: string, options: ListJobsOptions = {}): Promise<JobPage> {
     return (await queues()).listJobs(this.#calls, queue, options);
+  }
+
+  /**
+   * Finds a job by its id: through its status if it is tracked, and otherwise by scanning the queue's delayed jobs,
+   * unfinished jobs and dead letters. Returns undefined for a completed job without a status.
+   */
+  async findJob(queue: string, id: string): Promise<FoundJob | undefined> {
+    return (await queues()).findJob(this.#calls, queue, id);
+  }
+
+  /** Cancels an unfinished tracked job, or any other job that is not running. It finds the job as `findJob` does. */
+  async cancelJob(queue: string, id: string): Promise<boolean> {
+    return (await queues()).cancelJob(this.#calls, queue, id);
+  }
+
+  /** Pauses or resumes all workers of a queue. Requires feature level 15. */
+  async setQueuePaused(queue: string, isPaused: boolean): Promise<void> {
+    await (await queues()).setQueuePaused(this.#calls, queue, isPaused);
+  }
+
+  /** Removes the jobs of a queue that wait for a worker or for a retry. Requires feature level 15. */
+  async drainQueue(queue: string, options: DrainOptions = {}): Promise<DrainedJobs> {
+    return (await queues()).drainQueue(this.#calls, queue, options);
   }
 
   /** Returns one page of a queue's dead letters, oldest first. */

@@ -24,6 +24,7 @@ export type { ConsumerRecord } from '../consumer/options.ts';
 export { ClientError, DeliveryError } from '../errors.ts';
 export type { TokenResult } from '../options.ts';
 export type { RecordMetadata } from '../producer/record.ts';
+export type { JobState, JobStatus } from '../queue/job-status.ts';
 export { bytes, type Deserializer, json, type Serializer, string } from '../serde.ts';
 export type { CurrentRecord, LookupOptions } from './lookups.ts';
 export type {

@@ -14,6 +14,11 @@ export interface JobOptions {
    * and within `deduplicationMs`. By default every job gets a unique id.
    */
   readonly id?: string | undefined;
+  /**
+   * Tracks the job under this id, which is unique while the job is unfinished and free afterwards. A tracked job
+   * can be looked up, followed, and cancelled or replaced in every state. It excludes `id`.
+   */
+  readonly jobId?: string | undefined;
   /** The key that selects the partition. With `orderBy: 'key'`, jobs with the same key run in order. */
   readonly key?: string | undefined;
   /** The priority. Default `normal`. */
@@ -24,7 +29,7 @@ export interface JobOptions {
   readonly delayMs?: number | undefined;
   /** The time at which the job enters the queue, as a date or in milliseconds since the epoch. */
   readonly at?: Date | number | undefined;
-  /** Adds the job even if its `id` is in use. A job with that id that is still delayed is removed. */
+  /** Adds the job even if its id is in use. It cancels an unfinished job with the `jobId`, or a delayed one with the `id`. */
   readonly replace?: boolean | undefined;
   /** The time from this call during which the `id` stays in use, in milliseconds. Default 300,000. */
   readonly deduplicationMs?: number | undefined;

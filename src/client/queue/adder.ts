@@ -1,11 +1,14 @@
 /**
  * Adds, cancels and schedules the jobs of a queue. A plain job is produced directly to the queue's topic. A job
- * with an id or a delay is produced to the delay topic, whose leader deduplicates it and moves it when it is due.
+ * with an id or a delay is produced to the delay topic, whose leader deduplicates it and moves it when it is due. A
+ * tracked job goes to the leader of the status topic.
  */
 
 import { asError } from '../../platform/as-error.ts';
 import { DELAY_HEADER, positionalJobId } from '../../protocol/delay-headers.ts';
-import { uuidFrom } from '../../protocol/uuid.ts';
+import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
+import { AdminCalls } from '../admin/calls.ts';
+import { cancelUntracked } from '../admin/queues/job-control.ts';
 import { ClientError } from '../errors.ts';
 import { Producer } from '../producer/producer.ts';
 import type { RecordMetadata } from '../producer/record.ts';
@@ -28,6 +31,7 @@ import { listDelayed, listSchedules } from './delayed-jobs.ts';
 import {
   checkHeaders,
   checkOptions,
+  checkValue,
   delayedContent,
   delayKey,
   type Instructions,
@@ -35,7 +39,12 @@ import {
   jobInstructions,
   SCHEDULE_PREFIX,
   scheduleInstructions,
+  timingOf,
+  trackedId,
+  withoutTracking,
 } from './job-options.ts';
+import { PRIORITIES } from './names.ts';
+import type { Holder, TrackedJobs } from './tracked-jobs.ts';
 
 /** The leader reads a whole batch to move one of its records, so batches of delayed jobs are small. */
 const DELAY_BATCH_BYTES = 16_384;
@@ -50,29 +59,38 @@ interface Write<V> {
   readonly options: QueueWriteOptions;
   /** The key and the headers in the delay topic, if the record goes there. */
   readonly delay: { readonly key: string; readonly instructions: Instructions } | undefined;
+  readonly tracked?: {
+    readonly id: string;
+    readonly token: string;
+    readonly delayMs: number;
+    readonly dueAt: number;
+  };
 }
+
+/** The result of a write: a `Holder` if and only if the job is tracked. */
+type Written = RecordMetadata | Holder;
 
 /** The unacknowledged jobs of one key. They all take the same path. */
 interface KeyPath {
-  readonly isDirect: boolean;
-  /** Resolves once the key's earlier jobs on the other path are acknowledged. */
+  readonly route: 'direct' | 'delay' | 'tracked';
+  /** Resolves once the key's earlier jobs on another path are acknowledged. */
   readonly cleared: Promise<unknown> | undefined;
   last: Promise<unknown> | undefined;
 }
 
 export class JobAdder<V> {
   readonly #context: QueueContext<V, unknown>;
+  readonly #tracked: TrackedJobs<unknown>;
   readonly #serializer: RecordSerializer<string, V>;
   readonly #paths = new Map<string, KeyPath>();
   /** A separate producer, so that a slow delay topic does not use up the in-flight requests of plain jobs. */
   readonly #delayProducer: Producer;
   /** Resolves once every write that waits for a topic or a schema has reached its producer. */
   #preparing: Promise<unknown> | undefined;
-  #idPrefix: string | undefined;
-  #idCount = 0;
 
-  constructor(context: QueueContext<V, unknown>) {
+  constructor(context: QueueContext<V, unknown>, tracked: TrackedJobs<unknown>) {
     this.#context = context;
+    this.#tracked = tracked;
     this.#serializer = new RecordSerializer<string, V>({ key: string, value: context.value } as never);
     this.#delayProducer = new Producer(context.cluster, { lingerMs: 0, batchBytes: DELAY_BATCH_BYTES });
   }
@@ -95,7 +113,37 @@ export class JobAdder<V> {
   }
 
   async cancel(id: string, options: QueueWriteOptions = NO_OPTIONS): Promise<boolean> {
-    return await this.#remove(delayKey(id), options);
+    checkOptions('write', options);
+    const key = delayKey(id);
+    const tracked = this.#tracked;
+    const mayBeTracked = !id.startsWith('odradek.');
+    // An earlier add of this caller may still be waiting for its topics.
+    await this.#preparing;
+    const isKnown = mayBeTracked && tracked.isKnown;
+    if (isKnown && (await tracked.cancel(id, options))) return true;
+    if (await this.#remove(key, options)) return true;
+    if (mayBeTracked && !isKnown && (await tracked.exists()) && (await tracked.cancel(id, options)))
+      return true;
+    const { cluster, name, topics } = this.#context;
+    const topic = /^(.+)-\d+-\d+$/.exec(id)?.[1];
+    if (options.transaction || !PRIORITIES.some((priority) => topics[priority] === topic)) return false;
+    return await cancelUntracked(
+      new AdminCalls(cluster, options.signal ? { signal: options.signal } : {}),
+      name,
+      id,
+    );
+  }
+
+  /** Adds a tracked job, and returns the job that has its id afterwards. */
+  addTracked(value: V, job: JobOptions, options: QueueWriteOptions): Promise<Holder> {
+    if (job.id !== undefined || job.deduplicationMs !== undefined)
+      throw invalidJob('id and deduplicationMs cannot be combined with jobId or with the queue option track');
+    if (job.replace && job.jobId === undefined) throw invalidJob('replace requires a jobId');
+    const token = this.#tracked.newToken();
+    const id = job.jobId === undefined ? token : trackedId(job.jobId);
+    const { delayMs, dueAt } = timingOf(job);
+    const tracked = { id, token, delayMs, dueAt };
+    return this.#write({ value, job, options, delay: undefined, tracked }) as Promise<Holder>;
   }
 
   async schedule(id: string, value: V, options: ScheduleOptions): Promise<void> {
@@ -124,6 +172,7 @@ export class JobAdder<V> {
     const drain = async () => {
       await this.#preparing;
       await Promise.all(Array.from(this.#paths.values(), ({ last }) => last));
+      await this.#tracked.settled();
     };
     await atMostUntil(runtime, deadlineMs, drain());
     await this.#delayProducer.close({ timeoutMs: Math.max(0, deadlineMs - runtime.clock.monotonicMs()) });
@@ -133,10 +182,12 @@ export class JobAdder<V> {
     try {
       checkOptions(what, job);
       checkValue(value);
+      if (job.jobId !== undefined || this.#context.tracksAll)
+        return this.addTracked(value, job, options).then(({ id, duplicate }) => ({ id, duplicate }));
       const instructions = jobInstructions(job);
-      if (!instructions) return this.#write({ value, job, options, delay: undefined }).then(addedDirectly);
-      const id = job.id ?? this.#newId();
-      const written = this.#write({ value, job, options, delay: { key: id, instructions } });
+      if (!instructions) return this.#produce({ value, job, options, delay: undefined }).then(addedDirectly);
+      const id = job.id ?? this.#tracked.newToken();
+      const written = this.#produce({ value, job, options, delay: { key: id, instructions } });
       return written.then(({ ignored = false }) => ({ id, duplicate: ignored }));
     } catch (error) {
       return Promise.reject(error);
@@ -146,23 +197,33 @@ export class JobAdder<V> {
   async #remove(key: string, options: QueueWriteOptions): Promise<boolean> {
     checkOptions('write', options);
     const delay = { key, instructions: {} };
-    return !(await this.#write({ value: undefined, job: NO_OPTIONS, options, delay })).ignored;
+    return !(await this.#produce({ value: undefined, job: NO_OPTIONS, options, delay })).ignored;
   }
 
-  #newId(): string {
-    this.#idPrefix ??= uuidFrom(this.#context.cluster.runtime.random.bytes(16));
-    return `${this.#idPrefix}-${++this.#idCount}`;
+  #produce(write: Write<V> & { readonly tracked?: never }): Promise<RecordMetadata> {
+    return this.#write(write) as Promise<RecordMetadata>;
+  }
+
+  /** Creates the topics that the leader of the status topic needs for a job. */
+  #ensureTracking({ delayMs, dueAt }: NonNullable<Write<V>['tracked']>): Promise<unknown> | undefined {
+    const context = this.#context;
+    const status = context.ensure('status');
+    const dead = context.ensure('dead');
+    const delayed = delayMs + dueAt > 0 ? context.ensure('delayed') : undefined;
+    return status || dead || delayed ? Promise.all([status, dead, delayed]) : undefined;
   }
 
   /** Sends a record once its topics and its serializer are ready, in the order of the calls. */
-  #write(write: Write<V>): Promise<RecordMetadata> {
+  #write(write: Write<V>): Promise<Written> {
     const context = this.#context;
     const target = context.ensure(write.job.priority ?? 'normal');
-    const delayTopic = write.delay && context.ensure('delayed');
+    const others = write.tracked
+      ? this.#ensureTracking(write.tracked)
+      : write.delay && context.ensure('delayed');
     const schema = this.#serializer.prepare(context.name);
     const before = this.#preparing;
-    if (!target && !delayTopic && !schema && !before) return this.#send(write, this.#recordOf(write));
-    const ready = Promise.all([target, delayTopic, schema]);
+    if (!target && !others && !schema && !before) return this.#send(write, this.#recordOf(write));
+    const ready = Promise.all([target, others, schema]);
     ready.catch(() => {}); // The error is reported below, after the earlier writes.
     // The application may modify the value and the options as soon as the call returns.
     const kept = {
@@ -200,28 +261,39 @@ export class JobAdder<V> {
       const message = `a job for ${name} cannot be serialized: ${asError(cause).message}`;
       throw new ClientError('SERIALIZATION_FAILED', message, { cause });
     }
-    checkHeaders(plain.headers ?? []);
-    if (!delay) return { topic, key: plain.key, value: plain.value, serializedHeaders: plain.headers ?? [] };
+    const headers = withoutTracking(plain.headers ?? []);
+    checkHeaders(headers);
+    if (!delay) return { topic, key: plain.key, value: plain.value, serializedHeaders: headers };
     const key = string.serialize(delay.key, name);
     if (value === undefined) return { topic: topics.delayed, key, value: null, serializedHeaders: [] };
-    const delayed = delayedContent(plain, delay.instructions, topic === name ? undefined : topic);
+    const delayed = delayedContent(
+      { ...plain, headers },
+      delay.instructions,
+      topic === name ? undefined : topic,
+    );
     return { topic: topics.delayed, key, value: delayed.value, serializedHeaders: delayed.headers };
   }
 
   /**
-   * Keeps the jobs of a key in order although only some of them pass through the delay topic. Its leader
-   * acknowledges such a job once it is in the queue, so a job waits for the key's earlier jobs on the other path.
+   * Keeps the jobs of a key in order although only some of them pass through the delay or status topic. Its
+   * leader acknowledges such a job once it is in the queue, so a job waits for the key's earlier jobs on another path.
    */
-  #send({ job: { key }, options, delay }: Write<V>, record: SerializedRecord): Promise<RecordMetadata> {
-    const isDirect = delay === undefined;
-    const producer = options.transaction ?? (isDirect ? this.#context.producer : this.#delayProducer);
-    const isImmediate = isDirect || delay.instructions[DELAY_HEADER.ms] === '0';
-    if (key === undefined || !isImmediate || options.transaction)
-      return producer.send(record as never, options);
+  #send(write: Write<V>, record: SerializedRecord): Promise<Written> {
+    const {
+      job: { key },
+      options,
+      delay,
+      tracked,
+    } = write;
+    const isImmediate = tracked
+      ? tracked.delayMs + tracked.dueAt === 0
+      : !delay || delay.instructions[DELAY_HEADER.ms] === '0';
+    if (key === undefined || !isImmediate || options.transaction) return this.#dispatch(write, record);
+    const route = tracked ? 'tracked' : delay ? 'delay' : 'direct';
     const known = this.#paths.get(key);
-    const path = known?.isDirect === isDirect ? known : { isDirect, cleared: known?.last, last: undefined };
+    const path: KeyPath = known?.route === route ? known : { route, cleared: known?.last, last: undefined };
     const kept = path.cleared ? copied(record) : record;
-    const send = () => producer.send(kept as never, options);
+    const send = () => this.#dispatch(write, kept);
     const sent = path.cleared?.then(send) ?? send();
     const forget = () => {
       if (this.#paths.get(key)?.last === last) this.#paths.delete(key);
@@ -234,13 +306,31 @@ export class JobAdder<V> {
     this.#paths.set(key, path);
     return sent;
   }
+
+  #dispatch({ job, options, delay, tracked }: Write<V>, record: SerializedRecord): Promise<Written> {
+    if (!tracked) {
+      const producer = options.transaction ?? (delay ? this.#delayProducer : this.#context.producer);
+      return producer.send(record as never, options);
+    }
+    const { id, token, delayMs, dueAt } = tracked;
+    const { topic, key, value, serializedHeaders } = record;
+    const content = {
+      queue: this.#context.name,
+      topic,
+      key: key && new Uint8Array(key),
+      value: value && new Uint8Array(value),
+      headers: serializedHeaders.map(copied),
+      delayMs,
+      dueAt,
+    };
+    return this.#tracked.add(
+      { type: JOB_COMMAND.add, id, token, replace: Boolean(job.replace), jobs: [content] },
+      options,
+    );
+  }
 }
 
 const addedDirectly = ({ topic, partition, offset }: RecordMetadata): AddedJob => ({
   id: positionalJobId(topic, partition, offset),
   duplicate: false,
 });
-
-function checkValue(value: unknown): void {
-  if (value === undefined) throw invalidJob('a job requires a value; use null for a job without data');
-}

@@ -1,17 +1,23 @@
 /** One attempt at a job: the call of its handler, and the acknowledgement and event that follow. */
 
 import type { Timer } from '../../platform/ports.ts';
-import { JOB_ID_HEADER, positionalJobId } from '../../protocol/delay-headers.ts';
+import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import { trackingOf } from '../../protocol/job-tracking.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { Time } from '../cluster/rpc.ts';
 import type { Emitter } from '../emitter.ts';
 import { ClientError, UnrecoverableError } from '../errors.ts';
+import { shown } from '../option-rules.ts';
 import { ENLIST, type Transaction, type TransactionParticipant } from '../producer/transactional-producer.ts';
 import { type Delivery, errorText } from '../share/delivery.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
-import { PRIORITIES, REPLY_ID_HEADER } from './names.ts';
+import { errorWithCauses, errorWithStack } from './error-report.ts';
+import type { JobStatus } from './job-status.ts';
+import { PRIORITIES } from './names.ts';
 import { headerText, lenientText, type Reply } from './replies.ts';
+import { progressText, type TrackedRun } from './tracked-run.ts';
 import type { TransactionPool } from './transaction-pool.ts';
 import type { Job, JobContext, JobHandler, JobPriority, WorkerEvents } from './types.ts';
 
@@ -23,15 +29,18 @@ export interface AttemptHost<V, R> {
   readonly tracer: ConsumerTracer | undefined;
   /** Sends the reply to a request. Calls `onSent` even if that fails. */
   reply(id: string, reply: Reply<R>, onSent: () => void, span: ProcessSpan | undefined): void;
+  /** Keeps the worker from closing until a promise that never rejects is resolved. */
+  hold(work: Promise<unknown>): void;
   report(error: Error): void;
   /** Logs an event that has no listener. */
-  warn(message: string, error: Error): void;
+  warn(message: string, error?: Error): void;
   /** Frees the attempt's slot. */
   onEnded(attempt: Attempt<V, R>): void;
 }
 
 /** After a timeout, the job stays locked while its handler stops, so that the next attempt does not overlap it. */
 const GRACE_MS_MAX = 5_000;
+const POSTPONE_MS_MAX = 365 * 86_400_000;
 
 class AcquiredJob<V> implements Job<V> {
   readonly id: string;
@@ -88,6 +97,18 @@ class LazyContext<V, R> implements JobContext {
   get transaction(): JobContext['transaction'] {
     return (run) => this.#attempt.transaction(run);
   }
+
+  get progress(): JobContext['progress'] {
+    return (value) => this.#attempt.progress(value);
+  }
+
+  get postpone(): JobContext['postpone'] {
+    return (delayMs) => this.#attempt.postpone(delayMs);
+  }
+
+  get children(): JobContext['children'] {
+    return (() => this.#attempt.children()) as JobContext['children'];
+  }
 }
 
 export class Attempt<V, R> {
@@ -96,6 +117,7 @@ export class Attempt<V, R> {
   readonly #delivery: Delivery;
   readonly #job: Job<V>;
   readonly #span: ProcessSpan | undefined;
+  readonly #tracked: TrackedRun<R> | undefined;
   #controller: AbortController | undefined;
   #timer: Timer | undefined;
   /** Set while `context.transaction` runs. Resolves with its error, if any. */
@@ -103,8 +125,14 @@ export class Attempt<V, R> {
   #hasEnded = false;
   #result: R | undefined;
   #error: Error | undefined;
+  /** The delay that the handler has asked for. */
+  #postponeMs: number | undefined;
+  #isCancelled = false;
+  /** True while the outcome is on its way to the status topic. No event is emitted before it has arrived. */
+  #isReporting = false;
 
-  constructor(host: AttemptHost<V, R>, delivery: Delivery, value: V, nowMs: number) {
+  constructor(host: AttemptHost<V, R>, delivery: Delivery, value: V, nowMs: number, tracked?: TrackedRun<R>) {
+    this.#tracked = tracked;
     this.startedAtMs = nowMs;
     this.#host = host;
     this.#delivery = delivery;
@@ -121,6 +149,7 @@ export class Attempt<V, R> {
   run(handler: JobHandler<V, R>, timeoutMs: number | undefined): void {
     if (timeoutMs !== undefined)
       this.#timer = this.#host.time.timers.set(timeoutMs, () => this.#timeOut(timeoutMs));
+    this.#tracked?.watch(() => this.#cancel());
     let returned: Promise<R>;
     try {
       const call = () => Promise.resolve(handler(this.#job, new LazyContext(this)));
@@ -139,9 +168,12 @@ export class Attempt<V, R> {
       return Promise.reject(
         new ClientError('INVALID_STATE', 'a job can have only one transaction at a time'),
       );
-    const committed = this.#host.transactions.run((tx) => {
+    const committed = this.#host.transactions.run(async (tx) => {
       tx.acknowledge(this.#job);
-      return run(tx);
+      const result = await run(tx);
+      if (this.#tracked && !(await this.#tracked.isWanted())) this.#cancel();
+      if (this.#isCancelled) throw this.#error;
+      return result;
     });
     const ended = (error?: Error) => {
       this.#transaction = undefined;
@@ -155,6 +187,36 @@ export class Attempt<V, R> {
     return committed.then();
   }
 
+  progress(value: unknown): Promise<void> {
+    const text = progressText(value);
+    if (this.#tracked) return this.#tracked.progress(text);
+    this.#host.warn(
+      'The progress of a job is stored only if it has a jobId, or its queue has the option track',
+    );
+    return Promise.resolve();
+  }
+
+  postpone(delayMs: number): never {
+    if (typeof delayMs !== 'number' || !(delayMs >= 0 && delayMs <= POSTPONE_MS_MAX)) {
+      const message = `postpone: the delay must be from 0 to ${POSTPONE_MS_MAX} ms, not ${shown(delayMs)}`;
+      throw new ClientError('INVALID_CONFIG', message);
+    }
+    if (!this.#delivery.canPostpone)
+      throw new KafkaError('UNSUPPORTED_VERSION', 'postponing a job requires feature level 15 on all nodes');
+    this.#delivery.checkUndecided();
+    if (!this.#hasEnded) this.#postponeMs = Math.ceil(delayMs);
+    throw new ClientError('ABORTED', `the job is postponed by ${delayMs} ms`);
+  }
+
+  async children(): Promise<JobStatus[]> {
+    if (this.#tracked) return await this.#tracked.children();
+    if (!trackingOf(this.#job.headers)?.children) return [];
+    throw new ClientError(
+      'JOB_NOT_FOUND',
+      `the job ${this.#job.id} has lost its status, so its children are unknown`,
+    );
+  }
+
   /** Stops waiting for the handler. Closing the share session then releases the job. */
   abandon(reason: Error): void {
     this.controller.abort(reason);
@@ -164,7 +226,7 @@ export class Attempt<V, R> {
 
   onSettled(error: ClientError | undefined): void {
     if (error === undefined) {
-      if (this.#hasEnded) this.#announce();
+      if (this.#hasEnded && !this.#isReporting) this.#announce();
       return;
     }
     if (!this.#hasEnded) this.controller.abort(error);
@@ -172,9 +234,15 @@ export class Attempt<V, R> {
       this.#host.warn('A job lost its lock', error);
   }
 
+  #cancel(): void {
+    this.#isCancelled = true;
+    this.#error = new ClientError('JOB_CANCELLED', `the job ${this.#job.id} was cancelled or replaced`);
+    if (!this.#hasEnded) this.controller.abort(this.#error);
+  }
+
   #timeOut(timeoutMs: number): void {
     const error = new ClientError('TIMED_OUT', `the job did not finish within ${timeoutMs} ms (timeoutMs)`);
-    this.#error = error;
+    this.#error ??= error;
     this.#timer = this.#host.time.timers.set(Math.min(timeoutMs, GRACE_MS_MAX), () =>
       this.#end(undefined, error),
     );
@@ -191,7 +259,8 @@ export class Attempt<V, R> {
   #end(result: R | undefined, thrown: Error | undefined): void {
     if (this.#hasEnded) return;
     // A handler that returns after its timeout may have stopped halfway.
-    const error = this.#error ?? thrown;
+    if (this.#error) this.#postponeMs = undefined;
+    const error = this.#error ?? (this.#postponeMs === undefined ? thrown : undefined);
     this.#hasEnded = true;
     this.#result = result;
     this.#error = error;
@@ -201,9 +270,12 @@ export class Attempt<V, R> {
     const delivery = this.#delivery;
     const isCommitted = delivery.state === 'settled' && delivery.error === undefined;
     const replyId = headerText(delivery.record.headers, REPLY_ID_HEADER);
-    const isFinal = error === undefined || isCommitted || (delivery.state === 'held' && !this.#willRetry);
-    // The reply comes first, so that a crash in between repeats the job instead of leaving its caller waiting.
-    if (replyId !== undefined && isFinal)
+    const isDone = error === undefined && this.#postponeMs === undefined;
+    const isFinal = isDone || isCommitted || (error && delivery.state === 'held' && !this.#willRetry);
+    this.#tracked?.end();
+    // The status and the reply come first, so that a crash in between never leaves a caller waiting.
+    if (this.#tracked) this.#host.hold(this.#report(this.#tracked));
+    else if (replyId !== undefined && isFinal)
       this.#host.reply(
         replyId,
         error ? { error } : { result: result as R },
@@ -211,8 +283,28 @@ export class Attempt<V, R> {
         this.#span,
       );
     else this.#acknowledge();
-    if (isCommitted) this.#announce();
+    if (isCommitted && !this.#tracked) this.#announce();
     this.#host.onEnded(this);
+  }
+
+  async #report(tracked: TrackedRun<R>): Promise<void> {
+    const delivery = this.#delivery;
+    this.#isReporting = true;
+    if (delivery.transaction) await delivery.transaction;
+    const error = this.#error;
+    const isCommitted = delivery.state === 'settled' && delivery.error === undefined;
+    // A handler that has succeeded reports that even without its lock, which spares the job another run.
+    const isDone = isCommitted || (error === undefined && this.#postponeMs === undefined);
+    let isWanted = true;
+    if (isDone) isWanted = await tracked.complete(this.#result);
+    else if (delivery.state === 'held' && !this.#isCancelled)
+      isWanted = await (error
+        ? tracked.fail(errorWithCauses(error), this.#willRetry)
+        : tracked.postpone(this.#postponeMs ?? 0));
+    if (!isWanted && !isCommitted) this.#cancel();
+    this.#isReporting = false;
+    if (isCommitted) this.#announce();
+    else this.#acknowledge();
   }
 
   #acknowledge(): void {
@@ -220,24 +312,34 @@ export class Attempt<V, R> {
     const error = this.#error;
     // If a commit that is under way fails, the job is held again and still needs its outcome.
     if (delivery.state === 'sent') void delivery.transaction?.then(() => this.#acknowledge());
+    else if (this.#isCancelled) delivery.acknowledge(ACKNOWLEDGE_TYPE.accept);
+    else if (this.#postponeMs !== undefined) delivery.postpone(this.#postponeMs);
     else if (error === undefined) delivery.acknowledge(ACKNOWLEDGE_TYPE.accept);
     else
       delivery.acknowledge(
         isUnrecoverable(error) ? ACKNOWLEDGE_TYPE.reject : ACKNOWLEDGE_TYPE.release,
-        errorText(error),
+        this.#willRetry ? errorWithCauses(error) : errorWithStack(error),
       );
   }
 
   get #willRetry(): boolean {
-    return !isUnrecoverable(this.#error) && this.#delivery.deliveryCount < this.#host.attemptsMax;
+    return (
+      !this.#isCancelled &&
+      !isUnrecoverable(this.#error) &&
+      this.#delivery.deliveryCount < this.#host.attemptsMax
+    );
   }
 
   #announce(): void {
     const { events } = this.#host;
     const job = this.#job;
     const error = this.#error;
-    if (error !== undefined && this.#delivery.type !== ACKNOWLEDGE_TYPE.accept) {
-      if (!events.emit('failed', { job, error, willRetry: this.#willRetry }))
+    if (this.#delivery.type === ACKNOWLEDGE_TYPE.postpone) {
+      events.emit('postponed', { job, delayMs: this.#delivery.delayMs });
+      return;
+    }
+    if (error !== undefined && (this.#isCancelled || this.#delivery.type !== ACKNOWLEDGE_TYPE.accept)) {
+      if (!events.emit('failed', { job, error, willRetry: this.#willRetry }) && !this.#isCancelled)
         this.#host.warn('A job failed', error);
       return;
     }

@@ -22,6 +22,10 @@ export class QueueContext<V = unknown, R = unknown> {
   readonly topics: QueueTopicNames;
   readonly value: Serde<V>;
   readonly result: Serde<R>;
+  /** False if results are JSON by default, so that a status can contain them as they are. */
+  readonly hasResultSerde: boolean;
+  /** True if jobs without a `jobId` are tracked too. */
+  readonly tracksAll: boolean;
   /** Sends serialized jobs and replies. It does not linger, so that a job on an idle queue starts at once. */
   readonly producer: Producer;
   readonly #options: QueueOptions<V, R>;
@@ -37,6 +41,8 @@ export class QueueContext<V = unknown, R = unknown> {
     this.topics = queueTopicNames(name);
     this.value = options.value ?? json();
     this.result = options.result ?? json();
+    this.hasResultSerde = options.result !== undefined;
+    this.tracksAll = options.track ?? false;
     this.producer = new Producer(cluster, { lingerMs: 0 });
     this.#options = options;
     // A write to a topic that was deleted since `ensure` last saw it would otherwise wait until it times out.

@@ -1,25 +1,34 @@
 /** Lists the delayed jobs and the schedules of a queue, page by page. */
 
 import type { ResponseOf } from '../../protocol/api.ts';
-import { DELAY_HEADER, DELAY_HEADER_PREFIX } from '../../protocol/delay-headers.ts';
+import { DELAY_HEADER, DELAY_HEADER_PREFIX, JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
+import { trackingOf } from '../../protocol/job-tracking.ts';
 import { ListDelayedRecords } from '../../protocol/messages/list-delayed-records.ts';
 import { readUtf8 } from '../../protocol/utf8.ts';
 import { AdminCalls } from '../admin/calls.ts';
-import { isUnknownTopic, only } from '../admin/retry.ts';
+import { findTopic } from '../admin/queues/partition-reads.ts';
+import { only } from '../admin/retry.ts';
 import type { DelayedJob, JobSchedule } from './add-types.ts';
 import type { QueueContext } from './context.ts';
 import { SCHEDULE_PREFIX } from './job-options.ts';
-import { PRIORITIES } from './names.ts';
+import { PRIORITIES, queueTopicNames } from './names.ts';
 import { checkOwner } from './ownership.ts';
 
-type Entry = ResponseOf<typeof ListDelayedRecords>['entries'][number];
+export type DelayEntry = ResponseOf<typeof ListDelayedRecords>['entries'][number];
+
+/** Returns the id that cancels an entry. A tracked job has a key of its own in the delay topic. */
+export const delayedIdOf = (entry: DelayEntry): string =>
+  (trackingOf(entry.headers) && textOf(entry, JOB_ID_HEADER)) ?? readUtf8(entry.key);
+
+export const targetOf = (entry: DelayEntry): string | undefined => textOf(entry, DELAY_HEADER.target);
 
 export async function* listDelayed<V>(context: QueueContext<V>): AsyncGenerator<DelayedJob<V>> {
-  for await (const entry of entriesOf(context, false)) yield await jobOf(context, entry);
+  for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, false))
+    yield await jobOf(context, entry);
 }
 
 export async function* listSchedules<V>(context: QueueContext<V>): AsyncGenerator<JobSchedule<V>> {
-  for await (const entry of entriesOf(context, true)) {
+  for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, true)) {
     const job = await jobOf(context, entry);
     yield {
       ...job,
@@ -32,18 +41,14 @@ export async function* listSchedules<V>(context: QueueContext<V>): AsyncGenerato
   }
 }
 
-async function* entriesOf<V>(
-  { cluster, admin, name, topics }: QueueContext<V>,
+export async function* delayEntries(
+  calls: AdminCalls,
+  name: string,
   schedules: boolean,
-): AsyncGenerator<Entry> {
-  const topic = topics.delayed;
-  try {
-    await admin.describeTopics([topic]);
-  } catch (error) {
-    if (isUnknownTopic(error)) return;
-    throw error;
-  }
-  const calls = new AdminCalls(cluster, {});
+): AsyncGenerator<DelayEntry> {
+  const { cluster } = calls;
+  const topic = queueTopicNames(name).delayed;
+  if (!(await findTopic(calls, topic))) return;
   await checkOwner(calls, name, 'delayed');
   let request = { topic, schedules, afterDueMs: -1, afterOffset: -1 };
   do {
@@ -58,7 +63,7 @@ async function* entriesOf<V>(
 
 async function jobOf<V>(
   { name, topics, value: serde }: QueueContext<V>,
-  entry: Entry,
+  entry: DelayEntry,
 ): Promise<DelayedJob<V>> {
   const headers = entry.headers.filter(({ key }) => !key.startsWith(DELAY_HEADER_PREFIX));
   const decode = async () => {
@@ -67,9 +72,9 @@ async function jobOf<V>(
     await serde.prepareFor?.(entry.value, name, headers);
     return serde.deserialize(entry.value, name, headers);
   };
-  const target = textOf(entry, DELAY_HEADER.target);
+  const target = targetOf(entry);
   return {
-    id: readUtf8(entry.key),
+    id: delayedIdOf(entry),
     // An undecodable job must not hide the others, and its id is needed to cancel it.
     value: await decode().catch(() => undefined),
     key: textOf(entry, DELAY_HEADER.key) ?? null,
@@ -79,7 +84,7 @@ async function jobOf<V>(
   };
 }
 
-function textOf({ headers }: Entry, name: string): string | undefined {
+function textOf({ headers }: DelayEntry, name: string): string | undefined {
   const value = headers.findLast(({ key }) => key === name)?.value;
   return value ? readUtf8(value) : undefined;
 }

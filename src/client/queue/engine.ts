@@ -3,37 +3,131 @@
  * bundle keeps it in a separate chunk.
  */
 
+import type { Timer } from '../../platform/ports.ts';
+import { atMost } from '../../platform/time/retry.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import { ClientError } from '../errors.ts';
+import { abortable, abortedError } from '../waiting.ts';
+import type { QueueWriteOptions } from './add-types.ts';
 import { JobAdder } from './adder.ts';
 import { QueueContext } from './context.ts';
+import type { AddedFlow, Flow, FlowChild } from './flow-types.ts';
+import { FlowAdder } from './flows.ts';
+import { checkOptions, checkValue, invalidJob } from './job-options.ts';
 import { JobRunner, type WorkerSpec } from './job-runner.ts';
-import { Requester } from './replies.ts';
+import { checkQueueName } from './names.ts';
+import { REQUEST_TIMEOUT_MS, Requester } from './replies.ts';
 import { configureQueue } from './settings.ts';
-import type { QueueOptions, QueueSettings } from './types.ts';
+import { type Subscribe, TrackedJobs } from './tracked-jobs.ts';
+import type { QueueOptions, QueueSettings, RequestOptions, WaitForJobOptions } from './types.ts';
 
 export { SharePoller } from '../share/share-poller.ts';
 
+/** What a queue needs of its client. */
+export interface QueueLinks {
+  readonly subscribe: Subscribe;
+  /** Returns the engine of a queue object, or undefined for any other value. */
+  engineOf(queue: unknown): Promise<QueueEngine<unknown, unknown>> | undefined;
+}
+
 export class QueueEngine<V, R> {
   readonly adder: JobAdder<V>;
-  readonly requester: Requester<V, R>;
+  readonly tracked: TrackedJobs<R>;
+  readonly #requester: Requester<V, R>;
+  readonly #flows: FlowAdder<V>;
   readonly #context: QueueContext<V, R>;
+  readonly #links: QueueLinks;
+  /** The other queues that flows have named. */
+  readonly #named = new Map<string, QueueContext>();
+  readonly #addingFlows = new Set<Promise<unknown>>();
 
-  constructor(cluster: Cluster, name: string, options: QueueOptions<V, R>) {
+  constructor(cluster: Cluster, name: string, options: QueueOptions<V, R>, links: QueueLinks) {
     this.#context = new QueueContext(cluster, name, options);
-    this.adder = new JobAdder(this.#context);
-    this.requester = new Requester(this.#context, this.adder);
+    this.#links = links;
+    this.tracked = new TrackedJobs(this.#context, links.subscribe);
+    this.adder = new JobAdder(this.#context, this.tracked);
+    this.#requester = new Requester(this.#context, this.adder);
+    this.#flows = new FlowAdder(this.#context, this.tracked, (queue) => this.#contextOf(queue));
   }
 
   run(spec: WorkerSpec<V, R>): JobRunner<V, R> {
-    return new JobRunner(this.#context, spec);
+    return new JobRunner(this.#context, this.tracked, spec);
   }
 
   async configure(settings: QueueSettings): Promise<void> {
     await configureQueue(this.#context, settings);
   }
 
+  addFlow(flow: Flow<V>, options: QueueWriteOptions): Promise<AddedFlow> {
+    const added = this.#flows.add(flow, options);
+    const forget = () => this.#addingFlows.delete(settled);
+    const settled: Promise<unknown> = added.then(forget, forget);
+    this.#addingFlows.add(settled);
+    return added;
+  }
+
+  async request(value: V, options: RequestOptions): Promise<R> {
+    if (options.jobId === undefined && !this.#context.tracksAll)
+      return await this.#requester.request(value, options);
+    const { timeoutMs = REQUEST_TIMEOUT_MS, signal, ...job } = options;
+    checkOptions('add', job);
+    checkValue(value);
+    return await this.#within(timeoutMs, signal, async (limit) =>
+      this.tracked.resultOf(await this.adder.addTracked(value, job, { signal: limit }), limit),
+    );
+  }
+
+  waitForJob(id: string, { timeoutMs, signal }: WaitForJobOptions): Promise<R> {
+    return this.#within(timeoutMs, signal, (limit) => this.tracked.resultOf(id, limit));
+  }
+
+  /** Creates the queue, so that it can be paused or drained before its first job. */
+  async create(): Promise<void> {
+    await this.#context.ensure('normal');
+  }
+
   async close(options: { readonly timeoutMs?: number }): Promise<void> {
-    await Promise.all([this.requester.close(), this.adder.close(options)]);
-    await this.#context.close(options);
+    const { timers } = this.#context.cluster.runtime;
+    this.tracked.close();
+    const flows =
+      this.#addingFlows.size > 0 &&
+      atMost(timers, options.timeoutMs ?? 120_000, Promise.all(this.#addingFlows));
+    await Promise.all([this.#requester.close(), this.adder.close(options), flows]);
+    await Promise.all([this.#context, ...this.#named.values()].map((context) => context.close(options)));
+  }
+
+  /** Calls `wait` with a signal that fires when the caller no longer waits. */
+  async #within(
+    timeoutMs: number | undefined,
+    signal: AbortSignal | undefined,
+    wait: (limit: AbortSignal) => Promise<R>,
+  ): Promise<R> {
+    const { name, cluster } = this.#context;
+    const { timers } = cluster.runtime;
+    const limit = new AbortController();
+    let timer: Timer | undefined;
+    const late = new Promise<never>((_, reject) => {
+      const message = `a job of ${name} did not finish within ${timeoutMs} ms (timeoutMs); it may still run`;
+      if (timeoutMs !== undefined)
+        timer = timers.set(timeoutMs, () => reject(new ClientError('TIMED_OUT', message)));
+    });
+    try {
+      if (signal?.aborted) throw abortedError(signal);
+      return await abortable(Promise.race([wait(limit.signal), late]), signal);
+    } finally {
+      if (timer) timers.clear(timer);
+      limit.abort();
+    }
+  }
+
+  async #contextOf(queue: NonNullable<FlowChild['queue']>): Promise<QueueContext> {
+    const engine = await this.#links.engineOf(queue);
+    if (engine) return engine.#context;
+    if (typeof queue !== 'string') throw invalidJob('queue must be the name of a queue, or a queue object');
+    if (queue === this.#context.name) return this.#context as QueueContext;
+    checkQueueName(queue);
+    const context = this.#named.get(queue) ?? new QueueContext(this.#context.cluster, queue, {});
+    this.#named.set(queue, context);
+    return context;
   }
 }

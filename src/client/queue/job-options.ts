@@ -8,6 +8,7 @@ import {
   EVERY_MS,
   JOB_ID_HEADER,
 } from '../../protocol/delay-headers.ts';
+import { TRACKING_HEADER, trackingOf } from '../../protocol/job-tracking.ts';
 import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
 import { utf8Bytes } from '../../protocol/utf8.ts';
 import { ClientError } from '../errors.ts';
@@ -19,12 +20,14 @@ import {
   ofType,
   oneOf,
   type Rules,
+  rule,
   shown,
   type TableStyle,
 } from '../option-rules.ts';
 import { string } from '../serde.ts';
 import type { JobOptions, QueueWriteOptions, ScheduleOptions } from './add-types.ts';
 import { bullMqHint } from './bullmq-options.ts';
+import type { FlowChild } from './flow-types.ts';
 import { PRIORITIES } from './names.ts';
 
 /** Header values by name. */
@@ -39,11 +42,25 @@ const CONTENT = { key: ofType('string'), priority: oneOf(...PRIORITIES), headers
 const JOB: Rules<JobOptions> = {
   ...CONTENT,
   id: checkedLater,
+  jobId: checkedLater,
   delayMs: checkedLater,
   at: checkedLater,
   replace: checkedLater,
   deduplicationMs: checkedLater,
 };
+const CHILD: Rules<FlowChild> = {
+  ...CONTENT,
+  value: checkedLater,
+  delayMs: checkedLater,
+  at: checkedLater,
+  queue: checkedLater,
+  name: rule(
+    'a string of at most 256 characters',
+    (name) => typeof name === 'string' && (name as string).length <= 256,
+  ),
+  children: rule('an array of jobs', Array.isArray),
+};
+const { queue: _, ...ROOT } = CHILD;
 const WRITE: Rules<QueueWriteOptions> = { transaction: checkedLater, signal: checkedLater };
 
 const STYLE: TableStyle = {
@@ -69,6 +86,8 @@ const CALLS = {
     },
     STYLE,
   ),
+  flow: object({ ...ROOT, jobId: checkedLater, replace: checkedLater }, STYLE),
+  child: object(CHILD, STYLE),
   write: object(WRITE, STYLE),
 };
 
@@ -90,6 +109,31 @@ export function delayKey(id: string, prefix = ''): string {
   return prefix + id;
 }
 
+export function checkValue(value: unknown): void {
+  if (value === undefined) throw invalidJob('a job requires a value; use null for a job without data');
+}
+
+/** Validates an id that is looked up. */
+export const lookupId = (id: string): string => delayKey(id);
+
+/** Validates the `jobId` of a new job. */
+export function trackedId(jobId: string): string {
+  if (typeof jobId !== 'string' || jobId === '')
+    throw invalidJob(`jobId must be a non-empty string, not ${shown(jobId)}`);
+  if (delayKey(jobId).startsWith(RESERVED_PREFIX))
+    throw invalidJob(`ids that start with "${RESERVED_PREFIX}" are reserved`);
+  return jobId;
+}
+
+/** Returns the delay and the due time of a tracked job. Each is 0 unless it is set. */
+export function timingOf({ delayMs, at }: JobOptions): { delayMs: number; dueAt: number } {
+  if (at !== undefined && delayMs !== undefined) throw invalidJob('set either delayMs or at, not both');
+  return {
+    delayMs: delayMs === undefined ? 0 : Number(millis('delayMs', delayMs)),
+    dueAt: at === undefined ? 0 : Number(millis('at', at?.valueOf(), 'a valid Date or a number')),
+  };
+}
+
 /** Returns the instructions for the scheduler, or undefined if the job can go directly to its queue. */
 export function jobInstructions({
   id,
@@ -99,7 +143,7 @@ export function jobInstructions({
   deduplicationMs,
 }: JobOptions): Instructions | undefined {
   if (id === undefined && (replace || deduplicationMs !== undefined))
-    throw invalidJob('replace and deduplicationMs require an id');
+    throw invalidJob('replace and deduplicationMs require an id; replace also accepts a jobId');
   if (id === undefined && at === undefined && (delayMs === undefined || delayMs === 0)) return undefined;
   if (at !== undefined && delayMs !== undefined) throw invalidJob('set either delayMs or at, not both');
   const instructions: Instructions = {};
@@ -134,6 +178,12 @@ export function checkHeaders(headers: readonly RecordHeader[]): void {
   if (headers.some(({ key }) => key.startsWith(DELAY_HEADER_PREFIX)))
     throw invalidJob(`headers that start with "${DELAY_HEADER_PREFIX}" are reserved; use the job's options`);
 }
+
+/** Removes the tracking of another job, whose headers a handler may have passed on. The new job would be skipped. */
+export const withoutTracking = (headers: readonly RecordHeader[]): readonly RecordHeader[] =>
+  headers.length > 0 && trackingOf(headers)
+    ? headers.filter(({ key }) => key !== TRACKING_HEADER && key !== JOB_ID_HEADER)
+    : headers;
 
 /** Returns a job's value and headers in the delay topic. The `target` is omitted for the queue's main topic. */
 export function delayedContent(

@@ -2,20 +2,25 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { sleep } from '../../platform/time/retry.ts';
+import { REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
+import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
 import type { Time } from '../cluster/rpc.ts';
 import type { Emitter } from '../emitter.ts';
 import { closedError, isRetriable } from '../errors.ts';
-import { type Delivery, errorText } from '../share/delivery.ts';
+import type { Delivery } from '../share/delivery.ts';
 import { ShareMember } from '../share/member.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
 import { Alarm, ChangeSignal } from '../waiting.ts';
 import { Attempt, type AttemptHost, startJobSpan } from './attempt.ts';
 import type { QueueContext } from './context.ts';
-import { PRIORITIES, REPLY_ID_HEADER } from './names.ts';
+import { errorWithCauses } from './error-report.ts';
+import { PRIORITIES } from './names.ts';
 import { Prefetch } from './prefetch.ts';
 import { headerText, type Reply, sendReply } from './replies.ts';
 import { configureQueue, readAttempts } from './settings.ts';
+import type { TrackedJobs } from './tracked-jobs.ts';
+import { TrackedRun, type TrackedRunHost } from './tracked-run.ts';
 import { TransactionPool } from './transaction-pool.ts';
 import type { JobHandler, WorkerEvents, WorkerOptions } from './types.ts';
 
@@ -40,11 +45,13 @@ const REPEAT_MS = 10_000;
 /** The time for the last acknowledgements and for leaving the group, without and after a deadline. */
 const LEAVE_MS = { max: 10_000, min: 1_000 };
 
-export class JobRunner<V, R> implements AttemptHost<V, R> {
+export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
   readonly time: Time;
   readonly events: Emitter<WorkerEvents<V, R>>;
   readonly transactions: TransactionPool;
   readonly tracer: ConsumerTracer | undefined;
+  readonly tracked: TrackedJobs<R>;
+  readonly queueName: string;
   attemptsMax = Number.POSITIVE_INFINITY;
   readonly #queue: QueueContext<V, R>;
   readonly #spec: WorkerSpec<V, R>;
@@ -57,20 +64,24 @@ export class JobRunner<V, R> implements AttemptHost<V, R> {
   readonly #stopListening: () => void;
   readonly #warnedAtMs = new Map<string, number>();
   #lastFailure = { message: '', atMs: 0 };
-  /** The number of jobs that occupy a slot while their schema loads. */
+  /** The number of jobs that occupy a slot while their schema loads, or while their status is checked. */
   #loading = 0;
-  #replying = 0;
+  /** The number of replies and status changes that are under way. */
+  #held = 0;
   #turnEndMs: number | undefined;
   #isConfigured = false;
+  #hasStopped = false;
   #closeByMs = Number.POSITIVE_INFINITY;
   #closing: Promise<void> | undefined;
 
-  constructor(queue: QueueContext<V, R>, spec: WorkerSpec<V, R>) {
+  constructor(queue: QueueContext<V, R>, tracked: TrackedJobs<R>, spec: WorkerSpec<V, R>) {
     const { cluster, name, topics } = queue;
     this.time = cluster.runtime.realTime;
     this.events = spec.events;
     this.transactions = new TransactionPool(cluster, name);
     this.tracer = cluster.runtime.tracer?.consumer(name);
+    this.tracked = tracked;
+    this.queueName = name;
     this.#queue = queue;
     this.#spec = spec;
     this.#concurrency = spec.options.concurrency ?? 1;
@@ -123,22 +134,23 @@ export class JobRunner<V, R> implements AttemptHost<V, R> {
   }
 
   reply(id: string, reply: Reply<R>, onSent: () => void, span: ProcessSpan | undefined): void {
-    this.#replying++;
     const send = () => sendReply(this.#queue, id, reply);
-    void (span ? span.run(send) : send())
-      .catch((error) => this.report(asError(error)))
-      .then(() => {
-        onSent();
-        this.#replying--;
-        this.#progress.notify();
-      });
+    this.hold((span ? span.run(send) : send()).catch((error) => this.report(asError(error))).then(onSent));
+  }
+
+  hold(work: Promise<unknown>): void {
+    this.#held++;
+    void work.then(() => {
+      this.#held--;
+      if (this.#closing !== undefined) this.#progress.notify();
+    });
   }
 
   report(error: Error): void {
     if (!this.events.emit('error', { error })) this.warn('A worker encountered an error', error);
   }
 
-  warn(message: string, err: Error): void {
+  warn(message: string, err?: Error): void {
     const nowMs = this.time.clock.monotonicMs();
     if (nowMs < (this.#warnedAtMs.get(message) ?? Number.NEGATIVE_INFINITY) + REPEAT_MS) return;
     this.#warnedAtMs.set(message, nowMs);
@@ -158,8 +170,8 @@ export class JobRunner<V, R> implements AttemptHost<V, R> {
     this.#settingsAlarm.clear();
     this.#stopListening();
     this.wake();
-    while (this.#running.size + this.#replying > 0 && leftMs() > 0)
-      await this.#progress.next(this.#closeByMs);
+    while (this.#running.size + this.#held > 0 && leftMs() > 0) await this.#progress.next(this.#closeByMs);
+    this.#hasStopped = true;
     for (const attempt of [...this.#running]) attempt.abandon(closedError('worker'));
     const leaveMs = Math.min(LEAVE_MS.max, Math.max(LEAVE_MS.min, leftMs()));
     await Promise.all([this.#member.close(leaveMs), this.transactions.close(leaveMs)]);
@@ -223,14 +235,45 @@ export class JobRunner<V, R> implements AttemptHost<V, R> {
   }
 
   #start(delivery: Delivery, nowMs: number): void {
+    const tracked = TrackedRun.of(this, delivery);
+    if (tracked) this.hold(this.#startTracked(delivery, tracked));
+    else this.#run(delivery, nowMs, undefined);
+  }
+
+  /** A tracked job runs only if its status allows it. It may have been cancelled, or have run already. */
+  async #startTracked(delivery: Delivery, tracked: TrackedRun<R>): Promise<void> {
+    this.#loading++;
+    try {
+      const { verdict, text } = await tracked.start();
+      const mayRun = verdict === JOB_VERDICT.applied || verdict === JOB_VERDICT.untracked;
+      if (verdict === JOB_VERDICT.failed) delivery.acknowledge(ACKNOWLEDGE_TYPE.reject, text);
+      else if (!mayRun) delivery.acknowledge(ACKNOWLEDGE_TYPE.accept);
+      else if (delivery.state === 'held' && !this.#hasStopped) {
+        this.#run(
+          delivery,
+          this.time.clock.monotonicMs(),
+          verdict === JOB_VERDICT.applied ? tracked : undefined,
+        );
+      }
+    } catch (error) {
+      // An outage of the status topic is not the job's fault, so it costs no attempt.
+      this.#onFailure(asError(error));
+      if (this.#closing === undefined) await sleep(this.time.timers, RETRY_MS);
+      delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
+    }
+    this.#loading--;
+    this.wake();
+  }
+
+  #run(delivery: Delivery, nowMs: number, tracked: TrackedRun<R> | undefined): void {
     let value: V;
     try {
       value = delivery.deserialize('value', this.#queue.value) as V;
     } catch (error) {
-      this.#rejectUndecodable(delivery, asError(error));
+      this.#rejectUndecodable(delivery, asError(error), tracked);
       return;
     }
-    const attempt = new Attempt(this, delivery, value, nowMs);
+    const attempt = new Attempt(this, delivery, value, nowMs, tracked);
     this.#running.add(attempt);
     attempt.run(this.#spec.handler, this.#spec.options.timeoutMs);
   }
@@ -258,13 +301,18 @@ export class JobRunner<V, R> implements AttemptHost<V, R> {
     this.wake();
   }
 
-  #rejectUndecodable(delivery: Delivery, error: Error): void {
+  #rejectUndecodable(delivery: Delivery, error: Error, tracked?: TrackedRun<R>): void {
     const span = this.tracer && startJobSpan(this.tracer, delivery);
     span?.fail(error);
     span?.end();
-    const reject = () => delivery.acknowledge(ACKNOWLEDGE_TYPE.reject, errorText(error));
+    const reject = () => delivery.acknowledge(ACKNOWLEDGE_TYPE.reject, errorWithCauses(error));
     const replyId = headerText(delivery.record.headers, REPLY_ID_HEADER);
-    if (replyId === undefined) reject();
+    const skip = () => delivery.acknowledge(ACKNOWLEDGE_TYPE.accept);
+    if (tracked)
+      this.hold(
+        tracked.fail(errorWithCauses(error), false).then((isWanted) => (isWanted ? reject() : skip())),
+      );
+    else if (replyId === undefined) reject();
     else this.reply(replyId, { error }, reject, span);
     this.report(error);
   }

@@ -8,7 +8,9 @@ import type { JobPriority } from './types.ts';
 export const PRIORITIES: readonly JobPriority[] = ['high', 'normal', 'low'];
 
 /** The topics of a queue. Only `normal` always exists. */
-export type QueueTopicNames = Readonly<Record<JobPriority | 'delayed' | 'replies' | 'dead', string>>;
+export type QueueTopicNames = Readonly<
+  Record<JobPriority | 'delayed' | 'replies' | 'status' | 'dead', string>
+>;
 
 export function queueTopicNames(queue: string): QueueTopicNames {
   return {
@@ -17,16 +19,21 @@ export function queueTopicNames(queue: string): QueueTopicNames {
     low: `${queue}.low`,
     delayed: `${queue}.delayed`,
     replies: `${queue}.replies`,
+    status: `${queue}.status`,
     dead: `dlq.${queue}`,
   };
 }
 
 /** A caller reads its reply within moments, so replies need to outlast only an outage. */
 export const REPLY_RETENTION_MS = 3_600_000;
-/** On a job, requests a reply whose key is this header's value. */
-export const REPLY_ID_HEADER = 'odradek.reply.id';
-/** On a reply, the error of a job that failed permanently. */
-export const REPLY_ERROR_HEADER = 'odradek.reply.error';
+/** The config of a status topic that lists the topics to which it delivers jobs. */
+export const JOB_TARGETS = 'job.targets';
+
+/** Returns the topics of a queue to which a status topic delivers. */
+export function jobTargetsOf(queue: string): string[] {
+  const { normal, high, low, delayed, dead } = queueTopicNames(queue);
+  return [normal, high, low, delayed, dead];
+}
 
 /** Rejects a name that is not a valid topic name, or that belongs to an auxiliary topic of another queue. */
 export function checkQueueName(name: string): void {
@@ -55,6 +62,21 @@ export function queueTopicConfigs(
       return { ...roomy, 'delay.targets': [normal, high, low].join(',') };
     case 'replies':
       return { 'retention.ms': REPLY_RETENTION_MS, 'segment.ms': REPLY_RETENTION_MS };
+    case 'status':
+      return {
+        'queue.name': queue,
+        [JOB_TARGETS]: jobTargetsOf(queue).join(','),
+        'cleanup.policy': 'compact',
+        'key.index.enable': true,
+        // A flow is stored in one batch.
+        'max.message.bytes': 16 * 2 ** 20,
+        // A new leader reads the whole log, so replaced statuses should be compacted away soon.
+        'segment.bytes': 32 * 2 ** 20,
+        'segment.ms': 3_600_000,
+        'delete.retention.ms': 600_000,
+        // A caller that follows a job must find its final status, even if the id has been reused.
+        'min.compaction.lag.ms': 120_000,
+      };
     case 'dead':
       return { ...unlimited, ...roomy, 'errors.deadletterqueue.group.enable': true };
     default:

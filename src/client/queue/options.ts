@@ -6,6 +6,7 @@ import {
   checkedLater,
   integer,
   object,
+  ofType,
   oneOf,
   orNull,
   type Rule,
@@ -44,6 +45,8 @@ const SETTINGS: Rules<QueueSettings> = {
   orderBy: oneOf('key', 'none'),
   rateLimit: orNull(rateLimit),
   lockDurationMs: integer(1_000, 3_600_000),
+  globalConcurrency: orNull(integer(1, INT_MAX)),
+  statusRetentionMs: integer(1_000),
 };
 const WORKER: Rules<WorkerOptions> = {
   ...SETTINGS,
@@ -53,11 +56,13 @@ const WORKER: Rules<WorkerOptions> = {
 const QUEUE: Rules<QueueOptions> = {
   value: serde,
   result: serde,
+  track: ofType('boolean'),
   partitions: integer(1, INT_MAX),
   replicationFactor: integer(1, 32_767),
 };
 const REQUEST: Rules<RequestOptions> = {
   timeoutMs: integer(1, INT_MAX),
+  jobId: checkedLater,
   key: checkedLater,
   priority: checkedLater,
   headers: checkedLater,
@@ -68,6 +73,8 @@ const CALLS = {
   work: WORKER,
   configure: SETTINGS,
   request: REQUEST,
+  waitForJob: { timeoutMs: integer(1, INT_MAX), signal: checkedLater },
+  watchJob: { signal: checkedLater },
   close: { timeoutMs: between(0, Number.POSITIVE_INFINITY, '0 or more') },
 };
 

@@ -26,7 +26,8 @@ export const isForeign = (queue: string, owner: string | null | undefined): bool
 export async function foreignTopics(
   calls: AdminCalls,
   queue: string,
-  roles = Object.keys(queueTopicNames(queue)) as readonly TopicRole[],
+  // Only a queue that tracks jobs needs the name of the status topic.
+  roles = Object.keys(queueTopicNames(queue)).filter((role) => role !== 'status') as readonly TopicRole[],
 ): Promise<ForeignTopicError[]> {
   const names = queueTopicNames(queue);
   const topics = roles.map((role) => ({ topicId: ZERO_UUID, name: names[role] }));
@@ -56,6 +57,7 @@ function problemOf(queue: string, role: TopicRole): string {
     low: `; if its records are jobs, run "${adopt} --priority low"`,
     dead: mark('errors.deadletterqueue.group.enable=true'),
     delayed: '',
+    status: '',
   };
   const remedy = remedies[role] ?? mark(`queue.name=${queue}`);
   return `the queue ${queue} needs the name ${topic}, but a topic that does not belong to it has that name; give the queue another name or delete that topic${remedy}`;

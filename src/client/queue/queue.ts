@@ -1,11 +1,13 @@
 /** The public face of a job queue. It loads `engine.ts` on first use. */
 
 import { Admin } from '../admin/admin.ts';
+import type { DrainedJobs, DrainOptions } from '../admin/queues/job-control-types.ts';
 import type { QueueDescription } from '../admin/queues/types.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { copied } from '../producer/record-serializer.ts';
 import { json } from '../serde.ts';
+import type { Abortable } from '../waiting.ts';
 import type {
   AddedJob,
   AddOptions,
@@ -17,13 +19,17 @@ import type {
 } from './add-types.ts';
 import { DeadLetters } from './dead-letters.ts';
 import type { QueueEngine } from './engine.ts';
+import type { AddedFlow, Flow } from './flow-types.ts';
+import type { JobStatus } from './job-status.ts';
 import { checkQueueName } from './names.ts';
 import { checkOptions } from './options.ts';
+import type { Subscribe } from './tracked-jobs.ts';
 import type {
   JobHandler,
   QueueOptions,
   QueueSettings,
   RequestOptions,
+  WaitForJobOptions,
   WorkerCloseOptions,
   WorkerOptions,
 } from './types.ts';
@@ -47,6 +53,7 @@ export class Queue<V = unknown, R = unknown> {
   readonly #cluster: Cluster;
   readonly #admin: Admin;
   readonly #options: QueueOptions<V, R>;
+  readonly #subscribe: Subscribe;
   #workers: Worker<V, R>[] = [];
   #loading: Promise<QueueEngine<V, R>> | undefined;
   #engine: QueueEngine<V, R> | undefined;
@@ -54,7 +61,7 @@ export class Queue<V = unknown, R = unknown> {
   #state: 'open' | 'draining' | 'flushing' | 'closed' = 'open';
 
   /** @internal Use `client.queue()`. */
-  constructor(cluster: Cluster, name: string, options: QueueOptions<V, R>) {
+  constructor(cluster: Cluster, name: string, options: QueueOptions<V, R>, subscribe: Subscribe) {
     checkQueueName(name);
     checkOptions('queue', options);
     const admin = new Admin(cluster);
@@ -63,6 +70,7 @@ export class Queue<V = unknown, R = unknown> {
     this.#cluster = cluster;
     this.#admin = admin;
     this.#options = options;
+    this.#subscribe = subscribe;
   }
 
   /** Adds a job, and resolves once all in-sync replicas have stored it. */
@@ -79,7 +87,39 @@ export class Queue<V = unknown, R = unknown> {
     return this.#call(jobs, ({ adder }, kept) => adder.addMany(kept, options));
   }
 
-  /** Cancels a delayed job. Returns false if the id is unknown or the job has already entered the queue. */
+  /**
+   * Adds a tree of tracked jobs atomically. A job enters its queue once all of its children have completed, and
+   * fails if one of them fails or is cancelled. This queue keeps the statuses of all of them.
+   */
+  addFlow(flow: Flow<V>, options: QueueWriteOptions = {}): Promise<AddedFlow> {
+    return this.#call(flow, (engine, kept) => engine.addFlow(kept, options));
+  }
+
+  /** Returns the status of a tracked job, or undefined if there is none. It includes every change before the call. */
+  getJob<P = unknown>(id: string): Promise<JobStatus<R, P> | undefined> {
+    return this.#call(id, ({ tracked }) => tracked.get(id) as Promise<JobStatus<R, P> | undefined>);
+  }
+
+  /** Yields the status of a tracked job and each change of it, and ends with the final one. Without a status, it ends at once. */
+  async *watchJob<P = unknown>(id: string, options: Abortable = {}): AsyncIterable<JobStatus<R, P>> {
+    checkOptions('watchJob', options);
+    yield* (await this.#load()).tracked.watch(id, options) as AsyncIterable<JobStatus<R, P>>;
+  }
+
+  /**
+   * Waits until a tracked job has finished, and returns its result.
+   *
+   * @throws ClientError `JOB_FAILED`, `JOB_CANCELLED`, `JOB_NOT_FOUND` or `TIMED_OUT`
+   */
+  async waitForJob(id: string, options: WaitForJobOptions = {}): Promise<R> {
+    checkOptions('waitForJob', options);
+    return this.#call(id, (engine) => engine.waitForJob(id, options));
+  }
+
+  /**
+   * Cancels a job, and returns false if it is unknown or too late. A tracked job can be cancelled until it has
+   * finished, a plain job unless it is running, and a job with an `id` or a delay until it enters the queue.
+   */
   cancel(id: string, options: QueueWriteOptions = {}): Promise<boolean> {
     return this.#call(id, ({ adder }) => adder.cancel(id, options));
   }
@@ -107,11 +147,12 @@ export class Queue<V = unknown, R = unknown> {
   /**
    * Adds a job and returns the result of its handler. Failed attempts are retried as usual.
    *
-   * @throws ClientError `JOB_FAILED` if the last attempt failed, `TIMED_OUT` after `timeoutMs`
+   * @throws ClientError `JOB_FAILED` if the job died or was removed, `JOB_CANCELLED` if it was tracked and
+   * cancelled, `TIMED_OUT` after `timeoutMs`
    */
   async request(value: V, options: RequestOptions = {}): Promise<R> {
     checkOptions('request', options);
-    return this.#call(value, ({ requester }, kept) => requester.request(kept, options));
+    return this.#call(value, (engine, kept) => engine.request(kept, options));
   }
 
   /**
@@ -137,6 +178,24 @@ export class Queue<V = unknown, R = unknown> {
   async configure(settings: QueueSettings = {}): Promise<void> {
     checkOptions('configure', settings);
     await this.#call(settings, (engine, kept) => engine.configure(kept));
+  }
+
+  /** Stops all workers of the queue from starting jobs, until `resume`. Running jobs finish, and jobs can be added. */
+  async pause(): Promise<void> {
+    await this.#call(undefined, (engine) => engine.create());
+    await this.#admin.setQueuePaused(this.name, true);
+  }
+
+  /** Lets the workers of a paused queue start jobs again. */
+  async resume(): Promise<void> {
+    await this.#call(undefined, (engine) => engine.create());
+    await this.#admin.setQueuePaused(this.name, false);
+  }
+
+  /** Removes the jobs that wait for a worker or for a retry. Running jobs, dead letters and schedules stay. */
+  async drain(options: DrainOptions = {}): Promise<DrainedJobs> {
+    await this.#call(undefined, (engine) => engine.create());
+    return this.#admin.drainQueue(this.name, options);
   }
 
   /**
@@ -188,7 +247,10 @@ export class Queue<V = unknown, R = unknown> {
     if (this.#state === 'flushing' || this.closed) return Promise.reject(closedError('queue'));
     this.#loading ??= import('./engine.ts').then(
       ({ QueueEngine }) => {
-        this.#engine = new QueueEngine(this.#cluster, this.name, this.#options);
+        this.#engine = new QueueEngine(this.#cluster, this.name, this.#options, {
+          subscribe: this.#subscribe,
+          engineOf: (queue) => (queue instanceof Queue ? queue.#load() : undefined),
+        });
         return this.#engine;
       },
       (error: unknown) => {

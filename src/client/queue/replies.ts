@@ -3,6 +3,7 @@
  * of the queue's reply topic, with that id as the key. Each caller reads the topic and picks out its own replies.
  */
 
+import { REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { ACKNOWLEDGEMENT_ERROR_CHARS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { uuidFrom } from '../../protocol/uuid.ts';
@@ -14,13 +15,13 @@ import { errorText } from '../share/delivery.ts';
 import { Alarm, abortable } from '../waiting.ts';
 import type { JobAdder } from './adder.ts';
 import type { QueueContext } from './context.ts';
-import { REPLY_ERROR_HEADER, REPLY_ID_HEADER } from './names.ts';
+import { errorWithCauses } from './error-report.ts';
 import type { RequestOptions } from './types.ts';
 
 export type Reply<R> = { readonly result: R } | { readonly error: Error };
 type ReplyRecord = ConsumerRecord<Uint8Array, Uint8Array>;
 
-const REQUEST_TIMEOUT_MS = 30_000;
+export const REQUEST_TIMEOUT_MS = 30_000;
 /** A caller without pending requests stops reading the replies of others after this long. */
 const IDLE_MS = 60_000;
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
@@ -49,7 +50,7 @@ export async function sendReply<R>(
     });
   };
   await queue.ensure('replies');
-  if ('error' in reply) return sendError(errorText(reply.error));
+  if ('error' in reply) return sendError(errorWithCauses(reply.error));
   try {
     await queue.result.prepare?.(topic);
     const value = reply.result === undefined ? null : queue.result.serialize(reply.result, topic);

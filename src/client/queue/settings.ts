@@ -31,6 +31,7 @@ export async function configureQueue(queue: QueueContext, settings: QueueSetting
     (role) => !foreign.some((of) => of.role === role),
   );
   await Promise.all(roles.map((role) => queue.create(role)));
+  if (settings.statusRetentionMs !== undefined) await setStatusRetention(queue, settings.statusRetentionMs);
   const initial: Readonly<Record<string, string | number>> = {
     'share.auto.offset.reset': 'earliest',
     'share.isolation.level': 'read_committed',
@@ -48,6 +49,14 @@ export async function configureQueue(queue: QueueContext, settings: QueueSetting
   return settings.attempts ?? attemptsIn(stored);
 }
 
+async function setStatusRetention(queue: QueueContext, retentionMs: number): Promise<void> {
+  const [resource, config] = [{ topic: queue.topics.status }, 'job.status.retention.ms'];
+  await queue.create('status');
+  const stored = await queue.admin.describeConfigs(resource);
+  if (stored.find(({ name }) => name === config)?.value !== String(retentionMs))
+    await queue.admin.alterConfigs(resource, { [config]: retentionMs });
+}
+
 /** Returns the queue's attempt limit, which another client may have changed. */
 export async function readAttempts(queue: QueueContext): Promise<number> {
   return attemptsIn(await queue.admin.describeConfigs({ group: queue.name }));
@@ -61,6 +70,7 @@ function configsOf(settings: QueueSettings): Record<string, string | number | nu
   const { backoff, rateLimit } = settings;
   return {
     [ATTEMPTS]: settings.attempts,
+    'share.concurrency.limit': settings.globalConcurrency,
     'share.order.by': settings.orderBy,
     'share.record.lock.duration.ms': settings.lockDurationMs,
     'share.retry.backoff.type': backoff?.type,

@@ -5,6 +5,7 @@ import type { HeadersInput } from '../producer/record.ts';
 import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Serde } from '../serde.ts';
 import type { Abortable } from '../waiting.ts';
+import type { JobStatus } from './job-status.ts';
 
 /** The priority of a job. A worker starts waiting jobs of a higher priority first. */
 export type JobPriority = 'high' | 'normal' | 'low';
@@ -13,8 +14,10 @@ export type JobPriority = 'high' | 'normal' | 'low';
 export interface QueueOptions<V = unknown, R = unknown> {
   /** The serde of job values. Default `json()`. */
   readonly value?: Serde<V>;
-  /** The serde of the results that `request` returns. Default `json()`. */
+  /** The serde of the results of handlers. Default `json()`. */
   readonly result?: Serde<R>;
+  /** Tracks every job that this object adds, as if it had a unique `jobId`. Default false. */
+  readonly track?: boolean;
   /**
    * The number of partitions, if the queue has to be created. Any number of workers can share one partition;
    * more partitions spread a busy queue over several nodes. Default 1.
@@ -62,6 +65,10 @@ export interface QueueSettings {
    * are renewed automatically, so jobs may run longer. Default 30,000.
    */
   readonly lockDurationMs?: number;
+  /** The number of jobs that all workers together run at the same time. Null removes the limit. */
+  readonly globalConcurrency?: number | null;
+  /** The time for which the status of a finished tracked job is kept, in milliseconds. Default one day. */
+  readonly statusRetentionMs?: number;
 }
 
 /** The options of `queue.work()`. */
@@ -99,8 +106,8 @@ export interface Job<V = unknown> {
 /** The second argument of a job handler. */
 export interface JobContext {
   /**
-   * Fires when the handler should stop. Its reason is a `ClientError` with the code `TIMED_OUT`, `LOCK_LOST`
-   * or `CLOSED`.
+   * Fires when the handler should stop. Its reason is a `ClientError` with the code `TIMED_OUT`, `LOCK_LOST`,
+   * `JOB_CANCELLED` or `CLOSED`.
    */
   readonly signal: AbortSignal;
   /**
@@ -108,12 +115,25 @@ export interface JobContext {
    * `run` adds become visible exactly once. Call it as the last step of the handler.
    */
   readonly transaction: <T>(run: (tx: Transaction) => T | Promise<T>) => Promise<T>;
+  /**
+   * Stores a JSON value of up to 16 KiB as the progress of a tracked job. It need not be awaited: only the newest
+   * value is sent, and the promise never rejects. For a job that is not tracked, it has no effect.
+   */
+  readonly progress: (value: unknown) => Promise<void>;
+  /**
+   * Ends the attempt by throwing, and runs the job again after `delayMs`. The attempt is not counted.
+   *
+   * @throws KafkaError `UNSUPPORTED_VERSION` below feature level 15, which fails the attempt
+   */
+  readonly postpone: (delayMs: number) => never;
+  /** Returns the statuses of the job's children in a flow, with their results, in the order in which they were added. */
+  readonly children: <R = unknown>() => Promise<JobStatus<R>[]>;
 }
 
 /** Runs a job. Returning acknowledges the job, and throwing fails the attempt. */
 export type JobHandler<V = unknown, R = unknown> = (job: Job<V>, context: JobContext) => R | Promise<R>;
 
-/** The events of a worker. Each call of the handler leads to one of `completed`, `failed` and `lost`. */
+/** The events of a worker. Each call of the handler leads to one of `completed`, `failed`, `postponed` and `lost`. */
 export type WorkerEvents<V = unknown, R = unknown> = {
   /** The cluster has durably stored a job's acknowledgement. The job is never delivered again. */
   completed: {
@@ -126,10 +146,17 @@ export type WorkerEvents<V = unknown, R = unknown> = {
   failed: {
     /** The job whose attempt failed. */
     readonly job: Job<V>;
-    /** The error that the handler threw, or `TIMED_OUT`. */
+    /** The error that the handler threw, `TIMED_OUT` or `JOB_CANCELLED`. */
     readonly error: Error;
-    /** False if the job becomes a dead letter. */
+    /** False if the job becomes a dead letter or was cancelled. */
     readonly willRetry: boolean;
+  };
+  /** The cluster has recorded that the handler postponed its job. */
+  postponed: {
+    /** The postponed job. */
+    readonly job: Job<V>;
+    /** The time until the job runs again, in milliseconds. */
+    readonly delayMs: number;
   };
   /** The outcome of an attempt was not confirmed, for example after a failover. The job may run again. */
   lost: {
@@ -152,12 +179,20 @@ export type WorkerEvents<V = unknown, R = unknown> = {
 export interface RequestOptions extends Abortable {
   /** The time to wait for the result, in milliseconds. The job is not cancelled afterwards. Default 30,000. */
   readonly timeoutMs?: number;
+  /** Tracks the job under this id. If an unfinished job has the id, the call waits for the result of that job. */
+  readonly jobId?: string;
   /** The job's key. */
   readonly key?: string;
   /** The job's priority. Default `normal`. */
   readonly priority?: JobPriority;
   /** Additional record headers. */
   readonly headers?: HeadersInput;
+}
+
+/** The options of `queue.waitForJob()`. */
+export interface WaitForJobOptions extends Abortable {
+  /** The time to wait, in milliseconds. The job is not cancelled afterwards. By default there is no limit. */
+  readonly timeoutMs?: number;
 }
 
 /** The options of `worker.close()` and `queue.close()`. */

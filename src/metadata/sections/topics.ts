@@ -22,6 +22,7 @@ const WHILE_STAGED: ReadonlyMap<string, string> = new Map([
   ['unclean.leader.election.enable', 'false'],
   ['queue.group', ''],
   ['delay.targets', ''],
+  ['job.targets', ''],
 ]);
 
 const records = {

@@ -4,14 +4,19 @@ import '../../../src/client/admin/queues/queues.ts';
 import '../../../src/client/queue/engine.ts';
 import { expect } from 'vitest';
 import type { JobHandler, QueueOptions, WorkerOptions } from '../../../src/client/index.ts';
+import type { NodeConfigInput } from '../../../src/server/config.ts';
 import { simulated } from '../support/simulated.ts';
 
 export const range = (length: number): number[] => Array.from({ length }, (_, i) => i);
 export const never = (): Promise<never> => new Promise(() => {});
 export const NO_BACKOFF = { backoff: { type: 'fixed', delayMs: 0 } } as const;
 
-export async function simulatedQueue(nodes: 1 | 3 = 1, queueOptions: QueueOptions = {}) {
-  const sim = await simulated(nodes, 1, { topicDefaults: { replicationFactor: nodes } });
+export async function simulatedQueue(
+  nodes: 1 | 3 = 1,
+  queueOptions: QueueOptions = {},
+  config: Partial<NodeConfigInput> = {},
+) {
+  const sim = await simulated(nodes, 1, { topicDefaults: { replicationFactor: nodes }, ...config });
   const { client } = sim.program('app');
   const queue = client.queue('jobs', queueOptions);
   let workers = 0;

@@ -1,7 +1,11 @@
 /** Converts between dead letters and records, and validates the selection of dead letters. */
 
 import { firstIndex } from '../../../platform/binary-search.ts';
-import { DEAD_LETTER_HEADER, DEAD_LETTER_HEADER_PREFIX } from '../../../protocol/dead-letter-headers.ts';
+import {
+  DEAD_LETTER_HEADER,
+  DEAD_LETTER_HEADER_PREFIX,
+  splitStack,
+} from '../../../protocol/dead-letter-headers.ts';
 import {
   ATTEMPTS_HEADER,
   JOB_DUE_HEADER,
@@ -40,12 +44,15 @@ export function deadLetterOf(at: TopicPartition, record: RecordData): DeadLetter
   const fallbackId = source
     ? positionalJobId(source.topic, source.partition, integer(DEAD_LETTER_HEADER.offset))
     : positionalJobId(at.topic, at.partition, record.offset);
+  // An older node leaves the stack in the message.
+  const [error, stack] = splitStack(text(DEAD_LETTER_HEADER.message) ?? '');
   // The bytes are copied, so that one selected dead letter does not keep a whole response in memory.
   const copy = (bytes: Uint8Array | null) => bytes && new Uint8Array(bytes);
   return {
     position: `${at.partition}:${record.offset}`,
     id: text(JOB_ID_HEADER) ?? fallbackId,
-    error: text(DEAD_LETTER_HEADER.message) ?? '',
+    error,
+    stack: text(DEAD_LETTER_HEADER.stack) ?? stack ?? null,
     attempts: integer(DEAD_LETTER_HEADER.deliveryCount),
     failedAtMs: record.timestamp,
     source,

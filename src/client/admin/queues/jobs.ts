@@ -121,7 +121,7 @@ async function rangesOf(
   return only(responses).ranges;
 }
 
-async function* jobsIn(
+export async function* jobsIn(
   calls: AdminCalls,
   queue: string,
   of: PartitionRef,

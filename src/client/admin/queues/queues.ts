@@ -25,6 +25,7 @@ import { removalTopicOf } from './removal-log.ts';
 import type { QueueDescription, QueuePartition } from './types.ts';
 
 export { listDeadLetters, removeDeadLetters } from './dead-letters.ts';
+export { cancelJob, drainQueue, findJob, setQueuePaused } from './job-control.ts';
 export { listJobs } from './jobs.ts';
 
 const QUEUE_GROUP = 'queue.group';

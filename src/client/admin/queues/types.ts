@@ -42,8 +42,10 @@ export interface DeadLetter {
   readonly position: string;
   /** The id of the job. */
   readonly id: string;
-  /** The last error that a worker reported, or else the reason why the broker gave up. */
+  /** The last error that a worker reported, with the messages of its causes, or else the reason why the broker gave up. */
   readonly error: string;
+  /** The first stack frames of that error, or null if the worker reported none. */
+  readonly stack: string | null;
   /** The number of attempts that were made. */
   readonly attempts: number;
   /** The time at which the job became a dead letter, in milliseconds since the epoch. */

@@ -1,0 +1,52 @@
+import type { PlantedBug } from '../planted-bug.ts';
+
+/** Bugs in tracked jobs and flows. */
+export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'tracked job is acknowledged before it is replicated',
+    row: 'a command is confirmed once its records are durable',
+    file: 'src/jobs/status-log.ts',
+    replace: 'if (commands.every((_, at) => mayRun(at)) && this.#host.hasLease()) {',
+    by: 'if (true) {',
+    scenario: 'trackedJobs',
+    seedsMax: 20,
+  },
+  {
+    name: 'tracked job is not written again after a failover',
+    row: 'a new leader writes the jobs that are not known to be in their queue',
+    file: 'src/jobs/job-table.ts',
+    replace: "if (job.content && job.state !== 'waiting-children') this.#effects.ready.push(job);",
+    by: ';',
+    scenario: 'trackedJobs',
+    seedsMax: 20,
+  },
+  {
+    name: 'tracked parent forgets its children in a failover',
+    row: 'a parent enters its queue once all of its children have completed',
+    file: 'src/jobs/job-table.ts',
+    replace: 'parent.pendingChildren = this.#childrenOf(parent).length;',
+    by: 'parent.pendingChildren = 1;',
+    scenario: 'trackedJobs',
+    seedsMax: 20,
+    trips: 'tracked job',
+  },
+  {
+    name: 'tracked job is added by an aborted transaction',
+    row: 'a command of a transaction runs only if that commits',
+    file: 'src/jobs/inbox.ts',
+    replace: 'onMarker(producerId: number, isCommit: boolean): void {',
+    by: 'onMarker(producerId: number, _: boolean, isCommit = true): void {',
+    scenario: 'trackedJobs',
+    seedsMax: 30,
+  },
+  {
+    name: 'tracked job is a duplicate of its own retried request',
+    row: 'a retried command has no second effect',
+    file: 'src/jobs/job-table.ts',
+    replace: 'if (holder?.token === token || this.#finishedAs(id, token))',
+    by: 'if (false)',
+    scenario: 'trackedJobsNetwork',
+    seedsMax: 20,
+    trips: 'tracked job',
+  },
+];

@@ -1,0 +1,293 @@
+/** Finds and cancels single jobs wherever they are, and pauses and drains whole queues. */
+
+import { JOB_ID_HEADER, REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../../../protocol/delay-headers.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { trackingOf } from '../../../protocol/job-tracking.ts';
+import { JOB_COMMAND, JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
+import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
+import { readUtf8 } from '../../../protocol/utf8.ts';
+import { uuidFrom } from '../../../protocol/uuid.ts';
+import { check, object, ofType } from '../../option-rules.ts';
+import { Producer } from '../../producer/producer.ts';
+import { type DelayEntry, delayEntries, delayedIdOf, targetOf } from '../../queue/delayed-jobs.ts';
+import { lookupId } from '../../queue/job-options.ts';
+import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
+import { foreignTopics } from '../../queue/ownership.ts';
+import { hasStatusTopic, isFinal, StatusTopic } from '../../queue/status-topic.ts';
+import type { AdminCalls } from '../calls.ts';
+import { alterConfigs } from '../configs.ts';
+import { listDeadLetters } from './dead-letters.ts';
+import type { DrainedJobs, DrainOptions, FoundJob } from './job-control-types.ts';
+import type { ListedJob } from './job-types.ts';
+import { discardJobs, jobsIn } from './jobs.ts';
+import { findTopic, offsetOf, type PartitionRef, partitionsOf } from './partition-reads.ts';
+import type { DeadLetter } from './types.ts';
+
+const DRAIN_OPTIONS = object({ delayed: ofType('boolean') });
+const BATCH_JOBS = 1_000;
+const BATCH_BYTES = 16 * 2 ** 20;
+
+export async function setQueuePaused(calls: AdminCalls, queue: string, isPaused: boolean): Promise<void> {
+  await jobPartitions(calls, queue);
+  await calls.change(undefined, (attempt) =>
+    alterConfigs(calls.cluster, { group: queue }, { 'share.paused': isPaused || null }, attempt),
+  );
+}
+
+export async function findJob(calls: AdminCalls, queue: string, id: string): Promise<FoundJob | undefined> {
+  const partitions = await jobPartitions(calls, queue);
+  const [found] = await new StatusTopic(calls, queue).read([lookupId(id)]);
+  if (!found) {
+    const { job, entry } = await locate(calls, queue, partitions, id);
+    if (job) return { id, state: job.state, job };
+    if (entry) return { id, state: 'delayed', delayedUntil: entry.dueMs };
+    const deadLetter = await deadLetterOf(calls, queue, id);
+    return deadLetter && { id, state: 'failed', deadLetter };
+  }
+  const { tracking, serializedResult: _, ...status } = found.status;
+  const { state, dueAt } = status;
+  const of = partitions.find(
+    ({ topic, partition }) => topic === tracking.topic && partition === tracking.partition,
+  );
+  const job = of && !isFinal(status) ? await jobAt(calls, queue, of, tracking.offset) : undefined;
+  const deadLetter = state === 'failed' ? await deadLetterOf(calls, status.queue, id) : undefined;
+  return {
+    id,
+    state,
+    status,
+    ...(job && { job }),
+    ...(dueAt !== undefined && { delayedUntil: dueAt }),
+    ...(deadLetter && { deadLetter }),
+  };
+}
+
+export async function cancelJob(calls: AdminCalls, queue: string, id: string): Promise<boolean> {
+  checkQueueName(queue);
+  const token = uuidFrom(calls.cluster.runtime.random.bytes(16));
+  const command = { type: JOB_COMMAND.cancel, id: lookupId(id), token };
+  if (!id.startsWith('odradek.') && (await hasStatusTopic(calls, queue))) {
+    const { verdict } = await new StatusTopic(calls, queue).send(command);
+    if (verdict === JOB_VERDICT.applied) return true;
+  }
+  return await cancelUntracked(calls, queue, id);
+}
+
+/** Searches the queue for a job, and removes it unless it is running. */
+export async function cancelUntracked(calls: AdminCalls, queue: string, id: string): Promise<boolean> {
+  const { job, entry } = await locate(calls, queue, await jobPartitions(calls, queue), id);
+  const remover = new Remover(calls, queue, 'the job was cancelled');
+  try {
+    return (job ? await remover.fromQueue([job]) : await remover.fromDelayTopic(entry ? [entry] : [])) > 0;
+  } finally {
+    await remover.close();
+  }
+}
+
+export async function drainQueue(
+  calls: AdminCalls,
+  queue: string,
+  options: DrainOptions,
+): Promise<DrainedJobs> {
+  check('drain', DRAIN_OPTIONS, options);
+  checkQueueName(queue);
+  if (await hasStatusTopic(calls, queue)) await new StatusTopic(calls, queue).flush();
+  const remover = new Remover(calls, queue, 'the queue was drained');
+  let count = 0;
+  try {
+    // The delay topic comes first, because its jobs move to the queue. Those that are due count as waiting.
+    const nowMs = calls.cluster.runtime.clock.wallMs();
+    const isKept = (entry: DelayEntry) => !options.delayed && entry.dueMs > nowMs;
+    for await (const entries of inBatches(delayEntries(calls, queue, false), isKept))
+      count += await remover.fromDelayTopic(entries);
+    for (const of of await jobPartitions(calls, queue)) {
+      // The end is fixed first, so that a drain terminates although producers keep adding jobs.
+      const end = await offsetOf(calls, of, 'end');
+      await remover.untilStable(of, end);
+      for await (const jobs of inBatches(
+        jobsIn(calls, queue, of, 0, undefined),
+        ({ offset }) => offset >= end,
+      ))
+        count += await remover.fromQueue(jobs);
+    }
+  } finally {
+    await remover.close();
+  }
+  return { count };
+}
+
+/** Removes jobs, and informs whatever waits for them: the status of a tracked job, and the caller of a request. */
+class Remover {
+  readonly #calls: AdminCalls;
+  readonly #queue: string;
+  readonly #reason: string;
+  readonly #producer: Producer;
+  readonly #statusTopics = new Map<string, Promise<StatusTopic | undefined>>();
+
+  constructor(calls: AdminCalls, queue: string, reason: string) {
+    this.#calls = calls;
+    this.#queue = queue;
+    this.#reason = reason;
+    this.#producer = new Producer(calls.cluster, { lingerMs: 0, batchBytes: 16_384 });
+  }
+
+  /** Waits briefly for the transactions below `end`, which may be moving due jobs into the partition. */
+  async untilStable(of: PartitionRef, end: number): Promise<void> {
+    const calls = this.#calls;
+    const deadlineMs = calls.cluster.runtime.clock.monotonicMs() + 1_000;
+    const attempt = async () => {
+      if ((await offsetOf(calls, of, 'stable')) < end) throw new KafkaError('OFFSET_NOT_AVAILABLE');
+    };
+    // The jobs of a transaction that stays open have not been added yet.
+    await calls.cluster.retry(deadlineMs, attempt, calls.signal).catch(() => {});
+  }
+
+  /** Removes jobs of one partition, given in offset order, and returns the number of those that were not running. */
+  async fromQueue(listed: readonly ListedJob[]): Promise<number> {
+    const idle = listed.filter(({ state }) => state !== 'running');
+    const verdicts = await Promise.all(idle.map((job) => this.#cancelTracked(job)));
+    const jobs = idle.filter((_, at) => verdicts[at] !== JOB_VERDICT.busy);
+    const ranges: { firstOffset: number; lastOffset: number }[] = [];
+    for (const { offset } of jobs) {
+      const last = ranges.at(-1);
+      if (last?.lastOffset === offset - 1) last.lastOffset = offset;
+      else ranges.push({ firstOffset: offset, lastOffset: offset });
+    }
+    const discarded = jobs[0] ? await discardJobs(this.#calls, this.#queue, jobs[0], ranges) : [];
+    const isDiscarded = ({ offset }: ListedJob) =>
+      discarded.some(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset);
+    const removed = idle.filter((job, at) => verdicts[at] === JOB_VERDICT.applied || isDiscarded(job));
+    await Promise.all(removed.map(({ headers }) => this.#reply(headers)));
+    return removed.length;
+  }
+
+  /** Returns the number of entries that had not left the delay topic yet. */
+  async fromDelayTopic(entries: readonly DelayEntry[]): Promise<number> {
+    const topic = queueTopicNames(this.#queue).delayed;
+    const removed = entries.map(async (entry) => {
+      const { key, headers } = entry;
+      const job = { topic: targetOf(entry) ?? this.#queue, partition: -1, offset: -1, attempts: 0, headers };
+      if ((await this.#cancelTracked(job)) === JOB_VERDICT.applied) return true;
+      const { ignored } = await this.#producer.send({ topic, partition: 0, key, value: null });
+      if (!ignored) await this.#reply(headers);
+      return !ignored;
+    });
+    return (await Promise.all(removed)).filter(Boolean).length;
+  }
+
+  close(): Promise<void> {
+    return this.#producer.close();
+  }
+
+  /** The status changes first. Otherwise a crash in between would make the job look completed. */
+  async #cancelTracked(job: Pick<ListedJob, 'topic' | 'partition' | 'offset' | 'attempts' | 'headers'>) {
+    const { topic, partition, offset, attempts: attempt, headers } = job;
+    const tracking = trackingOf(headers);
+    const id = tracking && headerOf(headers, JOB_ID_HEADER);
+    if (!tracking || !id) return undefined;
+    const { owner, token } = tracking;
+    const finding =
+      this.#statusTopics.get(owner) ??
+      hasStatusTopic(this.#calls, owner).then((exists) =>
+        exists ? new StatusTopic(this.#calls, owner) : undefined,
+      );
+    this.#statusTopics.set(owner, finding);
+    const command = {
+      type: JOB_COMMAND.drain,
+      id: readUtf8(id),
+      token,
+      topic,
+      partition,
+      offset,
+      attempt,
+      text: this.#reason,
+    };
+    return (await (await finding)?.send(command))?.verdict;
+  }
+
+  async #reply(headers: readonly RecordHeader[]): Promise<void> {
+    const key = headerOf(headers, REPLY_ID_HEADER);
+    const topic = queueTopicNames(this.#queue).replies;
+    if (!key || !(this.#calls.cluster.metadata.topic(topic) ?? (await findTopic(this.#calls, topic)))) return;
+    await this.#producer.send({
+      topic,
+      partition: 0,
+      key,
+      value: null,
+      headers: { [REPLY_ERROR_HEADER]: this.#reason },
+    });
+  }
+}
+
+const headerOf = (headers: readonly RecordHeader[], name: string): Uint8Array | null | undefined =>
+  headers.findLast(({ key }) => key === name)?.value;
+
+/** Returns the partitions that hold a queue's jobs, highest priority first. */
+async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
+  checkQueueName(queue);
+  const names = queueTopicNames(queue);
+  const foreign = await foreignTopics(calls, queue, ['high', 'low']);
+  const own = PRIORITIES.filter((priority) => !foreign.some(({ role }) => role === priority));
+  const topics = await Promise.all(own.map((priority) => findTopic(calls, names[priority])));
+  if (!topics.some((topic) => topic?.name === queue))
+    throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no queue "${queue}"`);
+  return topics.flatMap(partitionsOf);
+}
+
+/** Finds an unfinished job without a status. Unless its id is its current position, that takes a scan. */
+async function locate(
+  calls: AdminCalls,
+  queue: string,
+  partitions: readonly PartitionRef[],
+  id: string,
+): Promise<{ readonly job?: ListedJob; readonly entry?: DelayEntry }> {
+  const [, topic, partition, offset] = /^(.+)-(\d{1,9})-(\d{1,15})$/.exec(id) ?? [];
+  const named = partitions.find((of) => of.topic === topic && of.partition === Number(partition));
+  const job = named && (await jobAt(calls, queue, named, Number(offset)));
+  if (job?.id === id) return { job };
+  for await (const entry of delayEntries(calls, queue, false))
+    if (delayedIdOf(entry) === id || readUtf8(headerOf(entry.headers, JOB_ID_HEADER) ?? entry.key) === id)
+      return { entry };
+  // A job returns from a long backoff, or from the dead letters, to the end of its own partition.
+  for (const of of named ? [named] : partitions)
+    for await (const each of jobsIn(calls, queue, of, named ? Number(offset) : 0, undefined))
+      if (each.id === id) return { job: each };
+  return {};
+}
+
+async function jobAt(
+  calls: AdminCalls,
+  queue: string,
+  of: PartitionRef,
+  offset: number,
+): Promise<ListedJob | undefined> {
+  for await (const job of jobsIn(calls, queue, of, offset, undefined))
+    return job.offset === offset ? job : undefined;
+  return undefined;
+}
+
+/** Returns the newest dead letter with this id. */
+async function deadLetterOf(calls: AdminCalls, queue: string, id: string): Promise<DeadLetter | undefined> {
+  let [letter, from]: [DeadLetter | undefined, string | undefined] = [undefined, undefined];
+  do {
+    const { letters, next } = await listDeadLetters(calls, queue, { ids: [id], from });
+    letter = letters.at(-1) ?? letter;
+    from = next;
+  } while (from !== undefined);
+  return letter;
+}
+
+/** Groups the items up to the first for which `isEnd` is true. */
+async function* inBatches<T extends { readonly value: Uint8Array | null }>(
+  items: AsyncIterable<T>,
+  isEnd: (item: T) => boolean,
+): AsyncGenerator<T[]> {
+  let [batch, bytes]: [T[], number] = [[], 0];
+  for await (const item of items) {
+    if (isEnd(item)) break;
+    bytes += item.value?.length ?? 0;
+    if (batch.push(item) < BATCH_JOBS && bytes < BATCH_BYTES) continue;
+    yield batch;
+    [batch, bytes] = [[], 0];
+  }
+  if (batch.length > 0) yield batch;
+}

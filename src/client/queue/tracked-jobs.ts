@@ -1,0 +1,293 @@
+/** Adds, cancels, looks up and follows the tracked jobs of a queue. The leader of its status topic holds their state. */
+
+import { commandRecord } from '../../protocol/job-tracking.ts';
+import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
+import {
+  JOB_COMMAND,
+  JOB_RESULT_BYTES_MAX,
+  JOB_VERDICT,
+  type JobCommandInput,
+} from '../../protocol/messages/update-jobs.ts';
+import { fromBase64, toBase64 } from '../../protocol/scram.ts';
+import { readUtf8, utf8Bytes } from '../../protocol/utf8.ts';
+import { uuidFrom } from '../../protocol/uuid.ts';
+import { AdminCalls } from '../admin/calls.ts';
+import { TOPIC_RESOURCE } from '../admin/configs.ts';
+import { check, isUnknownTopic, only } from '../admin/retry.ts';
+import { ClientError, closedError } from '../errors.ts';
+import type { SubscribeOptions } from '../live/options.ts';
+import type { Subscription } from '../live/subscription.ts';
+import { bytes } from '../serde.ts';
+import { errorText } from '../share/delivery.ts';
+import { type Abortable, abortable, abortedError } from '../waiting.ts';
+import type { QueueWriteOptions } from './add-types.ts';
+import type { QueueContext } from './context.ts';
+import { lookupId } from './job-options.ts';
+import type { JobStatus } from './job-status.ts';
+import { JOB_TARGETS, jobTargetsOf, PRIORITIES } from './names.ts';
+import {
+  type CommandResult,
+  hasStatusTopic,
+  isFinal,
+  parseStatus,
+  type SerializedResult,
+  StatusTopic,
+  type StoredStatus,
+} from './status-topic.ts';
+
+const APPEND_CONFIG = 2;
+
+/** The `subscribe` of the client, whose connection the queue shares. */
+export type Subscribe = (
+  topic: string,
+  options: SubscribeOptions<string, Uint8Array>,
+) => Subscription<string, Uint8Array>;
+
+/** The job that has an id after an `add`, and the offset from which the status topic has its changes. */
+export interface Holder {
+  readonly id: string;
+  readonly token: string;
+  readonly duplicate: boolean;
+  readonly statusOffset: number;
+}
+
+export class TrackedJobs<R> {
+  readonly #queue: QueueContext<unknown, R>;
+  readonly #subscribe: Subscribe;
+  readonly #calls: AdminCalls;
+  /** The status topics by queue. A worker reports the children of a flow to the queue of its root. */
+  readonly #topics = new Map<string, StatusTopic>();
+  /** The other queues to which the status topic is known to deliver. */
+  readonly #allowed = new Set<string>();
+  readonly #subscriptions = new Set<Subscription<string, Uint8Array>>();
+  #tokenPrefix: string | undefined;
+  #tokenCount = 0;
+
+  constructor(queue: QueueContext<unknown, R>, subscribe: Subscribe) {
+    this.#queue = queue;
+    this.#subscribe = subscribe;
+    this.#calls = new AdminCalls(queue.cluster, {});
+  }
+
+  topicOf(queue = this.#queue.name): StatusTopic {
+    const topic = this.#topics.get(queue) ?? new StatusTopic(this.#calls, queue);
+    this.#topics.set(queue, topic);
+    return topic;
+  }
+
+  /** True if the cached metadata has the queue's status topic. */
+  get isKnown(): boolean {
+    const { cluster, name, topics } = this.#queue;
+    return cluster.metadata.topic(topics.status)?.queue === name;
+  }
+
+  /** Asks the cluster whether the queue has a status topic. */
+  exists(): Promise<boolean> {
+    return hasStatusTopic(this.#calls, this.#queue.name);
+  }
+
+  /** Returns a string that no other job or request has. */
+  newToken(): string {
+    this.#tokenPrefix ??= uuidFrom(this.#queue.cluster.runtime.random.bytes(16));
+    return `${this.#tokenPrefix}-${++this.#tokenCount}`;
+  }
+
+  /** Runs an `add` command. In a transaction its outcome is decided only by the commit. */
+  add(command: JobCommandInput, { transaction, signal }: QueueWriteOptions): Promise<Holder> {
+    const { id, token } = command;
+    if (transaction)
+      return this.#sendIn(transaction, command, signal).then(() => ({
+        id,
+        token,
+        duplicate: false,
+        statusOffset: -1,
+      }));
+    if (signal?.aborted) return Promise.reject(abortedError(signal));
+    const added = this.topicOf()
+      .send(command)
+      .catch((error) => (isUnknownTopic(error) ? this.#addAgain(command) : Promise.reject(error)))
+      .then(({ verdict, text, statusOffset }) => ({
+        id,
+        token: text ?? token,
+        duplicate: verdict !== JOB_VERDICT.applied,
+        statusOffset,
+      }));
+    return signal ? abortable(added, signal) : added;
+  }
+
+  /** Cancels a job in a status topic that exists. In a transaction, it returns whether the job is unfinished now. */
+  async cancel(id: string, { transaction, signal }: QueueWriteOptions): Promise<boolean> {
+    const command = { type: JOB_COMMAND.cancel, id, token: this.newToken() };
+    if (!transaction) {
+      const sent = this.topicOf().send(command);
+      const result = sent.catch((error) => (isUnknownTopic(error) ? undefined : Promise.reject(error)));
+      return (await abortable(result, signal))?.verdict === JOB_VERDICT.applied;
+    }
+    await this.#sendIn(transaction, command, signal);
+    const [found] = await this.topicOf().read([id]);
+    return found !== undefined && !isFinal(found.status);
+  }
+
+  /** Lets the status topic deliver to other queues. The broker requires the WRITE permission on their topics. */
+  async allow(queues: Iterable<string>): Promise<void> {
+    const { admin, cluster, name, topics } = this.#queue;
+    const unknown = [...queues].filter((queue) => queue !== name && !this.#allowed.has(queue));
+    if (unknown.length === 0) return;
+    const stored = await admin.describeConfigs({ topic: topics.status });
+    const targets = new Set(stored.find((config) => config.name === JOB_TARGETS)?.value?.split(','));
+    const missing = unknown.flatMap(jobTargetsOf).filter((topic) => !targets.has(topic));
+    // Appending cannot undo the concurrent change of another client.
+    const configs = [{ name: JOB_TARGETS, configOperation: APPEND_CONFIG, value: missing.join(',') }];
+    const resources = [{ resourceType: TOPIC_RESOURCE, resourceName: topics.status, configs }];
+    if (missing.length > 0)
+      await this.#calls.retry(async (attempt) =>
+        check(
+          only(
+            (await cluster.sendAny(IncrementalAlterConfigs, { resources, validateOnly: false }, attempt))
+              .responses,
+          ),
+        ),
+      );
+    for (const queue of unknown) this.#allowed.add(queue);
+  }
+
+  async get(id: string): Promise<JobStatus<R> | undefined> {
+    const [found] = await this.topicOf().read([lookupId(id)]);
+    return found && (await this.decode(found.status));
+  }
+
+  /** Yields the current status of a job and each change, up to its final state. */
+  async *watch(id: string, { signal }: Abortable): AsyncGenerator<JobStatus<R>> {
+    const [found] = await abortable(this.topicOf().read([lookupId(id)]), signal);
+    if (!found) return;
+    const { status, offset } = found;
+    yield await this.decode(status);
+    if (isFinal(status)) return;
+    for await (const change of this.#changes(id, status.tracking.token, offset + 1, signal))
+      yield await this.decode(change);
+  }
+
+  /** Returns the result of the job that has an id now, or of the one that an `add` has named. */
+  async resultOf(job: string | Holder, signal: AbortSignal): Promise<R> {
+    const id = typeof job === 'string' ? job : job.id;
+    let last: JobStatus<R> | undefined;
+    if (typeof job === 'string') for await (const status of this.watch(id, { signal })) last = status;
+    else
+      for await (const status of this.#changes(id, job.token, job.statusOffset, signal))
+        if (isFinal(status)) last = await this.decode(status);
+    const name = `the job ${id} of ${this.#queue.name}`;
+    if (!last) throw new ClientError('JOB_NOT_FOUND', `${name} has no status`);
+    const { state, error, result } = last;
+    if (state === 'cancelled')
+      throw new ClientError('JOB_CANCELLED', `${name} was cancelled${error ? `: ${error}` : ''}`);
+    if (error !== undefined) throw new ClientError('JOB_FAILED', `${name} failed: ${error}`);
+    return result as R;
+  }
+
+  /** Returns the public form of a status. The result stays in bytes if the serde of another queue has written it. */
+  async decode({ tracking: _, serializedResult, ...status }: StoredStatus): Promise<JobStatus<R>> {
+    if (!serializedResult) return status as JobStatus<R>;
+    const { name, topics, result: serde } = this.#queue;
+    try {
+      const value = fromBase64(serializedResult.value);
+      if (status.queue !== name) return { ...status, result: value as R };
+      const headers = serializedResult.headers.map(([key, text]) => ({
+        key,
+        value: text === null ? null : fromBase64(text),
+      }));
+      await serde.prepareFor?.(value, topics.replies, headers);
+      return { ...status, result: serde.deserialize(value, topics.replies, headers) };
+    } catch (cause) {
+      const message = `the result of the job ${status.id} of ${name} cannot be deserialized: ${errorText(cause)}`;
+      throw new ClientError('SERIALIZATION_FAILED', message, { cause });
+    }
+  }
+
+  /** Returns the fields of a `complete` command. @throws Error if the result cannot be stored */
+  async encode(result: R): Promise<Pick<JobCommandInput, 'text' | 'isSerialized'>> {
+    if (result === undefined) return { text: null };
+    // Results have the schema of replies, so that one registered subject serves both.
+    const { topics, result: serde, hasResultSerde: isSerialized } = this.#queue;
+    await serde.prepare?.(topics.replies);
+    const value = serde.serialize(result, topics.replies);
+    const wrapped = (): SerializedResult => ({
+      value: toBase64(value),
+      headers: (serde.headersFor?.(topics.replies, []) ?? []).map((header) => [
+        header.key,
+        header.value && toBase64(header.value),
+      ]),
+    });
+    const text = isSerialized ? JSON.stringify(wrapped()) : readUtf8(value);
+    if (utf8Bytes(text) > JOB_RESULT_BYTES_MAX)
+      throw new RangeError(`it has ${utf8Bytes(text)} bytes, and the limit is ${JOB_RESULT_BYTES_MAX}`);
+    return { text, isSerialized };
+  }
+
+  /** Resolves once the commands so far have their outcome. */
+  settled(): Promise<unknown> {
+    return Promise.all(Array.from(this.#topics.values(), (topic) => topic.settled()));
+  }
+
+  /** Fails the calls that follow a job. */
+  close(): void {
+    for (const subscription of this.#subscriptions) subscription.close();
+  }
+
+  /** The queue was deleted after this client had cached its topics. */
+  async #addAgain(command: JobCommandInput): Promise<CommandResult> {
+    const { jobs = [] } = command;
+    const queue = this.#queue;
+    const used = PRIORITIES.filter((role) => jobs.some(({ topic }) => topic === queue.topics[role]));
+    const isDelayed = jobs.some(({ delayMs, dueAt }) => delayMs || dueAt);
+    const roles = [...used, 'status', 'dead', ...(isDelayed ? (['delayed'] as const) : [])] as const;
+    await Promise.all(roles.map((role) => queue.create(role)));
+    this.#allowed.clear();
+    await this.allow(new Set(jobs.map((job) => job.queue)));
+    return await this.topicOf().send(command);
+  }
+
+  async *#changes(
+    id: string,
+    token: string,
+    offset: number,
+    signal: AbortSignal | undefined,
+  ): AsyncGenerator<StoredStatus> {
+    if (signal?.aborted) throw abortedError(signal);
+    const subscription = this.#subscribe(this.#queue.topics.status, {
+      keys: [id],
+      value: bytes,
+      from: [{ partition: 0, offset }],
+      // An open transaction with a command must not hold back the statuses, which are never transactional.
+      isolationLevel: 'read_uncommitted',
+    });
+    const close = () => subscription.close();
+    this.#subscriptions.add(subscription);
+    signal?.addEventListener('abort', close);
+    try {
+      for await (const { value } of subscription) {
+        const status = parseStatus(value);
+        if (status?.tracking.token !== token) continue;
+        yield status;
+        if (isFinal(status)) return;
+      }
+      throw signal?.aborted ? abortedError(signal) : closedError('queue');
+    } finally {
+      signal?.removeEventListener('abort', close);
+      this.#subscriptions.delete(subscription);
+      close();
+    }
+  }
+
+  #sendIn(
+    transaction: NonNullable<QueueWriteOptions['transaction']>,
+    command: JobCommandInput,
+    signal: AbortSignal | undefined,
+  ) {
+    const record = {
+      topic: this.#queue.topics.status,
+      ...commandRecord(command.token, command),
+      serializedHeaders: [],
+    };
+    return transaction.send(record as never, { signal });
+  }
+}
