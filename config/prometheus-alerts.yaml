@@ -27,6 +27,16 @@ groups:
         for: 10m
         annotations:
           summary: '{{ $labels.instance }} has less than 15% free disk space. It will reject writes below limits.diskFreeBytesMin'
+      - alert: OdradekRecordsCorrupt
+        expr: odradek_log_corrupt_ranges > 0
+        for: 1m
+        annotations:
+          summary: '{{ $labels.instance }} has corrupt records that no other replica can supply. Consumers and backups stop at them'
+      - alert: OdradekTieringShared
+        expr: max(odradek_tiering_deletion_suspended{reason="copy"}) > 0
+        for: 10m
+        annotations:
+          summary: 'A copy of this cluster uses its tiered storage, so expired objects are not deleted'
       - alert: OdradekTieringFailing
         expr: odradek_tiering_failing_partitions > 0 or sum without (operation) (increase(odradek_tiering_errors_total[3m])) > 0
         for: 10m
