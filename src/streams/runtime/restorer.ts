@@ -11,6 +11,7 @@ import { unpackState } from '../state/packing.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
 import { awaitSchema, type Context, lookupDeadline, READER_OPTIONS, reportOrStop } from './context.ts';
 import { RestartError } from './failures.ts';
+import { MovedKeys } from './moved-keys.ts';
 import type { Replica } from './storage.ts';
 
 const PROGRESS_INTERVAL_MS = 1_000;
@@ -21,6 +22,9 @@ const SLOW_RESTORE_MS = 5_000;
 /** A store that was up to date this recently is reused without looking up `delete.retention.ms`. */
 const RECENT_MS = 10_000;
 
+/** A load that a recovery interrupts continues with the same store, so this outlives the restorer. */
+const movedKeysOf = new WeakMap<Replica['store'], MovedKeys>();
+
 interface Goal {
   readonly endOffset: number;
   readonly sinceMs: number;
@@ -30,6 +34,8 @@ interface Goal {
 interface Followed extends TopicPartition {
   readonly replica: Replica;
   goal: Goal | undefined;
+  /** True once the replica has reached the end offset at which it was first followed. */
+  isLoaded: boolean;
 }
 
 export class Restorer {
@@ -94,7 +100,13 @@ export class Restorer {
         currentAtMs: cluster.runtime.clock.wallMs(),
       });
     replica.endOffset = end.offset;
-    this.#wanted.set(replica, { topic, partition, replica, goal: undefined });
+    this.#wanted.set(replica, {
+      topic,
+      partition,
+      replica,
+      goal: undefined,
+      isLoaded: checkpoint.offset >= end.offset,
+    });
     this.#onChange();
     return end.offset;
   }
@@ -164,6 +176,7 @@ export class Restorer {
         replica.advance(offset, Math.max(offset + lag, goal?.endOffset ?? 0), cluster.runtime.clock.wallMs());
       if (!goal || offset < goal.endOffset) continue;
       followed.goal = undefined;
+      followed.isLoaded = true;
       this.#report(replica, goal);
       goal.resolve();
     }
@@ -176,13 +189,17 @@ export class Restorer {
     records: readonly PolledRecord[],
     signal: AbortSignal,
   ): Promise<void> {
+    const replicas = this.#context.state.globals.get(table.name) ?? [];
+    const movedKeys = movedKeysOf.get(store) ?? new MovedKeys();
+    movedKeysOf.set(store, movedKeys);
+    if (replicas.every((replica) => this.#wanted.get(replica)?.isLoaded)) movedKeys.trim();
     for (const record of records) {
       try {
         for (let loading = table.prepare(record); loading; loading = table.prepare(record)) {
           const error = await abortable(awaitSchema(loading, record), signal);
           if (error) throw error;
         }
-        table.apply(store, record);
+        if (movedKeys.accepts(record, replicas.length)) table.apply(store, record);
       } catch (error) {
         if (!(error instanceof ProcessingError)) throw error;
         // Every instance reads this record at every start, so it does not become a dead letter.
