@@ -12,7 +12,7 @@ import { idOf, type Key, keyFrom, tokenOf } from '../state/keys.ts';
 import { unpackState } from '../state/packing.ts';
 import { ANOMALIES, noRecordCounts, type RecordCounts } from '../topology/anomalies.ts';
 import { UNKNOWN } from '../topology/clocks.ts';
-import { savedClocksOf } from '../topology/task-time.ts';
+import { savedClocksOf } from '../topology/time.ts';
 import type { RawRecord, Subtopology, Task, TaskHost, Topology } from '../topology/types.ts';
 import { StreamsBuilder, topologyOf } from './builder.ts';
 import { checkOptions, type Duration, msOf } from './options.ts';

@@ -80,7 +80,7 @@ export class EventClock {
   #idleCloser(store: string, idleMs: number): () => void {
     const context = this.#context;
     const { host, time } = context;
-    const route = time.routeTo(time.node.inputs);
+    const route = time.routeTo();
     const quietSince = context.register(store, 'quietSince', UNKNOWN);
     this.#newest = context.register(store, 'newest', UNKNOWN);
     if (quietSince.value === UNKNOWN) this.observe(this.watermark + this.#graceMs);

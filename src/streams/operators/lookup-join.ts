@@ -2,7 +2,7 @@
 
 import { lowestTime, NEVER } from '../topology/clocks.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
-import { DISCARD, type Node, type Operator } from '../topology/node.ts';
+import { DISCARD, type Operator } from '../topology/node.ts';
 import { timed } from './event-clock.ts';
 import type { Joiner, JoinKind } from './stream-join.ts';
 import { TableHistory } from './table-history.ts';
@@ -11,6 +11,8 @@ import { keyOf } from './topics.ts';
 
 /** The history that a join keeps for a stream that has nothing to read: about 50,000 versions. */
 const IDLE_HISTORY_BYTES_MAX = 10_000_000;
+/** The history that a table may build up ahead of a stream that has a backlog. */
+const LEAD_HISTORY_BYTES_MAX = IDLE_HISTORY_BYTES_MAX / 2;
 
 interface Join {
   readonly name: string;
@@ -47,23 +49,20 @@ export function currentRowJoin(join: Join, on?: KeySelector): Operator {
   };
 }
 
-/** A derived table has the store of the table that it is derived from. */
-const storeOf = (node: Node): string => node.store?.name ?? storeOf(node.inputs[0].node);
-
 /** Joins with a partitioned table. The task holds each record back until the table is ready for it. */
 export function tableLookupJoin(join: Join, mode: 'as-of' | 'loaded' | undefined, graceMs: number): Operator {
   if (mode === 'loaded') return timed(currentRowJoin(join), { kind: 'lookup', isAsOf: false, graceMs });
   const operator: Operator = (context, emit) => {
     const { host, time } = context;
-    const [stream, table] = time.node.inputs;
-    const history = new TableHistory(context, storeOf(table.node), join.name, join.table(context), graceMs);
-    const route = time.routeTo([stream]);
+    const history = new TableHistory(context, time.storeOf(1), join.name, join.table(context), graceMs);
+    const route = time.routeTo(0);
     let fullSinceMs = NEVER;
     context.on({
       advance(isTick) {
         const watermark = lowestTime(time.inputs[0]) - graceMs;
         for (let oldest = history.oldest(); oldest <= watermark && oldest < NEVER; oldest = history.oldest())
           history.expireOldest();
+        time.isFull = history.indexBytes > LEAD_HISTORY_BYTES_MAX;
         if (!isTick) return true;
         fullSinceMs =
           history.indexBytes > IDLE_HISTORY_BYTES_MAX ? Math.min(fullSinceMs, host.wallMs()) : NEVER;

@@ -139,7 +139,7 @@ export function processor(
       held: () => Math.min(firstOf('event'), firstOf('wall'), buffer.held()),
       fire: () => (buffer.held() < firstOf('event') ? buffer.release(onRecord) : fire('event')),
     });
-    const route = time.routeTo(time.node.inputs);
+    const route = time.routeTo();
     const wall = {
       // A record that was written before a timer was due may cancel it, so the timer waits for all such records.
       nextDue: () =>

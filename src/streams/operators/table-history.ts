@@ -62,6 +62,7 @@ export class TableHistory {
 
   /** Notes a change that the table has already applied. */
   record(key: string, value: unknown, timestamp: number, old: unknown, oldTimestamp: number): void {
+    if (value === null && old === null && this.#graceMs === 0) return;
     const base = this.#base(key);
     if (this.#versions.of(key).length === 0 && base?.[1].length !== 2) {
       if (old !== null) this.#add(key, Math.max(oldTimestamp, base?.[0] ?? 0), [oldTimestamp, copy(old)]);

@@ -84,7 +84,8 @@ export function derivedTable(
       (key, value, timestamp, old, oldTimestamp) => {
         const before = reapply(() => apply(old, key));
         const after = computeRow(context, key, value, timestamp, () => apply(value, key));
-        if (after !== null || before !== null) emit(key, after, timestamp, before, oldTimestamp);
+        // If the row was missing and still is, the task passes the change only to as-of joins.
+        emit(key, after, timestamp, before, oldTimestamp);
       },
     ],
     (context) => {

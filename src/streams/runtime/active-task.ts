@@ -7,25 +7,18 @@ import type { ConsumerTracer, ProcessSpan } from '../../client/tracing.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { ProcessingError } from '../errors.ts';
 import { isWatermark, lowestTime, type Progress } from '../topology/clocks.ts';
-import type { InputTime } from '../topology/task-time.ts';
-import type { Route } from '../topology/time-plan.ts';
-import type { RawRecord, Subtopology, Task, TaskHost } from '../topology/types.ts';
+import type { InputTime, Route } from '../topology/time.ts';
+import type { RawRecord, Task, TaskHost } from '../topology/types.ts';
 import { CatchUp } from './catch-up.ts';
 import { decodeMetadata, encodeMetadata } from './commit-metadata.ts';
 import { awaitSchema, type Context, reasonOf, reportOrStop } from './context.ts';
 import type { GroupProgress, Signals } from './group-progress.ts';
 import { type Input, savedTimeOf } from './input.ts';
-import type { Replica } from './storage.ts';
+import type { TaskParts } from './takeover.ts';
 import type { Writer } from './writer.ts';
 
 /** A task processes records for this long before other tasks get a turn. */
 const SLICE_MS = 10;
-
-export interface TaskParts {
-  readonly subtopology: Subtopology;
-  readonly partition: number;
-  readonly replicas: readonly Replica[];
-}
 
 /**
  * Why a task stopped processing: it has nothing to do, its turn is over, or it waits for an input or another task.

@@ -5,7 +5,7 @@
 
 import type { TopicPartition } from '../../client/topic-partition.ts';
 import { UNKNOWN } from '../topology/clocks.ts';
-import type { Route } from '../topology/time-plan.ts';
+import type { Route } from '../topology/time.ts';
 import { type Context, reasonOf } from './context.ts';
 import { isRecoverable } from './failures.ts';
 import type { GroupProgress, Signals } from './group-progress.ts';

@@ -6,8 +6,7 @@
 import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
 import { keyOf } from '../../client/topic-partition.ts';
 import { type ClockReport, NEVER, SourceClock, UNKNOWN } from '../topology/clocks.ts';
-import { savedClockOf } from '../topology/task-time.ts';
-import type { Peer } from '../topology/time-plan.ts';
+import { type Peer, savedClockOf } from '../topology/time.ts';
 import type { Subtopology } from '../topology/types.ts';
 import { decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline, reasonOf } from './context.ts';

@@ -3,7 +3,7 @@
 import type { Commit } from '../../client/consumer/offset-committer.ts';
 import type { PolledRecord } from '../../client/task-loop.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
-import { type InputTime, savedClocksOf } from '../topology/task-time.ts';
+import { type InputTime, savedClocksOf } from '../topology/time.ts';
 
 /** A partition is paused while its queue exceeds this size. */
 const QUEUE_BYTES_MAX = 262_144;

@@ -7,7 +7,7 @@ import { Consumer } from '../../client/consumer/consumer.ts';
 import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import { abortable, ChangeSignal } from '../../client/waiting.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
-import { ActiveTask, type TaskParts } from './active-task.ts';
+import { ActiveTask } from './active-task.ts';
 import { type Context, lookupDeadline, READER_OPTIONS, reasonOf } from './context.ts';
 import { RestartError, StreamsError } from './failures.ts';
 import { GroupProgress } from './group-progress.ts';
@@ -15,7 +15,7 @@ import { IdleInputs } from './idle-inputs.ts';
 import type { Input } from './input.ts';
 import type { AssignedTask, Assignment, Member, Role } from './member.ts';
 import { Restorer } from './restorer.ts';
-import { inputTopicsOf, takeOver } from './takeover.ts';
+import { inputTopicsOf, type TaskParts, takeOver } from './takeover.ts';
 import type { TaskMetrics } from './telemetry.ts';
 import { Writer } from './writer.ts';
 

@@ -5,13 +5,19 @@ import type { OffsetAndEpoch } from '../../client/consumer/partition-state.ts';
 import { keyOf, partitionName, type TopicPartition } from '../../client/topic-partition.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { Subtopology } from '../topology/types.ts';
-import type { TaskParts } from './active-task.ts';
 import { checkChangelog, decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { RestartError, resetAdvice, StreamsError } from './failures.ts';
 import { Input } from './input.ts';
 import type { Restorer } from './restorer.ts';
+import type { Replica } from './storage.ts';
 import type { Writer } from './writer.ts';
+
+export interface TaskParts {
+  readonly subtopology: Subtopology;
+  readonly partition: number;
+  readonly replicas: readonly Replica[];
+}
 
 const LEADER_EPOCH_MAX = 2 ** 31 - 1;
 

@@ -2,7 +2,7 @@
 
 import { string } from '../../client/serde.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import type { RawRecord } from './types.ts';
+import type { RawRecord } from './raw-record.ts';
 
 /** How far event time has advanced at one point of a topology. */
 export interface Progress {

@@ -7,7 +7,7 @@ import { encodeState } from '../state/codec.ts';
 import { textOfId } from '../state/keys.ts';
 import { Store } from '../state/store.ts';
 import { Timeline } from '../state/timeline.ts';
-import type { OperatorTime } from './task-time.ts';
+import type { OperatorTime } from './time.ts';
 import type { RawRecord, TaskHost } from './types.ts';
 
 /** Passes a record to an operator. A change of a table also carries the old row, whose value is null for a new one. */

@@ -11,35 +11,9 @@ import {
   watermarkHeaders,
 } from './clocks.ts';
 import type { Node, Port } from './node.ts';
-import type { Peer, Route, TimePlan } from './time-plan.ts';
+import { type InputTime, type OperatorTime, savedClockOf, type TableWait } from './time.ts';
+import type { TimePlan } from './time-plan.ts';
 import type { TaskHost } from './types.ts';
-
-/** The place of an operator in the flow of event time. */
-export interface OperatorTime {
-  readonly node: Node;
-  /** For each input, the clocks and buffers before it. The lowest one counts. */
-  readonly inputs: readonly (readonly Progress[])[];
-  /** What the operator tells the following ones. It is read only if the operator has a `TimeUse`. */
-  readonly output: Progress;
-  routeTo(ports: readonly Port[]): Route;
-}
-
-/** A table join for which the records of an input must wait. */
-export interface TableWait {
-  readonly route: Route;
-  /** How long to wait for changes of the table that have yet to be written. */
-  readonly graceMs: number;
-  /** True if the table is complete up to this timestamp, however many of its changes are unread. */
-  covers(timestamp: number): boolean;
-}
-
-/** The event time of one input partition. */
-export interface InputTime {
-  /** One entry for each source that reads the topic, or undefined if its time matters to no operator. */
-  readonly sources: ({ readonly clock: SourceClock; readonly peers: readonly Peer[] } | undefined)[];
-  repartition: RepartitionClock | undefined;
-  readonly waits: TableWait[];
-}
 
 interface Announcer {
   readonly topic: string;
@@ -47,12 +21,8 @@ interface Announcer {
   sent: Progress;
 }
 
-/** Returns what an input must store with its offset. `TaskHost.inputs` gives it back. */
-export const savedClocksOf = ({ sources, repartition }: InputTime): string =>
-  repartition?.encode() ?? sources.map((source) => source?.clock.encode() ?? '').join(';');
-
-export const savedClockOf = (saved: string | undefined, reader: number): string | undefined =>
-  saved?.split(';')[reader];
+/** A derived table has the store of the table that it is derived from. */
+const storeOf = (node: Node): string => node.store?.name ?? storeOf(node.inputs[0].node);
 
 export class TaskTime {
   readonly inputs = new Map<string, InputTime>();
@@ -66,7 +36,14 @@ export class TaskTime {
     for (const node of nodes) {
       const inputs = node.inputs.map((port) => this.#progressAt(port));
       const output = { time: node.operator.time?.kind === 'clock' ? UNKNOWN : NEVER, held: NEVER };
-      this.#operators.set(node, { node, inputs, output, routeTo: (ports) => plan.routeTo(ports) });
+      const time: OperatorTime = {
+        inputs,
+        output,
+        isFull: false,
+        routeTo: (input) => plan.routeTo(input === undefined ? node.inputs : [node.inputs[input]]),
+        storeOf: (input) => storeOf(node.inputs[input].node),
+      };
+      this.#operators.set(node, time);
       if (node.source) this.#addSource(node, node.source.topic, plan);
       if (node.sink?.internal && plan.carriesWatermarks(node.sink.topic))
         this.#announcers.push({
@@ -77,9 +54,10 @@ export class TaskTime {
       const use = node.operator.time;
       if (use?.kind !== 'lookup') continue;
       const wait: TableWait = {
-        route: plan.routeTo(node.inputs.slice(1)),
+        route: time.routeTo(1),
         graceMs: use.graceMs,
-        covers: (timestamp) => use.isAsOf && lowestTime(inputs[1]) - use.graceMs > timestamp,
+        // The rows of a table are often in no order, so its watermark counts only where memory requires that.
+        covers: (timestamp) => time.isFull && lowestTime(inputs[1]) - use.graceMs > timestamp,
       };
       for (const topic of plan.topicsWaitingFor(node)) this.inputs.get(topic)?.waits.push(wait);
     }

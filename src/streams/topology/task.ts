@@ -4,7 +4,8 @@ import { packState } from '../state/packing.ts';
 import { isWatermark, type SourceClock } from './clocks.ts';
 import { type Emit, type Hooks, NO_HEADERS, TaskContext, utf8 } from './context.ts';
 import { type DecodedRecord, DISCARD, type Node, type Source } from './node.ts';
-import { type InputTime, TaskTime } from './task-time.ts';
+import { TaskTime } from './task-time.ts';
+import type { InputTime } from './time.ts';
 import type { TimePlan } from './time-plan.ts';
 import type { RawRecord, StoreSpec, Task, TaskHost } from './types.ts';
 
@@ -28,6 +29,16 @@ function fanOut(targets: readonly Emit[]): Emit {
 
 /** True if a timestamp outlasts its record in this node, so that one far in the future would do harm. */
 const keepsTime = ({ store, sink, operator }: Node): boolean => Boolean(store ?? sink ?? operator.time);
+
+/** That a row is still missing at some time matters to an as-of join, because an older version may yet arrive. */
+const needsAbsentRows = ({ derivesTable, operator: { time } }: Node, input: number): boolean =>
+  Boolean(derivesTable) || (time?.kind === 'lookup' && time.isAsOf && input === 1);
+
+const ofExistingRows =
+  (operator: Emit): Emit =>
+  (key, value, timestamp, old, oldTimestamp) => {
+    if (value !== null || old !== null) operator(key, value, timestamp, old, oldTimestamp);
+  };
 
 export class OperatorTask implements Task {
   readonly #context: TaskContext;
@@ -54,7 +65,10 @@ export class OperatorTask implements Task {
       const handlers = node.operator(context, ...(targets.get(node) ?? []).map(fanOut));
       for (const [i, port] of [...node.inputs.entries()].reverse()) {
         const handler = keepsTime(node) ? this.#checkingTime(handlers[i]) : handlers[i];
-        targets.get(port.node)?.[port.index].unshift(context.guard(handler));
+        const skipsAbsent = port.node.derivesTable && !needsAbsentRows(node, i);
+        targets
+          .get(port.node)
+          ?.[port.index].unshift(context.guard(skipsAbsent ? ofExistingRows(handler) : handler));
       }
       const { source } = node;
       if (source === undefined) continue;

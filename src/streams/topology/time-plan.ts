@@ -1,18 +1,7 @@
 /** Derives from a topology which inputs need watermarks, which share their time, and which wait for tables. */
 
 import type { Node, Port, Source } from './node.ts';
-
-/** A source whose partitions meet those of another at a time-based operator. */
-export interface Peer {
-  readonly topic: string;
-  /** The position of the source among those that read the topic. */
-  readonly reader: number;
-  /** False if only the partition of the same task matters. */
-  readonly isRemote: boolean;
-}
-
-/** The topics that records pass on their way to an operator, upstream first. */
-export type Route = readonly { readonly topic: string; readonly isRemote: boolean }[];
+import type { Peer, Route } from './time.ts';
 
 /** The result of a table join has the time of its stream. */
 const timeInputsOf = ({ operator, inputs }: Node): readonly Port[] =>

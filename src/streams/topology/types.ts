@@ -4,19 +4,10 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { ProcessingError } from '../errors.ts';
 import type { MemoryBudget, StoreBackend } from '../state/backend.ts';
 import type { Anomaly } from './anomalies.ts';
-import type { InputTime } from './task-time.ts';
-import type { Route } from './time-plan.ts';
+import type { RawRecord } from './raw-record.ts';
+import type { InputTime, Route } from './time.ts';
 
-/** An input record before decoding. */
-export interface RawRecord {
-  readonly topic: string;
-  readonly partition: number;
-  readonly offset: number;
-  readonly timestamp: number;
-  readonly key: Uint8Array | null;
-  readonly value: Uint8Array | null;
-  readonly headers: readonly RecordHeader[];
-}
+export type { RawRecord };
 
 /** A topic that the application owns. */
 export interface InternalTopic {

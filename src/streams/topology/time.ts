@@ -1,0 +1,53 @@
+/** What operators and the runtime see of the event time of a task. */
+
+import type { Progress, RepartitionClock, SourceClock } from './clocks.ts';
+
+/** A source whose partitions meet those of another at a time-based operator. */
+export interface Peer {
+  readonly topic: string;
+  /** The position of the source among those that read the topic. */
+  readonly reader: number;
+  /** False if only the partition of the same task matters. */
+  readonly isRemote: boolean;
+}
+
+/** The topics that records pass on their way to an operator, upstream first. */
+export type Route = readonly { readonly topic: string; readonly isRemote: boolean }[];
+
+/** The place of an operator in the flow of event time. */
+export interface OperatorTime {
+  /** For each input, the clocks and buffers before it. The lowest one counts. */
+  readonly inputs: readonly (readonly Progress[])[];
+  /** What the operator tells the following ones. It is read only if the operator has a `TimeUse`. */
+  readonly output: Progress;
+  /** Set by an as-of join that has no room for more versions, so that its stream must catch up with the table. */
+  isFull: boolean;
+  /** Returns the route to one input, or to all. */
+  routeTo(input?: number): Route;
+  /** Returns the name of the store of an input that is a table. */
+  storeOf(input: number): string;
+}
+
+/** A table join for which the records of an input must wait. */
+export interface TableWait {
+  readonly route: Route;
+  /** How long to wait for changes of the table that have yet to be written. */
+  readonly graceMs: number;
+  /** True if a record with this timestamp may go ahead, however many changes of the table are unread. */
+  covers(timestamp: number): boolean;
+}
+
+/** The event time of one input partition. */
+export interface InputTime {
+  /** One entry for each source that reads the topic, or undefined if its time matters to no operator. */
+  readonly sources: ({ readonly clock: SourceClock; readonly peers: readonly Peer[] } | undefined)[];
+  repartition: RepartitionClock | undefined;
+  readonly waits: TableWait[];
+}
+
+/** Returns what an input must store with its offset. `TaskHost.inputs` gives it back. */
+export const savedClocksOf = ({ sources, repartition }: InputTime): string =>
+  repartition?.encode() ?? sources.map((source) => source?.clock.encode() ?? '').join(';');
+
+export const savedClockOf = (saved: string | undefined, reader: number): string | undefined =>
+  saved?.split(';')[reader];
