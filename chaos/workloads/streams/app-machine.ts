@@ -25,7 +25,8 @@ function defineTopology(app: StreamsApp, lookUp: () => Promise<void>, onCommitti
   const orders = sales('orders');
   const customers = app.table('customers', { value: json<string>() });
 
-  const windows = orders
+  // A source of its own has no peers whose time it could adopt, so its log alone decides which records are late.
+  const windows = sales('orders')
     .groupByKey()
     .window(tumbling({ ms: WINDOW_MS, grace: { ms: GRACE_MS } }))
     .aggregate('windows', amount);
