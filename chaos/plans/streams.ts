@@ -24,4 +24,8 @@ export const STREAMS = {
   streamHandovers: withStreams(QUEUES.queueHandovers, 500),
   /** Requests are duplicated, reordered, interrupted or late. */
   streamNetwork: withStreams(QUEUES.queueNetwork, 500),
+  /** Random topologies run live and as a backlog, while their instances are restarted. */
+  eventTime: aPlan(fc.constant([])).map(
+    (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { eventTime: 1 } }),
+  ),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

@@ -6,6 +6,7 @@ import { Prng } from '../sim/prng.ts';
 import type { SimWorld } from '../sim/world.ts';
 import { backups } from './backups/index.ts';
 import { ClientMachine } from './client-machine.ts';
+import { eventTime } from './event-time/index.ts';
 import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
 import { lookups } from './lookups.ts';
@@ -104,6 +105,7 @@ export class Workloads {
       ...WORKLOADS,
       backups,
       streamProcessing,
+      eventTime,
       ...QUEUE_WORKLOADS,
       ...SUBSCRIPTION_WORKLOADS,
       lookups,

@@ -2,7 +2,9 @@ import type { PlantedBug } from '../planted-bug.ts';
 
 const WRONG_RESULTS = { scenario: 'streamInstances', seedsMax: 40, trips: 'differ from the batch' } as const;
 
-/** Bugs that break exactly-once stream processing. */
+const EARLY_WATERMARK = { ...WRONG_RESULTS, scenario: 'eventTime', seedsMax: 12 } as const;
+
+/** Bugs that break exactly-once stream processing, and one for each place that holds back a watermark. */
 export const STREAM_BUGS: readonly PlantedBug[] = [
   {
     name: 'streams: changelog written outside the transaction',
@@ -36,5 +38,93 @@ export const STREAM_BUGS: readonly PlantedBug[] = [
     replace: 'active?.task.close();',
     by: 'active?.task.committed(); active?.task.close();',
     ...WRONG_RESULTS,
+  },
+  {
+    name: 'watermarks: the fastest upstream task sets the time',
+    row: 'a repartition topic has the lowest watermark of its writers',
+    file: 'src/streams/topology/clocks.ts',
+    replace: 'UNKNOWN : lowestTime(upstream);',
+    by: 'UNKNOWN : Math.max(...upstream.map(({ time }) => time));',
+    ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: an upstream task that has sent nothing is ignored',
+    row: 'a task that has yet to start holds back the watermark',
+    file: 'src/streams/topology/clocks.ts',
+    replace: 'this.#upstream.push({ time: UNKNOWN, held: NEVER });',
+    by: 'this.#upstream.push({ time, held: NEVER });',
+    ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: the faster input sets the time',
+    row: 'a join or merge has the lowest time of its inputs',
+    file: 'src/streams/operators/event-clock.ts',
+    replace: 'const inputTime = lowestTime(this.#inputs);',
+    by: 'const inputTime = Math.max(...time.inputs.map(lowestTime));',
+    ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: open windows hold nothing back',
+    row: 'the result of a window is older than the watermark that closes it',
+    file: 'src/streams/operators/windows.ts',
+    replace: "rows.oldest?.[window.kind === 'session' ? 'end' : 'start'] ?? NEVER",
+    by: 'NEVER',
+    ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: unmatched records hold nothing back',
+    row: 'a left join emits an unmatched record one window after its time',
+    file: 'src/streams/operators/stream-join.ts',
+    replace: 'held: oldestUnmatched,',
+    by: '',
+    ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: a processor holds nothing back',
+    row: 'due timers and records wait while the next operator is busy',
+    file: 'src/streams/operators/processor.ts',
+    replace: "Math.min(firstOf('event'), firstOf('wall'), buffer.held())",
+    by: 'NEVER',
+    ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: mapAsync holds nothing back',
+    row: 'a watermark must not overtake a running call',
+    file: 'src/streams/operators/buffers.ts',
+    replace: 'const { output } = context.time;\n    // Each call',
+    by: 'const output = { time: NEVER, held: NEVER };\n    // Each call',
+    ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: coalesce holds nothing back',
+    row: 'a watermark must not overtake a record that waits for the commit',
+    file: 'src/streams/operators/buffers.ts',
+    replace: 'const { output } = context.time;\n  const held',
+    by: 'const output = { time: NEVER, held: NEVER };\n  const held',
+    ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: a quiet partition is idle at once',
+    row: 'a partition holds back the watermark for the idle timeout',
+    file: 'src/streams/runtime/idle-inputs.ts',
+    replace: 'const { cluster, settings } = this.#context;\n    const wallMs',
+    by: 'const { cluster, settings } = Object.assign(this.#context, { settings: { ...this.#context.settings, idleTimeoutMs: 0 } });\n    const wallMs',
+    ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: a record does not wait for its table',
+    row: 'a table join needs all changes that were written before the record',
+    file: 'src/streams/runtime/active-task.ts',
+    replace: 'if (timestamp < 0 || covers(timestamp)) continue;',
+    by: 'if (timestamp < Infinity) continue;',
+    ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: row versions expire with the table',
+    row: 'an as-of join keeps the versions that its stream still needs',
+    file: 'src/streams/operators/lookup-join.ts',
+    replace: 'lowestTime(time.inputs[0]) - graceMs',
+    by: 'lowestTime(time.inputs[1]) - graceMs',
+    ...EARLY_WATERMARK,
   },
 ];
