@@ -78,6 +78,22 @@ describe('a running job keeps its lock', () => {
     expect([w.started, w.lost, idle.started]).toEqual([['a#1'], [], []]);
   });
 
+  test.each(['stopped', 'killed'] as const)(
+    'while its handler blocks, and every node is %s',
+    async (fault) => {
+      const sim = await simulatedQueue(3);
+      await sim.add('a');
+      const w = sim.work(() => w.block(120_000), { lockDurationMs: 600_000 });
+      await sim.until(() => w.started.length === 1);
+      const idle = sim.work();
+      // By now, the nodes have closed the silent worker's connections.
+      await sim.wait(70_000);
+      for (const node of sim.cluster.nodes) await disturbLeader(sim, fault, node);
+      await sim.until(() => w.completed.length === 1, 30_000);
+      expect([w.started, w.lost, idle.started]).toEqual([['a#1'], [], []]);
+    },
+  );
+
   test('when its connections are reset, and spends no attempt', async () => {
     const sim = await simulatedQueue();
     await sim.add('a');
