@@ -12,6 +12,7 @@ import { Permits } from './state-writer.ts';
 
 const LATEST_TIMESTAMP = -1;
 const EARLIEST_TIMESTAMP = -2;
+const TICKS_PER_SCAN = 5;
 
 interface Group {
   readonly partitions: Map<Partition, SharePartition>;
@@ -24,6 +25,8 @@ export class LedPartitions {
   readonly #host: ShareHost;
   readonly #replicas: Pick<ReplicaManager, 'partition'>;
   readonly #groups = new Map<string, Group>();
+  #scannedIndex = -1;
+  #ticksSinceScan = 0;
   #isClosed = false;
 
   constructor(host: ShareHost, replicas: Pick<ReplicaManager, 'partition'>) {
@@ -112,6 +115,10 @@ export class LedPartitions {
       }
       if (partitions.size + starting.size === 0) this.#groups.delete(groupId);
     }
+    // Without a change of the metadata, only a log that has finished opening adds a partition.
+    if (image.index === this.#scannedIndex && ++this.#ticksSinceScan < TICKS_PER_SCAN) return;
+    this.#scannedIndex = image.index;
+    this.#ticksSinceScan = 0;
     for (const [groupId, topics] of inStableOrder(image.shareStates))
       for (const [topicId, partitions] of inOrder(topics))
         for (const [index] of inOrder(partitions)) {

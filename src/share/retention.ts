@@ -21,6 +21,9 @@ import { MOVE_METRICS } from './move-metrics.ts';
 /** The fraction of a topic's retention after which its unfinished records are reported. */
 const WARNING_FRACTION = 0.5;
 const WARNING_INTERVAL_MS = 600_000;
+/** A deletion costs several syncs, however little it frees. A thousand at once would stall the producers for seconds. */
+const SMALL_LOGS_PER_CHECK = 32;
+const SMALL_LOG_BYTES = 2 ** 20;
 
 interface ShareRetentionOptions extends Pick<Platform, 'clock' | 'timers' | 'logger' | 'crash'> {
   readonly meter: Platform['meter'];
@@ -48,6 +51,8 @@ interface SharedLog {
 export class ShareRetention {
   readonly #options: ShareRetentionOptions;
   #risks = new Map<string, Risk>();
+  /** The small logs whose finished jobs wait for a later check. */
+  #deferred: PartitionLog[] = [];
   #timer: Timer | undefined;
   #isStopped = false;
   #isAssessing = false;
@@ -88,18 +93,23 @@ export class ShareRetention {
       if (topic.config.queueGroup !== undefined) groups.add(topic.config.queueGroup);
       return groups.size === 0 ? [] : [{ log, topic, groups: [...groups] }];
     });
+    const deletions = new Map<PartitionLog, number>();
+    for (const { log, topic, groups } of led) {
+      if (topic.config.queueGroup === undefined || (log.hasRoom && isHeldForBackup(image, log.topicId)))
+        continue;
+      const kept = topic.config.finishedRetentionMs ? (keptFrom.get(log) ?? -1) : log.logEndOffset;
+      const offset = Math.min(kept, finishedOffset(image, log, groups));
+      if (offset > log.logStartOffset) deletions.set(log, offset);
+    }
+    // A set keeps the first position of a log, so those that were deferred before come first.
+    const small = [...new Set([...this.#deferred, ...deletions.keys()])].filter(
+      (log) => deletions.has(log) && log.hasRoom && log.sizeBytes < SMALL_LOG_BYTES,
+    );
+    this.#deferred = small.slice(SMALL_LOGS_PER_CHECK);
+    for (const log of this.#deferred) deletions.delete(log);
     // All deletions start now, while `image` is current. They also share one checkpoint write that way.
     await Promise.all(
-      led
-        .filter(({ topic }) => topic.config.queueGroup !== undefined)
-        .filter(({ log }) => !log.hasRoom || !isHeldForBackup(image, log.topicId))
-        .map(({ log, topic, groups }) => {
-          const kept = topic.config.finishedRetentionMs ? (keptFrom.get(log) ?? -1) : log.logEndOffset;
-          return this.#attempt(
-            log,
-            log.advanceLogStartOffset(Math.min(kept, finishedOffset(image, log, groups))),
-          );
-        }),
+      [...deletions].map(([log, offset]) => this.#attempt(log, log.advanceLogStartOffset(offset))),
     );
     // The assessment may wait for tiered storage, which must not delay the next deletions.
     if (!this.#isAssessing) this.#assess(led).catch((error: unknown) => crash(asError(error)));

@@ -39,6 +39,7 @@ import {
   ShareWindow,
   STORE_LEASE_AFTER_MS,
 } from './window.ts';
+import { LINGER_RECORDS_MAX, WriteLinger } from './write-linger.ts';
 
 /** Backoffs that end close together share a timer event. It is also the retry delay of a busy transaction. */
 const TIMER_MS_MIN = 2;
@@ -111,11 +112,13 @@ export class SharePartition implements MoveSource {
   readonly #writes: PendingWrites;
   readonly #takeover: Takeover;
   readonly #slots: Slots;
+  readonly #linger = new WriteLinger();
   readonly #warnedAtMs = new Map<string, number>();
   #stored: SharePartitionImage;
   /** The state of all the group's partitions and its members, at the last refresh. */
   #groupState: unknown;
   #members: unknown;
+  #refreshedImage: MetadataImage | undefined;
   #resolvedIndex = 0;
   #hasTransactions: boolean;
   #cache: BatchCache;
@@ -317,10 +320,14 @@ export class SharePartition implements MoveSource {
       window.giveBackAll(holder, acknowledgements);
       this.#takeover.onReported(holder.memberId);
     }
+    const hasOutcomes = window.ranges.lastChange > lastChange;
+    if (hasOutcomes && this.#mayLinger(holder, acknowledgements))
+      this.#linger.extend(this.#writes.hasWaiters);
+    else if (hasOutcomes) this.#linger.stop();
     if (this.#needsWrite) this.#host.writer.enqueue(this);
     // The outcome of a repeated acknowledgement may still be on its way to the controller.
     const isRepeated = this.#writes.hasChanges && notHeld.some(({ isDecided }) => isDecided);
-    if (!isReport && (window.ranges.lastChange > lastChange || isRepeated)) await this.#store();
+    if (!isReport && (hasOutcomes || isRepeated)) await this.#store();
     return notHeld;
   }
 
@@ -377,6 +384,12 @@ export class SharePartition implements MoveSource {
   /** Builds this partition's part of the node's next write. */
   prepareWrite(rangesMax: number): StateWrite | undefined {
     if (this.isClosed || !(this.#needsWrite || this.#writes.hasWaiters)) return undefined;
+    const nowMs = this.#host.clock.monotonicMs();
+    const lingerMs = this.#linger.beforeWrite(nowMs);
+    if (lingerMs > 0) {
+      this.#arm(lingerMs, nowMs);
+      return undefined;
+    }
     const write = this.#writes.prepare(rangesMax);
     const slots = this.#slots.prepare(this.#heldSlots);
     const onResponse: StateWrite['onResponse'] = (response, index) => {
@@ -402,6 +415,8 @@ export class SharePartition implements MoveSource {
   refresh(): void {
     if (this.isClosed) return;
     const image = this.#host.image();
+    if (image === this.#refreshedImage && this.#replica.led === this.#led && !this.#hasTransactions) return;
+    this.#refreshedImage = image;
     const stored = sharePartitionOf(image, this.groupId, this.topicId, this.partition);
     if (this.#replica.led !== this.#led || stored?.stateEpoch !== this.#stored.stateEpoch) {
       this.close();
@@ -512,9 +527,24 @@ export class SharePartition implements MoveSource {
   }
 
   #store(records?: TransactionalRecords): Promise<void> {
-    if (records) this.#hasTransactions = true;
+    if (records) {
+      this.#hasTransactions = true;
+      this.#linger.stop();
+    }
     this.#host.writer.enqueue(this);
     return this.#writes.wait(this.#host.clock.monotonicMs(), records);
+  }
+
+  /** True if no delivery waits for these acknowledgements. A Kafka client may fetch only after its commit. */
+  #mayLinger({ leaseId }: Holder, acknowledgements: readonly Acknowledgement[]): boolean {
+    const { orderBy, concurrencyLimit } = this.window.config;
+    return (
+      leaseId !== undefined &&
+      orderBy === 'none' &&
+      concurrencyLimit === 0 &&
+      acknowledgements.every(({ type }) => type === ACKNOWLEDGE_TYPE.accept) &&
+      acknowledgements.reduce((count, each) => count + sizeOf(each), 0) <= LINGER_RECORDS_MAX
+    );
   }
 
   #resolveTransactions(): void {

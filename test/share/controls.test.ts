@@ -110,3 +110,29 @@ test('discarding finishes waiting jobs, also before the first worker, and leaves
   await sim.until(() => w.completed.length === 3);
   expect(w.started).toEqual(['0#1', '2#1', '5#1']);
 });
+
+test('a stream of acknowledgements shares state writes, but a caller that awaits each one is not delayed', async () => {
+  const sim = await simulatedQueue();
+  const node = sim.cluster.member(1).node as OdradekNode;
+  const w = sim.work(() => {}, { concurrency: 50 });
+  await sim.add('warm-up');
+  await sim.until(() => w.completed.length === 1);
+  const measure = async (add: (value: number) => Promise<unknown>) => {
+    const [startMs, index, count] = [sim.world.nowMs, node.store.image.index, w.completed.length];
+    await sim.run(
+      (async () => {
+        for (const value of range(100)) await add(value);
+      })(),
+    );
+    const ms = sim.world.nowMs - startMs;
+    await sim.until(() => w.completed.length === count + 100);
+    return { ms, writes: node.store.image.index - index };
+  };
+  const stream = await measure((value) => sim.queue.add(value));
+  const awaited = await measure((value) => {
+    void sim.queue.add(value);
+    return new Promise((resolve) => w.worker.on('completed', resolve));
+  });
+  expect(stream.writes).toBeLessThan(35);
+  expect(awaited.ms / 100).toBeLessThan(6);
+});

@@ -78,6 +78,20 @@ test('a queue that is never empty frees its space too', async () => {
   expect((await bytesOnDisk())[0]).toBeLessThan(15 * JOB_BYTES);
 });
 
+test('small logs take turns, so that many quiet queues cause no burst of deletions', async () => {
+  const { cluster, client, run, wait } = await setUp();
+  const queue = client.queue('many', { partitions: 40, replicationFactor: 1 });
+  await run(queue.addMany(range(400).map((value) => ({ value, key: `${value}` }))));
+  await run(queue.work(() => {}, { concurrency: 400 }).ready());
+  const logs = [...(cluster.member(1).node?.logs.all() ?? [])];
+  const counts = new Set<number>();
+  for (const _ of range(30)) {
+    counts.add(logs.filter(({ logStartOffset }) => logStartOffset > 0).length);
+    await wait(CHECK_MS / 5);
+  }
+  expect([...counts]).toEqual([0, 32, 40]);
+});
+
 test('an unfinished job and another share group keep their records', async () => {
   const { client, admin, queue, add, run, settle, logStart } = await setUp();
   await add(10);
