@@ -1,6 +1,6 @@
 /** Verifies tokens with keys from the node's config, for applications that have no JWKS endpoint. */
 
-import { createPublicKey, type KeyObject } from 'node:crypto';
+import { createPublicKey, type KeyObject, webcrypto } from 'node:crypto';
 import type { JWTVerifyGetKey } from 'jose';
 
 /** Returns the public keys in PEM text, or undefined if there are none or one is invalid or private. */
@@ -23,7 +23,7 @@ export function configuredKeys(
   publicKey: string | undefined,
   secret: string | undefined,
 ): JWTVerifyGetKey | undefined {
-  if (secret !== undefined) return () => new TextEncoder().encode(secret);
+  if (secret !== undefined) return secretKeys(new TextEncoder().encode(secret));
   const [first, ...others] = publicKeysIn(publicKey ?? '') ?? [];
   if (!first) return undefined;
   return async (_, token) => {
@@ -31,5 +31,17 @@ export function configuredKeys(
     // PEM keys have no ids, so the signature itself selects the key.
     for (const key of others) if (await flattenedVerify(token, key).catch(() => false)) return key;
     return first;
+  };
+}
+
+/** jose would import the bytes of a secret again for each token, which costs as much as verifying it. */
+function secretKeys(secret: Uint8Array<ArrayBuffer>): JWTVerifyGetKey {
+  const keys = new Map<string, Promise<webcrypto.CryptoKey>>();
+  return ({ alg }) => {
+    if (!/^HS(256|384|512)$/.test(alg)) return secret;
+    const algorithm = { name: 'HMAC', hash: `SHA-${alg.slice(2)}` };
+    const key = keys.get(alg) ?? webcrypto.subtle.importKey('raw', secret, algorithm, false, ['verify']);
+    keys.set(alg, key);
+    return key;
   };
 }
