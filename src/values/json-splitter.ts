@@ -8,6 +8,13 @@ const NOTHING = new Uint8Array(0);
 export const isJsonSpace = (byte: number): boolean =>
   byte === SPACE || byte === 0x0a || byte === 0x0d || byte === 0x09;
 
+/** Returns the position of the next quote or backslash, or else that of the last byte. */
+function skipText(chunk: Uint8Array, start: number): number {
+  let at = start;
+  for (const last = chunk.length - 1; at < last; at++) if (chunk[at] === 0x22 || chunk[at] === 0x5c) break;
+  return at;
+}
+
 export class JsonSplitter {
   readonly #onlyObjects: boolean;
   #pending: Uint8Array = NOTHING;
@@ -50,6 +57,7 @@ export class JsonSplitter {
     if (this.#pendingBytes === 0 && !this.#onlyObjects)
       this.#isWord = ![QUOTE, OPEN_ARRAY, OPEN_OBJECT].includes(chunk[start] as number);
     for (let at = start; at < chunk.length; at++) {
+      if (this.#isInString && !this.#isEscaped) at = skipText(chunk, at);
       const byte = chunk[at] as number;
       if (this.#isWord ? isJsonSpace(byte) || byte === COMMA || byte === CLOSE_ARRAY : this.#closes(byte)) {
         const end = this.#isWord ? at : at + 1;
