@@ -127,8 +127,8 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 
 ##@ Measure
 
-BENCHMARKS = throughput background backups browser compaction console end-users failover fanout figures groups idle keys limits \
-	logins members partitions profile queues reconnects recovery registry sends sinks streams tiers transactions validation
+BENCHMARKS = throughput background backups browser compaction console end-users failover fanout figures groups idempotency idle keys \
+	limits logins members partitions profile queues reconnects recovery registry sends sinks streams tiers transactions validation
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
 limits.file = coordinator-limits
@@ -143,6 +143,7 @@ end-users.args = --minutes '$(MINUTES)' --baseline '$(BASELINE)' --users '$(USER
 failover.args = $(or $(ROUNDS),20) '$(STRIKE)'
 fanout.args = --parts '$(PARTS)' --systems '$(SYSTEMS)'
 groups.args = $(GROUPS)
+idempotency.args = $(or $(NODES),3) $(or $(SECONDS),30)
 keys.args = --parts '$(PARTS)' --scale '$(SCALE)'
 partitions.args = $(or $(PARTITIONS),10000) $(PROFILES)
 queues.args = --parts '$(PARTS)' --nodes '$(NODES)' --scale '$(SCALE)'

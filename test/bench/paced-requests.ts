@@ -29,7 +29,7 @@ export async function requestsAtPace({ port, perSecond, seconds, path }: Load): 
   const ask = async (n: number) => {
     const atMs = performance.now();
     let caller = idle.pop() ?? (await open());
-    while (!(await caller.get(path(n)))) caller = await open();
+    while (!(await caller.send(`GET ${path(n)} HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n`))) caller = await open();
     took[n] = performance.now() - atMs;
     idle.push(caller);
   };
@@ -44,7 +44,7 @@ export async function requestsAtPace({ port, perSecond, seconds, path }: Load): 
 }
 
 /** A keep-alive connection with one request in flight at a time. */
-class Caller {
+export class Caller {
   readonly #socket: Socket;
   #response = '';
   #done: { resolve: (hasResponse: boolean) => void; reject: (error: Error) => void } | undefined;
@@ -62,10 +62,10 @@ class Caller {
   }
 
   /** Resolves with false if the server had closed the connection, as it does when it was idle for long. */
-  get(path: string): Promise<boolean> {
+  send(request: string): Promise<boolean> {
     if (this.#socket.destroyed) return Promise.resolve(false);
     this.#response = '';
-    this.#socket.write(`GET ${path} HTTP/1.1\r\nhost: 127.0.0.1\r\n\r\n`);
+    this.#socket.write(request);
     return new Promise((resolve, reject) => {
       this.#done = { resolve, reject };
     });
