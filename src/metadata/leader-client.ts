@@ -148,12 +148,26 @@ export class LeaderClient {
     timestamp: number,
     isolationLevel: number,
   ): Promise<Listed> {
-    const { send, timeoutMs } = this.#options;
-    const { name, leader, leaderEpoch } = this.#locate(topicId, partition);
-    const partitions = [{ partitionIndex: partition, currentLeaderEpoch: leaderEpoch, timestamp }];
+    return present((await this.listOffsets(topicId, [partition], timestamp, isolationLevel))[0]);
+  }
+
+  /** Looks up one timestamp in several partitions, at the leader of the first. */
+  async listOffsets(
+    topicId: string,
+    indexes: readonly number[],
+    timestamp: number,
+    isolationLevel: number,
+  ): Promise<readonly Listed[]> {
+    const { send, timeoutMs, image } = this.#options;
+    const { name, leader } = this.#locate(topicId, indexes[0] ?? 0);
+    const partitions = indexes.map((partitionIndex) => ({
+      partitionIndex,
+      currentLeaderEpoch: image().partition(topicId, partitionIndex)?.leaderEpoch ?? -1,
+      timestamp,
+    }));
     const request = { replicaId: -1, isolationLevel, topics: [{ name, partitions }] };
     const { topics } = await send(leader, ListOffsets, request, timeoutMs);
-    return present(topics[0]?.partitions[0]);
+    return topics[0]?.partitions ?? [];
   }
 
   /** Reads partitions of one leader by key. Each partition must name the leader epoch that this node knows. */
@@ -186,12 +200,12 @@ export class LeaderClient {
     return error.retriable || error.code === 'BROKER_NOT_AVAILABLE';
   }
 
-  #locate(topicId: string, partition: number): { name: string; leader: number; leaderEpoch: number } {
+  #locate(topicId: string, partition: number): { name: string; leader: number } {
     const topic = this.#options.image().topics.get(topicId);
     if (!topic) throw new KafkaError('UNKNOWN_TOPIC_ID', 'the topic was deleted');
-    const { leader = -1, leaderEpoch = -1 } = topic.partitions[partition] ?? {};
+    const { leader = -1 } = topic.partitions[partition] ?? {};
     if (leader < 0) throw new KafkaError('LEADER_NOT_AVAILABLE');
-    return { name: topic.name, leader, leaderEpoch };
+    return { name: topic.name, leader };
   }
 }
 

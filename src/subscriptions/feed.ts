@@ -15,6 +15,8 @@ export interface FeedTopic {
   readonly isolationLevel: number;
   /** True if `key.index.enable` is set. */
   readonly hasKeyIndex: boolean;
+  /** True if the topic had many partitions when its first reader came. */
+  readonly isWide: boolean;
   readonly slices: Slices;
   readonly index: KeyIndex<Subscription>;
   readonly subscriptions: ReadonlySet<Subscription>;

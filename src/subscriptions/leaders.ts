@@ -38,6 +38,11 @@ type LookupQuery = Pick<
   'keys' | 'keyPrefixes' | 'isBackward' | 'newestOnly' | 'maxRecords' | 'maxBytes'
 >;
 
+interface Listing {
+  readonly partitions: Set<number>;
+  readonly results: Promise<readonly ListedOffset[] | undefined>;
+}
+
 export const RETRY_MS = 100;
 const RESPONSE_BYTES_MAX = 8 * CHUNK_BYTES;
 /** A node is unreachable once all requests to it have failed for this long. */
@@ -53,6 +58,8 @@ export class Leaders {
   readonly #retries: Counter;
   /** The times of the first and the latest of each node's consecutive failures to respond. */
   readonly #failing = new Map<number, { readonly firstMs: number; readonly lastMs: number }>();
+  /** The ListOffsets requests that are about to be sent. */
+  readonly #listings = new Map<string, Listing>();
 
   constructor(host: SubscriptionHost) {
     this.#host = host;
@@ -112,13 +119,29 @@ export class Leaders {
     return results;
   }
 
-  /** Looks up a ListOffsets timestamp. Returns undefined if the lookup must be retried. */
+  /**
+   * Looks up a ListOffsets timestamp. Simultaneous calls for one topic and leader share a request. Returns undefined if
+   * the lookup must be retried.
+   */
   async listOffset(feed: Feed, timestamp: number): Promise<ListedOffset | undefined> {
     const { id, isolationLevel } = feed.topic;
     const leaderId = this.of(feed);
-    const listed = await this.#call(leaderId, () =>
-      this.#host.leaders.listOffset(id, feed.partition, timestamp, isolationLevel),
-    );
+    const key = `${leaderId} ${id} ${isolationLevel} ${timestamp}`;
+    let listing = this.#listings.get(key);
+    if (!listing) {
+      const partitions = new Set<number>();
+      const results = Promise.resolve().then(() => {
+        this.#listings.delete(key);
+        return this.#call(leaderId, () =>
+          this.#host.leaders.listOffsets(id, [...partitions], timestamp, isolationLevel),
+        );
+      });
+      listing = { partitions, results };
+      // A search by time may have to download a segment, for which other partitions must not wait.
+      if (timestamp < 0) this.#listings.set(key, listing);
+    }
+    listing.partitions.add(feed.partition);
+    const listed = (await listing.results)?.find(({ partitionIndex }) => partitionIndex === feed.partition);
     if (listed === undefined || listed.errorCode === ERROR_CODE.NONE) return listed;
     this.#retrying(leaderId, errorDefinition(listed.errorCode).name);
     return undefined;

@@ -58,7 +58,8 @@ export class Replay {
     this.#meter = host.meter ?? silentMeter;
     const serve = this.#read.bind(this);
     this.#starting = new CursorQueue(host, leaders, {
-      requestsPerLeaderMax: 8,
+      // Most of these lookups share their requests.
+      requestsPerLeaderMax: 32,
       serve: this.#resolve.bind(this),
     });
     this.#unfiltered = new CursorQueue(host, leaders, { requestsPerLeaderMax: 8, serve });

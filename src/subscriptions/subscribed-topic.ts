@@ -27,10 +27,13 @@ interface Shared {
   readonly tails: Tails;
 }
 
+const WIDE_FROM_PARTITIONS = 64;
+
 export class SubscribedTopic implements FeedTopic {
   readonly id: string;
   readonly name: string;
   readonly isolationLevel: number;
+  readonly isWide: boolean;
   readonly timers: Timers;
   readonly slices: Slices;
   /** One index serves all partitions, so a live filtered reader needs no memory per partition. */
@@ -46,6 +49,7 @@ export class SubscribedTopic implements FeedTopic {
     this.id = image.id;
     this.name = image.name;
     this.isolationLevel = isolationLevel;
+    this.isWide = image.partitions.length >= WIDE_FROM_PARTITIONS;
     this.timers = timers;
     this.slices = slices;
     this.#image = image;

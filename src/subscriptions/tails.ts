@@ -1,4 +1,4 @@
-/** Follows the ends of the partitions that have live readers, with one long poll per leader and isolation level. */
+/** Follows the ends of the partitions that have live readers, with up to two long polls per leader and isolation level. */
 
 import { CHUNK_BYTES } from './chunk.ts';
 import type { Position } from './delivery.ts';
@@ -35,7 +35,8 @@ export class Tails {
   follow(feed: Feed): void {
     const leaderId = this.#leaders.of(feed);
     if (leaderId < 0) return;
-    const key = `${leaderId} ${feed.topic.isolationLevel}`;
+    // Each record repeats its poll, which would be costly if that also listed hundreds of quiet partitions.
+    const key = `${leaderId} ${feed.topic.isolationLevel} ${feed.topic.isWide}`;
     const tail = this.#tails.get(key) ?? { leaderId, feeds: new Set(), polls: new Set(), isScheduled: false };
     this.#tails.set(key, tail);
     tail.feeds.add(feed);

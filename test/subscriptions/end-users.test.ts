@@ -1,7 +1,8 @@
 /** The limits of end users, and their turns at the log. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { SubscriberAccounts } from '../../src/broker/subscriber-accounts.ts';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { LeaderClient } from '../../src/metadata/leader-client.ts';
 import { nodeClock } from '../../src/platform/time/clock.ts';
 import { FROM, Unsubscribe } from '../../src/protocol/messages/subscribe.ts';
 import { EndUserLimiter } from '../../src/security/end-user-limiter.ts';
@@ -133,4 +134,24 @@ test(
     },
     withLimits({ endUserWorkMsPerSecMax: 1 }),
   ),
+);
+
+test(
+  'a start on a wide topic lists its offsets in a few requests, and records of other topics do not poll it',
+  simulated(async ({ admin, subscribe, send, sleep }) => {
+    await admin.createTopic({ name: 'wide', partitions: 64, replicationFactor: 1 });
+    const listOffsets = vi.spyOn(LeaderClient.prototype, 'listOffsets');
+    const fetch = vi.spyOn(LeaderClient.prototype, 'fetch');
+    onTestFinished(() => void vi.restoreAllMocks());
+    const wide = await subscribe({ topic: 'wide', from: FROM.latest });
+    await sleep();
+    expect(wide.first.filter(Boolean)).toHaveLength(64);
+    expect(listOffsets.mock.calls.length).toBeOneOf([1, 2, 3, 4]);
+    const narrow = await subscribe();
+    await sleep();
+    fetch.mockClear();
+    for (let count = 0; count < 10; count++) await send('key').then(() => sleep(10));
+    expect(narrow.values).toHaveLength(10);
+    expect(fetch.mock.calls.filter(([, reads]) => reads.length > 1).length).toBeLessThan(3);
+  }),
 );
