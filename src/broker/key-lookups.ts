@@ -93,7 +93,7 @@ export class KeyLookups {
     for (const { records } of response.partitions) for (const { length } of records) bytes += length;
     if (bytes > 0 && !isPeer(from)) quota.chargePush(from, bytes);
     if (user === undefined) return response;
-    endUsers.charge(user, { workMs: response.costBytes / COST_BYTES_PER_MS });
+    endUsers.charge(user, { workMs: response.costBytes / COST_BYTES_PER_MS, roundTrips: 2 });
     // The cost depends on the records of other users.
     return { ...response, costBytes: 0 };
   }

@@ -3,10 +3,11 @@
 import type { TopicImage } from '../metadata/image.ts';
 import { DecompressionLimitError } from '../protocol/codecs/corrupt.ts';
 import { type Decompressor, decompressWithin } from '../protocol/decompression.ts';
-import { KafkaError } from '../protocol/errors.ts';
+import { codeOf, KafkaError } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { OWNED_IDS_START } from '../protocol/producer-id-ranges.ts';
-import { ATTRIBUTE, type RecordBatchHeader } from '../protocol/record-batch.ts';
+import { ATTRIBUTE, type RecordBatchHeader, readBatchHeader } from '../protocol/record-batch.ts';
+import { type Cost, isViolation, roundTripsOfWrite } from '../security/end-user-limiter.ts';
 import { type ScopedBatch, scopedBatch } from './auth/key-access.ts';
 import { admittedProducerId } from './auth/producer-access.ts';
 import type { BrokerContext } from './context.ts';
@@ -77,6 +78,7 @@ export class ScopedWrites {
           throw this.#recordTooLarge(user);
       },
     });
+    if (user !== undefined) endUsers.charge(user, costOf(copy));
     return copy instanceof KafkaError ? copy : { ...copy, timestamp, formerProducerId };
   }
 
@@ -129,4 +131,9 @@ export class ScopedWrites {
     const limit = this.#context.endUsers.report(user, 'endUserRecordBytesMax');
     return new KafkaError('MESSAGE_TOO_LARGE', `the key, value and headers of a record exceed ${limit}`);
   }
+}
+
+function costOf(copy: ScopedBatch | KafkaError): Cost {
+  if (copy instanceof KafkaError) return { violations: Number(isViolation(codeOf(copy))) };
+  return { roundTrips: roundTripsOfWrite(copy.bytes.length, readBatchHeader(copy.bytes).recordCount) };
 }

@@ -69,8 +69,8 @@ export class Account implements Owner {
     return delay?.waitMs ?? 0;
   }
 
-  charge(workMs: number): void {
-    if (this.endUser !== undefined) this.#options.endUsers.charge(this.endUser, { workMs });
+  charge(workMs: number, roundTrips = 0): void {
+    if (this.endUser !== undefined) this.#options.endUsers.charge(this.endUser, { workMs, roundTrips });
   }
 
   /** Returns the time until the user may be sent another message. */

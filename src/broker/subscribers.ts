@@ -4,6 +4,7 @@ import type { MetadataImage } from '../metadata/image.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../platform/ports.ts';
+import { sleep } from '../platform/time/retry.ts';
 import type { ResponseOf } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { FROM, Subscribe, type SubscribeRequest } from '../protocol/messages/subscribe.ts';
@@ -33,6 +34,11 @@ import {
 
 /** Pushing stops at this many unsent bytes on a connection, whatever credit the client has granted. */
 const BUFFERED_BYTES_MAX = { service: 2 * 2 ** 20, endUser: 256 * 2 ** 10 };
+
+/** Starting a subscription with more keys takes over a millisecond. */
+const LARGE_FILTER_KEYS = 200;
+/** A start confirms the metadata and lists offsets, which takes longer with more partitions. */
+const START_ROUND_TRIPS = { least: 3, perPartition: 0.1 };
 
 /** The `consumer_byte_rate` quota, as it applies to pushed records. */
 interface PushQuota {
@@ -125,7 +131,7 @@ export class Subscribers {
 
   /** Opens a subscription, which lasts at most until the caller closes. @throws KafkaError */
   async open(from: RequestContext, request: OpenRequest, target: Target): Promise<OpenSubscription> {
-    const { catchUp, service } = this.#shared;
+    const { catchUp, service, timers } = this.#shared;
     service.checkAvailable();
     // The subscriber is registered before the wait, so that the caller's next messages find it.
     const subscriber = new Subscriber(this.#shared, this.#sessionOf(from.caller), from, request, target);
@@ -135,6 +141,12 @@ export class Subscribers {
       // that lists its positions needs neither, and can start without a controller.
       if (request.from !== FROM.listedOnly) await catchUp.confirm();
       else await catchUp.until((image) => !(requestedTopic(image, request) instanceof KafkaError));
+      if (request.keys.length + request.keyPrefixes.length > LARGE_FILTER_KEYS) {
+        // All requests that have waited together resume together, before any of them has been charged.
+        const { owner } = subscriber;
+        for (let waitMs = owner.delayMs(); waitMs > 0 && !from.caller.closed; waitMs = owner.delayMs())
+          await sleep(timers, waitMs);
+      }
       service.checkAvailable();
       subscriber.start(request);
       return subscriber;
@@ -243,6 +255,7 @@ class Subscriber implements OpenSubscription, Outlet {
   reserveRequested({ last = 0, partitions }: OpenRequest): void {
     const { bytes } = withPartitions(sizeOf(this.#requested, last, this.#from.clientId), partitions.length);
     this.#reserve({ entries: 0, bytes });
+    this.owner.charge(0, START_ROUND_TRIPS.least);
   }
 
   start(request: OpenRequest): void {
@@ -267,7 +280,7 @@ class Subscriber implements OpenSubscription, Outlet {
     // Readers with the same filter keep one copy of it.
     this.#requested &&= this.#subscription.group;
     this.#subscription.grant(this.#earlyCreditBytes);
-    this.owner.charge(clock.monotonicMs() - startMs);
+    this.owner.charge(clock.monotonicMs() - startMs, partitions.length * START_ROUND_TRIPS.perPartition);
   }
 
   onResized(partitionCount: number): void {

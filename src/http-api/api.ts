@@ -28,6 +28,8 @@ import { RecordWriter } from './writer.ts';
 
 const OPENAPI_PATH = '/v1/openapi.json';
 const REJECTED = 'An HTTP request was rejected';
+/** A missing key (404), an expired token (401) and a throttled request (429) are part of correct use. */
+const VIOLATION_STATUSES = [400, 403, 408, 413, 415, 422];
 const TIMER_MS_MAX = 2 ** 31 - 1;
 /** A timer counts from the start of its event loop iteration, so it can fire early by the clock. */
 const EXPIRY_TOLERANCE_MS = 1000;
@@ -159,6 +161,8 @@ export class HttpApi {
     const { status, code, message } = error;
     const { meter, context } = this.#host;
     meter.counter(HTTP_API_METRICS.errors, code).add();
+    if (endUser !== undefined && VIOLATION_STATUSES.includes(status))
+      context.endUsers.charge(endUser, { violations: 1 });
     // End users have their own allowance, so that they cannot crowd out the lines of services.
     const hasAllowance = known && endUser !== undefined;
     if (hasAllowance && !context.endUsers.lines.admit(endUser, REJECTED)) return error;

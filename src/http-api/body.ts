@@ -47,10 +47,12 @@ export const bodyTimedOut = ({ host: { limits } }: Call, what: string): HttpErro
 
 export async function readBody(call: Call): Promise<Uint8Array> {
   const { request, budget, host } = call;
-  const body = await request.readBody(budget.limit('body').max, host.limits.httpBodyTimeoutMs);
+  const { max } = budget.limit('body');
+  const body = await request.readBody(max, host.limits.httpBodyTimeoutMs);
+  // An oversized body is received all the same, and discarded.
+  if (body !== 408) budget.received(body === 413 ? max : body.length);
   if (body === 413) throw bodyTooLarge(call);
   if (body === 408) throw bodyTimedOut(call, 'the body');
-  budget.charge({ bytes: body.length });
   budget.hold(body.length);
   return body;
 }

@@ -18,10 +18,16 @@ import { HTTP_API_METRICS } from './metrics.ts';
 const HELD_BYTES_MIN = 2 ** 16;
 /** The time that a request waits for memory, or for the other end users, before it is rejected. */
 const WAIT_MS_MAX = 10_000;
-/** This many requests of an end user may wait for its processing time, which a pause of the node can inflate. */
+/** This many requests of an end user may wait for processing time. A pause of the node can inflate its own. */
 const WAITING_PER_USER_MAX = 6;
+/** A heavy user's many requests would otherwise all wake up each time that there is room for one. */
+const HEAVY_WAIT_MS_MIN = 50;
+/** A request over a limit is rejected only after this long, or a client that ignores Retry-After would be as costly as before. */
+const REJECTION_DELAY_MS = 500;
+/** Receiving a body and estimating its cost, which happens in too many pieces to measure. */
+const RECEIVED_BYTES_PER_MS = 100_000;
 /** The work that every request causes outside of the measured parts, such as parsing its headers. */
-const REQUEST_WORK_MS = 0.1;
+const REQUEST_WORK_MS = 0.2;
 /** Even a slow machine decodes this much per millisecond. A longer measurement includes a pause of the process. */
 const DECODED_BYTES_PER_MS_MIN = 10_000;
 
@@ -57,7 +63,7 @@ interface Pools {
   readonly writes: MemoryPool;
   /** A slow reader keeps its memory for long, so writes do not wait for it. */
   readonly reads: MemoryPool;
-  /** The number of requests of each end user that wait to begin. */
+  /** The number of requests of each end user that wait for processing time. */
   readonly waiting: Map<string, number>;
 }
 
@@ -144,17 +150,18 @@ export class Budget {
   /** Counts a request against the rates of an end user. @throws HttpError if the user has exceeded one */
   async begin(): Promise<void> {
     if (this.endUser === undefined) return;
-    const waiting = this.#waiting;
-    const others = waiting.get(this.endUser) ?? 0;
-    waiting.set(this.endUser, others + 1);
     try {
-      await this.#admit(others < WAITING_PER_USER_MAX);
-    } finally {
-      const left = (waiting.get(this.endUser) ?? 1) - 1;
-      if (left === 0) waiting.delete(this.endUser);
-      else waiting.set(this.endUser, left);
+      await this.#admit(this.endUser, true);
+    } catch (error) {
+      await sleep(this.#host.context.timers, REJECTION_DELAY_MS);
+      throw error;
     }
     this.charge({ requests: 1, workMs: REQUEST_WORK_MS });
+  }
+
+  /** Charges bytes of the body. */
+  received(bytes: number): void {
+    this.charge({ bytes, workMs: bytes / RECEIVED_BYTES_PER_MS });
   }
 
   charge(cost: Cost): void {
@@ -174,7 +181,7 @@ export class Budget {
     if (!delay || delay.isBlameless || this.#caller.closed) return undefined;
     const { endUsers, timers } = this.#host.context;
     endUsers.report(this.#owner, delay.limit);
-    return sleep(timers, delay.waitMs).then(() => this.pace());
+    return sleep(timers, waitMsOf(delay)).then(() => this.pace());
   }
 
   /** Counts the bytes of a body or a page, in place of the earlier count. @throws HttpError */
@@ -202,7 +209,12 @@ export class Budget {
    */
   async reserveForBody(bytes: number): Promise<void> {
     await this.reserve(bytes);
-    if (this.endUser !== undefined && bytes > HELD_BYTES_MIN) await this.#admit(false);
+    while (this.endUser !== undefined && bytes > HELD_BYTES_MIN && this.#delay()) {
+      // Other users must not wait for memory that a throttled request holds.
+      this.resize(0);
+      await this.#admit(this.endUser, false);
+      await this.reserve(bytes);
+    }
   }
 
   /** Changes the reservation without waiting. @throws HttpError if it cannot grow */
@@ -231,16 +243,25 @@ export class Budget {
   }
 
   /** A user waits if the others have used the node's time, and is rejected if it has exceeded a rate itself. */
-  async #admit(waitsForOwnWork: boolean): Promise<void> {
+  async #admit(user: string, waitsForOwnWork: boolean): Promise<void> {
     const { endUsers, timers } = this.#host.context;
+    const waiting = this.#waiting;
     let waitedMs = 0;
     for (let delay = this.#delay(); delay; delay = this.#delay()) {
-      const limit = endUsers.report(this.#owner, delay.limit);
-      waitedMs += delay.waitMs;
-      const mayWait = delay.isBlameless || (waitsForOwnWork && delay.limit === 'endUserWorkMsPerSecMax');
+      const limit = endUsers.report(user, delay.limit);
+      const others = waiting.get(user) ?? 0;
+      const isForWork =
+        delay.limit === 'endUsersWorkMsPerSecMax' ||
+        (waitsForOwnWork && delay.limit === 'endUserWorkMsPerSecMax');
+      const mayWait = delay.isBlameless || (isForWork && others < WAITING_PER_USER_MAX);
+      waitedMs += waitMsOf(delay);
       if (!mayWait || waitedMs > WAIT_MS_MAX)
         throw throttled(`${limit} is exhausted for the next ${delay.waitMs} ms`, delay.waitMs);
-      await sleep(timers, delay.waitMs);
+      waiting.set(user, others + 1);
+      await sleep(timers, waitMsOf(delay));
+      const left = (waiting.get(user) ?? 1) - 1;
+      if (left === 0) waiting.delete(user);
+      else waiting.set(user, left);
       if (this.#caller.closed) throw unavailable('the caller disconnected while it was throttled');
     }
   }
@@ -254,3 +275,6 @@ export class Budget {
     return throttled(`the caller has used its share of ${limit}; send fewer requests at once`);
   }
 }
+
+const waitMsOf = ({ waitMs, isBlameless }: Delay): number =>
+  isBlameless ? waitMs : Math.max(waitMs, HEAVY_WAIT_MS_MIN);

@@ -13,6 +13,7 @@ import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
 import { END_USER_IDS_START, randomEndUserProducerId } from '../protocol/producer-id-ranges.ts';
 import { RECORD_BATCH_HEADER_BYTES } from '../protocol/record-batch.ts';
 import { sizeAsBatch } from '../protocol/record-batch-builder.ts';
+import { roundTripsOfWrite } from '../security/end-user-limiter.ts';
 import { keyMatcher, scopeAdvice } from '../security/key-scope.ts';
 import { type Batch, batchesOf, type Layout, layoutOf, type NewRecord, sizeOf } from './batches.ts';
 import { CURSORS_TOPIC } from './checkpoints.ts';
@@ -60,6 +61,8 @@ const REMEMBERED_BATCHES = 5;
 const QUOTA_WAIT_MS_MAX = 5_000;
 /** The work for each further partition of a request, which is too scattered to measure. */
 const PARTITION_WORK_MS = 0.1;
+/** A claim is looked up, written, read back and completed. */
+const CLAIM_ROUND_TRIPS = 4;
 
 export class RecordWriter {
   readonly #host: HttpApiHost;
@@ -128,6 +131,7 @@ export class RecordWriter {
       throw tooLarge(
         `a request with an Idempotency-Key may write at most ${REMEMBERED_BATCHES} batches to a partition; send smaller requests`,
       );
+    call.budget.charge({ roundTrips: CLAIM_ROUND_TRIPS });
     const log = await this.#keys.open(topic);
     const claim = await log.claim(id, fingerprints[0], own, call.budget.endUser !== undefined);
     const { layout } = claim;
@@ -168,7 +172,12 @@ export class RecordWriter {
 
   /** Writes the partitions concurrently. A failed batch also fails the later batches of its partition. */
   async #append(call: Call, partitions: readonly Batch[][]): Promise<BatchResult[]> {
-    call.budget.charge({ workMs: (partitions.length - 1) * PARTITION_WORK_MS });
+    call.budget.charge({
+      workMs: (partitions.length - 1) * PARTITION_WORK_MS,
+      roundTrips: partitions
+        .flat()
+        .reduce((sum, { bytes, indexes }) => sum + roundTripsOfWrite(bytes.length, indexes.length), 0),
+    });
     const appendInOrder = async (batches: readonly Batch[]) => {
       const results: BatchResult[] = [];
       for (const batch of batches) {

@@ -6,6 +6,7 @@
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter, Metric, ThreadLoad, Timers } from '../platform/ports.ts';
 import { TokenBucket } from '../platform/time/token-bucket.ts';
+import { errorDefinition } from '../protocol/errors.ts';
 import { PrincipalLogLimiter } from './principal-log-limiter.ts';
 
 /** The defaults of the config keys under `limits`. `endUser…` limits each end user, and `endUsers…` all together. */
@@ -45,7 +46,21 @@ export interface Cost {
   readonly bytes?: number;
   /** The time spent on the event loop. */
   readonly workMs?: number;
+  /** The exchanges with other nodes or with disks, whose time cannot be measured. A replicated write counts as one. */
+  readonly roundTrips?: number;
+  /** The requests that were rejected through the user's own fault. */
+  readonly violations?: number;
 }
+
+/** True for an error that a correct client with the right permissions does not get, even during a failover. */
+export function isViolation(errorCode: number): boolean {
+  const { retriable, name } = errorDefinition(errorCode);
+  return !retriable && !/^(NONE|UNKNOWN_SERVER_ERROR|BROKER_NOT_AVAILABLE)$/.test(name);
+}
+
+/** Replicating, indexing and delivering 16 KiB, or 100 records, takes about as long as another round trip. */
+export const roundTripsOfWrite = (bytes: number, records: number): number =>
+  1 + bytes / 2 ** 14 + records / 100;
 
 export interface Delay {
   readonly limit: keyof EndUserLimits;
@@ -75,16 +90,37 @@ const WORK_BURST_MS = 20_000;
  */
 const RANKS_MS = [2, 6, 18, 54];
 const RESERVE_PER_RANK = 0.16;
-/**
- * A user whose work of the last `BUSY_SPAN_MS` or so exceeds `BUSY_FROM_MS` has the highest rank. Such users together
- * get only `BUSY_SHARE` of the shared rate while the event loop's utilization exceeds `LOADED_FROM`: a node that is half occupied by them responds more slowly to everybody.
- */
+/** A user whose work of the last `BUSY_SPAN_MS` or so exceeds `BUSY_FROM_MS` is busy, which is the next rank. */
 const BUSY_SPAN_MS = 30_000;
 const BUSY_FROM_MS = 150;
-const BUSY_SHARE = 0.2;
-const LOADED_FROM = 0.4;
-const FULL_LOAD: ThreadLoad = { utilization: 1, cpuShare: 1 };
 const BUSY_RANK = RANKS_MS.length + 1;
+/** A user with more than `from` violations in the last `spanMs` or so is an offender, however little work it causes. */
+const VIOLATIONS = { from: 20, spanMs: 60_000 };
+const OFFENDER_RANK = BUSY_RANK + 1;
+/** Reaching any other limit for a single user is a violation. A correct client may reach these, and then waits. */
+const RATES: readonly (keyof EndUserLimits)[] = [
+  'endUserRequestRateMax',
+  'endUserBytesPerSecMax',
+  'endUserWorkMsPerSecMax',
+];
+/**
+ * The three highest ranks each get a ration of the shared rate, because a node that is half occupied by them responds
+ * more slowly to everybody. A ration follows the event loop's utilization, which includes the work that no
+ * measurement attributes to a user: it shrinks above `loadedFrom`, down to `shareMin`. It grows back slowly, or users
+ * who pause for a few seconds would get a full burst each time.
+ */
+const RATIONS = [
+  { rank: BUSY_RANK - 1, shareMin: 0.3, loadedFrom: 0.4 },
+  { rank: BUSY_RANK, shareMin: 0.1, loadedFrom: 0.4 },
+  { rank: OFFENDER_RANK, shareMin: 0.02, loadedFrom: 0.2 },
+] as const;
+const RATION_STEP = { intervalMs: 250, down: 0.5, up: 1.04 };
+const FULL_LOAD: ThreadLoad = { utilization: 1, cpuShare: 1 };
+/**
+ * The work of a round trip on all nodes together. Concurrent ones share much of it, so it counts only for ranks and
+ * rations, and only beyond a rate that an interactive page stays below.
+ */
+const ROUND_TRIP = { workMs: 0.5, freePerSec: 20, freeMax: 200 };
 const SHARED_BURST_MS = 200;
 /** A longer measurement is probably a pause of the process, which must not lock the user out for long. */
 const WORK_MS_MAX = 250;
@@ -103,17 +139,37 @@ class Balance {
   /** The user's work, decaying exponentially at two speeds. */
   #recentMs = 0;
   #sustainedMs = 0;
+  #violations = 0;
   #atMs = 0;
+  #freeRoundTrips = ROUND_TRIP.freeMax;
+
+  /** Returns how many of the round trips are not free. */
+  takeRoundTrips(count: number, nowMs: number): number {
+    this.addRecent(0, nowMs);
+    const free = this.#violations > VIOLATIONS.from ? 0 : Math.min(count, this.#freeRoundTrips);
+    this.#freeRoundTrips -= free;
+    return count - free;
+  }
+
+  /** The count is capped, so that an offender is forgiven within `spanMs` of its last violation. */
+  addViolations(count: number, nowMs: number): void {
+    this.addRecent(0, nowMs);
+    this.#violations = Math.min(this.#violations + count, VIOLATIONS.from * Math.E);
+  }
 
   addRecent(workMs: number, nowMs: number): void {
     const passedMs = Math.max(0, nowMs - this.#atMs);
     this.#recentMs = this.#recentMs * Math.exp(-passedMs / USER_BURST_MS) + workMs;
     this.#sustainedMs = this.#sustainedMs * Math.exp(-passedMs / BUSY_SPAN_MS) + workMs;
+    this.#violations *= Math.exp(-passedMs / VIOLATIONS.spanMs);
+    const earned = (passedMs * ROUND_TRIP.freePerSec) / 1000;
+    this.#freeRoundTrips = Math.min(ROUND_TRIP.freeMax, this.#freeRoundTrips + earned);
     this.#atMs = nowMs;
   }
 
   rank(nowMs: number): number {
     this.addRecent(0, nowMs);
+    if (this.#violations > VIOLATIONS.from) return OFFENDER_RANK;
     if (this.#sustainedMs > BUSY_FROM_MS) return BUSY_RANK;
     return RANKS_MS.findLastIndex((fromMs) => this.#recentMs > fromMs) + 1;
   }
@@ -132,7 +188,13 @@ export class EndUserLimiter {
   #balances = new Map<string, Balance>();
   #olderBalances = new Map<string, Balance>();
   readonly #sharedWork = new TokenBucket(SHARED_BURST_MS);
-  readonly #busyWork = new TokenBucket(SHARED_BURST_MS);
+  /** `share` is the part of the shared rate that the load allows. At 1, the rank is not rationed. */
+  readonly #rations = RATIONS.map((ration) => ({
+    ...ration,
+    share: 1,
+    work: new TokenBucket(SHARED_BURST_MS),
+  }));
+  #adjustedAtMs = 0;
 
   constructor({ limits, clock, timers, threadLoad, logger, meter = silentMeter }: EndUserLimiterOptions) {
     this.limits = { ...END_USER_LIMITS, ...limits };
@@ -157,11 +219,12 @@ export class EndUserLimiter {
     consider('endUserBytesPerSecMax', bytes.take(0, limits.endUserBytesPerSecMax, nowMs));
     consider('endUserWorkMsPerSecMax', work.take(0, limits.endUserWorkMsPerSecMax, nowMs));
     if (waitMs > 0) return { limit, waitMs: Math.ceil(waitMs), isBlameless: false };
+    this.#adjustRations(nowMs);
     const rank = balance.rank(nowMs);
     const rate = limits.endUsersWorkMsPerSecMax;
     waitMs = Math.max(
       this.#sharedWork.msUntilFilled(rank * RESERVE_PER_RANK, rate, nowMs),
-      this.#isRationed(rank) ? this.#busyWork.take(0, rate * BUSY_SHARE, nowMs) : 0,
+      this.#takeRation(rank, 0, nowMs),
     );
     if (waitMs === 0) return undefined;
     return {
@@ -172,7 +235,8 @@ export class EndUserLimiter {
   }
 
   /** Records what a user has caused. It may go into debt, since most costs are known only afterwards. */
-  charge(user: string, { requests = 0, bytes = 0, workMs: measuredMs = 0 }: Cost): void {
+  charge(user: string, cost: Cost): void {
+    const { requests = 0, bytes = 0, workMs: measuredMs = 0, roundTrips = 0, violations = 0 } = cost;
     // Time in which other processes had the CPU is not the user's doing.
     const workMs = measuredMs * this.#threadLoad().cpuShare;
     const { limits } = this;
@@ -181,17 +245,20 @@ export class EndUserLimiter {
     balance.requests.take(requests, limits.endUserRequestRateMax, nowMs);
     balance.bytes.take(bytes, limits.endUserBytesPerSecMax, nowMs);
     balance.work.take(Math.min(workMs, WORK_MS_MAX), limits.endUserWorkMsPerSecMax, nowMs);
+    if (violations > 0) balance.addViolations(violations, nowMs);
     const sharedMs = Math.min(workMs, SHARED_WORK_MS_MAX);
-    balance.addRecent(sharedMs, nowMs);
+    const causedMs = sharedMs + (roundTrips && balance.takeRoundTrips(roundTrips, nowMs) * ROUND_TRIP.workMs);
+    balance.addRecent(causedMs, nowMs);
     this.#sharedWork.take(sharedMs, limits.endUsersWorkMsPerSecMax, nowMs);
-    if (this.#isRationed(balance.rank(nowMs)))
-      this.#busyWork.take(sharedMs, limits.endUsersWorkMsPerSecMax * BUSY_SHARE, nowMs);
+    this.#adjustRations(nowMs);
+    this.#takeRation(balance.rank(nowMs), Math.min(causedMs, SHARED_WORK_MS_MAX), nowMs);
   }
 
   /** Counts and logs that a limit has affected a user. Returns the limit's name and value, for an error message. */
   report(user: string, limit: keyof EndUserLimits): string {
     const value = this.limits[limit];
     this.#meter.counter(END_USER_METRICS.limited, limit).add();
+    if (!limit.startsWith('endUsers') && !RATES.includes(limit)) this.charge(user, { violations: 1 });
     if (limit === 'endUsersWorkMsPerSecMax' && this.rankOf(user) < RANKS_MS.length) {
       // This user is not the cause, and must not be named as one.
       const line = `End users together have reached limits.${limit}`;
@@ -203,13 +270,27 @@ export class EndUserLimiter {
     return `limits.${limit} (${value})`;
   }
 
-  /** Returns 0 for a user who has caused hardly any work lately, and up to 5 for one who has caused much. */
+  /** Returns 0 for a user who has caused hardly any work lately, up to 5 for one who has caused much, and 6 for an offender. */
   rankOf(user: string): number {
     return this.#balanceOf(user).rank(this.#clock.monotonicMs());
   }
 
-  #isRationed(rank: number): boolean {
-    return rank === BUSY_RANK && this.#threadLoad().utilization > LOADED_FROM;
+  /** Returns how long users of the rank must wait for their ration. */
+  #takeRation(rank: number, workMs: number, nowMs: number): number {
+    const ration = this.#rations[rank - RATIONS[0].rank];
+    if (ration === undefined || ration.share === 1) return 0;
+    return ration.work.take(workMs, ration.share * this.limits.endUsersWorkMsPerSecMax, nowMs);
+  }
+
+  #adjustRations(nowMs: number): void {
+    const steps = (nowMs - this.#adjustedAtMs) / RATION_STEP.intervalMs;
+    if (steps < 1) return;
+    this.#adjustedAtMs = nowMs;
+    const { utilization } = this.#threadLoad();
+    for (const ration of this.#rations) {
+      const factor = utilization > ration.loadedFrom ? RATION_STEP.down : RATION_STEP.up;
+      ration.share = Math.min(1, Math.max(ration.shareMin, ration.share * factor ** steps));
+    }
   }
 
   #balanceOf(user: string): Balance {

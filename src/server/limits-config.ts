@@ -184,7 +184,7 @@ export const limits = z.strictObject({
   endUsersWorkMsPerSecMax: ms(1, 1000)
     .default(END_USER_LIMITS.endUsersWorkMsPerSecMax)
     .describe(
-      "The maximum time per second that a node's main thread spends on the requests of all end users together. Near the limit, the users who have caused the most work wait first. Users who average more than 5 ms per second over half a minute share a fifth of it while the main thread is more than 40% busy.",
+      "The maximum time per second that a node's main thread spends on the requests of all end users together. Near the limit, the users who have caused the most work wait first. On a loaded node, users who average more than 5 ms per second share a tenth of it, and users whose requests keep being rejected share 2%.",
     ),
   endUsersConnectionsPercentMax: count(1, 100)
     .default(END_USER_LIMITS.endUsersConnectionsPercentMax)

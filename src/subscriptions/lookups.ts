@@ -109,7 +109,7 @@ export class Lookups {
       const costBytes = await this.#lookUp(lane.leaderId, cursors);
       lane.requests--;
       // Scans are limited as replays are, by the leader's rate.
-      if (lane.kind === 'indexed') owner.charge(costBytes / COST_BYTES_PER_MS);
+      if (lane.kind === 'indexed') owner.charge(costBytes / COST_BYTES_PER_MS, 1);
     }
     if (owner.isEndUser) this.#giveTurn(lane, owner);
     else this.#schedule(lane);

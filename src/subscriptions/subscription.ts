@@ -14,7 +14,7 @@ export interface Owner {
   busyUntilMs: number;
   /** The time for which the user's rate limits delay the next lookup. */
   delayMs(): number;
-  charge(workMs: number): void;
+  charge(workMs: number, roundTrips?: number): void;
 }
 
 /** The receiving end of a subscription. Any of its methods may close the subscription. */

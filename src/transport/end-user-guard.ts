@@ -1,6 +1,6 @@
 import type { Connection, Restriction, Timer } from '../platform/ports.ts';
 import { EntryBudget } from '../protocol/message-limits.ts';
-import type { Cost, EndUserLimits } from '../security/end-user-limiter.ts';
+import { type Cost, type EndUserLimits, isViolation } from '../security/end-user-limiter.ts';
 import { ANONYMOUS, type Principal, principalText } from '../security/principal.ts';
 import type { Slot } from './connection-gate.ts';
 import { addressOf } from './connection-limiter.ts';
@@ -107,6 +107,11 @@ export class EndUserGuard {
   charge(cost: Cost): void {
     const payer = this.#payer;
     if (payer !== undefined) this.#pool.rules.limiter.charge(payer, cost);
+  }
+
+  /** Call it with the top-level error code of each response. */
+  responded(errorCode: number | undefined): void {
+    if (errorCode && isViolation(errorCode)) this.charge({ violations: 1 });
   }
 
   /** Runs `work`, and charges its time. */

@@ -455,6 +455,7 @@ export class RpcConnection implements Caller, PushChannel {
       apiMetrics.handleSeconds.observe(started.handledAt - startedAt);
       if (response === undefined) return 'nothing';
       metrics.responded(api, response);
+      guard?.responded((response as { readonly errorCode?: number }).errorCode);
       return metered(guard, () =>
         request.encode(api, response, this.#protocolVersion, limits?.responseBytesMax),
       );
@@ -468,6 +469,7 @@ export class RpcConnection implements Caller, PushChannel {
     const { apiKey, apiVersion, clientId } = request;
     const code = codeOf(error);
     this.#options.metrics.failed(api, code);
+    guard?.responded(code);
     const message = error.message.slice(0, ERROR_MESSAGE_CHARS_MAX);
     const { limits } = this.#options;
     const response = request.encodeRejection({ code, message }, api, this.#protocolVersion, {

@@ -65,6 +65,16 @@ test('decompressed bytes count against the limits on the request and on the rate
   expect(world.context.endUsers.delayOf('User:ada')).toMatchObject({ limit: 'endUserBytesPerSecMax' });
 });
 
+test('a writer is ranked by the records that the nodes must replicate, and by its rejected batches', () => {
+  const rankAfter = (count: number, sent: Uint8Array) => {
+    for (let index = 0; index < count; index++) newRequest().copy(topic, 0, [sent]);
+    return world.context.endUsers.rankOf('User:ada');
+  };
+  expect(rankAfter(30, batch(['x'], { key: 'ada/key' }))).toBe(0);
+  expect(rankAfter(10, batch(Array(2000).fill('x'), { key: 'ada/key' }))).toBeOneOf([3, 4]);
+  expect(rankAfter(30, batch(['x'], { key: 'bob/key' }))).toBe(6);
+});
+
 test('a mutated batch is rejected, or its copy is what our own encoder makes of allowed records', () => {
   const mutations = fc.array(fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 })), { maxLength: 3 });
   fc.assert(

@@ -3,9 +3,14 @@ import { once } from 'node:events';
 import { request } from 'node:http';
 import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, onTestFinished, test, vi } from 'vitest';
-import { Budget } from '../../src/http-api/budget.ts';
+import type { RequestContext } from '../../src/broker/request-context.ts';
+import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import { Budget, type BudgetHost, Budgets } from '../../src/http-api/budget.ts';
+import { nodeClock } from '../../src/platform/time/clock.ts';
+import { nodeTimers } from '../../src/platform/time/timers.ts';
 import { SchemasTopic } from '../../src/registry/schemas-topic.ts';
 import { SchemaRegistry } from '../../src/schema/registry-client.ts';
+import { EndUserLimiter } from '../../src/security/end-user-limiter.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { follow, http, oauthBearer, originOf, tokenOf } from './support.ts';
 
@@ -101,6 +106,43 @@ test('an end user over its rate gets 429, and others do not', async () => {
     true,
   ]);
   expect([(await send('calm')).status, (await send('root')).status]).toEqual([200, 200]);
+});
+
+test('rejected requests count against an end user, unless they were only throttled', async () => {
+  const charge = vi.spyOn(EndUserLimiter.prototype, 'charge');
+  onTestFinished(() => charge.mockRestore());
+  const send = async (key: string) =>
+    (await http(`${origin}/v1/topics/t/values?key=${key}`, '1', await as('mallory'))).status;
+  expect(await send('ada')).toBe(403);
+  expect(await Promise.all(Array.from({ length: 10 }, () => send('mallory')))).toContain(429);
+  expect(charge.mock.calls.filter(([, { violations }]) => violations)).toEqual([
+    ['User:mallory', { violations: 1 }],
+  ]);
+});
+
+test('a request that waits for processing time holds no memory for decoding', async () => {
+  const samples: unknown[] = [];
+  let scrape = () => {};
+  const endUsers = new EndUserLimiter({ clock: nodeClock, logger: silentLogger });
+  const delay = { limit: 'endUsersWorkMsPerSecMax', waitMs: 1, isBlameless: true } as const;
+  const delayOf = vi.spyOn(endUsers, 'delayOf').mockReturnValue(delay);
+  const timers = {
+    set(ms: number, fn: () => void) {
+      scrape();
+      delayOf.mockReturnValue(undefined);
+      return nodeTimers.set(ms, fn);
+    },
+  };
+  const meter = {
+    onScrape(fn: (sample: (metric: unknown, value: number, label: string) => void) => void) {
+      scrape = () => fn((_, value, label) => label === 'end_users' && samples.push(value));
+    },
+  };
+  const context = { access: { endUserOf: () => 'User:eve' }, endUsers, timers };
+  const budgets = new Budgets({ context, meter, limits } as unknown as BudgetHost);
+  await budgets.open({ caller: {} } as RequestContext, true).reserveForBody(1_000_000);
+  scrape();
+  expect(samples).toEqual([0, 1_000_000]);
 });
 
 test("many end users' half-sent bodies fill only the buffers of end users", async () => {

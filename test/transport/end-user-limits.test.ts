@@ -3,9 +3,15 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Acceptor, ConnectionHandlers, ListenOptions, Timers } from '../../src/platform/ports.ts';
 import { encodeRequest } from '../../src/protocol/codec.ts';
+import { ERROR_CODE } from '../../src/protocol/errors.ts';
 import { ListGroups } from '../../src/protocol/messages/list-groups.ts';
 import { SaslHandshake } from '../../src/protocol/messages/sasl-handshake.ts';
-import { END_USER_LIMITS, EndUserLimiter, type EndUserLimits } from '../../src/security/end-user-limiter.ts';
+import {
+  type Cost,
+  END_USER_LIMITS,
+  EndUserLimiter,
+  type EndUserLimits,
+} from '../../src/security/end-user-limiter.ts';
 import { PrincipalLogLimiter } from '../../src/security/principal-log-limiter.ts';
 import { BufferBudget } from '../../src/transport/buffer-budget.ts';
 import { Groups } from '../../src/transport/groups.ts';
@@ -47,7 +53,7 @@ class EventLoop implements Timers {
   }
 }
 
-/** A handshake authenticates as the user in its `mechanism`, and a request works for the ms in its first filter. */
+/** A handshake authenticates as the user in its `mechanism`, and a request's filter gives its ms and its error code. */
 async function serve(limits: Partial<EndUserLimits> = {}, connectionsMax = 10_000) {
   const loop = new EventLoop();
   const { logger, lines } = recordingLogger();
@@ -75,9 +81,9 @@ async function serve(limits: Partial<EndUserLimits> = {}, connectionsMax = 10_00
         caller.identify({ type: 'User', name });
         return { errorCode: 0, mechanisms: [] };
       }),
-      route(ListGroups, ({ statesFilter: [workMs] }) => {
+      route(ListGroups, ({ statesFilter: [workMs, errorCode] }) => {
         loop.nowMs += Number(workMs);
-        return { throttleTimeMs: 0, errorCode: 0, groups: [] };
+        return { throttleTimeMs: 0, errorCode: Number(errorCode), groups: [] };
       }),
     ],
   });
@@ -87,10 +93,14 @@ async function serve(limits: Partial<EndUserLimits> = {}, connectionsMax = 10_00
     const peer = {
       closedFor: undefined as string | undefined,
       responses: 0,
+      errorCode: 0,
       onResponse: () => {},
-      request: (workMs = 0, padding: string[] = []) =>
+      request: (workMs = 0, padding: string[] = []): void =>
         handlers?.onMessage(
-          encodeRequest(ListGroups, 0, 1, null, { statesFilter: [`${workMs}`], typesFilter: padding }),
+          encodeRequest(ListGroups, 0, 1, null, {
+            statesFilter: [`${workMs}`, `${peer.errorCode}`],
+            typesFilter: padding,
+          }),
         ),
       login: (mechanism: string) =>
         handlers?.onMessage(encodeRequest(SaslHandshake, 0, 1, null, { mechanism })),
@@ -186,16 +196,30 @@ test('an ordinary user waits for at most a few requests of 40 who use all the wo
   );
 });
 
-test('users who stay busy share a fifth of the shared limit, in turns that more connections do not multiply', async () => {
+test('users who stay busy share a tenth of the shared limit, in turns that more connections do not multiply', async () => {
   const { loop, flood } = await serve();
   const crowded = await times(50, () => flood('crowded', 10));
-  const others = await times(9, (index) => flood(`user-${index}`, 10));
+  const others = await times(4, (index) => flood(`user-${index}`, 10));
   await loop.run(10_000);
   for (const peer of [...crowded, ...others]) peer.responses = 0;
   await loop.run(10_000);
-  expect(responsesOf([...crowded, ...others])).toBeLessThanOrEqual(102);
+  expect(responsesOf([...crowded, ...others])).toBeLessThanOrEqual(52);
   expect(responsesOf(crowded)).toBeLessThanOrEqual(11);
   expect(Math.min(...others.map(({ responses }) => responses))).toBeGreaterThanOrEqual(9);
+});
+
+test.each([
+  ['GROUP_AUTHORIZATION_FAILED', 10],
+  ['COORDINATOR_NOT_AVAILABLE', 50],
+  ['BROKER_NOT_AVAILABLE', 50],
+] as const)('users whose requests keep failing with %s share %i ms per second', async (error, ration) => {
+  const { loop, flood } = await serve();
+  const failing = await times(3, (index) => flood(`user-${index}`, 1));
+  for (const peer of failing) peer.errorCode = ERROR_CODE[error];
+  await loop.run(5000);
+  const before = responsesOf(failing);
+  await loop.run(4000);
+  expect((responsesOf(failing) - before) / 4 / ration).toBeCloseTo(1, 1);
 });
 
 test('many accounts that each do little share one limit in turn, and leave the rest to services', async () => {
@@ -216,7 +240,7 @@ test('many accounts that each do little share one limit in turn, and leave the r
 test.each([
   ['is not delayed on a node with time to spare', 0.1, 1, 8, undefined],
   ['is delayed on a loaded node', 0.9, 1, 15, 'endUsersWorkMsPerSecMax'],
-  ['does not pay for the time that other processes have', 1, 0.1, 45, undefined],
+  ['does not pay for the time that other processes have', 1, 0.1, 20, undefined],
 ])('a busy user %s', (_, utilization, cpuShare, workMs, limit) => {
   const loop = new EventLoop();
   const threadLoad = () => ({ utilization, cpuShare });
@@ -224,6 +248,58 @@ test.each([
   for (; loop.nowMs < 30_000; loop.nowMs += 100)
     for (const user of ['ada', 'bob']) limiter.charge(user, { workMs });
   expect(limiter.delayOf('ada')?.limit).toBe(limit);
+});
+
+/** Returns a limiter whose load the test sets, and a function that repeats a charge every 100 ms. */
+function loadedLimiter(utilization: number) {
+  const loop = new EventLoop();
+  const load = { utilization, cpuShare: 1 };
+  const { logger } = recordingLogger();
+  const limiter = new EndUserLimiter({ clock: loop.clock, logger, threadLoad: () => load });
+  const repeat = (durationMs: number, user: string, cost: Cost = {}) => {
+    for (const endMs = loop.nowMs + durationMs; loop.nowMs < endMs; loop.nowMs += 100)
+      limiter.charge(user, cost);
+  };
+  return { limiter, load, repeat };
+}
+
+test.each([
+  ['endUserRecordBytesMax', 0.3, true],
+  ['endUserConnectionsMax', 0.3, true],
+  ['endUserRecordBytesMax', 0.1, false],
+  ['endUserRequestRateMax', 0.3, false],
+  ['endUsersBufferBytesMax', 0.3, false],
+] as const)('a user who keeps reaching %s at a load of %d is rationed: %s', (limit, load, isRationed) => {
+  const { limiter, repeat } = loadedLimiter(load);
+  const waitsAfterWork = () => {
+    repeat(1000, 'eve', { workMs: 2 });
+    return limiter.delayOf('eve') !== undefined;
+  };
+  repeat(3000, 'eve');
+  for (let count = 0; count < 1000; count++) limiter.report('eve', limit);
+  expect([waitsAfterWork(), limiter.delayOf('ada')]).toEqual([isRationed, undefined]);
+  repeat(60_000, 'eve');
+  expect(waitsAfterWork()).toBe(false);
+});
+
+test('a pause of a few seconds does not restore the full rate of busy users', () => {
+  const { limiter, load, repeat } = loadedLimiter(0.9);
+  const waitsAfterPause = (pauseMs: number) => {
+    repeat(pauseMs, 'eve');
+    limiter.charge('eve', { workMs: 19 });
+    return limiter.delayOf('eve') !== undefined;
+  };
+  repeat(30_000, 'eve', { workMs: 4 });
+  load.utilization = 0.1;
+  expect([waitsAfterPause(3000), waitsAfterPause(15_000)]).toEqual([true, false]);
+});
+
+test('round trips make a user busy only beyond the rate of an interactive page', () => {
+  const { limiter, repeat } = loadedLimiter(0.9);
+  repeat(30_000, 'ada', { roundTrips: 2 });
+  expect(limiter.rankOf('ada')).toBe(0);
+  repeat(30_000, 'eve', { roundTrips: 20 });
+  expect(limiter.delayOf('eve')).toMatchObject({ limit: 'endUsersWorkMsPerSecMax', isBlameless: false });
 });
 
 test('an idle user is not named as the cause of the shared limit', () => {

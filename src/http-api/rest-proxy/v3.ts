@@ -121,7 +121,10 @@ class RecordStream {
     if (this.#waitingSinceMs !== undefined)
       this.#waitedMs += host.context.clock.monotonicMs() - this.#waitingSinceMs;
     this.#waitingSinceMs = undefined;
-    if (isStreamed) budget.charge({ requests: 1, bytes: chunk.length });
+    if (isStreamed) {
+      budget.charge({ requests: 1 });
+      budget.received(chunk.length);
+    }
     budget.hold(this.#splitter.pending.length + chunk.length);
     await reserveForJson(call, chunk, this.#pendingCost);
     let objects: Uint8Array[] = [];

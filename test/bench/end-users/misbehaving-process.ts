@@ -1,8 +1,8 @@
 /** Runs the misbehaving users in their own process, so that their work does not delay the ordinary users' event loop. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import { writeFileSync } from 'node:fs';
-import { constants, setPriority } from 'node:os';
+import { readFileSync, writeFileSync } from 'node:fs';
+import { getPriority, setPriority } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { nodeCodecs } from '../../../src/protocol/codecs/native.ts';
@@ -15,6 +15,7 @@ import { MISBEHAVIOURS } from './misbehaviours.ts';
 export const MISBEHAVING = '--misbehaving';
 /** A user whom a node throttles moves on to the next node and the next size after this long. */
 const ROUND_MS_MAX = 45_000;
+const SESSION_GROUP = '/proc/self/autogroup';
 
 export interface Duration {
   readonly durationMs: number;
@@ -64,11 +65,12 @@ export class MisbehavingProcess {
  * counts of their outcomes show what they achieved.
  */
 function yieldToOtherProcesses(): void {
-  const { PRIORITY_LOW } = constants.priority;
-  setPriority(PRIORITY_LOW);
+  const lowered = (nice: number) => Math.min(19, nice + 10);
+  setPriority(lowered(getPriority()));
   // Linux may schedule each session as a group, with a priority of its own. This process is alone in its session.
   try {
-    writeFileSync('/proc/self/autogroup', `${PRIORITY_LOW}`);
+    const nice = Number(readFileSync(SESSION_GROUP, 'utf8').split(' ').at(-1));
+    writeFileSync(SESSION_GROUP, `${lowered(nice)}`);
   } catch {
     // The system has no such groups, or does not let processes change them.
   }
