@@ -104,11 +104,23 @@ export function aggregate(name: string, aggregator: AnyAggregator, input: 'value
   const { initial, add, subtract, result } = aggregator;
   return (context, emit) => {
     const store = context.store(name);
-    const change = (state: unknown, key: string, [added, removed]: unknown[], timestamp: number): unknown => {
-      let next = state;
+    const change = (
+      old: Row | null,
+      key: string,
+      [added, removed]: unknown[],
+      timestamp: number,
+    ): unknown => {
+      let next = old === null ? initial : old[1];
       // The halves fail separately, so that skipping an invalid row does not skip the valid one beside it.
       for (const step of [
-        () => (removed === null ? next : subtract?.(next, removed)),
+        () => {
+          if (removed !== null && old === null)
+            throw new Error(
+              `the aggregate "${name}" must subtract a row from a group that it was never added to, so a function of its ` +
+                'table has changed or is not pure. Undo the change, or reset the application',
+            );
+          return removed === null ? next : subtract?.(next, removed);
+        },
         () => (added === null ? next : add(next, added, timestamp)),
       ]) {
         try {
@@ -128,7 +140,7 @@ export function aggregate(name: string, aggregator: AnyAggregator, input: 'value
         const state =
           input === 'values'
             ? add(before, value, timestamp)
-            : change(before, key, value as unknown[], timestamp);
+            : change(old, key, value as unknown[], timestamp);
         const time = Math.max(timestamp, old?.[0] ?? 0);
         store.set(key, [time, state]);
         if (emit !== DISCARD)

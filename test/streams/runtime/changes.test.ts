@@ -100,6 +100,18 @@ test('a store that was removed for a while is rejected, and acceptChanges is nee
   expect(await t.table()).toEqual({ all: 16 });
 });
 
+test('a table that is grouped by a new function fails instead of counting -1', async () => {
+  const t = await history();
+  await t.deploy(rows);
+  const changed = t.launch((app) =>
+    table(app)
+      .groupBy(() => 'other')
+      .aggregate('rows', count()),
+  );
+  await t.send();
+  expect(await changed.failure()).toMatchObject({ message: expect.stringMatching(/never added to.*reset/) });
+});
+
 test('a repartition topic cannot be removed while it has unprocessed records', async () => {
   const t = await history();
   const through = (name: string) => (app: StreamsApp) => app.stream('in').repartition(name).to('out');
