@@ -1,4 +1,5 @@
 /** Runs `odradek queues` against a cluster. */
+import { once } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
 import { UnrecoverableError } from '../../src/client/node.ts';
 import { startCluster } from '../../src/testing/index.ts';
@@ -27,7 +28,9 @@ test('a queue is created, inspected, redriven, purged and deleted', { timeout: 1
 
   const { stdout: letters } = await odradek('queues dead-letters emails');
   expect(letters).toMatch(/failed-b.*job b/);
-  expect(letters).not.toContain('\x1b');
+  const { stdout: letter } = await odradek('queues job emails b');
+  expect(letter).toMatch(/state +failed.*error .*failed-b\nstack +at /s);
+  expect(letters + letter).not.toContain('\x1b');
   expect(await odradek('queues purge emails')).toMatchObject({ status: 2 });
   expect(await json('queues purge emails --all --dry-run')).toMatchObject({ count: 3 });
   expect(await json('queues redrive emails --error failed-b')).toMatchObject({ count: 1 });
@@ -52,4 +55,44 @@ test('a queue is created, inspected, redriven, purged and deleted', { timeout: 1
   expect(await json('queues delete emails')).toMatchObject({ deleted: true });
   expect(await cluster.client().admin().listTopics()).toEqual([]);
   expect(await odradek('queues describe emails')).toMatchObject({ status: 1 });
+});
+
+test('a topic is adopted, and its jobs are listed, shown, cancelled, paused and drained', {
+  timeout: 120_000,
+}, async () => {
+  const cluster = await startCluster({ nodes: 1 });
+  onTestFinished(() => cluster.stop());
+  const odradek = (line: string) => runBin('odradek', [...line.split(' '), '--bootstrap', cluster.bootstrap]);
+  const json = async (line: string) => JSON.parse((await odradek(`${line} --json`)).stdout);
+  const client = cluster.client();
+  await client.admin().createTopic({ name: 'videos', partitions: 1 });
+  await client.producer().send({ topic: 'videos', value: '"first"' });
+  expect(await json('queues adopt videos')).toMatchObject({ adopted: true });
+
+  const queue = cluster.client().queue<string>('videos');
+  await queue.add('slow', { jobId: 'slow', priority: 'high' });
+  const { id } = await queue.add('second');
+  const worker = queue.work(async (_, { progress, signal }) => {
+    await progress({ percent: 40 });
+    await once(signal, 'abort');
+  });
+  await expect.poll(() => queue.getJob('slow'), { timeout: 30_000 }).toHaveProperty('progress');
+  expect(await json('queues pause videos')).toEqual({ name: 'videos', paused: true });
+  expect(await json('queues list')).toMatchObject([{ paused: true, running: 1, waiting: 2, problems: [] }]);
+  expect((await odradek('queues jobs videos')).stdout).toMatch(/slow +running.*\n.*waiting.*"first"/);
+  expect((await odradek('queues job videos slow')).stdout).toMatch(
+    /state +running.*progress +{"percent":40}/s,
+  );
+  expect(await json(`queues job videos ${id}`)).toMatchObject({
+    state: 'waiting',
+    job: { value: '"second"' },
+  });
+
+  expect(await json(`queues cancel videos ${id}`)).toMatchObject({ cancelled: true });
+  expect(await odradek(`queues job videos ${id}`)).toMatchObject({ status: 1 });
+  expect(await json('queues drain videos')).toMatchObject({ count: 1 });
+  expect(await json('queues cancel videos slow')).toMatchObject({ cancelled: true });
+  await worker.close();
+  expect(await json('queues resume videos')).toMatchObject({ paused: false });
+  expect(await json('queues jobs videos')).toEqual([]);
 });

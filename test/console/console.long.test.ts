@@ -164,6 +164,34 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await client.admin().deleteQueue('emails');
   });
 
+  test('lists, shows and cancels jobs, and pauses and drains their queue', async () => {
+    const queue = client.queue('videos');
+    await queue.configure();
+    for (const jobId of ['intro', 'outro']) await queue.add({ file: `${jobId}.mp4` }, { jobId });
+    const counts = () => expect.poll(() => queue.describe(), { timeout: STEP_TIMEOUT_MS });
+    const click = (name: string) => page.getByRole('button', { name, exact: true }).click();
+
+    await open('queues/videos');
+    await page.getByRole('link', { name: 'intro' }).click();
+    await page.getByRole('dialog').getByText('intro.mp4').waitFor();
+    expect(await accessibilityViolations()).toEqual([]);
+    await click('Cancel this job');
+    await counts().toMatchObject({ waiting: 1 });
+    await click('Pause…');
+    await click('Pause');
+    await page.getByRole('button', { name: 'Resume…' }).waitFor();
+    await click('Drain…');
+    await page.getByRole('dialog').getByRole('textbox').fill('videos');
+    await click('Discard permanently');
+    await page.getByText('There are no unfinished jobs').waitFor();
+    await page.getByLabel('Job id').fill('outro');
+    await click('Find');
+    await page.getByRole('dialog').getByText('cancelled', { exact: true }).waitFor();
+    expect(pageErrors).toEqual([]);
+    await queue.close();
+    await client.admin().deleteQueue('videos');
+  });
+
   test('a search by key reads only that key from a topic with a key index', async () => {
     await using producer = client.producer();
     for (const [topic, isIndexed] of [

@@ -7,13 +7,14 @@ import { example, integer, NUMERIC } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { deadLetterCommands } from '../queues/dead-letters.ts';
 import { delayCommands } from '../queues/delayed.ts';
-import { type Common, named, type QueueArguments, withQueue } from '../queues/shared.ts';
+import { jobCommands } from '../queues/jobs.ts';
+import { ageText, type Common, named, type QueueArguments, withQueue } from '../queues/shared.ts';
 import { yellow } from '../style.ts';
 import { show, type WatchOptions, withWatch } from '../watch.ts';
 
 /** Defines the `odradek queues` commands. */
 export function queuesCommand(cli: Argv<Common>): Argv<Common> {
-  return cli.command('queues', 'Manage job queues and their dead letters', (queues) => {
+  return cli.command('queues', 'Manage job queues, their jobs and their dead letters', (queues) => {
     queues
       .command(
         'list',
@@ -59,9 +60,9 @@ export function queuesCommand(cli: Argv<Common>): Argv<Common> {
           ),
         remove,
       );
-    return deadLetterCommands(delayCommands(queues)).demandCommand(
+    return deadLetterCommands(delayCommands(jobCommands(queues))).demandCommand(
       1,
-      'Specify a subcommand: list, describe, create, adopt, delete, delayed, cancel, dead-letters, redrive or purge',
+      'Specify a subcommand: list, describe, create, adopt, delete, jobs, job, pause, resume, drain, delayed, cancel, dead-letters, redrive or purge',
     );
   });
 }
@@ -115,7 +116,7 @@ const COUNTS = ['waiting', 'running', 'retrying', 'delayed', 'schedules', 'dead'
 
 function summaryText(queues: readonly QueueDescription[]): string {
   const rows = queues.map((queue) => [
-    queue.name,
+    queue.paused ? `${queue.name} (paused)` : queue.name,
     ...COUNTS.map((count) => queue[count]),
     ageText(queue.oldestAgeMs),
   ]);
@@ -123,17 +124,6 @@ function summaryText(queues: readonly QueueDescription[]): string {
     problems.map((problem) => yellow(printable(`${name}: ${problem}`))),
   );
   return [table(['queue', ...COUNTS, 'oldest'], rows), ...warnings].join('\n');
-}
-
-function ageText(ms: number | null): string | null {
-  if (ms === null) return null;
-  const units = [
-    ['d', 86_400_000],
-    ['h', 3_600_000],
-    ['min', 60_000],
-  ] as const;
-  const [unit, unitMs] = units.find(([, size]) => ms >= 2 * size) ?? ['s', 1000];
-  return `${Math.floor(ms / unitMs)} ${unit}`;
 }
 
 interface CreateArguments extends QueueArguments {

@@ -37,7 +37,7 @@ export function delayCommands(queues: Argv<Common>): Argv<Common> {
     )
     .command(
       'cancel <queue> <id>',
-      'Cancel a delayed job or remove a schedule',
+      'Cancel an unfinished job or remove a schedule',
       (command: Argv<Common>) =>
         named(command)
           .positional('id', { type: 'string', demandOption: true, describe: 'Id of the job or schedule' })
@@ -46,7 +46,7 @@ export function delayCommands(queues: Argv<Common>): Argv<Common> {
             default: false,
             describe: 'Remove the schedule with this id',
           })
-          .example(example('$0 queues cancel emails welcome-ada', 'Cancel a delayed job')),
+          .example(example('$0 queues cancel emails welcome-ada', 'Cancel a job')),
       cancel,
     );
 }
@@ -91,12 +91,17 @@ function cancel(
   options: QueueArguments & { readonly id: string; readonly schedule: boolean },
 ): Promise<void> {
   const { id, schedule } = options;
-  const kind = schedule ? 'schedule' : 'delayed job';
-  return withQueue(options, async ({ client }) => {
+  const kind = schedule ? 'schedule' : 'job';
+  return withQueue(options, async ({ client, admin }) => {
     const queue = client.queue(options.queue);
-    if (!(await (schedule ? queue.unschedule(id) : queue.cancel(id))))
+    if (schedule && !(await queue.unschedule(id)))
       throw new Error(
-        `there is no ${kind} "${id}"; "odradek queues delayed ${queue.name}${schedule ? ' --schedules' : ''}" lists them`,
+        `there is no schedule "${id}"; "odradek queues delayed ${queue.name} --schedules" lists them`,
+      );
+    // A delayed job is cancelled by its key, which spares the search.
+    if (!schedule && !(await queue.cancel(id)) && !(await admin.cancelJob(queue.name, id)))
+      throw new Error(
+        `the job "${id}" is unknown, finished, or running without being tracked; see "odradek queues jobs ${queue.name}"`,
       );
     if (options.json) sayJson({ name: queue.name, id, cancelled: true });
     else say(`Cancelled ${kind} ${printable(id)}.`);

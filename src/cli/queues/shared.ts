@@ -60,3 +60,14 @@ export const valueText = (value: Uint8Array | null): string | null =>
 
 /** Formats a timestamp, which in a record can be outside the range of `Date`. */
 export const timeText = (ms: number): string => new Date(ms).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? String(ms);
+
+export function ageText(ms: number | null): string | null {
+  if (ms === null) return null;
+  const units = [
+    ['d', 86_400_000],
+    ['h', 3_600_000],
+    ['min', 60_000],
+  ] as const;
+  const [unit, unitMs] = units.find(([, size]) => ms >= 2 * size) ?? ['s', 1000];
+  return `${Math.floor(ms / unitMs)} ${unit}`;
+}

@@ -96,7 +96,13 @@ const counting = (
 });
 
 const COLUMNS: readonly Column<QueueDescription>[] = [
-  { title: 'Queue', width: 2.8, narrowWidth: 2, by: ({ name }) => name, cell: ({ name }) => name },
+  {
+    title: 'Queue',
+    width: 2.8,
+    narrowWidth: 2,
+    by: ({ name }) => name,
+    cell: ({ name, paused }) => (paused ? `${name} (paused)` : name),
+  },
   counting('Waiting', 'waiting'),
   counting('Running', 'running'),
   counting('Retrying', 'retrying'),

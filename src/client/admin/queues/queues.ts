@@ -93,7 +93,8 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
   const optional = (role: 'high' | 'low') =>
     isOwn(role) ? findTopic(calls, topics[role]).catch(noting(`The jobs in ${topics[role]}`)) : undefined;
   const all = (await Promise.all([optional('high'), main, optional('low')])).flatMap(partitionsOf);
-  const [group, delays, dead = 0, described] = await Promise.all([
+  const [paused = false, group, delays, dead = 0, described] = await Promise.all([
+    isPaused(quick, name).catch(ignoreFailure),
     findShareGroup(quick, name).catch(noting('The workers')),
     isOwn('delayed') ? describeDelays(quick, topics.delayed).catch(noting('The delayed jobs')) : undefined,
     isOwn('dead') ? countDeadLetters(quick, name).catch(noting('The dead letters')) : 0,
@@ -113,6 +114,7 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
   const ages = partitions.flatMap(({ oldestAgeMs }) => oldestAgeMs ?? []);
   return {
     name,
+    paused,
     waiting: total('waiting'),
     running: total('running'),
     retrying: total('retrying'),
@@ -124,6 +126,11 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
     partitions,
     problems: problems.sort(),
   };
+}
+
+async function isPaused(calls: AdminCalls, group: string): Promise<boolean> {
+  const configs = await calls.retry(() => describeConfigs(calls.cluster, { group }));
+  return configs.some(({ name, value }) => name === 'share.paused' && value === 'true');
 }
 
 async function describeDelays(calls: AdminCalls, topic: string) {

@@ -22,6 +22,8 @@ export interface QueuePartition extends TopicPartition, JobCounts {}
 export interface QueueDescription extends JobCounts {
   /** The name of the queue. */
   readonly name: string;
+  /** True if the queue is paused. It is false for a caller without DESCRIBE_CONFIGS on the queue's group. */
+  readonly paused: boolean;
   /** The number of jobs that wait for their due time. */
   readonly delayed: number;
   /** The number of schedules. */

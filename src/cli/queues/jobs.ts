@@ -1,0 +1,173 @@
+import type { Argv } from 'yargs';
+import type { FoundJob, ListedJobState } from '../../client/node.ts';
+import { printable, printableJson, printableLines } from '../../platform/text/printable.ts';
+import { example } from '../options.ts';
+import { type Cell, note, say, sayJson, table } from '../output.ts';
+import { utf8Text } from '../record-json.ts';
+import {
+  ageText,
+  type Common,
+  jobJson,
+  LIMIT,
+  limitOption,
+  named,
+  type QueueArguments,
+  timeText,
+  valueText,
+  withQueue,
+} from './shared.ts';
+
+const STATES = ['waiting', 'running', 'retrying'] as const;
+const NAME_WIDTH = 10;
+
+/** Defines the commands `odradek queues jobs|job|pause|resume|drain`. */
+export function jobCommands(queues: Argv<Common>): Argv<Common> {
+  return queues
+    .command('jobs <queue>', 'List waiting, running and retrying jobs', withPaging, list)
+    .command(
+      'job <queue> <id>',
+      'Show one job with its state, progress, result or error',
+      (command: Argv<Common>) =>
+        named(command)
+          .positional('id', { type: 'string', demandOption: true, describe: 'Id of the job' })
+          .example(example('$0 queues job emails welcome-ada', 'Find out what became of a job')),
+      show,
+    )
+    .command(
+      'pause <queue>',
+      'Stop all workers from starting jobs',
+      (command: Argv<Common>) =>
+        named(command).example(
+          example('$0 queues pause emails', 'Let running jobs finish, and start no others'),
+        ),
+      (options) => setPaused(options, true),
+    )
+    .command(
+      'resume <queue>',
+      'Let the workers of a paused queue start jobs again',
+      (command: Argv<Common>) => named(command).example(example('$0 queues resume emails', 'End a pause')),
+      (options) => setPaused(options, false),
+    )
+    .command(
+      'drain <queue>',
+      'Permanently discard the jobs that wait for a worker or a retry',
+      (command: Argv<Common>) =>
+        named(command)
+          .option('delayed', { type: 'boolean', default: false, describe: 'Also discard delayed jobs' })
+          .example(
+            example('$0 queues drain emails', 'Discard the backlog (there is no confirmation prompt)'),
+          ),
+      drain,
+    );
+}
+
+const withPaging = (command: Argv<Common>) =>
+  named(command)
+    .option('state', { choices: STATES, describe: 'List only the jobs in this state' })
+    .option('limit', limitOption)
+    .option('from', { type: 'string', nargs: 1, describe: 'Start at this position' })
+    .example(example('$0 queues jobs emails --state running', 'Show what the workers are doing'));
+
+interface ListArguments extends QueueArguments {
+  readonly state: ListedJobState['state'] | undefined;
+  readonly limit: number | undefined;
+  readonly from: string | undefined;
+}
+
+function list(options: ListArguments): Promise<void> {
+  const { queue, state, limit = LIMIT, from } = options;
+  return withQueue(options, async ({ admin }) => {
+    const { jobs, next } = await admin.listJobs(queue, { state, limit, from });
+    if (options.json) say(printableJson(`[${jobs.map(jobJson).join(',')}]`));
+    else
+      say(
+        table(
+          ['id', 'state', 'attempts', 'entered', 'running', 'retry', 'key', 'value'],
+          jobs.map((job) => [
+            job.id,
+            job.state,
+            job.attempts,
+            timeText(job.timestamp),
+            ageText(job.runningMs),
+            optionalTime(job.retryAtMs),
+            valueText(job.key),
+            valueText(job.value),
+          ]),
+        ),
+      );
+    if (next !== undefined) note(`more jobs follow (--from ${next})`);
+  });
+}
+
+function show(options: QueueArguments & { readonly id: string }): Promise<void> {
+  const { queue, id } = options;
+  return withQueue(options, async ({ admin }) => {
+    const found = await admin.findJob(queue, id);
+    if (found === undefined)
+      throw new Error(
+        `queue ${queue} has no job "${id}"; a completed job is found only if it was tracked, and until its status expires`,
+      );
+    say(options.json ? printableJson(foundJson(found)) : foundText(found));
+  });
+}
+
+function foundJson({ job, deadLetter, ...others }: FoundJob): string {
+  const records = [job && `,"job":${jobJson(job)}`, deadLetter && `,"deadLetter":${jobJson(deadLetter)}`];
+  return `${JSON.stringify(others).slice(0, -1)}${records.join('')}}`;
+}
+
+function foundText({ id, state, status, job, delayedUntil, deadLetter }: FoundJob): string {
+  const record = job ?? deadLetter;
+  const whole = (bytes: Uint8Array | null | undefined) =>
+    bytes && (utf8Text(bytes) ?? `(${bytes.length} bytes)`);
+  const facts: Record<string, Cell> = {
+    id,
+    state,
+    attempts: status?.attempts ?? record?.attempts,
+    added: optionalTime(status?.addedAt ?? job?.timestamp),
+    due: optionalTime(delayedUntil ?? job?.retryAtMs),
+    started: optionalTime(status?.startedAt),
+    finished: optionalTime(status?.finishedAt ?? deadLetter?.failedAtMs),
+    running: ageText(job?.runningMs ?? null),
+    worker: job?.worker,
+    parent: status?.parent,
+    children: status?.children,
+    key: whole(record?.key),
+    value: whole(record?.value),
+    progress: JSON.stringify(status?.progress),
+    result: JSON.stringify(status?.result),
+  };
+  const lines = Object.entries(facts).flatMap(([name, fact]) =>
+    fact === undefined || fact === null ? [] : `${name.padEnd(NAME_WIDTH)}${printable(String(fact))}`,
+  );
+  for (const [name, text] of Object.entries({
+    error: deadLetter?.error ?? status?.error,
+    stack: deadLetter?.stack,
+  }))
+    if (text)
+      lines.push(
+        name.padEnd(NAME_WIDTH) + printableLines(text).replaceAll('\n', '\n'.padEnd(1 + NAME_WIDTH)),
+      );
+  return lines.join('\n');
+}
+
+const optionalTime = (ms: number | null | undefined): string | null =>
+  typeof ms === 'number' ? timeText(ms) : null;
+
+function setPaused(options: QueueArguments, paused: boolean): Promise<void> {
+  const { queue: name } = options;
+  return withQueue(options, async ({ admin }) => {
+    await admin.setQueuePaused(name, paused);
+    if (options.json) sayJson({ name, paused });
+    else say(paused ? `Paused queue ${name}. Running jobs continue.` : `Resumed queue ${name}.`);
+  });
+}
+
+function drain(options: QueueArguments & { readonly delayed: boolean }): Promise<void> {
+  const { queue: name, delayed } = options;
+  return withQueue(options, async ({ admin }) => {
+    const { count } = await admin.drainQueue(name, { delayed });
+    if (options.json) sayJson({ name, count });
+    else say(`Discarded ${count} ${count === 1 ? 'job' : 'jobs'} of queue ${name}.`);
+  });
+}

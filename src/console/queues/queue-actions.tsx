@@ -1,0 +1,73 @@
+import { useState } from 'preact/hooks';
+import type { QueueDescription } from '../../client/index.ts';
+import { admin } from '../session.ts';
+import { count, counted } from '../text/format.ts';
+import { Dialog, Form, TypedName } from '../ui/dialog.tsx';
+import { notify } from '../ui/notice.tsx';
+
+interface Props {
+  readonly queue: QueueDescription;
+  readonly changed: () => Promise<void>;
+}
+
+/** Pauses, resumes and drains a queue, each after a confirmation. */
+export function QueueActions({ queue, changed }: Props) {
+  const [action, choose] = useState<'Pause' | 'Resume' | 'Drain'>();
+  const toggle = queue.paused ? 'Resume' : 'Pause';
+  const close = () => {
+    choose(undefined);
+    void changed();
+  };
+  const setPaused = async () => {
+    await admin().setQueuePaused(queue.name, action === 'Pause');
+    notify(`${action}d ${queue.name}`);
+    close();
+  };
+  return (
+    <span class="actions end">
+      <button type="button" onClick={() => choose(toggle)}>
+        {toggle}…
+      </button>
+      <button type="button" class="danger" onClick={() => choose('Drain')}>
+        Drain…
+      </button>
+      {action && (
+        <Dialog title={`${action} ${queue.name}`} close={close}>
+          {action === 'Drain' ? (
+            <Drain queue={queue} close={close} />
+          ) : (
+            <Form submit={setPaused} action={action}>
+              <p>
+                {action === 'Pause'
+                  ? 'No worker starts a job until the queue is resumed. Running jobs continue, and jobs can still be added.'
+                  : 'The workers start jobs again.'}
+              </p>
+            </Form>
+          )}
+        </Dialog>
+      )}
+    </span>
+  );
+}
+
+function Drain({ queue, close }: { readonly queue: QueueDescription; readonly close: () => void }) {
+  const [typed, setTyped] = useState('');
+  const [delayed, setDelayed] = useState(false);
+  const submit = async () => {
+    notify(`Discarded ${counted((await admin().drainQueue(queue.name, { delayed })).count, 'job')}`);
+    close();
+  };
+  return (
+    <Form submit={submit} action="Discard permanently" isDanger isReady={typed === queue.name}>
+      <p>
+        This permanently discards all waiting and retrying jobs (currently{' '}
+        {count(queue.waiting + queue.retrying)}). Running jobs and schedules stay.
+      </p>
+      <label class="check">
+        <input type="checkbox" checked={delayed} onChange={() => setDelayed(!delayed)} />
+        Also discard delayed jobs (currently {count(queue.delayed)})
+      </label>
+      <TypedName name={queue.name} value={typed} change={setTyped} />
+    </Form>
+  );
+}
