@@ -7,14 +7,14 @@ import type { Figures } from './results.ts';
 import { type QueueSystem, startBullMq, startOdradek } from './systems.ts';
 
 /** The time for which the callers of one round add jobs. */
-const ADDING_MS = 1_000;
+const ADDING_MS = 2_000;
 /** The number of callers, which is also the worker's concurrency, and the rows without ids, with `id` and with `jobId`. */
 const LOADS = [
   [50, 'many', 'manyWithId', 'manyWithJobId'],
   [1, 'single', 'singleWithId', 'singleWithJobId'],
 ] as const;
-/** The window covers a whole cycle of heartbeats and long polls. */
-const IDLE = { queues: 1_000, settleMs: 5_000, windowMs: 20_000 };
+/** The window covers whole cycles of heartbeats, long polls and retention checks. */
+const IDLE = { queues: 1_000, settleMs: 30_000, windowMs: 60_000 };
 
 /** Callers await each `add` while a worker runs. The time counts from the first `add` to the last completion. */
 export async function application({ nodes, results, sized }: Trial): Promise<void> {
