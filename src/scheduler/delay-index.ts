@@ -8,11 +8,17 @@
 
 import { KeyHasher } from '../log/compaction/offset-map.ts';
 import { assert } from '../platform/assert.ts';
-import type { JobPosition } from './delay-record.ts';
 import { type Digest, type DueRow, DueTable, digestOf, ROW_STATE } from './due-table.ts';
 
 /** A reservation keeps the id of a delivered job in use until its deduplication window ends. */
 export type EntryKind = 'schedule' | 'job' | 'reservation';
+
+/** The place of a job in its queue. */
+export interface JobPosition {
+  readonly topicId: string;
+  readonly partition: number;
+  readonly offset: number;
+}
 
 export interface DelayEntry extends DueRow {
   readonly kind: EntryKind;

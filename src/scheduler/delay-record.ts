@@ -14,7 +14,7 @@ import type { RecordHeader } from '../protocol/record-batch-builder.ts';
 import type { RecordCursor } from '../protocol/record-cursor.ts';
 import { readUtf8, utf8Bytes, writeUtf8 } from '../protocol/utf8.ts';
 import { type CronRule, nextTick } from './cron.ts';
-import type { DelayEntry } from './delay-index.ts';
+import type { DelayEntry, JobPosition } from './delay-index.ts';
 import type { Digest } from './due-table.ts';
 import type { OutgoingRecord, RecordContent } from './routing.ts';
 
@@ -32,13 +32,6 @@ const REWRITTEN: ReadonlySet<string> = new Set([
   DELAY_HEADER.moved,
   DELAY_HEADER.previous,
 ]);
-
-/** The place of a job in its queue. */
-export interface JobPosition {
-  readonly topicId: string;
-  readonly partition: number;
-  readonly offset: number;
-}
 
 export class DelayRecord {
   readonly offset: number;

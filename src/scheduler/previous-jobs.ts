@@ -4,7 +4,8 @@ import type { TopicImage } from '../metadata/image.ts';
 import { sharePartitionOf } from '../metadata/sections/share-state.ts';
 import { isFinished } from '../metadata/share-ranges.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
-import type { DelayRecord, JobPosition } from './delay-record.ts';
+import type { JobPosition } from './delay-index.ts';
+import type { DelayRecord } from './delay-record.ts';
 import { isWritable } from './routing.ts';
 import type { WriterHost } from './transactional-writer.ts';
 
