@@ -12,7 +12,8 @@ import { Caller } from './paced-requests.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 
 const [NODES, SECONDS] = [Number(process.argv[2] ?? 3), Number(process.argv[3] ?? 30)];
-const CONNECTIONS = 600;
+/** By default, a principal may have 512 requests in progress on a node. */
+const CONNECTIONS = 200 * NODES;
 const TOPIC = 'orders';
 const PARTITIONS = 6;
 
