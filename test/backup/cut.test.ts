@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { localBackupOffsets } from '../../src/broker/apis/backups.ts';
+import { queueTopicConfigs } from '../../src/client/queue/names.ts';
 import { takeCut } from '../../src/coordinator/backups/cut.ts';
 import { start } from './backed-up-cluster.ts';
 
@@ -36,6 +37,16 @@ test('the topic of the schemas ends after all others', async () => {
   await t.write(['old schema'], 'key', '_schemas');
   const cut = await cutWith(t, () => t.client.producer().send({ topic: '_schemas', value: 'new schema' }));
   expect(cut.topics[0]).toMatchObject({ name: '_schemas', partitions: [{ endOffset: 2 }] });
+});
+
+test('the status topic of a queue ends before the topics to which its jobs write', async () => {
+  const t = await start();
+  await t.write(['old result']);
+  await t.settle(
+    t.admin.createTopic({ name: 'q.status', partitions: 1, configs: queueTopicConfigs('q', 'status') }),
+  );
+  const cut = await cutWith(t, () => t.client.producer().send({ topic: 't', value: 'new result' }));
+  expect(cut.topics.at(-1)).toMatchObject({ name: 't', partitions: [{ endOffset: 2 }] });
 });
 
 test('a cut is void if the coordinator was replaced meanwhile', async () => {

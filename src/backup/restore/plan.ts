@@ -162,8 +162,7 @@ async function contentsOf(
 
 async function archivedObjects(store: ReadableObjectStore): Promise<Set<string>> {
   const names = new Set<string>();
-  for await (const object of store.list(DATA))
-    if ('isArchived' in object && object.isArchived) names.add(object.name);
+  for await (const object of store.list(DATA)) if (object.isArchived) names.add(object.name);
   return names;
 }
 

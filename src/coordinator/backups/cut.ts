@@ -56,7 +56,13 @@ export async function takeCut(
     // An empty entry commits all earlier ones, including the completion of transactions before the pause.
     const image = await log.propose([]);
     const topics = topicsOf(image);
-    const offsets = await gather(sources, topics, held.index);
+    // Like a committed offset, a job's status must not be ahead of the job's record or of its results.
+    const statuses = await gather(
+      sources,
+      topics.filter(({ config }) => config.jobs),
+      held.index,
+    );
+    const offsets = new Map([...(await gather(sources, topics, held.index)), ...statuses]);
     // A schema is registered before its first use, so ending its topic last includes every record's schema.
     const schemas = topics.filter(({ name }) => name === SCHEMAS_TOPIC);
     for (const [key, later] of await gather(sources, schemas, held.index)) offsets.set(key, later);
