@@ -22,6 +22,10 @@ const invalid = (message: string) => new KafkaError('INVALID_RECORD', message);
 const isTopicOf = (queue: string, topic: string) => [queue, `${queue}.high`, `${queue}.low`].includes(topic);
 const isTime = (ms: number) => ms >= 0 && ms <= DELAY_MS_MAX;
 
+/** True if the command can give a redriven dead letter a status. */
+export const mayReopen = ({ type }: JobCommand): boolean =>
+  type === JOB_COMMAND.start || type === JOB_COMMAND.redriven;
+
 /** Returns the reason why a command cannot run, if there is one. */
 export function checkCommand(command: JobCommand): KafkaError | undefined {
   const { type, id, token, text } = command;
@@ -31,7 +35,7 @@ export function checkCommand(command: JobCommand): KafkaError | undefined {
     return invalid('a job id must not be empty or start with "odradek."');
   if (!isTime(command.delayMs) || !isTime(command.dueAt)) return invalid('a time is out of range');
   if (type === JOB_COMMAND.add) return checkFlow(command);
-  if (type === JOB_COMMAND.start && !isTopicOf(command.queue, command.topic))
+  if (mayReopen(command) && !isTopicOf(command.queue, command.topic))
     return invalid(`${command.topic} is not a topic of the queue ${command.queue}`);
   if (type === JOB_COMMAND.progress && utf8Bytes(text ?? '') > JOB_PROGRESS_BYTES_MAX)
     return invalid(`the progress of a job may have at most ${JOB_PROGRESS_BYTES_MAX} bytes`);

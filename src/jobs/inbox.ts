@@ -9,6 +9,8 @@ import { JOB_COMMAND, type JobCommand } from '../protocol/messages/update-jobs.t
 /** The command is undefined if the record cannot be decoded. */
 type Entry = [key: string, command: JobCommand | undefined];
 
+const MOVES: readonly number[] = [JOB_COMMAND.fail, JOB_COMMAND.moved, JOB_COMMAND.redriven];
+
 export class Inbox {
   /** The commands of open transactions, by producer id. */
   readonly #open = new Map<number, Entry[]>();
@@ -37,8 +39,7 @@ export class Inbox {
     const tokens = new Set<string>();
     for (const entries of this.#open.values())
       for (const [, command] of entries)
-        if (command?.type === JOB_COMMAND.fail || command?.type === JOB_COMMAND.moved)
-          tokens.add(command.token);
+        if (command && MOVES.includes(command.type)) tokens.add(command.token);
     return tokens;
   }
 

@@ -57,7 +57,7 @@ const result = (verdict: number, text: string | null = null): JobResult => ({
 const APPLIED = result(JOB_VERDICT.applied);
 const IGNORED = result(JOB_VERDICT.ignored);
 const CANCELLED = result(JOB_VERDICT.cancelled);
-const UNTRACKED = result(JOB_VERDICT.untracked);
+export const UNTRACKED = result(JOB_VERDICT.untracked);
 export const BUSY = result(JOB_VERDICT.busy);
 
 export class JobTable {
@@ -98,7 +98,7 @@ export class JobTable {
 
   /** Derives what is not stored, and hands out the jobs that the previous leader may not have written. */
   finishLoading(): void {
-    for (const parent of this.#parents.values()) parent.pendingChildren = this.#childrenOf(parent).length;
+    for (const parent of this.#parents.values()) parent.pendingChildren = this.#pendingOf(parent);
     for (const job of this.jobs.values())
       if (job.content && job.state !== 'waiting-children') this.#effects.ready.push(job);
     for (const job of this.#dying.values()) this.#effects.ready.push(job);
@@ -115,6 +115,8 @@ export class JobTable {
         return this.#cancel(command, nowMs);
       case JOB_COMMAND.start:
         return this.#start(command, nowMs);
+      case JOB_COMMAND.redriven:
+        return this.#redrive(command, nowMs);
       case JOB_COMMAND.flush:
         return APPLIED;
       default:
@@ -153,6 +155,15 @@ export class JobTable {
     this.#group = undefined;
     job.error = undefined;
     this.#finish(job, 'completed', nowMs);
+  }
+
+  /** Marks a delayed job as waiting once it is due. Its delay topic or share partition makes it available. */
+  onTime(job: TrackedJob, nowMs: number): void {
+    if (job.content || (job.dueAt ?? 0) > nowMs) return;
+    this.#group = undefined;
+    job.state = 'waiting';
+    job.dueAt = undefined;
+    this.#save(job);
   }
 
   /** Deletes up to `countMax` of the statuses that finished before `beforeMs`, and returns their number. */
@@ -228,6 +239,8 @@ export class JobTable {
     const job = this.jobs.get(id)?.token === token ? this.jobs.get(id) : this.#reopen(command, nowMs);
     if (!(job instanceof TrackedJob)) return job ?? IGNORED;
     if (!isRecordOf(job, command)) return IGNORED;
+    if (this.jobs.get(id) !== job && this.#pendingOf(job) > 0)
+      return result(JOB_VERDICT.failed, 'its children have not completed');
     // A worker repeats the command while the job runs, also after its successor has started.
     if (job.offset >= 0 && job.state === 'running' && attempt <= job.attempts) return APPLIED;
     job.state = 'running';
@@ -237,6 +250,22 @@ export class JobTable {
     job.partition = command.partition;
     job.offset = command.offset;
     job.content = undefined;
+    this.#save(job);
+    return APPLIED;
+  }
+
+  #redrive(command: JobCommand, nowMs: number): JobResult {
+    const job = this.jobs.has(command.id) ? undefined : this.#reopen(command, nowMs);
+    if (!(job instanceof TrackedJob)) return IGNORED;
+    const [content] = command.jobs;
+    job.pendingChildren = this.#pendingOf(job);
+    if (content && job.pendingChildren > 0) {
+      job.state = 'waiting-children';
+      job.content = copyOf(content);
+    } else {
+      job.partition = command.partition;
+      job.offset = command.offset;
+    }
     this.#save(job);
     return APPLIED;
   }
@@ -255,6 +284,7 @@ export class JobTable {
       if (this.jobs.has(id)) return UNTRACKED;
       const job = new TrackedJob(id, token, command.queue, command.topic, nowMs);
       job.children = tracking.children;
+      job.parent = this.#parentOf(token)?.id;
       return job;
     }
     // If the status topic was deleted, dropping the record would lose the job.
@@ -346,7 +376,19 @@ export class JobTable {
       const child = job.name === undefined ? job.id : `${job.name} (${job.id})`;
       const what = state === 'failed' ? `failed: ${job.error}` : 'was cancelled';
       this.#fail(parent, `the child ${child} ${what}`, nowMs);
-    } else if (--parent.pendingChildren === 0) this.#release(parent, nowMs);
+    } else if (--parent.pendingChildren <= 0) {
+      // The count is too low if a child was redriven after its status had expired.
+      parent.pendingChildren = this.#pendingOf(parent);
+      if (parent.pendingChildren === 0) this.#release(parent, nowMs);
+    }
+  }
+
+  /** Counts the children that may still complete. A failed one can be redriven. */
+  #pendingOf(parent: TrackedJob): number {
+    let count = this.#childrenOf(parent).length;
+    for (let index = 0; index < parent.children; index++)
+      if (this.#finished.get(childIdOf(parent.token, index))?.failure) count++;
+    return count;
   }
 
   #childrenOf({ token, children }: TrackedJob): TrackedJob[] {

@@ -34,9 +34,9 @@ import type { Partition } from '../replication/partition.ts';
 import type { PartitionLeader } from '../replication/partition-leader.ts';
 import type { ReplicaLog } from '../replication/types.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
-import { checkCommand, checkTargets } from './command-checks.ts';
+import { checkCommand, checkTargets, mayReopen, whyForbidden } from './command-checks.ts';
 import { Inbox } from './inbox.ts';
-import { BUSY, type Effects, JobTable } from './job-table.ts';
+import { BUSY, type Effects, JobTable, UNTRACKED } from './job-table.ts';
 import { JOB_METRICS } from './metrics.ts';
 import { Relay, type RelayHost, type RelaySource } from './relay.ts';
 import { TrackedJob } from './tracked-job.ts';
@@ -133,7 +133,9 @@ export class StatusLog implements RelaySource {
           ? (full ?? checkTargets(command, this.topic, this.#host.image()))
           : undefined);
       if (problem) return this.#reject(problem);
-      return type === JOB_COMMAND.start && moving?.has(token) ? BUSY : this.table.execute(command, nowMs);
+      const isMoving =
+        type === JOB_COMMAND.flush ? moving?.size : type === JOB_COMMAND.start && moving?.has(token);
+      return isMoving ? BUSY : this.#execute(command, nowMs);
     });
     // A job may start before that is durable, because the worker repeats the command while the job runs.
     const mayRun = (at: number) =>
@@ -213,6 +215,12 @@ export class StatusLog implements RelaySource {
     throw this.#log.hasRoom
       ? new KafkaError('NOT_ENOUGH_REPLICAS', this.leader.core.describeShortage())
       : new KafkaError('KAFKA_STORAGE_ERROR', `the disk of the leader of ${this.topic.name} is full`);
+  }
+
+  /** Any producer can write a tracking header, so a record from a queue that is not a target gets no status. */
+  #execute(command: JobCommand, nowMs: number): JobResult {
+    const isForeign = mayReopen(command) && whyForbidden(command.topic, this.topic) !== undefined;
+    return isForeign ? UNTRACKED : this.table.execute(command, nowMs);
   }
 
   #reject(problem: KafkaError): JobResult {
@@ -330,7 +338,7 @@ export class StatusLog implements RelaySource {
         ? checkCommand(command)
         : new KafkaError('INVALID_RECORD', `${key} is not a command`);
       if (problem) this.#reject(problem);
-      else if (command) this.table.execute(command, this.#nowMs);
+      else if (command) this.#execute(command, this.#nowMs);
       this.table.deleteKey(key);
     }
     // Otherwise the records stay in the table's effects until a tick or a command can append them.
@@ -340,6 +348,7 @@ export class StatusLog implements RelaySource {
   /**
    * Completes the jobs whose record was acknowledged without a report: by a worker that crashed after its
    * transaction, or by one that does not know of tracking. A move has written its command before it commits.
+   * The same pass finds the delayed jobs that have become due.
    */
   #compareWithQueues(nowMs: number): void {
     const { clock, meter } = this.#host;
@@ -360,6 +369,7 @@ export class StatusLog implements RelaySource {
         this.#comparing = undefined;
         return;
       }
+      if (job.state === 'delayed') this.table.onTime(job, nowMs);
       const topic = job.offset < 0 || this.#vanished.has(job) ? undefined : image.topicByName(job.topic);
       const progress = topic && sharePartitionOf(image, job.queue, topic.id, job.partition);
       if (progress && isFinished(progress, job.offset))

@@ -65,6 +65,7 @@ test('a dead letter keeps the record, and adds its origin and the last error', a
     '__dlq.errors.group': 'jobs',
     '__dlq.errors.delivery.count': '2',
     '__dlq.errors.message': expect.stringContaining('failure 2'),
+    '__dlq.errors.stack': expect.stringContaining('mover.test.ts'),
     '__dlq.errors.timestamp': expect.stringMatching(/^\d+$/),
   };
   expect(await letters(sim)).toEqual([{ key: 'ada', value: '1', headers }]);

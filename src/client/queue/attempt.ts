@@ -2,7 +2,6 @@
 
 import type { Timer } from '../../platform/ports.ts';
 import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
-import { KafkaError } from '../../protocol/errors.ts';
 import { trackingOf } from '../../protocol/job-tracking.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
@@ -20,6 +19,7 @@ import { headerText, lenientText, type Reply } from './replies.ts';
 import { progressText, type TrackedRun } from './tracked-run.ts';
 import type { TransactionPool } from './transaction-pool.ts';
 import type { Job, JobContext, JobHandler, JobPriority, WorkerEvents } from './types.ts';
+import { unsupported } from './unsupported.ts';
 
 export interface AttemptHost<V, R> {
   readonly time: Time;
@@ -201,8 +201,7 @@ export class Attempt<V, R> {
       const message = `postpone: the delay must be from 0 to ${POSTPONE_MS_MAX} ms, not ${shown(delayMs)}`;
       throw new ClientError('INVALID_CONFIG', message);
     }
-    if (!this.#delivery.canPostpone)
-      throw new KafkaError('UNSUPPORTED_VERSION', 'postponing a job requires feature level 15 on all nodes');
+    if (!this.#delivery.canPostpone) throw unsupported('postponing a job');
     this.#delivery.checkUndecided();
     if (!this.#hasEnded) this.#postponeMs = Math.ceil(delayMs);
     throw new ClientError('ABORTED', `the job is postponed by ${delayMs} ms`);

@@ -11,6 +11,7 @@ import { json, type Serde } from '../serde.ts';
 import { type QueueTopicNames, queueTopicConfigs, queueTopicNames } from './names.ts';
 import { checkOwner, ForeignTopicError, isForeign } from './ownership.ts';
 import type { QueueOptions } from './types.ts';
+import { explainUnknownConfig } from './unsupported.ts';
 
 type TopicRole = keyof QueueTopicNames;
 
@@ -97,7 +98,11 @@ export class QueueContext<V = unknown, R = unknown> {
       if (!(error instanceof KafkaError)) throw error;
       // A principal without the CREATE permission can still use a queue that exists.
       if (error.code !== 'TOPIC_ALREADY_EXISTS')
-        await this.admin.describeTopics([name]).catch(() => Promise.reject(error));
+        await this.admin
+          .describeTopics([name])
+          .catch(() =>
+            Promise.reject(role === 'status' ? explainUnknownConfig('tracking jobs', error) : error),
+          );
     }
     const known = await this.cluster.topic(name, runtime.clock.monotonicMs() + limits.requestTimeoutMs);
     if (isForeign(this.name, known.queue)) await this.#checkOwner(role);

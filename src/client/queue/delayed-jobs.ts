@@ -1,26 +1,18 @@
 /** Lists the delayed jobs and the schedules of a queue, page by page. */
 
-import type { ResponseOf } from '../../protocol/api.ts';
-import { DELAY_HEADER, DELAY_HEADER_PREFIX, JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
-import { trackingOf } from '../../protocol/job-tracking.ts';
-import { ListDelayedRecords } from '../../protocol/messages/list-delayed-records.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
+import { DELAY_HEADER, DELAY_HEADER_PREFIX } from '../../protocol/delay-headers.ts';
 import { AdminCalls } from '../admin/calls.ts';
-import { findTopic } from '../admin/queues/partition-reads.ts';
-import { only } from '../admin/retry.ts';
+import {
+  type DelayEntry,
+  delayEntries,
+  delayedIdOf,
+  targetOf,
+  textOf,
+} from '../admin/queues/delay-entries.ts';
 import type { DelayedJob, JobSchedule } from './add-types.ts';
 import type { QueueContext } from './context.ts';
 import { SCHEDULE_PREFIX } from './job-options.ts';
-import { PRIORITIES, queueTopicNames } from './names.ts';
-import { checkOwner } from './ownership.ts';
-
-export type DelayEntry = ResponseOf<typeof ListDelayedRecords>['entries'][number];
-
-/** Returns the id that cancels an entry. A tracked job has a key of its own in the delay topic. */
-export const delayedIdOf = (entry: DelayEntry): string =>
-  (trackingOf(entry.headers) && textOf(entry, JOB_ID_HEADER)) ?? readUtf8(entry.key);
-
-export const targetOf = (entry: DelayEntry): string | undefined => textOf(entry, DELAY_HEADER.target);
+import { PRIORITIES } from './names.ts';
 
 export async function* listDelayed<V>(context: QueueContext<V>): AsyncGenerator<DelayedJob<V>> {
   for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, false))
@@ -39,26 +31,6 @@ export async function* listSchedules<V>(context: QueueContext<V>): AsyncGenerato
       skipIfUnfinished: (textOf(entry, DELAY_HEADER.skip) ?? 'false') !== 'false',
     };
   }
-}
-
-export async function* delayEntries(
-  calls: AdminCalls,
-  name: string,
-  schedules: boolean,
-): AsyncGenerator<DelayEntry> {
-  const { cluster } = calls;
-  const topic = queueTopicNames(name).delayed;
-  if (!(await findTopic(calls, topic))) return;
-  await checkOwner(calls, name, 'delayed');
-  let request = { topic, schedules, afterDueMs: -1, afterOffset: -1 };
-  do {
-    const pages = await calls.sendToLeaders([{ topic, partition: 0 }], (_, { leaderId }) =>
-      cluster.send(leaderId as number, ListDelayedRecords, request),
-    );
-    const { entries, afterDueMs, afterOffset } = only(pages);
-    yield* entries;
-    request = { topic, schedules, afterDueMs, afterOffset };
-  } while (request.afterOffset >= 0);
 }
 
 async function jobOf<V>(
@@ -82,9 +54,4 @@ async function jobOf<V>(
     headers,
     at: entry.dueMs,
   };
-}
-
-function textOf({ headers }: DelayEntry, name: string): string | undefined {
-  const value = headers.findLast(({ key }) => key === name)?.value;
-  return value ? readUtf8(value) : undefined;
 }

@@ -5,7 +5,9 @@ import type { ConfigDescription } from '../admin/types.ts';
 import type { QueueContext } from './context.ts';
 import { foreignTopics } from './ownership.ts';
 import type { QueueSettings } from './types.ts';
+import { unsupported } from './unsupported.ts';
 
+const CONCURRENCY = 'share.concurrency.limit';
 const ATTEMPTS = 'share.delivery.count.limit';
 /** The largest allowed number of unfinished jobs per partition, which all workers share. */
 const RECORD_LOCKS = 10_000;
@@ -39,6 +41,8 @@ export async function configureQueue(queue: QueueContext, settings: QueueSetting
     'errors.deadletterqueue.topic.name': queue.topics.dead,
   };
   const wanted = configsOf(settings);
+  if (settings.globalConcurrency && !stored.some(({ name }) => name === CONCURRENCY))
+    throw unsupported('globalConcurrency');
   const changes: Record<string, string | number | null> = {};
   for (const { name, value, source } of stored) {
     const isSet = source === 'group';
@@ -70,7 +74,7 @@ function configsOf(settings: QueueSettings): Record<string, string | number | nu
   const { backoff, rateLimit } = settings;
   return {
     [ATTEMPTS]: settings.attempts,
-    'share.concurrency.limit': settings.globalConcurrency,
+    [CONCURRENCY]: settings.globalConcurrency,
     'share.order.by': settings.orderBy,
     'share.record.lock.duration.ms': settings.lockDurationMs,
     'share.retry.backoff.type': backoff?.type,

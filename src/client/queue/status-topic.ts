@@ -108,9 +108,9 @@ export class StatusTopic {
     return this.#starts.send(command);
   }
 
-  /** Resolves once the jobs that were added so far are in their queues. */
-  async flush(): Promise<void> {
-    await this.send({ type: JOB_COMMAND.flush, id: '', token: '' });
+  /** Resolves once the jobs that were added so far are in their queues, with `busy` if a transaction still moves some. */
+  async flush(): Promise<number> {
+    return (await this.send({ type: JOB_COMMAND.flush, id: '', token: '' })).verdict;
   }
 
   /** Resolves once the commands so far have their outcome. */

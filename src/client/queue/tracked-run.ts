@@ -112,7 +112,7 @@ export class TrackedRun<R> {
     const statuses: JobStatus[] = [];
     for (const [at, found] of (await this.#topic.read(ids)).entries()) {
       const { state = 'without a status', error } = found?.status ?? {};
-      // Only a parent that was redriven can run before its children have completed.
+      // A parent that was redriven runs although a child was cancelled or its status has expired.
       if (!found || state !== 'completed' || error !== undefined)
         throw new ClientError('JOB_FAILED', `the child ${ids[at]} is ${state}${error ? `: ${error}` : ''}`);
       statuses.push(await this.#host.tracked.decode(found.status));

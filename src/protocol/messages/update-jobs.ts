@@ -39,6 +39,8 @@ export const JOB_COMMAND = {
   flush: 10,
   /** Finishes a job whose result cannot be stored. `text` is the reason. */
   completeWithoutResult: 11,
+  /** Reports that a dead letter is in its queue again. For a parent, `jobs` holds its content. */
+  redriven: 12,
 } as const;
 
 /** The outcomes of a command. */
@@ -97,9 +99,9 @@ export const jobCommand = struct({
   isSerialized: bool().optional(),
   delayMs: int64().optional(),
   dueAt: int64().optional(),
-  /** The record's tracking header, for `start`. */
+  /** The record's tracking header, for `start` and `redriven`. */
   tracking: string(1024).optional(),
-  /** The queue of the record, for `start`. */
+  /** The queue of the record, for `start` and `redriven`. */
   queue: string(249).optional(),
   replace: bool().optional(),
   jobs: array(newJob, FLOW_LIMITS.jobs).optional(),

@@ -197,6 +197,28 @@ describe.each([
   });
 });
 
+describe('a job without a worker', () => {
+  test('is waiting once its delay is over', async () => {
+    const { queue, run, wait } = await simulatedQueue();
+    await run(queue.add('a', { jobId: 'x', delayMs: 1_000 }));
+    await wait(2_500);
+    expect(await run(queue.getJob('x'))).toMatchObject({ state: 'waiting' });
+  });
+
+  test('has its id again after a redrive, and can be cancelled', async () => {
+    const { queue, run, work, deadLetters } = await simulatedQueue(3);
+    const w = work(() => fail('no'), { attempts: 1 });
+    await run(queue.add('a', { jobId: 'x' }));
+    expect(await deadLetters()).toHaveLength(1);
+    await run(w.worker.close());
+    await run(queue.deadLetters.redrive('all'));
+    expect(await run(queue.getJob('x'))).toMatchObject({ state: 'waiting', attempts: 0 });
+    expect(await run(queue.add('b', { jobId: 'x' }))).toMatchObject({ duplicate: true });
+    expect(await run(queue.cancel('x'))).toBe(true);
+    expect(await run(queue.describe())).toMatchObject({ waiting: 0, dead: 0 });
+  });
+});
+
 describe('a job that crashes its workers', () => {
   test('fails its request, its status and its parent', async () => {
     const { queue, run, work, wait, sleep, deadLetters } = await simulatedQueue();
@@ -256,7 +278,7 @@ describe('a flow', () => {
   test('fails with a dead child, and completes after a redrive', async () => {
     const { queue, run, work, wait, deadLetters } = await simulatedQueue();
     let isBroken = true;
-    work(async ({ value }, { children }) => {
+    const w = work(async ({ value }, { children }) => {
       if (value === 'bad' && isBroken) throw new UnrecoverableError('broken');
       return [value, ...(await children()).map(({ result }) => result)].join();
     });
@@ -270,9 +292,12 @@ describe('a flow', () => {
     expect(await run(codeOf(queue.waitForJob('root')))).toMatch(/^JOB_FAILED.*the child.*the child.*broken/);
     expect(await deadLetters()).toHaveLength(3);
     isBroken = false;
+    await run(queue.deadLetters.redrive({ ids: ['root'] }));
+    await wait(2_000);
+    expect(await run(queue.getJob('root'))).toMatchObject({ state: 'waiting-children' });
     await run(queue.deadLetters.redrive('all'));
-    await wait(10_000);
     expect(await run(queue.waitForJob('root'))).toBe('root,mid,bad,ok');
+    expect(w.started).toEqual(['bad#1', 'ok#1', 'bad#1', 'mid#1', 'root#1']);
   });
 
   test('of the largest size is cancelled with its root', async () => {

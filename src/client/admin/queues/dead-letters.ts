@@ -18,6 +18,7 @@ import {
   partitionsOf,
   readCommitted,
 } from './partition-reads.ts';
+import { RedrivenJobs } from './redriven-jobs.ts';
 import { type DeadPartition, type Removal, RemovalLog } from './removal-log.ts';
 import type {
   DeadLetter,
@@ -111,6 +112,7 @@ export async function removeDeadLetters(
   // Fail at once if the queue is gone. The producer would wait for its topic to appear.
   if (action === 'redrive') await describeTopics(calls, [queue]);
   const targets = action === 'redrive' ? await jobPartitions(calls, queue) : undefined;
+  const redriven = new RedrivenJobs(calls, queue);
   const isRemovable = (letter: DeadLetter) => {
     if (!matcher.matches(letter)) return false;
     if (action === 'purge' || letter.hasPayload) return true;
@@ -124,12 +126,12 @@ export async function removeDeadLetters(
         async (current): Promise<Removal> => {
           // Another operator may have removed some of the batch since it was read.
           const remaining = batch.filter(({ partition, offset }) => !current[partition]?.removed.has(offset));
+          const letters = targets ? remaining.map(({ letter }) => letter) : [];
           return {
             partitions: await Promise.all(current.map((each) => without(calls, each, remaining))),
             count: remaining.length,
-            jobs: targets
-              ? remaining.map(({ letter }) => jobOf(letter, queue, targets, form === 'bare'))
-              : [],
+            jobs: letters.map((letter) => jobOf(letter, queue, targets ?? [], form === 'bare')),
+            notices: (written) => redriven.commandsFor(letters, written),
           };
         },
         form === 'compressed' ? 'gzip' : 'none',
@@ -152,7 +154,7 @@ export async function removeDeadLetters(
     await remove(batch);
     onProgress?.(result.count);
   }
-  await log.freeSpace();
+  await Promise.all([log.freeSpace(), redriven.applied()]);
   return result;
 }
 

@@ -9,14 +9,15 @@ import { readUtf8 } from '../../../protocol/utf8.ts';
 import { uuidFrom } from '../../../protocol/uuid.ts';
 import { check, object, ofType } from '../../option-rules.ts';
 import { Producer } from '../../producer/producer.ts';
-import { type DelayEntry, delayEntries, delayedIdOf, targetOf } from '../../queue/delayed-jobs.ts';
 import { lookupId } from '../../queue/job-options.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
 import { foreignTopics } from '../../queue/ownership.ts';
 import { hasStatusTopic, isFinal, StatusTopic } from '../../queue/status-topic.ts';
+import { explainUnknownConfig } from '../../queue/unsupported.ts';
 import type { AdminCalls } from '../calls.ts';
 import { alterConfigs } from '../configs.ts';
 import { listDeadLetters } from './dead-letters.ts';
+import { type DelayEntry, delayEntries, delayedIdOf, targetOf } from './delay-entries.ts';
 import type { DrainedJobs, DrainOptions, FoundJob } from './job-control-types.ts';
 import type { ListedJob } from './job-types.ts';
 import { discardJobs, jobsIn } from './jobs.ts';
@@ -29,9 +30,11 @@ const BATCH_BYTES = 16 * 2 ** 20;
 
 export async function setQueuePaused(calls: AdminCalls, queue: string, isPaused: boolean): Promise<void> {
   await jobPartitions(calls, queue);
-  await calls.change(undefined, (attempt) =>
-    alterConfigs(calls.cluster, { group: queue }, { 'share.paused': isPaused || null }, attempt),
-  );
+  await calls
+    .change(undefined, (attempt) =>
+      alterConfigs(calls.cluster, { group: queue }, { 'share.paused': isPaused || null }, attempt),
+    )
+    .catch((error) => Promise.reject(explainUnknownConfig('pausing a queue', error)));
 }
 
 export async function findJob(calls: AdminCalls, queue: string, id: string): Promise<FoundJob | undefined> {

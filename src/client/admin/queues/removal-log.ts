@@ -9,7 +9,7 @@ import { backoffMs, retry } from '../../../platform/time/retry.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
-import type { ProducerRecord } from '../../producer/record.ts';
+import type { ProducerRecord, RecordMetadata } from '../../producer/record.ts';
 import { TransactionalProducer } from '../../producer/transactional-producer.ts';
 import { queueTopicNames } from '../../queue/names.ts';
 import { abortedError } from '../../waiting.ts';
@@ -50,6 +50,8 @@ export interface Removal {
   /** The number of newly removed dead letters. */
   readonly count: number;
   readonly jobs: readonly ProducerRecord<Uint8Array, Uint8Array>[];
+  /** Returns the records that accompany the jobs, once their positions are known. */
+  notices(written: readonly RecordMetadata[]): Promise<Removal['jobs']>;
 }
 
 type Plan = (current: readonly DeadPartition[]) => Promise<Removal>;
@@ -177,7 +179,7 @@ export class RemovalLog {
         await this.#checkStable(own, offset);
         return [offset, await this.#readBelow(own, offset)] as const;
       });
-      const { partitions, count, jobs } = await plan(current);
+      const { partitions, count, jobs, notices } = await plan(current);
       if (count === 0) return 0;
       const value = JSON.stringify({
         version: 1,
@@ -186,7 +188,7 @@ export class RemovalLog {
       });
       // The conditional write also protects against a state that was read from a deposed leader.
       await producer.send({ topic: this.#name, partition: 0, value, expectedEndOffset: end });
-      await producer.sendMany(jobs);
+      await producer.sendMany(await notices(await producer.sendMany(jobs)));
       await producer.commit();
       // The commit marker is written asynchronously. Wait for it, so that the caller's next listing is current.
       // The transaction is committed even if the wait fails.
