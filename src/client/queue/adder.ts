@@ -6,6 +6,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { DELAY_HEADER, positionalJobId } from '../../protocol/delay-headers.ts';
+import { KafkaError } from '../../protocol/errors.ts';
 import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import { cancelUntracked } from '../admin/queues/job-control.ts';
@@ -51,6 +52,7 @@ const DELAY_BATCH_BYTES = 16_384;
 /** The default delivery timeout of a producer. */
 const CLOSE_TIMEOUT_MS = 120_000;
 const NO_OPTIONS = {};
+const CANNOT_DISCARD = ['UNSUPPORTED_VERSION', 'GROUP_AUTHORIZATION_FAILED', 'TOPIC_AUTHORIZATION_FAILED'];
 
 interface Write<V> {
   /** Undefined for a cancellation. */
@@ -127,11 +129,15 @@ export class JobAdder<V> {
     const { cluster, name, topics } = this.#context;
     const topic = /^(.+)-\d+-\d+$/.exec(id)?.[1];
     if (options.transaction || !PRIORITIES.some((priority) => topics[priority] === topic)) return false;
-    return await cancelUntracked(
-      new AdminCalls(cluster, options.signal ? { signal: options.signal } : {}),
-      name,
-      id,
-    );
+    const calls = new AdminCalls(cluster, options.signal ? { signal: options.signal } : {});
+    try {
+      return await cancelUntracked(calls, name, id);
+    } catch (error) {
+      // A program that may only add jobs, or that uses an older cluster, relies on getting false here.
+      if (!(error instanceof KafkaError && CANNOT_DISCARD.includes(error.code))) throw error;
+      cluster.warnOnce(`A job that is already in the queue ${name} cannot be cancelled: ${error.message}`);
+      return false;
+    }
   }
 
   /** Adds a tracked job, and returns the job that has its id afterwards. */
