@@ -28,4 +28,6 @@ export const BACKUPS = {
     ),
     5,
   ),
+  /** Like `backupFailovers`, with applications that continue after restores to random points in time. */
+  restoreTimes: QUEUES.queueFailovers.map((plan): Plan => ({ ...plan, pausesMs: { restores: 250 } })),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

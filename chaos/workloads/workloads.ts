@@ -5,6 +5,7 @@ import type { Coverage } from '../coverage.ts';
 import { Prng } from '../sim/prng.ts';
 import type { SimWorld } from '../sim/world.ts';
 import { backups } from './backups/index.ts';
+import { restores } from './backups/restores.ts';
 import { ClientMachine } from './client-machine.ts';
 import { eventTime } from './event-time/index.ts';
 import { WORKLOADS } from './index.ts';
@@ -104,6 +105,7 @@ export class Workloads {
     const kinds = [
       ...WORKLOADS,
       backups,
+      restores,
       streamProcessing,
       eventTime,
       ...QUEUE_WORKLOADS,

@@ -1,6 +1,6 @@
 import type { PlantedBug } from '../planted-bug.ts';
 
-/** Bugs in the cut, the holds and the sharing of objects between backups. */
+/** Bugs in the cut, the holds, the sharing of objects between backups, and restores to a point in time. */
 export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'backup cut includes a transaction that commits during it',
@@ -49,5 +49,35 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
     scenario: 'backupFailovers',
     seedsMax: 20,
     trips: 'object of a backup deleted',
+  },
+  {
+    name: 'restore leaves a group ahead of its results',
+    row: '100 orders, 0 invoices, and the group at offset 100',
+    file: 'src/backup/restore/group-plan.ts',
+    replace: 'stored && !this.#context.horizon.covers(stored))',
+    by: 'false)',
+    scenario: 'restoreTimes',
+    seedsMax: 20,
+    trips: 'has no receipt',
+  },
+  {
+    name: 'restore keeps the later state of a queue',
+    row: 'a job is finished, but its result is not restored',
+    file: 'src/backup/restore/group-plan.ts',
+    replace: 'stored.startOffset >= 0 && this.#context.horizon.omitsRecords',
+    by: 'false',
+    scenario: 'restoreTimes',
+    seedsMax: 20,
+    trips: 'has no result',
+  },
+  {
+    name: 'restore rewinds a streams application without its state',
+    row: '200 records were counted as 300',
+    file: 'src/backup/restore/contents.ts',
+    replace: "if (source === 'backup') continue;",
+    by: 'continue;',
+    scenario: 'restoreTimes',
+    seedsMax: 20,
+    trips: 'has the count',
   },
 ];

@@ -9,22 +9,20 @@ import { BackupError } from '../../../src/backup/errors.ts';
 import { decodeManifest, type Manifest, objectsOf } from '../../../src/backup/manifest.ts';
 import { pruneBackups } from '../../../src/backup/prune.ts';
 import { planRestore, runRestore } from '../../../src/backup/restore/restore.ts';
-import { string } from '../../../src/client/index.ts';
 import {
   isStoreError,
   objectNotFound,
   type ReadableObjectStore,
 } from '../../../src/object-store/object-store.ts';
-import { nodeConfig } from '../../../src/server/config-check.ts';
-import { OdradekNode } from '../../../src/server/odradek-node.ts';
-import { committedRecords, type TextRecord } from '../../checker/backup-contents.ts';
+import { committedRecords } from '../../checker/backup-contents.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { SimObjectStore } from '../../sim/object-store.ts';
 import { ActionLoop } from '../action-loop.ts';
-import { ClientMachine } from '../client-machine.ts';
+import type { ClientMachine } from '../client-machine.ts';
 import { persist } from '../queues/queue-run.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from '../workload.ts';
 import { BANK_TOPICS, type BankCopy, TELLERS, Teller } from './bank.ts';
+import { readPartition, startNewCluster } from './new-cluster.ts';
 
 const FAULTS = { failure: 0.02, lostResponse: 0.02, late: 0.01, slow: 0.02 };
 /** The least mean pause between backups, however busy the tellers are. */
@@ -173,37 +171,13 @@ class Backups implements Workload {
 
   /** Restores a backup into a new cluster of one node. */
   async #restore({ manifest, store }: Completed): Promise<BankCopy> {
-    const { world } = this.#context;
-    const config = nodeConfig({
-      nodeId: 1,
-      dataDir: 'data',
-      host: 'restored',
-      port: 7001,
-      voters: ['1@restored:7001'],
-    });
-    const node = await OdradekNode.open(config, world.node('restored').platform);
-    await node.start();
-    while (node.waitingFor !== undefined) await this.#machine.sleep(100);
-    const client = new ClientMachine(world, 'restorer', ['ws://restored:7001']).client();
+    const client = (await startNewCluster(this.#context.world, 'restored')).client();
     const cluster = client.attach(UNTRACKED);
     await runRestore(cluster, await planRestore(cluster, store, { backupId: manifest.id }));
     return {
       name: `the restore of ${manifest.id}`,
       offset: async (groupId) => (await client.admin().fetchOffsets(groupId))[0]?.offset,
-      async records(topic, partition) {
-        const consumer = client.consumer({
-          key: string,
-          value: string,
-          autoOffsetReset: 'earliest',
-          isolationLevel: 'read_committed',
-        });
-        await consumer.assign([{ topic, partition }]);
-        const records: TextRecord[] = [];
-        for (let polled = await consumer.poll(200); polled.length > 0; polled = await consumer.poll(200))
-          records.push(...polled);
-        await consumer.close();
-        return records;
-      },
+      records: (topic, partition) => readPartition(client, topic, partition),
     };
   }
 }
