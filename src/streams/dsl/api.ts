@@ -37,7 +37,10 @@ export interface TableJoinOptions {
    * latest row, whatever its timestamp, after the table has been read to its end.
    */
   readonly table?: 'as-of' | 'loaded';
-  /** How far the stream and the table may be out of order, and how long a record waits for a change. The default is 0. */
+  /**
+   * How far the stream and the table may be out of order, and how long a record waits for a change. By default they
+   * must be in order, and a record waits 250 ms.
+   */
   readonly grace?: Duration;
 }
 

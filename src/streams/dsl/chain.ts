@@ -390,11 +390,11 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
         table: oneOf('as-of', 'loaded'),
         grace: checkedLater,
       });
-      const { table: mode, grace = 0 } = options as TableJoinOptions;
+      const { table: mode, grace } = options as TableJoinOptions;
       const operator = tableLookupJoin(
         { name, kind, table: other.lookup, joiner },
         mode,
-        msOf('grace', grace),
+        grace === undefined ? undefined : msOf('grace', grace),
       );
       const inputs = [this.#byKey(name, types), other.port];
       return this.#resultAt(this.#graph.add({ label, inputs, keyed: true, operator }), types);

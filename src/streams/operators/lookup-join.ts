@@ -13,6 +13,8 @@ import { keyOf } from './topics.ts';
 const IDLE_HISTORY_BYTES_MAX = 10_000_000;
 /** The history that a table may build up ahead of a stream that has a backlog. */
 const LEAD_HISTORY_BYTES_MAX = IDLE_HISTORY_BYTES_MAX / 2;
+/** A row and a record that are sent together go to different leaders, and either can be written first. */
+const DEFAULT_WAIT_MS = 250;
 
 interface Join {
   readonly name: string;
@@ -50,8 +52,14 @@ export function currentRowJoin(join: Join, on?: KeySelector): Operator {
 }
 
 /** Joins with a partitioned table. The task holds each record back until the table is ready for it. */
-export function tableLookupJoin(join: Join, mode: 'as-of' | 'loaded' | undefined, graceMs: number): Operator {
-  if (mode === 'loaded') return timed(currentRowJoin(join), { kind: 'lookup', isAsOf: false, graceMs });
+export function tableLookupJoin(
+  join: Join,
+  mode: 'as-of' | 'loaded' | undefined,
+  grace: number | undefined,
+): Operator {
+  const graceMs = grace ?? 0;
+  const use = { kind: 'lookup', graceMs, waitMs: grace ?? DEFAULT_WAIT_MS } as const;
+  if (mode === 'loaded') return timed(currentRowJoin(join), { ...use, isAsOf: false });
   const operator: Operator = (context, emit) => {
     const { host, time } = context;
     const history = new TableHistory(context, time.storeOf(1), join.name, join.table(context), graceMs);
@@ -87,5 +95,5 @@ export function tableLookupJoin(join: Join, mode: 'as-of' | 'loaded' | undefined
         history.record(key as string, value, timestamp, old, oldTimestamp),
     ];
   };
-  return timed(operator, { kind: 'lookup', isAsOf: true, graceMs });
+  return timed(operator, { ...use, isAsOf: true });
 }

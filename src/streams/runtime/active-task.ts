@@ -211,9 +211,9 @@ export class ActiveTask {
   #mustWait(input: Input, timestamp: number, floors: readonly (number | undefined)[]): boolean {
     const { sources, waits } = input.time as InputTime;
     let isWaiting = false;
-    for (const { route, graceMs, covers } of waits) {
+    for (const { route, waitMs, covers } of waits) {
       if (timestamp < 0 || covers(timestamp)) continue;
-      const delayMs = Math.min(graceMs, this.#context.settings.idleTimeoutMs);
+      const delayMs = Math.min(waitMs, this.#context.settings.idleTimeoutMs);
       if (!this.#catchUp(route).coversHead(input, delayMs)) isWaiting = true;
     }
     for (const source of sources) if (source) source.clock.isWaiting = isWaiting;

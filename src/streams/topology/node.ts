@@ -32,7 +32,7 @@ export type TimeUse =
   /** It delays records, and holds the time back for them. */
   | { readonly kind: 'buffer' }
   /** It joins its first input with the table that is its second. */
-  | { readonly kind: 'lookup'; readonly isAsOf: boolean; readonly graceMs: number };
+  | { readonly kind: 'lookup'; readonly isAsOf: boolean; readonly graceMs: number; readonly waitMs: number };
 
 /** Creates an operator and returns a handler for each input. An output without readers is `DISCARD`. */
 export type Operator = ((context: TaskContext, ...outputs: Emit[]) => Emit[]) & { readonly time?: TimeUse };

@@ -55,7 +55,7 @@ export class TaskTime {
       if (use?.kind !== 'lookup') continue;
       const wait: TableWait = {
         route: time.routeTo(1),
-        graceMs: use.graceMs,
+        waitMs: use.waitMs,
         // The rows of a table are often in no order, so its watermark counts only where memory requires that.
         covers: (timestamp) => time.isFull && lowestTime(inputs[1]) - use.graceMs > timestamp,
       };

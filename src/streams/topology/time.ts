@@ -32,7 +32,7 @@ export interface OperatorTime {
 export interface TableWait {
   readonly route: Route;
   /** How long to wait for changes of the table that have yet to be written. */
-  readonly graceMs: number;
+  readonly waitMs: number;
   /** True if a record with this timestamp may go ahead, however many changes of the table are unread. */
   covers(timestamp: number): boolean;
 }

@@ -130,6 +130,28 @@ test.each([
   }
 });
 
+test.each([
+  [{}, 1],
+  [{ grace: 0 }, 'none'],
+])(
+  'a join with the options %j and a row that is written 150 ms after the record gives %j',
+  async (options, result) => {
+    const t = await setUp({ in: 1, rows: 1, out: 1 });
+    const { runs, processed } = t.launch((app) =>
+      events(app)
+        .leftJoin('joined', app.table('rows'), (_, row) => row ?? 'none', options)
+        .to('out'),
+    );
+    await runs(1);
+    const at = nowOf(t);
+    await write(t, 'in', [{ id: 'a', at }]);
+    await t.wait(150);
+    await t.run(t.producer.send({ topic: 'rows', key: 'a', value: '1', timestamp: at }));
+    await processed(2);
+    expect(await values(t)).toEqual([result]);
+  },
+);
+
 test('an as-of join finds the version of its time in a table whose keys are in no order', async () => {
   const t = await setUp({ in: 1, rows: 1, out: 1 });
   const start = hoursAgo(t, 1);
@@ -238,6 +260,50 @@ test('the quiet period that closes an idle window spans restarts', async () => {
     await stop();
     expect(await values(t)).toEqual(results);
   }
+});
+
+test('a partition with unread records holds back the watermark while its instance is down', async () => {
+  const t = await setUp({ in: 2, out: 1 });
+  const start = hoursAgo(t, 1);
+  const [first, second] = range(2).map(() => t.launch(countPer(1000), { idleTimeoutMs: 1_500 }));
+  await first.runs(2);
+  await second.runs(2);
+  second.machine.processCrash();
+  for (const i of range(13)) {
+    const value = JSON.stringify({ id: 'a', at: start + 1000 * i });
+    await t.run(t.producer.sendMany(range(2).map((partition) => ({ topic: 'in', partition, value }))));
+    await t.wait(500);
+  }
+  await first.runs(4);
+  await t.wait(2_000);
+  expect(await values(t)).toEqual(range(12).map(() => 2));
+});
+
+test('an idle window does not close while an earlier window holds a result for it', async () => {
+  const t = await setUp({ in: 1, out: 1 });
+  const start = hoursAgo(t, 1);
+  t.launch((app) =>
+    events(app)
+      .groupByKey()
+      .window(tumbling({ seconds: 1 }))
+      .aggregate('seconds', count())
+      .final()
+      .groupBy(() => 'all')
+      .window(tumbling({ seconds: 2, idle: { seconds: 1 } }))
+      .aggregate('pairs', count())
+      .final()
+      .map(({ value }) => value)
+      .to('out'),
+  );
+  for (const times of [[0, 1000], [2000]]) {
+    await write(
+      t,
+      'in',
+      times.map((ms) => ({ id: 'a', at: start + ms })),
+    );
+    await t.wait(5_000);
+  }
+  expect(await values(t)).toEqual([2]);
 });
 
 test.each([
