@@ -79,4 +79,8 @@ export const TIERS = {
   ),
   /** Power losses destroy the last complete replica of records that are already uploaded. */
   tierUncleanElections: tiered(several(fc.constant({ kind: 'blackout' }), 300), { unsynced: 150 }),
+  /** One byte of a single node's data, its tiered objects or its backup is corrupt. It is backed up and restored. */
+  corruptionDrills: aPlan(fc.constant([])).map(
+    (plan): Plan => ({ ...plan, pausesMs: { corruptionDrill: 1 } }),
+  ),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

@@ -3,6 +3,7 @@ import { BACKUP_BUGS } from './backups.ts';
 import { CLIENT_BUGS } from './clients.ts';
 import { COMPACTION_BUGS } from './compaction.ts';
 import { CONTENDED_BUGS } from './contended.ts';
+import { DRILL_BUGS } from './drills.ts';
 import { GROUP_BUGS } from './groups.ts';
 import { LOGIN_BUGS } from './logins.ts';
 import { LOOKUP_BUGS } from './lookups.ts';
@@ -37,6 +38,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...SUBSCRIPTION_BUGS,
   ...LOOKUP_BUGS,
   ...TIER_BUGS,
+  ...DRILL_BUGS,
   ...STREAM_BUGS,
   ...QUORUM_RECOVERY_BUGS,
 ];

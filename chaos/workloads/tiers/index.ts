@@ -7,6 +7,7 @@ import { remoteLogIn } from '../../../src/metadata/sections/remote-logs.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';
 import { ConsumerLoop } from '../consumer-loop.ts';
+import { corruptionDrill } from '../drills/corruption-drill.ts';
 import { ProducerLoop } from '../producer-loop.ts';
 import { SideTopic } from '../side-topic.ts';
 import { type Part, together, type WorkloadContext, type WorkloadKind, type WorkTopic } from '../workload.ts';
@@ -167,4 +168,5 @@ export const TIER_WORKLOADS: readonly WorkloadKind[] = [
   { name: 'tiersSized', pausesMs: [], start: sized },
   { name: 'tiersFuture', pausesMs: [], start: future },
   { name: 'tiersToggled', pausesMs: [], start: toggled },
+  corruptionDrill,
 ];

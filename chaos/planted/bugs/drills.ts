@@ -1,0 +1,55 @@
+import type { PlantedBug } from '../planted-bug.ts';
+
+/** Bugs that show only when data is corrupt, a cluster is copied, or an object store fails. */
+export const DRILL_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'drills: salvage leaves no gap',
+    row: 'no reader skips corrupt records unnoticed',
+    file: 'src/log/log-salvage.ts',
+    replace: "await writeGap(disk, directory, gap, 'gap');",
+    by: 'void gap;',
+    scenario: 'corruptionDrills',
+    seedsMax: 60,
+    trips: 'records lost outside the named gaps',
+  },
+  {
+    name: 'drills: salvage drops the rest of the segment',
+    row: 'corruption costs only the corrupt range',
+    file: 'src/log/log-salvage.ts',
+    replace: 'const next = await this.#findNext(head);',
+    by: 'const next = undefined;',
+    scenario: 'corruptionDrills',
+    seedsMax: 60,
+    trips: 'gap larger than the corruption',
+  },
+  {
+    name: 'drills: copy deletes the objects of its original',
+    row: 'a volume snapshot deleted the tiered objects of its original',
+    file: 'src/tiering/ownership.ts',
+    replace: "hasCopy ? 'copy' :",
+    by: "false ? 'copy' :",
+    scenario: 'corruptionDrills',
+    seedsMax: 60,
+    trips: 'a copy deleted',
+  },
+  {
+    name: 'drills: prune trusts a corrupt backup',
+    row: 'prune deleted the only valid backup',
+    file: 'src/backup/retention.ts',
+    replace: 'if (!lineage.isVerified) return',
+    by: 'if (false) return',
+    scenario: 'corruptionDrills',
+    seedsMax: 60,
+    trips: 'the last valid backup was pruned',
+  },
+  {
+    name: 'drills: listing not retried',
+    row: 'two seconds of status 503 ended verify and prune',
+    file: 'src/object-store/retrying-store.ts',
+    replace: 'yield* await whileUnavailable(retries, options?.signal, async () => {',
+    by: 'yield* await Promise.resolve().then(async () => {',
+    scenario: 'corruptionDrills',
+    seedsMax: 60,
+    trips: 'a short outage',
+  },
+];
