@@ -1,11 +1,11 @@
 /**
  * `make bench ONLY=streams [PARTS=q1,q3,q5,q7,q8,q11,footprint,takeover] [SCALE=1]`: compares `odradek/streams`
  * with Kafka Streams on one single-node cluster. Requires Linux, a JDK and Maven. `SCALE` multiplies the numbers
- * of events and keys.
+ * of events and keys. `BASELINE=DIRECTORY` compares with a built checkout of another version instead.
  *
  * Both libraries process JSON exactly once on one thread, and commit every 100 ms. Every run must produce the
- * results of a batch computation and drop no record. The Nexmark topic has one partition, so that repartitioning
- * a backlog makes no record late. q8 joins within 10 s instead of within a tumbling window.
+ * results of a batch computation and drop no record. The Nexmark topic has one partition, because Kafka Streams
+ * drops records as late when it repartitions a backlog of several. q8 joins within 10 s instead of within a tumbling window.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { markdownTable } from '../../docs/generate/markdown.ts';
@@ -28,6 +28,7 @@ const SAMPLE = 100;
 type Target = readonly [of: 'ratio' | 'Odradek', bound: 'at least' | 'at most', limit: number];
 
 const parts = process.env.PARTS ? process.env.PARTS.split(',') : PARTS;
+const baseline = process.env.BASELINE;
 const scale = Number(process.env.SCALE || 1);
 if (!(parts.every((part) => PARTS.includes(part)) && scale >= 0.01)) {
   console.error(`PARTS is a list of ${PARTS.join(', ')}. SCALE is at least 0.01.`);
@@ -37,7 +38,7 @@ if (!(parts.every((part) => PARTS.includes(part)) && scale >= 0.01)) {
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
 
 const { cluster, dir } = await temporaryCluster([], 1);
-const libraries = librariesOf(cluster, dir);
+const libraries = librariesOf(cluster, dir, baseline);
 await cluster.up();
 const harness = new Harness(new Odradek({ bootstrap: cluster.bootstrap }));
 const rows = new Map<string, { readonly figures: number[]; readonly target: Target | undefined }>();
@@ -76,7 +77,7 @@ async function nexmark(queries: readonly string[]): Promise<void> {
         report(library, `Nexmark ${query}, events per CPU second`, events / cpuSeconds, [
           'ratio',
           'at least',
-          1,
+          baseline ? 0.85 : 1,
         ]);
       }
   for (const worker of workers) await worker.exit();

@@ -23,20 +23,27 @@ interface Status {
 
 const TICKS_PER_SECOND = 100;
 
-/** Returns Odradek and Kafka Streams. Java is compiled here, so that no measurement includes `javac`. */
-export function librariesOf(cluster: LocalCluster, dir: string): Library[] {
+const odradekIn = (name: string, checkout: string, cluster: LocalCluster): Library => ({
+  name,
+  spawn: (heap) =>
+    new Worker(process.execPath, [
+      ...(heap ? [`--max-heap-size=${heap}`] : []),
+      join(checkout, 'test/bench/streams/odradek.mjs'),
+      `${cluster.bootstrap}`,
+    ]),
+});
+
+/**
+ * Returns Odradek and Kafka Streams. Java is compiled here, so that no measurement includes `javac`.
+ * @param baseline A built checkout of Odradek, which replaces Kafka Streams
+ */
+export function librariesOf(cluster: LocalCluster, dir: string, baseline?: string): Library[] {
+  const ours = odradekIn('Odradek', '.', cluster);
+  if (baseline) return [ours, odradekIn('Baseline', baseline, cluster)];
   const classPath = `${kafkaClassPath()}:${dir}`;
   execFileSync('javac', ['-proc:none', '-cp', classPath, '-d', dir, 'test/bench/streams/Queries.java']);
   return [
-    {
-      name: 'Odradek',
-      spawn: (heap) =>
-        new Worker(process.execPath, [
-          ...(heap ? [`--max-heap-size=${heap}`] : []),
-          'test/bench/streams/odradek.mjs',
-          `${cluster.bootstrap}`,
-        ]),
-    },
+    ours,
     {
       name: `Kafka Streams ${kafkaVersion}`,
       spawn: (heap) =>
