@@ -14,7 +14,13 @@ import { decodeState, defaultsOf, encodeState, isRecord } from './codec.ts';
 export type ScalarKey = string | number | bigint | boolean | null | undefined;
 
 /** A key: a scalar, or bytes, an object or an array that a state store can hold. */
-export type Key = ScalarKey | Readonly<Record<string, unknown>> | (object & { readonly then?: never });
+export type Key =
+  | ScalarKey
+  | Readonly<Record<string, unknown>>
+  | (object & {
+      /** A promise is not a key. */
+      readonly then?: never;
+    });
 
 /** Starts a key that is encoded like state. Unicode reserves this character and the next for internal use. */
 const MARK = '\uFDD0';
