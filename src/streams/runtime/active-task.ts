@@ -19,6 +19,8 @@ import type { Writer } from './writer.ts';
 
 /** A task processes records for this long before other tasks get a turn. */
 const SLICE_MS = 10;
+/** A pause of an input is normal during a backlog or failover, but not for this long. */
+const LONG_PAUSE_MS = 30_000;
 
 /**
  * Why a task stopped processing: it has nothing to do, its turn is over, or it waits for an input or another task.
@@ -225,8 +227,22 @@ export class ActiveTask {
       if (!clock.isAheadOf(floors[i] as number)) return isWaiting;
       isAhead = true;
     }
-    this.isAhead ||= isAhead;
+    if (isAhead) this.#notePause(input);
     return isWaiting || isAhead;
+  }
+
+  #notePause(input: Input): void {
+    const { cluster, telemetry } = this.#context;
+    const nowMs = cluster.runtime.clock.monotonicMs();
+    this.isAhead = true;
+    input.aheadSinceMs ??= nowMs;
+    if (nowMs < input.aheadSinceMs + LONG_PAUSE_MS) return;
+    input.aheadSinceMs = nowMs;
+    telemetry.warn(
+      { topic: input.topic, partition: input.partition },
+      'A partition is paused, because its event time is far ahead of another input. Look for the task with the ' +
+        'lowest eventTime in app.metrics(), and check its lag and the timestamps of its records',
+    );
   }
 
   #catchUp(route: Route): CatchUp {

@@ -40,6 +40,8 @@ export class Input implements TopicPartition {
   committedTime = '';
   /** The event time of `head`, once it has been determined. */
   headTimestamp: number | undefined;
+  /** When `head` began to wait for slower peers. */
+  aheadSinceMs: number | undefined;
   #queue: PolledRecord[] = [];
   #next = 0;
 
@@ -93,6 +95,7 @@ export class Input implements TopicPartition {
     this.offset = record.offset + 1;
     this.leaderEpoch = record.leaderEpoch;
     this.headTimestamp = undefined;
+    this.aheadSinceMs = undefined;
     // The records are views of a fetch response, which an idle partition should not retain.
     if (this.#next === this.#queue.length) this.append([]);
     return record;

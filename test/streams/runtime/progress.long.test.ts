@@ -80,7 +80,7 @@ test('the state of a join stays bounded while one input is far ahead of the othe
     const batch = keys(10_000).map((key, i) => ({ topic: 'in', key, value: `${start + first + i}` }));
     await t.run(t.producer.sendMany(batch));
   }
-  const { app, processed } = t.launch((app) =>
+  const { app, processed, warnings } = t.launch((app) =>
     times(app)
       .join('pairs', times(app, 'slow'), () => 1, { within: 10 })
       .to('out'),
@@ -91,9 +91,12 @@ test('the state of a join stays bounded while one input is far ahead of the othe
   });
   for (const key of keys(8)) {
     await t.send([key], start + Number(key), 'slow');
-    await t.wait(1_000);
+    await t.wait(4_500);
   }
   expect(app.metrics().recordsProcessed).toBeLessThan(51_000);
+  expect(warnings).toMatchObject([
+    { message: expect.stringContaining('is paused'), fields: { topic: 'in', partition: 0 } },
+  ]);
   // The slow input now becomes idle, which releases the other.
   await processed(LEAD + 8);
   expect(await t.read()).toHaveLength(8);
