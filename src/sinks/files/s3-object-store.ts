@@ -8,7 +8,7 @@ import {
   PutObjectCommand,
   type S3Client,
 } from '@aws-sdk/client-s3';
-import type { S3Settings } from '../../object-store/location.ts';
+import type { StoreSettings } from '../../object-store/location.ts';
 import { createS3Client } from '../../object-store/s3-client.ts';
 import { describeFailure, isMisconfigured, statusOf } from '../../object-store/s3-errors.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -20,7 +20,7 @@ import type { Metadata, WriteOnceStore } from './write-once-store.ts';
 /** The names of directory buckets (S3 Express One Zone) and of their access points, as the SDK recognizes them. */
 const DIRECTORY_BUCKET = /--xa?-s3$/;
 
-interface BucketSettings extends S3Settings {
+interface BucketSettings extends Omit<StoreSettings, 'url'> {
   readonly bucket: string;
 }
 
@@ -32,12 +32,14 @@ export class S3ObjectStore implements WriteOnceStore {
   readonly #client: S3Client;
   readonly #bucket: string;
   readonly #contentType: string;
+  readonly #encryption;
   readonly #request;
 
   constructor(settings: BucketSettings, contentType: string) {
     this.#client = createS3Client(settings);
     this.#bucket = settings.bucket;
     this.#contentType = contentType;
+    this.#encryption = { ServerSideEncryption: settings.sse, SSEKMSKeyId: settings.sseKmsKeyId };
     this.#request = bucketRequester(settings.bucket, rejectionOf);
   }
 
@@ -91,6 +93,7 @@ export class S3ObjectStore implements WriteOnceStore {
       Body,
       ContentLength: content.bytes,
       ...checksum,
+      ...this.#encryption,
       ContentType: this.#contentType,
       Metadata: { ...metadata },
       IfNoneMatch: '*',

@@ -1,4 +1,6 @@
 import * as z from 'zod';
+import { ENCRYPTIONS } from '../../object-store/location.ts';
+import { SinkError } from '../errors.ts';
 import { kindOf, loadPeerDependency } from '../kind.ts';
 import { contentTypeOf } from './directory.ts';
 import { fileKeys, previewOf } from './settings.ts';
@@ -19,6 +21,17 @@ const keys = {
     .describe(
       'Puts the bucket name in the URL path instead of the host name; if `endpoint` is set, the sink tries the path first and then the host name',
     ),
+  sse: z
+    .enum(ENCRYPTIONS)
+    .optional()
+    .describe(
+      'The server-side encryption to request: `AES256` (SSE-S3), `aws:kms` (SSE-KMS) or `aws:kms:dsse`; defaults to that of the bucket',
+    ),
+  sseKmsKeyId: z
+    .string()
+    .min(1)
+    .optional()
+    .describe('The id, alias or ARN of the KMS key for `sse`; defaults to the AWS managed key'),
   ...fileKeys,
 };
 
@@ -26,6 +39,8 @@ const keys = {
 export const s3 = kindOf({
   keys,
   async open(settings, logger) {
+    if (settings.sseKmsKeyId !== undefined && !settings.sse?.startsWith('aws:kms'))
+      throw new SinkError('INVALID_CONFIG', 'sseKmsKeyId requires sse to be aws:kms or aws:kms:dsse');
     const { S3ObjectStore } = await loadPeerDependency(
       '@aws-sdk/client-s3',
       () => import('./s3-object-store.ts'),

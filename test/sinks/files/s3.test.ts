@@ -22,7 +22,7 @@ const SESSION = `<CreateSessionResult><Credentials><SessionToken>t</SessionToken
 type Quirk = 'overwrites' | 'drops metadata' | 'allows topics/orders/ only' | 'forbids deletes';
 
 /** Opens a sink on a minimal S3 server. `objects` has the headers with which each object was put. */
-async function open(bucket: string, quirk?: Quirk) {
+async function open(bucket: string, quirk?: Quirk, extra: object = {}) {
   const objects = new Map<string, IncomingHttpHeaders>();
   const endpoint = await serve(({ method, headers }, response, url) => {
     const key = decodeURIComponent(url.pathname).replace(/^\/[^/]+\/*/, '');
@@ -49,7 +49,7 @@ async function open(bucket: string, quirk?: Quirk) {
   });
   const warn = vi.fn();
   const config = { topics: 'orders', group: 'g', compression: 'none', region: 'us-east-1', bucket, endpoint };
-  const store = await s3.open(checkedSettings(s3.keys, config), { ...silentLogger, warn });
+  const store = await s3.open(checkedSettings(s3.keys, { ...config, ...extra }), { ...silentLogger, warn });
   const partition = new Group().partition();
   await store.write(partition, recordsOf(0, 1));
   await store.finish?.(partition);
@@ -75,6 +75,16 @@ test.each([
     code: 'STORE_REFUSES',
     message: expect.stringContaining(cause),
   });
+});
+
+test('uploads request the configured encryption', async () => {
+  expect(
+    (await open('archive', undefined, { sse: 'aws:kms', sseKmsKeyId: 'alias/sink' })).headers,
+  ).toMatchObject({
+    'x-amz-server-side-encryption': 'aws:kms',
+    'x-amz-server-side-encryption-aws-kms-key-id': 'alias/sink',
+  });
+  await expect(open('archive', undefined, { sseKmsKeyId: 'alias/sink' })).rejects.toThrow('requires sse');
 });
 
 test('a sink without permission for the probe file warns and runs', async () => {
