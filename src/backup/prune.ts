@@ -3,7 +3,7 @@
  * writes a checkpoint before it uploads or relies on any object.
  */
 
-import type { ObjectStore } from '../object-store/object-store.ts';
+import { isStoreError, type ObjectStore } from '../object-store/object-store.ts';
 import { assert } from '../platform/assert.ts';
 import { forEachConcurrently } from '../platform/worker-pool.ts';
 import {
@@ -75,7 +75,10 @@ export async function pruneBackups(store: ObjectStore, options: PruneOptions): P
   const newest = catalog.findLast(({ kind, id }) => kind === 'manifest' && !ids.includes(id));
   assert(!newest || !expired.includes(newest), 'retention keeps the newest complete backup', newest);
   if (!isDryRun && expired.length > 0 && expired.length === catalog.length)
-    await store.put(EMPTIED, new Uint8Array(1));
+    await store.put(EMPTIED, new Uint8Array(1)).catch((error: unknown) => {
+      // A policy that requires an encryption header only makes the next backup need `--new-location`.
+      if (!isStoreError(error, 'denied')) throw error;
+    });
   // Manifests are deleted before their objects, so that every listed backup can be restored.
   if (!isDryRun) for (const { name } of expired) await store.delete(name);
   // Objects are listed before their references, so that the checkpoint of a new object's backup is seen.

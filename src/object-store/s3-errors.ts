@@ -15,7 +15,6 @@ const TRANSIENT = new Set([
   'RequestTimeTooSkewed',
   'XAmzContentSHA256Mismatch',
 ]);
-const STALE_CREDENTIALS = new Set(['ExpiredToken', 'InvalidToken', 'TokenRefreshRequired']);
 const TRANSIENT_STATUSES = new Set([408, 409, 429, 499]);
 const REMEDIES: ReadonlyMap<number, string> = new Map([
   [301, 'set the region of the bucket'],
@@ -31,9 +30,8 @@ export function statusOf(error: unknown): number {
   return (error as { $metadata?: { httpStatusCode?: number } }).$metadata?.httpStatusCode ?? 0;
 }
 
-/** Whether the server may accept the request with newer credentials. */
-export const rejectsCredentials = (error: unknown): boolean =>
-  [401, 403].includes(statusOf(error)) || STALE_CREDENTIALS.has(asError(error).name);
+/** Whether the server may accept the request with newer credentials. An expired token gets 400, without a name after HEAD. */
+export const rejectsCredentials = (error: unknown): boolean => [400, 401, 403].includes(statusOf(error));
 
 /** Whether an HTTP status means that the endpoint, region, bucket or credentials are wrong. */
 export const isMisconfigured = (status: number): boolean => REMEDIES.has(status);

@@ -31,7 +31,11 @@ test('an empty location is accepted only if it never held a backup of the cluste
   await t.backUp({ store: Object.assign(new MemoryObjectStore(), { location: 'another' }) });
   const { id } = await t.backUp({ isNewLocation: true });
   await pruneBackups(t.store, { nowMs: 0, ids: [id] });
-  await t.backUp();
+  const last = await t.backUp();
+  t.store.before = ({ operation, name }) => {
+    if (operation === 'put') throw new ObjectStoreError('denied', name, 'HTTP 403');
+  };
+  expect((await pruneBackups(t.store, { nowMs: 0, ids: [last.id] })).removed).toEqual([last.id]);
 });
 
 test.each(['missing', 'archived', 'corrupt'])(
