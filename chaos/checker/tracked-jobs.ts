@@ -24,6 +24,8 @@ export interface JobHistory {
   /** The status after the run. */
   status?: JobStatus | undefined;
   isDeadLetter?: boolean;
+  /** True if its dead letter may have been redriven, so that `failed` was not final. */
+  isRedriven?: boolean;
 }
 
 /** Returns the rule that a job breaks, and a description. */
@@ -60,7 +62,9 @@ function checkStatus(job: JobHistory): string | undefined {
   if (job.sharesId)
     return added?.duplicate === false && succeededAt === undefined && !isDeadLetter ? 'was lost' : undefined;
   if (!status) return added || job.starts.length > 0 ? 'has no status' : undefined;
-  const other = finalStates.find((state) => state !== status.state);
+  const other = finalStates.find(
+    (state) => state !== status.state && !(job.isRedriven && state === 'failed'),
+  );
   if (other) return `was ${other}, and is now ${status.state}`;
   if (status.state === 'failed') return isDeadLetter ? undefined : 'failed without a dead letter';
   if (status.state === 'cancelled') return undefined;

@@ -26,10 +26,12 @@ const JOB_MS = 100;
 const AWAY_MS_MAX = 2_000;
 /** The mean time between two crashes of a worker. */
 const CRASH_MS = 5_000;
+const REDRIVE_MS = 3_000;
 
 export const TRACKED_JOB_SITUATIONS = [
   'duplicate of an unfinished job',
   'tracked job cancelled',
+  'tracked job redriven',
   'parent read the results of its children',
   'parent failed with its child',
 ] as const;
@@ -62,6 +64,10 @@ class TrackedJobs implements Workload {
     this.killable = workers.map((worker) => ({ crash: () => this.#crash(worker) }));
     for (const worker of workers) this.#work(worker);
     this.#repeat(context.pauseMs, () => this.#act());
+    // A redrive deletes records. The checker notices if that loses a dead letter.
+    for (const topic of [`dlq.${QUEUE}`, `dlq.${QUEUE}.removed`])
+      context.recorder.deletesBefore({ topic, partition: 0 }, Number.MAX_SAFE_INTEGER);
+    this.#repeat(REDRIVE_MS, () => this.#redrive());
     this.#repeat(CRASH_MS, async () => context.random.pick(this.killable).crash());
   }
 
@@ -177,6 +183,18 @@ class TrackedJobs implements Workload {
     const status = await this.#queue.getJob(id);
     if (!status) job.finalStates.push('missing');
     else if (status.finishedAt !== undefined) job.finalStates.push(status.state);
+  }
+
+  /** Leaves flows alone, because a redriven parent waits for as long as one of its children is dead. */
+  async #redrive(): Promise<void> {
+    const { letters } = await this.#queue.deadLetters.list({ limit: 1_000 });
+    const jobs = letters.flatMap(({ id }) => this.#jobs.get(id) ?? []);
+    const job = jobs.find(({ children, isRedriven }) => children.length === 0 && !isRedriven);
+    if (!job) return;
+    job.isRedriven = true;
+    this.#trace(`redriving ${job.name}`);
+    await this.#queue.deadLetters.redrive({ ids: [job.name] });
+    this.#note('tracked job redriven');
   }
 
   #crash(worker: ClientMachine): void {
