@@ -33,6 +33,12 @@ function mayBeRounded(text: string): boolean {
     if (!isDigitOrPoint(text.charCodeAt(at))) continue;
     let start = at;
     while (start > 0 && isDigitOrPoint(text.charCodeAt(start - 1))) start--;
+    // Most runs are timestamps, which end before this position.
+    const probe = start + RUN_MIN - 2;
+    if (probe > at && probe < text.length && !isDigitOrPoint(text.charCodeAt(probe))) {
+      at = probe;
+      continue;
+    }
     while (at + 1 < text.length && isDigitOrPoint(text.charCodeAt(at + 1))) at++;
     if (at - start >= RUN_MIN - 2 && text[start - 1] !== '"') {
       const isScaled = text[at + 1] === 'e' || text[at + 1] === 'E';

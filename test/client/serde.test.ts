@@ -68,3 +68,11 @@ test.each([
   for (const value of [{ order: { extra: lost } }, new Order()])
     expect(() => json().serialize(value, 't')).toThrow(/^the field "extra": /);
 });
+
+test('json finds the shortest rounded integer at any position, and after a number of any length', () => {
+  for (let padding = 0; padding < 17; padding++)
+    for (let digits = 1; digits < 17; digits++) {
+      const encoded = `${' '.repeat(padding)}[${'1'.repeat(digits)},9007199254740993]`;
+      expect(json<unknown[]>().deserialize(string.serialize(encoded, ''), '')[1]).toBe(9007199254740993n);
+    }
+});

@@ -1,18 +1,17 @@
 /** Sends records through an internal topic, so that all records of a key reach the same task. */
 
-import { string } from '../../client/serde.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { originOf, type Repartitioned } from '../errors.ts';
 import { decodeState, encodeState } from '../state/codec.ts';
 import { idOfToken } from '../state/keys.ts';
-import { packState, unpackState } from '../state/packing.ts';
+import { packState, textOf, unpackState } from '../state/packing.ts';
 import { NO_HEADERS, utf8 } from '../topology/context.ts';
 import type { Graph } from '../topology/graph.ts';
 import type { Operator, Port, Source } from '../topology/node.ts';
 import type { RawRecord } from '../topology/types.ts';
 
-/** Names the input record, for errors. */
-const ORIGIN_HEADER = '__streams.origin';
+/** Names the input record, for errors. Nearly every record has it, so the name is short. */
+const ORIGIN_HEADER = '__in';
 /** Holds the token of a key if it differs from the ID, which is the key of the record. */
 const KEY_HEADER = '__streams.key';
 
@@ -37,15 +36,18 @@ export function repartition(graph: Graph, input: Port, name: string, options: Re
   return graph.add({ label: 'source', inputs: [], source, operator: (_, emit) => [emit] });
 }
 
+const plus = (headers: readonly RecordHeader[], header: RecordHeader): RecordHeader[] =>
+  headers.length === 0 ? [header] : [...headers, header];
+
 function writer(topic: string, { partitionOf }: RepartitionOptions): Operator {
   return (context) => [
     (token, value, timestamp) => {
       const id = token === null ? null : idOfToken(token);
       const bytes = value === null ? null : packState(encodeState(value));
       const origin = context.detached ? null : originOf(context.record);
-      const headers: RecordHeader[] = [...context.headers];
-      if (origin) headers.push({ key: ORIGIN_HEADER, value: origin });
-      if (id !== token) headers.push({ key: KEY_HEADER, value: utf8(token as string) });
+      let { headers } = context;
+      if (origin) headers = plus(headers, { key: ORIGIN_HEADER, value: origin });
+      if (id !== token) headers = plus(headers, { key: KEY_HEADER, value: utf8(token as string) });
       try {
         context.host.send(
           topic,
@@ -64,21 +66,18 @@ function writer(topic: string, { partitionOf }: RepartitionOptions): Operator {
 
 /** Moves the internal headers into fields, so that neither application code nor an output topic sees them. */
 function unwrap(record: Received): void {
-  let own: RecordHeader[] | undefined;
-  record.origin = null;
-  for (const header of record.headers) {
-    if (header.key === ORIGIN_HEADER) record.origin = header.value;
-    else if (header.key === KEY_HEADER && header.value) record.token = string.deserialize(header.value, '');
-    else if (own) own.push(header);
-    else own = [header];
-  }
-  (record as { headers: unknown }).headers = own ?? NO_HEADERS;
+  const { headers } = record;
+  let own = headers.length;
+  if (own > 0 && headers[own - 1].key === KEY_HEADER)
+    record.token = textOf(headers[--own].value as Uint8Array);
+  record.origin = own > 0 && headers[own - 1].key === ORIGIN_HEADER ? headers[--own].value : null;
+  (record as { headers: unknown }).headers = own === 0 ? NO_HEADERS : headers.slice(0, own);
 }
 
 function decode(record: Received): ReturnType<Source['decode']> {
   if (record.origin === undefined) unwrap(record);
   return {
-    key: record.token ?? (record.key && string.deserialize(record.key, '')),
+    key: record.token ?? (record.key && textOf(record.key)),
     value: record.value && decodeState(unpackState(record.value)),
     timestamp: record.timestamp,
   };

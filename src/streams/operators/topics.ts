@@ -5,6 +5,7 @@ import { partitionOfKey } from '../../protocol/murmur2.ts';
 import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
 import { idOfToken, isEncoded, type Key, keyFrom, tokenOf, wellFormed } from '../state/keys.ts';
+import { textOf } from '../state/packing.ts';
 import { keyValueReader } from '../state/queries.ts';
 import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
 import { checkName } from '../topology/graph.ts';
@@ -45,9 +46,9 @@ export function timeOf(time: number | Date): number {
 }
 
 const textKeys: Deserializer<string> = {
-  deserialize(bytes, topic) {
+  deserialize(bytes) {
     try {
-      return string.deserialize(bytes, topic);
+      return textOf(bytes);
     } catch (cause) {
       throw new TypeError('the key is not UTF-8 text; set the option key to its serde, or to bytes', {
         cause,

@@ -5,13 +5,22 @@
 
 import { string } from '../../client/serde.ts';
 import { readUint32, writeInt32 } from '../../protocol/bytes.ts';
+import { readUtf8 } from '../../protocol/utf8.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
 import { HEX_BYTES_MAX } from './codec.ts';
 
 /** Precedes the length of raw bytes. It never occurs in UTF-8. */
 const RAW = 0xff;
 const HEADER_BYTES = 5;
+const SHORT_BYTES_MAX = 16;
 const BASE64 = /(?<=\{"\$":\["base64",")([^"]*)/;
+
+/** Decodes UTF-8 strictly. For a short key or number, the call of a TextDecoder costs more than the decoding. */
+export function textOf(bytes: Uint8Array): string {
+  let bits = bytes.length > SHORT_BYTES_MAX ? 0x80 : 0;
+  for (let i = 0; bits < 0x80 && i < bytes.length; i++) bits |= bytes[i];
+  return bits < 0x80 ? readUtf8(bytes) : string.deserialize(bytes, '');
+}
 
 export function packState(text: string): Uint8Array {
   if (text.length <= HEX_BYTES_MAX || text[0] !== '$') return string.serialize(text, '');
@@ -33,7 +42,7 @@ export function packState(text: string): Uint8Array {
 
 /** @throws TypeError if the bytes are not the result of `packState` */
 export function unpackState(bytes: Uint8Array): string {
-  if (bytes.length <= HEX_BYTES_MAX) return string.deserialize(bytes, '');
+  if (bytes.length <= HEX_BYTES_MAX) return textOf(bytes);
   let text = '';
   let at = 0;
   for (let header = bytes.indexOf(RAW); header >= 0; header = bytes.indexOf(RAW, at)) {

@@ -44,6 +44,9 @@ export class OperatorTask implements Task {
   readonly #context: TaskContext;
   readonly #time: TaskTime;
   readonly #readers = new Map<string, Reader[]>();
+  /** Each record is looked up three times, and most tasks have one input. */
+  #lastTopic = '';
+  #lastReaders: readonly Reader[] = [];
   readonly #stores: readonly StoreSpec[];
   readonly #advancing: readonly Hooks[];
   /** Set while a record whose timestamp is too far ahead passes through the stateless operators. */
@@ -64,11 +67,10 @@ export class OperatorTask implements Task {
       context.time = this.#time.of(node);
       const handlers = node.operator(context, ...(targets.get(node) ?? []).map(fanOut));
       for (const [i, port] of [...node.inputs.entries()].reverse()) {
-        const handler = keepsTime(node) ? this.#checkingTime(handlers[i]) : handlers[i];
         const skipsAbsent = port.node.derivesTable && !needsAbsentRows(node, i);
         targets
           .get(port.node)
-          ?.[port.index].unshift(context.guard(skipsAbsent ? ofExistingRows(handler) : handler));
+          ?.[port.index].unshift(this.#guard(node, skipsAbsent ? ofExistingRows(handlers[i]) : handlers[i]));
       }
       const { source } = node;
       if (source === undefined) continue;
@@ -248,10 +250,17 @@ export class OperatorTask implements Task {
     );
   }
 
-  #checkingTime(operator: Emit): Emit {
+  /** Like `TaskContext.guard`, but also stops a timestamp that is too far ahead at a node that would keep it. */
+  #guard(node: Node, operator: Emit): Emit {
+    const context = this.#context;
+    if (!keepsTime(node)) return context.guard(operator);
     return (key, value, timestamp, old, oldTimestamp) => {
-      if (this.#rejection) throw this.#rejection;
-      operator(key, value, timestamp, old, oldTimestamp);
+      try {
+        if (this.#rejection) throw this.#rejection;
+        operator(key, value, timestamp, old, oldTimestamp);
+      } catch (error) {
+        context.operatorFailed(error, key, value, timestamp);
+      }
     };
   }
 
@@ -265,8 +274,11 @@ export class OperatorTask implements Task {
   }
 
   #readersOf({ topic }: RawRecord): readonly Reader[] {
+    if (topic === this.#lastTopic) return this.#lastReaders;
     const readers = this.#readers.get(topic);
     if (readers === undefined) throw new Error(`the task does not read the topic ${topic}`);
+    this.#lastTopic = topic;
+    this.#lastReaders = readers;
     return readers;
   }
 }
