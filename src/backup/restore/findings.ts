@@ -118,7 +118,7 @@ function examineLeftOut(
     );
   if (
     manifest.clusterId !== target.clusterId &&
-    image.topicIds.has(SCHEMAS_TOPIC) &&
+    manifest.topics.some(({ name }) => name === SCHEMAS_TOPIC) &&
     !selected.has(SCHEMAS_TOPIC)
   )
     findings.warnings.push(

@@ -2,6 +2,7 @@
 
 import { inOrder } from '../../metadata/in-order.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { DescribeTopicOrigins } from '../../protocol/messages/restore.ts';
 import type { Contents } from './contents.ts';
 import { type GroupPlan, isSinkIn, type Position } from './group-plan.ts';
@@ -119,7 +120,7 @@ export async function planOffsets(
     );
   if (foreign.size > 0)
     losses.push(
-      `These topics are not those of the backup, so the offsets may refer to other records and skip them: ${listOf([...foreign].sort())}`,
+      `These topics were recreated, or restored below feature level ${FEATURE_LEVEL.topicOrigins}, so the offsets may refer to other records and skip them: ${listOf([...foreign].sort())}`,
     );
   return { topics: [], groups, warnings, losses };
 }

@@ -43,15 +43,16 @@ export interface RestorePlan extends Contents {
   readonly gaps: readonly (Gap & { readonly topic: string; readonly partition: number })[];
 }
 
+/** The message of a `LossError`, without the losses. */
+export const REJECTION =
+  'the restore could lose records or skip work, so nothing was changed. To restore anyway, add --accept-loss.';
+
 /** A plan has losses that the operator has not accepted. */
 export class LossError extends RestoreError {
   readonly plan: RestorePlan;
 
   constructor(plan: RestorePlan) {
-    const losses = plan.losses.map((loss) => `\n- ${loss}.`).join('');
-    super(
-      `the restore could lose records or skip work, so nothing was changed:${losses}\nTo restore anyway, add --accept-loss.`,
-    );
+    super(`${REJECTION} ${plan.losses.join('. ')}`);
     this.plan = plan;
   }
 }

@@ -27,7 +27,7 @@ import {
 import { RestoreError, Target, type TargetOptions } from './target.ts';
 import type { TopicPlan } from './topic-plan.ts';
 
-export { LossError, planRestore, type RestorePlan } from './plan.ts';
+export { LossError, planRestore, REJECTION, type RestorePlan } from './plan.ts';
 
 /** Each large partition holds about 30 MiB in memory. */
 const LARGE_AT_ONCE = 4;

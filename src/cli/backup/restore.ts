@@ -5,6 +5,7 @@ import {
   LossError,
   listRestores,
   planRestore,
+  REJECTION,
   type RestorePlan,
   type RestoreResult,
   runRestore,
@@ -68,7 +69,8 @@ export async function restore(options: Arguments): Promise<void> {
           if (!(error instanceof LossError)) throw error;
           showPlan(error.plan, json);
           if (json) sayJson(summaryOf(error.plan, undefined));
-          throw error;
+          for (const loss of error.plan.losses) note(`loss: ${loss}`);
+          throw new Error(REJECTION);
         },
       );
       showPlan(plan, json);

@@ -56,6 +56,11 @@ test('a point in time can be inside a compressed batch, and a dry run changes no
       .sort()
       .join(''),
   ).toBe('00001111');
+  const tooEarly = ['restore', dir, '--topic', 't', '--overwrite', '--until', String(nowMs - 1)];
+  expect(await odradek(...tooEarly)).toMatchObject({
+    status: 1,
+    stderr: expect.stringMatching(/^odradek: loss: .* would empty t\nodradek: .*--accept-loss/m),
+  });
   expect(await odradek(...restore)).toMatchObject({
     status: 1,
     stderr: expect.stringContaining('--overwrite'),

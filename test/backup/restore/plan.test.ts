@@ -1,5 +1,7 @@
 /** The plan of a restore: what it predicts, what it rejects, and where consumers continue. */
 import { describe, expect, test } from 'vitest';
+import { createBackup } from '../../../src/backup/create.ts';
+import { verifyBackup } from '../../../src/backup/inspect.ts';
 import { segmentsOf } from '../../../src/backup/manifest.ts';
 import { runRestore } from '../../../src/backup/restore/restore.ts';
 import { string } from '../../../src/client/index.ts';
@@ -289,6 +291,34 @@ test('tiered topics are restored under any default retention, and an archive tha
   });
 });
 
+test('a backup is restored even if its topics would now reject their own records', async () => {
+  const strict = {
+    small: { 'max.message.bytes': 100 },
+    recent: { 'message.timestamp.before.max.ms': 1 },
+    keyed: { 'cleanup.policy': 'compact' },
+    typed: { 'confluent.value.schema.validation': true },
+  };
+  const store = await inCluster({}, async ({ admin, client, link, producer, store }) => {
+    for (const [topic, configs] of Object.entries({ ...strict, excluded: {} })) {
+      await admin.createTopic({ name: topic, partitions: 1 });
+      await producer.send({ topic, value: 'x'.repeat(500) });
+      await admin.alterConfigs({ topic }, configs);
+      await admin.alterOffsets('g', [at(topic, 1)]);
+    }
+    await client.queue('jobs', { partitions: 1, replicationFactor: 1 }).configure();
+    const { id } = await createBackup({ cluster: link, store, excludedTopics: ['excluded', 'dlq.jobs'] });
+    expect((await verifyBackup(store, id)).problems).toEqual([]);
+    return store;
+  });
+  const config = { topicDefaults: { replicationFactor: 1, minInsyncReplicas: 2 } };
+  await inCluster({ store, config }, async ({ admin, plan, read, restore }) => {
+    expect((await plan()).warnings).toEqual([expect.stringContaining('dlq.jobs, excluded')]);
+    await restore();
+    for (const topic of Object.keys(strict)) expect(await read(topic)).toHaveLength(1);
+    expect(await admin.fetchOffsets('g')).toHaveLength(4);
+  });
+});
+
 test('a drill starts with schedules paused, and delayed jobs still run', async () => {
   const options = { value: string, partitions: 1, replicationFactor: 1 };
   const store = await inCluster({}, async ({ client, backup, store }) => {
@@ -303,6 +333,9 @@ test('a drill starts with schedules paused, and delayed jobs still run', async (
     for (const each of world.nodes) each.wallOffsetMs += 2 * DAY_MS;
     await machine.sleep(120_000);
     expect(valuesOf(await read('jobs'))).toEqual(['delayed']);
+    expect((await admin.describeQueue('jobs')).problems).toEqual([
+      expect.stringContaining('schedules are paused'),
+    ]);
     await admin.alterConfigs({ topic: 'jobs.delayed' }, { 'delay.schedules.paused': false });
     await machine.sleep(3000);
     expect(valuesOf(await read('jobs'))).toEqual(['delayed', 'tick']);
@@ -381,6 +414,6 @@ test('users, ACLs, quotas and offsets are restored alone, even if all records ar
     expect(await offsets()).toEqual([2, 2]);
     await admin.deleteTopics(['t']);
     await write(scene, 't', numbers(0, 4));
-    await expect(plan({ only: ['offsets'] })).rejects.toThrow('not those of the backup');
+    await expect(plan({ only: ['offsets'] })).rejects.toThrow('were recreated');
   });
 });

@@ -108,6 +108,10 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
     problems.push(
       `Due jobs cannot enter the queue (${delays.blocked} blocked); see the log of the leader of ${topics.delayed}`,
     );
+  if (delays?.schedules && (await pausesSchedules(quick, topics.delayed).catch(ignoreFailure)))
+    problems.push(
+      `The schedules are paused; set delay.schedules.paused=false on the topic ${topics.delayed}`,
+    );
   const partitions = described.filter((each) => each !== undefined);
   const total = (state: 'waiting' | 'running' | 'retrying') =>
     partitions.reduce((sum, each) => sum + each[state], 0);
@@ -131,6 +135,11 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
 async function isPaused(calls: AdminCalls, group: string): Promise<boolean> {
   const configs = await calls.retry(() => describeConfigs(calls.cluster, { group }));
   return configs.some(({ name, value }) => name === 'share.paused' && value === 'true');
+}
+
+async function pausesSchedules(calls: AdminCalls, topic: string): Promise<boolean> {
+  const configs = await calls.retry(() => describeConfigs(calls.cluster, { topic }));
+  return configs.some(({ name, value }) => name === 'delay.schedules.paused' && value === 'true');
 }
 
 async function describeDelays(calls: AdminCalls, topic: string) {
