@@ -7,6 +7,7 @@ import { LOG_MESSAGE } from '../../chaos/log-messages.ts';
 import type { SimNode } from '../../chaos/sim/node.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
+import { acceptRecordLoss } from '../../src/client/admin/record-loss.ts';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { string } from '../../src/client/index.ts';
 import { writeAtomically } from '../../src/log/file-helpers.ts';
@@ -97,6 +98,16 @@ interface StoredData {
   };
   /** Two users, each of which wrote the first batch of the topic with its name, since format 11. */
   readonly owners?: Readonly<Record<'password' | 'service' | 'endUser' | 'transactionalId', string>>;
+  /** A paused queue with its topics, and the ids of a flow and of two tracked jobs, since format 12. */
+  readonly tracked?: Readonly<Record<'name' | 'flow' | 'finished' | 'waiting', string>> & {
+    readonly topics: readonly string[];
+  };
+  /** A restored topic, and the id of the topic that it continues, since format 12. */
+  readonly restored?: { readonly topic: string; readonly originId: string };
+  /** A topic whose only replica has a gap, and its other offsets, since format 12. */
+  readonly corrupt?: { readonly topic: string; readonly intact: readonly number[] };
+  /** The topics of a streams application with a repartition and an open window, since format 12. */
+  readonly clicks?: readonly string[];
   /** Base64 file contents by path, such as `node-1/node.json`. */
   readonly files: Readonly<Record<string, string>>;
 }
@@ -219,6 +230,9 @@ describe.each(FORMATS)('%s', (name) => {
       ...(data.streams?.topics ?? []),
       ...(data.queue?.topics ?? []),
       ...(data.visits ?? []),
+      ...(data.clicks ?? []),
+      ...(data.tracked?.topics ?? []),
+      ...(data.corrupt ? [data.corrupt.topic] : []),
       ...(data.indexed ? [data.indexed.topic] : []),
       ...(data.http ? [data.http.topic, '__event_cursors', '__idempotency_keys'] : []),
       ...(data.owners ? [data.owners.service, data.owners.endUser] : []),
@@ -349,6 +363,57 @@ describe.each(FORMATS)('%s', (name) => {
       expect(handled.sort()).toEqual(Object.entries(queue.attempts).sort());
       expect((await readAll(cluster, `dlq.${queue.name}`, 1)).records).toMatchObject([{ value: '"dead"' }]);
       expect(await world.settle(jobs.unschedule('leap-day'))).toBe(true);
+    });
+  const { tracked, restored, corrupt } = data;
+  if (data.clicks)
+    test('a streams application continues at its watermarks, with its keys', async () => {
+      const cluster = await reopened(data);
+      const { world, client } = cluster;
+      const app = dsl.streams(client, { applicationId: 'clicks' });
+      app
+        .stream<number>('clicks', { timestamp: (ms) => ms })
+        .groupBy(() => ({ site: 7n }))
+        .window(dsl.tumbling({ days: 1 }))
+        .aggregate('days', dsl.count())
+        .final()
+        .to('clicks-per-day');
+      const producer = client.producer();
+      for (const value of ['3', '86400002'])
+        await world.settle(producer.send({ topic: 'clicks', partition: 1, value }));
+      void app.run();
+      const [closed] = (await readAll(cluster, 'clicks-per-day', 1)).records;
+      expect(JSON.parse(closed?.value ?? '')).toMatchObject({ value: 3 });
+    });
+  if (tracked)
+    test('a paused queue keeps its statuses, unique ids, flows and schedules', async () => {
+      const { world, client } = await reopened(data);
+      const reports = client.queue<number, number>(tracked.name);
+      const statusOf = (id: string) => world.settle(reports.getJob(id));
+      reports.work(async ({ value }, { children }) =>
+        (await children()).reduce((sum, { result }) => sum + Number(result), value * 10),
+      );
+      await world.run(world.nowMs + 40_000);
+      expect(await statusOf(tracked.finished)).toMatchObject({ state: 'completed', result: 10 });
+      expect(await world.settle(reports.add(9, { jobId: tracked.waiting }))).toMatchObject({
+        duplicate: true,
+      });
+      await world.settle(reports.resume());
+      expect(await world.settle(reports.waitForJob(tracked.waiting))).toBe(40);
+      expect(await world.settle(reports.waitForJob(tracked.flow))).toBe(50);
+      const { value: schedule } = await world.settle(reports.schedules()[Symbol.asyncIterator]().next());
+      expect(schedule).toMatchObject({ id: 'daily', everyMs: 86_400_000 });
+    });
+  if (restored && corrupt)
+    test('a restored topic keeps its origin, and a gap remains until its loss is accepted', async () => {
+      const cluster = await reopened(data);
+      const { world, client, image } = cluster;
+      const topicId = image()?.topicByName(restored.topic)?.id ?? raise();
+      expect(image()?.topicOrigins.get(topicId)?.origins).toMatchObject([{ topicId: restored.originId }]);
+      await expect(readAll(cluster, corrupt.topic, 3)).rejects.toMatchObject({ code: 'CORRUPT_MESSAGE' });
+      const request = { topic: corrupt.topic, partition: 0, validateOnly: false };
+      await world.settle(acceptRecordLoss(client.attach({ closed: true, close() {} }), request));
+      const { records } = await readAll(cluster, corrupt.topic, 3);
+      expect(records.map(({ offset }) => offset)).toEqual(corrupt.intact);
     });
   if (schemas)
     test('a topic still validates its values, and its subject has its schema', async () => {

@@ -12,6 +12,7 @@
  * - a queue with finished, running, retrying, dead, delayed and scheduled jobs, and a rate limit
  * - a tiered topic with its objects, a segment checkpoint, a finished backup and the state of `odradek/streams`
  * - key indexes, producer ids that belong to principals, an idempotency key and the checkpoint of an event id
+ * - tracked jobs and a flow in a paused queue, a restored topic, a corrupt range, and watermarks behind a repartition
  * - a metadata snapshot followed by more entries
  *
  * Two nodes are killed, which leaves padding in their follower segments, and one shuts down gracefully.
@@ -20,7 +21,7 @@
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { Kafka } from 'kafkajs';
@@ -96,7 +97,37 @@ const stop = new AbortController();
 app.on('commit', () => app.metrics().recordsProcessed === 2 && stop.abort());
 await app.run({ signal: stop.signal });
 const visits = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.startsWith('visits'));
-execFileSync('bin/odradek', ['backup', 'create', join(dir, 'backups'), '--bootstrap', bootstrap]);
+const odradek = (...words) => execFileSync('bin/odradek', [...words, '--bootstrap', bootstrap]);
+odradek('backup', 'create', join(dir, 'backups'));
+
+const [{ topicId: originId }] = await admin.describeTopics(['checkpointed']);
+const restored = { topic: 'checkpointed', originId };
+odradek('restore', join(dir, 'backups'), '--topic', restored.topic, '--overwrite');
+
+// Partition 0 of the input is a day ahead of partition 1, so the first window stays open. The test repeats this topology.
+await admin.createTopics([{ name: 'clicks', partitions: 2, configs: forever }, { name: 'clicks-per-day', configs: forever }]);
+for (const [partition, value] of [[0, '1'], [1, '2'], [0, '86400001']]) await producer.send({ topic: 'clicks', partition, value });
+const rekeyed = dsl.streams(client, { applicationId: 'clicks' });
+rekeyed.stream('clicks', { timestamp: (ms) => ms }).groupBy(() => ({ site: 7n })).window(dsl.tumbling({ days: 1 }))
+  .aggregate('days', dsl.count()).final().to('clicks-per-day');
+const isCounted = new AbortController();
+rekeyed.on('commit', () => rekeyed.metrics().recordsProcessed >= 6 && isCounted.abort());
+await rekeyed.run({ signal: isCounted.signal });
+const clicks = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.startsWith('clicks'));
+
+// Each record has its own segment. One byte of the second record is flipped in the only replica.
+const corrupt = { topic: 'corrupt', intact: [0, 2, 3] };
+await admin.createTopic({ name: corrupt.topic, replicationFactor: 1, configs: { 'retention.ms': '-1', 'segment.bytes': '1024' } });
+for (let i = 0; i < 4; i++) await producer.send({ topic: corrupt.topic, value: 'x'.repeat(900) });
+const [{ topicId: corruptId, partitions: [{ leader: holder }] }] = await admin.describeTopics([corrupt.topic]);
+cluster('stop', `${holder}`);
+const segment = join(dir, `node-${holder}/data/log/${corruptId}-0/${'1'.padStart(20, '0')}.log`);
+writeFileSync(segment, readFileSync(segment).fill(0, 500, 501));
+cluster('start', `${holder}`);
+try {
+  odradek('consume', corrupt.topic, '--exit-at-end');
+} catch {}
+while (!readdirSync(dirname(segment)).some((name) => name.endsWith('.gap'))) await sleep(100);
 
 const indexed = { topic: 'indexed', values: {} };
 await admin.createTopic({ name: indexed.topic, partitions: 2, configs: { ...forever, 'key.index.enable': 'true', 'segment.bytes': '1024' } });
@@ -250,8 +281,23 @@ const schemas = { topic: 'validated', subject: 'validated-value', schema: '"stri
 await admin.createTopic({ name: schemas.topic, partitions: 1, configs: { 'confluent.value.schema.validation': 'true' } });
 schemas.id = await new SchemaRegistry({ url: registry }).register(schemas.subject, { schema: schemas.schema });
 
+// The flow has one finished and one waiting child when the queue is paused.
+const tracked = { name: 'reports', flow: 'merge', finished: 'finished', waiting: 'waiting' };
+const reports = client.queue(tracked.name);
+await reports.add(1, { jobId: tracked.finished });
+await reports.addFlow({ jobId: tracked.flow, value: 0, children: [{ value: 2 }, { value: 3, delayMs: 30_000 }] });
+let completed = 0;
+const reporter = reports.work(({ value }) => value * 10, { globalConcurrency: 2 });
+reporter.on('completed', () => completed++);
+while (completed < 2) await sleep(100);
+await reporter.close();
+await reports.pause();
+await reports.add(4, { jobId: tracked.waiting });
+await reports.schedule('daily', 5, { everyMs: 86_400_000, skipIfUnfinished: true });
+tracked.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes(tracked.name));
+
 // The job `running` is still held when the nodes are killed, so the share state has ranges above its start.
-const queue = { name: 'jobs', attempts: { running: 1, 'short backoff': 2, 'long backoff': 2, delayed: 1 } };
+const queue = { name: 'jobs', attempts: { running: 2, 'short backoff': 2, 'long backoff': 2, delayed: 1 } };
 const jobs = client.queue(queue.name);
 const backoffOf = (delayMs) => ({ backoff: { type: 'fixed', delayMs } });
 let outcomes = 0;
@@ -296,6 +342,6 @@ const filesIn = (root, prefix) =>
     .map((path) => [prefix + path.slice(root.length + 1), readFileSync(path, 'base64')]);
 const files = Object.fromEntries([1, 2, 3].flatMap((id) => filesIn(join(dir, `node-${id}/data`), `node-${id}/`)));
 const objects = Object.fromEntries(filesIn(join(dir, 'tier'), ''));
-writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, queue, visits, indexed, http, owners, objects, files }), { level: 9 }));
+writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, queue, visits, indexed, http, owners, tracked, restored, corrupt, clicks, objects, files }), { level: 9 }));
 rmSync(dir, { recursive: true });
 process.exit(0);
