@@ -20,7 +20,7 @@ import type { RecordContent } from '../scheduler/routing.ts';
 import { copyOf, type FinalState, TrackedJob } from './tracked-job.ts';
 
 /** A failed job that has never been in its queue waits under this key until it is a dead letter. */
-export const DEAD_KEY_PREFIX = 'odradek.dead:';
+const DEAD_KEY_PREFIX = 'odradek.dead:';
 /** About the heap of a finished job without its texts. */
 const FINISHED_BYTES = 250;
 /** The number of finished jobs that are remembered after their id was reused or their status expired. */

@@ -39,8 +39,8 @@ export function findApps(image: MetadataImage, target: TargetFacts): StreamsApp[
     while (id !== '' && !image.groups.has(id) && !target.groups.has(id));
     if (id !== '') addTo(internal, id, name);
   }
+  // Kafka Streams can use an input as the changelog of its table.
   for (const [id, { topology }] of image.groups)
-    // Kafka Streams can use an input as the changelog of its table.
     for (const { stateChangelogTopics, repartitionSourceTopics, sourceTopics } of topology?.subtopologies ??
       [])
       for (const { name } of [...stateChangelogTopics, ...repartitionSourceTopics])

@@ -8,7 +8,7 @@ import type { Target } from './target.ts';
 const GROUPS_AT_ONCE = 16;
 
 /** A group's committed offset, or a share group's start offset. */
-export interface LiveOffset {
+interface LiveOffset {
   readonly topic: string;
   readonly partition: number;
   readonly offset: number;

@@ -107,7 +107,7 @@ export function listOf(names: readonly string[]): string {
 }
 
 /** Returns the topics that have these names, or all. @throws RestoreError */
-export function selectTopics(
+function selectTopics(
   { id, topics, excludedTopics }: Manifest,
   { topics: names }: RestoreOptions,
 ): Manifest['topics'] {

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { QUEUE_SITUATIONS } from '../../../chaos/workloads/queues/situations.ts';
+import { TRACKED_JOB_SITUATIONS } from '../../../chaos/workloads/tracked-jobs.ts';
 import { simulate } from './support/plans.ts';
 import { TIMEOUT_MS } from './support/schedules.ts';
 
@@ -16,4 +17,9 @@ test('an ordered queue survives failovers, and the run replays identically', {
 
 test('long jobs run once through failovers and connection resets', { timeout: TIMEOUT_MS }, async () => {
   await simulate('queues', ['--scenario', 'queueLeases', '--seeds', '2']);
+});
+
+test('tracked jobs keep their statuses while nodes and workers crash', { timeout: TIMEOUT_MS }, async () => {
+  const output = await simulate('queues', ['--scenario', 'trackedJobs', '--seeds', '2']);
+  expect(TRACKED_JOB_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
 });

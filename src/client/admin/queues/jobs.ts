@@ -63,16 +63,6 @@ export async function listJobs(
   return { jobs, next: undefined };
 }
 
-/** Returns the state of the job at an offset, or undefined if it is finished. */
-export async function jobStateAt(
-  calls: AdminCalls,
-  queue: string,
-  at: TopicPartition & { readonly offset: number },
-): Promise<ListedJobState | undefined> {
-  const [range] = await rangesOf(calls, queue, at, at.offset, undefined, 1);
-  return range?.firstOffset === at.offset ? stateOf(range) : undefined;
-}
-
 /**
  * Finishes the jobs at these ascending offsets that wait for a worker or a backoff, and returns their offsets. After
  * a retry, the result lacks the jobs that the failed request had finished.
