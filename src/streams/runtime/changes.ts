@@ -89,6 +89,14 @@ export function checkLineages({ topology, settings, telemetry }: Context, all: r
       { stores: names },
       'These stores do not reflect all earlier input, which acceptChanges permits. Remove the option after this deployment',
     );
+  const moved = all.filter(({ metadata }) => !metadata);
+  const kept = [...lineages].filter(({ topics }) => moved.some(({ topic }) => topics.has(topic)));
+  if (kept.length > 0)
+    telemetry.warn(
+      { stores: kept.map(({ store }) => store) },
+      'Offsets were set outside the application. Its stores keep any state that they have, so records that are read ' +
+        'again are counted twice. To rebuild the stores, stop all instances and run "odradek streams reset"',
+    );
 }
 
 /** @throws StreamsError if a repartition topic that the topology no longer has holds unprocessed records */

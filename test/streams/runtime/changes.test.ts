@@ -124,3 +124,20 @@ test('a repartition topic cannot be removed while it has unprocessed records', a
   await t.deploy(through('new'));
   expect(await t.read()).toHaveLength(24);
 });
+
+test('offsets that were moved by hand cause a warning that names the stores which keep their state', async () => {
+  const t = await setUp({ in: 1, out: 1 });
+  const moved = ({ warnings }: ReturnType<typeof t.launch>) =>
+    warnings
+      .filter(({ message }) => /counted twice.*streams reset/.test(message))
+      .map(({ fields }) => fields);
+  await t.send(['a']);
+  const first = t.launch(counted());
+  await first.processed(2);
+  await first.stop();
+  expect(moved(first)).toEqual([]);
+  await t.run(t.admin.resetOffsets('app', { to: 'earliest' }, [{ topic: 'in', partition: 0 }]));
+  const second = t.launch(counted());
+  await second.processed(2);
+  expect(moved(second)).toMatchObject([{ stores: ['counts'] }]);
+});
