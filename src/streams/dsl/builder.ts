@@ -118,6 +118,8 @@ export class StreamsBuilder {
       typed: !isText,
       windows: false,
       filtered: false,
+      order: 'log',
+      untimedTombstones: tombstones && source.extractsTime === true,
     });
   }
 }

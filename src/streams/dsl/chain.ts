@@ -12,7 +12,7 @@ import {
   subscribe,
 } from '../operators/foreign-key-join.ts';
 import { toIds, toTokens, toWindowTokens } from '../operators/key-conversion.ts';
-import { currentRowJoin, tableLookupJoin } from '../operators/lookup-join.ts';
+import { currentRowJoin, type Order, tableLookupJoin } from '../operators/lookup-join.ts';
 import { type Processor, type ProcessorContext, processor, STATE_PREFIX } from '../operators/processor.ts';
 import { repartition } from '../operators/repartition.ts';
 import { type Joiner, type JoinKind, streamJoin } from '../operators/stream-join.ts';
@@ -57,7 +57,17 @@ interface Traits {
   readonly windows: boolean;
   /** True if the values have passed a filter since they were computed. */
   readonly filtered: boolean;
+  readonly order: Order;
+  /** True if tombstones have the timestamp of their record, while other records have an extracted event time. */
+  readonly untimedTombstones: boolean;
 }
+
+type TableTraits = Pick<TableChain, 'types' | 'hasWindows' | 'order'>;
+
+/** Returns the order of records that come together from several partitions. */
+const shuffled = (...orders: Order[]): Order => (orders.includes('timing') ? 'timing' : 'timestamps');
+/** Returns the order of results that depend on all earlier records of their key. */
+const accumulated = (order: Order): Order => (order === 'log' ? 'log' : 'timing');
 
 const output = ({ node }: Port, index: number): Port => ({ node, index });
 const forward: Operator = (_, emit) => [emit, emit];
@@ -102,7 +112,7 @@ function aggregateTable(
   name: string,
   given: object,
   of: 'values' | 'changes',
-  keys: Pick<TableChain, 'types' | 'hasWindows'>,
+  traits: TableTraits,
 ): TableChain {
   const aggregator = aggregatorOf(given, of === 'changes' ? 'subtract' : undefined);
   const store = graph.store(name, `${aggregator.signature} of ${of}`, keyValueReader('', aggregator.result));
@@ -113,7 +123,7 @@ function aggregateTable(
     subtracts: of === 'changes',
     operator: aggregate(name, aggregator, of),
   });
-  return new TableChain(graph, port, storeLookup(name, aggregator.result), keys);
+  return new TableChain(graph, port, storeLookup(name, aggregator.result), traits);
 }
 
 export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
@@ -191,7 +201,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       select,
       (emit) => (key, value, time) =>
         emit(convert(synchronous(select(value, keyFrom(key), time))), value, time),
-      { partitioned: false, typed: true, windows: false },
+      { partitioned: false, typed: true, windows: false, order: shuffled(this.#traits.order) },
     );
   }
 
@@ -234,6 +244,8 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       typed: a.typed || b.typed,
       windows: a.windows || b.windows,
       filtered: a.filtered || b.filtered,
+      order: shuffled(a.order, b.order),
+      untimedTombstones: a.untimedTombstones || b.untimedTombstones,
     });
   }
 
@@ -266,7 +278,11 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       },
     ]);
     const inputs = [perKey ? identified : repartition(graph, identified, name)];
-    return this.#at(graph.add({ label: 'distinct', inputs, store, operator }), { partitioned: perKey });
+    const order = perKey ? this.#traits.order : shuffled(this.#traits.order);
+    return this.#at(graph.add({ label: 'distinct', inputs, store, operator }), {
+      partitioned: perKey,
+      order,
+    });
   }
 
   repartition(name: string, options: { partitions?: number } = {}): StreamChain {
@@ -282,8 +298,15 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
   groupByKey(): object {
     return {
       aggregate: (name: string, given: object) => {
-        const keys = this.#tableKeys();
-        return aggregateTable(this.#graph, this.#byKey(name, keys.types, name), name, given, 'values', keys);
+        const traits = this.#tableTraits(accumulated(this.#traits.order));
+        return aggregateTable(
+          this.#graph,
+          this.#byKey(name, traits.types, name),
+          name,
+          given,
+          'values',
+          traits,
+        );
       },
       window: (window: Window) => ({
         aggregate: (name: string, given: object) => this.#windowed(window, name, given),
@@ -323,14 +346,15 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
   toTable(name: string): TableChain {
     const store = this.#graph.store(name, 'table', keyValueReader());
     const operator: Operator = (context, emit) => [tableWriter(context, name, emit)];
-    const keys = this.#tableKeys();
+    const { order, untimedTombstones } = this.#traits;
+    const traits = this.#tableTraits(untimedTombstones && order === 'timestamps' ? 'timing' : order);
     const port = this.#graph.add({
       label: 'table',
-      inputs: [this.#defined().#byKey(name, keys.types, name)],
+      inputs: [this.#defined().#byKey(name, traits.types, name)],
       store,
       operator,
     });
-    return new TableChain(this.#graph, port, storeLookup(name), keys);
+    return new TableChain(this.#graph, port, storeLookup(name), traits);
   }
 
   to(topic: string, options: SinkOptions<unknown, unknown> = {}): void {
@@ -359,16 +383,18 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       store,
       operator,
     });
-    const results = (from: Port) =>
+    const results = (from: Port, order: Order) =>
       this.#at(types ? step(this.#graph, from, toWindowTokens(types)) : from, {
         partitioned: false,
         typed: false,
         windows: true,
         filtered: false,
+        order,
       });
     return {
-      updates: () => results(port),
-      final: () => results(output(port, 1)),
+      updates: () => results(port, accumulated(this.#traits.order)),
+      // A result is emitted later than its timestamp says.
+      final: () => results(output(port, 1), 'timing'),
       late: () => this.#resultAt(output(port, 2), types),
     };
   }
@@ -393,6 +419,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       const { table: mode, grace } = options as TableJoinOptions;
       const operator = tableLookupJoin(
         { name, kind, table: other.lookup, joiner },
+        other.order,
         mode,
         grace === undefined ? undefined : msOf('grace', grace),
       );
@@ -462,8 +489,8 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     return this.#traits.typed ? new KeyTypes() : undefined;
   }
 
-  #tableKeys(): Pick<TableChain, 'types' | 'hasWindows'> {
-    return { types: this.#types(), hasWindows: this.#traits.windows };
+  #tableTraits(order: Order): TableTraits {
+    return { types: this.#types(), hasWindows: this.#traits.windows, order };
   }
 
   /** Returns the input of a stateful operator: records with IDs, through a repartition topic if necessary. */
@@ -507,10 +534,12 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
   /** Restores keys from the IDs that a table carries. It is undefined if all keys are strings. */
   readonly types: KeyTypes | undefined;
   readonly hasWindows: boolean;
+  readonly order: Order;
 
-  constructor(graph: Graph, port: Port, lookup: Lookup, keys: Pick<TableChain, 'types' | 'hasWindows'>) {
-    this.types = keys.types;
-    this.hasWindows = keys.hasWindows;
+  constructor(graph: Graph, port: Port, lookup: Lookup, traits: TableTraits) {
+    this.types = traits.types;
+    this.hasWindows = traits.hasWindows;
+    this.order = traits.order;
     this.#graph = graph;
     this.port = port;
     this.lookup = lookup;
@@ -545,7 +574,11 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
       aggregate(name: string, given: object) {
         const types = new KeyTypes();
         const input = step(graph, repartition(graph, changes, name), toIds(types, name));
-        return aggregateTable(graph, input, name, given, 'changes', { types, hasWindows: false });
+        return aggregateTable(graph, input, name, given, 'changes', {
+          types,
+          hasWindows: false,
+          order: 'timing',
+        });
       },
     };
   }
@@ -569,6 +602,8 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
       typed: types !== undefined,
       windows: this.hasWindows,
       filtered: false,
+      order: this.order,
+      untimedTombstones: false,
     });
   }
 
@@ -605,7 +640,14 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
         ? resolveResponses(name, kind, this.lookup, on, joiner)
         : tableJoin(name, kind, this.lookup, other.lookup, joiner),
     });
-    return new TableChain(this.#graph, port, storeLookup(name), { types, hasWindows: this.hasWindows });
+    // A task interleaves two tables by time only if it reads them directly, and typed keys are repartitioned.
+    const isInOrder = !on && [this, other].every((table) => table.order === 'log' && !table.types);
+    const order = isInOrder ? 'log' : 'timing';
+    return new TableChain(this.#graph, port, storeLookup(name), {
+      types,
+      hasWindows: this.hasWindows,
+      order,
+    });
   }
 
   /** Returns the remote and the local responses of a foreign-key join. */

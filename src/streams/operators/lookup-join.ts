@@ -16,6 +16,14 @@ const LEAD_HISTORY_BYTES_MAX = IDLE_HISTORY_BYTES_MAX / 2;
 /** A row and a record that are sent together go to different leaders, and either can be written first. */
 const DEFAULT_WAIT_MS = 250;
 
+/**
+ * What orders the records of one key, and thus the versions of a row:
+ * - `log`: their offsets in one input partition.
+ * - `timestamps`: they come from several partitions, and arrive in any order.
+ * - `timing`: nothing. Which records exist at a time differs between runs, as the running totals after a `groupBy` do.
+ */
+export type Order = 'log' | 'timestamps' | 'timing';
+
 interface Join {
   readonly name: string;
   readonly kind: JoinKind;
@@ -54,6 +62,7 @@ export function currentRowJoin(join: Join, on?: KeySelector): Operator {
 /** Joins with a partitioned table. The task holds each record back until the table is ready for it. */
 export function tableLookupJoin(
   join: Join,
+  order: Order,
   mode: 'as-of' | 'loaded' | undefined,
   grace: number | undefined,
 ): Operator {
@@ -62,12 +71,19 @@ export function tableLookupJoin(
   if (mode === 'loaded') return timed(currentRowJoin(join), { ...use, isAsOf: false });
   const operator: Operator = (context, emit) => {
     const { host, time } = context;
-    const history = new TableHistory(context, time.storeOf(1), join.name, join.table(context), graceMs);
+    // An earlier release joined a record with a newer row, and a running application may depend on that.
+    const acceptsNewer = host.isMigrated && mode === undefined;
+    const isShuffled = order === 'timestamps' && !acceptsNewer;
+    const disorderMs = isShuffled ? NEVER : graceMs;
+    const history = new TableHistory(context, time.storeOf(1), join.name, join.table(context), disorderMs);
+    if (order === 'timing' && mode === undefined) host.dropped('unrepeatable-table', join.name);
     const route = time.routeTo(0);
     let fullSinceMs = NEVER;
     context.on({
       advance(isTick) {
-        const watermark = lowestTime(time.inputs[0]) - graceMs;
+        // An expired tombstone leaves no trace, so it must stay while an older version can still arrive.
+        const tableTime = isShuffled ? lowestTime(time.inputs[1]) : NEVER;
+        const watermark = Math.min(lowestTime(time.inputs[0]) - graceMs, tableTime - graceMs);
         for (let oldest = history.oldest(); oldest <= watermark && oldest < NEVER; oldest = history.oldest())
           history.expireOldest();
         time.isFull = history.indexBytes > LEAD_HISTORY_BYTES_MAX;
@@ -80,8 +96,6 @@ export function tableLookupJoin(
         return true;
       },
     });
-    // An earlier release joined a record with a newer row, and a running application may depend on that.
-    const acceptsNewer = host.isMigrated && mode === undefined;
     const find: Find = (key, timestamp) => {
       const { value, isExact, hasExpired } = history.at(key, timestamp);
       if (isExact) return value;

@@ -30,6 +30,7 @@ export class TableHistory {
   readonly #current: (key: string) => Row | null;
   readonly #graceMs: number;
 
+  /** @param graceMs How far the versions of a row may be out of order, which may be Infinity */
   constructor(
     context: TaskContext,
     storeName: string,
@@ -70,7 +71,9 @@ export class TableHistory {
     }
     const newest = this.#versions.of(key).at(-1)?.start ?? base?.[0] ?? timestamp;
     // Beyond the grace period the order of the log decides, as it does for the table itself.
-    this.#add(key, timestamp < newest - this.#graceMs ? newest : timestamp, [timestamp, copy(value)]);
+    const at = timestamp < newest - this.#graceMs ? newest : timestamp;
+    // A version that precedes the base has expired, and would hide the base.
+    if (at >= (base?.[0] ?? 0)) this.#add(key, at, [timestamp, copy(value)]);
   }
 
   /** Returns the row as of a time, or else its oldest known version. */

@@ -47,6 +47,11 @@ const KINDS = {
       "A record is older than the table's first row for its key, so an as-of join does not find that row. If the " +
       "timestamps of the table only say when it was loaded, join with { table: 'loaded' }",
   },
+  'unrepeatable-table': {
+    warning:
+      'The versions of a joined table depend on timing, so a replay can give other results. To join in event-time ' +
+      "order, merge both inputs into process() with the option grace. To accept this, set { table: 'as-of' }",
+  },
 } as const;
 
 export type Anomaly = keyof typeof KINDS;

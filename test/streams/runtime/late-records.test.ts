@@ -1,7 +1,15 @@
 /** Late records make results incomplete, so the log and the metrics must show all of them. */
 
 import { expect, test } from 'vitest';
-import { count, hopping, json, type StreamsApp, tumbling } from '../../../src/streams/index.ts';
+import {
+  count,
+  hopping,
+  json,
+  type StreamsApp,
+  type Table,
+  type TableJoinOptions,
+  tumbling,
+} from '../../../src/streams/index.ts';
 import { setUp } from './support.ts';
 
 const times = (app: StreamsApp, topic = 'in') =>
@@ -60,5 +68,39 @@ test('a record that misses only some windows, or expired join partners, counts a
     await t.send(['a'], ms, topic);
     await processed(i + 1);
     expect(app.metrics(), `${topic} at ${ms}`).toMatchObject({ recordsLate });
+  }
+});
+
+test('a join warns if the versions of its table depend on timing, unless the application has chosen the mode', async () => {
+  const t = await setUp({ in: 1, other: 1 });
+  const rekeyed = (app: StreamsApp) => times(app, 'other').keyBy(String);
+  const counts = (app: StreamsApp) => rekeyed(app).groupByKey().aggregate('t', count());
+  const rows = (app: StreamsApp) => app.table('other');
+  const windows = (app: StreamsApp) =>
+    times(app, 'other')
+      .groupByKey()
+      .window(tumbling({ seconds: 1 }))
+      .aggregate('w', count());
+  const cases: [(app: StreamsApp) => Table<unknown>, TableJoinOptions, boolean][] = [
+    [rows, {}, false],
+    [(app) => rekeyed(app).toTable('t'), {}, false],
+    [(app) => times(app, 'other').groupByKey().aggregate('t', count()), {}, false],
+    [counts, { table: 'as-of' }, false],
+    [counts, { table: 'loaded' }, false],
+    [(app) => counts(app).filter(Boolean), {}, true],
+    [(app) => rows(app).groupBy(String).aggregate('t', count()), {}, true],
+    [(app) => rows(app).join('t', app.table('other', { name: 'u' }), String, { on: String }), {}, true],
+    [(app) => windows(app).final().toTable('t'), {}, true],
+  ];
+  await t.send(['a']);
+  for (const [i, [tableOf, options, warns]] of cases.entries()) {
+    const { processed, warnings, stop } = t.launch(
+      (app) => void times(app).leftJoin('joined', tableOf(app), String, options),
+      { applicationId: `app${i}` },
+    );
+    await processed(1);
+    await stop();
+    const operators = warnings.filter(({ message }) => /timing/.test(message)).map(({ fields }) => fields);
+    expect(operators, `case ${i}`).toMatchObject(warns ? [{ operator: 'joined' }] : []);
   }
 });
