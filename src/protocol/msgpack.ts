@@ -6,7 +6,7 @@
 
 import { readInt8, readInt16, readInt32, readInt64, readUint32 } from './bytes.ts';
 import type { EntryBudget } from './message-limits.ts';
-import { ProtocolError } from './protocol-error.ts';
+import { FramingError, ProtocolError } from './protocol-error.ts';
 import { readUtf8 } from './utf8.ts';
 
 export { packArrays } from './msgpack-packer.ts';
@@ -76,13 +76,13 @@ class MsgpackReader {
   whole(): unknown {
     const value = this.#value();
     const left = this.#bytes.length - this.#position;
-    if (left > 0) throw new ProtocolError(`${left} bytes remain after the message`);
+    if (left > 0) throw new FramingError(`${left} bytes remain after the message`);
     return value;
   }
 
   #value(): unknown {
     const at = this.#position;
-    if (at >= this.#bytes.length) throw new ProtocolError('the message ends in the middle of an array');
+    if (at >= this.#bytes.length) throw new FramingError('the message ends in the middle of an array');
     const token = this.#bytes[at] as number;
     this.#position = at + 1;
     if (token < 0x80) return token;
@@ -147,7 +147,7 @@ class MsgpackReader {
   /** Skips `count` bytes, and returns the position where they begin. */
   #advance(count: number): number {
     const at = this.#position;
-    if (count > this.#bytes.length - at) throw new ProtocolError('the message ends in the middle of a value');
+    if (count > this.#bytes.length - at) throw new FramingError('the message ends in the middle of a value');
     this.#position = at + count;
     return at;
   }
@@ -182,7 +182,7 @@ class MsgpackReader {
   #array(count: number): unknown[] {
     // Each element needs at least one byte, so a larger count must be invalid.
     const left = this.#bytes.length - this.#position;
-    if (count > left) throw new ProtocolError(`an array of ${count} where ${left} bytes remain`);
+    if (count > left) throw new FramingError(`an array of ${count} where ${left} bytes remain`);
     this.#count(count);
     this.#depth++;
     if (this.#depth > DEPTH_MAX) throw new ProtocolError(`arrays are nested deeper than ${DEPTH_MAX}`);

@@ -11,3 +11,6 @@ export class ProtocolError extends Error {
   readonly retriable = false;
   readonly advice = 'Correct the value named in the error message.';
 }
+
+/** The content of a message does not match its length. The checksum excludes the length, so the sender may be correct. */
+export class FramingError extends ProtocolError {}

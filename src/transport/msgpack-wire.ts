@@ -6,6 +6,7 @@ import {
   type RequestFrame,
 } from '../protocol/codec.ts';
 import type { EntryBudget } from '../protocol/message-limits.ts';
+import { FramingError } from '../protocol/protocol-error.ts';
 import { RpcFailure } from './rpc-error.ts';
 import type { Wire, WireRequest } from './wire.ts';
 
@@ -27,6 +28,7 @@ class MsgpackRequest implements WireRequest {
   readonly correlationId: number;
   readonly clientId: string | null;
   readonly #frame: RequestFrame;
+  #isMisframed = false;
 
   constructor(frame: RequestFrame) {
     this.apiKey = frame.apiKey;
@@ -37,7 +39,12 @@ class MsgpackRequest implements WireRequest {
   }
 
   decode(api: AnyApi, budget?: EntryBudget): unknown {
-    return decodeRequestBody(api, this.#frame, budget);
+    try {
+      return decodeRequestBody(api, this.#frame, budget);
+    } catch (error) {
+      this.#isMisframed = error instanceof FramingError;
+      throw error;
+    }
   }
 
   encode(api: AnyApi, response: unknown, protocolVersion: number, bytesMax?: number): Uint8Array[] {
@@ -48,7 +55,9 @@ class MsgpackRequest implements WireRequest {
     { code, message }: Rejection,
     _api: AnyApi | undefined,
     protocolVersion: number,
-  ): Uint8Array[] {
+  ): Uint8Array[] | undefined {
+    // The request may have been corrupted in transit. A client retries after a closed connection, but not after INVALID_REQUEST.
+    if (this.#isMisframed) return undefined;
     const failure = { errorCode: code, errorMessage: message };
     return encodeResponse(RpcFailure, ~this.correlationId, failure, protocolVersion);
   }

@@ -120,6 +120,18 @@ describe('garbage', () => {
       message: 'A connection violated the protocol',
     });
   });
+
+  test('a corrupt head length closes the connection, so that the client retries the request', async () => {
+    const { url } = await serve();
+    for (let missing = 1; missing <= 3; missing++) {
+      const ws = await open(url);
+      const corrupt = Buffer.from(REQUEST);
+      corrupt[3] -= missing;
+      ws.send(corrupt);
+      const events = ['close', 'message'].map((name) => once(ws, name).then(() => name));
+      expect(await Promise.race(events)).toBe('close');
+    }
+  });
 });
 
 describe('clients that do not read', () => {
