@@ -97,7 +97,7 @@ test('an unfinished restore is measured until it is cancelled', async () => {
   await createBackup({ cluster: link, store });
   const plan = await planRestore(link, store, { topics: ['orders'], newName: 'copy' });
   store.objects.clear();
-  await expect(runRestore(link, plan)).rejects.toMatchObject({ kind: 'not-found' });
+  await expect(runRestore(link, plan)).rejects.toMatchObject({ cause: { kind: 'not-found' } });
   const metrics = async () => (await fetch(`${cluster.bootstrap.replace('ws', 'http')}/metrics`)).text();
   await expect.poll(metrics).toMatch(/^odradek_controller_topics_restoring 1$/m);
   await cancelRestore(link);

@@ -5,6 +5,7 @@ import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, test } from 'vitest';
 import { startCluster } from '../../src/testing/index.ts';
+import { TEST_TIMEOUT_MS } from '../patience.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
@@ -41,7 +42,9 @@ test('the programs of the client guide run as written', async () => {
       .replace('ws://127.0.0.1:7001', cluster.bootstrap)
       .replace('http://127.0.0.1:8081', `${cluster.node(1).url.replace('ws', 'http')}/registry`);
     writeFileSync(file, source);
-    const { stdout, stderr } = await promisify(execFile)(process.execPath, [file]);
+    const { stdout, stderr } = await promisify(execFile)(process.execPath, [file], {
+      timeout: TEST_TIMEOUT_MS,
+    });
     output.push(stdout + stderr);
   }
   await cluster.stop();

@@ -30,9 +30,10 @@ test('a configured default of 1 applies to topics with three replicas', () =>
   }));
 
 test('a restored topic keeps the min.insync.replicas that it had in the backup', () =>
-  inCluster(UNCONFIGURED, async ({ admin, backup, restore }) => {
+  inCluster(UNCONFIGURED, async ({ admin, producer, backup, restore }) => {
     await admin.createTopics([{ name: 'old' }, { name: 'new' }]);
     await admin.alterConfigs({ topic: 'old' }, { [MIN_ISR]: null });
+    await producer.send({ topic: 'old', value: 'a' });
     await backup();
     await restore({ topics: ['old', 'new'], overwrite: true });
     expect(await described(admin, { topic: 'old' })).toBe('1 (default)');

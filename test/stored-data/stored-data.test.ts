@@ -113,7 +113,7 @@ interface StoredData {
 }
 
 const directory = import.meta.dirname;
-const FORMATS = readdirSync(directory).filter((name) => name.endsWith('.json.gz'));
+const FORMATS = readdirSync(directory).filter((name) => name.startsWith('format-'));
 
 async function store({ platform: { disk } }: SimNode, path: string, bytes: Uint8Array): Promise<void> {
   const parent = path.slice(0, path.lastIndexOf('/'));
