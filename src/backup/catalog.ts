@@ -3,6 +3,7 @@
 import type { MetadataImage } from '../metadata/image.ts';
 import { decodeSnapshot } from '../metadata/snapshot.ts';
 import {
+  ArchivedObjectError,
   corruptObject,
   isStoreError,
   type ObjectInfo,
@@ -53,14 +54,25 @@ export function newBackupId(wallMs: number, random: Random, newestId = ''): stri
   return `${time}-${Array.from(random.bytes(3), (byte) => byte.toString(16).padStart(2, '0')).join('')}`;
 }
 
-/** Lists the manifests and checkpoints, oldest first. */
+/**
+ * Lists the manifests and checkpoints, oldest first. A spare manifest is written after its backup's checkpoint and
+ * deleted before its manifest. One that has neither stands for a lost manifest, which is listed too.
+ */
 export async function listCatalog(store: ReadableObjectStore): Promise<CatalogEntry[]> {
+  const spares = new Map<string, ObjectInfo>();
+  for await (const object of store.list(SPARES)) {
+    const id = ownerOf(object.name);
+    if (id !== undefined && object.name === spareName(id, 'manifest')) spares.set(id, object);
+  }
   const entries: CatalogEntry[] = [];
   for await (const object of store.list(CATALOG)) {
     const [, id = '', kind] = /^(.*)\.(\w+)\.json$/.exec(object.name.slice(CATALOG.length)) ?? [];
     if (BACKUP_ID.test(id) && (kind === 'manifest' || kind === 'checkpoint'))
       entries.push({ ...object, id, kind });
   }
+  for (const { id } of entries) spares.delete(id);
+  for (const [id, spare] of spares)
+    entries.push({ ...spare, name: entryName(id, 'manifest'), id, kind: 'manifest' });
   return entries.sort((a, b) => (a.name < b.name ? -1 : 1));
 }
 
@@ -100,6 +112,12 @@ export async function isUnused(store: ReadableObjectStore): Promise<boolean> {
   return true;
 }
 
+/** True if a prune has ever removed the last backup of the store. */
+export async function wasEmptied(store: ReadableObjectStore): Promise<boolean> {
+  for await (const { name } of store.list('backups/')) if (name === EMPTIED) return true;
+  return false;
+}
+
 /** Returns a test for the data objects that exist with the expected size, and are not archived. */
 export async function listReadable(
   store: ReadableObjectStore,
@@ -118,9 +136,14 @@ export async function readEntry(
   try {
     return await readDocument(store, entryName(id, kind), { id, kind });
   } catch (error) {
-    if (isStoreError(error, 'not-found')) return undefined;
-    if (kind !== 'manifest' || !isUnreadable(error)) throw error;
-    return orSpare(error, readDocument(store, spareName(id, kind), { id, kind }));
+    const isMissing = isStoreError(error, 'not-found');
+    if (!isMissing && (kind !== 'manifest' || !isUnreadable(error))) throw error;
+    if (kind !== 'manifest') return undefined;
+    const spare = readDocument(store, spareName(id, kind), { id, kind });
+    if (!isMissing) return orSpare(error, spare);
+    return spare.catch((cause: unknown) =>
+      isStoreError(cause, 'not-found') ? undefined : Promise.reject(cause),
+    );
   }
 }
 
@@ -142,9 +165,13 @@ function orSpare<T>(first: unknown, spare: Promise<T>): Promise<T> {
   });
 }
 
-/** True for the error of an object that exists, but is corrupt or was written by a newer release. */
+/** True for the error of an object that exists, but is corrupt, archived or was written by a newer release. */
 export function isUnreadable(error: unknown): error is Error {
-  return isStoreError(error, 'corrupt') || (error instanceof BackupError && error.code === 'UNSUPPORTED');
+  return (
+    isStoreError(error, 'corrupt') ||
+    error instanceof ArchivedObjectError ||
+    (error instanceof BackupError && error.code === 'UNSUPPORTED')
+  );
 }
 
 /** Reads the manifest of a complete backup. @throws BackupError, ObjectStoreError */

@@ -147,7 +147,7 @@ class Attempt {
   readonly #released = new Set<string>();
   /** Set once a checkpoint may exist. Invariant: set before the first data object is written. */
   #cut: Cut | undefined;
-  /** Set before the manifest is written. Invariant: no checkpoint says `isStopped` afterwards. */
+  /** Set before either copy of the manifest is written. Invariant: no checkpoint says `isStopped` afterwards. */
   #mayBeComplete = false;
   #copiedBytes = 0;
 
@@ -224,10 +224,10 @@ class Attempt {
     const lost = objectsOf(manifest).find((object) => stored.get(object.name) !== object.sizeBytes);
     if (lost) throw new BackupError('INVALIDATED', `the object ${lost.name} disappeared from the store`);
     const document = encodeDocument(manifest);
-    await this.#retrying(() => store.put(spareName(this.#id, 'manifest'), document));
     // Without the hold, compaction may have removed records in favor of ones that follow the cut.
     await this.#renew(holdId);
     this.#mayBeComplete = true;
+    await this.#retrying(() => store.put(spareName(this.#id, 'manifest'), document));
     await this.#retrying(() => store.put(entryName(this.#id, 'manifest'), document));
     return manifest;
   }

@@ -50,7 +50,7 @@ export interface BackupSummary {
   readonly excludedTopics: readonly string[];
 }
 
-/** A backup whose manifest or checkpoint is corrupt, or was written by a newer release. */
+/** A backup whose manifest or checkpoint is corrupt, archived or was written by a newer release. */
 interface UnreadableBackup {
   readonly id: string;
   readonly state: 'unreadable';

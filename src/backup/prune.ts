@@ -11,7 +11,6 @@ import {
   DATA,
   EMPTIED,
   isUnreadable,
-  isUnused,
   listCatalog,
   listData,
   listReadable,
@@ -19,6 +18,7 @@ import {
   readEntry,
   SPARES,
   spareName,
+  wasEmptied,
 } from './catalog.ts';
 import { BackupError } from './errors.ts';
 import { type Checkpoint, type Manifest, objectsOf } from './manifest.ts';
@@ -59,7 +59,8 @@ interface Pruned {
 export async function pruneBackups(store: ObjectStore, options: PruneOptions): Promise<Pruned> {
   const { nowMs, ids = [], isDryRun = false } = options;
   const catalog = await listCatalog(store);
-  if (catalog.length === 0 && (await isUnused(store)))
+  // Data without any manifest may be an incomplete copy of a store, whose records must not be deleted.
+  if (catalog.length === 0 && !(await wasEmptied(store)))
     throw new BackupError(
       'NOT_FOUND',
       `${store.location} has no backups; check the location, and that it is mounted`,
@@ -79,8 +80,12 @@ export async function pruneBackups(store: ObjectStore, options: PruneOptions): P
       // A policy that requires an encryption header only makes the next backup need `--new-location`.
       if (!isStoreError(error, 'denied')) throw error;
     });
+  const kept = new Set(catalog.filter((entry) => !expired.includes(entry)).map(({ id }) => id));
   // Manifests are deleted before their objects, so that every listed backup can be restored.
-  if (!isDryRun) for (const { name } of expired) await store.delete(name);
+  for (const { id, name } of isDryRun ? [] : expired) {
+    if (!kept.has(id)) await store.delete(spareName(id, 'manifest'));
+    await store.delete(name);
+  }
   // Objects are listed before their references, so that the checkpoint of a new object's backup is seen.
   const sizes = await listData(store);
   const spares: string[] = [];
@@ -96,7 +101,6 @@ export async function pruneBackups(store: ObjectStore, options: PruneOptions): P
     );
     await store.abortUploads(DATA, nowMs - UPLOAD_MS_MAX);
   }
-  const kept = new Set(catalog.filter((entry) => !expired.includes(entry)).map(({ id }) => id));
   return {
     removed: [...new Set(catalog.map(({ id }) => id))].filter((id) => !kept.has(id)),
     kept: [...kept],

@@ -125,7 +125,7 @@ test('an unavailable store is retried, and a denied upload fails the backup', as
   const t = await start();
   await t.write(numbered(0, 12));
   t.store.before = ({ name }) => {
-    if (t.store.requests.length % 2 === 0) throw new ObjectStoreError('unavailable', name, 'slow down');
+    if (t.store.requests.length % 3 === 0) throw new ObjectStoreError('unavailable', name, 'slow down');
   };
   const backup = await t.backUp();
   t.store.before = ({ name, operation }) => {

@@ -1,10 +1,19 @@
 /** What keeps `create` and `prune` from reporting success while they leave no usable backup. */
 import { expect, test } from 'vitest';
-import { entryName, listBackupIds, readImage, readManifest, SPARES } from '../../src/backup/catalog.ts';
-import { verifyBackup } from '../../src/backup/inspect.ts';
+import {
+  DATA,
+  entryName,
+  listBackupIds,
+  newestBackups,
+  readImage,
+  readManifest,
+  SPARES,
+  spareName,
+} from '../../src/backup/catalog.ts';
+import { listBackups, verifyBackup } from '../../src/backup/inspect.ts';
 import type { Manifest } from '../../src/backup/manifest.ts';
 import { pruneBackups } from '../../src/backup/prune.ts';
-import { ObjectStoreError } from '../../src/object-store/object-store.ts';
+import { ArchivedObjectError, ObjectStoreError } from '../../src/object-store/object-store.ts';
 import { retryingStore } from '../../src/object-store/retrying-store.ts';
 import { MemoryObjectStore } from '../object-store/memory-store.ts';
 import { copyOf, startFrom } from '../tiering/data-copies.ts';
@@ -118,6 +127,62 @@ test('a corrupt manifest or metadata object is read from its spare, and reported
   expect(await readManifest(t.store, backup.id)).toEqual(backup);
   expect((await readImage(t.store, backup)).topicIds.has('t')).toBe(true);
   expect((await verifyBackup(t.store, backup.id)).problems.map(({ object }) => object)).toEqual(names);
+});
+
+test('a backup whose manifest is missing is found by its spare, reported and kept', async () => {
+  const t = await start();
+  await t.write(numbered(0, 4));
+  const [older, backup] = [await t.backUp(), await t.backUp()];
+  for (const { id } of [older, backup]) t.store.objects.delete(entryName(id, 'manifest'));
+  expect(await pruneBackups(t.store, KEEP_ONE)).toMatchObject({ removed: [older.id], kept: [backup.id] });
+  expect(await listBackupIds(t.store)).toEqual([backup.id]);
+  expect(await t.values(await readManifest(t.store, backup.id))).toEqual(numbered(0, 4));
+  expect((await verifyBackup(t.store, backup.id)).problems).toMatchObject([
+    { object: entryName(backup.id, 'manifest') },
+  ]);
+});
+
+test('prune deletes no data from a store that has lost every manifest', async () => {
+  const t = await start();
+  await t.write(numbered(0, 4));
+  const { id } = await t.backUp();
+  for (const name of [entryName(id, 'manifest'), spareName(id, 'manifest')]) t.store.objects.delete(name);
+  const names = [...t.store.objects.keys()];
+  await expect(pruneBackups(t.store, KEEP_ONE)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+  expect([...t.store.objects.keys()]).toEqual(names);
+});
+
+test('a backup that lost its hold at the very end leaves no spare manifest', async () => {
+  const t = await start();
+  await t.write(numbered(0, 4));
+  let dataListings = 0;
+  const list = t.store.list.bind(t.store);
+  t.store.list = async function* (prefix) {
+    if (prefix === DATA && dataListings++ === 0) {
+      t.cluster.kill(t.cluster.member(1), 'process');
+      await t.operator.sleep(1000);
+    }
+    yield* list(prefix);
+  };
+  await expect(t.backUp()).rejects.toThrow();
+  expect(dataListings).toBe(1);
+  expect([...t.store.objects.keys()].filter((name) => name.endsWith('/manifest'))).toEqual([]);
+});
+
+test('an archived manifest hides no other backup, and prune says how to give it up', async () => {
+  const t = await start();
+  const older = await t.backUp();
+  t.store.before = ({ operation, name }) => {
+    if (operation === 'get' && name.includes(older.id)) throw new ArchivedObjectError('the store', name);
+  };
+  const { id, clusterId } = await t.backUp();
+  expect(await newestBackups(t.store)).toEqual({
+    byCluster: new Map([[clusterId, id]]),
+    unreadable: [older.id],
+  });
+  expect(await listBackups(t.store)).toMatchObject([{ state: 'unreadable' }, { state: 'complete' }]);
+  await expect(pruneBackups(t.store, KEEP_ONE)).rejects.toThrow(`--id ${older.id}`);
+  expect((await pruneBackups(t.store, { ...KEEP_ONE, ids: [older.id] })).kept).toEqual([id]);
 });
 
 test.each([

@@ -4,12 +4,13 @@ import type { Admin } from '../../client/admin/admin.ts';
 import type { Cluster } from '../../client/cluster/cluster.ts';
 import { ALL_BROKERS } from '../../metadata/broker-configs.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
-import type { ReadableObjectStore } from '../../object-store/object-store.ts';
+import { ArchivedObjectError, type ReadableObjectStore } from '../../object-store/object-store.ts';
+import { forEachConcurrently } from '../../platform/worker-pool.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { BeginRestore, type StagedTopic } from '../../protocol/messages/restore.ts';
 import { DATA } from '../catalog.ts';
-import type { Manifest } from '../manifest.ts';
+import { type Manifest, segmentsOf } from '../manifest.ts';
 import { type Contents, planContents } from './contents.ts';
 import { type History, readHistory } from './history.ts';
 import { planOffsets } from './offsets.ts';
@@ -19,6 +20,7 @@ import { inRequests, RestoreError, Target, type TargetOptions } from './target.t
 import { describeTarget, type TargetFacts } from './target-facts.ts';
 import { defaultsAfter, listOf } from './topic-plan.ts';
 
+const PROBES_AT_ONCE = 16;
 const WHOLE_CLUSTER: readonly RestorePart[] = ['users', 'acls', 'quotas', 'configs'];
 
 /** Everything that a restore will do. */
@@ -147,18 +149,32 @@ async function contentsOf(
 ): Promise<Contents> {
   if (options.only?.includes('offsets')) return planOffsets(target, history.backup, facts, options);
   if (options.only) return { topics: [], groups: [], warnings: [], losses: [] };
-  const archived = await target.retry(() => archivedObjects(store));
-  for (const { manifest } of history.earlier ? [history.backup, history.earlier] : [history.backup])
-    for (const { name, partitions } of manifest.topics) {
-      const object = partitions
-        .flatMap(({ segments }) => segments)
-        .find((segment) => archived.has(segment.name));
-      if (object && (options.topics?.includes(name) ?? true))
-        throw new RestoreError(
-          `the object ${object.name} of the topic ${name} is archived; retrieve the archived objects of the backup ${manifest.id} first`,
-        );
-    }
+  await checkArchives(target, store, history, options);
   return planContents({ target, store }, history, facts, options);
+}
+
+/** Rejects objects that are still in an archive. A listing also shows a retrieved object as archived. */
+async function checkArchives(
+  target: Target,
+  store: ReadableObjectStore,
+  { backup, earlier }: History,
+  options: RestoreOptions,
+): Promise<void> {
+  const archived = await target.retry(() => archivedObjects(store));
+  for (const { manifest } of earlier ? [backup, earlier] : [backup])
+    for (const topic of manifest.topics.filter(({ name }) => options.topics?.includes(name) ?? true)) {
+      const segments = segmentsOf({ topics: [topic] }).filter(({ name }) => archived.delete(name));
+      await forEachConcurrently(segments, PROBES_AT_ONCE, async ({ name }) => {
+        try {
+          await target.retry(() => store.get(name, { range: { position: 0, length: 1 } }));
+        } catch (error) {
+          if (!(error instanceof ArchivedObjectError)) throw error;
+          throw new RestoreError(
+            `the object ${name} of the topic ${topic.name} is archived; retrieve the archived objects of the backup ${manifest.id} first`,
+          );
+        }
+      });
+    }
 }
 
 async function archivedObjects(store: ReadableObjectStore): Promise<Set<string>> {

@@ -5,6 +5,7 @@ import { verifyBackup } from '../../../src/backup/inspect.ts';
 import { segmentsOf } from '../../../src/backup/manifest.ts';
 import { runRestore } from '../../../src/backup/restore/restore.ts';
 import { string } from '../../../src/client/index.ts';
+import { ArchivedObjectError } from '../../../src/object-store/object-store.ts';
 import { inCluster, type Scene, valuesOf } from './support.ts';
 
 const DAY_MS = 86_400_000;
@@ -45,13 +46,14 @@ describe('a point in time', () => {
         'the restore would empty t',
       );
 
-      const name = `backups/catalog/${first.id}.manifest.json`;
-      const manifest = store.objects.get(name);
-      store.objects.delete(name);
+      const manifests = [...store.objects].filter(
+        ([name]) => name.includes(first.id) && name.includes('manifest'),
+      );
+      for (const [name] of manifests) store.objects.delete(name);
       await expect(plan(options)).rejects.toThrow('t-0 at offsets 0 to 4');
       expect((await plan({ ...options, acceptLoss: true })).topics).toMatchObject([{ records: 0 }]);
 
-      if (manifest) store.objects.set(name, manifest);
+      for (const [name, manifest] of manifests) store.objects.set(name, manifest);
       expect(await plan(options)).toMatchObject({
         topics: [{ records: 5 }],
         warnings: [expect.stringContaining('t gets back the records')],
@@ -341,6 +343,27 @@ test('a drill starts with schedules paused, and delayed jobs still run', async (
     expect(valuesOf(await read('jobs'))).toEqual(['delayed', 'tick']);
   });
 });
+
+test('archived objects prevent a restore only until they are retrieved', () =>
+  inCluster({}, async (scene) => {
+    const { backup, plan, restore, read, store } = scene;
+    await write(scene, 't', numbers(0, 3));
+    await backup();
+    // S3 lists a retrieved object with the storage class of its archive.
+    const list = store.list.bind(store);
+    store.list = async function* (prefix) {
+      for await (const object of list(prefix))
+        yield { ...object, isArchived: object.name.endsWith('.segment') };
+    };
+    store.before = ({ name }) => {
+      if (name.endsWith('.segment')) throw new ArchivedObjectError('the store', name);
+    };
+    const options = { topics: ['t'], newName: 'copy' };
+    await expect(plan(options)).rejects.toThrow('retrieve the archived objects');
+    store.before = undefined;
+    await restore(options);
+    expect(valuesOf(await read('copy'))).toEqual(numbers(0, 3));
+  }));
 
 test('a corrupt byte costs its batch or nothing, a missing object its offsets, and each gap is named', () =>
   inCluster({}, async (scene) => {
