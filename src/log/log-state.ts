@@ -399,6 +399,7 @@ export class LogState {
       config,
       Math.min(this.#settledOffset, endOffset),
       nowWallMs,
+      this.gapFiles.gap,
     );
     const last = expired.at(-1);
     if (last === undefined) return 0;

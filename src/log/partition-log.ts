@@ -550,7 +550,8 @@ export class PartitionLog {
     const { remote } = this.tiers;
     if (remote) return this.tiers.expiringOffset(remote, shortened, nowWallMs);
     if (retentionMs >= 0 && !this.isTruncating) await this.#reader.loadTimestamps(nowWallMs, shortened);
-    const expired = expiredSegments(this.#state.segments, shortened, this.highWatermark, nowWallMs);
+    const { segments, gapFiles } = this.#state;
+    const expired = expiredSegments(segments, shortened, this.highWatermark, nowWallMs, gapFiles.gap);
     return expired.at(-1)?.endOffset ?? this.logStartOffset;
   }
 

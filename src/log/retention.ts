@@ -3,6 +3,7 @@
  * I/O.
  */
 
+import type { Gap } from '../protocol/corrupt-records.ts';
 import type { LogConfig } from './log-config.ts';
 import type { Segment } from './segment.ts';
 
@@ -24,6 +25,7 @@ export function expiredSegments(
   config: LogConfig,
   highWatermark: number,
   nowWallMs: number,
+  gaps: readonly Gap[],
 ): Segment[] {
   const removable = segments.filter((segment) => segment.endOffset <= highWatermark && segment.sizeBytes > 0);
   let excessBytes =
@@ -32,7 +34,13 @@ export function expiredSegments(
       : segments.reduce((sum, segment) => sum + segment.sizeBytes, 0) - config.retentionBytes;
   const expired: Segment[] = [];
   for (const segment of removable) {
-    const ageMs = nowWallMs - writtenMs(segment, config, nowWallMs);
+    // The timestamps of corrupt records are unknown, so a gap without any record ages with the records after it.
+    const dated = isOnlyGap(segment, gaps)
+      ? segments.find(
+          (later) => later.baseOffset > segment.baseOffset && later.sizeBytes > 0 && !isOnlyGap(later, gaps),
+        )
+      : segment;
+    const ageMs = dated ? nowWallMs - writtenMs(dated, config, nowWallMs) : Number.NEGATIVE_INFINITY;
     const isOld = config.retentionMs >= 0 && ageMs > config.retentionMs;
     const isExcess = excessBytes >= segment.sizeBytes && segment !== segments.at(-1);
     if (!isOld && !isExcess) break;
@@ -40,6 +48,11 @@ export function expiredSegments(
     excessBytes -= segment.sizeBytes;
   }
   return expired;
+}
+
+/** The empty batches of a gap have the timestamp 0. */
+function isOnlyGap({ maxTimestamp, baseOffset, endOffset }: Segment, gaps: readonly Gap[]): boolean {
+  return maxTimestamp === 0 && gaps.some((gap) => gap.baseOffset < endOffset && gap.endOffset > baseOffset);
 }
 
 /**

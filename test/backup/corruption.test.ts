@@ -66,6 +66,22 @@ test('a missing segment file is a gap', async () => {
   expect(await t.values(backup)).toEqual([...numbered(3, 6), ...numbered(9, 10)]);
 });
 
+test('retention keeps a segment that is one gap for as long as the records after it', async () => {
+  const configs = { 'segment.ms': '1000', 'retention.ms': '60000' };
+  const t = await start(1, configs, { limits: { ...UNCACHED.limits, retentionCheckMs: 500 } });
+  await t.write(numbered(0, 1));
+  await t.wait(2000);
+  await t.write(numbered(1, 3));
+  await evictTail(t);
+  corruptValue(t, 'value 0');
+  await consume(t);
+  await t.wait(5000);
+  expect(await acceptLoss(t, true)).toEqual([{ baseOffset: 0, endOffset: 1 }]);
+  expect(await consume(t)).toMatchObject({ values: [], error: { code: 'CORRUPT_MESSAGE' } });
+  await t.wait(60_000);
+  expect(t.log()?.logStartOffset).toBe(3);
+});
+
 test('a corrupt abort marker is restored, so aborted records stay hidden', async () => {
   const t = await start();
   const producer = t.client.producer({ transactionalId: 'x' });
