@@ -8,6 +8,8 @@ export function parseTimestamp(text: string): number | undefined {
   if (/^\d{1,16}$/.test(text)) return Number(text);
   const [, time, , , zone] = ISO.exec(text) ?? [];
   if (!ISO.test(text)) return undefined;
+  // Date.parse turns February 30 into a day in March.
+  if (new Date(text.slice(0, 10)).getUTCDate() !== Number(text.slice(8, 10))) return undefined;
   const ms = Date.parse(time !== undefined && zone === undefined ? `${text}Z` : text);
   return Number.isFinite(ms) && ms >= 0 ? ms : undefined;
 }
