@@ -249,11 +249,11 @@ const TABLE = {
   },
   'queue.finished.retention.ms': {
     type: 'long',
-    default: '0',
-    min: 0,
+    default: '-1',
+    min: -1,
     max: LONG_MAX,
     featureLevel: FEATURE_LEVEL.restorableQueues,
-    doc: 'A finished job of a queue is deleted only once it is older than this. Set it above the interval of your backups, so that the queue can be restored to any point in time. Requires feature level 15.',
+    doc: 'A finished job of a queue is deleted only once it is older than this. With -1, it is kept until the next backup, if the last one is less than 48 hours old and the partition is smaller than 1 GiB. The queue can then be restored to a point in time. The topics of priorities follow the main topic unless they set a value. Requires feature level 15.',
   },
   'queue.name': {
     type: 'string',
@@ -377,7 +377,7 @@ export interface TopicConfig {
   readonly queueGroup?: string;
   /** True for a dead-letter topic. The field is absent otherwise. */
   readonly holdsDeadLetters?: boolean;
-  /** The value of `queue.finished.retention.ms`. The field is absent if that is 0. */
+  /** The value of `queue.finished.retention.ms`. The field is absent if that is -1. */
   readonly finishedRetentionMs?: number;
   /** True if `delay.schedules.paused` is set. The field is absent otherwise. */
   readonly pausesSchedules?: boolean;
@@ -514,7 +514,7 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     ...(text('keep.tombstones') === 'true' && { keepsTombstones: true }),
     ...(text('queue.group') !== '' && { queueGroup: text('queue.group') }),
     ...(text('errors.deadletterqueue.group.enable') === 'true' && { holdsDeadLetters: true }),
-    ...(number('queue.finished.retention.ms') > 0 && {
+    ...(number('queue.finished.retention.ms') >= 0 && {
       finishedRetentionMs: number('queue.finished.retention.ms'),
     }),
     ...(text('delay.schedules.paused') === 'true' && { pausesSchedules: true }),

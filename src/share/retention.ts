@@ -9,7 +9,7 @@ import type { PartitionLog } from '../log/partition-log.ts';
 import { countRecords } from '../log/record-count.ts';
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { inStableOrder } from '../metadata/in-order.ts';
-import { isHeldForBackup } from '../metadata/sections/backups.ts';
+import { isHeldForBackup, nextBackupStartMs } from '../metadata/sections/backups.ts';
 import { sharePartitionOf } from '../metadata/sections/share-state.ts';
 import { lagOf } from '../metadata/share-ranges.ts';
 import { asError } from '../platform/as-error.ts';
@@ -24,6 +24,10 @@ const WARNING_INTERVAL_MS = 600_000;
 /** A deletion costs several syncs, however little it frees. A thousand at once would stall the producers for seconds. */
 const SMALL_LOGS_PER_CHECK = 32;
 const SMALL_LOG_BYTES = 2 ** 20;
+/** A larger partition keeps no finished jobs for the next backup, unless its topic asks for it. */
+const KEPT_FOR_BACKUP_BYTES_MAX = 2 ** 30;
+/** A job that a backup lacks can have an earlier timestamp, because of its producer's clock or an open transaction. */
+const BACKUP_MARGIN_MS = 300_000;
 
 interface ShareRetentionOptions extends Pick<Platform, 'clock' | 'timers' | 'logger' | 'crash'> {
   readonly meter: Platform['meter'];
@@ -97,7 +101,7 @@ export class ShareRetention {
     for (const { log, topic, groups } of led) {
       if (topic.config.queueGroup === undefined || (log.hasRoom && isHeldForBackup(image, log.topicId)))
         continue;
-      const kept = topic.config.finishedRetentionMs ? (keptFrom.get(log) ?? -1) : log.logEndOffset;
+      const kept = this.#keptSinceMs(image, log) === undefined ? log.logEndOffset : (keptFrom.get(log) ?? -1);
       const offset = Math.min(kept, finishedOffset(image, log, groups));
       if (offset > log.logStartOffset) deletions.set(log, offset);
     }
@@ -115,15 +119,30 @@ export class ShareRetention {
     if (!this.#isAssessing) this.#assess(led).catch((error: unknown) => crash(asError(error)));
   }
 
-  /** Finds the first offset that `queue.finished.retention.ms` keeps, in each led log that has the config. */
+  /** Returns the timestamp from which a log keeps finished jobs, or undefined if it keeps none. */
+  #keptSinceMs(image: MetadataImage, log: PartitionLog): number | undefined {
+    const config = image.topics.get(log.topicId)?.config;
+    if (config?.queueGroup === undefined) return undefined;
+    const nowMs = this.#options.clock.wallMs();
+    // The topic of a priority is created on first use, possibly after the operator has configured the queue.
+    const retentionMs =
+      config.finishedRetentionMs ?? image.topicByName(config.queueGroup)?.config.finishedRetentionMs;
+    if (retentionMs !== undefined) return retentionMs > 0 ? nowMs - retentionMs : undefined;
+    if (!log.hasRoom || log.sizeBytes >= KEPT_FOR_BACKUP_BYTES_MAX) return undefined;
+    const backupMs = nextBackupStartMs(image, nowMs);
+    return backupMs === undefined ? undefined : backupMs - BACKUP_MARGIN_MS;
+  }
+
+  /** Finds the first offset that is kept, in each led log that keeps finished jobs. */
   async #keptOffsets(): Promise<Map<PartitionLog, number>> {
-    const { replicas, logs, clock, image } = this.#options;
+    const { replicas, logs, image } = this.#options;
     const offsets = new Map<PartitionLog, number>();
     for (const log of [...logs.all()]) {
-      const retentionMs = image().topics.get(log.topicId)?.config.finishedRetentionMs;
-      if (!retentionMs || !replicas.partition(log.topicId, log.partition)?.led) continue;
+      if (log.logStartOffset === log.logEndOffset) continue;
+      const sinceMs = this.#keptSinceMs(image(), log);
+      if (sinceMs === undefined || !replicas.partition(log.topicId, log.partition)?.led) continue;
       const { logEndOffset } = log;
-      const search = log.offsetForTimestamp(Math.max(0, clock.wallMs() - retentionMs));
+      const search = log.offsetForTimestamp(Math.max(0, sinceMs));
       await this.#attempt(
         log,
         search.then((found) => void offsets.set(log, found?.offset ?? logEndOffset)),

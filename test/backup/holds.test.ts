@@ -167,7 +167,7 @@ test('a backup holds and copies tiered records, waits for their store, and outli
 });
 
 test('a job that finishes during a backup is deleted only afterwards', async () => {
-  const t = await start(1, { 'queue.group': 'workers' }, QUICK);
+  const t = await start(1, { 'queue.group': 'workers', 'queue.finished.retention.ms': '0' }, QUICK);
   await t.write(['job']);
   const finish = await t.suspendedAt(/metadata/);
   await t.settle(

@@ -11,6 +11,8 @@ const since = FEATURE_LEVEL.backups;
 /** A store that has received none of this many backups gets a full backup next. */
 export const KNOWN_IDS_MAX = 1000;
 const KNOWN_LOCATIONS_MAX = 32;
+/** After this time without a backup, no further one is expected. It allows for a daily backup that is late. */
+const BACKUP_INTERVAL_MS_MAX = 48 * 3_600_000;
 
 const records = {
   BackupHold: {
@@ -87,4 +89,14 @@ export const backups = section({
 export function isHeldForBackup({ backupHolds }: typeof backups.empty, topicId: string): boolean {
   for (const { released } of backupHolds.values()) if (!released.has(topicId)) return true;
   return false;
+}
+
+/** Returns the time from which the next backup will add records, or undefined if the cluster expects no backup. */
+export function nextBackupStartMs(
+  { lastBackup, backupHolds }: typeof backups.empty,
+  nowMs: number,
+): number | undefined {
+  if (lastBackup && nowMs - lastBackup.timeMs < BACKUP_INTERVAL_MS_MAX) return lastBackup.timeMs;
+  const running = Array.from(backupHolds.values(), ({ startedMs }) => startedMs);
+  return running.length > 0 ? Math.min(...running) : undefined;
 }
