@@ -52,7 +52,7 @@ export function beginRestore(
     if (staged && (staged.restoreId !== restoreId || staged.partitions.length !== topic.numPartitions))
       throw new KafkaError(
         'TOPIC_ALREADY_EXISTS',
-        `another restore of ${name} is unfinished (${staged.restoreId}); resume it, or run "odradek restore --cancel --topic ${name}"`,
+        `another restore of ${name} is unfinished (${staged.restoreId}); resume it with the --id of that backup and the same options, or run "odradek restore --cancel --topic ${name}"`,
       );
     try {
       stage({ ...topic, assignments: [] }, index, staged);

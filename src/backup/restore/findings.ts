@@ -78,7 +78,19 @@ function examinePointInTime(
   else if (earlier && partitions.some(({ missing }) => missing))
     warnings.push(`No backup has these deleted records: ${listOf(partitions.flatMap(spanText))}`);
   if (partitions.some(({ isCompactedSince }) => isCompactedSince))
-    losses.push(`Compaction may have removed values that ${name} had at the point in time. ${exact}`);
+    losses.push(
+      `Compaction may have removed values that ${name} had at the point in time. ${exact}. A min.compaction.lag.ms above the interval of backups keeps such values for later backups`,
+    );
+  const hidden = partitions.flatMap(({ partition, hiddenRecords, selection }) =>
+    hiddenRecords > 0
+      ? `${hiddenRecords} in ${name}-${partition} after offset ${selection.plainEndOffset}`
+      : [],
+  );
+  if (hidden.length > 0)
+    warnings.push(
+      'Records with timestamps before the point in time are left out, because they follow one with a much later timestamp. ' +
+        `If its producer's clock is wrong, choose a later time or restore without --until: ${listOf(hidden)}`,
+    );
   const returns = partitions.some(
     ({ pieces: [first, second] }) => first && second && first.baseOffset < second.backup.startOffset,
   );

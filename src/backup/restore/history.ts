@@ -26,7 +26,25 @@ export interface History {
 }
 
 /** Reads the requested backup. The default is the first one after the point in time, or else the newest. */
-export async function readHistory(
+export async function readHistory(store: ReadableObjectStore, options: RestoreOptions): Promise<History> {
+  const history = await chooseBackups(store, options);
+  const { manifest } = history.backup;
+  const deleted = options.topics?.find(
+    (name) => !hasTopic(manifest, name) && !manifest.excludedTopics?.includes(name),
+  );
+  if (deleted === undefined) return history;
+  for await (const older of backupsBefore(store, history.backup))
+    if (hasTopic(older, deleted))
+      throw new BackupError(
+        'NOT_FOUND',
+        `the backup ${manifest.id} has no topic "${deleted}", because it was deleted; restore it from the last backup that has it with --id ${older.id}`,
+      );
+  return history;
+}
+
+const hasTopic = ({ topics }: Manifest, name: string): boolean => topics.some((each) => each.name === name);
+
+async function chooseBackups(
   store: ReadableObjectStore,
   { backupId, untilMs, topics = [] }: RestoreOptions,
 ): Promise<History> {
@@ -34,23 +52,38 @@ export async function readHistory(
   let backup = await withImage(await readManifest(store, backupId ?? (await newestBackupId(store))));
   if (untilMs === undefined || untilMs >= backup.manifest.timeMs)
     return { backup, untilMs: undefined, earlier: undefined };
-  const hasTopics = (manifest: Manifest) =>
-    topics.every((name) => manifest.topics.some((each) => each.name === name));
-  // Only the backups that the cluster remembers belong to its history, and not to that of a copy.
-  const known = new Set(backup.image.knownBackupIds);
-  const ids = (await listBackupIds(store)).filter((id) => id < backup.manifest.id && known.has(id));
-  for (const id of ids.reverse()) {
+  for await (const manifest of backupsBefore(store, backup)) {
     try {
-      const manifest = await readManifest(store, id);
       if (manifest.timeMs <= untilMs) return { backup, untilMs, earlier: await withImage(manifest) };
-      if (backupId === undefined && hasTopics(manifest)) backup = await withImage(manifest);
+      if (backupId === undefined && topics.every((name) => hasTopic(manifest, name)))
+        backup = await withImage(manifest);
     } catch (error) {
-      const isGone =
-        isStoreError(error, 'not-found') || (error instanceof BackupError && error.code === 'NOT_FOUND');
-      if (!isGone && !isUnreadable(error)) throw error;
+      ignoreUnusable(error);
     }
   }
   return { backup, untilMs, earlier: undefined };
+}
+
+/** Yields the readable manifests that precede a backup, newest first. */
+async function* backupsBefore(
+  store: ReadableObjectStore,
+  { manifest, image }: Backup,
+): AsyncGenerator<Manifest> {
+  // Only the backups that the cluster remembers belong to its history, and not to that of a copy.
+  const known = new Set(image.knownBackupIds);
+  const ids = (await listBackupIds(store)).filter((id) => id < manifest.id && known.has(id));
+  for (const id of ids.reverse()) {
+    const older = await readManifest(store, id).catch(ignoreUnusable);
+    if (older) yield older;
+  }
+}
+
+/** Rethrows an error unless it says that a backup is gone or unreadable. */
+function ignoreUnusable(error: unknown): undefined {
+  const isGone =
+    isStoreError(error, 'not-found') || (error instanceof BackupError && error.code === 'NOT_FOUND');
+  if (!isGone && !isUnreadable(error)) throw error;
+  return undefined;
 }
 
 async function newestBackupId(store: ReadableObjectStore): Promise<string> {

@@ -19,6 +19,8 @@ import type { PartitionBackup } from '../manifest.ts';
 import type { Selection, TransactionRanges } from './batch-rewriter.ts';
 
 const NEVER = Number.POSITIVE_INFINITY;
+/** The timestamps of different producers are often out of order by less than this. */
+const DISORDER_MS = 60_000;
 
 /** The records of a transaction in this partition. */
 interface Transaction {
@@ -48,6 +50,8 @@ interface Tally {
   oldRecords: number;
   /** The lowest timestamp of the committed batches that are not selected, or Infinity if there are none. */
   earliestOmittedMs: number;
+  /** The records in batches from before the time that are omitted because they follow a much later timestamp. */
+  hiddenRecords: number;
   /** The offset of the last selected record, or -1. */
   lastSelectedOffset: number;
   /** True if records or markers that the earlier backup does not contain have been removed from the log. */
@@ -61,6 +65,7 @@ export class PointInTime {
     records: 0,
     oldRecords: 0,
     earliestOmittedMs: NEVER,
+    hiddenRecords: 0,
     lastSelectedOffset: -1,
     isSparse: false,
   };
@@ -75,6 +80,7 @@ export class PointInTime {
   /** The omitted range that a producer's next late transaction extends, so that memory grows only with producers. */
   readonly #lastOmitted = new Map<number, Transaction>();
   #firstLateOffset: number | undefined;
+  #firstLateMs = 0;
   #endOffset: number;
   #nextOffset: number;
 
@@ -134,6 +140,8 @@ export class PointInTime {
     if (recordCount === 0) return;
     if (this.#firstLateOffset !== undefined) {
       this.tally.earliestOmittedMs = Math.min(this.tally.earliestOmittedMs, maxTimestamp);
+      if (maxTimestamp <= this.#untilMs && this.#firstLateMs > this.#untilMs + DISORDER_MS)
+        this.tally.hiddenRecords += recordCount;
       return;
     }
     if (maxTimestamp > this.#untilMs)
@@ -181,6 +189,7 @@ export class PointInTime {
     while (cursor.next()) {
       if (cursor.offset < fromOffset || cursor.timestamp <= this.#untilMs) continue;
       this.tally.earliestOmittedMs = Math.min(this.tally.earliestOmittedMs, cursor.timestamp);
+      this.#firstLateMs = cursor.timestamp;
       return cursor.offset;
     }
     return undefined;

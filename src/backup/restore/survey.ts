@@ -33,6 +33,8 @@ export interface PartitionPlan {
   readonly gaps: readonly Gap[];
   /** The lowest timestamp of the records that the point in time leaves out, or Infinity if it leaves out none. */
   readonly earliestOmittedMs: number;
+  /** The omitted records from before the point in time that follow one with a much later timestamp. */
+  readonly hiddenRecords: number;
   /** Offsets that no backup has, because they were deleted, possibly after the point in time. */
   readonly missing: OffsetSpan | undefined;
   /** True if no record after `missing` is restored, so that the point in time may lie among the missing ones. */
@@ -73,6 +75,7 @@ export const emptyPartition = (partition: number): PartitionPlan => ({
   oldRecords: 0,
   gaps: [],
   earliestOmittedMs: Number.POSITIVE_INFINITY,
+  hiddenRecords: 0,
   missing: undefined,
   endsInMissing: false,
   isCompactedSince: false,
@@ -123,7 +126,7 @@ export async function surveyPartition(
       });
   if (hasDeadLetters) return surveyPartition(context, { ...request, untilMs: undefined, earlier: undefined });
   const cut = scan.end(context.commitTimes);
-  const { records, oldRecords, earliestOmittedMs, lastSelectedOffset, isSparse } = scan.tally;
+  const { records, oldRecords, earliestOmittedMs, hiddenRecords, lastSelectedOffset, isSparse } = scan.tally;
   const isCut = earliestOmittedMs < Number.POSITIVE_INFINITY;
   const { endOffset } = backup;
   const selection = isCut ? cut : { startOffset, endOffset, plainEndOffset: endOffset, omitted: [] };
@@ -140,6 +143,7 @@ export async function surveyPartition(
       .filter(({ baseOffset }) => baseOffset < selection.endOffset)
       .sort((a, b) => a.baseOffset - b.baseOffset),
     earliestOmittedMs,
+    hiddenRecords,
     missing: isMissing ? { baseOffset: knownEnd, endOffset: backup.startOffset } : undefined,
     endsInMissing: isMissing && lastSelectedOffset < backup.startOffset,
     isCompactedSince: isCut && isSparse && backup.isCompacted,

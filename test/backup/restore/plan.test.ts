@@ -175,8 +175,8 @@ describe('a point in time', () => {
       expect(valuesOf(await read('copy'))).toEqual(['a']);
     }));
 
-  test.each([0, DAY_MS])(
-    'runs the later jobs of a queue again if it keeps them for %d ms',
+  test.each([null, 0, DAY_MS])(
+    'runs the later jobs of a queue again unless it deletes them, with queue.finished.retention.ms=%s',
     async (retentionMs) => {
       const options = { value: string, partitions: 1, replicationFactor: 1 };
       const config = { limits: { retentionCheckMs: 500 } };
@@ -213,6 +213,47 @@ describe('a point in time', () => {
       });
     },
   );
+
+  test('of a queue with delayed jobs requires a compaction lag, which the plan names', async () => {
+    const options = { value: string, partitions: 1, replicationFactor: 1 };
+    const planWith = async (configs: Record<string, number>) => {
+      const { store, untilMs } = await inCluster({}, async (scene) => {
+        const { admin, client, machine, backup, store } = scene;
+        const queue = client.queue('jobs', options);
+        await queue.configure();
+        await admin.alterConfigs({ topic: 'jobs.delayed' }, { 'min.cleanable.dirty.ratio': 0, ...configs });
+        await backup();
+        await queue.add('delayed', { delayMs: 5000 });
+        const untilMs = await pause(scene);
+        for (const waitMs of [70_000, 200_000]) {
+          await machine.sleep(waitMs);
+          await queue.add('later', { delayMs: DAY_MS });
+        }
+        await machine.sleep(30_000);
+        await backup();
+        return { store, untilMs };
+      });
+      return inCluster({ store }, ({ plan }) => plan({ untilMs, acceptLoss: true }));
+    };
+    expect((await planWith({})).losses).toEqual([
+      expect.stringMatching(/jobs\.delayed .* min\.compaction\.lag\.ms/),
+    ]);
+    expect((await planWith({ 'min.compaction.lag.ms': DAY_MS })).losses).toEqual([]);
+  });
+
+  test('names the records that one timestamp from the future hides', () =>
+    inCluster({}, async (scene) => {
+      await write(scene, 'ahead', ['first']);
+      await write(scene, 'ahead', ['wrong clock'], Math.floor(scene.now()) + 1_800_000);
+      await write(scene, 'ahead', numbers(0, 3));
+      const untilMs = await pause(scene);
+      await write(scene, 'ahead', ['late']);
+      await write(scene, 'skewed', ['late']);
+      await write(scene, 'skewed', ['slow clock'], untilMs);
+      await scene.backup();
+      const { warnings } = await scene.plan({ untilMs, topics: ['ahead', 'skewed'], overwrite: true });
+      expect(warnings).toEqual([expect.stringMatching(/clock is wrong.*: 3 in ahead-0 after offset 1$/)]);
+    }));
 });
 
 test('the input of a streams application is restored only with its state', async () => {
@@ -343,6 +384,18 @@ test('a drill starts with schedules paused, and delayed jobs still run', async (
     expect(valuesOf(await read('jobs'))).toEqual(['delayed', 'tick']);
   });
 });
+
+test('the newest backup that has a deleted topic is named', () =>
+  inCluster({}, async (scene) => {
+    await write(scene, 't', numbers(0, 3));
+    await scene.backup();
+    const { id } = await scene.backup();
+    const untilMs = await pause(scene);
+    await scene.admin.deleteTopics(['t']);
+    await scene.backup();
+    for (const options of [{}, { untilMs }])
+      await expect(scene.plan({ topics: ['t'], ...options })).rejects.toThrow(`--id ${id}`);
+  }));
 
 test('archived objects prevent a restore only until they are retrieved', () =>
   inCluster({}, async (scene) => {
