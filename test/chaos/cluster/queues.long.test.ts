@@ -20,6 +20,6 @@ test('long jobs run once through failovers and connection resets', { timeout: TI
 });
 
 test('tracked jobs keep their statuses while nodes and workers crash', { timeout: TIMEOUT_MS }, async () => {
-  const output = await simulate('queues', ['--scenario', 'trackedJobs', '--seeds', '2']);
+  const output = await simulate('queues', ['--scenario', 'trackedJobs', '--seeds', '10']);
   expect(TRACKED_JOB_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
 });
