@@ -26,6 +26,8 @@ export interface JobHistory {
   isDeadLetter?: boolean;
   /** True if its dead letter may have been redriven, so that `failed` was not final. */
   isRedriven?: boolean;
+  /** True if the transaction that added it was aborted on purpose. */
+  isAborted?: boolean;
 }
 
 /** Returns the rule that a job breaks, and a description. */
@@ -61,6 +63,7 @@ function checkStatus(job: JobHistory): string | undefined {
   const { added, status, finalStates, succeededAt, isDeadLetter, followUps } = job;
   if (job.sharesId)
     return added?.duplicate === false && succeededAt === undefined && !isDeadLetter ? 'was lost' : undefined;
+  if (job.isAborted && status) return 'exists although its transaction was aborted';
   if (!status) return added || job.starts.length > 0 ? 'has no status' : undefined;
   const other = finalStates.find(
     (state) => state !== status.state && !(job.isRedriven && state === 'failed'),

@@ -247,7 +247,11 @@ class TrackedJobs implements Workload {
   ): Promise<void> {
     const next = this.#newJob('own');
     job.followUps.push(next);
-    await transaction((tx) => queue.add(next.name, { jobId: next.id, transaction: tx }));
+    await transaction(async (tx) => {
+      await queue.add(next.name, { jobId: next.id, transaction: tx });
+      next.isAborted = this.#context.random.chance(0.3);
+      if (next.isAborted) throw new Error('aborted on purpose');
+    });
     next.added = { at: ++this.#events, duplicate: false };
   }
 
