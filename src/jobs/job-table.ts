@@ -74,6 +74,8 @@ export class JobTable {
   readonly #parents = new Map<string, TrackedJob>();
   /** The jobs under `DEAD_KEY_PREFIX` that the log has, while it is being loaded. */
   readonly #dying = new Map<string, TrackedJob>();
+  /** The jobs whose record was deleted with its topic, until they are cancelled. */
+  readonly #orphans = new Set<TrackedJob>();
   #effects: Effects = { groups: [], ready: [], withdrawn: [] };
   #group: RecordContent[] | undefined;
 
@@ -155,6 +157,27 @@ export class JobTable {
     this.#group = undefined;
     job.error = undefined;
     this.#finish(job, 'completed', nowMs);
+  }
+
+  /** Forgets the positions in a deleted topic, because they would name other jobs in a new topic of that name. */
+  onTopicDeleted(topic: string): void {
+    for (const job of this.jobs.values()) {
+      if (job.topic !== topic || job.content) continue;
+      job.partition = -1;
+      job.offset = -1;
+      this.#orphans.add(job);
+    }
+  }
+
+  /** Cancels up to `countMax` of the jobs of deleted topics. */
+  cancelOrphans(countMax: number, nowMs: number): void {
+    let count = 0;
+    for (const job of this.#orphans) {
+      if (count++ === countMax) return;
+      this.#orphans.delete(job);
+      this.#group = undefined;
+      if (!job.isFinished) this.#withdraw(job, `the topic ${job.topic} was deleted`, nowMs);
+    }
   }
 
   /** Marks a delayed job as waiting once it is due. Its delay topic or share partition makes it available. */

@@ -3,13 +3,13 @@
  * its effects once they are durable. An instance lasts for one leader epoch, or until an append fails.
  */
 
-import type { TopicImage } from '../metadata/image.ts';
+import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { sharePartitionOf } from '../metadata/sections/share-state.ts';
 import { isFinished } from '../metadata/share-ranges.ts';
 import { asError } from '../platform/as-error.ts';
 import type { Slabs } from '../platform/slabs.ts';
-import { jobTimeMs } from '../platform/time/job-time.ts';
 import { atMost } from '../platform/time/retry.ts';
+import type { SteadyJobClock } from '../platform/time/steady-job-clock.ts';
 import { hasCodec, loadCodec } from '../protocol/compression.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../protocol/errors.ts';
 import { COMMAND_KEY_PREFIX, statusTopicOf } from '../protocol/job-tracking.ts';
@@ -47,8 +47,8 @@ const BATCH_BYTES = 64 * 1024;
 const WRITE_TIMEOUT_MS = 5_000;
 /** The longest time for which a response waits for a job to enter or leave its queue. */
 const RELAY_WAIT_MS = 1_000;
-/** The numbers of statuses that one tick deletes, and of jobs that it compares with their queue. */
-const TICK_WORK = { expire: 20_000, compare: 5_000 };
+/** The numbers of statuses that one tick deletes, and of jobs that it compares with their queue or cancels. */
+const TICK_WORK = { expire: 20_000, compare: 5_000, cancel: 5_000 };
 /** A worker reports the result after the job's own transaction has committed, so it gets this long to do that. */
 const REPORT_WAIT_MS = 5_000;
 /** Deleting this key changes nothing, but its replication proves that the table is current and durable. */
@@ -56,6 +56,7 @@ const BARRIER_KEY = 'odradek.barrier';
 
 export interface StatusHost extends RelayHost {
   readonly slabs: Slabs;
+  readonly jobClock: SteadyJobClock;
   /** False if this broker's session may have expired, so that another node may lead the partition. */
   hasLease(): boolean;
   /** Frees memory if necessary, and returns an error if there is still no room for more jobs. */
@@ -84,6 +85,9 @@ export class StatusLog implements RelaySource {
   readonly #unconfirmed: Effects[] = [];
   /** The jobs whose record was found finished, with its offset and the monotonic time of that. */
   readonly #vanished = new Map<TrackedJob, { readonly offset: number; readonly atMs: number }>();
+  /** The ids of the topics that jobs are written to, by name, as this leader last saw them. */
+  readonly #targetIds = new Map<string, string>();
+  #checkedTopics: MetadataImage['topics'] | undefined;
   #comparing: Iterator<TrackedJob> | undefined;
   #topic: TopicImage;
   /** Invariant: the table and the inbox reflect the records below this offset. */
@@ -91,6 +95,8 @@ export class StatusLog implements RelaySource {
   #reading: Promise<void> | undefined;
   /** Once the table is loaded, it is ahead of the log, and only the inbox follows the log. */
   #isLoaded = false;
+  /** Resolves once the newest positions are durable, or their append has failed. */
+  #placing: Promise<void> | undefined;
 
   constructor(host: StatusHost, topic: TopicImage, partition: Partition) {
     this.owner = topic.name.slice(0, -statusTopicOf('').length);
@@ -120,11 +126,19 @@ export class StatusLog implements RelaySource {
   async update(commands: readonly JobCommand[]): Promise<UpdatedJobs> {
     while (!this.isCurrent) await this.#read();
     this.#checkWritable();
+    this.#checkTargetIds();
+    // It is not known yet from which of the two times a delay must be counted.
+    if (this.#host.jobClock.unconfirmedMs !== 0 && commands.some(({ jobs }) => jobs.some(hasDelay)))
+      throw new KafkaError('NOT_ENOUGH_REPLICAS', "the leader's clock has just jumped; retry later");
     const nowMs = this.#nowMs;
     const moving = this.#inbox.movingTokens();
     const isAdding = commands.some(({ type }) => type === JOB_COMMAND.add);
     const full = isAdding ? this.#host.checkRoom() : undefined;
     const offset = this.#log.logEndOffset;
+    const starting = commands.flatMap(
+      ({ type, id }) => (type === JOB_COMMAND.start && this.table.jobs.get(id)) || [],
+    );
+    const unplaced = starting.filter(({ content }) => content);
     const results = commands.map((command) => {
       const { type, token } = command;
       const problem =
@@ -141,9 +155,12 @@ export class StatusLog implements RelaySource {
     const mayRun = (at: number) =>
       commands[at]?.type === JOB_COMMAND.start && results[at]?.verdict === JOB_VERDICT.applied;
     if (commands.every((_, at) => mayRun(at)) && this.#host.hasLease()) {
-      this.#flush();
+      this.#flushPositions(unplaced);
+      // Its position must be durable, or the next leader would write the job again and let that copy run too.
+      const isPlaced = () => starting.every(({ placedOffset }) => placedOffset <= this.#log.highWatermark);
+      if (!isPlaced()) await this.#placing;
       if (this.isClosed) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-      return { results, offset };
+      if (isPlaced() && this.#isLeading) return { results, offset };
     }
     await this.#append(true);
     await this.#untilRelayed(commands);
@@ -164,14 +181,18 @@ export class StatusLog implements RelaySource {
     if (!this.#isWritable) return;
     const nowMs = this.#nowMs;
     this.table.expire(nowMs - (this.topic.config.jobs?.retentionMs ?? 0), TICK_WORK.expire, nowMs);
+    this.#checkTargetIds();
+    this.table.cancelOrphans(TICK_WORK.cancel, nowMs);
     if (this.isCurrent) this.#compareWithQueues(nowMs);
     this.#append(this.#unconfirmed.length > 0).catch(() => {});
   }
 
   onWritten(jobs: readonly TrackedJob[], partition: number, baseOffset: number): void {
+    this.#checkTargetIds();
+    const unplaced = jobs.filter(({ content }) => content);
     for (const [at, job] of jobs.entries())
       this.table.onWritten(job, partition, baseOffset < 0 ? -1 : baseOffset + at);
-    this.#flush();
+    this.#flushPositions(unplaced);
   }
 
   onRejected(job: TrackedJob, reason: string): void {
@@ -192,7 +213,7 @@ export class StatusLog implements RelaySource {
   }
 
   get #nowMs(): number {
-    return Math.floor(jobTimeMs(this.#host.clock));
+    return Math.floor(this.#host.jobClock.nowMs());
   }
 
   /** True if the table reflects the whole log. */
@@ -215,6 +236,19 @@ export class StatusLog implements RelaySource {
     throw this.#log.hasRoom
       ? new KafkaError('NOT_ENOUGH_REPLICAS', this.leader.core.describeShortage())
       : new KafkaError('KAFKA_STORAGE_ERROR', `the disk of the leader of ${this.topic.name} is full`);
+  }
+
+  /** Notices deleted topics. One that was missing from the start does not count, since it may yet be restored. */
+  #checkTargetIds(): void {
+    const image = this.#host.image();
+    if (image.topics === this.#checkedTopics) return;
+    this.#checkedTopics = image.topics;
+    for (const name of this.topic.config.jobs?.targets ?? []) {
+      const [knownId, id] = [this.#targetIds.get(name), image.topicByName(name)?.id];
+      if (knownId !== undefined && knownId !== id) this.table.onTopicDeleted(name);
+      if (id === undefined) this.#targetIds.delete(name);
+      else this.#targetIds.set(name, id);
+    }
   }
 
   /** Any producer can write a tracking header, so a record from a queue that is not a target gets no status. */
@@ -243,6 +277,13 @@ export class StatusLog implements RelaySource {
   /** Appends the table's records without waiting. The next tick makes up for a failure. */
   #flush(): void {
     this.#append(false).catch(() => {});
+  }
+
+  /** Like `flush`, when the records include the first position of these jobs. */
+  #flushPositions(jobs: readonly TrackedJob[]): void {
+    const appended = this.#append(false).catch(() => {});
+    if (jobs.length > 0) this.#placing = appended;
+    for (const job of jobs) job.placedOffset = this.#log.logEndOffset;
   }
 
   /** Appends the table's records synchronously. With `isBarrier`, it writes even if there are none. */
@@ -333,6 +374,7 @@ export class StatusLog implements RelaySource {
 
   /** Runs the committed commands. Their transaction cannot fail any more, so the memory limit does not apply. */
   #runInbox(): void {
+    this.#checkTargetIds();
     for (const [key, command] of this.#inbox.take()) {
       const problem = command
         ? checkCommand(command)
@@ -377,6 +419,8 @@ export class StatusLog implements RelaySource {
     }
   }
 }
+
+const hasDelay = ({ delayMs }: JobCommand['jobs'][number]): boolean => delayMs > 0;
 
 /** A producer can write a batch that exceeds the decoder's limits. It holds no status, so it is skipped. */
 function readable(batch: Uint8Array): ReturnType<typeof decodeRecords> {

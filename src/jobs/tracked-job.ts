@@ -51,6 +51,8 @@ export class TrackedJob {
   offset = -1;
   /** Set until the job is known to be in its queue. */
   content: JobContent | undefined = undefined;
+  /** The position is durable once the status topic's high watermark has reached this offset. It is not stored. */
+  placedOffset = 0;
   /** The number of unfinished children. It is not stored. */
   pendingChildren = 0;
   /** The memory that is charged for the job. */

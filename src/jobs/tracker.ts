@@ -11,6 +11,7 @@ import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Meter, Sample, Timer } from '../platform/ports.ts';
 import { onJobTimeAdvanced } from '../platform/time/job-time.ts';
+import { SteadyJobClock } from '../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import type { JobCommand } from '../protocol/messages/update-jobs.ts';
 import type { ReplicaManager } from '../replication/replica-manager.ts';
@@ -23,7 +24,7 @@ const TICK_MS = 1_000;
 const EVICTION_FRACTION = 0.9;
 const EVICTION_COUNT = 2_000;
 
-interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom'> {
+interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom' | 'jobClock'> {
   readonly nodeId: number;
   readonly meter?: Meter | undefined;
   readonly replicas: Pick<ReplicaManager, 'partition'>;
@@ -46,6 +47,7 @@ export class JobTracker {
       ...options,
       meter,
       logger: boundedLogger(logger, clock),
+      jobClock: new SteadyJobClock(clock),
       checkRoom: () => this.#checkRoom(),
     };
     this.#stopListening = onJobTimeAdvanced(clock, () => this.#tick());
@@ -93,6 +95,8 @@ export class JobTracker {
       this.#logs.delete(topicId);
       return undefined;
     }
+    // Nothing has read the clock while this node led no status topic.
+    if (this.#logs.size === 0) host.jobClock.reset();
     if (!log && partition?.led && partition.log) log = new StatusLog(host, topic, partition);
     this.#logs.set(topicId, log);
     this.#timer ??= host.timers.set(TICK_MS, () => this.#tick());

@@ -18,8 +18,9 @@ import { areAscending, type OffsetRange } from '../metadata/share-ranges.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Meter, Sample, Timer } from '../platform/ports.ts';
 import { Deadlines } from '../platform/time/deadlines.ts';
-import { jobTimeMs, onJobTimeAdvanced } from '../platform/time/job-time.ts';
+import { onJobTimeAdvanced } from '../platform/time/job-time.ts';
 import { sleep } from '../platform/time/retry.ts';
+import { SteadyJobClock } from '../platform/time/steady-job-clock.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../protocol/errors.ts';
 import { NO_LEADER } from '../protocol/messages/leader-hints.ts';
 import {
@@ -102,6 +103,7 @@ export class ShareService {
     this.#host = {
       ...options,
       meter,
+      jobClock: new SteadyJobClock(options.clock),
       writer: new StateWriter({ ...options, meter }),
       cacheBudget: { bytes: 0, caches: new Set() },
       countEvent: (event, count) => {
@@ -126,6 +128,7 @@ export class ShareService {
 
   /** Call it after each change of the metadata, once the replicas have their assignments. */
   onApplied(): void {
+    if (!this.#timer) this.#host.jobClock.reset();
     for (const partition of this.#partitions.all()) partition.refresh();
     this.#announceTopics();
     this.#scheduleTick();
@@ -201,7 +204,7 @@ export class ShareService {
   async stats(groupId: string, topicId: string, partition: number): Promise<ShareStatistics> {
     const backlog = this.#backlog(groupId, await this.#led(topicId, partition));
     const countUnread = async (from: number, to: number) => (await countRecords(backlog.log, from, to)).count;
-    return statisticsOf(backlog, jobTimeMs(this.#host.clock), countUnread);
+    return statisticsOf(backlog, this.#host.jobClock.nowMs(), countUnread);
   }
 
   /**
@@ -209,9 +212,9 @@ export class ShareService {
    * @throws KafkaError if this node does not lead the partition
    */
   async list(topicId: string, request: ListShareRecordsRequest): Promise<ListedShareRange[]> {
-    const { clock } = this.#host;
+    const { clock, jobClock } = this.#host;
     const backlog = this.#backlog(request.groupId, await this.#led(topicId, request.partition));
-    return listRanges(backlog, request, { monotonicMs: clock.monotonicMs(), jobTimeMs: jobTimeMs(clock) });
+    return listRanges(backlog, request, { monotonicMs: clock.monotonicMs(), jobTimeMs: jobClock.nowMs() });
   }
 
   /**
@@ -392,6 +395,8 @@ export class ShareService {
     if (this.#host.image().sharePartitionCount + this.sessions.size === 0 && this.#partitions.isEmpty) return;
     this.#timer = this.#host.timers.set(TICK_MS, () => {
       this.#timer = undefined;
+      // A step of the clock counts from its first reading, and idle partitions do not read it.
+      this.#host.jobClock.nowMs();
       this.#partitions.tick();
       this.sessions.expire(this.#host.clock.monotonicMs());
       if (!this.#options.hasLease())
@@ -425,7 +430,11 @@ export class ShareService {
       if (groupId) backlogs.push(this.#backlog(groupId, replica));
     }
     sample(SHARE_METRICS.sessions, this.sessions.size);
-    return sampleBacklogs(backlogs, { wallMs: clock.wallMs(), jobTimeMs: jobTimeMs(clock) }, sample);
+    return sampleBacklogs(
+      backlogs,
+      { wallMs: clock.wallMs(), jobTimeMs: this.#host.jobClock.nowMs() },
+      sample,
+    );
   }
 }
 

@@ -14,7 +14,7 @@ import {
 } from '../metadata/sections/share-state.ts';
 import { type OffsetRange, overlapping, within } from '../metadata/share-ranges.ts';
 import type { Clock, Logger, Meter, Random, Timer, Timers } from '../platform/ports.ts';
-import { jobTimeMs } from '../platform/time/job-time.ts';
+import type { SteadyJobClock } from '../platform/time/steady-job-clock.ts';
 import { ERROR_CODE, errorDefinition, KafkaError } from '../protocol/errors.ts';
 import { ACKNOWLEDGE_TYPE } from '../protocol/messages/share-acknowledge.ts';
 import type { Partition } from '../replication/partition.ts';
@@ -50,6 +50,7 @@ const WARNING_INTERVAL_MS = 60_000;
 /** The services that all share partitions of a node use. */
 export interface ShareHost {
   readonly clock: Clock;
+  readonly jobClock: SteadyJobClock;
   readonly timers: Timers;
   readonly random: Random;
   readonly logger: Logger;
@@ -240,7 +241,7 @@ export class SharePartition implements MoveSource {
   offer(room: Room): Offer | undefined {
     const { window } = this;
     if (this.#isDrained || !this.isReady || window.config.isPaused) return undefined;
-    const { limits, meter, clock, timers, logger } = this.#host;
+    const { limits, meter, jobClock, timers, logger } = this.#host;
     const image = this.#host.image();
     const locksMax = recordLocksOf(image, window.config, limits.shareRangesMax);
     const isClusterFull = image.shareRangeCount > limits.shareRangesMax;
@@ -252,7 +253,7 @@ export class SharePartition implements MoveSource {
       windowRecordsMax: isClusterFull ? locksMax : limits.shareWindowRecordsMax,
       isOrdered: this.#cache.rules.isOrdered,
       acceptsSuspect: room.acceptsSuspect,
-      jobTimeMs: jobTimeMs(clock),
+      jobTimeMs: jobClock.nowMs(),
     });
     this.#isDrained = selection.count === 0 && !selection.hasSkippedSuspect && !batches.stoppedBy;
     if (batches.stoppedBy === 'work') timers.soon(() => this.wake());
@@ -619,8 +620,8 @@ export class SharePartition implements MoveSource {
   }
 
   #now(): Now {
-    const { clock } = this.#host;
-    return { monotonicMs: clock.monotonicMs(), jobTimeMs: jobTimeMs(clock) };
+    const { clock, jobClock } = this.#host;
+    return { monotonicMs: clock.monotonicMs(), jobTimeMs: jobClock.nowMs() };
   }
 }
 

@@ -7,7 +7,7 @@ const OF_CLIENT = 'the options of the client configure this';
 const REMEDIES: readonly (readonly [names: string, remedy: string])[] = [
   // Jobs
   ['delay', 'use delayMs'],
-  ['jobId', 'it is an option of queue.add'],
+  ['jobId', 'it is an option of queue.add, and of the root of a flow'],
   ['data', 'use value'],
   ['name', "put the job's name in its value"],
   ['opts', 'put the options beside value'],
@@ -20,7 +20,8 @@ const REMEDIES: readonly (readonly [names: string, remedy: string])[] = [
   ['sizeLimit', 'set the topic config max.message.bytes'],
   ['lifo timestamp keepLogs stackTraceLimit', NONE],
   // Flows
-  ['parent children queueName', 'use queue.addFlow'],
+  ['parent children', 'use queue.addFlow'],
+  ['queueName', 'call addFlow on the queue of the root, and give a child the option queue'],
   ['failParentOnFailure', 'a failed child always fails its parent'],
   ['continueParentOnFailure ignoreDependencyOnFailure removeDependencyOnFailure', NONE],
   // Schedules

@@ -120,6 +120,9 @@ export const lookupId = (id: string): string => delayKey(id);
 export function trackedId(jobId: string): string {
   if (typeof jobId !== 'string' || jobId === '')
     throw invalidJob(`jobId must be a non-empty string, not ${shown(jobId)}`);
+  // UTF-8 would replace the character, so the stored id would differ from the one that the caller follows.
+  if (/\p{Surrogate}/u.test(jobId))
+    throw invalidJob(`jobId must be valid Unicode, but ${shown(jobId)} has half of a surrogate pair`);
   if (delayKey(jobId).startsWith(RESERVED_PREFIX))
     throw invalidJob(`ids that start with "${RESERVED_PREFIX}" are reserved`);
   return jobId;
