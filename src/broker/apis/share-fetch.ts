@@ -40,6 +40,9 @@ export const shareFetch = serves(ShareFetch, guarded(groupOnly, fetchInSession),
 /** Applies a member's acknowledgements, and responds once they are durable. */
 export const shareAcknowledge = serves(ShareAcknowledge, async (context, request, from) => {
   const { shares, clock } = context;
+  const level = request.isReport ? FEATURE_LEVEL.jobLeases : FEATURE_LEVEL.shareGroups;
+  // A node that is starting does not know the feature level yet.
+  if (context.image().featureLevel < level) await context.catchUp.confirm();
   if (request.isReport) {
     checkLevel(context, FEATURE_LEVEL.jobLeases, 'leases');
     if (from.caller.closed) return undefined;
@@ -58,6 +61,7 @@ export const shareAcknowledge = serves(ShareAcknowledge, async (context, request
 async function fetchInSession(context: BrokerContext, request: Request, from: RequestContext) {
   const { shares, clock, timers } = context;
   checkLimits(request);
+  if (context.image().featureLevel < FEATURE_LEVEL.shareGroups) await context.catchUp.confirm();
   // A request can be delayed by a quota. Its session would never end if the connection closed meanwhile.
   if (from.caller.closed) return undefined;
   let session: ShareSession;
