@@ -56,6 +56,8 @@ export interface LogPolicy {
   mayCompact(): boolean;
   /** Resolves to false if the part of a log that the cleaner has just selected must not be compacted yet. */
   confirmCompaction(topicId: string): Promise<boolean>;
+  /** Returns the timestamp from which compaction should leave a topic's records for the next backup, if there is one. */
+  uncompactedSinceMs?(topicId: string, nowWallMs: number): number | undefined;
   /** Returns whether direct (`O_DIRECT`) writes may leave padding at the end of a segment. */
   mayPad(): boolean;
   /** Returns whether segment checkpoints may be written. */
@@ -230,6 +232,7 @@ export class LogDirectory {
       logs: () => this.#logs.values(),
       isStopping: () => this.#isClosing,
       confirm: (topicId) => policy.confirmCompaction(topicId),
+      uncompactedSinceMs: (topicId, nowWallMs) => policy.uncompactedSinceMs?.(topicId, nowWallMs),
       hasRoom: (bytes) => this.#context.freeSpace.hasRoomFor(bytes),
     });
     this.#scrubber = new Scrubber({

@@ -58,9 +58,13 @@ export interface RolledSegment {
 }
 
 const NO_GAPS: GapFiles = { gap: [], lost: [] };
+/** A delay topic rolls every minute, which would leave thousands of segments while compaction waits for a backup. */
+const POSTPONED_SEGMENT_MS_MIN = 3_600_000;
 
 export class LogState {
   config: LogConfig;
+  /** True if the cleaner's last survey left the newest records for the next backup. */
+  isCompactionPostponed = false;
   /** The flush mode in effect. After a config change, the writer updates it in its next flush. */
   flush: LogConfig['flush'] = 'sync';
   /** The segments in offset order. There is always at least one, and the last is the active segment. */
@@ -183,7 +187,8 @@ export class LogState {
     const { baseOffset, partitionLeaderEpoch } = header;
     const batch = indexedBatch(header, bytes, nowWallMs);
     const { lastOffset } = batch;
-    if (this.active.mustRoll(batch, nowWallMs, this.config)) this.roll(nowWallMs);
+    if (this.active.mustRoll(batch, nowWallMs, this.config.segmentBytes, this.#segmentMs))
+      this.roll(nowWallMs);
     const segment = this.active;
     const position = segment.add(batch, nowWallMs, this.config.indexIntervalBytes);
     this.epochs.assign(partitionLeaderEpoch, baseOffset);
@@ -198,6 +203,13 @@ export class LogState {
     if (aborted !== undefined) segment.transactions?.aborted.push(aborted);
   }
 
+  get #segmentMs(): number {
+    const { segmentMs, isCompacted } = this.config;
+    return this.isCompactionPostponed && isCompacted
+      ? Math.max(segmentMs, POSTPONED_SEGMENT_MS_MIN)
+      : segmentMs;
+  }
+
   /** Closes the active segment and begins the next at the log's end. */
   roll(nowWallMs: number): void {
     this.closed(this.active);
@@ -210,7 +222,7 @@ export class LogState {
    */
   rollIfIdle(nowWallMs: number): boolean {
     const { config, active } = this;
-    const isDue = active.sizeBytes > 0 && nowWallMs - active.createdWallMs > config.segmentMs;
+    const isDue = active.sizeBytes > 0 && nowWallMs - active.createdWallMs > this.#segmentMs;
     if (!config.isCompacted || !isDue) return false;
     this.roll(nowWallMs);
     return true;

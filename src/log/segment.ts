@@ -1,6 +1,5 @@
 /** The metadata of one log segment. Its data is in the segment file and in the tail cache. */
 
-import type { LogConfig } from './log-config.ts';
 import { type IndexedBatch, SegmentIndex } from './segment-index.ts';
 import { noTransactions, type SegmentTransactions } from './transactions.ts';
 
@@ -76,14 +75,14 @@ export class Segment {
   }
 
   /** Returns whether the segment must be rolled before appending `batch`. An empty segment accepts any batch. */
-  mustRoll(batch: IndexedBatch, nowWallMs: number, config: LogConfig): boolean {
+  mustRoll(batch: IndexedBatch, nowWallMs: number, segmentBytes: number, segmentMs: number): boolean {
     if (this.sizeBytes === 0) return false;
     const sizeBytes = this.sizeBytes + batch.sizeBytes;
     return (
-      sizeBytes > config.segmentBytes ||
+      sizeBytes > segmentBytes ||
       sizeBytes > RELATIVE_MAX ||
       batch.lastOffset - this.baseOffset > RELATIVE_MAX ||
-      nowWallMs - this.createdWallMs > config.segmentMs
+      nowWallMs - this.createdWallMs > segmentMs
     );
   }
 

@@ -1,8 +1,9 @@
-/** Keeps a node's logs from deleting records that a running backup needs. */
+/** Keeps a node's logs from deleting records that a running backup, or the next one, needs. */
 
 import type { LogPolicy } from '../log/log-directory.ts';
 import type { MetadataImage } from '../metadata/image.ts';
-import { isHeldForBackup } from '../metadata/sections/backups.ts';
+import { queueOf } from '../metadata/queue-topics.ts';
+import { BACKUP_MARGIN_MS, isHeldForBackup, nextBackupStartMs } from '../metadata/sections/backups.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -14,10 +15,11 @@ export function backupHolds(
   image: () => MetadataImage,
   controller: () => ControllerLink,
   { logger, clock }: Pick<Platform, 'logger' | 'clock'>,
-): Pick<LogPolicy, 'isHeld' | 'confirmCompaction'> {
+): Pick<LogPolicy, 'isHeld' | 'confirmCompaction' | 'uncompactedSinceMs'> {
   const bounded = boundedLogger(logger, clock);
   return {
     isHeld: (topicId) => isHeldForBackup(image(), topicId),
+    uncompactedSinceMs: (topicId, nowWallMs) => uncompactedSinceMs(image(), topicId, nowWallMs),
     // A backup notices records that retention deleted, but not those that compaction removed, so stale metadata
     // must not decide. If the controller knows of no hold, every later cut lies beyond the range to compact.
     async confirmCompaction(topicId) {
@@ -30,4 +32,20 @@ export function backupHolds(
       return response?.running.length === 0;
     },
   };
+}
+
+/**
+ * Delay topics and status topics are compacted within minutes, but a restore to a point in time needs the values that
+ * they had between two backups. They keep those for as long as their queue keeps its finished jobs.
+ */
+function uncompactedSinceMs(image: MetadataImage, topicId: string, nowWallMs: number): number | undefined {
+  const topic = image.topics.get(topicId);
+  // A topic with `max.compaction.lag.ms` has a deadline for erasing old values.
+  if (!topic || Number.isSafeInteger(topic.config.maxCompactionLagMs)) return undefined;
+  const queue = queueOf(image, topic);
+  if (queue === undefined && !topic.config.delay) return undefined;
+  const retentionMs = queue === undefined ? undefined : image.topicByName(queue)?.config.finishedRetentionMs;
+  if (retentionMs !== undefined) return retentionMs > 0 ? nowWallMs - retentionMs : undefined;
+  const backupMs = nextBackupStartMs(image, nowWallMs);
+  return backupMs === undefined ? undefined : backupMs - BACKUP_MARGIN_MS;
 }

@@ -9,7 +9,7 @@ import type { PartitionLog } from '../log/partition-log.ts';
 import { countRecords } from '../log/record-count.ts';
 import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { inStableOrder } from '../metadata/in-order.ts';
-import { isHeldForBackup, nextBackupStartMs } from '../metadata/sections/backups.ts';
+import { BACKUP_MARGIN_MS, isHeldForBackup, nextBackupStartMs } from '../metadata/sections/backups.ts';
 import { sharePartitionOf } from '../metadata/sections/share-state.ts';
 import { lagOf } from '../metadata/share-ranges.ts';
 import { asError } from '../platform/as-error.ts';
@@ -26,8 +26,6 @@ const SMALL_LOGS_PER_CHECK = 32;
 const SMALL_LOG_BYTES = 2 ** 20;
 /** A larger partition keeps no finished jobs for the next backup, unless its topic asks for it. */
 const KEPT_FOR_BACKUP_BYTES_MAX = 2 ** 30;
-/** A job that a backup lacks can have an earlier timestamp, because of its producer's clock or an open transaction. */
-const BACKUP_MARGIN_MS = 300_000;
 
 interface ShareRetentionOptions extends Pick<Platform, 'clock' | 'timers' | 'logger' | 'crash'> {
   readonly meter: Platform['meter'];

@@ -374,3 +374,18 @@ async function removeSnapshots(node: TestNode): Promise<void> {
   for (const name of await node.settle(disk.readDir(PARTITION_DIR)))
     if (name.endsWith('.snapshot')) await node.settle(disk.remove(`${PARTITION_DIR}/${name}`));
 }
+
+test('records that the next backup needs are compacted only once 64 MiB of them are waiting', async () => {
+  const { node, log } = await start();
+  const survey = () => node.settle(log.cleaner.survey(10_000, 2000));
+  const write = async (timestamp: number, bytes: number) => {
+    put(log, { key: 'x'.repeat(bytes) }, timestamp);
+    await node.sync(log);
+    log.setHighWatermark(log.logEndOffset);
+  };
+  await write(1000, 500);
+  for (let i = 0; i < 64; i++) await write(3000, 2 ** 20 - 1000);
+  expect((await survey())?.endOffset).toBe(1);
+  await write(3000, 100_000);
+  expect((await survey())?.endOffset).toBeGreaterThan(60);
+});

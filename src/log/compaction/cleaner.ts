@@ -33,6 +33,8 @@ export interface CleanerOptions extends CleanerThrottleOptions {
   readonly hasRoom: (bytes: number) => boolean;
   /** Resolves to false if a surveyed log must be skipped in this run. */
   confirm(topicId: string): Promise<boolean>;
+  /** Returns the timestamp from which the next backup needs a topic's records uncompacted. */
+  uncompactedSinceMs(topicId: string, nowWallMs: number): number | undefined;
 }
 
 interface DirtyLog {
@@ -154,10 +156,11 @@ export class Cleaner implements CleanerHost {
     for (const log of this.#failed.keys()) if (!logs.has(log)) this.#failed.delete(log);
     for (const log of logs) {
       if (cleaned.has(log) || nowWallMs < (this.#failed.get(log) ?? 0)) continue;
+      const keptSinceMs = this.#options.uncompactedSinceMs(log.topicId, nowWallMs);
       // The next run compacts a segment that is rolled here, because the writer must finish it first.
       const part = await log
         .rollIfIdle(nowWallMs)
-        .then(() => log.cleaner.survey(nowWallMs))
+        .then(() => log.cleaner.survey(nowWallMs, log.hasRoom ? keptSinceMs : undefined))
         .catch((error) => {
           // A KafkaError means that the log is corrupt and has gone offline, so it is skipped.
           if (!(error instanceof KafkaError)) throw error;

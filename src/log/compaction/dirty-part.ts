@@ -26,7 +26,7 @@ export interface DirtyPart {
  */
 export function dirtyPartOf(
   closed: readonly Segment[],
-  config: LogConfig,
+  config: Pick<LogConfig, 'minCompactionLagMs'>,
   cleanedOffset: number,
   settledOffset: number,
   nowWallMs: number,

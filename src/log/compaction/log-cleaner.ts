@@ -29,6 +29,8 @@ const MAP_BYTES_MAX = 16 * 2 ** 20;
  */
 const MAP_BYTES_PER_BYTE = 16;
 const PACKED_BYTES_MAX = 64 * 2 ** 10;
+/** Compaction stops waiting for a backup at this size, because a new leader of a queue must read all of it. */
+const POSTPONED_BYTES_MAX = 64 * 2 ** 20;
 
 /** The services that the node's cleaner provides while one log is compacted. */
 export interface CleanerHost extends Throttle {
@@ -89,22 +91,32 @@ export class LogCleaner {
 
   /**
    * Returns the range that can be compacted, or `undefined` if the log is not compacted or is closed, corrupt
-   * or being truncated.
+   * or being truncated. The range excludes the records from `keptSinceMs` on, unless they are too many.
    */
-  async survey(nowWallMs: number): Promise<(DirtyPart & { readonly isDue: boolean }) | undefined> {
+  async survey(
+    nowWallMs: number,
+    keptSinceMs?: number,
+  ): Promise<(DirtyPart & { readonly isDue: boolean }) | undefined> {
     const state = this.#state;
     const { config } = state;
     if (!config.isCompacted || this.#isCancelled(state.generation)) return undefined;
     this.#surveyedGeneration = state.generation;
     const closed = state.segments.slice(0, -1);
     for (const segment of closed) {
-      if (config.minCompactionLagMs === 0) break;
+      if (config.minCompactionLagMs === 0 && keptSinceMs === undefined) break;
       if (segment.maxTimestamp !== undefined || segment.endOffset <= state.cleanedOffset) continue;
       await this.#reader.within(segment, () => this.#reader.index(segment));
     }
     const unfinished = state.rolled[0]?.segment.baseOffset ?? Number.POSITIVE_INFINITY;
     const settled = Math.min(state.lastStableOffset, state.durableOffset, unfinished);
-    const part = dirtyPartOf(closed, config, state.cleanedOffset, settled, nowWallMs);
+    const olderThan = (lagMs: number) => {
+      const minCompactionLagMs = Math.max(config.minCompactionLagMs, lagMs);
+      return dirtyPartOf(closed, { minCompactionLagMs }, state.cleanedOffset, settled, nowWallMs);
+    };
+    const backedUp = keptSinceMs === undefined ? undefined : olderThan(nowWallMs - keptSinceMs);
+    state.isCompactionPostponed =
+      backedUp !== undefined && this.#dirtyBytesAfter(backedUp) < POSTPONED_BYTES_MAX;
+    const part = backedUp && state.isCompactionPostponed ? backedUp : olderThan(0);
     const isDue =
       part.dirtyBytes > 0
         ? part.dirtyRatio > config.minCleanableDirtyRatio || (await this.#isOverdue(part, nowWallMs))
@@ -127,6 +139,11 @@ export class LogCleaner {
   /** Resolves when the running compaction, if any, has stopped. Call it after closing the log. */
   async idle(): Promise<void> {
     await this.#running;
+  }
+
+  #dirtyBytesAfter(part: DirtyPart): number {
+    const { segments, cleanedOffset } = this.#state;
+    return bytesOf(segments.filter(({ endOffset }) => endOffset > Math.max(part.endOffset, cleanedOffset)));
   }
 
   #isCancelled(generation: number): boolean {

@@ -13,6 +13,8 @@ export const KNOWN_IDS_MAX = 1000;
 const KNOWN_LOCATIONS_MAX = 32;
 /** After this time without a backup, no further one is expected. It allows for a daily backup that is late. */
 const BACKUP_INTERVAL_MS_MAX = 48 * 3_600_000;
+/** A record that a backup lacks can have an earlier timestamp, because of its producer's clock or an open transaction. */
+export const BACKUP_MARGIN_MS = 300_000;
 
 const records = {
   BackupHold: {

@@ -214,13 +214,14 @@ describe('a point in time', () => {
     },
   );
 
-  test('of a queue with delayed jobs requires a compaction lag, which the plan names', async () => {
+  test('of a queue with delayed jobs is rejected only if its configs let compaction precede the backup', async () => {
     const options = { value: string, partitions: 1, replicationFactor: 1 };
-    const planWith = async (configs: Record<string, number>) => {
+    const planWith = async (configs: Record<string, number>, retentionMs = -1) => {
       const { store, untilMs } = await inCluster({}, async (scene) => {
         const { admin, client, machine, backup, store } = scene;
         const queue = client.queue('jobs', options);
         await queue.configure();
+        await admin.alterConfigs({ topic: 'jobs' }, { 'queue.finished.retention.ms': retentionMs });
         await admin.alterConfigs({ topic: 'jobs.delayed' }, { 'min.cleanable.dirty.ratio': 0, ...configs });
         await backup();
         await queue.add('delayed', { delayMs: 5000 });
@@ -235,10 +236,11 @@ describe('a point in time', () => {
       });
       return inCluster({ store }, ({ plan }) => plan({ untilMs, acceptLoss: true }));
     };
-    expect((await planWith({})).losses).toEqual([
-      expect.stringMatching(/jobs\.delayed .* min\.compaction\.lag\.ms/),
-    ]);
-    expect((await planWith({ 'min.compaction.lag.ms': DAY_MS })).losses).toEqual([]);
+    const compacted = [expect.stringMatching(/jobs\.delayed .* min\.compaction\.lag\.ms/)];
+    expect((await planWith({})).losses).toEqual([]);
+    expect((await planWith({ 'max.compaction.lag.ms': 120_000 })).losses).toEqual(compacted);
+    expect((await planWith({}, 0)).losses).toEqual(compacted);
+    expect((await planWith({ 'min.compaction.lag.ms': DAY_MS }, 0)).losses).toEqual([]);
   });
 
   test('names the records that one timestamp from the future hides', () =>

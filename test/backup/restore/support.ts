@@ -20,6 +20,8 @@ interface Options {
   /** The store of an earlier cluster. With it, this cluster gets another seed, and so another id. */
   readonly store?: MemoryObjectStore;
   readonly config?: Partial<NodeConfigInput>;
+  /** The simulated time that the test may take. */
+  readonly timeoutMs?: number;
 }
 
 async function start({ nodes = 1, store: given, config }: Options) {
@@ -81,7 +83,7 @@ export type Scene = Awaited<ReturnType<typeof start>>;
 /** Runs `body` against a new simulated cluster. */
 export async function inCluster<T>(options: Options, body: (scene: Scene) => Promise<T>): Promise<T> {
   const scene = await start(options);
-  const result = await scene.world.settle(body(scene), 600_000);
+  const result = await scene.world.settle(body(scene), options.timeoutMs ?? 600_000);
   expect([...scene.world.nodes].flatMap(({ crashes }) => crashes)).toEqual([]);
   return result;
 }
