@@ -5,6 +5,7 @@ import type { MetadataImage } from '../../metadata/image.ts';
 import type { ReadableObjectStore } from '../../object-store/object-store.ts';
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
 import { bytesOf, type PartitionBackup } from '../manifest.ts';
+import { allowForRemovals } from './dead-letters.ts';
 import { examineTopics, type Findings } from './findings.ts';
 import { type GroupPlan, Horizon, isSinkIn, planGroups } from './group-plan.ts';
 import type { Backup, History } from './history.ts';
@@ -81,6 +82,8 @@ export async function planContents(
     ))
       planned.set(name, topic);
   }
+  const surveyed = new Map(planned);
+  for (const [name, topic] of surveyed) planned.set(name, allowForRemovals(topic, surveyed, image, horizon));
   const topics = [...planned.values()];
   const found = examineTopics({ history, target, options, topics });
   const { groups, losses } = isCopy
