@@ -4,7 +4,7 @@
  * `NOT_FOUND`: the store has no such complete backup. `UNSUPPORTED`: a newer release wrote it.
  * `INVALIDATED`: something that the operation relied on has changed, so it must start again.
  * `CONFLICT`: the operation could destroy data that another backup needs.
- * `CORRUPT`: the cluster cannot read some of its records.
+ * `CORRUPT`: the cluster cannot read some of its records, or the newest backup has no readable manifest.
  */
 type BackupErrorCode = 'NOT_FOUND' | 'UNSUPPORTED' | 'INVALIDATED' | 'CONFLICT' | 'CORRUPT';
 

@@ -97,6 +97,12 @@ async function newestBackupId(store: ReadableObjectStore): Promise<string> {
   }
   // An unreadable manifest prevents the restore only if it is the newest.
   const id = [...byCluster.values(), ...unreadable].sort().at(-1);
+  const [readable] = byCluster.values();
+  if (readable !== undefined && readable !== id)
+    throw new BackupError(
+      'CORRUPT',
+      `the manifest of the newest backup, ${id}, is corrupt or archived; restore the last readable backup with --id ${readable}`,
+    );
   if (id !== undefined) return id;
   throw new BackupError(
     'NOT_FOUND',

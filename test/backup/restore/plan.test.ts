@@ -1,5 +1,6 @@
 /** The plan of a restore: what it predicts, what it rejects, and where consumers continue. */
 import { describe, expect, test } from 'vitest';
+import { entryName, spareName } from '../../../src/backup/catalog.ts';
 import { createBackup } from '../../../src/backup/create.ts';
 import { verifyBackup } from '../../../src/backup/inspect.ts';
 import { segmentsOf } from '../../../src/backup/manifest.ts';
@@ -418,6 +419,14 @@ test('archived objects prevent a restore only until they are retrieved', () =>
     store.before = undefined;
     await restore(options);
     expect(valuesOf(await read('copy'))).toEqual(numbers(0, 3));
+  }));
+
+test('a restore names the last readable backup if the newest one has no readable manifest', () =>
+  inCluster({}, async ({ backup, plan, store }) => {
+    const [older, { id }] = [await backup(), await backup()];
+    for (const name of [entryName(id, 'manifest'), spareName(id, 'manifest')])
+      store.objects.get(name)?.bytes.fill(0);
+    await expect(plan({ only: ['users'] })).rejects.toThrow(`--id ${older.id}`);
   }));
 
 test('a corrupt byte costs its batch or nothing, a missing object its offsets, and each gap is named', () =>
