@@ -2,6 +2,7 @@
 
 import { Consumer } from '../../client/consumer/consumer.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
+import { ChangeSignal } from '../../client/waiting.ts';
 import type { Lineage, Topology } from '../topology/types.ts';
 import { type CommitMetadata, hashOf } from './commit-metadata.ts';
 import { type Context, READER_OPTIONS } from './context.ts';
@@ -21,18 +22,31 @@ interface Problem {
   readonly reason: string;
 }
 
+/** The time for which a killed instance can remain in its group, and the time between two lookups. */
+const PREDECESSOR_MS = { wait: 10_000, lookup: 500 };
+
+const entryOf = (store: string, { metadata }: Committed) =>
+  metadata?.stores.find(({ name }) => name === hashOf(store));
+
+/** Returns the stores that a commit lists under another definition. */
+const redefinedIn = (commit: Committed, { subtopologies }: Topology): string[] =>
+  subtopologies
+    .flatMap(({ stores }) => stores)
+    .filter(
+      ({ name, signature }) => ![undefined, hashOf(signature)].includes(entryOf(name, commit)?.signature),
+    )
+    .map(({ name }) => name);
+
 /**
  * Each commit lists the stores that its input feeds, also those of other tasks. Earlier releases listed only the
  * task's own stores, so for their commits it must do that any task has listed the store.
  */
-function problemOf(
-  lineage: Lineage,
-  { subtopologies }: Topology,
-  all: readonly Committed[],
-): Problem | undefined {
+function problemOf(lineage: Lineage, topology: Topology, all: readonly Committed[]): Problem | undefined {
+  const { subtopologies } = topology;
   const name = hashOf(lineage.store);
-  const entryIn = ({ metadata }: Committed) => metadata?.stores.find((entry) => entry.name === name);
-  const isEmpty = !all.some((commit) => entryIn(commit)?.offset);
+  const entryIn = (commit: Committed) => entryOf(lineage.store, commit);
+  const hasState = (store: string) => all.some((commit) => entryOf(store, commit)?.offset);
+  const isEmpty = !hasState(lineage.store);
   const inputs = subtopologies.flatMap(inputTopicsOf);
   const current = all.filter(({ topic }) => inputs.includes(topic));
   const sources = subtopologies
@@ -46,6 +60,15 @@ function problemOf(
       lineage,
       isEmpty,
       reason: `would lack the records of ${missed.topic} that are already processed`,
+    };
+  if (
+    lineage.joins.some(hasState) &&
+    current.some((commit) => redefinedIn(commit, topology).includes(lineage.store))
+  )
+    return {
+      lineage,
+      isEmpty,
+      reason: 'has a new definition, and would lack the rows that its tables already have',
     };
   if (isEmpty && consumed.length === 0) return undefined;
   const hash = hashOf(lineage.inputs);
@@ -99,24 +122,87 @@ export function checkLineages({ topology, settings, telemetry }: Context, all: r
     );
 }
 
+const repartitionNameOf = ({ settings }: Context, topic: string): string =>
+  topic.slice(settings.applicationId.length + 1, -'-repartition'.length);
+
+/** True for a repartition topic that the topology no longer has, unless its records may be discarded. */
+function isRemoved(context: Context, topic: string): boolean {
+  const { settings, topology } = context;
+  const name = repartitionNameOf(context, topic);
+  return (
+    topic === `${settings.applicationId}-${name}-repartition` &&
+    !topology.subtopologies.flatMap(inputTopicsOf).includes(topic) &&
+    !settings.acceptChanges.includes(name)
+  );
+}
+
+/** Returns why the instance that made a commit must not process further records, if its topology differs so. */
+function conflictOf(context: Context, commit: Committed): string | undefined {
+  const { settings, topology } = context;
+  const { topic, metadata } = commit;
+  if (isRemoved(context, topic))
+    return (
+      `uses ${topic}, which this version does not read. Stop all instances once they have no lag. ` +
+      `To discard its records, set acceptChanges: ["${repartitionNameOf(context, topic)}"]`
+    );
+  const isUnaccepted = (store: string) => !settings.acceptChanges.includes(store);
+  const redefined = redefinedIn(commit, topology).at(0);
+  if (redefined) return `writes the store "${redefined}" under another definition. Stop all instances first`;
+  const unfed = topology.subtopologies
+    .filter(({ sourceTopics }) => metadata?.feeds && sourceTopics.includes(topic))
+    .flatMap(({ feeds }) => feeds)
+    .find(
+      ({ store, inputs, topics }) =>
+        topics.has(topic) && isUnaccepted(store) && metadata?.feeds?.get(hashOf(store)) !== hashOf(inputs),
+    );
+  return (
+    unfed &&
+    `processes ${topic} without the store "${unfed.store}" as this version defines it. Stop all instances first, ` +
+      `or start once with acceptChanges: ["${unfed.store}"]`
+  );
+}
+
+/**
+ * The other checks look at what is committed so far. During a rolling upgrade, the previous version goes on
+ * processing after them.
+ * @returns True if such an instance has left in the meantime, so that the offsets are outdated
+ * @throws StreamsError if a running instance would then lose records or write unusable state
+ */
+export async function checkRunningInstances(
+  context: Context,
+  all: readonly Committed[],
+  signal: AbortSignal,
+): Promise<boolean> {
+  const { admin, cluster, settings } = context;
+  const conflicts = new Map<string, string>();
+  for (const commit of all) {
+    const owner = commit.metadata?.owner;
+    const conflict = owner && conflictOf(context, commit);
+    if (conflict) conflicts.set(owner, conflict);
+  }
+  if (conflicts.size === 0) return false;
+  const { clock } = cluster.runtime;
+  const deadlineMs = clock.monotonicMs() + PREDECESSOR_MS.wait;
+  for (let hasWaited = false; ; hasWaited = true) {
+    const [{ members }] = await admin.describeGroups([settings.applicationId]);
+    const conflict = members.map(({ memberId }) => conflicts.get(memberId)).find(Boolean);
+    if (!conflict) return hasWaited;
+    if (clock.monotonicMs() >= deadlineMs)
+      throw new StreamsError('INCOMPATIBLE_CHANGE', `a running instance of another version ${conflict}`);
+    await new ChangeSignal(cluster.runtime).next(clock.monotonicMs() + PREDECESSOR_MS.lookup, signal);
+    signal.throwIfAborted();
+  }
+}
+
 /** @throws StreamsError if a repartition topic that the topology no longer has holds unprocessed records */
 export async function checkRemovedTopics(context: Context, all: readonly Committed[]): Promise<void> {
-  const { settings, topology } = context;
-  const { applicationId, acceptChanges } = settings;
-  const read = topology.subtopologies.flatMap(inputTopicsOf);
-  const nameOf = (topic: string) => topic.slice(applicationId.length + 1, -'-repartition'.length);
-  const removed = all.filter(
-    ({ topic }) =>
-      topic === `${applicationId}-${nameOf(topic)}-repartition` &&
-      !read.includes(topic) &&
-      !acceptChanges.includes(nameOf(topic)),
-  );
+  const removed = all.filter(({ topic }) => isRemoved(context, topic));
   const topic = removed.length > 0 && (await firstUnprocessed(context, removed));
   if (!topic) return;
   throw new StreamsError(
     'INCOMPATIBLE_CHANGE',
     `the topology no longer reads ${topic}, which has records that are not processed yet. Run the previous version ` +
-      `until it has no lag. To discard the records, delete the topic, or set acceptChanges: ["${nameOf(topic)}"]`,
+      `until it has no lag. To discard the records, delete the topic, or set acceptChanges: ["${repartitionNameOf(context, topic)}"]`,
   );
 }
 

@@ -47,7 +47,7 @@ export class Instance {
       this.session?.fail(new RestartError('the cluster was restored or replaced'));
     });
     try {
-      await this.#recovering(() => abortable(checkStartup(this.#context), signal));
+      await this.#recovering(() => abortable(checkStartup(this.#context, signal), signal));
       await this.#recovering(() => {
         if (wasReset) state.invalidateAll();
         wasReset = false;

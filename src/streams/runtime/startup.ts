@@ -6,7 +6,7 @@ import { DEAD_LETTER_BYTES_MAX } from '../../protocol/dead-letter-headers.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { Topology as WireTopology } from '../../protocol/messages/streams-group-heartbeat.ts';
 import type { InternalTopic, Subtopology } from '../topology/types.ts';
-import { type Committed, checkLineages, checkRemovedTopics } from './changes.ts';
+import { type Committed, checkLineages, checkRemovedTopics, checkRunningInstances } from './changes.ts';
 import { checkSignature, decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { StreamsError } from './failures.ts';
@@ -15,7 +15,7 @@ import { checkOption } from './options.ts';
 /** A topic that was just created takes a moment to reach all brokers. */
 const TOPIC_WAIT_MS = 5_000;
 
-export async function checkStartup(context: Context): Promise<void> {
+export async function checkStartup(context: Context, signal: AbortSignal): Promise<void> {
   const { cluster, settings, topology } = context;
   const { subtopologies, globalTables, applicationId } = topology;
   const sources = subtopologies.flatMap(({ sourceTopics }) => sourceTopics);
@@ -52,6 +52,7 @@ export async function checkStartup(context: Context): Promise<void> {
       offsets.push({ topic, partition: Number(partition), offset, metadata: decodeMetadata(metadata) });
   }
   checkLineages(context, offsets);
+  if (await checkRunningInstances(context, offsets, signal)) return checkStartup(context, signal);
   await checkRemovedTopics(context, offsets);
 }
 

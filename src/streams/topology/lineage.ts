@@ -35,7 +35,14 @@ export function lineagesOf(nodes: readonly Node[]): Lineage[] {
     const texts = inputs.map(({ text }) => text);
     if (store) {
       const subtracts = node.subtracts ? stores : [];
-      lineages.push({ store: store.name, inputs: texts.join(' '), topics: new Set(topics), subtracts });
+      const joins = inputs.length > 1 ? stores : [];
+      lineages.push({
+        store: store.name,
+        inputs: texts.join(' '),
+        topics: new Set(topics),
+        subtracts,
+        joins,
+      });
       traces.set(node, { text: store.name, topics, stores: [store.name] });
       continue;
     }

@@ -68,6 +68,8 @@ export interface Lineage {
   readonly topics: ReadonlySet<string>;
   /** The stores whose old values this one subtracts. It is wrong unless it has seen each of their changes. */
   readonly subtracts: readonly string[];
+  /** The stores of the tables that this one joins. It can be empty although they have rows. */
+  readonly joins: readonly string[];
 }
 
 /** Operators that are connected without a topic between them. Each partition number is one task. */

@@ -1,7 +1,7 @@
 /** A new version of an application either continues correctly or is rejected at start. */
 
 import { expect, test } from 'vitest';
-import { count, type StreamsApp, type StreamsOptions, tumbling } from '../../../src/streams/index.ts';
+import { count, type StreamsApp, type StreamsOptions, sum, tumbling } from '../../../src/streams/index.ts';
 import { setUp } from './support.ts';
 
 type Build = (app: StreamsApp) => unknown;
@@ -141,3 +141,47 @@ test('offsets that were moved by hand cause a warning that names the stores whic
   await second.processed(2);
   expect(moved(second)).toMatchObject([{ stores: ['counts'] }]);
 });
+
+test('a repartition topic cannot be renamed while the previous version still writes to it', async () => {
+  const t = await history();
+  const through = (name: string) => (app: StreamsApp) => app.stream('in').repartition(name).to('out');
+  const old = t.launch(through('old'));
+  await t.send();
+  await old.processed(16);
+  await t.rejects(through('new'), /running instance.*app-old-repartition.*Stop all/, { version: 1 });
+  await t.send();
+  await old.processed(32);
+  // A killed instance is still named in its offsets, and stays in the group for a moment.
+  old.machine.pause();
+  const next = t.launch(through('new'), { version: 1 });
+  await t.send();
+  await next.processed(16);
+  expect(await t.read()).toHaveLength(24);
+});
+
+test('an input without records does not admit a change that a running instance would undermine', async () => {
+  const t = await history();
+  const total = (app: StreamsApp) => app.stream('in').groupByKey().aggregate('total', count());
+  const summed = (app: StreamsApp) => app.stream('in').groupByKey().aggregate('total', sum(Number));
+  const extended = (app: StreamsApp) => [total(app), counted()(app)];
+  const old = t.launch(total);
+  await old.runs(2);
+  await t.wait(1_000);
+  await t.rejects(extended, /running instance.*without the store "counts"/, { version: 1 });
+  await t.rejects(summed, /running instance.*"total" under another definition/);
+  await old.stop();
+  await t.deploy(extended);
+  expect(await t.table()).toEqual({ all: 8 });
+});
+
+test.each([{}, { on: String }])(
+  'a table join without results cannot become a left join: %o',
+  async (options) => {
+    const t = await history();
+    const joined = (kind: 'join' | 'leftJoin') => (app: StreamsApp) =>
+      (table(app)[kind] as (...args: unknown[]) => unknown)('pairs', app.table('copy'), () => 1, options);
+    await t.deploy(joined('join'));
+    await t.rejects(joined('leftJoin'), /"pairs" has a new definition.*would lack/);
+    await t.deploy(joined('join'));
+  },
+);
