@@ -106,7 +106,8 @@ export class RecordLoop<K, V> {
         // I/O.
         this.#yieldAtMs = 0;
         if (this.#host.mode() === 'none' || this.#nowMs() >= deadlineMs) return records;
-        await this.#changes.next(deadlineMs, signal);
+        // The signal may have fired during the steps above, and does not fire again.
+        if (!signal?.aborted) await this.#changes.next(deadlineMs, signal);
       }
     });
   }

@@ -119,6 +119,8 @@ export class Session {
 
   wake(): void {
     this.#isWoken = true;
+    // The loop forgets a wake-up that arrives between two polls, such as that of a call which finishes while a task yields.
+    this.#pollMs = POLL_MS.runnable;
     this.#loop.wake();
     this.#changes.notify();
   }
@@ -243,8 +245,8 @@ export class Session {
 
   async #process(polled: ReadonlyMap<Input, PolledRecord[]>): Promise<void> {
     const { signal } = this.#ended;
-    for (const [input, records] of polled) input.append(records);
     const inputs = this.#loop.partitions;
+    for (const [input, records] of polled) input.append(records);
     for (const input of inputs) input.unpolled = this.#consumer.lag(input);
     if (inputs.length > 0) this.#group.refresh();
     const isTick = this.#nowMs() >= this.#tickAtMs;

@@ -243,3 +243,16 @@ test('a schema outage is retried under the skip policy, but a record with an unk
   expect(await t.table()).toEqual({ a: 1, c: 1 });
   expect(instance.app.metrics()).toMatchObject({ recoveries: 2, recordsFailed: 1 });
 });
+
+test('mapAsync calls that finish at once are not limited by the commit interval', async () => {
+  const t = await setUp({ in: 1, out: 1 });
+  await t.send(Array.from({ length: 200 }, String));
+  const { app, processed } = t.launch((app) =>
+    app
+      .stream('in')
+      .mapAsync(async (value) => value, { concurrency: 1 })
+      .to('out'),
+  );
+  await processed(200);
+  expect(app.metrics().commits).toBeLessThan(10);
+});
