@@ -35,6 +35,8 @@ export interface Consumed {
   readonly groupId: string;
   readonly identity: CommitIdentity;
   readonly commits: readonly Commit[];
+  /** @internal Makes the commit fail if a topic has been recreated, instead of applying to the new topic. */
+  readonly hasTopicIds?: boolean;
 }
 
 /** A queued commit. */

@@ -9,6 +9,7 @@ import {
   type TxnOffsetCommitRequest,
   type TxnOffsetCommitResponse,
 } from '../../protocol/messages/txn-offset-commit.ts';
+import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { check, retryChange } from '../admin/retry.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { Consumed } from '../consumer/offset-committer.ts';
@@ -54,7 +55,9 @@ export class TransactionRequests {
   }
 
   /** Sends TxnOffsetCommit, which implicitly adds the group to the transaction (KIP-890). */
-  async commitOffsets(producer: ProducerIdentity, { groupId, identity, commits }: Consumed): Promise<void> {
+  async commitOffsets(producer: ProducerIdentity, consumed: Consumed): Promise<void> {
+    const { groupId, identity, commits, hasTopicIds } = consumed;
+    const ids = new Map(hasTopicIds ? commits.map(({ topic, topicId }) => [topic, topicId]) : []);
     const topics = new Map<string, PartitionCommit[]>();
     for (const { topic, partition, offset, leaderEpoch, metadata } of commits)
       addTo(topics, topic, {
@@ -71,7 +74,11 @@ export class TransactionRequests {
       generationIdOrMemberEpoch: identity.epoch,
       memberId: identity.memberId,
       groupInstanceId: identity.instanceId,
-      topics: [...topics].map(([name, partitions]) => ({ name, partitions })),
+      topics: [...topics].map(([name, partitions]) => ({
+        name,
+        topicId: ids.get(name) ?? ZERO_UUID,
+        partitions,
+      })),
     };
     await this.#send(TxnOffsetCommit, request, firstErrorOf);
   }

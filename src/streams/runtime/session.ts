@@ -246,6 +246,8 @@ export class Session {
   async #process(polled: ReadonlyMap<Input, PolledRecord[]>): Promise<void> {
     const { signal } = this.#ended;
     const inputs = this.#loop.partitions;
+    const recreated = inputs.find((input) => this.#consumer.topicId(input) !== input.topicId);
+    if (recreated) throw new RestartError(`the topic ${recreated.topic} was deleted and created again`);
     for (const [input, records] of polled) input.append(records);
     for (const input of inputs) input.unpolled = this.#consumer.lag(input);
     if (inputs.length > 0) this.#group.refresh();

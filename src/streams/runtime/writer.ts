@@ -82,6 +82,7 @@ export class Writer {
       groupId: this.#context.settings.applicationId,
       identity: this.#member.identity,
       commits,
+      hasTopicIds: true,
     };
     await this.#producer.sendOffsets({ consumed: () => consumed });
     await this.#producer.commit();

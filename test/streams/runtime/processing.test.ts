@@ -256,3 +256,26 @@ test('mapAsync calls that finish at once are not limited by the commit interval'
   await processed(200);
   expect(app.metrics().commits).toBeLessThan(10);
 });
+
+test('an input that is recreated during a transaction is read from its start', async () => {
+  const t = await setUp({ in: 1, out: 1 });
+  let seen = 0;
+  const { machine, reaches } = t.launch(
+    (app) =>
+      app
+        .stream('in')
+        .peek(() => seen++)
+        .to('out'),
+    { commitIntervalMs: 1_000 },
+  );
+  await t.send(KEYS, 'old');
+  await reaches(() => seen === 8);
+  machine.pause();
+  await t.run(t.admin.deleteTopics(['in']));
+  await t.run(t.admin.createTopic({ name: 'in', partitions: 1 }));
+  await t.send([...KEYS, ...KEYS], 'new');
+  await t.wait(1_000);
+  machine.resume();
+  await t.wait(4_000);
+  expect((await t.read()).filter(({ value }) => value === '"new"')).toHaveLength(16);
+});
