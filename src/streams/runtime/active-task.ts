@@ -21,6 +21,8 @@ import type { Writer } from './writer.ts';
 const SLICE_MS = 10;
 /** A pause of an input is normal during a backlog or failover, but not for this long. */
 const LONG_PAUSE_MS = 30_000;
+/** No heartbeat is sent during a turn, and the group removes an instance after 6 s without one. */
+const LONG_TURN_MS = 5_000;
 
 /**
  * Why a task stopped processing: it has nothing to do, its turn is over, or it waits for an input or another task.
@@ -170,8 +172,21 @@ export class ActiveTask {
 
   /** Reads the clock every time, because any call of the application's functions may be the first slow one. */
   #shouldYield(): boolean {
-    return (
-      this.#context.cluster.runtime.realTime.clock.monotonicMs() >= this.#turnEndsAtMs || this.#writer.isFull
+    const overMs = this.#context.cluster.runtime.realTime.clock.monotonicMs() - this.#turnEndsAtMs;
+    if (overMs >= LONG_TURN_MS) this.#warnOfBlocking(overMs);
+    return overMs >= 0 || this.#writer.isFull;
+  }
+
+  #warnOfBlocking(blockedMs: number): void {
+    const after = this.inputs.map(({ topic, partition, offset }) => ({
+      topic,
+      partition,
+      offset: offset - 1,
+    }));
+    this.#context.telemetry.warn(
+      { after, blockedMs: Math.round(blockedMs) },
+      'The functions for one record have blocked the event loop. After 6 s, the instance loses its tasks and the ' +
+        'record is repeated. Move slow work into mapAsync, or call repartition() after flatMap',
     );
   }
 

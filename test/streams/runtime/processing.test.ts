@@ -1,6 +1,6 @@
 /** What the runtime adds to a topology: input order, error policies, checks at start, and queries. */
 
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { text } from '../../../src/client/index.ts';
 import { sleep } from '../../../src/platform/time/retry.ts';
 import { count, json, type StreamsApp, streams, tumbling } from '../../../src/streams/index.ts';
@@ -278,4 +278,26 @@ test('an input that is recreated during a transaction is read from its start', a
   machine.resume();
   await t.wait(4_000);
   expect((await t.read()).filter(({ value }) => value === '"new"')).toHaveLength(16);
+});
+
+test('a record whose functions block the event loop for seconds is named in a warning', async () => {
+  const t = await setUp({ in: 1, out: 1 });
+  await t.send();
+  let blockedMs = 0;
+  const { machine, warnings, processed } = t.launch((app) =>
+    app
+      .stream('in')
+      .peek((_, key) => {
+        if (key === 'c') blockedMs = 5_500;
+      })
+      .to('out'),
+  );
+  // Virtual time stands still during a call, so the instance's clock is set forward instead.
+  const { clock } = machine.platform;
+  const monotonicMs = clock.monotonicMs.bind(clock);
+  vi.spyOn(clock, 'monotonicMs').mockImplementation(() => monotonicMs() + blockedMs);
+  await processed(8);
+  expect(warnings.filter(({ message }) => /blocked the event loop.*mapAsync/.test(message))).toMatchObject([
+    { fields: { after: [{ topic: 'in', partition: 0, offset: 2 }] } },
+  ]);
 });
