@@ -38,6 +38,11 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     name: 'needs unshare',
     reason: 'an unprivileged container cannot create a PID namespace',
   },
+  {
+    file: 'test/streams/released/rolling-upgrade.long.test.ts',
+    name: '',
+    reason: 'a shallow clone lacks the earlier release',
+  },
 ];
 
 /** Returns why a test may be skipped, or undefined if it must run. */
