@@ -21,14 +21,28 @@ export function rememberDigits<T extends object>(holder: T, texts: Digits): T {
 const RUN_MIN = 16;
 /** Converting digits to a bigint takes more than linear time. */
 const INTEGER = /^-?\d{1,10000}$/;
+/** Below 1e-307, a double holds fewer digits, and finally none. */
+const TINY = /e-0*[1-9]\d\d/i;
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
 const DEPTH_CHECKED = 100;
 
 const isDigitOrPoint = (code: number): boolean => (code >= 48 && code <= 57) || code === 46;
-const isRounded = (number: string): boolean => number.length >= RUN_MIN && `${Number(number)}` !== number;
+const isRounded = (number: string): boolean =>
+  (number.length >= RUN_MIN || TINY.test(number)) && `${Number(number)}` !== number;
+
+/** True if a double holds the significant digits of a fraction, as it does if they were printed from one. */
+function fitsDouble(number: string): boolean {
+  const digitsIn = (text: string): string => /[1-9](\d*[1-9])?/.exec(text.replace(/e.*|\D/gi, ''))?.[0] ?? '';
+  const given = digitsIn(number);
+  const precisions = [undefined, Math.min(given.length || 1, 100)];
+  return precisions.some((precision) => given === digitsIn(Number(number).toPrecision(precision)));
+}
 
 /** Looks at every 16th character, which cannot miss a long number. */
 function mayBeRounded(text: string): boolean {
+  // Searching for a hyphen is much faster than a regular expression. An exponent in a UUID is followed by more of it.
+  for (let at = text.indexOf('-'); at >= 0; at = text.indexOf('-', at + 1))
+    if ((text.charCodeAt(at - 1) | 32) === 101 && /^-\d{3,}([\s,\]}]|$)/.test(text.slice(at))) return true;
   for (let at = RUN_MIN - 1; at < text.length; at += RUN_MIN) {
     if (!isDigitOrPoint(text.charCodeAt(at))) continue;
     let start = at;
@@ -58,10 +72,14 @@ function markerFor(text: string): string {
 /**
  * An integer that a number would round becomes a bigint. A longer fraction becomes the nearest number, and its
  * object remembers the digits for `stringifyExact`.
+ * @throws TypeError for a fraction that would lose digits, because it is in no object or array
  */
 export function parseExact(text: string): unknown {
   const parsed: unknown = JSON.parse(text);
   if (!mayBeRounded(text)) return parsed;
+  const whole = text.trim();
+  if (typeof parsed === 'number' && !INTEGER.test(whole) && !fitsDouble(whole))
+    throw new TypeError('a number cannot hold all digits of this fraction; read it with the serde string');
   // The text may spell a string with escapes, which printing it again resolves.
   const marker = markerFor(JSON.stringify(parsed));
   const marked = text.replace(TOKENS, (token) =>
@@ -92,11 +110,14 @@ function isOrdinary(value: unknown, depth: number): boolean {
     return true;
   }
   if (value.constructor !== Object) return value instanceof Date && !Number.isNaN(value.getTime());
+  let isEmpty = true;
   for (const name in value) {
+    isEmpty = false;
     const field = value[name as keyof object];
     if (typeof field !== 'string' && !isOrdinary(field, depth + 1)) return false;
   }
-  return true;
+  // Before Node.js 22, the constructor of an iterator is Object.
+  return !isEmpty || !(Symbol.toStringTag in value);
 }
 
 /** Returns why JSON cannot hold a value. `given` is the value before `toJSON`. */

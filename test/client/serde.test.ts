@@ -36,6 +36,7 @@ test.each([
   '[-9007199254740993,9007199254740992,"#0#1",0.30000000000000004]',
   '{"price":{"net":12345678901234567.89,"rates":[1,0.12345678901234567890123]},"__proto__":1.00000000000000000001}',
   '123456789012345678901234567890',
+  '{"tiny":1e-400,"more":[-1.2345E-322,1e-100],"id":"4e-400-a"}',
 ])('json writes %s as it has read it', (given) => {
   const { serialize, deserialize } = json();
   for (let padding = 0; padding < 17; padding++)
@@ -56,6 +57,8 @@ test('json reads a bigint only where a number would print other digits, and forg
 test.each([
   new Set([1]),
   new Map(),
+  new Map([[1, 2]]).keys(),
+  [1].values(),
   new Error('gone'),
   Uint8Array.of(1),
   Number.NaN,
@@ -67,6 +70,20 @@ test.each([
   }
   for (const value of [{ order: { extra: lost } }, new Order()])
     expect(() => json().serialize(value, 't')).toThrow(/^the field "extra": /);
+});
+
+test('json rejects a bare fraction that would lose digits, but not one that was printed from a double', () => {
+  const read = (given: string) => json().deserialize(string.serialize(given, ''), '');
+  for (const given of ['0.12345678901234567890123', ' -1e-400', '12345678901234567.89'])
+    expect(() => read(given), given).toThrow(/cannot hold all digits/);
+  for (const given of [
+    '0.10000000000000001',
+    '1.500000000000000000',
+    '0.000000000000000000',
+    '5E-324',
+    '1e-100',
+  ])
+    expect(read(given)).toBe(Number(given));
 });
 
 test('json finds the shortest rounded integer at any position, and after a number of any length', () => {
