@@ -28,4 +28,8 @@ export const STREAMS = {
   eventTime: aPlan(fc.constant([])).map(
     (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { eventTime: 1 } }),
   ),
+  /** Likewise, with operators that depend on the order of their records. */
+  eventOrder: aPlan(fc.constant([])).map(
+    (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { eventOrder: 1 } }),
+  ),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

@@ -7,7 +7,7 @@ import type { SimWorld } from '../sim/world.ts';
 import { backups } from './backups/index.ts';
 import { restores } from './backups/restores.ts';
 import { ClientMachine } from './client-machine.ts';
-import { eventTime } from './event-time/index.ts';
+import { eventOrder, eventTime } from './event-time/index.ts';
 import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
 import { lookups } from './lookups.ts';
@@ -108,6 +108,7 @@ export class Workloads {
       restores,
       streamProcessing,
       eventTime,
+      eventOrder,
       ...QUEUE_WORKLOADS,
       ...SUBSCRIPTION_WORKLOADS,
       lookups,

@@ -22,6 +22,25 @@ function apply(step: Step, events: readonly Event[], topics: readonly Topic[]): 
       return byKey(events).flatMap((own) => windows(own, step.kind, step.ms));
     case 'process':
       return byKey(events).flatMap((own) => gapsAndSilences(own, step.ms));
+    case 'running':
+      return byKey(events).flatMap(running);
+    case 'asOfRunning': {
+      const versions = byKey(other).flatMap(running);
+      return events.map(({ key, n, at }) => {
+        const row = versions.findLast((each) => each.key === key && each.at <= at);
+        return { key, at, n: combine(n, row?.n ?? null) };
+      });
+    }
+    case 'maxBy':
+      return byKey(events).flatMap((own) =>
+        [...new Set(own.map(({ at }) => Math.floor(at / step.ms)))].map((window) => {
+          const group = own.filter(({ at }) => Math.floor(at / step.ms) === window);
+          const [best] = group.toSorted(
+            (a, b) => (b.n % 2) - (a.n % 2) || a.at - b.at || (`${a.n}` < `${b.n}` ? -1 : 1),
+          );
+          return { ...group[group.length - 1], n: best.n };
+        }),
+      );
     case 'asOf':
     case 'loaded':
       return events.map(({ key, n, at }) => {
@@ -63,6 +82,15 @@ function windows(events: readonly Event[], kind: WindowKind, ms: number): Event[
   return groups
     .filter((group) => group.length > 0)
     .map((group) => ({ ...group[group.length - 1], n: group.reduce((sum, { n }) => sum + n, 0) }));
+}
+
+/** Emits, for each event, a value that depends on the order of all earlier timestamps. */
+function running(events: readonly Event[]): Event[] {
+  let n = 0;
+  return events.map((event, i) => {
+    if (event.at !== events[i - 1]?.at) n = combine(n, event.at);
+    return { ...event, n };
+  });
 }
 
 /** Adds the time since the previous timestamp to each value, and reports each silence of `ms`. */

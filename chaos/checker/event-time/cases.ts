@@ -26,6 +26,12 @@ export type Step =
   | { readonly op: 'merge'; readonly side: Side }
   | { readonly op: 'window'; readonly kind: WindowKind; readonly ms: number; readonly grace: number }
   | { readonly op: 'process'; readonly ms: number; readonly grace: number }
+  /** The updates of an aggregate that depends on the order of its values. */
+  | { readonly op: 'running'; readonly grace: number }
+  /** An as-of join with such an aggregate of a second stream. */
+  | { readonly op: 'asOfRunning'; readonly side: Side; readonly sideGrace: number; readonly grace: number }
+  /** The value of each window that has the largest remainder, which often ties. */
+  | { readonly op: 'maxBy'; readonly ms: number; readonly grace: number }
   | {
       readonly op: 'join' | 'leftJoin' | 'outerJoin';
       readonly side: Side;
@@ -88,11 +94,22 @@ const OPENINGS: readonly (readonly Step['op'][])[] = [
   ['merge', 'process'],
 ];
 
+/** These depend on the order of records, which only `ordered` or a tie-break makes repeatable. */
+const ORDER_OPS = ['running', 'asOfRunning', 'maxBy'] as const;
+const ORDER_OPENINGS: typeof OPENINGS = [
+  ['keyBy', 'running', 'mapAsync', 'window'],
+  ['asOfRunning', 'mapAsync', 'window'],
+  ['keyBy', 'asOfRunning'],
+  ['keyBy', 'maxBy'],
+];
+
 /** Consecutive numbers use the openings in turn. */
-export function caseOf(random: Prng, number: number): Case {
+export function caseOf(random: Prng, number: number, dependsOnOrder: boolean): Case {
   const disorder = random.pick([0, 0, 7, 40]);
-  const ops = [...OPENINGS[number % OPENINGS.length]];
-  for (const length = random.between(1, STEPS_MAX); ops.length < length; ) ops.push(random.pick(OPS));
+  const openings = dependsOnOrder ? ORDER_OPENINGS : OPENINGS;
+  const choices = dependsOnOrder ? [...OPS, ...ORDER_OPS] : OPS;
+  const ops = [...openings[number % openings.length]];
+  for (const length = random.between(1, STEPS_MAX); ops.length < length; ) ops.push(random.pick(choices));
   const topics: Topic[] = [];
   const addTopic = (kind: Topic['kind'], isRekeyed: boolean): Side => {
     const name = `in${topics.length}`;
@@ -128,7 +145,12 @@ export function caseOf(random: Prng, number: number): Case {
       case 'window':
         return { op, kind: random.pick(['tumbling', 'hopping', 'sliding', 'session']), ms, grace: absorb() };
       case 'process':
+      case 'maxBy':
         return { op, ms, grace: absorb() };
+      case 'running':
+        return { op, grace: absorb() };
+      case 'asOfRunning':
+        return { op, side: addTopic('stream', random.chance(0.7)), sideGrace: disorder, grace: absorb() };
       case 'asOf':
       case 'loaded':
         return { op, side: addTopic(op, random.chance(0.5)), grace: op === 'asOf' ? disorder : 0 };

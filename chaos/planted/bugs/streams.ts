@@ -3,6 +3,7 @@ import type { PlantedBug } from '../planted-bug.ts';
 const WRONG_RESULTS = { scenario: 'streamInstances', seedsMax: 40, trips: 'differ from the batch' } as const;
 
 const EARLY_WATERMARK = { ...WRONG_RESULTS, scenario: 'eventTime', seedsMax: 12 } as const;
+const EARLY_RELEASE = { ...EARLY_WATERMARK, scenario: 'eventOrder' } as const;
 
 /** Bugs that break exactly-once stream processing, and one for each place that holds back a watermark. */
 export const STREAM_BUGS: readonly PlantedBug[] = [
@@ -86,6 +87,30 @@ export const STREAM_BUGS: readonly PlantedBug[] = [
     replace: "Math.min(firstOf('event'), firstOf('wall'), buffer.held())",
     by: 'NEVER',
     ...EARLY_WATERMARK,
+  },
+  {
+    name: 'watermarks: ordered holds nothing back',
+    row: 'due records wait in the buffer while the next operator is busy',
+    file: 'src/streams/operators/ordered.ts',
+    replace: 'held: oldest,',
+    by: '',
+    ...EARLY_RELEASE,
+  },
+  {
+    name: 'watermarks: a join with an ordered table holds nothing back',
+    row: 'due records wait in the join while the next operator is busy',
+    file: 'src/streams/operators/lookup-join.ts',
+    replace: 'held: () => waiting.held(),',
+    by: '',
+    ...EARLY_RELEASE,
+  },
+  {
+    name: 'watermarks: a record does not wait for an ordered table',
+    row: 'the changes of an ordered table arrive only after the watermark',
+    file: 'src/streams/operators/lookup-join.ts',
+    replace: 'if (key === null || timestamp < clock.watermark)',
+    by: 'if (timestamp < Infinity)',
+    ...EARLY_RELEASE,
   },
   {
     name: 'watermarks: mapAsync holds nothing back',

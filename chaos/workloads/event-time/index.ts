@@ -34,8 +34,8 @@ const DOWN_MS = [300, 7_000];
 const CHECK_MS = 500;
 const RESULTS_MS_MAX = 35_000;
 
-export const eventTime: WorkloadKind = {
-  name: 'eventTime',
+const generated = (kind: string, dependsOnOrder: boolean): WorkloadKind => ({
+  name: kind,
   pausesMs: [],
   start(context) {
     const running = new Set<string>();
@@ -43,14 +43,18 @@ export const eventTime: WorkloadKind = {
     for (let i = 0; i < CASES; i++) {
       const name = `case${i}`;
       running.add(name);
-      new CaseRun({ ...context, random: context.random.fork(name) }, name, first + i)
+      const random = context.random.fork(name);
+      new CaseRun({ ...context, random }, name, caseOf(random, first + i, dependsOnOrder))
         .run()
         .catch((error: unknown) => context.recorder.unexpected.push(error as Error))
         .finally(() => running.delete(name));
     }
     return { stop: () => {}, waitingFor: () => [...running].map((name) => `${name} is running`) };
   },
-};
+});
+
+export const eventTime = generated('eventTime', false);
+export const eventOrder = generated('eventOrder', true);
 
 class CaseRun {
   readonly #context: WorkloadContext;
@@ -58,10 +62,10 @@ class CaseRun {
   readonly #case: Case;
   readonly #owner: ClientMachine;
 
-  constructor(context: WorkloadContext, name: string, number: number) {
+  constructor(context: WorkloadContext, name: string, generatedCase: Case) {
     this.#context = context;
     this.#name = name;
-    this.#case = caseOf(context.random, number);
+    this.#case = generatedCase;
     this.#owner = context.machine(name);
   }
 

@@ -2,7 +2,9 @@
 
 import { json } from '../../../src/client/index.ts';
 import {
+  fold,
   hopping,
+  maxBy,
   type Stream,
   type StreamsBuilder,
   session,
@@ -18,6 +20,19 @@ const WINDOWS = {
   session,
   hopping: (size: { ms: number; grace: number }) => hopping({ ...size, every: size.ms / 2 }),
 };
+
+const runningOf = (stream: Stream<number>, name: string, grace: number) =>
+  stream
+    .ordered(`${name}-ordered`, { grace })
+    .groupByKey()
+    .aggregate(
+      `${name}-running`,
+      fold({
+        initial: { n: 0, at: 0 },
+        add: (state, _: number, at) => (at === state.at ? state : { n: combine(state.n, at), at }),
+      }),
+    )
+    .map(({ n }) => n);
 
 /** The topics of the case have the given prefix. An event whose `n` is 0 only advances the time. */
 export function defineTopology(
@@ -70,6 +85,23 @@ export function defineTopology(
           },
           onTimer: (_, context) => context.emit(1),
         });
+      case 'running':
+        return runningOf(stream, name, step.grace).toStream().map(Number);
+      case 'asOfRunning':
+        return stream.leftJoin(name, runningOf(streamOf(step.side), name, step.sideGrace), combine, {
+          grace: step.grace,
+        });
+      case 'maxBy':
+        return stream
+          .groupByKey()
+          .window(tumbling({ ms: step.ms, grace: step.grace }))
+          .aggregate(
+            name,
+            maxBy((n) => n % 2),
+          )
+          .final()
+          .keyBy(({ key }) => key)
+          .map(({ value }) => value);
       case 'asOf':
       case 'loaded':
         return stream.leftJoin(name, tableOf(step.side), combine, {

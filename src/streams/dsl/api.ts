@@ -42,6 +42,11 @@ export interface TableJoinOptions {
    * must be in order, and a record waits 250 ms.
    */
   readonly grace?: Duration;
+  /**
+   * Only for an as-of join with a table that follows `ordered`, where records wait for the watermark. After this long
+   * without a record, event time advances with the wall clock.
+   */
+  readonly idle?: Duration;
 }
 
 /** The options of `distinct`. */
@@ -113,6 +118,11 @@ export interface Stream<V, K = string | null> {
   coalesce(): Stream<V, K>;
   /** Drops a record if one with the same ID has passed within a time. Records whose ID is null or undefined pass. */
   distinct(name: string, id: RecordFunction<V, K, Key>, options: DistinctOptions): Stream<V, K>;
+  /**
+   * Holds each record until the watermark has passed it, and emits the records of each key in event-time order, without
+   * their headers. Equal timestamps have the same order in every run. A late record is counted and passes at once.
+   */
+  ordered(name: string, options?: ClosingOptions): Stream<V, K>;
   /** Sends the records through an internal topic, partitioned by key. */
   repartition(name: string, options?: { partitions?: number }): Stream<V, K>;
   /** Groups the records by a new key. Records without a key are dropped. */
@@ -170,7 +180,10 @@ export interface Stream<V, K = string | null> {
   ): JoinedStream<R, K | L | null, V | W>;
   /** Runs custom code with timers and a state of type `S` for each key. It emits values of type `R`. */
   process<S, R = V>(name: string, processor: Processor<V, S, R, NonNullable<K>>): Stream<R, NonNullable<K>>;
-  /** Keeps the last value of each key. A null or undefined value deletes its key. */
+  /**
+   * Keeps the last value of each key, or after `keyBy` or `merge` the one with the newest event time. A null or
+   * undefined value deletes its key.
+   */
   toTable(name: string): Table<NonNullable<V>, NonNullable<K>>;
   /** Writes the records to a topic. */
   to(topic: string, options?: SinkOptions<V, K>): void;

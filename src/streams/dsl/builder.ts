@@ -119,6 +119,9 @@ export class StreamsBuilder {
       windows: false,
       filtered: false,
       order: 'log',
+      isShuffled: false,
+      isUnstable: false,
+      hasOrigins: true,
       untimedTombstones: tombstones && source.extractsTime === true,
     });
   }

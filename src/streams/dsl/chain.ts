@@ -2,7 +2,7 @@
 
 import { checkedLater, integer, ofType, oneOf } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
-import { aggregatorOf } from '../operators/aggregator.ts';
+import { aggregatorOf, commutativeOf } from '../operators/aggregator.ts';
 import { type AsyncMapper, coalesce, mapAsync, synchronous } from '../operators/buffers.ts';
 import { distinct, type Identified } from '../operators/distinct.ts';
 import {
@@ -12,7 +12,8 @@ import {
   subscribe,
 } from '../operators/foreign-key-join.ts';
 import { toIds, toTokens, toWindowTokens } from '../operators/key-conversion.ts';
-import { currentRowJoin, type Order, tableLookupJoin } from '../operators/lookup-join.ts';
+import { currentRowJoin, type Order, sortedTableJoin, tableLookupJoin } from '../operators/lookup-join.ts';
+import { ordered } from '../operators/ordered.ts';
 import { type Processor, type ProcessorContext, processor, STATE_PREFIX } from '../operators/processor.ts';
 import { repartition } from '../operators/repartition.ts';
 import { type Joiner, type JoinKind, streamJoin } from '../operators/stream-join.ts';
@@ -20,7 +21,9 @@ import {
   aggregate,
   derivedTable,
   type KeySelector,
+  keptChanges,
   type Lookup,
+  newestRows,
   regroup,
   storeLookup,
   tableJoin,
@@ -35,7 +38,15 @@ import { checkName, type Graph, HIDDEN } from '../topology/graph.ts';
 import type { Operator, Port } from '../topology/node.ts';
 import type { DistinctOptions, JoinWindow, RecordFunction, Stream, Table, TableJoinOptions } from './api.ts';
 import { labelOf } from './calendar.ts';
-import { CLOSING_RULES, checkFunction, checkOptions, msOf, serdeRules, timingOf } from './options.ts';
+import {
+  CLOSING_RULES,
+  type ClosingOptions,
+  checkFunction,
+  checkOptions,
+  msOf,
+  serdeRules,
+  timingOf,
+} from './options.ts';
 
 type Callback<R = unknown> = RecordFunction<unknown, unknown, R>;
 type RowFunction<R = unknown> = (value: unknown, key: unknown) => R;
@@ -58,16 +69,23 @@ interface Traits {
   /** True if the values have passed a filter since they were computed. */
   readonly filtered: boolean;
   readonly order: Order;
+  /** True if the records of one key arrive in an order that differs between runs. */
+  readonly isShuffled: boolean;
+  /** True if the records themselves differ between runs, as the running totals of a shuffled stream do. */
+  readonly isUnstable: boolean;
+  /** False if it depends on timing which input record a record stems from, as for the result of a stream join. */
+  readonly hasOrigins: boolean;
   /** True if tombstones have the timestamp of their record, while other records have an extracted event time. */
   readonly untimedTombstones: boolean;
 }
 
-type TableTraits = Pick<TableChain, 'types' | 'hasWindows' | 'order'>;
+type TableTraits = Pick<TableChain, 'types' | 'hasWindows' | 'order' | 'isUnstable' | 'untimedTombstones'>;
 
 /** Returns the order of records that come together from several partitions. */
-const shuffled = (...orders: Order[]): Order => (orders.includes('timing') ? 'timing' : 'timestamps');
+const shuffled = (...orders: Order[]): Order =>
+  orders.some((order) => order === 'timing' || order === 'sorted') ? 'timing' : 'timestamps';
 /** Returns the order of results that depend on all earlier records of their key. */
-const accumulated = (order: Order): Order => (order === 'log' ? 'log' : 'timing');
+const accumulated = (order: Order): Order => (order === 'timestamps' ? 'timing' : order);
 
 const output = ({ node }: Port, index: number): Port => ({ node, index });
 const forward: Operator = (_, emit) => [emit, emit];
@@ -201,7 +219,13 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       select,
       (emit) => (key, value, time) =>
         emit(convert(synchronous(select(value, keyFrom(key), time))), value, time),
-      { partitioned: false, typed: true, windows: false, order: shuffled(this.#traits.order) },
+      {
+        partitioned: false,
+        typed: true,
+        windows: false,
+        order: shuffled(this.#traits.order),
+        isShuffled: true,
+      },
     );
   }
 
@@ -245,12 +269,29 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       windows: a.windows || b.windows,
       filtered: a.filtered || b.filtered,
       order: shuffled(a.order, b.order),
+      isShuffled: true,
+      isUnstable: a.isUnstable || b.isUnstable,
+      hasOrigins: a.hasOrigins && b.hasOrigins,
       untimedTombstones: a.untimedTombstones || b.untimedTombstones,
     });
   }
 
   coalesce(): StreamChain {
-    return this.#append('coalesce', coalesce);
+    return this.#append('coalesce', coalesce(this.#rowOrder() === 'timestamps'));
+  }
+
+  ordered(name: string, options: ClosingOptions = {}): StreamChain {
+    checkOptions('ordered', options, CLOSING_RULES);
+    const { partitioned, isShuffled, hasOrigins } = this.#traits;
+    const store = this.#graph.store(name, 'ordered');
+    const port = this.#graph.add({
+      label: 'ordered',
+      inputs: [partitioned ? this.#port : repartition(this.#graph, this.#port, name)],
+      store,
+      operator: ordered(name, timingOf(options), isShuffled ? (hasOrigins ? 'origin' : 'value') : 'arrival'),
+    });
+    const order = this.#traits.isUnstable ? 'timing' : 'sorted';
+    return this.#at(port, { partitioned: true, order, isShuffled: false });
   }
 
   distinct(name: string, id: Callback<Key>, options: DistinctOptions): StreamChain {
@@ -266,8 +307,8 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       ordered: flag,
       ...CLOSING_RULES,
     });
-    const { perKey = false, ordered = false } = options;
-    const operator = distinct(name, msOf('within', options.within), timingOf(options), ordered);
+    const { perKey = false, ordered: isOrdered = false } = options;
+    const operator = distinct(name, msOf('within', options.within), timingOf(options), isOrdered);
     const store = graph.store(name, perKey ? 'distinct per key' : 'distinct');
     const input = perKey && !this.#traits.partitioned ? repartition(graph, this.#port, name) : this.#port;
     const identified = step(graph, input, (_, emit) => [
@@ -282,6 +323,8 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     return this.#at(graph.add({ label: 'distinct', inputs, store, operator }), {
       partitioned: perKey,
       order,
+      isShuffled: this.#traits.isShuffled || !perKey,
+      hasOrigins: this.#traits.hasOrigins && !isOrdered,
     });
   }
 
@@ -303,7 +346,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
           this.#graph,
           this.#byKey(name, traits.types, name),
           name,
-          given,
+          this.#aggregates(name, given),
           'values',
           traits,
         );
@@ -333,6 +376,8 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       keyValueReader(STATE_PREFIX),
     );
     checkFunction('onRecord', handlers?.onRecord);
+    const isOrdered = handlers.grace !== undefined;
+    this.#noteUnordered(name, isOrdered);
     const types = this.#types();
     const port = this.#graph.add({
       label: 'process',
@@ -340,14 +385,23 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       store,
       operator: processor(name, handlersOf(types, handlers), timingOf(handlers)),
     });
-    return this.#resultAt(port, types);
+    const { order, isShuffled, isUnstable } = this.#traits;
+    return this.#resultAt(port, types, {
+      // An as-of join does not wait for the records that `grace` holds back.
+      order: isOrdered && order !== 'sorted' ? 'timing' : accumulated(order),
+      isShuffled: false,
+      isUnstable: isUnstable || (isShuffled && !isOrdered),
+    });
   }
 
   toTable(name: string): TableChain {
     const store = this.#graph.store(name, 'table', keyValueReader());
-    const operator: Operator = (context, emit) => [tableWriter(context, name, emit)];
-    const { order, untimedTombstones } = this.#traits;
-    const traits = this.#tableTraits(untimedTombstones && order === 'timestamps' ? 'timing' : order);
+    const traits = this.#tableTraits(this.#rowOrder());
+    const keepsNewest = traits.order === 'timestamps';
+    if (this.#traits.isShuffled && !keepsNewest) this.#graph.unordered.push(name);
+    const operator: Operator = keepsNewest
+      ? newestRows(name)
+      : (context, emit) => [tableWriter(context, name, emit)];
     const port = this.#graph.add({
       label: 'table',
       inputs: [this.#defined().#byKey(name, traits.types, name)],
@@ -367,7 +421,10 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       throw new TopologyError(
         'window requires the result of tumbling(), hopping(), sliding(), session() or calendar()',
       );
-    const aggregator = aggregatorOf(given, window.kind === 'session' ? 'merge' : undefined);
+    const aggregator = aggregatorOf(
+      this.#aggregates(name, given),
+      window.kind === 'session' ? 'merge' : undefined,
+    );
     const label = labelOf(window);
     const store = this.#graph.store(
       name,
@@ -383,18 +440,21 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       store,
       operator,
     });
-    const results = (from: Port, order: Order) =>
+    const { order: inputOrder, isShuffled, isUnstable } = this.#traits;
+    const results = (from: Port, order: Order, isUnstable: boolean) =>
       this.#at(types ? step(this.#graph, from, toWindowTokens(types)) : from, {
         partitioned: false,
         typed: false,
         windows: true,
         filtered: false,
         order,
+        isShuffled: false,
+        isUnstable,
       });
     return {
-      updates: () => results(port, accumulated(this.#traits.order)),
+      updates: () => results(port, accumulated(inputOrder), isShuffled || isUnstable),
       // A result is emitted later than its timestamp says.
-      final: () => results(output(port, 1), 'timing'),
+      final: () => results(output(port, 1), 'timing', false),
       late: () => this.#resultAt(output(port, 2), types),
     };
   }
@@ -414,16 +474,28 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
         throw new TopologyError('a stream joins a table by key; call keyBy() first, or use a global table');
       checkOptions('a join of a stream and a table', options, {
         table: oneOf('as-of', 'loaded'),
-        grace: checkedLater,
+        ...CLOSING_RULES,
       });
-      const { table: mode, grace } = options as TableJoinOptions;
+      const { table: mode, grace, idle } = options as TableJoinOptions;
+      const join = { name, kind, table: other.lookup, joiner };
+      const inputs = [this.#byKey(name, types), other.versions];
+      if (other.order === 'sorted' && mode !== 'loaded') {
+        const store = this.#graph.store(name, 'join with an ordered table');
+        const operator = sortedTableJoin(join, timingOf(options as ClosingOptions));
+        return this.#resultAt(this.#graph.add({ label, inputs, store, keyed: true, operator }), types, {
+          order: accumulated(this.#traits.order) === 'timing' ? 'timing' : 'sorted',
+        });
+      }
+      if (idle !== undefined)
+        throw new TopologyError(
+          'the option idle applies only to an as-of join with a table that follows ordered()',
+        );
       const operator = tableLookupJoin(
-        { name, kind, table: other.lookup, joiner },
+        join,
         other.order,
         mode,
         grace === undefined ? undefined : msOf('grace', grace),
       );
-      const inputs = [this.#byKey(name, types), other.port];
       return this.#resultAt(this.#graph.add({ label, inputs, keyed: true, operator }), types);
     }
     const table = this.#graph.globalTables.find((spec) => spec === other);
@@ -438,7 +510,7 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     );
     const inputs = [step(this.#graph, this.#port, toIds(types))];
     const port = this.#graph.add({ label, inputs, globalTopic: table.topic, operator });
-    return this.#resultAt(port, types, this.#traits.partitioned);
+    return this.#resultAt(port, types, { partitioned: this.#traits.partitioned });
   }
 
   #joinStream(
@@ -466,7 +538,34 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       outputs: 2,
       operator: streamJoin(name, kind, joiner, withinMs, timingOf(window)),
     });
-    return Object.assign(this.#resultAt(port, types), { late: () => this.#resultAt(output(port, 1), types) });
+    const [a, b] = [this.#traits, other.#traits];
+    const traits: Partial<Traits> = {
+      order: a.order === 'sorted' || b.order === 'sorted' ? 'timing' : a.order,
+      isShuffled: true,
+      isUnstable: a.isUnstable || b.isUnstable,
+      hasOrigins: false,
+    };
+    return Object.assign(this.#resultAt(port, types, traits), {
+      late: () => this.#resultAt(output(port, 1), types, traits),
+    });
+  }
+
+  /** Returns the aggregates in the form that suits the order of this stream. */
+  #aggregates(name: string, given: object): object {
+    const [aggregates, isCommutative] = commutativeOf(given);
+    this.#noteUnordered(name, isCommutative);
+    return this.#traits.isShuffled ? aggregates : given;
+  }
+
+  #noteUnordered(name: string, acceptsAnyOrder: boolean): void {
+    const { isShuffled, isUnstable } = this.#traits;
+    if (isUnstable || (isShuffled && !acceptsAnyOrder)) this.#graph.unordered.push(name);
+  }
+
+  /** Returns what orders the records if they are the versions of rows. */
+  #rowOrder(): Order {
+    const { order, untimedTombstones } = this.#traits;
+    return untimedTombstones && order === 'timestamps' ? 'timing' : order;
   }
 
   /**
@@ -490,7 +589,14 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
   }
 
   #tableTraits(order: Order): TableTraits {
-    return { types: this.#types(), hasWindows: this.#traits.windows, order };
+    const { windows, isShuffled, isUnstable, untimedTombstones } = this.#traits;
+    return {
+      types: this.#types(),
+      hasWindows: windows,
+      order,
+      isUnstable: isShuffled || isUnstable,
+      untimedTombstones,
+    };
   }
 
   /** Returns the input of a stateful operator: records with IDs, through a repartition topic if necessary. */
@@ -500,11 +606,12 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
   }
 
   /** Returns an output of a stateful operator as a stream. */
-  #resultAt(port: Port, types: KeyTypes | undefined, partitioned = true): StreamChain {
+  #resultAt(port: Port, types: KeyTypes | undefined, changes: Partial<Traits> = {}): StreamChain {
     return this.#at(types ? step(this.#graph, port, toTokens(types)) : port, {
-      partitioned,
+      partitioned: true,
       typed: types !== undefined,
       filtered: false,
+      ...changes,
     });
   }
 
@@ -529,19 +636,27 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
 
 class TableChain implements Record<keyof Table<unknown>, unknown> {
   readonly #graph: Graph;
+  /** The changes of the table. */
   readonly port: Port;
+  /** The changes, and the versions that arrived after a newer one. */
+  readonly versions: Port;
   readonly lookup: Lookup;
   /** Restores keys from the IDs that a table carries. It is undefined if all keys are strings. */
   readonly types: KeyTypes | undefined;
   readonly hasWindows: boolean;
   readonly order: Order;
+  readonly isUnstable: boolean;
+  readonly untimedTombstones: boolean;
 
   constructor(graph: Graph, port: Port, lookup: Lookup, traits: TableTraits) {
     this.types = traits.types;
     this.hasWindows = traits.hasWindows;
     this.order = traits.order;
     this.#graph = graph;
-    this.port = port;
+    this.isUnstable = traits.isUnstable;
+    this.untimedTombstones = traits.untimedTombstones;
+    this.versions = port;
+    this.port = traits.order === 'timestamps' ? step(graph, port, keptChanges) : port;
     this.lookup = lookup;
   }
 
@@ -578,6 +693,8 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
           types,
           hasWindows: false,
           order: 'timing',
+          isUnstable: true,
+          untimedTombstones: false,
         });
       },
     };
@@ -603,7 +720,10 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
       windows: this.hasWindows,
       filtered: false,
       order: this.order,
-      untimedTombstones: false,
+      isShuffled: false,
+      isUnstable: this.isUnstable,
+      hasOrigins: this.order !== 'timing',
+      untimedTombstones: this.untimedTombstones,
     });
   }
 
@@ -615,7 +735,7 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
     const [operator, lookup] = derivedTable(this.lookup, (value, id) => derive(value, keyIn(this.types, id)));
     return new TableChain(
       this.#graph,
-      this.#graph.add({ label, inputs: [this.port], derivesTable: true, operator }),
+      this.#graph.add({ label, inputs: [this.versions], derivesTable: true, operator }),
       lookup,
       this,
     );
@@ -647,6 +767,8 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
       types,
       hasWindows: this.hasWindows,
       order,
+      isUnstable: !isInOrder,
+      untimedTombstones: this.untimedTombstones || other.untimedTombstones,
     });
   }
 

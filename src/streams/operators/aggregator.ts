@@ -1,7 +1,7 @@
 /** The aggregate functions. */
 
 import { TopologyError } from '../errors.ts';
-import { copy } from '../state/codec.ts';
+import { copy, encodeState } from '../state/codec.ts';
 
 /**
  * Reduces values of type `V` to a result of type `R`. Create one with `count`, `sum`, `fold` and so on. The
@@ -32,6 +32,9 @@ export type AggregateResult<R, A> = [R] extends [never]
 
 export type AnyAggregator = Aggregator<unknown, unknown>;
 
+/** Maps an aggregator to one with compatible state whose result does not depend on the order of the values. */
+const commutative = new WeakMap<object, AnyAggregator>();
+
 function define<V, S, R>(parts: {
   signature: string;
   initial: S;
@@ -39,9 +42,12 @@ function define<V, S, R>(parts: {
   merge: ((earlier: S, later: S) => S) | undefined;
   subtract?: ((state: S, value: V) => S) | undefined;
   result: (state: S) => R;
+  isCommutative?: true;
 }): Aggregator<V, R> {
   const { signature, initial, add, merge, subtract, result } = parts;
-  return { signature, initial, add, merge, subtract, result } as Aggregator<V, R>;
+  const aggregator = { signature, initial, add, merge, subtract, result } as Aggregator<V, R>;
+  if (parts.isCommutative) commutative.set(aggregator, aggregator as AnyAggregator);
+  return aggregator;
 }
 
 const same = <T>(value: T): T => value;
@@ -59,6 +65,7 @@ function finite(name: string, number: number): number {
 export function count(): Aggregator<unknown, number> {
   return define({
     signature: 'count',
+    isCommutative: true,
     initial: 0,
     add: (n) => n + 1,
     subtract: (n) => n - 1,
@@ -71,6 +78,7 @@ export function count(): Aggregator<unknown, number> {
 export function sum<V>(select: (value: V) => number): Aggregator<V, number> {
   return define<V, number, number>({
     signature: 'sum',
+    isCommutative: true,
     initial: 0,
     add: (total, value) => total + finite('sum', select(value)),
     subtract: (total, value) => total - finite('sum', select(value)),
@@ -83,6 +91,7 @@ export function sum<V>(select: (value: V) => number): Aggregator<V, number> {
 export function mean<V>(select: (value: V) => number): Aggregator<V, number> {
   return define<V, [total: number, count: number], number>({
     signature: 'mean',
+    isCommutative: true,
     initial: [0, 0],
     add: (state, value) => [state[0] + finite('mean', select(value)), state[1] + 1],
     subtract: ([total, n], value) => {
@@ -98,6 +107,7 @@ function extreme<V>(name: 'min' | 'max', select: (value: V) => number): Aggregat
   const choose = Math[name];
   return define<V, number, number>({
     signature: name,
+    isCommutative: true,
     initial: choose(),
     add: (best, value) => choose(best, finite(name, select(value))),
     merge: choose,
@@ -134,14 +144,40 @@ function ranked<V, R>(
   });
 }
 
-/** Keeps the value with the smallest number. The first one wins a tie. */
-export function minBy<V>(select: (value: V) => number): Aggregator<V, NoInfer<V>> {
-  return ranked('minBy', select, (rank, held) => rank < held);
+/** Its commutative form also stores the timestamp. A state without one wins every tie, as it always did. */
+function extremeBy<V>(
+  signature: string,
+  select: (value: V) => number,
+  beats: (rank: number, held: number) => boolean,
+): Aggregator<V, V> {
+  type Held = [rank: number, value: V, timestamp?: number];
+  const wins = (a: Held, b: Held): boolean => {
+    if (a[0] !== b[0]) return beats(a[0], b[0]);
+    return a[2] === b[2] ? encodeState(a[1]) < encodeState(b[1]) : (a[2] ?? -1) < (b[2] ?? -1);
+  };
+  const aggregator = ranked<V, V>(signature, select, beats);
+  const inAnyOrder = define<V, Held | null, V>({
+    ...aggregator,
+    initial: null,
+    add(held, value, timestamp) {
+      const rank = finite(signature, select(value));
+      return held === null || wins([rank, value, timestamp], held) ? [rank, copy(value), timestamp] : held;
+    },
+    merge: (a, b) => (a === null || (b !== null && wins(b, a)) ? b : a),
+    subtract: undefined,
+  });
+  commutative.set(aggregator, inAnyOrder as AnyAggregator);
+  return aggregator;
 }
 
-/** Keeps the value with the largest number. The first one wins a tie. */
+/** Keeps the value with the smallest number. The first one wins a tie, or after a change of key the earliest. */
+export function minBy<V>(select: (value: V) => number): Aggregator<V, NoInfer<V>> {
+  return extremeBy('minBy', select, (rank, held) => rank < held);
+}
+
+/** Keeps the value with the largest number. The first one wins a tie, or after a change of key the earliest. */
 export function maxBy<V>(select: (value: V) => number): Aggregator<V, NoInfer<V>> {
-  return ranked('maxBy', select, (rank, held) => rank > held);
+  return extremeBy('maxBy', select, (rank, held) => rank > held);
 }
 
 /** Keeps the value with the earliest event time, or the selected part of it. */
@@ -216,6 +252,16 @@ export function fold<V, S>({
 
 const isAggregator = (given: unknown): given is AnyAggregator =>
   typeof (given as AnyAggregator | undefined)?.add === 'function';
+
+/** Returns the argument of `aggregate` with each aggregate in its commutative form, and whether all have one. */
+export function commutativeOf(given: object): [aggregates: object, isCommutative: boolean] {
+  if (isAggregator(given)) return [commutative.get(given) ?? given, commutative.has(given)];
+  const fields = Object.entries(given ?? {});
+  return [
+    Object.fromEntries(fields.map(([name, part]) => [name, commutative.get(part) ?? part])),
+    fields.every(([, part]) => commutative.has(part)),
+  ];
+}
 
 /** Checks the argument of `aggregate`, and combines named aggregates into one. */
 export function aggregatorOf(given: object, needs?: 'merge' | 'subtract'): AnyAggregator {

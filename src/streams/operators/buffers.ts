@@ -1,6 +1,7 @@
 /** Operators that hold records in memory. They are empty at every commit, so they need no store. */
 
 import { NEVER, type Progress } from '../topology/clocks.ts';
+import type { Emit, TaskContext } from '../topology/context.ts';
 import type { Operator } from '../topology/node.ts';
 import type { RawRecord } from '../topology/types.ts';
 import { timed } from './event-clock.ts';
@@ -14,7 +15,7 @@ function holdAt(output: Progress, timestamp: number): void {
   output.held = timestamp;
 }
 
-const coalescing: Operator = (context, emit) => {
+function coalescing(context: TaskContext, emit: Emit, keepsNewest: boolean): Emit[] {
   const { output } = context.time;
   const held = new Map<string, { value: unknown; timestamp: number }>();
   /** The keys that an interrupted release has yet to emit, the newest first. */
@@ -42,13 +43,16 @@ const coalescing: Operator = (context, emit) => {
   return [
     (key, value, timestamp) => {
       if (key === null) return emit(key, value, timestamp);
+      if (keepsNewest && timestamp < (held.get(key)?.timestamp ?? 0)) return;
       holdAt(output, Math.min(output.held, timestamp));
       if (held.set(key, { value, timestamp }).size >= COALESCED_KEYS_MAX) release(false);
     },
   ];
-};
+}
 
-export const coalesce = timed(coalescing, { kind: 'buffer' });
+/** @param keepsNewest Keeps the record with the newest event time instead of the last one */
+export const coalesce = (keepsNewest: boolean): Operator =>
+  timed((context, emit) => coalescing(context, emit, keepsNewest), { kind: 'buffer' });
 
 interface Call {
   readonly key: string | null;

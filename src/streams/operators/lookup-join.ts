@@ -3,7 +3,8 @@
 import { lowestTime, NEVER } from '../topology/clocks.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
 import { DISCARD, type Operator } from '../topology/node.ts';
-import { timed } from './event-clock.ts';
+import { EventClock, type Timing, timed } from './event-clock.ts';
+import { OrderedBuffer } from './ordered-buffer.ts';
 import type { Joiner, JoinKind } from './stream-join.ts';
 import { TableHistory } from './table-history.ts';
 import type { KeySelector, Lookup } from './tables.ts';
@@ -19,10 +20,11 @@ const DEFAULT_WAIT_MS = 250;
 /**
  * What orders the records of one key, and thus the versions of a row:
  * - `log`: their offsets in one input partition.
+ * - `sorted`: their timestamps, because they have passed `ordered`. Each arrives only after the watermark has passed it.
  * - `timestamps`: they come from several partitions, and arrive in any order.
  * - `timing`: nothing. Which records exist at a time differs between runs, as the running totals after a `groupBy` do.
  */
-export type Order = 'log' | 'timestamps' | 'timing';
+export type Order = 'log' | 'sorted' | 'timestamps' | 'timing';
 
 interface Join {
   readonly name: string;
@@ -51,6 +53,16 @@ function streamInput(
   };
 }
 
+function versionsIn({ host }: TaskContext, history: TableHistory, name: string, acceptsNewer: boolean): Find {
+  return (key, timestamp) => {
+    const { value, isExact, hasExpired } = history.at(key, timestamp);
+    if (isExact) return value;
+    if (hasExpired) host.dropped('late', name);
+    else if (value !== null) host.dropped('newer-row', name);
+    return hasExpired || acceptsNewer ? value : null;
+  };
+}
+
 /** Joins with the current row, as a global table has it. */
 export function currentRowJoin(join: Join, on?: KeySelector): Operator {
   return (context, emit) => {
@@ -73,7 +85,7 @@ export function tableLookupJoin(
     const { host, time } = context;
     // An earlier release joined a record with a newer row, and a running application may depend on that.
     const acceptsNewer = host.isMigrated && mode === undefined;
-    const isShuffled = order === 'timestamps' && !acceptsNewer;
+    const isShuffled = order === 'timestamps';
     const disorderMs = isShuffled ? NEVER : graceMs;
     const history = new TableHistory(context, time.storeOf(1), join.name, join.table(context), disorderMs);
     if (order === 'timing' && mode === undefined) host.dropped('unrepeatable-table', join.name);
@@ -96,18 +108,47 @@ export function tableLookupJoin(
         return true;
       },
     });
-    const find: Find = (key, timestamp) => {
-      const { value, isExact, hasExpired } = history.at(key, timestamp);
-      if (isExact) return value;
-      if (hasExpired) host.dropped('late', join.name);
-      else if (value !== null) host.dropped('newer-row', join.name);
-      return hasExpired || acceptsNewer ? value : null;
-    };
     return [
-      streamInput(context, join, emit, find),
+      streamInput(context, join, emit, versionsIn(context, history, join.name, acceptsNewer)),
       (key, value, timestamp, old = null, oldTimestamp = 0) =>
         history.record(key as string, value, timestamp, old, oldTimestamp),
     ];
   };
   return timed(operator, { ...use, isAsOf: true });
+}
+
+/**
+ * Joins as of event time with a table whose changes wait for the watermark. Pausing the stream for them would stop
+ * the time that they wait for, so the records wait in a store, and both sides share a clock as two streams do.
+ */
+export function sortedTableJoin(join: Join, timing: Timing): Operator {
+  const { name } = join;
+  return timed((context, emit) => {
+    const history = new TableHistory(context, context.time.storeOf(1), name, join.table(context), 0);
+    const lookUp = context.guard(streamInput(context, join, emit, versionsIn(context, history, name, false)));
+    const waiting = new OrderedBuffer(context, name);
+    const clock = new EventClock(context, name, timing, {
+      nextDue: () => waiting.nextDue(),
+      held: () => waiting.held(),
+      fire: () => waiting.release(lookUp),
+    });
+    context.on({
+      advance() {
+        const needed = Math.min(clock.watermark, waiting.held());
+        while (history.oldest() <= needed) history.expireOldest();
+        return true;
+      },
+    });
+    return [
+      (key, value, timestamp) => {
+        clock.observe(timestamp);
+        if (key === null || timestamp < clock.watermark) lookUp(key, value, timestamp);
+        else waiting.add(key, value, timestamp);
+      },
+      (key, value, timestamp, old = null, oldTimestamp = 0) => {
+        if (timestamp < clock.watermark) context.host.dropped('late', name);
+        history.record(key as string, value, timestamp, old, oldTimestamp);
+      },
+    ];
+  });
 }

@@ -35,6 +35,40 @@ export function tableWriter(context: TaskContext, name: string, emit: Emit): Emi
   };
 }
 
+/**
+ * Keeps the row with the newest event time. It also emits the older versions that it does not keep, because an as-of
+ * join needs them. `keptChanges` removes those for all other operators.
+ */
+export function newestRows(name: string): Operator {
+  return (context, emit) => {
+    const { host } = context;
+    const store = context.store(name);
+    let hasWarned = false;
+    return [
+      (key, value, timestamp) => {
+        if (key === null) return host.dropped('null-key', name);
+        let old = store.get(key);
+        // A release without the bound may have stored a timestamp that would freeze the row.
+        if (old && old[0] > timestamp && host.isMigrated && old[0] > host.wallMs() + host.timestampAheadMsMax)
+          old = [timestamp, old[1]];
+        if (!hasWarned && (value === null || old?.[0] === timestamp)) {
+          hasWarned = true;
+          host.dropped('unordered-change', name);
+        }
+        if (old === null || old[0] <= timestamp)
+          store.set(key, value === null ? null : [timestamp, copy(value)]);
+        emit(key, value, timestamp, old && copy(old[1]), old?.[0]);
+      },
+    ];
+  };
+}
+
+export const keptChanges: Operator = (_, emit) => [
+  (key, value, timestamp, old, oldTimestamp) => {
+    if ((oldTimestamp ?? 0) <= timestamp) emit(key, value, timestamp, old, oldTimestamp);
+  },
+];
+
 /** Returns a writer for the result of a join, which ignores the deletion of a missing row. */
 export function resultWriter(context: TaskContext, name: string, emit: Emit): Emit {
   const store = context.store(name);

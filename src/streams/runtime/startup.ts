@@ -54,6 +54,12 @@ export async function checkStartup(context: Context, signal: AbortSignal): Promi
   checkLineages(context, offsets);
   if (await checkRunningInstances(context, offsets, signal)) return checkStartup(context, signal);
   await checkRemovedTopics(context, offsets);
+  if (topology.unordered.length > 0)
+    context.telemetry.warn(
+      { operators: topology.unordered },
+      'These operators depend on the order in which records arrive from several partitions, so a replay can give ' +
+        'other results. Call ordered() after the keyBy, merge or join that combines the partitions',
+    );
 }
 
 async function partitionCountOf({ cluster }: Context, name: string): Promise<number> {

@@ -49,8 +49,14 @@ const KINDS = {
   },
   'unrepeatable-table': {
     warning:
-      'The versions of a joined table depend on timing, so a replay can give other results. To join in event-time ' +
-      "order, merge both inputs into process() with the option grace. To accept this, set { table: 'as-of' }",
+      'The versions of a joined table depend on timing, so a replay can give other results. Call ordered() before ' +
+      "the table's aggregate or toTable, or join the stream with each side of a table join in turn. To accept this, " +
+      "set { table: 'as-of' }",
+  },
+  'unordered-change': {
+    warning:
+      'A table after a change of key has received a deletion, or two values of a row with the same timestamp. These ' +
+      'apply in their order of arrival, so a replay can give other results. Call ordered() before toTable()',
   },
 } as const;
 

@@ -35,6 +35,8 @@ function disjoint(sets: readonly (readonly string[])[]): string[][] {
 export class Graph {
   readonly applicationId: string;
   readonly globalTables: GlobalTableSpec[] = [];
+  /** See `Topology.unordered`. */
+  readonly unordered: string[] = [];
   /** Every node in order of creation, with the topics that feed it within its subtopology. */
   readonly #upstream = new Map<Node, readonly string[]>();
   readonly #names = new Set<string>();
@@ -113,6 +115,7 @@ export class Graph {
       ),
       hasWatermarks: plan.hasWatermarks,
       globalTables: this.globalTables,
+      unordered: this.unordered,
       async prepare() {
         await Promise.all(nodes.map((node) => node.sink?.prepare?.()));
       },

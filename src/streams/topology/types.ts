@@ -97,6 +97,8 @@ export interface Topology {
   readonly globalTables: readonly GlobalTableSpec[];
   /** True if any task sends watermarks to another. */
   readonly hasWatermarks: boolean;
+  /** The names of the operators whose results depend on an order of arrival that differs between runs. */
+  readonly unordered: readonly string[];
   /** Lets the serializers of the output topics load their schemas. */
   prepare(): Promise<void>;
 }

@@ -46,26 +46,32 @@ function sendsOf({ topics, partitions }: Case, isBacklog: boolean): Send[] {
 const textsOf = (events: readonly Event[]): string[] =>
   events.map(({ key, n, at }) => `${key}=${n} at ${at}`).sort();
 
-test('generated topologies give the results of a batch computation, with restarts', async () => {
-  for (let seed = 1; seed <= SEEDS; seed++) {
-    const random = new Prng(`${seed}`);
-    const generated = caseOf(random, seed);
-    // The driver takes a backlog for one topic at a time.
-    const hasOneStream = generated.topics.filter(({ kind }) => kind === 'stream').length === 1;
-    for (const isBacklog of hasOneStream ? [false, true] : [false]) {
-      const driver = new TestDriver({ partitions: generated.partitions });
-      defineTopology(driver, generated, '', async () => {}).to('out');
-      for (const { topic, records } of sendsOf(generated, isBacklog)) {
-        driver.send(topic, records);
-        await driver.settle();
-        if (random.chance(0.1)) driver.restart();
+test.each([
+  ['event time', false, SEEDS],
+  ['the order of records', true, SEEDS / 2],
+])(
+  'topologies that depend on %s give the results of a batch computation, with restarts',
+  async (_, dependsOnOrder, seeds) => {
+    for (let seed = 1; seed <= seeds; seed++) {
+      const random = new Prng(`${seed}`);
+      const generated = caseOf(random, seed, dependsOnOrder);
+      // The driver takes a backlog for one topic at a time.
+      const hasOneStream = generated.topics.filter(({ kind }) => kind === 'stream').length === 1;
+      for (const isBacklog of hasOneStream ? [false, true] : [false]) {
+        const driver = new TestDriver({ partitions: generated.partitions });
+        defineTopology(driver, generated, '', async () => {}).to('out');
+        for (const { topic, records } of sendsOf(generated, isBacklog)) {
+          driver.send(topic, records);
+          await driver.settle();
+          if (random.chance(0.1)) driver.restart();
+        }
+        const results = driver
+          .read<number>('out')
+          .map(({ key, value, timestamp }) => ({ key: key ?? '', n: value ?? 0, at: timestamp }));
+        const name = `seed ${seed}, ${isBacklog ? 'backlog' : 'live'}: ${JSON.stringify(generated.steps)}`;
+        expect(driver.metrics().recordsLate, name).toBe(0);
+        expect(textsOf(results), name).toEqual(textsOf(batchResults(generated)));
       }
-      const results = driver
-        .read<number>('out')
-        .map(({ key, value, timestamp }) => ({ key: key ?? '', n: value ?? 0, at: timestamp }));
-      const name = `seed ${seed}, ${isBacklog ? 'backlog' : 'live'}: ${JSON.stringify(generated.steps)}`;
-      expect(driver.metrics().recordsLate, name).toBe(0);
-      expect(textsOf(results), name).toEqual(textsOf(batchResults(generated)));
     }
-  }
-});
+  },
+);

@@ -2,6 +2,7 @@
 
 import { expect, test } from 'vitest';
 import {
+  collect,
   count,
   hopping,
   json,
@@ -85,6 +86,7 @@ test('a join warns if the versions of its table depend on timing, unless the app
     [rows, {}, false],
     [(app) => rekeyed(app).toTable('t'), {}, false],
     [(app) => times(app, 'other').groupByKey().aggregate('t', count()), {}, false],
+    [(app) => rekeyed(app).ordered('o').groupByKey().aggregate('t', count()), {}, false],
     [counts, { table: 'as-of' }, false],
     [counts, { table: 'loaded' }, false],
     [(app) => counts(app).filter(Boolean), {}, true],
@@ -103,4 +105,19 @@ test('a join warns if the versions of its table depend on timing, unless the app
     const operators = warnings.filter(({ message }) => /timing/.test(message)).map(({ fields }) => fields);
     expect(operators, `case ${i}`).toMatchObject(warns ? [{ operator: 'joined' }] : []);
   }
+});
+
+test('the log names the operators that depend on the order of arrival, and the remedy', async () => {
+  const t = await setUp({ in: 1 });
+  const { processed, warnings } = t.launch((app) => {
+    const rekeyed = times(app).keyBy(() => 'all');
+    rekeyed.groupByKey().aggregate('lists', collect());
+    rekeyed.toTable('rows');
+  });
+  await t.send(['a', 'b', 'c']);
+  await processed(9);
+  expect(warnings.filter(({ message }) => message.includes('ordered()'))).toMatchObject([
+    { fields: { operators: ['lists'] } },
+    { fields: { operator: 'rows' } },
+  ]);
 });
