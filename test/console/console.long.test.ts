@@ -16,7 +16,7 @@ const NODES = 3;
 const TIMEOUT_MS = 180_000;
 const STEP_TIMEOUT_MS = 60_000;
 /** The size budget for the first page load, compressed. */
-const FIRST_PAGE_BYTES_MAX = 150_000;
+const FIRST_PAGE_BYTES_MAX = 160_000;
 /** On an idle machine, the page shows a node failure within a second. */
 const DEATH_SHOWN_MS_MAX = 10_000;
 

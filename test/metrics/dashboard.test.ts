@@ -75,6 +75,7 @@ async function live(cluster: TestCluster): Promise<void> {
   await cluster.untilHealthy();
   // Do this last, because a killed node loses its counters.
   await expect(client.admin().createTopic({ name: 'orders', partitions: 1 })).rejects.toThrow();
+  await expect(client.admin().unregisterBroker(99)).rejects.toThrow();
   const page = new WebSocket(cluster.node(1).url, { origin: 'https://elsewhere.example.org' });
   await new Promise((resolve) => page.once('error', resolve));
   while (read < 250) read += (await consumer.poll(1000)).length;
