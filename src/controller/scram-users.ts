@@ -13,6 +13,8 @@ import { type Decision, Draft } from './draft.ts';
 import { attempt, countBy, groupBy } from './responses.ts';
 
 const USER_CHARS_MAX = 255;
+/** A credential has at least 64 bytes of keys, so no more than this fit into a Raft entry of 4 MiB. */
+const UPSERTIONS_MAX = 65_536;
 
 type Deletion = AlterUserScramCredentialsRequest['deletions'][number];
 type Upsertion = AlterUserScramCredentialsRequest['upsertions'][number];
@@ -22,6 +24,11 @@ export function alterScramUsers(
   image: MetadataImage,
   { deletions, upsertions }: AlterUserScramCredentialsRequest,
 ): Decision<AlterUserScramCredentialsResponse> {
+  if (upsertions.length > UPSERTIONS_MAX)
+    throw new KafkaError(
+      'RECORD_LIST_TOO_LARGE',
+      `${upsertions.length} credentials do not fit into one metadata change; split the request`,
+    );
   const draft = new Draft(image);
   const named = countBy([...deletions, ...upsertions].map(({ name, mechanism }) => `${mechanism} ${name}`));
   const [deletionsOf, upsertionsOf] = [groupBy(deletions, nameOf), groupBy(upsertions, nameOf)];
