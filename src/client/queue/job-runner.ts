@@ -64,7 +64,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
   readonly #stopListening: () => void;
   readonly #warnedAtMs = new Map<string, number>();
   #lastFailure = { message: '', atMs: 0 };
-  /** The number of jobs that occupy a slot while their schema loads, or while their status is checked. */
+  /** The number of jobs that occupy a slot while their schema loads, or while their lease or status is checked. */
   #loading = 0;
   /** The number of replies and status changes that are under way. */
   #held = 0;
@@ -217,7 +217,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
       if (nowMs >= (this.#turnEndMs ?? this.#beginTurn(nowMs))) return;
       const delivery = buffer.take(nowMs);
       if (delivery === undefined) return;
-      const loading = delivery.prepare('value', this.#queue.value);
+      const loading = delivery.recheck(nowMs) ?? delivery.prepare('value', this.#queue.value);
       if (loading === undefined) this.#start(delivery, nowMs);
       else void this.#startAfter(loading, delivery);
     }

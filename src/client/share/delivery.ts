@@ -21,6 +21,7 @@ export interface HeldPartition extends SharePartition {
   /** With leases, this changes when the partition gets a new leader. */
   locks: {
     readonly hasLeases: boolean;
+    isExclusive(delivery: Delivery, nowMs: number): boolean;
     acknowledge(delivery: Delivery): void;
     /** Resolves once the leader has renewed the lock or, given a transaction, added the record to it. */
     confirm(delivery: Delivery, transaction?: OpenTransaction): Promise<void>;
@@ -109,6 +110,16 @@ export class Delivery {
   /** Ends the delivery if its lock may have expired. Another member may hold the record by then. */
   expire(nowMs: number): void {
     if (nowMs >= this.expiresAtMs) this.lose(new Error('its lock expired before it was renewed'));
+  }
+
+  /**
+   * Returns a promise if a new leader may have given the record to another member while this one was blocked. It
+   * resolves once the lease is renewed or the record is returned.
+   */
+  recheck(nowMs: number): Promise<void> | undefined {
+    const { locks } = this.source;
+    if (!locks.hasLeases || locks.isExclusive(this, nowMs)) return undefined;
+    return locks.confirm(this).catch(() => this.acknowledge(ACKNOWLEDGE_TYPE.unprocessed));
   }
 
   /** Throws unless the application may still decide the record's outcome. */

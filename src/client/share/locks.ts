@@ -128,6 +128,11 @@ export class Locks {
     to.watch(this.#durationMs);
   }
 
+  /** No other member can have acquired a leased record within the grace period after its last renewal. */
+  isExclusive({ expiresAtMs }: Delivery, nowMs: number): boolean {
+    return nowMs < expiresAtMs - Math.max(0, this.#durationMs - LEASE_GRACE_MS);
+  }
+
   acknowledge(delivery: Delivery): void {
     if (this.#queued.push(delivery) === 1) this.#host.wake();
   }
@@ -287,13 +292,10 @@ export class Locks {
     this.#host.wake();
   }
 
-  /**
-   * True if the record's outcome comes from this member's earlier request. No other member can have acquired the
-   * record within the grace period after the last renewal.
-   */
-  #wasApplied({ isRepeated, expiresAtMs }: Delivery, error: Error): boolean {
-    const exclusiveUntilMs = expiresAtMs - Math.max(0, this.#durationMs - LEASE_GRACE_MS);
-    return isRepeated && error instanceof NotHeldError && error.isDecided && this.#nowMs() < exclusiveUntilMs;
+  /** True if the record's outcome comes from this member's earlier request. */
+  #wasApplied(delivery: Delivery, error: Error): boolean {
+    const isDecided = delivery.isRepeated && error instanceof NotHeldError && error.isDecided;
+    return isDecided && this.isExclusive(delivery, this.#nowMs());
   }
 
   #canRepair(error: Error): boolean {

@@ -55,6 +55,23 @@ describe('a running job keeps its lock', () => {
     expect(workers.flatMap(({ started }) => started).sort()).toEqual(['a#1', 'warm-up#1']);
   });
 
+  test('and a blocked worker does not start a job that has moved before its lease was stored', async () => {
+    const sim = await simulatedQueue(3);
+    await sim.add('warm-up');
+    const w = sim.work(undefined, { concurrency: 5 });
+    await sim.until(() => w.completed.length === 1);
+    await sim.wait(1_000);
+    const leader = await sim.leader();
+    void w.block(12_000);
+    await sim.add('a');
+    await sim.wait(50);
+    FAULTS.killed(sim, leader);
+    const other = sim.work();
+    await sim.until(() => other.completed.length === 1, 10_000);
+    await sim.wait(15_000);
+    expect([w.started, other.started]).toEqual([['warm-up#1'], ['a#1']]);
+  });
+
   test('through restarts of a single node, even if it finishes meanwhile', async () => {
     const sim = await simulatedQueue();
     await sim.add(5_000, 25_000);
