@@ -37,9 +37,11 @@ export function checkQueueHistory(history: QueueHistory): QueueAnomaly[] {
   ];
 }
 
-/** A resent job can be in the queue twice, and the history cannot tell its copies apart. */
+/** A resent job, or a tick after a clock was set back, can be in the queue twice. The history cannot tell the copies apart. */
 function withoutResentJobs(history: QueueHistory): QueueHistory {
   const resent = new Set(eventsOf(history, 'add').flatMap(({ job, isResent }) => (isResent ? job : [])));
+  if (history.hadClockJump)
+    for (const { job, tick } of eventsOf(history, 'deliver')) if (tick) resent.add(job);
   // Each copy can commit its own follow-up job.
   for (const { job, parent } of eventsOf(history, 'add')) if (parent && resent.has(parent)) resent.add(job);
   return { ...history, events: history.events.filter((event) => !('job' in event && resent.has(event.job))) };

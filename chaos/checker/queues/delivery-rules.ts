@@ -90,7 +90,20 @@ const UNSTORED_LEASE_MS_MAX = 4_000;
 export function* repeatedRuns({ events, isAlwaysReachable }: QueueHistory): Iterable<QueueAnomaly> {
   if (!isAlwaysReachable) return;
   const runs = new Map<string, Handler>();
+  const deliveries = new Map<string, Deliver & { isPassedOn: boolean }>();
   for (const event of events) {
+    if (event.type === 'deliver') {
+      const last = deliveries.get(positionOf(event));
+      const isPassedOn = last?.priorAttempts === event.priorAttempts && last.member !== event.member;
+      deliveries.set(positionOf(event), { ...event, isPassedOn });
+    }
+    // A new leader honors the stored lease, which may still name the worker that returned the job.
+    if (event.type === 'acknowledge' && event.kind === 'renew' && !event.isConfirmed) {
+      const last = deliveries.get(positionOf(event));
+      const isYoung = last?.isPassedOn && event.wallMs - last.latestWallMs < UNSTORED_LEASE_MS_MAX;
+      if (isYoung && last.member === event.member && last.leaderEpoch < event.leaderEpoch)
+        runs.delete(last.job);
+    }
     if (event.type === 'start') {
       const first = runs.get(event.job);
       const text = ({ worker, trueMs }: Handler) => `${worker} at ${Math.round(trueMs)} ms`;

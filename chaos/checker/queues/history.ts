@@ -106,6 +106,8 @@ export interface QueueHistory {
   readonly isOrdered: boolean;
   /** True if no fault keeps a living worker from the cluster for as long as a lock. */
   readonly isAlwaysReachable?: boolean;
+  /** True if the nodes' clocks have differed by enough to rewind a schedule. */
+  readonly hadClockJump?: boolean;
   /** The interval of the cron schedule. */
   readonly tickMs: number;
   readonly events: readonly QueueEvent[];

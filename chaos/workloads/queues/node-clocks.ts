@@ -30,6 +30,11 @@ export class NodeClocks {
     return this.#behindMs;
   }
 
+  /** The distance between the clock that was furthest ahead and the one that was furthest behind. */
+  get spreadMs(): number {
+    return this.#aheadMs + this.#behindMs;
+  }
+
   /** Undoes clock jumps by setting all clocks forward. Otherwise a job could rightly wait for an hour. */
   synchronize(): void {
     for (const { machine } of this.#cluster.nodes) machine.wallOffsetMs = this.#aheadMs;
