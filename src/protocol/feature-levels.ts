@@ -92,4 +92,6 @@ export const FEATURE_LEVEL = {
   corruptRanges: 15, // An older node would skip the range silently.
   /** Tiered storage detects copies of the cluster, and a move to another store. */
   tierOwnership: 15,
+  /** Small writes to all partitions of a node share one journal. */
+  journal: 16, // An older node would not replay it after a crash.
 };
