@@ -178,7 +178,9 @@ export class SenderLoop {
         timeoutMs: limits.requestTimeoutMs,
         oneWay: acks === 0,
       });
-      this.#stats.latencyMs.observe(clock.monotonicMs() - sentAtMs);
+      const latencyMs = clock.monotonicMs() - sentAtMs;
+      this.#stats.latencyMs.observe(latencyMs);
+      this.core.linger?.observe(work.nodeId, latencyMs);
       if (acks === 0) this.#completeWithoutAck(work);
       else this.#onResponse(work, exchange, response);
     } catch (error) {
@@ -192,7 +194,10 @@ export class SenderLoop {
     this.#stats.requestsInFlight--;
     this.core.onRequestDone(work);
     this.settle();
-    this.wake();
+    // Let the callers of the last response run first, so that their next records join those that wait.
+    if (this.#stats.requestsInFlight === 0 && this.core.linger?.isBusy)
+      this.#cluster.runtime.timers.soon(() => this.wake());
+    else this.wake();
   }
 
   /**

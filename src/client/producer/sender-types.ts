@@ -7,7 +7,7 @@ import type { BatchFormat, ProducerBatch } from './accumulator.ts';
 export interface SenderLimits {
   readonly batchBytes: number;
   readonly lingerMs: number;
-  /** If true, a batch lingers only while a request to its leader is in flight. */
+  /** If true, a batch lingers only while requests are in flight (`linger.ts`). */
   readonly sendsWhenIdle?: boolean;
   readonly requestBytesMax: number;
   /**

@@ -31,6 +31,7 @@ import { type ClientErrorCode, DeliveryError, isRetriable, isTokenUnavailable } 
 import { addTo } from '../grouping.ts';
 import { Accumulator, halvesOf, type PartitionQueue, type ProducerBatch } from './accumulator.ts';
 import { delayCauseOf } from './delay-reporter.ts';
+import { AdaptiveLinger } from './linger.ts';
 import {
   type BatchResponse,
   type LeaderView,
@@ -58,6 +59,8 @@ export class SenderCore {
   /** Holds the pending batches of each partition. */
   readonly accumulator: Accumulator;
   readonly #inFlightByNode = new Map<number, number>();
+  /** Undefined if the linger is fixed. */
+  readonly linger: AdaptiveLinger | undefined;
   /** The current request size limit. It is halved when a node rejects a request as too large. */
   #requestBytesMax: number;
   #settled: Settled[] = [];
@@ -74,6 +77,9 @@ export class SenderCore {
 
   constructor(limits: SenderLimits) {
     this.#limits = limits;
+    this.linger = limits.sendsWhenIdle
+      ? new AdaptiveLinger(limits.lingerMs, this.#inFlightByNode)
+      : undefined;
     this.#bumpsEpochs = limits.idempotent && limits.transactional !== true;
     this.#sequences = new Sequences(!this.#bumpsEpochs);
     this.#requestBytesMax = limits.requestBytesMax;
@@ -136,6 +142,7 @@ export class SenderCore {
     let wakeAtMs = Number.POSITIVE_INFINITY;
     let needsMetadata = false;
     let needsProducerId = false;
+    let records = 0;
     for (const queue of this.accumulator.active) {
       this.#expire(queue, leaders, nowMs);
       const { oldest } = queue;
@@ -155,12 +162,20 @@ export class SenderCore {
       } else if (this.#limits.idempotent && !this.#sequences.canNumber(queue)) {
         needsProducerId = true;
       } else {
-        wakeAtMs = Math.min(wakeAtMs, this.#lingerEndOf(queue, nodeId, nowMs));
+        records += queue.waiting[0]?.count ?? 0;
+        for (const { count } of queue.inFlight) records += count;
         addTo(byNode, nodeId, queue);
       }
     }
     const requests: ProduceWork[] = [];
-    for (const [nodeId, queues] of byNode) this.#fillRequests(nodeId, queues, nowMs, requests);
+    if (this.linger) this.linger.records = records;
+    // Decide for all leaders first, because each new request changes the linger of the others.
+    const lingersMs = Array.from(byNode.keys(), (nodeId) => this.linger?.of(nodeId));
+    for (const [nodeId, queues] of byNode) {
+      const lingerMs = this.#sharedLinger(queues, lingersMs.shift(), nowMs);
+      this.#fillRequests(nodeId, queues, lingerMs, nowMs, requests);
+      for (const queue of queues) wakeAtMs = Math.min(wakeAtMs, this.#lingerEndOf(queue, lingerMs, nowMs));
+    }
     return { requests, needsMetadata, needsProducerId, wakeAtMs };
   }
 
@@ -242,7 +257,21 @@ export class SenderCore {
     }
   }
 
-  #fillRequests(nodeId: number, queues: PartitionQueue[], nowMs: number, requests: ProduceWork[]): void {
+  /** An adaptive linger ends for all batches of a leader together, so that they share one request. */
+  #sharedLinger(queues: readonly PartitionQueue[], adaptiveMs: number | undefined, nowMs: number): number {
+    if (adaptiveMs === undefined) return this.#limits.lingerMs;
+    const isOver = ({ waiting }: PartitionQueue) =>
+      waiting[0] !== undefined && !waiting[0].closed && nowMs >= waiting[0].createdAtMs + adaptiveMs;
+    return queues.some(isOver) ? 0 : adaptiveMs;
+  }
+
+  #fillRequests(
+    nodeId: number,
+    queues: PartitionQueue[],
+    lingerMs: number,
+    nowMs: number,
+    requests: ProduceWork[],
+  ): void {
     const { requestsInFlightMax } = this.#limits;
     let inFlight = this.#inFlightByNode.get(nodeId) ?? 0;
     for (; inFlight < requestsInFlightMax; inFlight++) {
@@ -252,7 +281,7 @@ export class SenderCore {
       this.#rotation++;
       for (let i = 0; i < queues.length; i++) {
         const queue = queues[(i + this.#rotation) % queues.length] as PartitionQueue;
-        const batch = this.#nextBatch(queue, nodeId, nowMs);
+        const batch = this.#nextBatch(queue, nodeId, lingerMs, nowMs);
         if (batch === undefined) continue;
         this.accumulator.seal(batch);
         if (batches.length > 0 && requestBytes + batch.sizeBytes > this.#requestBytesMax) continue;
@@ -269,7 +298,12 @@ export class SenderCore {
   /**
    * Returns the partition's next batch that can be sent to `nodeId` now, if any. Retries precede new batches.
    */
-  #nextBatch(queue: PartitionQueue, nodeId: number, nowMs: number): ProducerBatch | undefined {
+  #nextBatch(
+    queue: PartitionQueue,
+    nodeId: number,
+    lingerMs: number,
+    nowMs: number,
+  ): ProducerBatch | undefined {
     const { inFlight } = queue;
     let retry: ProducerBatch | undefined;
     for (const batch of inFlight) {
@@ -277,7 +311,7 @@ export class SenderCore {
       else if (retry !== undefined || batch.sentTo !== nodeId || queue.mustBumpEpoch) return undefined;
     }
     if (queue.mustBumpEpoch)
-      return this.#bumpEpoch(queue) ? this.#nextBatch(queue, nodeId, nowMs) : undefined;
+      return this.#bumpEpoch(queue) ? this.#nextBatch(queue, nodeId, lingerMs, nowMs) : undefined;
     if (retry !== undefined) {
       // Delay the retry if it is too far ahead of the oldest unacknowledged batch, because the broker detects
       // duplicates only among the last five batches. This can happen after an oversized batch was split in
@@ -293,14 +327,13 @@ export class SenderCore {
     const ahead =
       this.#limits.idempotent && inFlight[0] ? queue.nextOrdinal - inFlight[0].ordinal : inFlight.length;
     if (ahead >= this.#limits.requestsInFlightMax) return undefined;
-    return this.#isReady(batch, nodeId, nowMs) ? batch : undefined;
+    return this.#isReady(batch, lingerMs, nowMs) ? batch : undefined;
   }
 
-  #isReady(batch: ProducerBatch, nodeId: number, nowMs: number): boolean {
+  #isReady(batch: ProducerBatch, lingerMs: number, nowMs: number): boolean {
     return (
-      (this.#limits.sendsWhenIdle === true && !this.#inFlightByNode.has(nodeId)) ||
       this.accumulator.isFull(batch) ||
-      nowMs >= batch.createdAtMs + this.#limits.lingerMs ||
+      nowMs >= batch.createdAtMs + lingerMs ||
       batch.firstRecordNumber <= this.#flushUpTo
     );
   }
@@ -420,10 +453,10 @@ export class SenderCore {
   }
 
   /** Returns the time at which the next unsent batch stops lingering, or infinity if no batch is lingering. */
-  #lingerEndOf(queue: PartitionQueue, nodeId: number, nowMs: number): number {
+  #lingerEndOf(queue: PartitionQueue, lingerMs: number, nowMs: number): number {
     const batch = queue.waiting[0];
-    if (batch === undefined || this.#isReady(batch, nodeId, nowMs)) return Number.POSITIVE_INFINITY;
-    return batch.createdAtMs + this.#limits.lingerMs;
+    if (batch === undefined || this.#isReady(batch, lingerMs, nowMs)) return Number.POSITIVE_INFINITY;
+    return batch.createdAtMs + lingerMs;
   }
 
   #fail(batch: ProducerBatch, code: ClientErrorCode, reason: string, cause: unknown): void {

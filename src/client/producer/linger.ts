@@ -1,0 +1,41 @@
+/**
+ * Decides how long a batch that is not full waits for more records, unless `lingerMs` is set.
+ *
+ * A request costs the nodes far more than a record. With many concurrent callers, each response releases some of
+ * them, and their next records spread over all leaders. Sending those at once would split the load into ever more
+ * and smaller requests. A busy producer therefore waits for all of its responses, as in Nagle's algorithm
+ * (RFC 896). docs/internals/tuning.md has the measurements.
+ */
+
+/** With fewer unacknowledged records, there is too little to combine, and latency matters more. */
+const BUSY_RECORDS_MIN = 32;
+const BUSY_LINGER_MS_MAX = 20;
+
+export class AdaptiveLinger {
+  /** The approximate number of unacknowledged records. */
+  records = 0;
+  readonly #lingerMs: number;
+  readonly #inFlightByNode: ReadonlyMap<number, number>;
+  readonly #latencyMsByNode = new Map<number, number>();
+
+  constructor(lingerMs: number, inFlightByNode: ReadonlyMap<number, number>) {
+    this.#lingerMs = lingerMs;
+    this.#inFlightByNode = inFlightByNode;
+  }
+
+  get isBusy(): boolean {
+    return this.records >= BUSY_RECORDS_MIN;
+  }
+
+  observe(nodeId: number, latencyMs: number): void {
+    this.#latencyMsByNode.set(nodeId, latencyMs);
+  }
+
+  /** Returns the linger for a leader's batches. */
+  of(nodeId: number): number {
+    const lingerMs = this.#inFlightByNode.has(nodeId) ? this.#lingerMs : 0;
+    if (!this.isBusy || this.#inFlightByNode.size === 0) return lingerMs;
+    // The bound is this leader's own latency, so that a slow node at most doubles the latency of the others.
+    return Math.max(lingerMs, Math.min(this.#latencyMsByNode.get(nodeId) ?? 0, BUSY_LINGER_MS_MAX));
+  }
+}

@@ -1,0 +1,65 @@
+import { expect, test } from 'vitest';
+import { SenderCore } from '../../src/client/producer/sender.ts';
+import { ERROR_CODE } from '../../src/protocol/errors.ts';
+
+const ACK = { errorCode: ERROR_CODE.NONE, baseOffset: 0, logAppendTimeMs: -1 };
+/** Node 0 leads the even partitions, and node 1 the odd ones. */
+const LEADERS = {
+  leaderOf: (_: string, partition: number) => partition % 2,
+  whyNone: () => new Error('none'),
+};
+
+/** Sends one record to each partition at time 0. Node 0 then responds at `latencyMs`. */
+function afterFirstResponse(partitions: number, latencyMs: number) {
+  const core = new SenderCore({
+    lingerMs: 5,
+    sendsWhenIdle: true,
+    batchBytes: 10_000,
+    requestBytesMax: 1_000_000,
+    deliveryTimeoutMs: 60_000,
+    requestsInFlightMax: 5,
+    idempotent: false,
+  });
+  const delivery = { delivered: () => {}, failed: () => {} };
+  const record = { timestamp: 0, key: null, value: null };
+  const send = (partition: number, nowMs: number) =>
+    core.accumulator.appendToNew('t', partition, record, delivery, 0, 10, 0, nowMs);
+  for (let partition = 0; partition < partitions; partition++) send(partition, 0);
+  const { requests } = core.plan(LEADERS, 0);
+  const respond = (nodeId: number) => {
+    const work = requests[nodeId] ?? expect.fail('an idle producer did not send at once');
+    for (const batch of work.batches) core.onResponse(work, batch, ACK, 0);
+    core.onRequestDone(work);
+  };
+  for (const nodeId of [0, 1]) core.linger?.observe(nodeId, latencyMs);
+  respond(0);
+  const sent = (nowMs: number) =>
+    core.plan(LEADERS, nowMs).requests.map(({ nodeId, batches }) => `${batches.length} to ${nodeId}`);
+  return { core, send, respond, sent };
+}
+
+test('with few records, a batch for an idle leader is sent at once', () => {
+  const { send, sent } = afterFirstResponse(10, 8);
+  for (const partition of [0, 1]) send(partition, 8);
+  expect(sent(8)).toEqual(['1 to 0']);
+});
+
+test('a busy producer waits for all responses, and then sends one request per leader', () => {
+  const { send, respond, sent } = afterFirstResponse(100, 8);
+  for (const partition of [0, 1]) send(partition, 8);
+  expect(sent(14)).toEqual([]);
+  respond(1);
+  for (const partition of [2, 3]) send(partition, 15);
+  expect(sent(15).sort()).toEqual(['2 to 0', '2 to 1']);
+});
+
+test.each([
+  [2, 2],
+  [300, 20],
+])('a silent node delays a leader with a latency of %i ms by %i ms', (latencyMs, delayMs) => {
+  const { core, send, sent } = afterFirstResponse(100, latencyMs);
+  send(0, 1000);
+  expect(core.plan(LEADERS, 1000)).toMatchObject({ requests: [], wakeAtMs: 1000 + delayMs });
+  send(2, 1001);
+  expect(sent(1000 + delayMs)).toEqual(['2 to 0']);
+});
