@@ -128,7 +128,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 ##@ Measure
 
 BENCHMARKS = throughput background backups browser compaction console end-users failover fanout figures groups idempotency idle keys \
-	limits logins members partitions profile queues reconnects recovery registry sends sinks streams tiers transactions validation
+	limits logins members partitions profile queues reconnects recovery registry sends sinks small-writes streams tiers transactions validation
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
 limits.file = coordinator-limits
@@ -151,6 +151,7 @@ idle.args = $(or $(NODES),30) $(or $(PARTITIONS),600) $(BEFORE)
 reconnects.args = $(READERS)
 sends.args = $(or $(RECORDS),1000) $(BEFORE)
 sinks.args = '$(or $(STORE),$(filter-out sinks,$(ONLY)))'
+small-writes.args = $(BEFORE)
 
 define benchmark
 	@[ -n "$(filter $(1),$(BENCHMARKS))" ] || { echo ONLY is one of: $(BENCHMARKS); exit 2; }

@@ -48,7 +48,7 @@ const all = values.records ? [linesTrial(Number(values.records))] : TRIALS;
 const trials = all.filter(
   ({ quick, rows }) => (quick || !values.quick) && rows.some(({ name }) => name.includes(values.only)),
 );
-const timesRecords = trials.some(({ rows }) => rows.some(({ name }) => name.startsWith('send to')));
+const timesRecords = trials.some(({ rows }) => rows.some(({ name }) => /^(send to|100 callers)/.test(name)));
 const isThorough = timesRecords && !values.quick && !values.before && !values.minutes;
 const startedMs = performance.now();
 const say = (line: string) =>
@@ -88,7 +88,7 @@ try {
   console.log(`\n${table}`);
   if (values.docs && !isCalm) console.log(`${values.docs} stays as it is: this machine was busy`);
   else if (values.docs && !values.before)
-    writeFileSync(values.docs, withTable(readFileSync(values.docs, 'utf8'), table, names));
+    writeFileSync(values.docs, withTable(readFileSync(values.docs, 'utf8'), table));
 } finally {
   await stop();
 }

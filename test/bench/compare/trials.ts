@@ -1,3 +1,4 @@
+import { calling } from './callers.ts';
 import { losingLeader, pacing, starting } from './latency.ts';
 import { producing, reading, readingWhileProducing, writingLines } from './throughput.ts';
 import { transacting } from './transactions.ts';
@@ -29,6 +30,11 @@ const latency = (name: string) => ({
   p99Ms: time(`${name}, p99`),
 });
 
+const callers = (name: string) => ({
+  recordsPerSecond: rate(name),
+  cpuMicroseconds: { name: `${name}: CPU of the nodes`, unit: 'µs/record' },
+});
+
 /** Creates a trial in which kcat produces the given number of 100-byte records. */
 export const linesTrial = (records: number): Trial =>
   trial(throughput('kcat writes 100 B'), writingLines({ records, recordBytes: 100 }));
@@ -58,6 +64,8 @@ export const TRIALS: readonly Trial[] = [
     throughput('produce 1 KiB, 600 partitions'),
     producing({ records: 300_000, recordBytes: KIB, props: BATCHES, partitions: 600 }),
   ),
+  trial(callers('100 callers, 1 partition'), calling({ partitions: 1, seconds: 4 })),
+  trial(callers('100 callers, 100 partitions'), calling({ partitions: 100, seconds: 4 })),
   trial(latency('send to ack, 1,000/s'), pacing({ perSecond: 1_000, seconds: 4, recordBytes: KIB }), {
     quick,
   }),
