@@ -39,6 +39,8 @@ const COMPACTION_CHECK_MS = 500;
 const SCRUB_INTERVAL_MS = 10_000;
 /** Kept low so that followers use both direct and buffered writes. */
 const DIRECT_BYTES_PER_SECOND_MIN = 1000;
+/** By seed: no journal, one that is often full, and twice one that only the timer trims. */
+const JOURNAL_BYTES = [0, 2 ** 25, 2 ** 14, 2 ** 25];
 
 /** The history checker found anomalies. */
 class HistoryAnomaly extends Error {
@@ -133,6 +135,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
       compactionCheckMs: COMPACTION_CHECK_MS,
       scrubIntervalMs: SCRUB_INTERVAL_MS,
       recoveryScanBytes: 0,
+      journalBytesMax: JOURNAL_BYTES[Math.abs(plan.seed) % JOURNAL_BYTES.length] ?? 0,
       directBytesPerSecondMin: DIRECT_BYTES_PER_SECOND_MIN,
     },
     // With 1, the only in-sync replica could lose its disk, and no system can recover from that.

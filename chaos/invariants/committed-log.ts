@@ -5,6 +5,7 @@ import {
   readBatchHeader,
 } from '../../src/protocol/record-batch.ts';
 import type { SimDisk } from '../sim/disk.ts';
+import type { DurableJournal } from './durable-journal.ts';
 import { InvariantViolation } from './violation.ts';
 
 const OFFSET_DIGITS = 20;
@@ -46,6 +47,7 @@ export class CommittedLog {
  */
 export class DurableReader {
   readonly #disk: SimDisk;
+  readonly #journal: DurableJournal;
   readonly #directory: string;
   readonly #who: string;
   readonly #committed: CommittedLog;
@@ -53,8 +55,15 @@ export class DurableReader {
   #segment = -1;
   #position = 0;
 
-  constructor(disk: SimDisk, directory: string, who: string, committed: CommittedLog) {
+  constructor(
+    disk: SimDisk,
+    journal: DurableJournal,
+    directory: string,
+    who: string,
+    committed: CommittedLog,
+  ) {
     this.#disk = disk;
+    this.#journal = journal;
     this.#directory = directory;
     this.#who = who;
     this.#committed = committed;
@@ -75,7 +84,10 @@ export class DurableReader {
   #next(endOffset: number): void {
     if (this.#segment < 0) this.#goTo(this.#offset);
     const file = this.#disk.peekDurable(this.#path(this.#segment));
-    const head = file?.read(this.#position, RECORD_BATCH_HEADER_BYTES);
+    const journaled = file && this.#journal.bytesAt(this.#committed.name, this.#segment, this.#position);
+    const head =
+      journaled?.subarray(0, RECORD_BATCH_HEADER_BYTES) ??
+      file?.read(this.#position, RECORD_BATCH_HEADER_BYTES);
     if (head?.length !== RECORD_BATCH_HEADER_BYTES) {
       // The end of a segment: the next one is named by the offset that follows.
       if (this.#segment === this.#offset || !this.#disk.peekDurable(this.#path(this.#offset)))

@@ -8,6 +8,7 @@ import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Acknowledged } from './acknowledgements.ts';
 import { CommittedLog, DurableReader } from './committed-log.ts';
 import { DeposedLeaders } from './deposed-leaders.ts';
+import { DurableJournal } from './durable-journal.ts';
 import type { Invariant } from './invariant.ts';
 import type { RecoveryPoints } from './recovery-points.ts';
 import type { UnsyncedCopies } from './unsynced-copies.ts';
@@ -56,6 +57,7 @@ export class ReplicaWatch implements Invariant {
   readonly #committed = new Map<string, CommittedLog>();
   /** The highest high watermark, or acknowledged end, of each partition. */
   readonly #safeEnd = new Map<string, number>();
+  readonly #journals = new WeakMap<OdradekNode, DurableJournal>();
 
   constructor(image: () => MetadataImage, copies: UnsyncedCopies, recoveryPoints: RecoveryPoints) {
     this.#image = image;
@@ -188,7 +190,10 @@ export class ReplicaWatch implements Invariant {
     replica.highWatermark = 0;
     const directory = `${node.config.dataDir}/log/${log.name}`;
     const who = `node ${member.id}`;
-    replica.durable = new DurableReader(member.machine.disk, directory, who, this.#committedLog(log.name));
+    const { disk } = member.machine;
+    const journal = this.#journals.get(node) ?? new DurableJournal(disk, `${node.config.dataDir}/log`);
+    this.#journals.set(node, journal);
+    replica.durable = new DurableReader(disk, journal, directory, who, this.#committedLog(log.name));
   }
 
   #synced(replica: Replica, partition: Partition, syncedOffset: number): void {

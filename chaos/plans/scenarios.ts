@@ -271,6 +271,8 @@ export const SCENARIOS = {
         pausesMs: { producers: 300, reader: 500, group: 300, offsets: 1000, transactions: 1000 },
       }),
     ),
+  /** Crashes a lone log directory right after truncations, removals and compactions of journaled records. */
+  journalDrills: aPlan(fc.constant([])).map((plan): Plan => ({ ...plan, pausesMs: { journalDrill: 1 } })),
   ...FOCUSED,
   ...RACES,
   ...BACKUPS,

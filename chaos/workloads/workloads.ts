@@ -7,6 +7,7 @@ import type { SimWorld } from '../sim/world.ts';
 import { backups } from './backups/index.ts';
 import { restores } from './backups/restores.ts';
 import { ClientMachine } from './client-machine.ts';
+import { journalDrill } from './drills/journal-drill.ts';
 import { eventOrder, eventTime } from './event-time/index.ts';
 import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
@@ -104,6 +105,7 @@ export class Workloads {
     const [intrusionMs] = intruder.pausesMs;
     const kinds = [
       ...WORKLOADS,
+      journalDrill,
       backups,
       restores,
       streamProcessing,

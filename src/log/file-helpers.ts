@@ -37,11 +37,20 @@ export async function writeReplacing(
 }
 
 /** The contents of a file; `undefined` if there is none. */
-export async function readIfExists(disk: Disk, path: string): Promise<Uint8Array | undefined> {
+export function readIfExists(disk: Disk, path: string): Promise<Uint8Array | undefined> {
+  return ifExists(disk, path, async (file) => file.read(0, await file.size()));
+}
+
+/** Opens a file for the duration of `use`. Returns `undefined` if there is none. */
+export async function ifExists<T>(
+  disk: Disk,
+  path: string,
+  use: (file: DiskFile) => Promise<T>,
+): Promise<T | undefined> {
   try {
     const file = await disk.open(path);
     try {
-      return await file.read(0, await file.size());
+      return await use(file);
     } finally {
       await file.close();
     }
@@ -81,6 +90,11 @@ export function isDiskFull(error: unknown): error is DiskError {
   return error instanceof DiskError && NO_ROOM.has(error.code);
 }
 
+/** Ignores a full disk and rethrows any other error. */
+export function unlessFull(error: unknown): void {
+  if (!isDiskFull(error)) throw error;
+}
+
 /**
  * A failed fsync. The kernel marks the unwritten pages as clean and never writes them (fsync errors, ATC'20),
  * so the next fsync would succeed without them. This is therefore an I/O error even if the cause was a full
@@ -98,6 +112,24 @@ export async function syncFile(file: DiskFile): Promise<void> {
     await file.sync();
   } catch (error) {
     throw error instanceof DiskError ? new FailedSync(error) : error;
+  }
+}
+
+/** Appends to a file durably. @throws FailedSync, unless only the write can have failed */
+export async function writeSynced(
+  file: DiskFile,
+  position: number,
+  parts: readonly Uint8Array[],
+  mode?: 'direct',
+): Promise<void> {
+  try {
+    await file.writeDurably(position, parts, mode);
+  } catch (error) {
+    // `writeDurably` both writes and fsyncs, so work out which step failed. A disk-full error with a file
+    // shorter than expected is a failed write. Any other disk error is treated as a failed fsync.
+    const endPosition = parts.reduce((end, part) => end + part.length, position);
+    const isShort = isDiskFull(error) && (await file.size()) < endPosition;
+    throw error instanceof DiskError && !isShort ? new FailedSync(error) : error;
   }
 }
 
@@ -133,12 +165,23 @@ export class Coalesced {
    * caller's latest changes, so the caller waits for the next run.
    */
   run(): Promise<void> {
+    // Between two runs nothing is running, but the next one is already promised.
+    if (this.#next !== undefined) return this.#next;
     if (this.#running === undefined) return this.#start();
-    this.#next ??= this.#running.then(
+    this.#next = this.#running.then(
       () => this.#start(),
       () => this.#start(),
     );
     return this.#next;
+  }
+
+  get isRunning(): boolean {
+    return (this.#next ?? this.#running) !== undefined;
+  }
+
+  /** Resolves when the runs that were requested so far have finished. Their errors go to their own callers. */
+  async idle(): Promise<void> {
+    await (this.#next ?? this.#running)?.catch(() => {});
   }
 
   #start(): Promise<void> {

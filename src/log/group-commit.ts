@@ -1,12 +1,14 @@
 /**
  * Group commit. Each log has at most one flush (writes plus an fsync) in flight, and appends that arrive
- * during a flush share the next one. Logs flush independently of each other, up to `RUNNING_MAX` at a time.
+ * during a flush share the next one. Logs with small writes share one write to the journal. The others flush
+ * independently of each other, up to `RUNNING_MAX` at a time.
  */
 
 import { asError } from '../platform/as-error.ts';
 import type { Timers } from '../platform/ports.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { isDiskFull } from './file-helpers.ts';
+import type { Journal, JournalWrite } from './journal/journal.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogEvents } from './log-events.ts';
 import { CorruptSegment } from './log-reader.ts';
@@ -18,6 +20,11 @@ export interface Flushable {
   /** True if the log has data to write or to fsync. */
   readonly isDirty: boolean;
   flush(): Promise<'done' | 'disk-full'>;
+  /** The number of bytes that the journal can write in place of the next flush, or 0. */
+  readonly journalBytes: number;
+  journalWrite(): JournalWrite;
+  /** Called when a `journalWrite` is durable. */
+  journaled(write: JournalWrite): void;
 }
 
 /**
@@ -26,9 +33,12 @@ export interface Flushable {
  * collecting them costs a third of the node's CPU time.
  */
 export const RUNNING_MAX = 128;
+/** A write to the journal accepts no more logs once it has this many bytes of batches. */
+const JOURNAL_WRITE_BYTES = 2 ** 20;
 
 export class GroupCommit {
   readonly #timers: Timers;
+  readonly #journal: Journal;
   readonly #diskFullRetryMs: number;
   readonly #events: LogEvents;
   readonly #onError: (error: unknown) => void;
@@ -38,12 +48,23 @@ export class GroupCommit {
   readonly #running = new Map<Flushable, Promise<void>>();
   /** Logs that are waiting for a free flush slot, in FIFO order. */
   readonly #waiting = new Set<Flushable>();
+  /** Logs that are waiting for the next write to the journal. */
+  #forJournal = new Set<Flushable>();
+  /** The write to the journal that is in flight. */
+  #journaling: { readonly logs: ReadonlySet<Flushable>; readonly done: Promise<void> } | undefined;
   #isScheduled = false;
   #isStopped = false;
   #idleWaiters: (() => void)[] = [];
 
-  constructor(timers: Timers, diskFullRetryMs: number, events: LogEvents, onError: (error: unknown) => void) {
+  constructor(
+    timers: Timers,
+    journal: Journal,
+    diskFullRetryMs: number,
+    events: LogEvents,
+    onError: (error: unknown) => void,
+  ) {
     this.#timers = timers;
+    this.#journal = journal;
     this.#diskFullRetryMs = diskFullRetryMs;
     this.#events = events;
     this.#onError = onError;
@@ -58,12 +79,16 @@ export class GroupCommit {
   request(log: Flushable): void {
     if (this.#isStopped) return;
     this.#dirty.add(log);
-    if (this.#running.has(log) || this.#isScheduled) return;
+    if (!this.#isScheduled && !this.#isFlushing(log)) this.#schedule();
+  }
+
+  #schedule(): void {
     this.#isScheduled = true;
     // Defer the start, so that all appends in this event loop iteration share the flush.
     this.#timers.soon(() => {
       this.#isScheduled = false;
       for (const dirty of this.#dirty) this.#start(dirty);
+      this.#startJournal();
       this.#wakeIdle();
     });
   }
@@ -87,6 +112,8 @@ export class GroupCommit {
     this.#deferred.delete(log);
     this.#dirty.delete(log);
     this.#waiting.delete(log);
+    this.#forJournal.delete(log);
+    if (this.#journaling?.logs.has(log)) await this.#journaling.done;
     await this.#running.get(log);
     this.#dirty.delete(log);
     this.#waiting.delete(log);
@@ -95,7 +122,7 @@ export class GroupCommit {
   /** Resolves when no flush is running or scheduled. Does not wait for logs that are blocked by a full disk. */
   async idle(): Promise<void> {
     for (const log of this.#deferred) this.request(log);
-    while (!this.#isStopped && (this.#isScheduled || this.#running.size > 0)) {
+    while (!this.#isStopped && (this.#isScheduled || this.#running.size > 0 || this.#journaling)) {
       await new Promise<void>((resolve) => this.#idleWaiters.push(resolve));
     }
   }
@@ -106,9 +133,61 @@ export class GroupCommit {
     this.#wakeIdle();
   }
 
+  #isFlushing(log: Flushable): boolean {
+    return this.#running.has(log) || this.#journaling?.logs.has(log) === true;
+  }
+
   #start(log: Flushable): void {
-    if (this.#isStopped || this.#running.has(log)) return;
+    if (this.#isStopped || this.#isFlushing(log)) return;
     this.#dirty.delete(log);
+    if (this.#waiting.has(log) || this.#forJournal.has(log)) return;
+    if (log.journalBytes > 0) this.#forJournal.add(log);
+    else this.#flush(log);
+  }
+
+  #startIfDirty(log: Flushable): void {
+    if (this.#dirty.has(log) || (log.isDirty && !this.#deferred.has(log))) this.#start(log);
+  }
+
+  /** Journals the waiting logs together. It creates no promise per log, which would cost more than the write. */
+  #startJournal(): void {
+    if (this.#isStopped || this.#journaling || this.#forJournal.size === 0) return;
+    const logs = this.#forJournal;
+    this.#forJournal = new Set();
+    const writes: JournalWrite[] = [];
+    const { roomBytes } = this.#journal;
+    let totalBytes = 0;
+    for (const log of logs) {
+      const bytes = log.journalBytes;
+      const fits = bytes > 0 && totalBytes + bytes <= roomBytes;
+      if (fits && totalBytes < JOURNAL_WRITE_BYTES) {
+        totalBytes += bytes;
+        this.#deferred.delete(log);
+        this.#dirty.delete(log);
+        writes.push(log.journalWrite());
+        continue;
+      }
+      logs.delete(log);
+      if (fits) this.#forJournal.add(log);
+      else this.#flush(log);
+    }
+    if (writes.length === 0) return;
+    const startedAt = this.#events.meter.now();
+    const finish = (isDurable: boolean) => {
+      this.#events.flushSeconds.observe(this.#events.meter.now() - startedAt);
+      let i = 0;
+      // On a full disk the logs stay dirty, and each then tries its own segment.
+      if (isDurable) for (const log of logs) log.journaled(writes[i++] as JournalWrite);
+      this.#journaling = undefined;
+      for (const log of logs) this.#startIfDirty(log);
+      if (this.#forJournal.size > 0 && !this.#isScheduled) this.#schedule();
+      this.#wakeIdle();
+    };
+    this.#journaling = { logs, done: this.#journal.append(writes).then(finish).catch(this.#onError) };
+  }
+
+  #flush(log: Flushable): void {
+    if (this.#isStopped) return;
     if (this.#running.size >= RUNNING_MAX) {
       this.#waiting.add(log);
       return;
@@ -121,9 +200,10 @@ export class GroupCommit {
         this.#events.flushSeconds.observe(this.#events.meter.now() - startedAt);
         this.#running.delete(log);
         const [next] = this.#waiting;
-        if (next) this.#start(next);
+        if (next) this.#flush(next);
         if (outcome === 'disk-full') this.#timers.set(this.#diskFullRetryMs, () => this.request(log));
-        else if (this.#dirty.has(log) || (log.isDirty && !this.#deferred.has(log))) this.#start(log);
+        else this.#startIfDirty(log);
+        this.#startJournal();
         this.#wakeIdle();
       },
       (error) => this.#onError(error),
@@ -180,6 +260,18 @@ export class LogFlusher implements Flushable {
 
   get isDirty(): boolean {
     return !this.#isClosed && this.#writer.isDirty;
+  }
+
+  get journalBytes(): number {
+    return this.#isClosed || this.#diskFullCode !== undefined ? 0 : this.#writer.journalBytes;
+  }
+
+  journalWrite(): JournalWrite {
+    return this.#writer.journalWrite();
+  }
+
+  journaled(write: JournalWrite): void {
+    if (this.#writer.journaled(write)) this.#log.onSynced();
   }
 
   /** Schedules a flush of the unwritten batches. */

@@ -3,6 +3,7 @@
 import { PartitionLogAggregator } from '../platform/logging/partition-log-aggregator.ts';
 import type { OffsetsCheckpoint } from './checkpoint-format.ts';
 import { forEachConcurrently } from './file-helpers.ts';
+import { type Replay, replayJournal } from './journal/replay.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogContext } from './log-context.ts';
 import { LogFiles } from './log-files.ts';
@@ -31,7 +32,7 @@ export async function loadLogs(
   config: LogConfig,
   add: (name: string, state: LogState) => void,
 ): Promise<void> {
-  const { disk, pool, limits, logger } = context;
+  const { disk, pool, limits, logger, journal } = context;
   const { dir, checkpoints, marks } = found;
   const names = new Set(found.names.filter((name) => LOG_NAME.test(name)));
   for (const { name, recoveryPoint, logStartOffset } of checkpoints.values()) {
@@ -43,12 +44,34 @@ export async function loadLogs(
   }
   await disk.syncDir(dir);
   const { isClean, pageCacheLost, isUnknown: mustRewrite } = marks;
+  const replay = await replayJournal(disk, dir, found.names, pageCacheLost);
+  await reportCorruption(context, replay, marks);
+  await journal.recover(replay, mustRewrite);
   const lines = new PartitionLogAggregator(logger);
   await forEachConcurrently([...names], limits.recoveriesMax, async (name) => {
-    const files = new LogFiles(disk, pool, `${dir}/${name}`);
+    const files = new LogFiles(disk, pool, `${dir}/${name}`, journal.of(name));
     const checkpoint = checkpoints.get(name);
-    const last = { checkpoint, isClean, pageCacheLost, mustRewrite };
+    const journaledOffset = replay.logs.get(name)?.endOffset;
+    const last = { checkpoint, journaledOffset, isClean, pageCacheLost, mustRewrite };
     add(name, await recoverLog({ ...idsOf(name), context, files, config, lines, ...last }));
   });
   lines.end();
+}
+
+/**
+ * A corrupt batch in the journal makes only its own log corrupt. If whole entries are unreadable, any log may have
+ * lost its last records, so the node reports an unclean shutdown and must catch up before it leads (KIP-966).
+ */
+async function reportCorruption(
+  { logger, events }: LogContext,
+  { files }: Replay,
+  marks: ShutdownMarkers,
+): Promise<void> {
+  for (const { path, entries, lostRanges } of files) {
+    const logs = [...new Set(entries.flatMap(({ isCorrupt, name }) => (isCorrupt ? [name] : [])))];
+    if (logs.length === 0 && lostRanges.length === 0) continue;
+    logger.error({ path, logs, lostRanges }, 'The journal is corrupt');
+    events.corruptions.add();
+    if (lostRanges.length > 0) await marks.lost();
+  }
 }

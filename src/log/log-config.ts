@@ -84,6 +84,8 @@ export interface LogLimits {
    * this many bytes per second. 0 disables direct I/O.
    */
   readonly directBytesPerSecondMin: number;
+  /** The size limit of the journal, which is trimmed at half of it. 0 disables the journal. */
+  readonly journalBytesMax: number;
   /** The minimum size of a disk read for batches that are not cached. */
   readonly coldReadBytes: number;
   /** The maximum number of files kept open between uses, across all logs. */
@@ -94,7 +96,7 @@ export interface LogLimits {
   readonly keyIndexMemoryBytesMax: number;
   /** Segment checkpoints are written while crash recovery would scan more bytes than this, across all logs. */
   readonly recoveryScanBytes: number;
-  /** The interval between offset checkpoints. */
+  /** The interval between offset checkpoints, and between trims of the journal. */
   readonly checkpointIntervalMs: number;
   readonly retentionIntervalMs: number;
   /** The interval at which the cleaner looks for logs to compact. */
@@ -128,6 +130,7 @@ export const DEFAULT_LOG_LIMITS: LogLimits = {
   tailCacheBytesMax: 8 * 2 ** 20,
   unwrittenBytesMax: 256 * 2 ** 20,
   directBytesPerSecondMin: 32 * 2 ** 10,
+  journalBytesMax: 32 * 2 ** 20,
   coldReadBytes: 256 * 2 ** 10,
   openFilesMax: 512,
   indexCacheBytesMax: 8 * 2 ** 20,

@@ -5,6 +5,7 @@ import type { Slabs } from '../platform/slabs.ts';
 import type { FilePool } from './file-pool.ts';
 import type { FreeSpace } from './free-space.ts';
 import type { IndexCache } from './index-cache.ts';
+import type { Journal } from './journal/journal.ts';
 import type { KeyIndexer } from './keys/key-indexer.ts';
 import type { LogLimits } from './log-config.ts';
 import type { LogEvents } from './log-events.ts';
@@ -18,6 +19,7 @@ export interface LogContext {
   readonly events: LogEvents;
   readonly limits: LogLimits;
   readonly pool: FilePool;
+  readonly journal: Journal;
   readonly slabs: Slabs;
   readonly budget: TailBudget;
   readonly indexCache: IndexCache;
@@ -42,5 +44,5 @@ export interface LogContext {
    */
   recordFailedSync(): Promise<void>;
   /** Durably moves a partition directory to `.trash` for later deletion. */
-  moveToTrash(directory: string): Promise<void>;
+  moveToTrash(name: string): Promise<void>;
 }

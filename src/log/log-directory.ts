@@ -5,7 +5,7 @@
  * disk are described in docs/internals/storage.md.
  *
  * Appends reach the disk by group commit (`group-commit.ts`): each log has at most one flush in flight, and
- * appends that arrive during a flush share the next one.
+ * appends that arrive during a flush share the next one. Small writes of all logs share a journal (`journal/`).
  */
 
 import { asError } from '../platform/as-error.ts';
@@ -26,12 +26,13 @@ import { KafkaError } from '../protocol/errors.ts';
 import { Cleaner } from './compaction/cleaner.ts';
 import { SegmentSwap } from './compaction/segment-swap.ts';
 import { trimTogether } from './end-user-producers.ts';
-import { Coalesced, forEachConcurrently, isDiskFull, makeDirectory } from './file-helpers.ts';
+import { Coalesced, forEachConcurrently, isDiskFull, makeDirectory, unlessFull } from './file-helpers.ts';
 import { FilePool } from './file-pool.ts';
 import { FreeSpace } from './free-space.ts';
 import { GroupCommit } from './group-commit.ts';
 import { Housekeeping } from './housekeeping.ts';
 import { IndexCache } from './index-cache.ts';
+import { Journal } from './journal/journal.ts';
 import { KeyIndexer } from './keys/key-indexer.ts';
 import { idsOf, LOG_NAME, loadLogs } from './load-logs.ts';
 import { DEFAULT_LOG_CONFIG, DEFAULT_LOG_LIMITS, type LogConfig, type LogLimits } from './log-config.ts';
@@ -62,6 +63,8 @@ export interface LogPolicy {
   mayPad(): boolean;
   /** Returns whether segment checkpoints may be written. */
   mayCheckpoint(): boolean;
+  /** Returns whether small writes may go to the journal. */
+  mayJournal(): boolean;
   /** Returns whether a running backup needs a topic's records. Retention then waits, unless the disk is low. */
   isHeld(topicId: string): boolean;
   /** Returns whether a corrupt log that no other replica can replace may be salvaged. Defaults to false. */
@@ -113,12 +116,6 @@ const CONFIG_UNKNOWN: LogConfig = { ...DEFAULT_LOG_CONFIG, retentionMs: -1, rete
 export type CleanerTuning = Partial<Pick<LogLimits, 'compactionIntervalMs' | 'compactionBytesPerSecondMax'>>;
 
 export class LogDirectory {
-  /**
-   * True if this broker can report a clean shutdown to the controller, meaning that it lost no acknowledged
-   * write, even with `flush=os`. Either the logs were closed cleanly or the machine kept running and
-   * preserved the page cache. An earlier possible loss that is still unreported makes it false.
-   */
-  readonly cleanShutdown: boolean;
   /** The pool of reusable buffers for disk reads. */
   readonly slabs: Slabs;
   readonly policy: LogPolicy;
@@ -150,9 +147,6 @@ export class LogDirectory {
     const names = await disk.readDir(dir);
     const marks = await ShutdownMarkers.take(disk, dir, names);
     const directory = new LogDirectory(o, marks);
-    const unlessFull = (error: unknown) => {
-      if (!isDiskFull(error)) throw error;
-    };
     await directory.#recover(names).catch(async (error) => {
       // An fsync may have failed during recovery, leaving data only in the page cache. Record the failure, so
       // that the next startup writes that data again.
@@ -174,30 +168,25 @@ export class LogDirectory {
     this.#options = o;
     this.policy = o.policy;
     this.#marks = marks;
-    this.cleanShutdown = marks.nothingLost;
     this.slabs = o.slabs ?? new Slabs();
     const { disk, clock, timers, random, logger, dir, policy } = o;
     const limits = { ...DEFAULT_LOG_LIMITS, ...o.limits };
     this.#limits = limits;
     const events = new LogEvents(logger, o.meter);
-    this.#groupCommit = new GroupCommit(
-      timers,
-      limits.diskFullRetryMs,
-      events,
-      (error) => void this.#fail(error),
-    );
-    this.#housekeeping = new Housekeeping(timers, events, (error) => void this.#fail(error));
-    this.#trash = new Trash(disk, timers, dir, limits.trashDelayMs, (error) => void this.#fail(error));
+    const onError = (error: unknown) => void this.#fail(error);
+    const pool = new FilePool(disk, limits.openFilesMax, onError);
+    const shared = { disk, pool, logger, events, limits, recordFailedSync: () => marks.failed() };
+    const journal = new Journal({ ...shared, dir, random, isAllowed: () => policy.mayJournal(), onError });
+    this.#groupCommit = new GroupCommit(timers, journal, limits.diskFullRetryMs, events, onError);
+    this.#housekeeping = new Housekeeping(timers, events, onError);
+    this.#trash = new Trash(disk, timers, dir, limits.trashDelayMs, onError);
     this.#offsetsFile = new OffsetsFile(disk, dir, logger, limits.recoveriesMax);
     this.#offsetsCheckpoint = new Coalesced(() => this.#offsetsFile.write([...this.#logs.values()]));
     this.#dirSync = new Coalesced(() => disk.syncDir(dir));
     this.#context = {
-      disk,
+      ...shared,
       clock,
-      logger,
-      events,
-      limits,
-      pool: new FilePool(disk, limits.openFilesMax, (error) => void this.#fail(error)),
+      journal,
       slabs: this.slabs,
       budget: new TailBudget(limits.tailCacheBytesMax),
       indexCache: new IndexCache(limits.indexCacheBytesMax),
@@ -217,8 +206,7 @@ export class LogDirectory {
       isHeld: (topicId) => policy.isHeld(topicId),
       remoteOf: (topicId, partition) => policy.remoteOf(topicId, partition),
       persistOffsets: () => this.#offsetsCheckpoint.run(),
-      recordFailedSync: () => this.#marks.failed(),
-      moveToTrash: (path) => this.#moveToTrash(path),
+      moveToTrash: (name) => this.#moveToTrash(name),
     };
     this.#cleaner = new Cleaner({
       disk,
@@ -249,6 +237,15 @@ export class LogDirectory {
       this.#sample(sample);
       this.#cleaner.sample(sample);
     });
+  }
+
+  /**
+   * True if this broker can report a clean shutdown to the controller, meaning that it lost no acknowledged
+   * write, even with `flush=os`. Either the logs were closed cleanly or the machine kept running and
+   * preserved the page cache. An earlier possible loss that is still unreported makes it false.
+   */
+  get cleanShutdown(): boolean {
+    return this.#marks.nothingLost;
   }
 
   /**
@@ -327,6 +324,7 @@ export class LogDirectory {
     log.markClosed();
     await this.#groupCommit.drop(log.flusher);
     await log.idle();
+    await log.writer.releaseJournal();
     const failed = log.prepareSalvage(leaderEpoch);
     await this.#offsetsCheckpoint.run();
     // An earlier attempt may have run out of space in the middle of its swap.
@@ -386,7 +384,7 @@ export class LogDirectory {
       // Rewrite the offsets checkpoint without this log before moving its directory. Otherwise a crash could
       // leave a checkpoint entry without a directory, which recovery treats as lost data.
       await this.#offsetsCheckpoint.run();
-      await this.#moveToTrash(`${this.#options.dir}/${name}`);
+      await this.#moveToTrash(name);
       return true;
     } catch (error) {
       if (!isDiskFull(error)) {
@@ -398,7 +396,12 @@ export class LogDirectory {
     }
   }
 
-  async #moveToTrash(path: string): Promise<void> {
+  async #moveToTrash(name: string): Promise<void> {
+    const path = `${this.#options.dir}/${name}`;
+    const { journal } = this.#context;
+    // The copy in the trash should be complete, but a removal must also work on a full disk.
+    await journal.writeBack(name)?.catch(unlessFull);
+    await journal.discard(name);
     await this.#trash.take(path);
     // Close the directory's cached file descriptors only after the move. If they were closed first, a
     // concurrent read could reopen an old file, and a new log with the same name would then write to the file
@@ -473,6 +476,7 @@ export class LogDirectory {
     const isWhole = isWritten && (await this.#prepareCleanStart(logs));
     for (const log of logs) log.markClosed();
     this.#groupCommit.stop();
+    await this.#context.journal.close();
     await this.#context.pool.close();
     const { dir, logger } = this.#options;
     if (!isWhole) {
@@ -485,6 +489,7 @@ export class LogDirectory {
   /** Writes the files that let the next startup skip the recovery scan. Returns false if the disk is full. */
   async #prepareCleanStart(logs: readonly PartitionLog[]): Promise<boolean> {
     try {
+      await this.#context.journal.empty();
       await forEachConcurrently(logs, this.#limits.recoveriesMax, (log) => log.writer.close());
       await this.#offsetsCheckpoint.run();
       return true;
@@ -498,6 +503,8 @@ export class LogDirectory {
   async #create(name: string, config: LogConfig): Promise<PartitionLog> {
     if (this.#isClosing) throw new KafkaError('NOT_LEADER_OR_FOLLOWER', 'the broker is stopping');
     try {
+      // The journal may still have entries of a removed log with this name.
+      await this.#context.journal.release(name);
       await this.#options.disk.mkdir(`${this.#options.dir}/${name}`);
       await this.#dirSync.run();
     } catch (error) {
@@ -520,7 +527,8 @@ export class LogDirectory {
   }
 
   #filesOf(name: string): LogFiles {
-    return new LogFiles(this.#options.disk, this.#context.pool, `${this.#options.dir}/${name}`);
+    const { disk, pool, journal } = this.#context;
+    return new LogFiles(disk, pool, `${this.#options.dir}/${name}`, journal.of(name));
   }
 
   async #recover(names: readonly string[]): Promise<void> {
@@ -538,6 +546,7 @@ export class LogDirectory {
     const { checkpointIntervalMs, retentionIntervalMs, compactionIntervalMs } = this.#limits;
     const jobs = this.#housekeeping;
     jobs.every(checkpointIntervalMs, OFFSETS_FILE, () => this.#offsetsCheckpoint.run());
+    jobs.every(checkpointIntervalMs, 'journal', () => this.#context.journal.trim());
     jobs.every(CHECKPOINT_CYCLE_MS, 'segment checkpoints', () => this.#checkpointSegments());
     jobs.every(FREE_SPACE_INTERVAL_MS, 'free space', () => this.#context.freeSpace.check());
     jobs.every(checkpointIntervalMs, 'producer states', async () => this.#trimProducers());

@@ -1,26 +1,25 @@
 /** Names, reads and writes the files in one partition directory, through the `Disk` interface. */
 
-import { type Disk, DiskError } from '../platform/ports.ts';
+import type { Disk } from '../platform/ports.ts';
 import { decodeEpochs, decodeProducers, encodeEpochs, type ProducerSnapshot } from './checkpoint-format.ts';
-import {
-  FailedSync,
-  isDiskFull,
-  readChecked,
-  syncFile,
-  writeAtomically,
-  writeReplacing,
-} from './file-helpers.ts';
+import { readChecked, syncFile, writeAtomically, writeReplacing, writeSynced } from './file-helpers.ts';
 import type { FilePool } from './file-pool.ts';
 import { type GapFiles, gapsIn } from './gaps.ts';
+import type { SegmentOverlay } from './journal/overlay.ts';
 import type { EpochStart } from './leader-epochs.ts';
 import type { Segment } from './segment.ts';
 import { decodeSegmentCheckpoint, type SegmentCheckpoint } from './segment-checkpoint.ts';
 import { type EncodedIndex, SegmentIndex } from './segment-index.ts';
-import type { WriteMode } from './write-mode.ts';
 
 const EPOCHS_FILE = 'leader-epoch-checkpoint';
 const CHECKPOINT_FILE = 'segment-checkpoint';
 const OFFSET_DIGITS = 20;
+
+/**
+ * The ways to write batches to a segment: without fsync (`unsynced`), with fsync (`synced`), or `direct`,
+ * which is fsynced, bypasses the page cache and leaves padding after the last batch.
+ */
+export type WriteMode = 'unsynced' | 'synced' | 'direct';
 
 export interface DirectoryListing {
   /** Base offsets of the segments, ascending. */
@@ -35,14 +34,24 @@ export interface DirectoryListing {
   readonly isUnfinished: boolean;
 }
 
+/** The bytes that the journal holds for a log. */
+export interface JournaledBytes {
+  overlay(): SegmentOverlay | undefined;
+  /** Drops the overlay, because its segment is about to be deleted. */
+  discard(): Promise<void>;
+}
+
 export class LogFiles {
   readonly directory: string;
   readonly #disk: Disk;
   readonly #pool: FilePool;
+  readonly #journaled: JournaledBytes | undefined;
   /** Caches the path of the last segment used, because most writes go to the same segment. */
   #lastSegment = { baseOffset: -1, path: '' };
 
-  constructor(disk: Disk, pool: FilePool, directory: string) {
+  /** With `journaled`, segments read as if the journal had been written back. */
+  constructor(disk: Disk, pool: FilePool, directory: string, journaled?: JournaledBytes) {
+    this.#journaled = journaled;
     this.#disk = disk;
     this.#pool = pool;
     this.directory = directory;
@@ -76,8 +85,12 @@ export class LogFiles {
     return this.#disk.syncDir(this.directory.slice(0, this.directory.lastIndexOf('/')));
   }
 
-  sizeOf(baseOffset: number): Promise<number> {
-    return this.#pool.use(this.#segmentPath(baseOffset), {}, (file) => file.size());
+  async sizeOf(baseOffset: number): Promise<number> {
+    const journaledEnd = this.#overlayOf(baseOffset)?.endPosition ?? 0;
+    return Math.max(
+      journaledEnd,
+      await this.#pool.use(this.#segmentPath(baseOffset), {}, (file) => file.size()),
+    );
   }
 
   read(
@@ -87,25 +100,18 @@ export class LogFiles {
     into?: Uint8Array,
     mode?: 'cached',
   ): Promise<Uint8Array> {
-    return this.#pool.use(this.#segmentPath(baseOffset), {}, (file) =>
-      file.read(position, length, into, mode),
-    );
+    const readFile = () =>
+      this.#pool.use(this.#segmentPath(baseOffset), {}, (file) => file.read(position, length, into, mode));
+    return this.#overlayOf(baseOffset)?.read(position, length, readFile, into) ?? readFile();
   }
 
   write(baseOffset: number, position: number, parts: readonly Uint8Array[], mode: WriteMode): Promise<void> {
     const durable = mode !== 'unsynced';
-    return this.#pool.use(this.#segmentPath(baseOffset), { create: true, durable }, async (file) => {
-      if (!durable) return file.write(position, parts);
-      try {
-        await file.writeDurably(position, parts, mode === 'direct' ? mode : undefined);
-      } catch (error) {
-        // `writeDurably` both writes and fsyncs, so work out which step failed. A disk-full error with a file
-        // shorter than expected is a failed write. Any other disk error is treated as a failed fsync.
-        const endPosition = parts.reduce((end, part) => end + part.length, position);
-        const isShort = isDiskFull(error) && (await file.size()) < endPosition;
-        throw error instanceof DiskError && !isShort ? new FailedSync(error) : error;
-      }
-    });
+    return this.#pool.use(this.#segmentPath(baseOffset), { create: true, durable }, (file) =>
+      durable
+        ? writeSynced(file, position, parts, mode === 'direct' ? mode : undefined)
+        : file.write(position, parts),
+    );
   }
 
   sync(baseOffset: number): Promise<void> {
@@ -124,6 +130,7 @@ export class LogFiles {
   /** Deletes a segment and its indexes. In-flight reads complete on their open descriptor. */
   async removeSegment(baseOffset: number): Promise<void> {
     const path = this.#segmentPath(baseOffset);
+    if (this.#overlayOf(baseOffset)) await this.#journaled?.discard();
     await this.#disk.remove(path);
     // Close the cached file descriptor only after the deletion. If it were closed first, a concurrent read
     // could reopen the old file, and a new segment with the same name would then write to the deleted file.
@@ -202,6 +209,11 @@ export class LogFiles {
   async removeCheckpoint(): Promise<void> {
     await this.#disk.remove(`${this.directory}/${CHECKPOINT_FILE}`);
     await this.syncDirectory();
+  }
+
+  #overlayOf(baseOffset: number): SegmentOverlay | undefined {
+    const overlay = this.#journaled?.overlay();
+    return overlay?.baseOffset === baseOffset && !overlay.isEmpty ? overlay : undefined;
   }
 
   #segmentPath(baseOffset: number): string {

@@ -30,6 +30,8 @@ export interface RecoveryOptions {
   readonly files: LogFiles;
   readonly config: LogConfig;
   readonly checkpoint: OffsetsCheckpoint | undefined;
+  /** The offset up to which the journal shows that the log was durable. */
+  readonly journaledOffset?: number | undefined;
   /** True if the log directory was closed cleanly at the last shutdown. */
   readonly isClean: boolean;
   /**
@@ -154,13 +156,17 @@ class Recovery {
     return this.#options.checkpoint?.recoveryPoint ?? 0;
   }
 
+  get #durableOffset(): number {
+    return Math.max(this.#recoveryPoint, this.#options.journaledOffset ?? 0);
+  }
+
   /**
-   * The offset that the recovered log must reach, or it is corrupt. Normally this is the recovery point. It
-   * is 0 if all records below the recovery point were deleted: a power loss can undo some of the file
+   * The offset that the recovered log must reach, or it is corrupt. Normally this is `#durableOffset`. It
+   * is 0 if all records below that offset were deleted: a power loss can undo some of the file
    * deletions, and gaps between those files are harmless.
    */
   get #requiredOffset(): number {
-    return this.#recoveryPoint > this.#state.logStartOffset ? this.#recoveryPoint : 0;
+    return this.#durableOffset > this.#state.logStartOffset ? this.#durableOffset : 0;
   }
 
   /**
@@ -405,7 +411,7 @@ class Recovery {
       .map((base) => Segment.ofFile(base, base, 0, this.#nowWallMs));
     this.#state.fail(logEndOffset, unreachable);
     const highWatermark = this.#options.checkpoint?.highWatermark ?? 0;
-    this.#state.missed = { recoveryPoint: this.#recoveryPoint, highWatermark };
+    this.#state.missed = { recoveryPoint: this.#durableOffset, highWatermark };
     const { logger, events } = this.#options.context;
     logger.error({ ...this.#ids, logEndOffset, reason }, 'The log is corrupt; taking it offline');
     events.corruptions.add();

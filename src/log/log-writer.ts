@@ -7,8 +7,10 @@
  * - An offset is published only when its records are as durable as the `flush` config requires.
  */
 
+import { assert } from '../platform/assert.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { FailedSync, isDiskFull } from './file-helpers.ts';
+import type { JournalWrite } from './journal/journal.ts';
 import { agreeBelow, type EpochStart } from './leader-epochs.ts';
 import type { LogContext } from './log-context.ts';
 import type { LogFiles } from './log-files.ts';
@@ -28,6 +30,7 @@ export const SCANNED_BYTES_MAX = 64 * 2 ** 10;
 export class LogWriter {
   /** Maintains the checkpoint from which crash recovery starts. */
   readonly checkpointer: SegmentCheckpointer;
+  readonly #name: string;
   readonly #writeMode: WriteModeSelector;
   readonly #state: LogState;
   readonly #files: LogFiles;
@@ -55,14 +58,22 @@ export class LogWriter {
    * two would overlap. The fsync waits for the roll, because one per log would slow down startup.
    */
   #inherited: Segment | undefined;
+  /**
+   * Where the journal can continue the log: the end of the last write, if that was durable and left no padding.
+   * The first write to a segment, or after a start or a truncation, is therefore never journaled. Its fsync makes
+   * the file and its size durable, on which a replay relies.
+   */
+  #journalAt: { readonly segment: Segment; readonly generation: number; position: number } | undefined;
 
   constructor(
+    name: string,
     state: LogState,
     files: LogFiles,
     reader: LogReader,
     context: LogContext,
     onError: (error: unknown) => void,
   ) {
+    this.#name = name;
     this.#writeMode = new WriteModeSelector(context);
     this.#state = state;
     this.#files = files;
@@ -111,6 +122,40 @@ export class LogWriter {
         if (!isDiskFull(error)) this.#onError(error);
       });
     return moved;
+  }
+
+  /** The size of the unwritten batches if journaling them is all that a flush has to do, and otherwise 0. */
+  get journalBytes(): number {
+    const state = this.#state;
+    const at = this.#journalAt;
+    if (at?.segment !== state.active || at.generation !== state.generation) return 0;
+    if (state.config.flush !== 'sync' || state.flush !== 'sync' || state.rolled.length > 0) return 0;
+    const bytes = at.segment.sizeBytes - at.position;
+    return this.#writeMode.prefersJournal(bytes) ? bytes : 0;
+  }
+
+  /** Returns the unwritten batches. `journalBytes` must not be 0. */
+  journalWrite(): JournalWrite {
+    const { active, tail, logEndOffset: endOffset } = this.#state;
+    assert(this.#journalAt?.segment === active, 'the journal continues the last write');
+    const { position } = this.#journalAt;
+    const bytes = tail.lastBytes(active.sizeBytes - position);
+    return { name: this.#name, baseOffset: active.baseOffset, position, endOffset, bytes };
+  }
+
+  /** Records that a `journalWrite` is durable. Returns whether `syncedOffset` advanced. */
+  journaled({ bytes, endOffset }: JournalWrite): boolean {
+    const state = this.#state;
+    const at = this.#journalAt;
+    if (at?.generation !== state.generation) return false;
+    at.position += bytes.length;
+    state.tail.writtenOffset = endOffset;
+    return state.published(at.generation, endOffset, endOffset);
+  }
+
+  /** Makes the segment files independent of the journal. Call it before changing records that were written. */
+  releaseJournal(): Promise<void> {
+    return this.#context.journal.release(this.#name);
   }
 
   /** Fsyncs the log and writes the files that let the next startup skip a scan. No appends may follow. */
@@ -315,6 +360,9 @@ export class LogWriter {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     const mode = this.#writeMode.next(this.#state, bytes, this.#padding?.segment === segment);
     const sync = mode !== 'unsynced';
+    const { generation } = this.#state;
+    this.#journalAt = undefined;
+    await this.#context.journal.writeBack(this.#name);
     // A direct write pads the file to a whole disk block. A buffered write over that padding is unsafe: if the
     // process were killed midway, recovery would read the padding as the rest of the batch and report
     // corruption. So the padding is removed first, and also when the log moves on to another segment.
@@ -344,6 +392,7 @@ export class LogWriter {
       await this.#files.syncDirectory();
       segment.created = true;
     }
+    if (mode === 'synced') this.#journalAt = { segment, generation, position: position + bytes };
     return sync;
   }
 
@@ -411,6 +460,7 @@ export class LogWriter {
   async #truncateFiles(truncation: NonNullable<LogState['truncation']>): Promise<void> {
     // Capture the active segment now, because a further truncation may change it during the awaits below.
     const { active } = this.#state;
+    await this.releaseJournal();
     await this.checkpointer.beforeTruncation(truncation.offset);
     // Delete segments newest first, making each deletion durable before the next, so that a crash never
     // leaves a gap in the log.
@@ -429,7 +479,8 @@ export class LogWriter {
 
   async #replaceDirectory(): Promise<void> {
     const { disk } = this.#context;
-    await this.#context.moveToTrash(this.#files.directory);
+    await this.#context.moveToTrash(this.#name);
+    await this.releaseJournal();
     await disk.mkdir(this.#files.directory);
     await this.#files.syncParent();
     await this.#files.writeSnapshot(this.#state.logEndOffset, this.#state.encodedProducers());

@@ -4,8 +4,20 @@ export const LOG_METRICS = {
   flushSeconds: {
     name: 'odradek_log_commit_round_seconds',
     type: 'histogram',
-    help: 'Duration of one group commit flush: the writes and the fsync of one partition log',
+    help: 'Duration of one group commit flush: the writes and the fsync of one partition log or of the journal',
     worry: 'it grows while odradek_fsync_seconds does not: too many logs share the disk',
+  },
+  journalEntries: {
+    name: 'odradek_log_journal_entries_total',
+    type: 'counter',
+    help: 'Small writes to partition logs that shared an fsync in the journal',
+  },
+  journalBytes: {
+    name: 'odradek_log_journal_bytes',
+    type: 'gauge',
+    help: 'Size of the journal files, which a start after a crash has to read',
+    worry:
+      'it stays near limits.journalBytesMax: the disk is full or slow, and each partition syncs its own writes',
   },
   logs: { name: 'odradek_logs', type: 'gauge', help: 'Partition logs on this node' },
   evictedProducers: {

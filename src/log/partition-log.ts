@@ -90,7 +90,7 @@ export class PartitionLog {
         localOnlyOffset: Math.max(this.localLogStartOffset, this.tiers.remote?.endOffset ?? 0),
       }),
     });
-    this.writer = new LogWriter(o.state, o.files, this.#reader, o.context, (error) =>
+    this.writer = new LogWriter(this.name, o.state, o.files, this.#reader, o.context, (error) =>
       o.groupCommit.fail(error),
     );
     o.context.changedLogs.add(this.name);

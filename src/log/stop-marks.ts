@@ -22,7 +22,7 @@ export class ShutdownMarkers {
   /** True if the last shutdown was clean. */
   readonly isClean: boolean;
   /** True if an earlier process detected a possible loss of unsynced data but exited before reporting it. */
-  readonly #isLossUnreported: boolean;
+  #isLossUnreported: boolean;
 
   private constructor(
     disk: Disk,
@@ -89,6 +89,12 @@ export class ShutdownMarkers {
   async opened(): Promise<void> {
     if (!this.pageCacheLost) return;
     await writeAtomically(this.#disk, this.#dir, BOOT_FILE, new TextEncoder().encode(this.#bootId));
+  }
+
+  /** Records a possible loss that the other markers do not show. */
+  async lost(): Promise<void> {
+    if (this.nothingLost) await writeAtomically(this.#disk, this.#dir, LOSS_FILE, NOTHING);
+    this.#isLossUnreported = true;
   }
 
   /**

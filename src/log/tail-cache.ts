@@ -4,6 +4,7 @@
  * or the size limit is reached. Unwritten batches are never evicted.
  */
 
+import { pooledBytes } from '../platform/node-bytes.ts';
 import { Ring } from './ring.ts';
 import type { Segment } from './segment.ts';
 
@@ -87,6 +88,19 @@ export class Tail {
       const batch = this.#batches.at(i);
       if (batch !== undefined) yield batch;
     }
+  }
+
+  /** Returns the newest batches, which must have `length` bytes together, as one array. */
+  lastBytes(length: number): Uint8Array {
+    const { last } = this;
+    if (last?.bytes.length === length) return last.bytes;
+    const joined = pooledBytes(length);
+    for (let i = this.#batches.length - 1, end = length; end > 0; i--) {
+      const { bytes } = this.#batches.at(i) as CachedBatch;
+      end -= bytes.length;
+      joined.set(bytes, end);
+    }
+    return joined;
   }
 
   /** Drops the batches that end after `endOffset`. */

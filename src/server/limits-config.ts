@@ -284,6 +284,12 @@ export const limits = z.strictObject({
     .describe(
       "The interval at which the log cleaner checks topics with `cleanup.policy=compact` for logs to compact. Equivalent to Kafka's `log.cleaner.backoff.ms`.",
     ),
+  journalBytesMax: bytes(0)
+    .max(2 ** 30)
+    .default(32 * 1024 * 1024)
+    .describe(
+      'The size limit of the journal, in which small writes to all partitions share one fsync. A node keeps these writes in memory too, and reads them at a start after a crash. While the journal is full, each partition syncs its own segment. 0 disables the journal.',
+    ),
   recoveryScanBytes: bytes(0)
     .default(16 * 1024 * 1024)
     .describe(

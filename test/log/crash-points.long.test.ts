@@ -23,6 +23,8 @@ interface Outcome {
 
 const RECORDS = 24;
 const SECOND_EPOCH_AT = 10;
+/** The last records are only in the journal, until the checkpoint. */
+const JOURNALED = 2;
 const KEYS = 5;
 /** By this time a checkpoint covers all writes, so recovery scans only the newest segment. */
 const CHECKPOINT_MS = 6_000;
@@ -66,12 +68,20 @@ async function crashAt(
   isCheckpointed: boolean,
   act: (scene: Scene) => Promise<unknown>,
 ): Promise<{ scene: Scene; outcome: Outcome }> {
-  const node = new TestNode(stepsMax, { segmentBytes: 1000 }, { tailCacheBytesMax: 800 });
+  const node = new TestNode(
+    stepsMax,
+    { segmentBytes: 1000 },
+    { tailCacheBytesMax: 800, journalBytesMax: 3000 },
+  );
   const directory = await node.open();
   const log = await node.settle(directory.create(TOPIC, 0, node.config));
   append(log, SECOND_EPOCH_AT, 0);
-  append(log, RECORDS - SECOND_EPOCH_AT, 1);
+  append(log, RECORDS - SECOND_EPOCH_AT - JOURNALED, 1);
   await node.sync(log);
+  await node.world.run(node.world.nowMs + 100);
+  append(log, JOURNALED, 1);
+  await node.sync(log);
+  expect([...node.node.disk.files().keys()].join()).toContain('.journal');
   log.setHighWatermark(RECORDS);
   if (isCheckpointed) await node.world.run(node.world.nowMs + CHECKPOINT_MS);
   const before = await node.readAll(log);
@@ -141,6 +151,22 @@ describe('a crash at every step', () => {
         for (const [offset, value] of values.slice(RECORDS)) {
           expect(value.startsWith(`epoch ${offset < RECORDS + 9 ? 2 : 3} value ${offset} `)).toBe(true);
         }
+      },
+    );
+  });
+
+  test('of journaled appends while the journal is trimmed', async () => {
+    await atEveryStep(
+      async ({ node, log }) => {
+        log.setConfig({ ...node.config, segmentBytes: 2 ** 20 });
+        for (let i = 0; i < 8; i++) {
+          append(log, 1, 2);
+          await synced(node, log);
+        }
+      },
+      ({ before }, { values, acknowledged, finished }) => {
+        expect(values.slice(0, RECORDS)).toEqual(before);
+        expect(values.length).toBeGreaterThanOrEqual(finished ? RECORDS + 8 : acknowledged);
       },
     );
   });

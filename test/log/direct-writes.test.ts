@@ -3,9 +3,9 @@ import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { BLOCK_BYTES, pad } from '../../src/platform/disk/blocks.ts';
 import { stampBatch } from '../../src/protocol/record-batch.ts';
 import { runs } from '../runs.ts';
-import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
+import { batch, NO_JOURNAL, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
-const LIMITS = { directBytesPerSecondMin: 1000 };
+const LIMITS = { ...NO_JOURNAL, directBytesPerSecondMin: 1000 };
 const FIRST = `${PARTITION_DIR}/${'0'.repeat(20)}.log`;
 
 /** Appends, as a follower, a batch with one value of the given size. */
@@ -51,7 +51,7 @@ describe('a follower uses direct I/O', () => {
     ['where it is turned off', {}, { directBytesPerSecondMin: 0 }, true],
     ['while an older release may still read its files', {}, LIMITS, false],
   ])('but not %s', async (_, config, limits, mayPad) => {
-    const node = new TestNode(1, config, limits);
+    const node = new TestNode(1, config, { ...NO_JOURNAL, ...limits });
     const directory = await node.open();
     node.policy.mayPad = () => mayPad;
     const log = await node.settle(directory.create(TOPIC, 0, node.config));

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
+import { batch, NO_JOURNAL, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 
@@ -7,7 +7,7 @@ describe('a failing disk', () => {
   test.each(['write', 'sync'] as const)(
     'a %s error exits the process without acknowledging the batch',
     async (operation) => {
-      const node = new TestNode(9);
+      const node = new TestNode(9, {}, NO_JOURNAL);
       const log = await node.openLog();
       log.appendAsLeader(batch(['first']), 1, 0);
       await node.sync(log);
@@ -32,7 +32,7 @@ describe('a failing disk', () => {
 
   test('data left in the page cache by a failed fsync is rewritten before it counts as synced', async () => {
     for (let seed = 0; seed < 20; seed++) {
-      const node = new TestNode(seed);
+      const node = new TestNode(seed, {}, NO_JOURNAL);
       node.node.disk.survival = { kept: 0, torn: 0.5 };
       const log = await node.openLog();
       log.appendAsLeader(batch(['first']), 1, 0);
@@ -121,7 +121,7 @@ describe('a failing disk', () => {
 
   test('data is also rewritten after an fsync fails during recovery', async () => {
     for (let seed = 0; seed < 20; seed++) {
-      const node = new TestNode(seed);
+      const node = new TestNode(seed, {}, NO_JOURNAL);
       node.node.disk.survival = { kept: 0, torn: 0.5 };
       const first = await node.open();
       const log = await node.settle(first.create(TOPIC, 0, node.config));

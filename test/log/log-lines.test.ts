@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
-import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
+import { batch, NO_JOURNAL, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 const IDS = { topicId: TOPIC, partition: 0 };
@@ -20,7 +20,7 @@ function lines(node: TestNode, ...messages: string[]): [string, string, object][
 
 /** Creates a node whose log has four batches, each written and synced separately. */
 async function withRecords(seed: number): Promise<{ readonly node: TestNode; readonly log: PartitionLog }> {
-  const node = new TestNode(seed, {}, { tailCacheBytesMax: 0 });
+  const node = new TestNode(seed, {}, { ...NO_JOURNAL, tailCacheBytesMax: 0 });
   const log = await node.openLog();
   for (let n = 0; n < 4; n++) {
     log.appendAsLeader(batch([`value ${n}`]), 1, 0);

@@ -12,6 +12,8 @@ import { decodeRecords } from '../../src/protocol/record-decoder.ts';
 
 export const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA';
 export const PARTITION_DIR = `/data/log/${TOPIC}-0`;
+/** Limits with which small batches take the path of large ones, straight to their segment. */
+export const NO_JOURNAL = { journalBytesMax: 0 };
 
 export interface BatchOptions {
   readonly producerId?: number;
@@ -54,6 +56,7 @@ export const PERMIT_ALL: LogPolicy = {
   confirmCompaction: async () => true,
   mayPad: () => true,
   mayCheckpoint: () => true,
+  mayJournal: () => true,
   isHeld: () => false,
   remoteOf: () => undefined,
 };

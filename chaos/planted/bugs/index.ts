@@ -5,6 +5,7 @@ import { COMPACTION_BUGS } from './compaction.ts';
 import { CONTENDED_BUGS } from './contended.ts';
 import { DRILL_BUGS } from './drills.ts';
 import { GROUP_BUGS } from './groups.ts';
+import { JOURNAL_BUGS } from './journal.ts';
 import { LOGIN_BUGS } from './logins.ts';
 import { LOOKUP_BUGS } from './lookups.ts';
 import { QUEUE_BUGS } from './queues.ts';
@@ -24,6 +25,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...QUORUM_BUGS,
   ...REPLICATION_BUGS,
   ...STORAGE_BUGS,
+  ...JOURNAL_BUGS,
   ...GROUP_BUGS,
   ...VOTER_BUGS,
   ...CONTENDED_BUGS,

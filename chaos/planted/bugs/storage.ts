@@ -5,8 +5,8 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'log not synced',
     row: 'durability is the default',
-    file: 'src/log/log-files.ts',
-    replace: "await file.writeDurably(position, parts, mode === 'direct' ? mode : undefined);",
+    file: 'src/log/file-helpers.ts',
+    replace: 'await file.writeDurably(position, parts, mode);',
     by: 'await file.write(position, parts);',
     scenario: 'short',
     seedsMax: 50,
@@ -176,8 +176,8 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'write on a full disk taken for whole',
     row: 'full disk, short writev',
-    file: 'src/log/log-files.ts',
-    replace: "await file.writeDurably(position, parts, mode === 'direct' ? mode : undefined);",
+    file: 'src/log/file-helpers.ts',
+    replace: 'await file.writeDurably(position, parts, mode);',
     by: "await file.writeDurably(position, parts).catch((error: { code?: string }) => {\n        if (error.code !== 'ENOSPC') throw error;\n      });",
     scenario: 'fullDisks',
     seedsMax: 2000,

@@ -3,6 +3,7 @@
 import { decodeOffsets, type OffsetsCheckpoint } from '../../log/checkpoint-format.ts';
 import { readIfExists } from '../../log/file-helpers.ts';
 import { FilePool } from '../../log/file-pool.ts';
+import { type ReplayedFile, type ReplayedLog, replayJournal } from '../../log/journal/replay.ts';
 import { LogFiles } from '../../log/log-files.ts';
 import type { Disk } from '../../platform/ports.ts';
 
@@ -11,11 +12,14 @@ export interface PartitionDirectory {
   readonly partition: number;
   readonly path: string;
   readonly checkpoint: OffsetsCheckpoint | undefined;
+  /** The newest batches, if they are only in the journal. */
+  readonly journaled: ReplayedLog | undefined;
 }
 
 export interface LogDirectory {
   /** The partition directories, sorted by topic id and partition number. */
   readonly partitions: readonly PartitionDirectory[];
+  readonly journals: readonly ReplayedFile[];
   /** True if the offsets checkpoint file cannot be decoded, so the node's next start will scan every log. */
   readonly isCheckpointCorrupt: boolean;
   /** True if the machine has rebooted since the log was opened, so unsynced writes may be incomplete. */
@@ -32,18 +36,30 @@ export async function readLogDirectory(disk: Disk, dir: string): Promise<LogDire
   const entries = checkpointBytes && decodeOffsets(checkpointBytes);
   const checkpoints = new Map(entries?.map((entry) => [entry.name, entry]));
   const bootId = await readIfExists(disk, `${dir}/.boot`);
-  const partitions = (await disk.readDir(dir)).flatMap((name): PartitionDirectory[] => {
+  const pageCacheLost = bootId === undefined || new TextDecoder().decode(bootId) !== (await disk.bootId());
+  const names = await disk.readDir(dir);
+  const replay = await replayJournal(disk, dir, names, pageCacheLost);
+  const partitions = names.flatMap((name): PartitionDirectory[] => {
     const [, topicId, partition] = DIRECTORY_NAME.exec(name) ?? [];
     if (topicId === undefined) return [];
     const path = `${dir}/${name}`;
-    return [{ topicId, partition: Number(partition), path, checkpoint: checkpoints.get(name) }];
+    return [
+      {
+        topicId,
+        partition: Number(partition),
+        path,
+        checkpoint: checkpoints.get(name),
+        journaled: replay.logs.get(name),
+      },
+    ];
   });
   return {
     partitions: partitions.sort((a, b) =>
       a.topicId === b.topicId ? a.partition - b.partition : a.topicId < b.topicId ? -1 : 1,
     ),
     isCheckpointCorrupt: checkpointBytes !== undefined && entries === undefined,
-    pageCacheLost: bootId === undefined || new TextDecoder().decode(bootId) !== (await disk.bootId()),
+    journals: replay.files,
+    pageCacheLost,
   };
 }
 
@@ -60,12 +76,14 @@ export async function listPartition(
 /** Runs `work` on the files of one partition and closes them. */
 export async function withFiles<T>(
   disk: Disk,
-  path: string,
+  { path, journaled }: PartitionDirectory,
   work: (files: LogFiles) => Promise<T>,
 ): Promise<T> {
   const pool = new FilePool(disk, OPEN_FILES_MAX, () => {});
   try {
-    return await work(new LogFiles(disk, pool, path));
+    return await work(
+      new LogFiles(disk, pool, path, { overlay: () => journaled?.overlay, discard: async () => {} }),
+    );
   } finally {
     await pool.close();
   }

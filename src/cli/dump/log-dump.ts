@@ -1,11 +1,12 @@
 /**
- * `odradek log dump` prints partition segments as JSON lines. Each line has a `type`: `partition`, `segment`,
+ * `odradek log dump` prints partition segments as JSON lines. Each line has a `type`: `journal`, `partition`, `segment`,
  * `batch`, `record`, `skipped`, `damage` or `removed`, and with `verify` also `index`, `epochs` or
  * `producers`. The dump reports each corrupt range and continues after it.
  */
 
 import { classifyCorruption } from '../../log/batch-scan.ts';
 import type { ProducerSnapshot } from '../../log/checkpoint-format.ts';
+import type { ReplayedFile } from '../../log/journal/replay.ts';
 import type { LogFiles } from '../../log/log-files.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
@@ -42,6 +43,28 @@ export class LogDump {
     this.#options = options;
   }
 
+  /** Describes a journal file. Its batches are dumped as part of their segments. */
+  async journal({ path: file, bytes, entries, lostRanges, endPosition }: ReplayedFile): Promise<void> {
+    await this.#out.write({ type: 'journal', file, sizeBytes: bytes.length, entries: entries.length });
+    const corrupt = { type: 'damage', file, verdict: 'corrupt' };
+    for (const range of lostRanges)
+      await this.#corruption({ ...corrupt, ...range, reason: 'the entries in this range are unreadable' });
+    for (const { name, endOffset } of entries.filter(({ isCorrupt }) => isCorrupt))
+      await this.#corruption({
+        ...corrupt,
+        reason: `the entry of ${name} that ends at offset ${endOffset} is invalid`,
+      });
+    if (endPosition === bytes.length) return;
+    const tail = { position: endPosition, endPosition: bytes.length };
+    await this.#out.write({
+      type: 'damage',
+      file,
+      ...tail,
+      verdict: 'torn',
+      reason: 'the last write is incomplete',
+    });
+  }
+
   /**
    * Dumps one partition. If the node deletes it during the dump, this prints a `removed` line instead of
    * failing.
@@ -52,7 +75,7 @@ export class LogDump {
     const known = checkpoint && { logStartOffset, highWatermark, recoveryPoint, flush };
     await this.#out.write({ type: 'partition', topic, topicId, partition, path, checkpoint: known ?? null });
     try {
-      await withFiles(this.#disk, path, (files) => this.#partition(directory, files));
+      await withFiles(this.#disk, directory, (files) => this.#partition(directory, files));
     } catch (error) {
       if (!isMissing(error)) throw error;
       await this.#out.write({ type: 'removed', path, reason: 'removed while it was read' });
@@ -71,7 +94,7 @@ export class LogDump {
       if (next !== undefined && next <= this.#options.range.from && !this.#options.verify) endOffset = next;
       else endOffset = await this.#segment(directory, files, base, next, epochs);
     }
-    const recoveryPoint = checkpoint?.recoveryPoint ?? 0;
+    const recoveryPoint = durableOffsetOf(directory);
     if (endOffset < recoveryPoint) {
       const reason = `the log ends at offset ${endOffset}, below its synced checkpoint ${recoveryPoint}`;
       await this.#corruption({ type: 'damage', path, verdict: 'corrupt', reason });
@@ -81,12 +104,13 @@ export class LogDump {
 
   /** Dumps one segment and returns the offset at which the next one has to begin. */
   async #segment(
-    { path, checkpoint }: PartitionDirectory,
+    directory: PartitionDirectory,
     files: LogFiles,
     base: number,
     nextBase: number | undefined,
     epochs: EpochVerifier,
   ): Promise<number> {
+    const { path, checkpoint } = directory;
     const file = `${path}/${fileName(base, '.log')}`;
     const sizeBytes = await files.sizeOf(base);
     await this.#out.write({ type: 'segment', file, baseOffset: base, sizeBytes });
@@ -101,7 +125,7 @@ export class LogDump {
         await this.#batch(batch);
       }
       if (invalidRange) {
-        const recoveryPoint = checkpoint?.recoveryPoint ?? 0;
+        const recoveryPoint = durableOffsetOf(directory);
         const context = { recoveryPoint, flush: checkpoint?.flush ?? 'sync', nextBase } as const;
         if (await this.#invalidRange(file, invalidRange, context)) isCorrupt = true;
       }
@@ -199,6 +223,10 @@ export class LogDump {
     this.corruptions += 1;
     await this.#out.write(row);
   }
+}
+
+function durableOffsetOf({ checkpoint, journaled }: PartitionDirectory): number {
+  return Math.max(checkpoint?.recoveryPoint ?? 0, journaled?.endOffset ?? 0);
 }
 
 function countsOf({ producers, aborted }: ProducerSnapshot): object {

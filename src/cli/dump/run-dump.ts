@@ -37,6 +37,7 @@ export async function dumpLog(options: LogDumpArguments): Promise<void> {
     dump.corruptions += 1;
   }
   for (const partition of wanted) await dump.dump(partition, names.get(partition.topicId) ?? null);
+  for (const file of directory.journals) if (file.bytes.length > 0) await dump.journal(file);
   await out.flush();
   throwIfCorrupt(dump.corruptions);
 }

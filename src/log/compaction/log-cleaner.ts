@@ -178,6 +178,8 @@ export class LogCleaner {
   async #clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport> {
     const { directory } = this.#files;
     const startOffset = part.segments[0]?.baseOffset ?? 0;
+    // The worker thread reads only files, and a compacted segment takes the name of one that it replaces.
+    await this.#writer.releaseJournal();
     const aborted = await this.#reader.abortedBetween(startOffset, part.endOffset);
     // The map also holds the keys of the last compacted batch: see `#mapKeys`.
     const mapped = part.segments.filter(({ endOffset }) => endOffset >= this.#state.cleanedOffset);

@@ -79,6 +79,7 @@ const PRESERVE_LOGS: LogPolicy = {
   confirmCompaction: async () => false,
   mayPad: () => false,
   mayCheckpoint: () => false,
+  mayJournal: () => false,
   isHeld: () => true,
   remoteOf: () => undefined,
 };
