@@ -193,7 +193,7 @@ export class OdradekClient {
     const { oneAddress = false } = options;
     if (oneAddress && bootstrap.length > 1)
       throw new ClientError('INVALID_CONFIG', 'client: with oneAddress, bootstrap must be a single address');
-    const openLink = (url: string, onDisconnected: (reason: string) => void) => {
+    const openLink = (url: string, onDisconnected: (reason: string) => void, mayIdle: () => boolean) => {
       const serverId = nodeIn(url);
       const requested = serverId === undefined ? {} : { serverId };
       return new RpcLink({
@@ -205,6 +205,7 @@ export class OdradekClient {
         clientId,
         login,
         onDisconnected,
+        mayIdle,
         ...requested,
         ...link,
       });

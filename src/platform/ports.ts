@@ -160,6 +160,12 @@ export interface Connection {
   close(reason?: string): void;
 }
 
+/**
+ * How closely a dialer checks that the peer is alive. A `subscribed` connection only waits for pushed messages, and
+ * nothing depends on an `unused` one.
+ */
+export type ConnectionUse = 'active' | 'subscribed' | 'unused';
+
 /** Callbacks of a connection. `onClose` is called last and exactly once, even if connecting failed. */
 export interface ConnectionHandlers {
   /** Called when an outgoing connection is established. Not called for accepted connections. */
@@ -172,6 +178,8 @@ export interface ConnectionHandlers {
   onOversized?(parts: Uint8Array[], reason: string): void;
   /** Called when a backlog in `bufferedBytes` has drained to almost zero. */
   onDrain?(): void;
+  /** Returns the current use of an outgoing connection. Without this method, the connection is always `active`. */
+  use?(): ConnectionUse;
   onClose(reason: CloseReason): void;
 }
 

@@ -1,4 +1,12 @@
-import type { Clock, CloseReason, Connection, Dialer, Timer, Timers } from '../platform/ports.ts';
+import type {
+  Clock,
+  CloseReason,
+  Connection,
+  ConnectionUse,
+  Dialer,
+  Timer,
+  Timers,
+} from '../platform/ports.ts';
 import { backoffMs } from '../platform/time/retry.ts';
 import type { AnyApi, Api } from '../protocol/api.ts';
 import {
@@ -15,6 +23,7 @@ import {
   PUSH_KEEPALIVE_MS,
   Push,
   type PushMessage,
+  Subscribe,
 } from '../protocol/messages/subscribe.ts';
 import {
   negotiatedVersion,
@@ -48,6 +57,8 @@ export interface RpcSessionOptions {
   readonly serverId?: number;
   /** Authenticates each connection. If omitted, no SASL exchange takes place. */
   readonly login?: Login | undefined;
+  /** Returns whether liveness checks may slow down while no call awaits a response. By default they never do. */
+  readonly mayIdle?: () => boolean;
   /** Called when the handshake is complete. */
   readonly onOpen?: () => void;
   /** Receives the messages of subscriptions, which last until the connection closes. It must not throw. */
@@ -125,6 +136,8 @@ export class RpcSession {
   #silentIntervals = 0;
   /** Whether the connection has carried a subscription. It then needs attention even without calls. */
   #hasSubscribed = false;
+  /** The use between calls. It changes with the Subscribe request, because the first Push may never arrive. */
+  #idleUse: ConnectionUse = 'unused';
   /** The time since the last message, as far as the liveness checks have counted it. */
   #quietMs = 0;
   #renewal: Timer | undefined;
@@ -147,6 +160,7 @@ export class RpcSession {
         {
           onMessage: (parts) => this.#receive(parts),
           onDrain: () => handlers.onReady(),
+          use: () => this.#use(),
           onClose: (reason) => {
             timers.clear(this.#deadline);
             this.#end(reason);
@@ -184,6 +198,7 @@ export class RpcSession {
     const version = Math.min(api.maxVersion, range?.maxVersion ?? -1);
     if (range === undefined || version < Math.max(api.minVersion, range.minVersion))
       throw new RpcError('unsupported-version', `${url} serves no known version of ${api.name}`);
+    if (api.key === Subscribe.key) this.#idleUse = 'subscribed';
     return encodeRequest(api, version, correlationId, clientId, request, this.#protocolVersion);
   }
 
@@ -216,6 +231,11 @@ export class RpcSession {
   close(reason: string): void {
     this.#connection.close(reason);
     this.#stop();
+  }
+
+  #use(): ConnectionUse {
+    const isIdle = this.#isOpen && !this.#handlers.awaitsResponse() && this.#options.mayIdle?.();
+    return isIdle ? this.#idleUse : 'active';
   }
 
   #sendApiVersions(): void {

@@ -9,6 +9,7 @@ const BYTES_PER_TURN = 4 * 2 ** 20;
 /** Up to this size, one copy is cheaper than a vectored write for each recipient. */
 const COPY_BYTES_MAX = 16 * 1024;
 const FINAL_BINARY_FRAME = 0x82;
+const FINAL_PONG_FRAME = 0x8a;
 const LENGTH_IN_16_BITS = 126;
 const LENGTH_IN_64_BITS = 127;
 
@@ -34,6 +35,11 @@ export function frameOf({ parts, bytes }: SharedMessage): readonly Uint8Array[] 
   }
   return [frame];
 }
+
+/** Returns an unmasked pong frame. The payload must be shorter than 126 bytes (RFC 6455 section 5.5). */
+export const pongFrameOf = (payload: readonly number[]): readonly Uint8Array[] => [
+  Buffer.from([FINAL_PONG_FRAME, payload.length, ...payload]),
+];
 
 interface Recipient {
   /** Writes the queued frames and returns their size. */

@@ -5,6 +5,7 @@ import type {
   Connection,
   ConnectionHandlers,
   ConnectionTls,
+  ConnectionUse,
   MessageLimit,
   Restriction,
   SharedMessage,
@@ -13,7 +14,7 @@ import { nextTick, setImmediate } from '../platform/time/timers.ts';
 import type { BudgetShare, BufferBudget } from './buffer-budget.ts';
 import { CERTIFICATE_ADVICE } from './certificate-advice.ts';
 import { closeText, reasonOfCode, reasonOfSocketError } from './close-reason.ts';
-import { type BroadcastQueue, frameOf } from './ws-broadcast.ts';
+import { type BroadcastQueue, frameOf, pongFrameOf } from './ws-broadcast.ts';
 import { fragmentsMax, mergeSmallParts, totalBytes } from './ws-fragments.ts';
 import type { Heartbeat, MonitoredConnection } from './ws-heartbeat.ts';
 
@@ -23,6 +24,11 @@ const FRAME_HEADER_BYTES = 6;
 const FRAME_HEADER_BYTES_MAX = 14;
 /** The WebSocket close code for a message that exceeds the size limit (RFC 6455 section 7.4.1). */
 const MESSAGE_TOO_BIG = 1009;
+/**
+ * A ping with only this byte asks for keepalives. A keepalive is an unsolicited pong (RFC 6455 section 5.5.3) with
+ * this byte and the period.
+ */
+const KEEPALIVE = 0x4b;
 
 /** A `Connection` over an incoming or outgoing WebSocket of the `ws` package. */
 export class WsConnection implements Connection, MonitoredConnection {
@@ -52,12 +58,17 @@ export class WsConnection implements Connection, MonitoredConnection {
   readonly #undelivered: Uint8Array[][] = [];
   #stalledBytes = 0;
   #drainedBytes = 0;
-  #messages = 0;
+  #messagesSent = 0;
+  #messagesReceived = 0;
   #framesReceived = 0;
+  /** The number of socket reads, if the connection has a buffer budget. */
+  #reads = 0;
   #share: BudgetShare | undefined;
   /** The number of received bytes that belong to complete messages, pings or pongs. */
   #wholeBytes = 0;
   #undeliveredBytes = 0;
+  /** The unsent bytes that were last reported to the buffer budget. */
+  #accountedOutputBytes = 0;
   #retainedBytes = 0;
   #restriction: Restriction | undefined;
   #broadcasts: BroadcastQueue | undefined;
@@ -85,11 +96,14 @@ export class WsConnection implements Connection, MonitoredConnection {
     this.#heartbeat = heartbeat;
     ws.binaryType = 'fragments';
     ws.on('message', (data, isBinary) => this.#received(data as Buffer[], isBinary));
-    const received = () => {
+    ws.on('ping', (data?: Buffer) => {
       this.#framesReceived += 1;
-    };
-    ws.on('ping', received);
-    ws.on('pong', received);
+      if (data?.length === 1 && data[0] === KEEPALIVE) heartbeat.onKeepalivesRequested(this);
+    });
+    ws.on('pong', (data?: Buffer) => {
+      this.#framesReceived += 1;
+      if (data?.length === 2 && data[0] === KEEPALIVE) heartbeat.onKeepalive(this, data[1] as number);
+    });
     ws.on('error', (error) => {
       // If the error is an oversized message, `MessageLimit.onExceeded` has already logged it. Record an
       // ordinary close in that case, so that it is not logged twice.
@@ -135,6 +149,7 @@ export class WsConnection implements Connection, MonitoredConnection {
     // chunk, so only the bytes of an incomplete message are counted as buffered input.
     socket.prependListener('data', () => this.#restriction?.beforeRead());
     socket.on('data', (chunk) => {
+      this.#reads += 1;
       this.#account();
       this.#restriction?.afterRead(chunk.length);
     });
@@ -167,7 +182,15 @@ export class WsConnection implements Connection, MonitoredConnection {
   }
 
   get messages(): number {
-    return this.#messages;
+    return this.#messagesSent + this.#messagesReceived;
+  }
+
+  get messagesSent(): number {
+    return this.#messagesSent;
+  }
+
+  get use(): ConnectionUse {
+    return this.#handlers?.use?.() ?? 'active';
   }
 
   get reading(): boolean {
@@ -184,7 +207,7 @@ export class WsConnection implements Connection, MonitoredConnection {
     this.#cork();
     this.flushShared();
     this.#drainOwed = true;
-    this.#messages += 1;
+    this.#messagesSent += 1;
     const written = (error?: Error) => {
       this.#sent();
       if (!error) onSent?.();
@@ -205,12 +228,16 @@ export class WsConnection implements Connection, MonitoredConnection {
       return;
     }
     message.framed ??= frameOf(message);
-    this.#messages += 1;
+    this.#messagesSent += 1;
     this.#sharedBytes += message.bytes;
-    if (this.#shared) this.#shared.push(message.framed);
+    this.#queueShared(this.#broadcasts, message.framed);
+  }
+
+  #queueShared(queue: BroadcastQueue, frame: readonly Uint8Array[]): void {
+    if (this.#shared) this.#shared.push(frame);
     else {
-      this.#shared = [message.framed];
-      this.#broadcasts.add(this);
+      this.#shared = [frame];
+      queue.add(this);
     }
   }
 
@@ -267,12 +294,22 @@ export class WsConnection implements Connection, MonitoredConnection {
     if (this.#ws.readyState === this.#ws.OPEN) this.#ws.ping();
   }
 
+  requestKeepalives(): void {
+    if (this.#ws.readyState === this.#ws.OPEN) this.#ws.ping(Buffer.of(KEEPALIVE));
+  }
+
+  /** Does nothing without a broadcast queue, as in Bun. The subscriber then gets no promise and keeps pinging. */
+  sendKeepalive(intervals: number): void {
+    if (this.#broadcasts) this.#queueShared(this.#broadcasts, pongFrameOf([KEEPALIVE, intervals]));
+  }
+
   /**
-   * Returns a counter that grows whenever data arrives. It counts bytes, to detect progress within a large
+   * Returns a counter that grows whenever data arrives. It counts reads or bytes, to detect progress within a large
    * message, and frames, for runtimes whose sockets have no byte counters.
    */
   receiveProgress(): number {
-    return this.#receivedBytes() + this.#framesReceived;
+    // A node polls thousands of connections, and the socket's byte counter is a native call.
+    return (this.#share ? this.#reads : this.#receivedBytes()) + this.#framesReceived;
   }
 
   drainedBytes(): number {
@@ -296,12 +333,13 @@ export class WsConnection implements Connection, MonitoredConnection {
   /** Reports unsent bytes and partially received messages to the buffer budget. */
   #account(): void {
     if (this.#share === undefined || this.#closing) return;
-    this.#share.hold(this.#ws.bufferedAmount + this.unfinishedBytes + this.#retainedBytes);
+    this.#accountedOutputBytes = this.#ws.bufferedAmount;
+    this.#share.hold(this.#accountedOutputBytes + this.unfinishedBytes + this.#retainedBytes);
   }
 
   #received(fragments: Buffer[], isBinary: boolean): void {
     if (this.#closing) return;
-    this.#messages += 1;
+    this.#messagesReceived += 1;
     this.#framesReceived += 1;
     // A message is complete, so stop counting the bytes read so far against the buffer budget. They may
     // include the start of the next message, in which case the budget undercounts by at most one socket read.
@@ -350,8 +388,9 @@ export class WsConnection implements Connection, MonitoredConnection {
   }
 
   readonly #sent = (): void => {
-    this.#account();
-    if (!this.#drainOwed || this.#corked || this.#ws.bufferedAmount > 0) return;
+    const { bufferedAmount } = this.#ws;
+    if (bufferedAmount !== this.#accountedOutputBytes) this.#account();
+    if (!this.#drainOwed || this.#corked || bufferedAmount > 0) return;
     this.#drainOwed = false;
     if (!this.#closing && this.#ws.readyState === this.#ws.OPEN) this.#handlers?.onDrain?.();
   };

@@ -12,6 +12,7 @@ import { Pause } from '../../platform/time/pause.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { Fetch } from '../../protocol/messages/fetch.ts';
+import { InitProducerId } from '../../protocol/messages/init-producer-id.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
 import { RpcClient } from '../../transport/rpc-client.ts';
 import { RpcError } from '../../transport/rpc-error.ts';
@@ -56,6 +57,11 @@ export class NodeLinks {
    * while it is down.
    */
   #isBootstrapANode = false;
+  /**
+   * True while the client only reads. A producer must find a half-open connection before its next send. A share
+   * session ends with its connection, which survives a blocked event loop longer if the client has pinged recently.
+   */
+  #mayIdle = true;
   #closed = false;
   /** The last error from any node, which is included in timeout messages. */
   lastError: unknown;
@@ -135,6 +141,7 @@ export class NodeLinks {
     let slow = watch && watchOn(watch, watch.slowMs);
     const name = api.key === Fetch.key || options.push ? 'fetches' : options.channel;
     const channel = name === undefined ? url : `${url} ${name}`;
+    if (api.key === Produce.key || api.key === InitProducerId.key || options.channel) this.#mayIdle = false;
     const sentAtMs = clock.monotonicMs();
     this.#stats.requests++;
     this.#stats.requestsInFlight++;
@@ -199,7 +206,11 @@ export class NodeLinks {
   #link(channel: string, url: string): NodeLink {
     let link = this.#links.get(channel);
     if (link === undefined) {
-      link = this.#runtime.openLink(url, (reason) => this.#onDisconnected(channel, url, reason));
+      link = this.#runtime.openLink(
+        url,
+        (reason) => this.#onDisconnected(channel, url, reason),
+        () => this.#mayIdle,
+      );
       this.#links.set(channel, link);
     }
     return link;
@@ -217,6 +228,7 @@ interface RpcLinkOptions {
   readonly responseBytesMax: number;
   readonly login?: Login | undefined;
   readonly serverId?: number;
+  readonly mayIdle?: () => boolean;
   readonly onDisconnected: (reason: string) => void;
 }
 

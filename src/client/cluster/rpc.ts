@@ -28,8 +28,11 @@ export interface NodeLink {
   close(): void;
 }
 
-/** Opens a link to a WebSocket URL. `onClose` is called on every disconnect that `close` did not cause. */
-type OpenLink = (url: string, onClose: (reason: string) => void) => NodeLink;
+/**
+ * Opens a link to a WebSocket URL. `onClose` is called on every disconnect that `close` did not cause. `mayIdle`
+ * returns whether liveness checks may slow down between requests.
+ */
+type OpenLink = (url: string, onClose: (reason: string) => void, mayIdle: () => boolean) => NodeLink;
 
 export interface Time {
   readonly clock: Clock;

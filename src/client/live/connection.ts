@@ -10,6 +10,7 @@ import { backoffMs } from '../../platform/time/retry.ts';
 import type { Api, ResponseOf } from '../../protocol/api.ts';
 import { errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
+import { Produce } from '../../protocol/messages/produce.ts';
 import { Subscribe, type SubscribeRequest } from '../../protocol/messages/subscribe.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { RpcClient, type RpcClientOptions } from '../../transport/rpc-client.ts';
@@ -57,6 +58,8 @@ export class LiveConnection {
   #failures = 0;
   #openedAtMs = Number.POSITIVE_INFINITY;
   #retryAtMs = 0;
+  /** False after the first write, so that a half-open connection is found before the next one. */
+  #mayIdle = true;
 
   constructor(runtime: LiveRuntime) {
     this.runtime = runtime;
@@ -79,6 +82,7 @@ export class LiveConnection {
   /** Sends a request to `url`, or to the home node once the reconnect backoff has passed. */
   async call<Q, R>(api: Api<Q, R>, request: Q, url?: string): Promise<R> {
     while (url === undefined && this.#nowMs() < this.#retryAtMs) await this.#wakeUp.next(this.#retryAtMs);
+    if (api.key === Produce.key) this.#mayIdle = false;
     const client = this.#client(url ?? this.#home);
     try {
       return await client.call(api, request);
@@ -165,6 +169,7 @@ export class LiveConnection {
         ...this.runtime,
         url,
         isClient: true,
+        mayIdle: () => this.#mayIdle,
         onOpen: () => {
           this.#openedAtMs = this.#nowMs();
         },
