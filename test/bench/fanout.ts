@@ -1,18 +1,19 @@
 /**
- * `make bench ONLY=fanout [PARTS=broadcast,idle,keyed] [SYSTEMS=odradek,ws,nats]`: compares push subscriptions on
- * one node with a bare `ws` server and with NATS over WebSocket, using records of 200 bytes. Only Odradek stores
- * them. Requires Linux, Go and 11,000 file descriptors.
+ * `make bench ONLY=fanout [PARTS=broadcast,idle,keyed] [SYSTEMS=subscribe,consumer,odradek,ws,nats]`: compares push
+ * subscriptions on one node with a bare `ws` server and with NATS over WebSocket, using records of 200 bytes. Only
+ * Odradek stores them. Requires Linux, Go and 17,000 file descriptors.
  *
  * - broadcast: 2,000 and 10,000 readers get the same five records per second.
  * - idle: 10,000 readers wait. Their memory is the growth of the server's resident set.
  * - keyed: 100 and 10,000 readers with one key each share 5,000 records per second, in six partitions.
+ *
+ * The systems `subscribe` and `consumer` are Odradek with 2,000 Node.js clients, in the first two parts.
  */
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import type { WebSocket } from 'ws';
 import { cpuSeconds } from './compare/contender.ts';
-import { EVERYBODY, SYSTEMS, type System } from './fanout/systems.ts';
+import { EVERYBODY, type Reader, SYSTEMS, type System } from './fanout/systems.ts';
 
 const VALUE_BYTES = 200;
 /** Each value starts with this mark and its send time, so that readers need not parse any protocol. */
@@ -22,24 +23,49 @@ const CONNECTS_AT_ONCE = 100;
 const WARM_UP_SECONDS = 3;
 const MEASURED_SECONDS = 4;
 const DRAIN_MS_MAX = 30_000;
+/** Includes one ping and two empty Push messages for every reader of Odradek. */
+const IDLE_SECONDS = 50;
+const CLIENT_KINDS = ['subscribe', 'consumer'];
+const CLIENTS = 2000;
+const isClient = (name: string) => CLIENT_KINDS.includes(name);
 
 /** The readers of one running server. */
 class Audience {
+  readonly name: string;
   readonly system: System;
-  readonly sockets: WebSocket[] = [];
+  readonly readers: Reader[] = [];
+  readonly emptyKilobytes: number;
   #delaysMs: number[] = [];
 
-  constructor(system: System) {
+  constructor(name: string, system: System) {
+    this.name = name;
     this.system = system;
+    this.emptyKilobytes = residentKilobytes(system);
   }
 
-  async growTo(count: number, keyOf: (index: number) => string): Promise<void> {
-    while (this.sockets.length < count) {
+  static async start(
+    name: string,
+    partitions: number,
+    count: number,
+    keyOf: (index: number) => string,
+  ): Promise<Audience> {
+    console.error(`  ${name}, ${count} readers`);
+    const audience = new Audience(name, (await SYSTEMS[name]?.(partitions)) as System);
+    const { system, readers } = audience;
+    while (readers.length < count) {
       const opening = Array.from({ length: CONNECTS_AT_ONCE }, (_, index) =>
-        this.system.subscribe(keyOf(this.sockets.length + index)),
+        system.subscribe(keyOf(readers.length + index), audience.#receive),
       );
-      for (const socket of await Promise.all(opening)) this.sockets.push(socket.on('message', this.#receive));
+      readers.push(...(await Promise.all(opening)));
     }
+    return audience;
+  }
+
+  async stop(): Promise<void> {
+    // The server closes first, so that the readers' ports are free again at once. Clients would reconnect, though.
+    if (!isClient(this.name)) await this.system.stop();
+    await Promise.all(this.readers.map((reader) => reader.close()));
+    if (isClient(this.name)) await this.system.stop();
   }
 
   /** Publishes at a steady rate, and waits for `copies` deliveries of each record. */
@@ -71,64 +97,65 @@ class Audience {
 
 const figures: Record<string, Record<string, number>> = {};
 const cpuRow = (part: string, readers: number) => `${part}, ${readers} readers: CPU per delivery (µs)`;
-const IDLE_CPU = 'idle, 10000 readers: CPU (% of a core)';
-const IDLE_MEMORY = 'idle, 10000 readers: memory each (kB)';
+const idleCpuRow = (readers: number) => `idle, ${readers} readers: CPU (% of a core)`;
+const idleMemoryRow = (readers: number) => `idle, ${readers} readers: memory each (kB)`;
 
 function record(row: string, name: string, value: number): void {
   figures[row] = { ...figures[row], [name]: Number(value.toFixed(1)) };
 }
 
-async function withAudience(
-  name: string,
-  partitions: number,
-  body: (audience: Audience) => Promise<void>,
-): Promise<void> {
-  const audience = new Audience((await SYSTEMS[name]?.(partitions)) as System);
-  await body(audience);
-  // The server closes first, so that the readers' ports are free again at once.
-  await audience.system.stop();
-  for (const socket of audience.sockets) socket.terminate();
-}
-
 async function deliveries(name: string, part: 'broadcast' | 'keyed', readers: number): Promise<void> {
   const isKeyed = part === 'keyed';
   const keyOf = (index: number) => (isKeyed ? `user-${index % readers}` : EVERYBODY);
-  await withAudience(name, isKeyed ? 6 : 1, async (audience) => {
-    await audience.growTo(readers, keyOf);
-    const run = (seconds: number) =>
-      isKeyed ? audience.run(seconds, 5000, 1, keyOf) : audience.run(seconds, 5, readers, keyOf);
-    await run(WARM_UP_SECONDS);
-    const { cpuUs, medianMs } = await run(MEASURED_SECONDS);
-    record(cpuRow(part, readers), name, cpuUs);
-    record(`${part}, ${readers} readers: median delay (ms)`, name, medianMs);
-  });
+  const audience = await Audience.start(name, isKeyed ? 6 : 1, readers, keyOf);
+  const run = (seconds: number) =>
+    isKeyed ? audience.run(seconds, 5000, 1, keyOf) : audience.run(seconds, 5, readers, keyOf);
+  await run(WARM_UP_SECONDS);
+  const { cpuUs, medianMs } = await run(MEASURED_SECONDS);
+  record(cpuRow(part, readers), name, cpuUs);
+  record(`${part}, ${readers} readers: median delay (ms)`, name, medianMs);
+  await audience.stop();
 }
 
 function residentKilobytes({ pids }: System): number {
   return Number(/^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${pids[0]}/status`, 'utf8'))?.[1]) * 1.024;
 }
 
-const PARTS: Readonly<Record<string, (name: string) => Promise<void>>> = {
-  async broadcast(name) {
-    for (const readers of [2000, 10_000]) await deliveries(name, 'broadcast', readers);
-  },
-  idle: (name) =>
-    withAudience(name, 1, async (audience) => {
-      const { system, sockets } = audience;
-      const emptyKilobytes = residentKilobytes(system);
-      await audience.growTo(10_000, () => EVERYBODY);
-      await sleep(WARM_UP_SECONDS * 1000);
-      // Odradek's period includes one ping and two keepalives for every reader.
-      const seconds = name === 'odradek' ? 50 : MEASURED_SECONDS;
+/** Measures several servers during the same period. */
+async function idle(names: readonly string[], seconds: number): Promise<void> {
+  if (names.length === 0) return;
+  const audiences: Audience[] = [];
+  for (const name of names)
+    audiences.push(await Audience.start(name, 1, isClient(name) ? CLIENTS : 10_000, () => EVERYBODY));
+  await sleep(WARM_UP_SECONDS * 1000);
+  await Promise.all(
+    audiences.map(async ({ name, system, readers: { length }, emptyKilobytes }) => {
       const before = cpuSeconds(system);
       await sleep(seconds * 1000);
-      record(IDLE_CPU, name, (100 * (cpuSeconds(system) - before)) / seconds);
-      record(IDLE_MEMORY, name, (residentKilobytes(system) - emptyKilobytes) / sockets.length);
-      // This fails unless all readers are still subscribed.
-      await audience.run(1, 1, sockets.length, () => EVERYBODY);
+      record(idleCpuRow(length), name, (100 * (cpuSeconds(system) - before)) / seconds);
+      record(idleMemoryRow(length), name, (residentKilobytes(system) - emptyKilobytes) / length);
     }),
-  async keyed(name) {
-    for (const readers of [100, 10_000]) await deliveries(name, 'keyed', readers);
+  );
+  // This fails unless all readers are still subscribed.
+  await Promise.all(
+    audiences.map((audience) => audience.run(1, 1, audience.readers.length, () => EVERYBODY)),
+  );
+  await Promise.all(audiences.map((audience) => audience.stop()));
+}
+
+const PARTS: Readonly<Record<string, (names: readonly string[]) => Promise<void>>> = {
+  async broadcast(names) {
+    for (const name of names) await deliveries(name, 'broadcast', CLIENTS);
+    for (const name of names) if (!isClient(name)) await deliveries(name, 'broadcast', 10_000);
+  },
+  async idle(names) {
+    const ours = names.filter((name) => name === 'odradek' || isClient(name));
+    await idle(ours, IDLE_SECONDS);
+    for (const name of names) if (!ours.includes(name)) await idle([name], MEASURED_SECONDS);
+  },
+  async keyed(names) {
+    for (const name of names.filter((each) => !isClient(each)))
+      for (const readers of [100, 10_000]) await deliveries(name, 'keyed', readers);
   },
 };
 
@@ -140,24 +167,31 @@ function selected(list: string | undefined, known: object): string[] {
 }
 
 const { values } = parseArgs({ options: { parts: { type: 'string' }, systems: { type: 'string' } } });
+process.setMaxListeners(0);
 // The servers are stopped by exit handlers, which a signal would skip.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
 for (const part of selected(values.parts, PARTS)) {
-  for (const name of selected(values.systems, SYSTEMS)) {
-    console.error(`${part}: ${name}`);
-    await PARTS[part]?.(name);
-  }
+  console.error(part);
+  await PARTS[part]?.(selected(values.systems, SYSTEMS));
 }
 console.table(figures);
 
 const of = (row: string, name = 'odradek') => figures[row]?.[name] ?? Number.NaN;
-const againstWs = (readers: number) =>
-  of(cpuRow('broadcast', readers)) / of(cpuRow('broadcast', readers), 'ws');
+const againstWs = (readers: number, name?: string) =>
+  of(cpuRow('broadcast', readers), name) / of(cpuRow('broadcast', readers), 'ws');
 for (const [what, value, most] of [
   ['broadcast, 2000 readers: CPU relative to ws', againstWs(2000), 2],
   ['broadcast, 10000 readers: CPU relative to ws', againstWs(10_000), 2],
-  [IDLE_CPU, of(IDLE_CPU), 3],
-  [IDLE_MEMORY, of(IDLE_MEMORY), 25],
+  ...CLIENT_KINDS.flatMap((name) => [
+    [
+      `broadcast, ${CLIENTS} clients with ${name}: CPU relative to ws`,
+      againstWs(CLIENTS, name),
+      1.5,
+    ] as const,
+    [`idle, ${CLIENTS} clients with ${name}: CPU (% of a core)`, of(idleCpuRow(CLIENTS), name), 2] as const,
+  ]),
+  [idleCpuRow(10_000), of(idleCpuRow(10_000)), 3],
+  [idleMemoryRow(10_000), of(idleMemoryRow(10_000)), 25],
   ['keyed, 10000 readers: CPU relative to 100', of(cpuRow('keyed', 10_000)) / of(cpuRow('keyed', 100)), 2],
 ] as const)
   if (!Number.isNaN(value))

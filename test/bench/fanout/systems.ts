@@ -1,9 +1,13 @@
-/** The compared servers. Readers are plain WebSockets that, like browsers, send no pings of their own. */
+/**
+ * The compared servers and their readers. Those of `subscribe` and `consumer` are Node.js clients, one per reader. The
+ * others are plain WebSockets that, like browsers, send no pings of their own.
+ */
 import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { WebSocket } from 'ws';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
 import { Odradek } from '../../../src/client/node.ts';
+import { bytes } from '../../../src/client/serde.ts';
 import { encodeRequest } from '../../../src/protocol/codec.ts';
 import { FROM, GrantCredit, Subscribe } from '../../../src/protocol/messages/subscribe.ts';
 import { Nats } from '../../counterparts/nats.ts';
@@ -13,10 +17,18 @@ import { temporaryCluster } from '../temporary-cluster.ts';
 /** The key of the records that every reader gets. */
 export const EVERYBODY = 'all';
 const CREDIT_BYTES = 256 * 1024;
+const topic = 'fanout';
+
+export interface Reader {
+  close(): unknown;
+}
+
+/** Opens a reader, which passes its messages or record values to `receive`. */
+type OpenReader = (key: string, receive: (data: Buffer) => void) => Promise<Reader>;
 
 export interface System {
   readonly pids: number[];
-  subscribe(key: string): Promise<WebSocket>;
+  readonly subscribe: OpenReader;
   publish(key: string, value: string): void;
   stop(): Promise<void>;
 }
@@ -27,41 +39,75 @@ async function open(url: string): Promise<WebSocket> {
   return socket;
 }
 
-async function odradek(partitions: number): Promise<System> {
+function socketReaders(subscribe: (key: string) => Promise<WebSocket>): OpenReader {
+  return async (key, receive) => {
+    const socket = (await subscribe(key)).on('message', receive);
+    return { close: () => socket.terminate() };
+  };
+}
+
+type Records = AsyncIterable<{ readonly value: Uint8Array | null }>;
+
+/** These readers get every record, whatever their key. */
+function clientReaders(bootstrap: string, read: (client: Odradek) => Promise<Records>): OpenReader {
+  return async (_key, receive) => {
+    const client = new Odradek({ bootstrap });
+    const records = await read(client);
+    void (async () => {
+      for await (const { value } of records) receive(Buffer.from(value ?? []));
+    })();
+    return client;
+  };
+}
+
+async function subscription(client: Odradek): Promise<Records> {
+  const records = client.subscribe(topic, { value: bytes });
+  await records.ready;
+  return records;
+}
+
+async function consumer(client: Odradek): Promise<Records> {
+  const records = client.consumer({ value: bytes });
+  await records.assign(topic);
+  return records;
+}
+
+async function subscribedSocket(url: string, key: string): Promise<WebSocket> {
+  const socket = await open(url);
+  const keys = key === EVERYBODY ? [] : [Buffer.from(key)];
+  const request = {
+    subscriptionId: 1,
+    topic,
+    partitions: [],
+    from: FROM.earliest,
+    isolationLevel: 0,
+    keys,
+    keyPrefixes: [],
+    creditBytes: CREDIT_BYTES,
+  };
+  socket.send(Buffer.concat(encodeRequest(Subscribe, 0, 1, 'reader', request)));
+  await once(socket, 'message');
+  let creditBytes = 0;
+  return socket.on('message', (data: Buffer) => {
+    creditBytes += data.length;
+    if (creditBytes < CREDIT_BYTES / 2) return;
+    socket.send(
+      Buffer.concat(encodeRequest(GrantCredit, 0, 2, 'reader', { subscriptionId: 1, creditBytes })),
+    );
+    creditBytes = 0;
+  });
+}
+
+async function odradek(partitions: number, readersAt: (bootstrap: string) => OpenReader): Promise<System> {
   process.env.ODRADEK_LIMITS_CONNECTIONS_MAX = '20000';
   const { cluster } = await temporaryCluster([], 1);
   await cluster.up();
-  const topic = 'fanout';
   const client = new Odradek({ bootstrap: cluster.bootstrap });
   await client.admin().createTopic({ name: topic, partitions, replicationFactor: 1 });
   const producer = client.producer({ compression: 'none' });
   return {
     pids: cluster.nodes.flatMap(({ pid }) => pid ?? []),
-    async subscribe(key) {
-      const socket = await open(cluster.bootstrap);
-      const keys = key === EVERYBODY ? [] : [Buffer.from(key)];
-      const request = {
-        subscriptionId: 1,
-        topic,
-        partitions: [],
-        from: FROM.earliest,
-        isolationLevel: 0,
-        keys,
-        keyPrefixes: [],
-        creditBytes: CREDIT_BYTES,
-      };
-      socket.send(Buffer.concat(encodeRequest(Subscribe, 0, 1, 'reader', request)));
-      await once(socket, 'message');
-      let creditBytes = 0;
-      return socket.on('message', (data: Buffer) => {
-        creditBytes += data.length;
-        if (creditBytes < CREDIT_BYTES / 2) return;
-        socket.send(
-          Buffer.concat(encodeRequest(GrantCredit, 0, 2, 'reader', { subscriptionId: 1, creditBytes })),
-        );
-        creditBytes = 0;
-      });
-    },
+    subscribe: readersAt(cluster.bootstrap),
     publish: (key, value) => void producer.send({ topic, key, value }),
     async stop() {
       await client.close();
@@ -80,7 +126,7 @@ class BareWs extends Servers {
     const publisher = await subscribe('');
     return {
       pids: server.pids,
-      subscribe,
+      subscribe: socketReaders(subscribe),
       publish: (key, value) => publisher.send(`${key} ${value}`),
       stop: () => server.stop(),
     };
@@ -103,14 +149,16 @@ async function nats(): Promise<System> {
   const publisher = await subscribe('unused');
   return {
     pids: server.pids,
-    subscribe,
+    subscribe: socketReaders(subscribe),
     publish: (key, value) => publisher.send(`PUB ${key} ${value.length}\r\n${value}\r\n`),
     stop: () => server.stop(),
   };
 }
 
 export const SYSTEMS: Readonly<Record<string, (partitions: number) => Promise<System>>> = {
-  odradek,
+  subscribe: (partitions) => odradek(partitions, (bootstrap) => clientReaders(bootstrap, subscription)),
+  consumer: (partitions) => odradek(partitions, (bootstrap) => clientReaders(bootstrap, consumer)),
+  odradek: (partitions) => odradek(partitions, (url) => socketReaders((key) => subscribedSocket(url, key))),
   ws: BareWs.start,
   nats,
 };
