@@ -4,6 +4,7 @@
  * (`work.ts`) runs in small steps and is abandoned if the log is truncated, closed or removed.
  */
 
+import { DiskError } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { encodeProducers } from '../checkpoint-format.ts';
 import { isDiskFull } from '../file-helpers.ts';
@@ -128,8 +129,12 @@ export class LogCleaner {
   clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport | undefined> {
     if (this.#isCancelled(this.#surveyedGeneration) || part.segments.some(({ removed }) => removed))
       return Promise.resolve(undefined);
+    const { generation } = this.#state;
     const run = this.#clean(part, nowWallMs, host).catch((error) => {
       if (error instanceof Interrupted) return undefined;
+      // A reset replaces the log's directory without waiting for the compaction.
+      if (error instanceof DiskError && error.code === 'ENOENT' && this.#isCancelled(generation))
+        return undefined;
       throw error;
     });
     this.#running = run.catch(() => {}); // The caller receives the error.
