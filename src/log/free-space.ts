@@ -41,6 +41,10 @@ export class FreeSpace {
     return this.#isLow;
   }
 
+  get spareBytes(): number {
+    return this.#spareBytes;
+  }
+
   /** Returns whether `bytes` more can be written without free space falling below the required minimum. */
   hasRoomFor(bytes: number): boolean {
     return !this.#isLow && bytes <= this.#spareBytes;

@@ -45,7 +45,7 @@ export async function loadLogs(
   await disk.syncDir(dir);
   const { isClean, pageCacheLost, isUnknown: mustRewrite } = marks;
   const replay = await replayJournal(disk, dir, found.names, pageCacheLost);
-  await reportCorruption(context, replay, marks);
+  await reportLosses(context, dir, replay, marks);
   await journal.recover(replay, mustRewrite);
   const lines = new PartitionLogAggregator(logger);
   await forEachConcurrently([...names], limits.recoveriesMax, async (name) => {
@@ -59,19 +59,32 @@ export async function loadLogs(
 }
 
 /**
- * A corrupt batch in the journal makes only its own log corrupt. If whole entries are unreadable, any log may have
- * lost its last records, so the node reports an unclean shutdown and must catch up before it leads (KIP-966).
+ * A corrupt batch in the journal makes only its own log corrupt. If whole entries are gone, any log may have lost
+ * its last records, so the node reports an unclean shutdown and must catch up before it leads (KIP-966). That
+ * includes a torn tail, which a kill rarely leaves and which looks like a file that was shortened.
  */
-async function reportCorruption(
+async function reportLosses(
   { logger, events }: LogContext,
-  { files }: Replay,
+  dir: string,
+  { files, isMissing }: Replay,
   marks: ShutdownMarkers,
 ): Promise<void> {
-  for (const { path, entries, lostRanges } of files) {
-    const logs = [...new Set(entries.flatMap(({ isCorrupt, name }) => (isCorrupt ? [name] : [])))];
-    if (logs.length === 0 && lostRanges.length === 0) continue;
-    logger.error({ path, logs, lostRanges }, 'The journal is corrupt');
+  if (isMissing) {
+    logger.error({ dir }, 'The journal is missing');
     events.corruptions.add();
-    if (lostRanges.length > 0) await marks.lost();
+    await marks.lost();
+  }
+  for (const { path, bytes, entries, lostRanges, corruptHeads, endPosition } of files) {
+    const logs = [...new Set(entries.flatMap(({ isCorrupt, name }) => (isCorrupt ? [name] : [])))];
+    if (logs.length + lostRanges.length + corruptHeads.length > 0) {
+      logger.error({ path, logs, lostRanges, corruptHeads }, 'The journal is corrupt');
+      events.corruptions.add();
+    }
+    const tornBytes = bytes.length - endPosition;
+    if (tornBytes > 0) {
+      logger.warn({ path, endPosition, tornBytes }, 'Truncating the torn tail of the journal');
+      events.truncations.add();
+    }
+    if (lostRanges.length > 0 || tornBytes > 0) await marks.lost();
   }
 }

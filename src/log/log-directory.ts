@@ -175,7 +175,10 @@ export class LogDirectory {
     const events = new LogEvents(logger, o.meter);
     const onError = (error: unknown) => void this.#fail(error);
     const pool = new FilePool(disk, limits.openFilesMax, onError);
-    const shared = { disk, pool, logger, events, limits, recordFailedSync: () => marks.failed() };
+    const freeSpace = new FreeSpace(disk, dir, limits.diskFreeBytesMin, (isLow) =>
+      this.#trash.setLowOnSpace(isLow),
+    );
+    const shared = { disk, pool, freeSpace, logger, events, limits, recordFailedSync: () => marks.failed() };
     const journal = new Journal({ ...shared, dir, random, isAllowed: () => policy.mayJournal(), onError });
     this.#groupCommit = new GroupCommit(timers, journal, limits.diskFullRetryMs, events, onError);
     this.#housekeeping = new Housekeeping(timers, events, onError);
@@ -198,9 +201,6 @@ export class LogDirectory {
         memoryBytesMax: limits.keyIndexMemoryBytesMax,
         fail: (error) => o.crash(asError(error)),
       }),
-      freeSpace: new FreeSpace(disk, dir, limits.diskFreeBytesMin, (isLow) =>
-        this.#trash.setLowOnSpace(isLow),
-      ),
       changedLogs: new Set(),
       mayPad: () => policy.mayPad(),
       isHeld: (topicId) => policy.isHeld(topicId),

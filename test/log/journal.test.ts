@@ -69,6 +69,20 @@ describe('small writes', () => {
     expect(Math.max(...sizes)).toBeLessThan(11_000);
   });
 
+  test('leave enough space on a small disk to be written back', async () => {
+    const { disk, logs, write, journalBytes, wait } = await opened(1);
+    disk.capacityBytes = 250_000;
+    await wait(1100);
+    let mostBytes = 0;
+    while (logs[0]?.hasRoom && disk.usedBytes < 230_000) {
+      await write('x'.repeat(4000));
+      await wait(60);
+      mostBytes = Math.max(mostBytes, journalBytes());
+    }
+    await wait(2 * TRIM_MS);
+    expect([mostBytes > 0, journalBytes()]).toEqual([true, 0]);
+  });
+
   test('return to the journal after a large write', async () => {
     const { write, journalBytes } = await opened(1);
     await write('x'.repeat(10_000));
@@ -167,6 +181,37 @@ describe('a corrupt journal', () => {
     expect(node.world.log.map(({ message }) => message)).toContain('The journal is corrupt');
   });
 
+  test.each(['shortened', 'deleted'])('makes the shutdown unclean if it was %s', async (how) => {
+    const { node, write, journals, journalBytes } = await opened(1);
+    await write('second');
+    await write('third');
+    node.crash('process');
+    const { disk } = node.node.platform;
+    const [path = ''] = journals();
+    await node.settle(
+      how === 'deleted'
+        ? disk.remove(path)
+        : disk.open(path).then((file) => file.truncate(journalBytes() - 9)),
+    );
+    expect((await node.open()).cleanShutdown).toBe(false);
+    expect(node.world.log.map(({ message }) => message)).toContain(
+      how === 'deleted' ? 'The journal is missing' : 'Truncating the torn tail of the journal',
+    );
+  });
+
+  test.each([3, -3])(
+    'is reported if it loses nothing, because byte %i is in one copy of a head',
+    async (at) => {
+      const { node, disk, write, journals, journalBytes, values } = await opened(1);
+      await write('second');
+      disk.rot(journals()[0] ?? '', at < 0 ? journalBytes() + at : at);
+      node.crash('process');
+      const directory = await node.open();
+      expect([directory.cleanShutdown, await values(directory)]).toEqual([true, ['first 0', 'second 0']]);
+      expect(node.world.log.map(({ message }) => message)).toContain('The journal is corrupt');
+    },
+  );
+
   test('does not replace records that were written back', async () => {
     const { node, disk, write, journals, values } = await opened(1);
     await write('second');
@@ -229,7 +274,9 @@ test.each(Array.from({ length: Number(process.env.DRILL_SEEDS ?? 3) }, (_, seed)
   async (seed) => {
     const world = new SimWorld({ seed });
     await world.settle(new JournalDrill(world, world.random.fork('drill')).run());
-    expect(world.log.map(({ message }) => message)).toContain('Replayed the journal');
+    const messages = world.log.map(({ message }) => message);
+    expect(messages).toContain('Replayed the journal');
+    expect(messages).not.toContain('The journal is missing');
   },
 );
 

@@ -3,7 +3,7 @@
 import { decodeOffsets, type OffsetsCheckpoint } from '../../log/checkpoint-format.ts';
 import { readIfExists } from '../../log/file-helpers.ts';
 import { FilePool } from '../../log/file-pool.ts';
-import { type ReplayedFile, type ReplayedLog, replayJournal } from '../../log/journal/replay.ts';
+import { type Replay, type ReplayedLog, replayJournal } from '../../log/journal/replay.ts';
 import { LogFiles } from '../../log/log-files.ts';
 import type { Disk } from '../../platform/ports.ts';
 
@@ -19,7 +19,7 @@ export interface PartitionDirectory {
 export interface LogDirectory {
   /** The partition directories, sorted by topic id and partition number. */
   readonly partitions: readonly PartitionDirectory[];
-  readonly journals: readonly ReplayedFile[];
+  readonly journal: Replay;
   /** True if the offsets checkpoint file cannot be decoded, so the node's next start will scan every log. */
   readonly isCheckpointCorrupt: boolean;
   /** True if the machine has rebooted since the log was opened, so unsynced writes may be incomplete. */
@@ -58,9 +58,19 @@ export async function readLogDirectory(disk: Disk, dir: string): Promise<LogDire
       a.topicId === b.topicId ? a.partition - b.partition : a.topicId < b.topicId ? -1 : 1,
     ),
     isCheckpointCorrupt: checkpointBytes !== undefined && entries === undefined,
-    journals: replay.files,
+    journal: replay,
     pageCacheLost,
   };
+}
+
+/** Drops the overlay if a running node has written the journal back, because it may since have compacted the segment. */
+export async function withCurrentJournal(
+  disk: Disk,
+  partition: PartitionDirectory,
+  { files }: Replay,
+): Promise<PartitionDirectory> {
+  const newest = partition.journaled && files.findLast(({ entries }) => entries.length > 0);
+  return newest && !(await disk.exists(newest.path)) ? { ...partition, journaled: undefined } : partition;
 }
 
 /** Lists the base offsets of the segments and the offsets of the producer snapshots in a partition directory. */

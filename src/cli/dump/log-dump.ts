@@ -6,7 +6,7 @@
 
 import { classifyCorruption } from '../../log/batch-scan.ts';
 import type { ProducerSnapshot } from '../../log/checkpoint-format.ts';
-import type { ReplayedFile } from '../../log/journal/replay.ts';
+import type { Replay, ReplayedFile } from '../../log/journal/replay.ts';
 import type { LogFiles } from '../../log/log-files.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
@@ -43,10 +43,29 @@ export class LogDump {
     this.#options = options;
   }
 
-  /** Describes a journal file. Its batches are dumped as part of their segments. */
-  async journal({ path: file, bytes, entries, lostRanges, endPosition }: ReplayedFile): Promise<void> {
+  /** Describes the journal. Its batches are dumped as part of their segments. */
+  async journal(path: string, { files, isMissing }: Replay): Promise<void> {
+    if (isMissing)
+      await this.#corruption({ type: 'damage', path, verdict: 'corrupt', reason: 'the journal is missing' });
+    for (const file of files) if (file.bytes.length > 0) await this.#journalFile(file);
+  }
+
+  async #journalFile({
+    path: file,
+    bytes,
+    entries,
+    lostRanges,
+    corruptHeads,
+    endPosition,
+  }: ReplayedFile): Promise<void> {
     await this.#out.write({ type: 'journal', file, sizeBytes: bytes.length, entries: entries.length });
     const corrupt = { type: 'damage', file, verdict: 'corrupt' };
+    for (const position of corruptHeads)
+      await this.#corruption({
+        ...corrupt,
+        position,
+        reason: 'one copy of the head of this frame is invalid',
+      });
     for (const range of lostRanges)
       await this.#corruption({ ...corrupt, ...range, reason: 'the entries in this range are unreadable' });
     for (const { name, endOffset } of entries.filter(({ isCorrupt }) => isCorrupt))

@@ -7,7 +7,7 @@ import { expandHome } from '../options.ts';
 import type { BytesFormat } from '../record-json.ts';
 import { UsageError } from '../run.ts';
 import { JsonLines } from './json-lines.ts';
-import { type PartitionDirectory, readLogDirectory } from './log-directory.ts';
+import { type PartitionDirectory, readLogDirectory, withCurrentJournal } from './log-directory.ts';
 import { LogDump } from './log-dump.ts';
 import { MetadataDump } from './metadata-dump.ts';
 import type { OffsetRange } from './offset-range.ts';
@@ -36,8 +36,12 @@ export async function dumpLog(options: LogDumpArguments): Promise<void> {
     });
     dump.corruptions += 1;
   }
-  for (const partition of wanted) await dump.dump(partition, names.get(partition.topicId) ?? null);
-  for (const file of directory.journals) if (file.bytes.length > 0) await dump.journal(file);
+  for (const partition of wanted)
+    await dump.dump(
+      await withCurrentJournal(readOnlyDisk, partition, directory.journal),
+      names.get(partition.topicId) ?? null,
+    );
+  await dump.journal(`${dataDir}/log`, directory.journal);
   await out.flush();
   throwIfCorrupt(dump.corruptions);
 }

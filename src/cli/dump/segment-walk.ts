@@ -41,14 +41,15 @@ export interface WalkedChunk {
 export async function* walkSegment(
   files: LogFiles,
   baseOffset: number,
-  sizeBytes: number,
+  listedBytes: number,
 ): AsyncGenerator<WalkedChunk> {
+  let sizeBytes = listedBytes;
   let [position, offset, chunkBytes] = [0, baseOffset, CHUNK_BYTES];
   while (position < sizeBytes) {
     const wantedBytes = Math.min(chunkBytes, sizeBytes - position);
     const bytes = await files.read(baseOffset, position, wantedBytes);
-    // A short read means that the running node truncated the log during the dump.
-    if (bytes.length < wantedBytes) return;
+    // A short read means that the running node truncated the log or removed its padding during the dump.
+    if (bytes.length < wantedBytes) sizeBytes = position + bytes.length;
     const [start, batches]: [number, WalkedBatch[]] = [position, []];
     const scan = scanBatches(bytes, offset, (header, at) => {
       batches.push({ header, position: start + at, bytes: bytes.subarray(at, at + header.sizeBytes) });

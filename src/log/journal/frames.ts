@@ -28,6 +28,8 @@ export interface DecodedFile {
   readonly entries: readonly DecodedEntry[];
   /** Corrupt byte ranges whose entries, and so the affected logs, are unknown. */
   readonly lostRanges: readonly { readonly position: number; readonly endPosition: number }[];
+  /** The positions of the frames in which one copy of the head is corrupt. They have lost nothing. */
+  readonly corruptHeads: readonly number[];
   /** The size of the file without its torn tail. */
   readonly endPosition: number;
 }
@@ -90,6 +92,7 @@ export function encodeFrame(
 export function decodeFile(bytes: Uint8Array, salt: number, pageCacheLost: boolean, from = 0): DecodedFile {
   const entries: DecodedEntry[] = [];
   const lostRanges: DecodedFile['lostRanges'][number][] = [];
+  const corruptHeads: number[] = [];
   let position = from;
   while (position + HEADER.bytes <= bytes.length) {
     const head = nextHead(bytes, salt, position);
@@ -99,11 +102,13 @@ export function decodeFile(bytes: Uint8Array, salt: number, pageCacheLost: boole
     position = start;
     if (head === undefined || head.endPosition > bytes.length) break;
     const found = entriesOf(bytes, head);
-    if (pageCacheLost && head.endPosition === bytes.length && found.some(({ isCorrupt }) => isCorrupt)) break;
+    const mayBeTorn = pageCacheLost && head.endPosition === bytes.length;
+    if (mayBeTorn && found.some(({ isCorrupt }) => isCorrupt)) break;
+    if (!mayBeTorn && !hasEqualCopies(bytes, head)) corruptHeads.push(position);
     for (const entry of found) entries.push(entry);
     position = head.endPosition;
   }
-  return { entries, lostRanges, endPosition: position };
+  return { entries, lostRanges, corruptHeads, endPosition: position };
 }
 
 interface Head {
@@ -136,6 +141,11 @@ function nextHead(bytes: Uint8Array, salt: number, from: number): Head | undefin
     if (readUint32(bytes, at + HEADER.tableCrc) === tableCrc) return head;
   }
   return undefined;
+}
+
+function hasEqualCopies(bytes: Uint8Array, { count, position, endPosition }: Head): boolean {
+  const length = headBytes(count);
+  return crc32c(bytes, position, position + length) === crc32c(bytes, endPosition - length, endPosition);
 }
 
 function entriesOf(file: Uint8Array, { at, count, position }: Head): DecodedEntry[] {

@@ -23,19 +23,21 @@ import {
   writeSynced,
 } from '../file-helpers.ts';
 import type { FilePool } from '../file-pool.ts';
+import type { FreeSpace } from '../free-space.ts';
 import type { LogLimits } from '../log-config.ts';
 import type { LogEvents } from '../log-events.ts';
 import { type JournaledBytes, LogFiles } from '../log-files.ts';
 import { LOG_METRICS } from '../metrics.ts';
 import { encodeFrame, frameBytes, type JournalEntry } from './frames.ts';
 import { SegmentOverlay } from './overlay.ts';
-import { type JournalFileId, journalName, type Replay } from './replay.ts';
+import { IN_USE_FILE, type JournalFileId, journalName, type Replay } from './replay.ts';
 
 export type JournalWrite = Omit<JournalEntry, 'syncedPosition'>;
 
 export interface JournalOptions {
   readonly disk: Disk;
   readonly pool: FilePool;
+  readonly freeSpace: FreeSpace;
   readonly events: LogEvents;
   readonly logger: Logger;
   readonly limits: Pick<LogLimits, 'journalBytesMax'>;
@@ -103,12 +105,19 @@ export class Journal {
 
   /** The number of bytes that the journal accepts now. Logs write anything more directly to their segments. */
   get roomBytes(): number {
-    return this.#isDiskFull || this.#isClosed ? 0 : this.#options.limits.journalBytesMax - this.#sizeBytes;
+    return this.#isDiskFull || this.#isClosed ? 0 : this.#bytesMax - this.#sizeBytes;
+  }
+
+  /** Journaled bytes need their space twice, and must not take it from the reserve of the metadata log. */
+  get #bytesMax(): number {
+    const { limits, freeSpace } = this.#options;
+    return Math.min(limits.journalBytesMax, freeSpace.spareBytes / 2);
   }
 
   /** Takes over the files of the previous process, and makes what was read from them durable. */
-  async recover({ files, logs }: Replay, mustRewrite: boolean): Promise<void> {
+  async recover({ files, logs, isMissing }: Replay, mustRewrite: boolean): Promise<void> {
     const { disk, dir, logger } = this.#options;
+    if (isMissing) await this.#markUnused();
     for (const { path, sequence, salt, bytes, endPosition } of files) {
       await ifExists(disk, path, async (file) => {
         if (mustRewrite) await file.write(0, [bytes.subarray(0, endPosition)]);
@@ -143,7 +152,7 @@ export class Journal {
       throw error;
     }
     this.#entryCount.add(writes.length);
-    if (this.#sizeBytes >= this.#options.limits.journalBytesMax / 2 && !this.#isTrimming)
+    if (this.#sizeBytes >= this.#bytesMax / 2 && !this.#isTrimming)
       this.trim().catch(unlessFull).catch(this.#options.onError);
     return true;
   }
@@ -268,6 +277,7 @@ export class Journal {
       const file = { ...id, handle, sizeBytes: 0 };
       this.#files.push(file);
       await disk.syncDir(dir);
+      await (await disk.open(`${dir}/${IN_USE_FILE}`, { create: true })).close();
       this.#active = file;
     } catch (error) {
       await this.#rethrow(error);
@@ -305,12 +315,19 @@ export class Journal {
   async #deleteThrough(sequence: number): Promise<void> {
     const { disk, dir } = this.#options;
     for (const file of this.#files.filter((each) => each.sequence <= sequence)) {
+      if (this.#files.length === 1) await this.#markUnused();
       await disk.remove(`${dir}/${journalName(file)}`);
       await disk.syncDir(dir);
       this.#files.shift();
       this.#sizeBytes -= file.sizeBytes;
       if ('handle' in file) await file.handle.close();
     }
+  }
+
+  async #markUnused(): Promise<void> {
+    const { disk, dir } = this.#options;
+    await disk.remove(`${dir}/${IN_USE_FILE}`);
+    await disk.syncDir(dir);
   }
 
   /** Notes a full disk. An fsync that fails for that reason is not fatal, because all of its bytes are written again. */

@@ -10,6 +10,9 @@ import { pathOf } from '../log-files.ts';
 import { type DecodedEntry, type DecodedFile, decodeFile } from './frames.ts';
 import { SegmentOverlay } from './overlay.ts';
 
+/** An empty file that exists only while there is a journal file, so that a deleted journal is noticed. */
+export const IN_USE_FILE = '.journal-in-use';
+
 export interface JournalFileId {
   readonly sequence: number;
   readonly salt: number;
@@ -28,6 +31,8 @@ export interface ReplayedLog {
 
 export interface Replay {
   readonly files: readonly ReplayedFile[];
+  /** True if something other than the node has deleted the journal. */
+  readonly isMissing: boolean;
   /** The logs that have entries after their last release, by name. */
   readonly logs: ReadonlyMap<string, ReplayedLog>;
 }
@@ -51,13 +56,15 @@ export async function replayJournal(
   pageCacheLost: boolean,
 ): Promise<Replay> {
   const files: ReplayedFile[] = [];
-  for (const id of journalsIn(names)) {
+  // Read the newest first. Beside a running node, the older files are then complete or already written back.
+  for (const id of journalsIn(names).reverse()) {
     const path = `${dir}/${journalName(id)}`;
     const read = await ifExists(disk, path, readAround);
-    if (read === undefined) continue;
+    // A large file shrinks after it is deleted.
+    if (read === undefined || !(await disk.exists(path))) continue;
     // An interrupted write leaves its sectors readable, so a read error is never a torn tail.
     const decoded = decodeFile(read.bytes, id.salt, pageCacheLost && read.isReadable);
-    files.push({ ...id, ...decoded, path, bytes: read.bytes });
+    files.unshift({ ...id, ...decoded, path, bytes: read.bytes });
   }
   const hasLostEntries = files.some(({ lostRanges }) => lostRanges.length > 0);
   const logs = new Map<string, ReplayedLog>();
@@ -71,7 +78,7 @@ export async function replayJournal(
     else if (hasLostEntries || entries.some(({ isCorrupt }) => isCorrupt)) overlay.dropBelow(sizeBytes);
     logs.set(name, { overlay, endOffset: sizeBytes === undefined ? 0 : (entries.at(-1)?.endOffset ?? 0) });
   }
-  return { files, logs };
+  return { files, logs, isMissing: names.includes(IN_USE_FILE) && journalsIn(names).length === 0 };
 }
 
 /**
