@@ -13,6 +13,7 @@ import { KafkaError } from '../protocol/errors.ts';
 const FLOOR_SHARE_MAX = 0.05;
 /** Appends resume when free space reaches this multiple of the threshold. The margin prevents flapping. */
 const RESUME_FACTOR = 1.25;
+const FIRST_CHECK_BYTES = 64 * 2 ** 10;
 
 /**
  * Returns the free space below which logs reject appends. `isLow` is true if they are rejecting them already.
@@ -29,6 +30,8 @@ export class FreeSpace {
   #isLow = false;
   /** The number of bytes that can still be written before free space is so low that logs reject appends. */
   #spareBytes = Number.POSITIVE_INFINITY;
+  /** The number of bytes after which the free space is measured again, ahead of the periodic check. */
+  #uncheckedBytes = FIRST_CHECK_BYTES;
 
   constructor(disk: Disk, dir: string, freeBytesMin: number, onChange: (isLow: boolean) => void) {
     this.#disk = disk;
@@ -50,6 +53,14 @@ export class FreeSpace {
     return !this.#isLow && bytes <= this.#spareBytes;
   }
 
+  /** Counts a write. On a small volume, the writes between two periodic checks could use up the whole reserve. */
+  spend(bytes: number): void {
+    this.#uncheckedBytes -= bytes;
+    if (this.#uncheckedBytes >= 0 || this.#isLow) return;
+    this.#uncheckedBytes = Number.POSITIVE_INFINITY;
+    this.check().catch(() => {}); // The periodic check reports the lack of space.
+  }
+
   /**
    * Measures the free space on the log volume.
    * @throws KafkaError if the free space is below the required minimum
@@ -63,6 +74,7 @@ export class FreeSpace {
     const floorBytes = floorOf(space, this.#freeBytesMin, this.#isLow);
     const isLow = space.usableBytes < floorBytes;
     this.#spareBytes = space.usableBytes - floorBytes;
+    this.#uncheckedBytes = this.#spareBytes / 4;
     if (isLow !== this.#isLow) {
       this.#isLow = isLow;
       this.#onChange(isLow);

@@ -369,6 +369,7 @@ export class LogWriter {
     if (this.#padding && (mode !== 'direct' || this.#padding.segment !== segment))
       await this.exclusively(() => this.#removePadding());
     if (this.#inherited && this.#inherited !== segment) await this.exclusively(() => this.#syncInherited());
+    this.#context.freeSpace.spend(bytes);
     segment.mayExist = true;
     if (mode === 'direct') this.#padding = { segment, position };
     try {

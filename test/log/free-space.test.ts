@@ -63,3 +63,22 @@ test('compaction pauses until there is enough free space to rewrite a segment', 
     'Compacted a log',
   ]);
 });
+
+test.each([4000, 9000])(
+  'fast writes of %i bytes stop at the reserve, between two periodic checks',
+  async (bytes) => {
+    const node = new TestNode(1);
+    const { disk } = node.node;
+    disk.capacityBytes = 2_000_000;
+    disk.latency.syncMs = 0.1;
+    const log = await node.openLog();
+    let usedMax = 0;
+    while (log.hasRoom) {
+      log.appendAsLeader(batch(['x'.repeat(bytes)]), 1, 0);
+      await node.world.runUntil(() => log.syncedOffset === log.logEndOffset, 100);
+      usedMax = Math.max(usedMax, disk.usedBytes);
+    }
+    expect(usedMax).toBeLessThan(1_950_000);
+    expect(log.sizeBytes).toBeGreaterThan(1_800_000);
+  },
+);

@@ -225,6 +225,7 @@ export class Journal {
     const frame = this.#buffer.subarray(0, sizeBytes);
     const position = file.sizeBytes;
     encodeFrame(frame, entries, file.salt, position);
+    this.#options.freeSpace.spend(2 * sizeBytes);
     file.sizeBytes += sizeBytes;
     this.#sizeBytes += sizeBytes;
     try {
