@@ -295,6 +295,7 @@ export class Brokers {
  */
 function lossOf(before: BrokerImage, request: BrokerRegistrationRequest): Loss {
   if (before.directoryId !== request.directoryId) return 'all';
+  if (request.lostJournal) return 'journaled';
   return request.cleanShutdown ? 'none' : 'unsynced';
 }
 

@@ -25,8 +25,8 @@ export function goalOf(image: MetadataImage, topic: TopicImage, partition: Parti
   };
 }
 
-/** The data that a restarted broker has lost: none, its unsynced writes, or all of it (empty disk). */
-export type Loss = 'none' | 'unsynced' | 'all';
+/** The data that a restarted broker has lost: none, its unsynced writes, also some journaled ones, or all of it (empty disk). */
+export type Loss = 'none' | 'unsynced' | 'journaled' | 'all';
 
 /** Removes newly fenced brokers from every ISR and elects new leaders for their partitions. */
 function leaveFenced(draft: Draft, brokerIds: readonly number[]): void {
@@ -52,11 +52,12 @@ export function leaveRestarted(draft: Draft, brokerId: number, loss: Loss): void
 
 /**
  * True if a restarted broker's replica may have lost acknowledged records. That is the case if its disk is
- * empty, or if it crashed and the topic acknowledges writes before fsync (`flush=os`). As in Kafka, a
- * partition's only replica is still trusted after a crash, because no better copy exists.
+ * empty or its journal was corrupt, or if it crashed and the topic acknowledges writes before fsync (`flush=os`).
+ * As in Kafka, a partition's only replica is still trusted after a crash, because no better copy exists.
  */
 function isLost(topic: TopicImage, partition: PartitionImage, loss: Loss): boolean {
   const isSole = replicationFactorOf(partition) === 1 && partition.isr.length <= 1;
+  if (loss === 'journaled') return !isSole;
   return loss === 'unsynced' ? topic.config.flush === 'os' && !isSole : loss === 'all';
 }
 

@@ -60,8 +60,8 @@ export async function loadLogs(
 
 /**
  * A corrupt batch in the journal makes only its own log corrupt. If whole entries are gone, any log may have lost
- * its last records, so the node reports an unclean shutdown and must catch up before it leads (KIP-966). That
- * includes a torn tail, which a kill rarely leaves and which looks like a file that was shortened.
+ * its last records, so the node reports that to the controller and must catch up before it leads (KIP-966). A torn
+ * tail cannot count as a loss, or a power failure of all nodes would leave no replica that can lead.
  */
 async function reportLosses(
   { logger, events }: LogContext,
@@ -72,7 +72,7 @@ async function reportLosses(
   if (isMissing) {
     logger.error({ dir }, 'The journal is missing');
     events.corruptions.add();
-    await marks.lost();
+    await marks.journalLost();
   }
   for (const { path, bytes, entries, lostRanges, corruptHeads, endPosition } of files) {
     const logs = [...new Set(entries.flatMap(({ isCorrupt, name }) => (isCorrupt ? [name] : [])))];
@@ -85,6 +85,6 @@ async function reportLosses(
       logger.warn({ path, endPosition, tornBytes }, 'Truncating the torn tail of the journal');
       events.truncations.add();
     }
-    if (lostRanges.length > 0 || tornBytes > 0) await marks.lost();
+    if (lostRanges.length > 0) await marks.journalLost();
   }
 }

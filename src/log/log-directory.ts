@@ -248,6 +248,11 @@ export class LogDirectory {
     return this.#marks.nothingLost;
   }
 
+  /** True if any log may lack synced records, because entries of the journal are gone. */
+  get lostJournal(): boolean {
+    return this.#marks.lostJournal;
+  }
+
   /**
    * Returns a partition's log, or `undefined` if it does not exist or is being created or removed. Unlike
    * this method, `create` waits for a pending creation or removal.

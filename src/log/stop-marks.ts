@@ -4,6 +4,7 @@
  * - `.clean` exists only between a clean shutdown and the next startup.
  * - `.boot` holds the machine's boot id from when the logs were last open.
  * - `.loss` exists while a possible loss of unsynced writes has not been reported to the controller.
+ * - `.journal-loss` is the same for a loss of journal entries.
  */
 
 import type { Disk } from '../platform/ports.ts';
@@ -12,6 +13,7 @@ import { readChecked, writeAtomically, writeReplacing } from './file-helpers.ts'
 const CLEAN_FILE = '.clean';
 const BOOT_FILE = '.boot';
 const LOSS_FILE = '.loss';
+const JOURNAL_LOSS_FILE = '.journal-loss';
 const NOTHING = new Uint8Array(0);
 
 export class ShutdownMarkers {
@@ -22,7 +24,9 @@ export class ShutdownMarkers {
   /** True if the last shutdown was clean. */
   readonly isClean: boolean;
   /** True if an earlier process detected a possible loss of unsynced data but exited before reporting it. */
-  #isLossUnreported: boolean;
+  readonly #isLossUnreported: boolean;
+  /** True if journal entries are gone, and no earlier process has reported that. */
+  lostJournal: boolean;
 
   private constructor(
     disk: Disk,
@@ -37,6 +41,7 @@ export class ShutdownMarkers {
     this.#lastBootId = lastBootId;
     this.isClean = names.includes(CLEAN_FILE);
     this.#isLossUnreported = names.includes(LOSS_FILE);
+    this.lostJournal = names.includes(JOURNAL_LOSS_FILE);
   }
 
   /** Reads the markers and updates them for an open directory. Call it before modifying any log. */
@@ -67,7 +72,7 @@ export class ShutdownMarkers {
    * page cache survived, and no earlier loss is still unreported.
    */
   get nothingLost(): boolean {
-    return !this.#isLossUnreported && (this.isClean || !this.pageCacheLost);
+    return !this.#isLossUnreported && !this.lostJournal && (this.isClean || !this.pageCacheLost);
   }
 
   get pageCacheLost(): boolean {
@@ -91,10 +96,10 @@ export class ShutdownMarkers {
     await writeAtomically(this.#disk, this.#dir, BOOT_FILE, new TextEncoder().encode(this.#bootId));
   }
 
-  /** Records a possible loss that the other markers do not show. */
-  async lost(): Promise<void> {
-    if (this.nothingLost) await writeAtomically(this.#disk, this.#dir, LOSS_FILE, NOTHING);
-    this.#isLossUnreported = true;
+  /** Records a loss of journal entries. Call it before the journal is trimmed, which destroys the evidence. */
+  async journalLost(): Promise<void> {
+    await writeAtomically(this.#disk, this.#dir, JOURNAL_LOSS_FILE, NOTHING);
+    this.lostJournal = true;
   }
 
   /**
@@ -103,6 +108,7 @@ export class ShutdownMarkers {
    */
   async lossReported(): Promise<void> {
     if (this.nothingLost) return;
+    if (this.lostJournal) await this.#disk.remove(`${this.#dir}/${JOURNAL_LOSS_FILE}`);
     await this.#disk.remove(`${this.#dir}/${LOSS_FILE}`);
     await this.#disk.syncDir(this.#dir);
   }

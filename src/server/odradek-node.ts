@@ -505,6 +505,7 @@ export class OdradekNode {
           // an epoch, it is re-registering without a restart, and the controller already knows of that
           // shutdown.
           cleanShutdown: this.logs.cleanShutdown || this.replicas.brokerEpoch >= 0,
+          lostJournal: this.logs.lostJournal && this.replicas.brokerEpoch < 0,
           catalogueVersion,
         };
       },

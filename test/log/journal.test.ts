@@ -168,7 +168,7 @@ describe('a corrupt journal', () => {
     expect(log?.gaps.local).toMatchObject([{ baseOffset: 1, endOffset: 2 }]);
   });
 
-  test('makes the shutdown unclean if it hides which logs lost records', async () => {
+  test('counts as lost if it hides which logs lost records', async () => {
     const { node, disk, logs, write, journals, journalBytes, values } = await opened(3);
     await write('second', logs.slice(0, 2));
     const frameEnd = journalBytes();
@@ -176,12 +176,12 @@ describe('a corrupt journal', () => {
     for (let at = 0; at < frameEnd; at++) disk.rot(journals()[0] ?? '', at, 0x55);
     node.crash('process');
     const directory = await node.open();
-    expect([directory.cleanShutdown, directory.get(TOPIC, 1)?.failed]).toEqual([false, 'corrupt']);
+    expect([directory.lostJournal, directory.get(TOPIC, 1)?.failed]).toEqual([true, 'corrupt']);
     expect(await values(directory, 2)).toEqual(['first 2', 'third 2']);
     expect(node.world.log.map(({ message }) => message)).toContain('The journal is corrupt');
   });
 
-  test.each(['shortened', 'deleted'])('makes the shutdown unclean if it was %s', async (how) => {
+  test.each(['shortened', 'deleted'])('is reported if it was %s', async (how) => {
     const { node, write, journals, journalBytes } = await opened(1);
     await write('second');
     await write('third');
@@ -193,7 +193,7 @@ describe('a corrupt journal', () => {
         ? disk.remove(path)
         : disk.open(path).then((file) => file.truncate(journalBytes() - 9)),
     );
-    expect((await node.open()).cleanShutdown).toBe(false);
+    expect((await node.open()).lostJournal).toBe(how === 'deleted');
     expect(node.world.log.map(({ message }) => message)).toContain(
       how === 'deleted' ? 'The journal is missing' : 'Truncating the torn tail of the journal',
     );

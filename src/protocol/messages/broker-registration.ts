@@ -1,6 +1,7 @@
 import { NODES_ONLY } from '../access.ts';
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../protocol-version.ts';
 import { array, bool, int16, int32, int64, string, struct, uuid } from '../schema.ts';
 
@@ -28,6 +29,8 @@ export const BrokerRegistration = api({
      * supported by all nodes.
      */
     catalogueVersion: int32().default(OLDEST_PROTOCOL_VERSION).sinceProtocol(3, { ignorable: true }),
+    /** True if entries of the broker's journal are gone, so that any of its replicas may lack synced records. */
+    lostJournal: bool().optional().sinceProtocol(FEATURE_LEVEL.journal),
   }),
   response: struct({
     throttleTimeMs: int32(),
