@@ -459,6 +459,13 @@ describe.each(FORMATS)('%s', (name) => {
       const [topic] = await world.settle(admin.describeTopics(['moving']));
       expect(topic?.partitions[0]?.replicas).toEqual(moving.flatMap(({ addingReplicas }) => addingReplicas));
     });
+  if (data.topics.some(({ name }) => name === 'journaled'))
+    test('the fixture has records that no segment has', () => {
+      const holders = Object.keys(data.files).filter((path) =>
+        atob(data.files[path] ?? '').includes('journaled 3'),
+      );
+      expect(holders.map((path) => path.split('.').at(-1))).toEqual(['journal', 'journal']);
+    });
   if (!payments) return;
   test('the open transaction is aborted, and the others keep their outcome', async () => {
     const { world, client } = await reopened(data);

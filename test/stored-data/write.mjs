@@ -13,6 +13,7 @@
  * - a tiered topic with its objects, a segment checkpoint, a finished backup and the state of `odradek/streams`
  * - key indexes, producer ids that belong to principals, an idempotency key and the checkpoint of an event id
  * - tracked jobs and a flow in a paused queue, a restored topic, a corrupt range, and watermarks behind a repartition
+ * - records that are only in the journal
  * - a metadata snapshot followed by more entries
  *
  * Two nodes are killed, which leaves padding in their follower segments, and one shuts down gracefully.
@@ -57,6 +58,7 @@ await admin.createTopics([
   { name: 'os', partitions: 1, configs: { ...forever, flush: 'os', 'message.timestamp.type': 'LogAppendTime' } },
   { name: 'tiered', configs: { ...forever, 'segment.bytes': '1024', 'remote.storage.enable': 'true', 'local.retention.bytes': '0' } },
   { name: 'checkpointed', configs: forever },
+  { name: 'journaled', partitions: 3, configs: forever },
   { name: 'visits', configs: forever },
   { name: 'visits-per-day', configs: forever },
   { name: 'gone', partitions: 2 },
@@ -229,7 +231,8 @@ await admin.alterPartitionReassignments([{ topic: 'moving', partition: 0, replic
 
 const names = ['codecs', 'segments', 'trimmed', 'os', 'moving', 'tiered', 'checkpointed'];
 const topics = [];
-for (const { name, topicId, partitions } of await admin.describeTopics(names)) {
+for (const topic of await admin.describeTopics(names)) await remember(topic);
+async function remember({ name, topicId, partitions }) {
   const places = partitions.map(({ partition }) => ({ topic: name, partition }));
   const starts = await admin.listOffsets(places, 'earliest');
   const ends = await admin.listOffsets(places, 'latest');
@@ -326,13 +329,19 @@ queue.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) 
 
 const { clusterId } = await admin.describeCluster();
 const committed = await admin.fetchOffsets('readers');
-const classics = await admin.describeGroups(['classics']);
 const payments = { committed: ['committed'], offset: 1 };
 const moving = await admin.listPartitionReassignments();
 const writtenAtMs = Date.now();
 
 cluster('stop', '3');
-for (const { id, pid } of JSON.parse(cluster('status'))) if (id !== 3) process.kill(pid, 'SIGKILL');
+const nodes = JSON.parse(cluster('status'));
+const [journaled] = await admin.describeTopics(['journaled']);
+for (let i = 0; i < 4; i++)
+  await producer.sendMany([0, 1, 2].map((partition) => ({ topic: 'journaled', partition, value: `journaled ${i}` })));
+await remember(journaled);
+// The group rebalances if the stopped node led its partition.
+const classics = await admin.describeGroups(['classics']);
+for (const { id, pid } of nodes) if (id !== 3) process.kill(pid, 'SIGKILL');
 application.kill('SIGKILL');
 client.close({ timeoutMs: 0 }).catch(() => {});
 const filesIn = (root, prefix) =>
