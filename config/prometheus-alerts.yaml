@@ -57,6 +57,16 @@ groups:
         for: 10m
         annotations:
           summary: 'The last complete backup is more than 26 hours old'
+      - alert: OdradekMirrorLagging
+        expr: max by (mirror, topic) (odradek_mirror_lag_seconds) > 60
+        for: 2m
+        annotations:
+          summary: 'The mirrored topic {{ $labels.topic }} is more than a minute behind its source'
+      - alert: OdradekMirrorStopped
+        expr: max by (mirror, topic) (odradek_mirror_topic_problems{kind="stopped"}) > 0
+        for: 1m
+        annotations:
+          summary: 'The mirror no longer copies {{ $labels.topic }}; "odradek mirror status" shows the cause'
       - alert: OdradekQueueStalled
         expr: max by (group) (odradek_share_oldest_record_age_seconds) > 900
         for: 5m

@@ -2,6 +2,7 @@
 
 import type { TopicImage } from '../metadata/image.ts';
 import { resolveTopic, unknownTopic } from '../metadata/resolve-topic.ts';
+import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
 import { assert } from '../platform/assert.ts';
 import { readInt8, readInt16, readInt64 } from '../protocol/bytes.ts';
 import { COMPRESSION } from '../protocol/compression.ts';
@@ -218,6 +219,7 @@ function checkTopic(write: PartitionWrite, next: Next): Outcome {
   const { context, from, topicId, found: topic } = write.shared;
   // A topic that is being restored stays unknown until it is complete.
   if (!topic || topic.restoreId !== undefined) return write.reject(unknownTopic(topicId));
+  if (topic.isMirrored) return write.reject('POLICY_VIOLATION', mirroredTopicMessage(topic));
   const isReserved = topic.name === IDEMPOTENCY_TOPIC && from.caller.principal.type !== NODE && !isPeer(from);
   if (isReserved || context.virtualTopics.has(topic.id))
     return write.reject('INVALID_TOPIC_EXCEPTION', `${topic.name} is read-only`);

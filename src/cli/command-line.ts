@@ -10,6 +10,7 @@ import { devCommand } from './commands/dev.ts';
 import { logCommand, metadataCommand } from './commands/dump.ts';
 import { getCommand } from './commands/get.ts';
 import { groupsCommand } from './commands/groups.ts';
+import { mirrorCommand } from './commands/mirror.ts';
 import { produceCommand } from './commands/produce.ts';
 import { queuesCommand } from './commands/queues.ts';
 import { quorumCommand } from './commands/quorum.ts';
@@ -45,7 +46,7 @@ export function odradekCommandLine(args: Argv): Argv {
     .epilogue(EXIT_STATUSES)
     .demandCommand(
       1,
-      'Specify a command: dev, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, sink, backup, restore, acls, users, quotas, cluster, quorum, log, metadata, config or completion',
+      'Specify a command: dev, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, sink, backup, restore, mirror, acls, users, quotas, cluster, quorum, log, metadata, config or completion',
     );
   devCommand(cli);
   startCommand(cli);
@@ -62,6 +63,7 @@ export function odradekCommandLine(args: Argv): Argv {
     sinkCommand,
     backupCommand,
     restoreCommand,
+    mirrorCommand,
     aclsCommand,
     usersCommand,
     quotasCommand,

@@ -13,11 +13,12 @@ import type { Clock, Logger, Meter, Random, Timers } from '../platform/ports.ts'
 import type { Api } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { CreateTopics, type CreateTopicsRequest } from '../protocol/messages/create-topics.ts';
+import { MirrorTopics } from '../protocol/messages/mirror.ts';
 import { BeginRestore } from '../protocol/messages/restore.ts';
 import { ProtocolError } from '../protocol/protocol-error.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
 import { CONTROLLER_DEFAULTS, type ControllerConfig } from './config.ts';
-import { ControllerEvents, sampleCluster } from './controller-events.ts';
+import { ControllerEvents, sampleCluster, sampleMirrors } from './controller-events.ts';
 import { ControllerCore } from './core.ts';
 import { type Decision, Draft } from './draft.ts';
 import { CONTROLLER_METRICS } from './metrics.ts';
@@ -95,6 +96,7 @@ export class Controller {
       const { term } = this.#leadership;
       sample(CONTROLLER_METRICS.active, term ? 1 : 0);
       if (term) sampleCluster(term.applied, term.pending.size, sample);
+      if (term) sampleMirrors(term.applied, options.clock.wallMs(), sample);
     });
   }
 
@@ -288,7 +290,7 @@ export class Controller {
 
   #entropyFor(api: { readonly key: number }, request: unknown, image: MetadataImage): Entropy {
     const { random, clock } = this.#options;
-    const createsTopics = api.key === CreateTopics.key || api.key === BeginRestore.key;
+    const createsTopics = [CreateTopics.key, BeginRestore.key, MirrorTopics.key].includes(api.key);
     const ids = createsTopics ? (request as CreateTopicsRequest).topics.length : 0;
     const topicIds = Array.from({ length: ids }, () => uuidFrom(random.bytes(TOPIC_ID_BYTES)));
     const secret = image.producerIdOwnership ? undefined : uuidFrom(random.bytes(TOPIC_ID_BYTES));

@@ -29,6 +29,13 @@ import { DeleteTopics } from '../protocol/messages/delete-topics.ts';
 import { ElectLeaders } from '../protocol/messages/elect-leaders.ts';
 import { IncrementalAlterConfigs } from '../protocol/messages/incremental-alter-configs.ts';
 import { ListPartitionReassignments } from '../protocol/messages/list-partition-reassignments.ts';
+import {
+  DescribeMirrors,
+  MirrorHeartbeat,
+  MirrorPositions,
+  MirrorTopics,
+  PromoteMirror,
+} from '../protocol/messages/mirror.ts';
 import { BeginRestore, DescribeRestores, EndRestore, RestoreState } from '../protocol/messages/restore.ts';
 import { UnregisterBroker } from '../protocol/messages/unregister-broker.ts';
 import { createAcls, deleteAcls } from './acls.ts';
@@ -39,6 +46,7 @@ import type { Decision, Draft } from './draft.ts';
 import { FeatureLevels } from './feature-levels.ts';
 import { alterPartition } from './in-sync-replicas.ts';
 import { electLeaders, rebalanceLeaders } from './leaders.ts';
+import { describeMirrors, mirrorHeartbeat, mirrorPositions, mirrorTopics, promoteMirror } from './mirrors.ts';
 import { allocateProducerIds, withOwnership } from './producer-ids.ts';
 import { alterReassignments, listReassignments } from './reassignments.ts';
 import { alterRemoteLog } from './remote-logs.ts';
@@ -100,6 +108,15 @@ export class ControllerCore {
       decider(RestoreState, (image, request, { wallMs }) => restoreState(image, request, wallMs, config)),
       decider(EndRestore, endRestore),
       decider(DescribeRestores, describeRestores),
+      decider(MirrorHeartbeat, (image, request, { wallMs }) => mirrorHeartbeat(image, request, wallMs)),
+      decider(MirrorTopics, (image, request, entropy) =>
+        mirrorTopics(image, request, entropy, topics, config),
+      ),
+      decider(MirrorPositions, (image, request, { wallMs }) =>
+        mirrorPositions(image, request, wallMs, config),
+      ),
+      decider(PromoteMirror, (image, request, { wallMs }) => promoteMirror(image, request, wallMs)),
+      decider(DescribeMirrors, (image, { mirror }, { wallMs }) => describeMirrors(image, mirror, wallMs)),
       decider(CreateAcls, createAcls),
       decider(DeleteAcls, deleteAcls),
       decider(AlterClientQuotas, alterClientQuotas),

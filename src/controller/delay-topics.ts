@@ -46,7 +46,7 @@ export function checkDelayConfigs(changes: readonly Config[], existing?: TopicIm
   };
   const invalid = (message: string) => new KafkaError('INVALID_CONFIG', message);
   const { delay } = topicConfigOf({ get });
-  if (existing && Boolean(existing.config.delay) !== Boolean(delay))
+  if (existing && Boolean(topicConfigOf(existing.configs).delay) !== Boolean(delay))
     throw invalid('delay.targets cannot be added to or removed from an existing topic; create a new topic');
   if (!delay) return;
   if (delay.targets.length > TARGETS_MAX)

@@ -24,7 +24,7 @@ import type { Entropy, Topics } from './topics.ts';
 
 const RESTORE_ID_CHARS_MAX = 512;
 /** A sink that has not run during this many restores of a topic resumes at its group's offsets. */
-const ORIGINS_MAX = 16;
+export const ORIGINS_MAX = 16;
 const DONE = { throttleTimeMs: 0 };
 const STATES: ReadonlySet<number> = new Set(Object.values(RANGE_STATE));
 
@@ -172,17 +172,19 @@ export function stagedById(image: MetadataImage, topicId: string): TopicImage {
   );
 }
 
-function admitGroup(
+/** Creates a group unless it exists. `origin` names the place that it is copied from. @throws KafkaError */
+export function admitGroup(
   draft: Draft,
   groupId: string,
   owner: string | null,
   isShare: boolean,
   { groupsMax, groupIdBytesMax }: ControllerConfig,
+  origin = 'the backup',
 ): void {
   const group = draft.image.groups.get(groupId);
   if (group && (group.kind === 'share') !== isShare)
     throw invalid(
-      `the group ${groupId} is a ${group.kind} group here, but not in the backup; delete the group first`,
+      `the group ${groupId} is a ${group.kind} group here, but not in ${origin}; delete the group first`,
     );
   if (group) return;
   if (groupId.length > groupIdBytesMax)

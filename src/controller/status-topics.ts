@@ -31,7 +31,7 @@ export function checkStatusConfigs(changes: readonly Config[], existing?: TopicI
   };
   const invalid = (message: string) => new KafkaError('INVALID_CONFIG', message);
   const { jobs, delay, queueGroup } = topicConfigOf({ get });
-  if (existing && Boolean(existing.config.jobs) !== Boolean(jobs))
+  if (existing && Boolean(topicConfigOf(existing.configs).jobs) !== Boolean(jobs))
     throw invalid('job.targets cannot be added to or removed from an existing topic; create a new topic');
   if (!jobs) return;
   if (jobs.targets.length > TARGETS_MAX) throw invalid(`job.targets may name at most ${TARGETS_MAX} topics`);

@@ -184,6 +184,20 @@ function topicOf(image: MetadataImage, { resourceType, resourceName }: Resource<
   return topic;
 }
 
+/** Sets those configs of a topic that differ, and removes those whose value is null. @throws KafkaError */
+export function setConfigs(
+  draft: Draft,
+  resourceName: string,
+  configs: readonly NewConfig[],
+  config: ControllerConfig,
+): void {
+  const topic = topicOf(draft.image, { resourceType: TOPIC_RESOURCE, resourceName, configs });
+  const changes = configs
+    .filter(({ name, value }) => value !== (topic.configs.get(name) ?? null))
+    .map((each) => ({ ...each, configOperation: each.value === null ? OPERATION.delete : OPERATION.set }));
+  if (changes.length > 0) alterOne(draft, topic, changes, config);
+}
+
 function alterOne(
   draft: Draft,
   topic: TopicImage,

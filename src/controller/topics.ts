@@ -3,6 +3,7 @@
 import { type MetadataImage, type TopicImage, targetReplicasOf } from '../metadata/image.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
 import type { RecordOf } from '../metadata/records.ts';
+import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
 import {
   type EffectiveTopicConfig,
   effectiveTopicConfigs,
@@ -231,12 +232,24 @@ export class Topics {
     const results = request.topics.map((requested) => {
       const outcome = attempt(() => {
         checkNamedOnce(counts, requested.name);
+        const topic = image.topicByName(requested.name);
+        if (topic?.isMirrored) throw new KafkaError('POLICY_VIOLATION', mirroredTopicMessage(topic));
         this.#addToOne(draft, requested, budget, start);
       });
       return { name: requested.name, ...outcome };
     });
     const response = { throttleTimeMs: 0, results };
     return { draft: request.validateOnly ? new Draft(image) : draft, reply: () => response };
+  }
+
+  /** Creates a topic as a part of a larger change. @throws KafkaError */
+  add(draft: Draft, topic: NewTopic, topicId: string, start: number): void {
+    this.#createOne(draft, topic, topicId, this.#budgetOf(draft.image), start);
+  }
+
+  /** Raises a topic's partition count as a part of a larger change. @throws KafkaError */
+  grow(draft: Draft, name: string, count: number, start: number): void {
+    this.#addToOne(draft, { name, count, assignments: null }, this.#budgetOf(draft.image), start);
   }
 
   #addToOne(

@@ -94,4 +94,6 @@ export const FEATURE_LEVEL = {
   tierOwnership: 15,
   /** Small writes to all partitions of a node share one journal. */
   journal: 16, // An older node would not replay it after a crash.
+  /** Mirrors copy topics from another cluster, with the same offsets. */
+  mirrors: 16, // An older node would accept writes to a mirrored topic.
 };

@@ -4,6 +4,7 @@
  * | from | ids |
  * | --- | --- |
  * | 0 | From the cluster's counter: transactional producers, clusters without authentication, earlier releases. |
+ * | 2^48 to 2^49 | Mirrored transactions. The counter follows the clock, which passed this range in 1987. |
  * | `OWNED_IDS_START` | Issued to one principal (`security/producer-ids.ts`). |
  * | `END_USER_IDS_START` | Never issued. Nodes store the batches of key-scoped writers under these ids. |
  */
@@ -33,3 +34,11 @@ export const endUserGroupOf = (producerId: number): number =>
 /** Returns an id with which a node writes on behalf of key-scoped writers. */
 export const randomEndUserProducerId = (random: Random): number =>
   endUserProducerId(random.bytes(2), random.bytes(5));
+
+const MIRRORED_IDS = 2 ** 48;
+
+/** Returns the id under which another cluster's producer is stored. A mirror of a mirror keeps the id. */
+export const mirroredProducerId = (producerId: number): number => MIRRORED_IDS + (producerId % MIRRORED_IDS);
+
+export const isMirroredProducerId = (producerId: number): boolean =>
+  producerId >= MIRRORED_IDS && producerId < 2 * MIRRORED_IDS;

@@ -1,15 +1,18 @@
-/** Appends the batches of a backup to a leader's log. Unlike produced batches, they keep their offsets and timestamps. */
+/** Appends the batches of a backup or a mirror to a leader's log. They keep their offsets and timestamps. */
 
 import { COMPRESSION } from '../protocol/compression.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { RESTORE_OFFSETS_MAX } from '../protocol/messages/restore.ts';
+import { isMirroredProducerId } from '../protocol/producer-id-ranges.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
   RecordBatchError,
   readBatchHeader,
   stampBatch,
+  verifyBatch,
 } from '../protocol/record-batch.ts';
+import { readMarker } from '../protocol/transaction-marker.ts';
 import type { ReplicaLog } from './types.ts';
 
 /**
@@ -47,7 +50,8 @@ function stampRun(run: Uint8Array, startOffset: number, leaderEpoch: number): nu
       );
     const isTransactionalData =
       (attributes & (ATTRIBUTE.transactional | ATTRIBUTE.control)) === ATTRIBUTE.transactional;
-    if (producerId !== -1 || isTransactionalData)
+    if (isMirroredProducerId(producerId)) checkMarker(run.subarray(position), attributes);
+    else if (producerId !== -1 || isTransactionalData)
       throw new KafkaError('INVALID_RECORD', 'a restored batch cannot belong to a producer or a transaction');
     if (
       position + sizeBytes > run.length ||
@@ -60,4 +64,14 @@ function stampRun(run: Uint8Array, startOffset: number, leaderEpoch: number): nu
     position += sizeBytes;
   }
   return offset;
+}
+
+/** Every replica parses the markers of a producer, so a malformed one must not reach the log. */
+function checkMarker(batch: Uint8Array, attributes: number): void {
+  if ((attributes & ATTRIBUTE.control) === 0) return;
+  if (
+    (attributes & ATTRIBUTE.compressionMask) !== 0 ||
+    !readMarker(batch.subarray(0, verifyBatch(batch).sizeBytes))
+  )
+    throw new KafkaError('INVALID_RECORD', 'a mirrored control batch must be a transaction marker');
 }

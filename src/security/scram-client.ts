@@ -18,7 +18,6 @@ export interface Login {
   readonly password: string;
 }
 
-const HASH = 'sha256';
 const NONCE_BYTES = 18;
 /** The GS2 header of a client that does not support channel binding. */
 const GS2_HEADER = 'n,,';
@@ -30,15 +29,17 @@ const ITERATIONS_MAX = 10 * SCRAM_ITERATIONS.max;
  */
 const SALTS_KEPT = 64;
 
-/** The client side of SCRAM-SHA-256. One instance can authenticate many connections. */
+/** The client side of SCRAM. One instance can authenticate many connections. */
 export class ScramClient {
   readonly #login: Login;
   readonly #digests: Digests;
   readonly #random: Random;
+  readonly #hash: 'sha256' | 'sha512';
   /** Caches salted passwords, because computing one takes milliseconds. */
   readonly #salted = new Map<string, ReturnType<typeof scramCredential>>();
 
-  constructor(login: Login, digests: Digests, random: Random) {
+  constructor(login: Login, digests: Digests, random: Random, hash: 'sha256' | 'sha512' = 'sha256') {
+    this.#hash = hash;
     this.#login = login;
     this.#digests = digests;
     this.#random = random;
@@ -60,10 +61,10 @@ export class ScramClient {
     const withoutProof = `c=${toBase64(bytesOf(GS2_HEADER))},r=${r}`;
     const signed = bytesOf(`${clientFirst},${serverFirst},${withoutProof}`);
     const { hmac } = this.#digests;
-    const clientKey = hmac(HASH, saltedPassword, bytesOf('Client Key'));
-    const proof = toBase64(xor(clientKey, hmac(HASH, storedKey, signed)));
+    const clientKey = hmac(this.#hash, saltedPassword, bytesOf('Client Key'));
+    const proof = toBase64(xor(clientKey, hmac(this.#hash, storedKey, signed)));
     const { v = '' } = attributesOf(textOf(yield bytesOf(`${withoutProof},p=${proof}`)));
-    if (!isEqual(fromBase64(v), hmac(HASH, serverKey, signed)))
+    if (!isEqual(fromBase64(v), hmac(this.#hash, serverKey, signed)))
       throw new ProtocolError(
         'invalid SCRAM server signature: the server does not know the password and may be an impostor',
       );
@@ -78,7 +79,7 @@ export class ScramClient {
     if (this.#salted.size >= SALTS_KEPT) this.#salted.clear();
     const credential = scramCredential(
       this.#digests,
-      HASH,
+      this.#hash,
       this.#login.password,
       fromBase64(salt),
       iterations,

@@ -54,6 +54,8 @@ export class LedPartitions {
     const image = this.#host.image();
     // Dead letters must not be moved before the restore has published their topic.
     if (image.topics.get(replica.topicId)?.restoreId !== undefined) return undefined;
+    // The source's workers run the jobs of a mirrored topic.
+    if (image.topics.get(replica.topicId)?.isMirrored) return undefined;
     const stored = sharePartitionOf(image, groupId, replica.topicId, replica.partition);
     if (this.#isClosed || !stored || !replica.led || image.index < (known?.writtenIndex ?? 0))
       return undefined;

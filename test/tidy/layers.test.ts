@@ -12,6 +12,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, readonly string[]>
     cli: [
       'sinks',
       'backup',
+      'mirror',
       'object-store',
       'schema',
       'values',
@@ -26,6 +27,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, readonly string[]>
       'platform',
     ],
     console: ['schema', 'values', 'client', 'protocol', 'platform'],
+    mirror: ['backup', 'client', 'metadata', 'log', 'transport', 'security', 'protocol', 'platform'],
     backup: ['client', 'metadata', 'log', 'object-store', 'protocol', 'platform'],
   },
   sdk: {

@@ -178,7 +178,7 @@ export class PartitionCopy {
 }
 
 /** Adds a view to a list, or extends the last view if the two are adjacent in memory. */
-function addView(views: Uint8Array[], next: Uint8Array): void {
+export function addView(views: Uint8Array[], next: Uint8Array): void {
   const last = views.at(-1);
   if (last?.buffer === next.buffer && last.byteOffset + last.length === next.byteOffset)
     views[views.length - 1] = new Uint8Array(last.buffer, last.byteOffset, last.length + next.length);

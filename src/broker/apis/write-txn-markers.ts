@@ -31,6 +31,8 @@ async function writeMarkers(
       const topic = resolveTopic(context.image(), ZERO_UUID, name);
       if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
         return { partitionIndex, errorCode: ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION };
+      // A local transaction has no records in a mirrored topic, and its marker would take an offset of the source.
+      if (topic.isMirrored) return { partitionIndex, errorCode: ERROR_CODE.NONE };
       const written = context.replicas.writeMarker(topic.id, partitionIndex, marker, REPLICATION_MS_MAX);
       return { partitionIndex, errorCode: (await written).errorCode };
     };

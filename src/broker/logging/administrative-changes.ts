@@ -19,6 +19,10 @@ const UNAUDITED: ReadonlySet<string> = new Set([
   'ReadBackupRecords',
   'RenewBackup',
   'RestoreRecords',
+  // The frequent requests of a mirror. The audit log records its changes to topics, and their promotion.
+  'MirrorHeartbeat',
+  'MirrorPositions',
+  'MirrorRecords',
 ]);
 
 /**

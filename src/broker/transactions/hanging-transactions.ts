@@ -13,6 +13,7 @@ import {
   type DescribeTransactionsResponse,
 } from '../../protocol/messages/describe-transactions.ts';
 import { ListTransactions } from '../../protocol/messages/list-transactions.ts';
+import { isMirroredProducerId } from '../../protocol/producer-id-ranges.ts';
 import type { Partition } from '../../replication/partition.ts';
 import type { PartitionLeader } from '../../replication/partition-leader.ts';
 import type { ReplicaManager } from '../../replication/replica-manager.ts';
@@ -74,6 +75,7 @@ export class HangingTransactions {
     for (const open of silent) if (!isInProgress(open, known.get(open.entry.producerId))) this.#abort(open);
   }
 
+  /** Mirrored transactions are left out: their source decides them, or a promotion aborts them. */
   #silent(): OpenTransaction[] {
     const { replicas, clock } = this.#options;
     const beforeMs = clock.wallMs() - SILENT_MS;
@@ -83,6 +85,7 @@ export class HangingTransactions {
       return led
         .describeProducers()
         .filter(({ txnStartOffset, lastAppendMs }) => txnStartOffset >= 0 && lastAppendMs < beforeMs)
+        .filter(({ producerId }) => !isMirroredProducerId(producerId))
         .map((entry) => ({ partition, entry }));
     });
   }

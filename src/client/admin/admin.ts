@@ -23,6 +23,7 @@ import type {
   BackupStatus,
   ClusterHealth,
   GroupLag,
+  MirrorStatus,
   OffsetChange,
   OffsetResetTarget,
   PlannedReassignment,
@@ -238,6 +239,11 @@ export class Admin {
   /** Returns the running backups and the last complete one. Requires feature level 13. */
   async describeBackups(): Promise<BackupStatus> {
     return (await operations()).describeBackups(this.#calls);
+  }
+
+  /** Returns the mirrors that copy topics into this cluster, with their lag. Requires feature level 16. */
+  async describeMirrors(): Promise<MirrorStatus[]> {
+    return (await operations()).describeMirrors(this.#calls);
   }
 
   /** Returns the leader, voters and observers of the metadata quorum, and the cluster's feature level. */

@@ -232,3 +232,35 @@ export interface StreamsReset {
   /** Topics with similar names outside the topology. They belong to removed stores or to other applications. */
   readonly keptTopics: readonly string[];
 }
+
+/** A mirror that copies topics from another cluster into this one. */
+export interface MirrorStatus {
+  /** The name of the mirror. */
+  readonly name: string;
+  /** The bootstrap addresses of the source. */
+  readonly source: string;
+  /** The host and the id of the process that copies, or null if none runs. */
+  readonly activeProcess: string | null;
+  /** The topics of the mirror, sorted by name. */
+  readonly topics: readonly MirroredTopicStatus[];
+  /** The selected topics, configs and groups that cannot be copied, each with the reason. */
+  readonly notCopied: readonly string[];
+}
+
+/** A topic that a mirror copies, or has copied. */
+export interface MirroredTopicStatus {
+  /** The name of the topic, which is the same in both clusters. */
+  readonly name: string;
+  /** The number of partitions. */
+  readonly partitions: number;
+  /** The topic is `copying` until it has caught up once, and read-only until it is `promoted`. */
+  readonly state: 'copying' | 'mirroring' | 'retrying' | 'stopped' | 'promoting' | 'promoted';
+  /** The number of offsets that the copy lacked at the mirror's last report. */
+  readonly lagRecords: number;
+  /** The time since the copy was last known to be complete. */
+  readonly lagSeconds: number;
+  /** The reason why the topic is `retrying` or `stopped`. */
+  readonly problem: string | null;
+  /** Describes the records that the source removed before they were copied. */
+  readonly warnings: readonly string[];
+}

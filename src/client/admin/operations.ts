@@ -6,6 +6,7 @@
 export { describeBackups } from './backups.ts';
 export { groupLag } from './group-lag.ts';
 export { describeHealth } from './health/cluster-health.ts';
+export { describeMirrors } from './mirrors.ts';
 export { planOffsetReset } from './offset-reset.ts';
 export { planDrain, planRebalance } from './rebalance/placement.ts';
 export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGroup } from './share-groups.ts';

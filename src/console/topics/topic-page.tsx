@@ -16,6 +16,7 @@ import { AddPartitions, DeleteRecords, DeleteTopic } from './changes.tsx';
 import { CleanupPolicy } from './cleanup-policy.tsx';
 import { ConfigsTab } from './configs-tab.tsx';
 import { ConsumersTab } from './consumers-tab.tsx';
+import { MirrorNotice, mirrored } from './mirror-mark.tsx';
 import { NewTopic } from './new-topic.tsx';
 import { PartitionsTab } from './partitions-tab.tsx';
 import { PermissionsTab } from './permissions-tab.tsx';
@@ -58,7 +59,8 @@ export function TopicPage() {
   const [, name = '', tab] = route.value.path;
   const permissions = useMemo(() => permissionsFeed(name), [name]);
   useFeeds(permissions, onSomeTopic);
-  const may = (operation: Operation) => allows(permissions.value.value, operation);
+  const may = (operation: Operation) =>
+    allows(permissions.value.value, operation) && !(operation === 'write' && mirrored.value.value?.has(name));
   const known = topics.value.value;
   const described = known?.find((each) => each.name === name);
   if (!known || (described && !permissions.value.value)) return <p class="waiting">Loading…</p>;
@@ -94,6 +96,7 @@ export function TopicPage() {
         )}
         <Changes topic={name} may={may} />
       </header>
+      <MirrorNotice topic={name} />
       <Tabs
         label="Topic tabs"
         tabs={tabs}

@@ -11,6 +11,7 @@ import { LeaderBar } from '../ui/node-mark.tsx';
 import { SearchBox } from '../ui/search-box.tsx';
 import { type Column, Table } from '../ui/table.tsx';
 import { CleanupPolicy } from './cleanup-policy.tsx';
+import { MirrorTag, mirrored } from './mirror-mark.tsx';
 import { NewTopic } from './new-topic.tsx';
 import { filterTopics, SHOWN, type Shown, type TopicRow, topicRows } from './topic-rows.ts';
 
@@ -21,7 +22,7 @@ const TITLES: Readonly<Record<Shown, string>> = {
 };
 
 export function TopicsPage() {
-  useFeeds(onSomeTopic);
+  useFeeds(onSomeTopic, mirrored);
   const [isCreating, setCreating] = useState(false);
   const { q = '', show = 'all' } = route.value.query;
   const shown = SHOWN.find((each) => each === show) ?? 'all';
@@ -103,8 +104,12 @@ const COLUMNS: readonly Column<TopicRow>[] = [
     width: 2,
     narrowWidth: 0.7,
     by: ({ state }) => state,
-    cell: ({ state }) =>
-      state === 'ok' ? <small>ok</small> : <span class={`tag state ${STATE_CLASS[state]}`}>{state}</span>,
+    cell: ({ name, state }) =>
+      state === 'ok' ? (
+        <MirrorTag topic={name} />
+      ) : (
+        <span class={`tag state ${STATE_CLASS[state]}`}>{state}</span>
+      ),
   },
   {
     title: 'Cleanup',

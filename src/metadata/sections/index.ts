@@ -7,6 +7,7 @@ import { clientQuotas } from './client-quotas.ts';
 import { featureLevel } from './feature-level.ts';
 import { groupConfigs } from './group-configs.ts';
 import { groups } from './groups.ts';
+import { mirrors } from './mirrors.ts';
 import { producerIds } from './producer-ids.ts';
 import { remoteLogs } from './remote-logs.ts';
 import { scramCredentials } from './scram-credentials.ts';
@@ -32,6 +33,7 @@ export const SECTIONS = [
   backups,
   groupConfigs,
   shareState,
+  mirrors,
 ] as const;
 
 type AnySection = (typeof SECTIONS)[number];

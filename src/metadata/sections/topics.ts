@@ -1,7 +1,7 @@
 /** The part of the cluster metadata that holds the topics, with their partitions and configs. */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import { array, int32, string, struct, uuid } from '../../protocol/schema.ts';
+import { array, bool, int32, string, struct, uuid } from '../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../section.ts';
@@ -25,6 +25,9 @@ const WHILE_STAGED: ReadonlyMap<string, string> = new Map([
   ['job.targets', ''],
 ]);
 
+/** A mirrored topic is compacted, but otherwise only its source decides what is deleted or delivered. */
+const WHILE_MIRRORED = [...WHILE_STAGED].filter(([name]) => name !== 'cleanup.policy');
+
 const records = {
   Topic: { id: 3, fields: struct({ name: string(), topicId: uuid() }) },
   /** Creates a staged topic: one that a restore is filling, and that cannot be found by name. */
@@ -35,6 +38,12 @@ const records = {
   },
   /** Turns a staged topic into an ordinary one. */
   PublishTopic: { id: 96, since: FEATURE_LEVEL.backups, fields: struct({ topicId: uuid() }) },
+  /** Makes a topic a read-only copy of another cluster's topic, or writable again. */
+  TopicMirrored: {
+    id: 130,
+    since: FEATURE_LEVEL.mirrors,
+    fields: struct({ topicId: uuid(), isMirrored: bool() }),
+  },
   RemoveTopic: { id: 4, fields: struct({ topicId: uuid() }) },
   Partition: {
     id: 5,
@@ -78,6 +87,8 @@ export interface TopicImage extends Omit<FieldsOf<typeof records, 'Topic'>, 'top
   readonly config: TopicConfig;
   /** Identifies the restore that is filling this topic. It is set only while the topic is staged. */
   readonly restoreId?: string;
+  /** Set while only a mirror may write to this topic. */
+  readonly isMirrored?: true;
 }
 
 type Topics = PersistentMap<string, TopicImage>;
@@ -129,6 +140,11 @@ export const topics = section({
         stagedTopicIds: stagedTopicIds.delete(name),
       };
     },
+    TopicMirrored({ topics, topicDefaults }, record) {
+      const { isMirrored, ...topic } = topicIn(topics, record);
+      const changed = configured(record.isMirrored ? { ...topic, isMirrored: true } : topic, topicDefaults);
+      return { topics: topics.set(topic.id, changed) };
+    },
     RemoveTopic({ topics, topicIds, stagedTopicIds }, record) {
       const { id, name, restoreId } = topicIn(topics, record);
       if (restoreId !== undefined)
@@ -166,6 +182,7 @@ export const topics = section({
       const { id: topicId, partitions, configs, restoreId } = topic;
       if (restoreId === undefined) yield { type: 'Topic', topicId, ...topic };
       else yield { type: 'StagedTopic', topicId, name: publishedNameOf(topic), restoreId };
+      if (topic.isMirrored) yield { type: 'TopicMirrored', topicId, isMirrored: true };
       for (const partition of partitions) yield { type: 'Partition', ...partition };
       for (const [name, value] of inOrder(configs)) yield { type: 'Config', topicId, name, value };
     }
@@ -174,8 +191,8 @@ export const topics = section({
 
 /** Returns the topic with the effective configs that follow from its overrides. */
 function configured(topic: Omit<TopicImage, 'config'>, defaults: TopicImage['configs']): TopicImage {
-  const configs =
-    topic.restoreId === undefined ? topic.configs : persistentMap([...topic.configs, ...WHILE_STAGED]);
+  const imposed = topic.restoreId === undefined ? topic.isMirrored && WHILE_MIRRORED : WHILE_STAGED;
+  const configs = imposed ? persistentMap([...topic.configs, ...imposed]) : topic.configs;
   return { ...topic, config: topicConfigOf(configs, defaults) };
 }
 
@@ -183,6 +200,10 @@ function configured(topic: Omit<TopicImage, 'config'>, defaults: TopicImage['con
 export function publishedNameOf({ name }: Pick<TopicImage, 'name'>): string {
   return name.slice(STAGED_PREFIX.length);
 }
+
+/** Explains why a change to a mirrored topic is rejected. */
+export const mirroredTopicMessage = ({ name }: TopicImage): string =>
+  `${name} is a read-only mirror of another cluster's topic; "odradek mirror promote" makes it writable`;
 
 function topicIn(topics: Topics, record: { readonly topicId: string }): TopicImage {
   const topic = topics.get(record.topicId);

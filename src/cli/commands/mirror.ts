@@ -1,0 +1,139 @@
+import type { Argv } from 'yargs';
+import { example, integer, NUMERIC, oneText } from '../options.ts';
+
+interface Common {
+  readonly bootstrap: string;
+  readonly json: boolean;
+}
+
+const REPLICAS_MAX = 32_767;
+
+const actions = () => import('../mirror/actions.ts');
+
+/** Defines the commands `odradek mirror run|status|verify|promote`. */
+export function mirrorCommand(cli: Argv<Common>): Argv<Common> {
+  return cli.command(
+    'mirror',
+    'Copy topics from Apache Kafka or another cluster, with the same offsets',
+    (mirror) =>
+      mirror
+        .command(
+          'run',
+          'Copy topics and group offsets continuously, until Ctrl-C or the promotion',
+          runOptions,
+          async (options) => (await actions()).run(options),
+        )
+        .command(
+          'status',
+          'Show the lag of each mirrored topic, and what is not copied',
+          (command: Argv<Common>) =>
+            command
+              .option('name', text('--name', 'Show only this mirror'))
+              .example(example('$0 mirror status', 'Show all mirrors that write to this cluster')),
+          async (options) => (await actions()).status(options),
+        )
+        .command(
+          'verify',
+          'Compare the records of the mirrored topics with the source',
+          (command: Argv<Common>) =>
+            sourceOptions(command)
+              .option('topic', patterns('Compare only these topics'))
+              .example(
+                example('$0 mirror verify --from kafka-1:9092', 'Read every record from both clusters'),
+              ),
+          async (options) => (await actions()).verify(options),
+        )
+        .command(
+          'promote',
+          'Wait until the lag is zero, and make the mirrored topics writable',
+          promoteOptions,
+          async (options) => (await actions()).promote(options),
+        )
+        .demandCommand(1, 'Specify a subcommand: run, status, verify or promote'),
+  );
+}
+
+const text = (name: string, describe: string) =>
+  ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
+
+const patterns = (describe: string) =>
+  ({
+    type: 'string',
+    array: true,
+    nargs: 1,
+    describe: `${describe}; * matches any text; can be repeated`,
+  }) as const;
+
+const sourceOptions = (command: Argv<Common>) =>
+  command
+    .option(
+      'from',
+      text('--from', 'The source, comma-separated: host:port for Kafka, or ws://host:port for Odradek'),
+    )
+    .option('name', text('--name', 'The name of the mirror (default: default)'))
+    .option('source-tls', { type: 'boolean', describe: 'Connect to a Kafka source with TLS' })
+    .option('source-ca', text('--source-ca', "PEM file with the source's certificate authority; implies TLS"))
+    .option('source-cert', {
+      ...text('--source-cert', 'PEM file with a client certificate for the source'),
+      implies: 'source-key',
+    })
+    .option('source-key', {
+      ...text('--source-key', 'PEM file with the key of --source-cert'),
+      implies: 'source-cert',
+    })
+    .option('source-mechanism', {
+      ...text(
+        '--source-mechanism',
+        'SASL mechanism for ODRADEK_SOURCE_USER and ODRADEK_SOURCE_PASSWORD (default: SCRAM-SHA-256)',
+      ),
+      choices: ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'],
+    })
+    .option('source-one-address', {
+      type: 'boolean',
+      describe: 'Reach all nodes of an Odradek source through --from, such as a proxy',
+    });
+
+const runOptions = (command: Argv<Common>) =>
+  sourceOptions(command)
+    .option('topic', patterns('Copy these topics (default: all)'))
+    .option('exclude-topic', patterns('Leave out these topics'))
+    .option('group', patterns('Copy the offsets of these groups (default: all)'))
+    .option('exclude-group', patterns('Leave out these groups'))
+    .option('replication-factor', {
+      ...NUMERIC,
+      nargs: 1,
+      coerce: integer('--replication-factor', 1, REPLICAS_MAX),
+      describe: "Replicas of each new topic (default: the target's default)",
+    })
+    .option('throttle', {
+      ...NUMERIC,
+      nargs: 1,
+      coerce: integer('--throttle', 1),
+      describe: 'Rate limit, in MiB/s (default: unlimited)',
+    })
+    .example(example('$0 mirror run --from kafka-1:9092', 'Copy all topics and groups from Apache Kafka'))
+    .example(
+      example("$0 mirror run --from wss://primary:7001 --topic 'orders*'", 'Keep a standby of some topics'),
+    );
+
+const promoteOptions = (command: Argv<Common>) =>
+  sourceOptions(command)
+    .option('topic', patterns('Promote only these topics'))
+    .option('timeout', {
+      ...NUMERIC,
+      nargs: 1,
+      coerce: integer('--timeout', 0),
+      describe: 'Seconds to wait for the lag to reach zero (default: 300)',
+    })
+    .option('force', {
+      type: 'boolean',
+      describe: 'Do not contact the source: abort open transactions, and lose what was not copied',
+    })
+    .option('dry-run', { type: 'boolean', describe: 'Show the result, but change nothing' })
+    .example(
+      example(
+        '$0 mirror promote --from kafka-1:9092',
+        "Finish a migration, after stopping the source's clients",
+      ),
+    )
+    .example(example('$0 mirror promote --force', 'Fail over after the loss of the source'));

@@ -1,0 +1,235 @@
+/** Runs the subcommands of `odradek mirror`, and prints their results. */
+
+import { hostname } from 'node:os';
+import { mirrorStatusOf } from '../../client/admin/mirrors.ts';
+import type { MirrorStatus } from '../../client/admin/operation-types.ts';
+import { describeMirrors, runMirror } from '../../mirror/mirror.ts';
+import { type PromotedTopic, promote as promoteTopics } from '../../mirror/promote.ts';
+import type { RemoteCluster } from '../../mirror/remote-cluster.ts';
+import { verify as verifyTopics } from '../../mirror/verify.ts';
+import { createLogger } from '../../platform/logging/logger.ts';
+import { collectMoreOften } from '../../platform/process/v8-flags.ts';
+import { printable } from '../../platform/text/printable.ts';
+import type { MirrorsDescription } from '../../protocol/messages/mirror.ts';
+import { ProgressLine } from '../backup/progress-line.ts';
+import { interruption } from '../interrupt.ts';
+import { note, say, sayJson, table } from '../output.ts';
+import { UsageError } from '../run.ts';
+import { type SourceOptions, withClusters, withTarget } from './clusters.ts';
+
+interface Options extends SourceOptions {
+  readonly json: boolean;
+  readonly name?: string | undefined;
+  readonly topic?: string[] | undefined;
+}
+
+interface RunOptions extends Options {
+  readonly excludeTopic?: string[] | undefined;
+  readonly group?: string[] | undefined;
+  readonly excludeGroup?: string[] | undefined;
+  readonly replicationFactor?: number | undefined;
+  readonly throttle?: number | undefined;
+}
+
+interface PromoteOptions extends Options {
+  readonly timeout?: number | undefined;
+  readonly force?: boolean | undefined;
+  readonly dryRun?: boolean | undefined;
+}
+
+const DEFAULT_NAME = 'default';
+const MIB = 1024 * 1024;
+const PROGRESS_MS = 10_000;
+const NEVER_COPIED =
+  'users, ACLs, quotas, broker configs, transactional ids, internal topics, and the topic configs for replication, flushing and tiered storage';
+
+/** Runs `odradek mirror run`. */
+export async function run(options: RunOptions): Promise<void> {
+  const {
+    name = DEFAULT_NAME,
+    topic = ['*'],
+    excludeTopic = [],
+    group = ['*'],
+    excludeGroup = [],
+    throttle,
+  } = options;
+  const wrong = [...topic, ...excludeTopic].find(
+    (pattern) => !/^[\w.*-]{1,249}$/.test(pattern) || pattern === '.*',
+  );
+  if (wrong !== undefined)
+    throw new UsageError(
+      `"${wrong}" is not a topic pattern: use a name in which * matches any text, and repeat the option for several`,
+    );
+  collectMoreOften();
+  const logger = createLogger({ level: 'info' });
+  let last = { atMs: performance.now(), bytes: 0, intervalMs: PROGRESS_MS / 5 };
+  const onProgress = (description: MirrorsDescription, bytes: number) => {
+    const elapsedMs = performance.now() - last.atMs;
+    if (elapsedMs < last.intervalMs) return;
+    const topics = mirrorStatusOf(description).flatMap((mirror) =>
+      mirror.topics.filter(({ state }) => state !== 'promoted'),
+    );
+    const progress = {
+      topics: topics.length,
+      stopped: topics.filter(({ state }) => state === 'stopped').length,
+      lagRecords: topics.reduce((sum, { lagRecords }) => sum + lagRecords, 0),
+      lagSeconds: Math.max(0, ...topics.map(({ lagSeconds }) => lagSeconds)),
+      mibPerSecond: Number(((Math.max(0, bytes - last.bytes) / MIB / elapsedMs) * 1000).toFixed(2)),
+    };
+    logger.info(progress, 'Mirroring');
+    last = { atMs: performance.now(), bytes, intervalMs: PROGRESS_MS };
+  };
+  await withClusters(options, (clusters) => {
+    logger.info({ source: clusters.source.address, neverCopied: NEVER_COPIED }, 'Starting the mirror');
+    // Containers can share a host name and a process id.
+    const unique = Buffer.from(clusters.target.runtime.random.bytes(4)).toString('hex');
+    return runMirror({
+      ...clusters,
+      name,
+      holder: `${hostname().slice(0, 200)}/${process.pid}/${unique}`,
+      topics: { include: topic, exclude: excludeTopic },
+      groups: { include: group, exclude: excludeGroup },
+      replicationFactor: options.replicationFactor,
+      bytesPerSecond: throttle && throttle * MIB,
+      signal: interruption(),
+      logger,
+      onProgress,
+    });
+  });
+}
+
+/** Runs `odradek mirror status`. */
+export async function status({ bootstrap, json, name }: Options): Promise<void> {
+  const mirrors = mirrorStatusOf(
+    await withTarget(bootstrap, (target) => describeMirrors(target, name ?? null)),
+  );
+  if (name !== undefined && mirrors.length === 0)
+    throw new Error(`there is no mirror "${name}"; "odradek mirror status" lists the mirrors`);
+  if (json) sayJson(mirrors);
+  else if (mirrors.length === 0) say('No mirror writes to this cluster. "odradek mirror run" starts one.');
+  else say(`${mirrors.map(statusText).join('\n\n')}\n\nNever copied: ${NEVER_COPIED}.`);
+}
+
+function statusText({ name, source, activeProcess, topics, notCopied }: MirrorStatus): string {
+  const rows = topics.map(({ name, partitions, state, lagRecords, lagSeconds }) =>
+    state === 'promoted'
+      ? [name, partitions, state, null, null]
+      : [name, partitions, state, lagRecords, lagSeconds.toFixed(1)],
+  );
+  const remarks = topics.flatMap(({ name, state, problem, warnings }) => [
+    ...(state === 'stopped'
+      ? [`${name} has stopped: ${problem}. Delete the copy to start again, or promote it with --force.`]
+      : []),
+    ...(state === 'retrying' ? [`${name} is retrying: ${problem}`] : []),
+    ...(state === 'promoting'
+      ? [`The promotion of ${name} is unfinished; run "odradek mirror promote" again.`]
+      : []),
+    ...warnings.map((warning) => `Warning for ${name}, ${warning}`),
+  ]);
+  return [
+    printable(
+      `Mirror ${name} from ${source}: ${activeProcess ? `running as ${activeProcess}` : 'not running'}`,
+    ),
+    table(['TOPIC', 'PARTITIONS', 'STATE', 'LAG', 'SECONDS'], rows),
+    ...[...remarks, ...notCopied.map((text) => `Not copied: ${text}`)].map((line) => printable(line)),
+  ].join('\n');
+}
+
+/** Runs `odradek mirror verify`. */
+export async function verify(options: Options): Promise<void> {
+  const line = new ProgressLine();
+  let compared = 0;
+  const onRecords = (count: number) => {
+    compared += count;
+    line.show(`compared ${compared} records`);
+  };
+  const results = await withClusters(options, (clusters) =>
+    verifyTopics({ ...clusters, name: options.name ?? DEFAULT_NAME, topics: options.topic, onRecords }),
+  ).finally(() => line.clear());
+  const rows = results.map((each) => [
+    each.topic,
+    each.partition,
+    each.records,
+    each.endOffset,
+    each.notCopied,
+    each.difference ?? 'equal',
+  ]);
+  if (options.json) sayJson(results);
+  else say(table(['TOPIC', 'PARTITION', 'RECORDS', 'COPIED-TO', 'NOT-COPIED', 'RESULT'], rows));
+  const failed = results.filter(({ difference }) => difference !== null).length;
+  if (failed > 0)
+    throw new Error(
+      `${failed} of ${results.length} partitions differ from the source, or could not be compared`,
+    );
+}
+
+/** Runs `odradek mirror promote`. */
+export async function promote(options: PromoteOptions): Promise<void> {
+  const { name = DEFAULT_NAME, timeout = 300, force = false, dryRun = false } = options;
+  if (!force && !options.from)
+    throw new UsageError('give the source with --from, or add --force if it is lost');
+  let notedMs = Number.NEGATIVE_INFINITY;
+  const onWaiting = (reasons: readonly string[]) => {
+    if (performance.now() - notedMs < PROGRESS_MS / 2) return;
+    notedMs = performance.now();
+    note(
+      `waiting: ${reasons.slice(0, 3).join('; ')}${reasons.length > 3 ? `; and ${reasons.length - 3} more` : ''}`,
+    );
+  };
+  const work = (target: RemoteCluster, source?: RemoteCluster) =>
+    promoteTopics({
+      target,
+      source,
+      name,
+      topics: options.topic,
+      timeoutMs: timeout * 1000,
+      isDryRun: dryRun,
+      onWaiting,
+    });
+  const result = await (force
+    ? withTarget(options.bootstrap, work)
+    : withClusters(options, ({ target, source }) => work(target, source)));
+  if (options.json) sayJson({ forced: force, dryRun, ...result });
+  else if (result.topics.length === 0) say('No topic is left to promote.');
+  else {
+    const lines = [
+      ...result.topics.flatMap((topic) => promotedLines(topic, force, dryRun)),
+      ...result.notCopied.map((text) => `Not copied: ${text}`),
+    ];
+    if (force)
+      lines.push(
+        'Groups continue at their last copied offsets, and may read records again. A transaction that spans partitions may be incomplete.',
+      );
+    if (!dryRun) lines.push('The source is not locked: keep all clients away from these topics there.');
+    say(lines.map((line) => printable(line)).join('\n'));
+  }
+  const late = force
+    ? []
+    : result.topics.filter(
+        ({ missingRecords, abortedTransactions }) => missingRecords + abortedTransactions.length > 0,
+      );
+  if (late.length > 0)
+    throw new Error(
+      `the topics are promoted, but a client has meanwhile written to ${late.map(({ name }) => name).join(', ')} on the source; stop it, and run "odradek mirror verify" to locate the records`,
+    );
+}
+
+function promotedLines(
+  { name, endOffsets, abortedTransactions, syncedMs, missingRecords, warnings }: PromotedTopic,
+  isForced: boolean,
+  isDryRun: boolean,
+): string[] {
+  const since =
+    syncedMs < 0
+      ? 'the first copy was incomplete, so any later offset'
+      : `what the source accepted after ${new Date(syncedMs).toISOString()}`;
+  return [
+    `${isDryRun ? 'Would promote' : 'Promoted'} ${name} at the offsets ${endOffsets.join(', ')}.`,
+    ...(isForced ? [`  May be lost: ${since} (last known lag: ${missingRecords} records).`] : []),
+    ...abortedTransactions.map(
+      ({ partition, firstOffset }) =>
+        `  ${isDryRun ? 'Would abort' : 'Aborted'} the open transaction at offset ${firstOffset} of partition ${partition}.`,
+    ),
+    ...warnings.map((warning) => `  Warning: ${warning}`),
+  ];
+}

@@ -1,0 +1,126 @@
+/** Connects the mirror commands to their source and their target. */
+
+import { readFileSync } from 'node:fs';
+import { Odradek } from '../../client/node.ts';
+import { addressesOf } from '../../client/options.ts';
+import { kafkaSource } from '../../mirror/kafka-source.ts';
+import { RemoteCluster } from '../../mirror/remote-cluster.ts';
+import { asError } from '../../platform/as-error.ts';
+import { withConnection } from '../connection.ts';
+import { expandHome } from '../options.ts';
+import { UsageError } from '../run.ts';
+import { textOf } from '../text-encoding.ts';
+
+export interface SourceOptions {
+  readonly bootstrap: string;
+  readonly from?: string | undefined;
+  readonly sourceTls?: boolean | undefined;
+  readonly sourceCa?: string | undefined;
+  readonly sourceCert?: string | undefined;
+  readonly sourceKey?: string | undefined;
+  readonly sourceMechanism?: string | undefined;
+  readonly sourceOneAddress?: boolean | undefined;
+}
+
+const DEFAULT_MECHANISM = 'SCRAM-SHA-256';
+const CREDENTIALS = 'ODRADEK_SOURCE_USER and ODRADEK_SOURCE_PASSWORD';
+const ADVICE: Readonly<Record<string, string>> = {
+  SASL_AUTHENTICATION_FAILED: `check --source-mechanism, ${CREDENTIALS}`,
+  UNSUPPORTED_SASL_MECHANISM: 'set --source-mechanism',
+  ILLEGAL_SASL_STATE: 'this listener does not use SASL, so unset ODRADEK_SOURCE_USER',
+  UNSUPPORTED_VERSION: 'a mirror requires Kafka 3.1 or later; use MirrorMaker 2 for older ones',
+};
+
+const remoteOf = (client: Odradek, bootstrap: string) =>
+  new RemoteCluster(addressesOf(bootstrap, []), client.attach({ closed: true, close() {} }).runtime);
+
+/** Runs `work` with the target. */
+export function withTarget<T>(bootstrap: string, work: (target: RemoteCluster) => Promise<T>): Promise<T> {
+  return withConnection(bootstrap, ({ client }) => {
+    const target = remoteOf(client, bootstrap);
+    return work(target).finally(() => target.close());
+  });
+}
+
+/** Runs `work` with both clusters, after checking that the source responds. */
+export function withClusters<T>(
+  options: SourceOptions,
+  work: (clusters: { source: RemoteCluster; target: RemoteCluster }) => Promise<T>,
+): Promise<T> {
+  const { from, sourceMechanism, sourceOneAddress: oneAddress = false } = options;
+  if (!from) throw new UsageError('--from is required: host:port for Kafka, or ws://host:port for Odradek');
+  const addresses = from.split(',').map((address) => address.trim());
+  const isOdradek = addresses.every((address) => /^wss?:\/\/[^@]+$/.test(address));
+  if (
+    !isOdradek &&
+    !addresses.every((address) => /^[^/@\s]+:\d+$/.test(address) && URL.canParse(`kafka://${address}`))
+  )
+    throw new UsageError(
+      '--from must list either host:port (Kafka) or ws://host:port (Odradek), separated by commas',
+    );
+  const { ODRADEK_SOURCE_USER: username, ODRADEK_SOURCE_PASSWORD: password } = process.env;
+  const user = username && password ? { username, password } : undefined;
+  if (!user && (username || password || sourceMechanism))
+    throw new UsageError(`SASL requires both ${CREDENTIALS}`);
+  const mechanism = sourceMechanism ?? DEFAULT_MECHANISM;
+  const tls = tlsOf(options);
+  if (isOdradek && mechanism !== DEFAULT_MECHANISM)
+    throw new UsageError(`a ws:// or wss:// source uses ${DEFAULT_MECHANISM}`);
+  if (isOdradek && tls && /(^|,)\s*ws:/.test(from))
+    throw new UsageError('with TLS, --from must begin with wss://');
+  if (!isOdradek && oneAddress)
+    throw new UsageError('--source-one-address requires a ws:// or wss:// source');
+  return withTarget(options.bootstrap, async (target) => {
+    const client = isOdradek
+      ? new Odradek({
+          bootstrap: from,
+          clientId: 'odradek-mirror',
+          oneAddress,
+          tls,
+          ...(user && { sasl: user }),
+        })
+      : undefined;
+    const source = client
+      ? remoteOf(client, from)
+      : kafkaSource(addresses, { tls, sasl: user && { ...user, mechanism } }, target.runtime);
+    try {
+      await source.refresh().catch((cause: unknown) => {
+        const { code = '', message } = asError(cause) as Error & { code?: string };
+        const advice =
+          ADVICE[code] ??
+          `check --from, and whether the source requires TLS (--source-tls, --source-ca) or SASL (${CREDENTIALS})`;
+        // `withConnection` would add advice about the target's credentials to this phrase.
+        throw new Error(
+          `cannot read the source (${message.replace('listener requires', 'source requires')}); ${advice}`,
+          { cause },
+        );
+      });
+      return await work({ source, target });
+    } finally {
+      source.close();
+      await client?.close();
+    }
+  });
+}
+
+function tlsOf({
+  sourceTls,
+  sourceCa: ca,
+  sourceCert: cert,
+  sourceKey: key,
+}: SourceOptions): Record<string, string> | undefined {
+  const files = Object.entries({ ca, cert, key }).flatMap(([name, file]) =>
+    file === undefined ? [] : [[name, readPem(name, file)]],
+  );
+  return sourceTls || files.length > 0 ? Object.fromEntries(files) : undefined;
+}
+
+function readPem(name: string, file: string): string {
+  try {
+    const text = textOf(readFileSync(expandHome(file))).replace(/\r\n?/g, '\n');
+    if (!text.includes('-----BEGIN ')) throw new Error('it is not a PEM file');
+    return text;
+  } catch (error) {
+    throw new UsageError(`cannot read --source-${name} ${file}: ${asError(error).message}`);
+  }
+}

@@ -1,0 +1,55 @@
+/** Reads the status of the mirrors that write to the cluster. */
+
+import {
+  DescribeMirrors,
+  isLeased,
+  lagSecondsOf,
+  MIRROR_STATE,
+  type MirroredTopic,
+  type MirrorsDescription,
+} from '../../protocol/messages/mirror.ts';
+import type { AdminCalls } from './calls.ts';
+import type { MirroredTopicStatus, MirrorStatus } from './operation-types.ts';
+
+export async function describeMirrors(calls: AdminCalls): Promise<MirrorStatus[]> {
+  return mirrorStatusOf(
+    await calls.retry((attempt) => calls.cluster.sendAny(DescribeMirrors, { mirror: null }, attempt)),
+  );
+}
+
+/** Converts a response. It omits the mirrors that have neither topics nor a process. */
+export function mirrorStatusOf({ mirrors, topics, nowMs }: MirrorsDescription): MirrorStatus[] {
+  return mirrors
+    .map((mirror) => ({
+      name: mirror.name,
+      source: mirror.source,
+      activeProcess: isLeased(mirror, nowMs) ? mirror.holder : null,
+      notCopied: mirror.notes,
+      topics: topics
+        .filter((topic) => topic.mirror === mirror.name)
+        .map((topic) => topicStatusOf(topic, nowMs)),
+    }))
+    .filter(({ activeProcess, topics }) => activeProcess !== null || topics.length > 0);
+}
+
+function topicStatusOf(topic: MirroredTopic, nowMs: number): MirroredTopicStatus {
+  const { name, partitions, state, lagRecords, problem, warnings } = topic;
+  if (state === MIRROR_STATE.promoted)
+    return { name, partitions, state: 'promoted', lagRecords: 0, lagSeconds: 0, problem: null, warnings };
+  return {
+    name,
+    partitions,
+    state: stateOf(topic),
+    lagRecords,
+    lagSeconds: lagSecondsOf(topic, nowMs),
+    problem: problem || null,
+    warnings,
+  };
+}
+
+function stateOf({ state, problem, syncedMs }: MirroredTopic): MirroredTopicStatus['state'] {
+  if (state === MIRROR_STATE.promoting) return 'promoting';
+  if (state === MIRROR_STATE.stopped) return 'stopped';
+  if (problem !== '') return 'retrying';
+  return syncedMs < 0 ? 'copying' : 'mirroring';
+}

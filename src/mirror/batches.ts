@@ -1,0 +1,143 @@
+/**
+ * Turns fetched batches into those of the copy, without decompressing them. Pure: no I/O.
+ *
+ * Transactional batches and their markers get a producer id that the target never issues, and other batches lose
+ * their producer. Empty batches cover the offsets that compaction has removed, because a log has no gaps.
+ */
+
+import { addView } from '../backup/restore/partition-copy.ts';
+import { BatchPacker } from '../log/compaction/batch-packer.ts';
+import { readInt16, readInt64, writeInt16 } from '../protocol/bytes.ts';
+import type { CopiedLog } from '../protocol/messages/mirror.ts';
+import { mirroredProducerId } from '../protocol/producer-id-ranges.ts';
+import {
+  ATTRIBUTE,
+  FIELD,
+  lastOffsetOf,
+  RECORD_BATCH_HEADER_BYTES,
+  RECORD_BATCH_MAGIC,
+  type RecordBatchHeader,
+  readBatchHeader,
+  stampBatch,
+  stampProducer,
+  verifyBatch,
+} from '../protocol/record-batch.ts';
+import { RecordCursor } from '../protocol/record-cursor.ts';
+import { encodeMarker } from '../protocol/transaction-marker.ts';
+
+/** The source's log can no longer be continued in the copy, so the topic stops. */
+export class Diverged extends Error {
+  override readonly name = 'Diverged';
+}
+
+/** Consecutive batches for one append, all from the same leader epoch of the source. */
+export interface Chunk {
+  readonly records: Uint8Array[];
+  endOffset: number;
+  leaderEpoch: number;
+  /** True if compaction has removed records from these offsets. */
+  isCompacted: boolean;
+}
+
+const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
+/** A chunk ends at the first batch that starts this far on, which keeps it below `RESTORE_OFFSETS_MAX`. */
+const SPAN_MAX = 2 ** 31 - 1;
+
+/** Yields the complete batches of a fetch, with verified checksums. @throws RecordBatchError, Diverged */
+export function* batchesOf(
+  runs: readonly Uint8Array[],
+): Generator<{ batch: Uint8Array; header: RecordBatchHeader }> {
+  for (const run of runs)
+    for (let at = 0; at + FIELD.magic < run.length; ) {
+      const magic = run[at + FIELD.magic] as number;
+      if (magic < RECORD_BATCH_MAGIC)
+        throw new Diverged(
+          `offset ${readInt64(run, at)} has the message format v${magic} of Kafka 0.10 or older; copy this topic with MirrorMaker 2`,
+        );
+      // Kafka truncates the last batch at the size limit of the fetch.
+      if (at + RECORD_BATCH_HEADER_BYTES > run.length || at + readBatchHeader(run, at).sizeBytes > run.length)
+        return;
+      const header = verifyBatch(run, at);
+      yield { batch: run.subarray(at, at + header.sizeBytes), header };
+      at += header.sizeBytes;
+    }
+}
+
+/**
+ * Returns the next append of a copy that ends at `fromOffset`, and modifies the batches in place. If the first
+ * batch starts before that offset, its compressor must be loaded.
+ */
+export function chunkOf(runs: readonly Uint8Array[], fromOffset: number): Chunk {
+  const chunk: Chunk = { records: [], endOffset: fromOffset, leaderEpoch: -1, isCompacted: false };
+  for (const { batch, header } of batchesOf(runs)) {
+    const { baseOffset, partitionLeaderEpoch, recordCount } = header;
+    const endOffset = lastOffsetOf(header) + 1;
+    if (endOffset <= chunk.endOffset) continue;
+    if (chunk.records.length > 0 && partitionLeaderEpoch !== chunk.leaderEpoch) break;
+    chunk.leaderEpoch = partitionLeaderEpoch;
+    chunk.isCompacted ||= baseOffset > chunk.endOffset || recordCount < endOffset - baseOffset;
+    cover(chunk, Math.min(baseOffset, fromOffset + SPAN_MAX));
+    if (baseOffset >= fromOffset + SPAN_MAX) break;
+    // An empty batch only preserves the state of its producer. It must not open a transaction in the copy.
+    if (recordCount === 0) cover(chunk, endOffset);
+    else if (baseOffset < chunk.endOffset) addRest(chunk, batch, header);
+    else {
+      if (header.producerId >= 0) setProducer(batch, header);
+      addView(chunk.records, batch);
+      chunk.endOffset = endOffset;
+    }
+  }
+  return chunk;
+}
+
+/**
+ * Returns an append that stands in for offsets which the source has deleted. They may include the markers of the
+ * copy's open transactions, so it ends those. A transaction that continues after the gap begins again there.
+ */
+export function gapChunk({ endOffset, openTransactions }: CopiedLog, toOffset: number): Chunk {
+  if (openTransactions.length > toOffset - endOffset)
+    throw new Diverged(
+      `the source deleted the offsets from ${endOffset} on before they were copied, and with them the outcome of a transaction`,
+    );
+  const chunk: Chunk = { records: [], endOffset, leaderEpoch: -1, isCompacted: false };
+  for (const { producerId, producerEpoch } of openTransactions) {
+    const marker = encodeMarker({ producerId, producerEpoch, isCommit: false, coordinatorEpoch: 0 }, 0);
+    stampBatch(marker, 0, chunk.endOffset++, -1);
+    chunk.records.push(marker);
+  }
+  cover(chunk, Math.min(toOffset, endOffset + SPAN_MAX));
+  return chunk;
+}
+
+function cover(chunk: Chunk, endOffset: number): void {
+  if (endOffset <= chunk.endOffset) return;
+  new BatchPacker(chunk.endOffset, RECORD_BATCH_HEADER_BYTES, (empty) => chunk.records.push(empty)).coverTo(
+    endOffset,
+  );
+  chunk.endOffset = endOffset;
+}
+
+/** Adds the part of a batch that the copy lacks. The log start, or the end of the copy, can be inside a batch. */
+function addRest(chunk: Chunk, batch: Uint8Array, header: RecordBatchHeader): void {
+  const packer = new BatchPacker(chunk.endOffset, 64 * 1024, (packed) => {
+    if (readBatchHeader(packed).recordCount > 0) setProducer(packed, header);
+    chunk.records.push(packed);
+  });
+  for (const cursor = new RecordCursor(batch, header); cursor.next(); )
+    if (cursor.offset >= chunk.endOffset) packer.add(cursor, -1);
+  chunk.endOffset = lastOffsetOf(header) + 1;
+  packer.coverTo(chunk.endOffset);
+}
+
+function setProducer(
+  batch: Uint8Array,
+  { attributes, producerId, producerEpoch, baseSequence }: RecordBatchHeader,
+): void {
+  const transactional = attributes & ATTRIBUTE.transactional;
+  writeInt16(batch, FIELD.attributes, readInt16(batch, FIELD.attributes) | transactional);
+  stampProducer(
+    batch,
+    0,
+    transactional ? { producerId: mirroredProducerId(producerId), producerEpoch, baseSequence } : NO_PRODUCER,
+  );
+}

@@ -1,0 +1,216 @@
+/** Reads the offsets of the source's consumer groups and share groups, and writes them to the target. */
+
+import { inRequests } from '../backup/restore/target.ts';
+import { addTo } from '../client/grouping.ts';
+import { CONFIG_SOURCE } from '../metadata/topic-config.ts';
+import { asError } from '../platform/as-error.ts';
+import { ERROR_CODE, errorFor } from '../protocol/errors.ts';
+import { DescribeConfigs } from '../protocol/messages/describe-configs.ts';
+import { DescribeShareGroupOffsets } from '../protocol/messages/describe-share-group-offsets.ts';
+import { IncrementalAlterConfigs } from '../protocol/messages/incremental-alter-configs.ts';
+import { ListGroups } from '../protocol/messages/list-groups.ts';
+import { type MirroredOffsets, type MirroredTopic, MirrorPositions } from '../protocol/messages/mirror.ts';
+import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
+import type { Link } from './partition-copy.ts';
+import { type RemoteCluster, succeeded } from './remote-cluster.ts';
+import { isSelected, type Patterns } from './topics.ts';
+
+/** The offsets of one group in one topic. `topicId` is that of the copy. */
+export interface GroupOffsets extends MirroredOffsets {
+  /** True if the group has members on the source. */
+  readonly isActive: boolean;
+}
+
+export interface SourceOffsets {
+  readonly offsets: GroupOffsets[];
+  /** Describes the groups that could not be read. */
+  readonly problems: string[];
+}
+
+interface Listed {
+  readonly groupId: string;
+  readonly isShare: boolean;
+  readonly isActive: boolean;
+}
+
+const GROUP_RESOURCE = 32;
+/** With `inRequests`, this weight puts 50 groups into a request. */
+const groupWeight = () => 10;
+/** Kafka's AlterConfigOp.OpType. */
+const [SET, DELETE] = [0, 1];
+
+/** Reads the offsets in `topics`. With `requireStable`, offsets in an open transaction are a problem (KIP-447). */
+export async function readOffsets(
+  source: RemoteCluster,
+  patterns: Patterns,
+  topics: readonly MirroredTopic[],
+  requireStable = false,
+): Promise<SourceOffsets> {
+  const result: SourceOffsets = { offsets: [], problems: [] };
+  if (topics.length === 0 || patterns.exclude.includes('*')) return result;
+  const current = topics.filter(
+    ({ name, sourceTopicId }) => source.topics.get(name)?.topicId === sourceTopicId,
+  );
+  const byId = new Map(current.map((topic) => [topic.sourceTopicId, topic]));
+  const byName = new Map(current.map((topic) => [topic.name, topic]));
+  const read = async (nodeId: number, groups: readonly Listed[]) => {
+    for (const { groupId, errorCode, topics } of await fetchOffsets(source, nodeId, groups, requireStable)) {
+      const listed = groups.find((each) => each.groupId === groupId);
+      const codes = errorCode === ERROR_CODE.GROUP_ID_NOT_FOUND ? [] : [errorCode];
+      for (const { name = '', topicId, partitions: all } of topics) {
+        const topic = byId.get(topicId) ?? byName.get(name);
+        if (!topic || !listed) continue;
+        codes.push(...all.map((each) => each.errorCode));
+        const partitions = all
+          .filter((each) => each.errorCode === ERROR_CODE.NONE && each.committedOffset >= 0)
+          .map((each) => ({
+            partition: each.partitionIndex,
+            offset: each.committedOffset,
+            metadata: each.metadata ?? '',
+          }))
+          .sort((a, b) => a.partition - b.partition);
+        result.offsets.push({ ...listed, topicId: topic.topicId, partitions });
+      }
+      const failed = codes.find((code) => code !== ERROR_CODE.NONE);
+      if (failed) result.problems.push(`group ${groupId}: ${errorFor(failed).message}`);
+    }
+  };
+  // Each broker lists the groups that it coordinates. In Odradek, only one broker is a coordinator.
+  let coordinators = 0;
+  const readBroker = async (nodeId: number) => {
+    const response = await source.send(nodeId, ListGroups, { statesFilter: [], typesFilter: [] }, 'groups');
+    if (response.errorCode === ERROR_CODE.NOT_COORDINATOR) return;
+    const kinds = new Map<boolean, Listed[]>();
+    for (const { groupId, groupType, groupState } of succeeded(response).groups) {
+      const isShare = groupType.toLowerCase() === 'share';
+      if (isSelected(patterns, groupId))
+        addTo(kinds, isShare, { groupId, isShare, isActive: !/^(empty|dead)$/i.test(groupState) });
+    }
+    coordinators++;
+    for (const groups of kinds.values())
+      for (const some of inRequests(groups, groupWeight)) await read(nodeId, some);
+  };
+  await Promise.all(
+    source.nodeIds.map((nodeId) =>
+      readBroker(nodeId).catch((error: unknown) =>
+        result.problems.push(`groups of broker ${nodeId}: ${asError(error).message}`),
+      ),
+    ),
+  );
+  const isOffline = source.topics.get('__consumer_offsets')?.partitions.some(({ leaderId }) => leaderId < 0);
+  if (isOffline || (coordinators === 0 && result.problems.length === 0))
+    result.problems.push('groups: a coordinator of the source is unavailable');
+  result.offsets.sort((a, b) => (`${a.topicId} ${a.groupId}` < `${b.topicId} ${b.groupId}` ? -1 : 1));
+  return result;
+}
+
+/** Returns the offsets of groups that are all of one kind. A share group's is that of its oldest unfinished record. */
+async function fetchOffsets(
+  source: RemoteCluster,
+  nodeId: number,
+  listed: readonly Listed[],
+  requireStable: boolean,
+) {
+  const groups = listed.map(({ groupId }) => ({ groupId, memberId: null, memberEpoch: -1, topics: null }));
+  if (!listed[0]?.isShare)
+    return (await source.send(nodeId, OffsetFetch, { groups, requireStable }, 'groups')).groups;
+  const response = await source.send(nodeId, DescribeShareGroupOffsets, { groups }, 'groups');
+  return response.groups.map((group) => ({
+    ...group,
+    topics: group.topics.map(({ topicName: name, topicId, partitions }) => ({
+      name,
+      topicId,
+      partitions: partitions.map((each) => ({ ...each, committedOffset: each.startOffset, metadata: '' })),
+    })),
+  }));
+}
+
+/**
+ * Commits offsets on the target, none past the end of its copy, and describes the groups that it rejects.
+ * @param endOf returns the end of a partition's copy, or -1 if it is unknown
+ */
+export async function writeOffsets(
+  { target, mirror, epoch }: Link,
+  all: readonly GroupOffsets[],
+  endOf: (topicId: string, partition: number) => number,
+): Promise<string[]> {
+  const clamped = all
+    .map(({ groupId, isShare, topicId, partitions }) => ({
+      groupId,
+      isShare,
+      topicId,
+      partitions: partitions
+        .map((each) => ({ ...each, offset: Math.min(each.offset, endOf(topicId, each.partition)) }))
+        .filter(({ offset }) => offset >= 0),
+    }))
+    .filter(({ partitions }) => partitions.length > 0);
+  const problems = new Set<string>();
+  const weightOf = ({ partitions }: MirroredOffsets) =>
+    partitions.reduce((sum, { metadata }) => sum + 1 + metadata.length / 512, 0);
+  for (const offsets of inRequests(clamped, weightOf)) {
+    const { groups } = await target.sendAny(MirrorPositions, { mirror, epoch, sourceEpochs: [], offsets });
+    for (const { name, errorMessage } of groups) problems.add(`group ${name}: ${errorMessage}`);
+  }
+  return [...problems];
+}
+
+/** Copies the configs of share groups, such as the retry policies of queues, and describes the failures. */
+export async function copyGroupConfigs(
+  { source, target }: Link,
+  offsets: readonly GroupOffsets[],
+): Promise<string[]> {
+  const problems: string[] = [];
+  const note = ({
+    resourceName,
+    errorCode,
+    errorMessage,
+  }: {
+    resourceName: string;
+    errorCode: number;
+    errorMessage: string | null;
+  }) => {
+    if (errorCode !== ERROR_CODE.NONE)
+      problems.push(`configs of group ${resourceName}: ${errorFor(errorCode, errorMessage).message}`);
+    return errorCode === ERROR_CODE.NONE;
+  };
+  const describe = async (cluster: RemoteCluster, groupIds: readonly string[]) => {
+    const resources = groupIds.map((resourceName) => ({
+      resourceType: GROUP_RESOURCE,
+      resourceName,
+      configurationKeys: null,
+    }));
+    const { results } = await cluster.sendAny(DescribeConfigs, {
+      resources,
+      includeSynonyms: false,
+      includeDocumentation: false,
+    });
+    return new Map(
+      results
+        .filter(note)
+        .map(({ resourceName, configs }) => [
+          resourceName,
+          new Map(
+            configs.map(({ name, value, configSource }) => [
+              name,
+              configSource === CONFIG_SOURCE.group ? value : null,
+            ]),
+          ),
+        ]),
+    );
+  };
+  const shareGroups = new Set(offsets.filter(({ isShare }) => isShare).map(({ groupId }) => groupId));
+  for (const groupIds of inRequests(shareGroups, groupWeight)) {
+    const [wanted, present] = await Promise.all([describe(source, groupIds), describe(target, groupIds)]);
+    const resources = [...present].flatMap(([resourceName, own]) => {
+      const configs = [...(wanted.get(resourceName) ?? [])]
+        .filter(([name, value]) => value !== (own.get(name) ?? null))
+        .map(([name, value]) => ({ name, value, configOperation: value === null ? DELETE : SET }));
+      return configs.length > 0 ? { resourceType: GROUP_RESOURCE, resourceName, configs } : [];
+    });
+    if (resources.length > 0)
+      (await target.sendAny(IncrementalAlterConfigs, { resources, validateOnly: false })).responses.forEach(
+        note,
+      );
+  }
+  return problems;
+}
