@@ -49,14 +49,14 @@ export class SimCluster {
   readonly #overrides: Partial<NodeConfigInput>;
 
   /** @param nodes The number of nodes. The first three are voters. */
-  constructor(world: SimWorld, nodes: number, overrides: Partial<NodeConfigInput> = {}) {
+  constructor(world: SimWorld, nodes: number, overrides: Partial<NodeConfigInput> = {}, hostPrefix = 'n') {
     this.world = world;
     this.objectStore = new SimObjectStore(world, 'tier');
     this.objectStores = [this.objectStore];
     this.#overrides = overrides;
     this.nodes = Array.from({ length: nodes }, (_, index) => ({
       id: index + 1,
-      machine: world.node(`n${index + 1}`),
+      machine: world.node(`${hostPrefix}${index + 1}`),
       node: undefined,
       config: {},
     }));

@@ -5,6 +5,7 @@ import { aFollower, aLeader, anyNode, theController, VOTERS } from '../faults/ta
 import { BACKUPS } from './backups.ts';
 import { anyPlan } from './features.ts';
 import { FOCUSED } from './focused.ts';
+import { MIRRORS } from './mirrors.ts';
 import { PLAN_MS, type Plan, planArbitrary } from './plan.ts';
 import { QUEUES } from './queues.ts';
 import { RACES } from './races.ts';
@@ -276,6 +277,7 @@ export const SCENARIOS = {
   ...FOCUSED,
   ...RACES,
   ...BACKUPS,
+  ...MIRRORS,
   ...STREAMS,
   ...QUEUES,
   ...SUBSCRIPTIONS,

@@ -12,6 +12,7 @@ import { eventOrder, eventTime } from './event-time/index.ts';
 import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
 import { lookups } from './lookups.ts';
+import { MIRROR_WORKLOADS } from './mirrors/index.ts';
 import { QUEUE_WORKLOADS } from './queues/index.ts';
 import type { Recorder } from './recorder.ts';
 import { staleMembers } from './stale-member.ts';
@@ -108,6 +109,7 @@ export class Workloads {
       journalDrill,
       backups,
       restores,
+      ...MIRROR_WORKLOADS,
       streamProcessing,
       eventTime,
       eventOrder,

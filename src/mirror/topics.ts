@@ -21,7 +21,7 @@ import type { RemoteTopic } from './remote-cluster.ts';
 export const SCHEMAS_TOPIC = '_schemas';
 
 export type Patterns = MirrorDescription['topicPatterns'];
-type Described = DescribeConfigsResponse['results'][number];
+type Described = DescribeConfigsResponse['results'][number]['configs'][number];
 type Wanted = RequestOf<typeof MirrorTopics>['topics'][number];
 
 const TOPIC_RESOURCE = 2;
@@ -57,7 +57,7 @@ export function isSelectedTopic({ include, exclude }: Patterns, name: string): b
 }
 
 /** Returns the configs of a copy, with null for those that it must not set, and the ones that cannot be copied. */
-export function configsOf(described: Described['configs']): {
+export function configsOf(described: readonly Pick<Described, 'name' | 'value' | 'configSource'>[]): {
   configs: Wanted['configs'];
   omitted: string[];
 } {

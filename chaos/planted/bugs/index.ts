@@ -8,6 +8,7 @@ import { GROUP_BUGS } from './groups.ts';
 import { JOURNAL_BUGS } from './journal.ts';
 import { LOGIN_BUGS } from './logins.ts';
 import { LOOKUP_BUGS } from './lookups.ts';
+import { MIRROR_BUGS } from './mirrors.ts';
 import { QUEUE_BUGS } from './queues.ts';
 import { QUORUM_BUGS } from './quorum.ts';
 import { QUORUM_RECOVERY_BUGS } from './quorum-recovery.ts';
@@ -35,6 +36,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...LOGIN_BUGS,
   ...CLIENT_BUGS,
   ...BACKUP_BUGS,
+  ...MIRROR_BUGS,
   ...QUEUE_BUGS,
   ...TRACKED_JOB_BUGS,
   ...SUBSCRIPTION_BUGS,

@@ -1,0 +1,111 @@
+import { expect, test } from 'vitest';
+import { sampleMirrors } from '../../src/controller/controller-events.ts';
+import { between } from './support.ts';
+
+test(
+  'follows new topics, partitions and configs, and lists what it cannot copy',
+  between(async ({ source, target, start, sleep, mirror }) => {
+    await target.admin.createTopic({ name: 'taken' });
+    await source.admin.alterConfigs({ topic: 't' }, { 'segment.ms': 5_000, flush: 'os' });
+    await start({
+      topics: { include: ['t*', 'typo'], exclude: ['*.tmp'] },
+      groups: { include: ['*'], exclude: ['test-*'] },
+    });
+    expect(target.image().topicByName('t')?.config).toMatchObject({ segmentMs: 5_000, flush: 'sync' });
+    for (const name of ['t2', 't.tmp', 'taken', 'unselected']) await source.admin.createTopic({ name });
+    await source.admin.createPartitions('t', 2);
+    await source.producer.send({ topic: 't', partition: 1, value: 'a' });
+    await source.admin.alterConfigs({ topic: 't' }, { 'segment.ms': null, 'retention.ms': 99_000 });
+    for (const group of ['g', 'test-g']) await source.commit(group, 't', 0);
+    const { index } = source.image();
+    await sleep(4_000);
+    expect(source.image().index).toBe(index);
+    expect(await mirror()).toMatchObject({
+      topics: [{ name: 't', partitions: 2, state: 'mirroring', lagRecords: 0 }, { name: 't2' }],
+      notCopied: [
+        'topic taken: the target has another topic of this name; delete or exclude it',
+        'topic typo: the source lists no such topic',
+      ],
+    });
+    expect(await target.read('t', 'read_committed', 1)).toMatchObject([{ value: 'a' }]);
+    expect([...target.image().groups.keys()]).toEqual(['g']);
+    const configs = target.image().topicByName('t')?.configs;
+    expect([configs?.get('segment.ms'), configs?.get('retention.ms')]).toEqual([undefined, '99000']);
+  }),
+);
+
+test(
+  'a topic is read-only and has no retention until its promotion',
+  between(async ({ source, target, start, promote }) => {
+    await source.write('t', 'a');
+    await (await start()).stop();
+    await expect(target.write('t', 'b')).rejects.toThrow('odradek mirror promote');
+    await expect(target.admin.createPartitions('t', 2)).rejects.toThrow('read-only mirror');
+    await expect(target.admin.deleteRecords([{ topic: 't', partition: 0, offset: 1 }])).rejects.toMatchObject(
+      { code: 'POLICY_VIOLATION' },
+    );
+    expect(target.image().topicByName('t')?.config.retentionMs).toBe(-1);
+    // The promotion itself copies the last offsets and configs.
+    await source.commit('g', 't', 1);
+    await source.admin.alterConfigs({ topic: 't' }, { 'retention.ms': 99_000 });
+    await promote();
+    await target.write('t', 'b');
+    expect(await target.lines('t')).toEqual(['0:a', '1:b']);
+    expect(await target.offsetOf('g')).toBe(1);
+    expect(target.image().topicByName('t')?.config.retentionMs).toBe(99_000);
+    expect([...target.image().topicOrigins.values()]).toMatchObject([
+      { origins: [{ topicId: source.image().topicIds.get('t'), endOffsets: [1] }] },
+    ]);
+    expect((await promote()).topics).toEqual([]);
+  }),
+);
+
+test(
+  'a promotion waits for the lag, for new topics and for active groups',
+  between(async ({ source, start, promote }) => {
+    await (await start()).stop();
+    await source.admin.createTopic({ name: 'new' });
+    for (const topic of ['t', 'new']) await source.write(topic, 'a');
+    await source.commit('g', 't', 0);
+    const consumer = source.client.consumer({ group: 'g', autoCommit: false });
+    consumer.subscribe('t');
+    await consumer.poll(10_000);
+    await expect(promote()).rejects.toThrow(
+      /new-0 has a lag of 1, and no mirror process runs; t-0 has a lag.*the group g still has members/,
+    );
+  }),
+);
+
+test(
+  'a throttled copy reports its lag, which keeps growing without a process',
+  between(async ({ source, target, start, sleep, status }) => {
+    for (let n = 0; n < 20; n++) await source.write('t', 'x'.repeat(5_000));
+    const { kill } = await start({ bytesPerSecond: 20_000 });
+    expect(await status('t')).toMatchObject({
+      state: 'copying',
+      lagRecords: expect.toSatisfy((lag) => lag > 10 && lag < 20),
+    });
+    await sleep(9_000);
+    expect(await status('t')).toMatchObject({ state: 'mirroring', lagRecords: 0 });
+    kill();
+    await sleep(20_000);
+    const samples = new Map<string, number>();
+    sampleMirrors(
+      target.image(),
+      target.machine.machine.platform.clock.wallMs(),
+      ({ name }, value, ...labels) => samples.set(`${name} ${labels}`, value),
+    );
+    expect(samples.get('odradek_mirror_lag_seconds default,t')).toBeCloseTo(21, -0.5);
+    expect(samples.get('odradek_mirror_lag_records default,t')).toBe(0);
+  }),
+);
+
+test(
+  'requires feature level 16',
+  between(
+    async ({ start }) => {
+      await expect(start()).rejects.toThrow('requires feature level 16');
+    },
+    { target: { catalogueVersion: 15 } },
+  ),
+);

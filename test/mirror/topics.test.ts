@@ -1,0 +1,46 @@
+import * as fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { CONFIG_SOURCE } from '../../src/metadata/topic-config.ts';
+import { configsOf, isSelectedTopic, matches } from '../../src/mirror/topics.ts';
+
+test('a pattern matches what its regular expression does', () => {
+  fc.assert(
+    fc.property(fc.stringMatching(/^[ab*]{0,5}$/), fc.stringMatching(/^[ab]{0,5}$/), (pattern, name) => {
+      expect(matches(pattern, name)).toBe(new RegExp(`^${pattern.replaceAll('*', '.*')}$`).test(name));
+    }),
+    { numRuns: 500 },
+  );
+});
+
+test('names with two underscores must be asked for, and schemas must be excluded', () => {
+  const selected = (include: string[], exclude: string[] = []) =>
+    ['a', '__b', '_schemas'].filter((name) => isSelectedTopic({ include, exclude }, name));
+  expect(selected(['*'])).toEqual(['a', '_schemas']);
+  expect(selected(['__*'])).toEqual(['__b', '_schemas']);
+  expect(selected(['a'], ['_*'])).toEqual(['a']);
+});
+
+test("a copy gets the defaults of the source's brokers, and unknown configs are listed", () => {
+  const config = (name: string, value: string, source: keyof typeof CONFIG_SOURCE) => ({
+    name,
+    value,
+    configSource: CONFIG_SOURCE[source],
+  });
+  expect(
+    configsOf([
+      config('retention.bytes', '-1', 'default'),
+      config('segment.ms', '1000', 'staticBroker'),
+      config('segment.bytes', '1073741824', 'default'),
+      config('min.insync.replicas', '3', 'topic'),
+      config('vendor.set', 'x', 'topic'),
+      config('vendor.default', 'x', 'default'),
+    ]),
+  ).toEqual({
+    configs: [
+      { name: 'retention.bytes', value: '-1' },
+      { name: 'segment.bytes', value: null },
+      { name: 'segment.ms', value: '1000' },
+    ],
+    omitted: ['vendor.set=x'],
+  });
+});
