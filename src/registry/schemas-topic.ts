@@ -226,8 +226,11 @@ export class SchemasTopic {
 
   async #read(consumer: Consumer<string, string>): Promise<void> {
     try {
+      const topicId = consumer.topicId(PARTITION);
       while (this.#reading === consumer) {
         await this.#poll(consumer);
+        // The consumer follows a recreated topic, in which the same ids can mean other schemas.
+        if (consumer.topicId(PARTITION) !== topicId) throw new Error('the topic was recreated');
         this.#nextOffset = await consumer.position(PARTITION);
         for (const { offset, resolve } of this.#waiters) if (offset <= this.#nextOffset) resolve();
         this.#waiters = this.#waiters.filter(({ offset }) => offset > this.#nextOffset);
