@@ -63,10 +63,10 @@ groups:
         annotations:
           summary: 'The mirrored topic {{ $labels.topic }} is more than a minute behind its source'
       - alert: OdradekMirrorStopped
-        expr: max by (mirror, topic) (odradek_mirror_topic_problems{kind="stopped"}) > 0
+        expr: max by (mirror, topic) (odradek_mirror_topic_problems{kind="stopped"}) > 0 or max by (mirror) (odradek_mirror_not_copied{kind="topic"}) > 0
         for: 1m
         annotations:
-          summary: 'The mirror no longer copies {{ $labels.topic }}; "odradek mirror status" shows the cause'
+          summary: 'The mirror {{ $labels.mirror }} does not copy a selected topic; "odradek mirror status" shows the cause'
       - alert: OdradekQueueStalled
         expr: max by (group) (odradek_share_oldest_record_age_seconds) > 900
         for: 5m

@@ -2,7 +2,7 @@ import { isLost, type MetadataImage, NO_LEADER } from '../metadata/image.ts';
 import { PartitionLogAggregator } from '../platform/logging/partition-log-aggregator.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { Counter, Logger, Meter, Sample } from '../platform/ports.ts';
-import { lagSecondsOf, MIRROR_STATE } from '../protocol/messages/mirror.ts';
+import { isTopicNote, lagSecondsOf, MIRROR_STATE } from '../protocol/messages/mirror.ts';
 import type { Draft } from './draft.ts';
 import { CONTROLLER_METRICS as M } from './metrics.ts';
 import {
@@ -118,7 +118,11 @@ export function sampleCluster(image: MetadataImage, pendingRequests: number, sam
 
 /** Reports the mirrors. The cluster does so, because a mirror process that is down cannot report its lag. */
 export function sampleMirrors(image: MetadataImage, wallMs: number, sample: Sample): void {
-  for (const { name, notes } of image.mirrors.values()) sample(M.mirrorNotes, notes.length, name);
+  for (const { name, notes } of image.mirrors.values()) {
+    const topics = notes.filter(isTopicNote).length;
+    sample(M.mirrorNotes, topics, name, 'topic');
+    sample(M.mirrorNotes, notes.length - topics, name, 'other');
+  }
   for (const topic of image.mirrorTopics.values()) {
     if (topic.state === MIRROR_STATE.promoted) continue;
     const labels = [topic.mirror, image.topics.get(topic.topicId)?.name ?? ''];

@@ -77,8 +77,8 @@ export const CONTROLLER_METRICS = {
   mirrorNotes: {
     name: 'odradek_mirror_not_copied',
     type: 'gauge',
-    labels: ['mirror'],
-    help: 'Selected topics, configs and groups that a mirror cannot copy at present. Reported by the active controller',
+    labels: ['mirror', 'kind'],
+    help: 'Selected topics (`topic`), and configs or groups (`other`), that a mirror cannot copy at present. Reported by the active controller',
     worry: 'it grows: `odradek mirror status` lists them',
   },
   pending: {

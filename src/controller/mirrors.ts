@@ -1,6 +1,6 @@
 /** Handles the metadata of mirrors: their lease, their topics, the offsets of groups, and promotions. */
 
-import type { MetadataImage, TopicImage } from '../metadata/image.ts';
+import type { GroupImage, MetadataImage, TopicImage } from '../metadata/image.ts';
 import { inOrder } from '../metadata/in-order.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import type { RequestOf, ResponseOf } from '../protocol/api.ts';
@@ -184,40 +184,60 @@ export function mirrorPositions(
       if (wrong) throw unknownPartition(topic.name, wrong.partition);
       admitGroup(draft, offsets.groupId, null, offsets.isShare, config, 'the source');
       if (offsets.isShare) copyShareOffsets(draft, topic, offsets);
-      else copyOffsets(draft, topic, offsets, Math.floor(wallMs));
+      else if (!copyOffsets(draft, topic, offsets, Math.floor(wallMs)))
+        groups.push({
+          name: offsets.groupId,
+          errorCode: ERROR_CODE.NONE,
+          errorMessage: `it keeps the offsets in ${topic.name} that were committed on the target`,
+        });
     });
     if (outcome.errorCode !== ERROR_CODE.NONE) groups.push({ name: offsets.groupId, ...outcome });
   }
   return { draft, reply: () => ({ groups }) };
 }
 
+/** Returns false if the group keeps an offset that was committed in this cluster. */
 function copyOffsets(
   draft: Draft,
   topic: TopicImage,
   { groupId, topicId, partitions }: MirroredOffsets,
   wallMs: number,
-): void {
+): boolean {
   const group = draft.image.groups.get(groupId);
   const before = draft.image.mirrorOffsets.get(topicId)?.get(groupId) ?? [];
   const changed = partitions.filter(({ partition, offset, metadata }) => {
     const own = group?.offsets.get(topicId)?.get(partition);
-    if (!own || offset > own.offset) return true;
-    // A group that has moved here must not be rewound while it restarts.
-    if (own.offset !== before[partition]) return false;
-    return offset < own.offset || metadata !== own.metadata || wallMs - own.commitTimestampMs > RECOMMIT_MS;
+    if (!own) return true;
+    // A group that has moved here, or was reset here, follows the source only if it overtakes that offset there.
+    if (own.offset !== before[partition]) return offset !== before[partition] && offset > own.offset;
+    return (
+      offset !== own.offset ||
+      (!isReading(group, topic) &&
+        (metadata !== own.metadata || wallMs - own.commitTimestampMs > RECOMMIT_MS))
+    );
   });
-  if (changed.length === 0) return;
-  if (group && group.members.size > 0)
-    throw new KafkaError('NON_EMPTY_GROUP', 'it has members on the target');
-  const offsets = topic.partitions.map((_, partition) => before[partition] ?? -1);
-  for (const { partition, offset } of changed) offsets[partition] = offset;
-  // With the source's leader epoch, the Java consumer would wait for this cluster to reach that epoch (KIP-320).
-  const commits = changed.map((each) => ({ ...each, topicId, leaderEpoch: -1, commitTimestampMs: wallMs }));
-  draft.push(
-    { type: 'GroupOffsets', groupId, commits },
-    { type: 'MirrorOffsets', groupId, topicId, offsets },
-  );
+  if (changed.length > 0) {
+    if (isReading(group, topic))
+      throw new KafkaError('NON_EMPTY_GROUP', `its members on the target read ${topic.name}; stop them`);
+    // With the source's leader epoch, the Java consumer would wait for this cluster to reach that epoch (KIP-320).
+    const commits = changed.map((each) => ({ ...each, topicId, leaderEpoch: -1, commitTimestampMs: wallMs }));
+    draft.push({ type: 'GroupOffsets', groupId, commits });
+  }
+  if (partitions.some(({ partition, offset }) => offset !== before[partition])) {
+    const offsets = topic.partitions.map((_, partition) => before[partition] ?? -1);
+    for (const { partition, offset } of partitions) offsets[partition] = offset;
+    draft.push({ type: 'MirrorOffsets', groupId, topicId, offsets });
+  }
+  const committed = draft.image.groups.get(groupId)?.offsets.get(topicId);
+  return partitions.every(({ partition, offset }) => committed?.get(partition)?.offset === offset);
 }
+
+/** A member whose subscription is not a list of names may read any topic. */
+const isReading = (group: GroupImage | undefined, { name }: TopicImage): boolean =>
+  group?.members.find(
+    ({ subscribedTopicNames: names, subscribedTopicRegex: pattern }) =>
+      Boolean(pattern) || names.length === 0 || names.includes(name),
+  ) !== undefined;
 
 /** A mirrored topic delivers nothing to share groups, so there is no progress of their members to protect. */
 function copyShareOffsets(

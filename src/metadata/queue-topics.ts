@@ -4,13 +4,17 @@
  */
 
 import type { MetadataImage, TopicImage } from './image.ts';
+import { topicConfigOf } from './topic-config.ts';
 
 /** The values that queues have always set on these topics, which have no config of their own as a mark. */
 const REPLIES_SEGMENT_MS = '3600000';
 const REMOVED_SEGMENT_BYTES = '16777216';
 
 /** Returns the name of the queue that owns a topic, if there is one. */
-export function queueOf(image: MetadataImage, { id, name, config, configs }: TopicImage): string | undefined {
+export function queueOf(image: MetadataImage, topic: TopicImage): string | undefined {
+  const { id, name, configs } = topic;
+  // A mirror suspends the effect of the marks, but they still name the owner.
+  const config = topic.isMirrored ? topicConfigOf(configs) : topic.config;
   if (config.queueGroup !== undefined) return config.queueGroup;
   const isDeadLetters = name.startsWith('dlq.');
   if (isDeadLetters && config.holdsDeadLetters) return name.slice(4);

@@ -7,7 +7,8 @@
 
 import { addView } from '../backup/restore/partition-copy.ts';
 import { BatchPacker } from '../log/compaction/batch-packer.ts';
-import { readInt16, readInt64, writeInt16 } from '../protocol/bytes.ts';
+import { readInt16, readInt32, readInt64, readUint32, writeInt16 } from '../protocol/bytes.ts';
+import { crc32c } from '../protocol/crc32c.ts';
 import type { CopiedLog } from '../protocol/messages/mirror.ts';
 import { mirroredProducerId } from '../protocol/producer-id-ranges.ts';
 import {
@@ -49,14 +50,13 @@ export function* batchesOf(
 ): Generator<{ batch: Uint8Array; header: RecordBatchHeader }> {
   for (const run of runs)
     for (let at = 0; at + FIELD.magic < run.length; ) {
-      const magic = run[at + FIELD.magic] as number;
-      if (magic < RECORD_BATCH_MAGIC)
-        throw new Diverged(
-          `offset ${readInt64(run, at)} has the message format v${magic} of Kafka 0.10 or older; copy this topic with MirrorMaker 2`,
-        );
+      const end = at + FIELD.partitionLeaderEpoch + readInt32(run, at + FIELD.length);
       // Kafka truncates the last batch at the size limit of the fetch.
-      if (at + RECORD_BATCH_HEADER_BYTES > run.length || at + readBatchHeader(run, at).sizeBytes > run.length)
-        return;
+      if (end > run.length) return;
+      const problem = unsupported(run.subarray(at, Math.max(end, at + FIELD.crc)));
+      // The next fetch starts at this batch, so that the records before it are copied.
+      if (problem && (at > 0 || run !== runs[0])) return;
+      if (problem) throw new Diverged(`offset ${readInt64(run, at)} has ${problem}`);
       const header = verifyBatch(run, at);
       yield { batch: run.subarray(at, at + header.sizeBytes), header };
       at += header.sizeBytes;
@@ -107,6 +107,18 @@ export function gapChunk({ endOffset, openTransactions }: CopiedLog, toOffset: n
   }
   cover(chunk, Math.min(toOffset, endOffset + SPAN_MAX));
   return chunk;
+}
+
+/** Describes what a valid batch of Kafka has that no log of Odradek can store. */
+function unsupported(batch: Uint8Array): string | undefined {
+  const magic = batch[FIELD.magic] as number;
+  if (magic < RECORD_BATCH_MAGIC)
+    return `the message format v${magic} of Kafka 0.10 or older; copy this topic with MirrorMaker 2`;
+  const isTooLate =
+    batch.length >= RECORD_BATCH_HEADER_BYTES &&
+    readInt64(batch, FIELD.maxTimestamp) > Number.MAX_SAFE_INTEGER;
+  if (!isTooLate || crc32c(batch, FIELD.attributes) !== readUint32(batch, FIELD.crc)) return undefined;
+  return 'a timestamp above 2^53, probably in nanoseconds, which Odradek cannot store; delete the records up to it on the source';
 }
 
 function cover(chunk: Chunk, endOffset: number): void {

@@ -25,7 +25,7 @@ export class Fetchers {
   readonly #signal: AbortSignal;
   readonly #bucket = new TokenBucket();
   readonly #running = new Set<number | typeof SCHEMAS_TOPIC>();
-  /** The partition that received records longest ago comes first in a fetch, so that none starves. */
+  /** The partition that has waited longest for records comes first in a fetch, so that none starves. */
   readonly #servedMs = new WeakMap<PartitionCopy, number>();
   #heldBytes = 0;
   #schemasLateMs: number | undefined;
@@ -107,7 +107,8 @@ export class Fetchers {
       this.#heldBytes += size;
       await copy.accept(position, fetched, sentMs);
       this.#heldBytes -= size;
-      if (copy.endOffset > position.offset) this.#servedMs.set(copy, clock.monotonicMs());
+      if (copy.endOffset > position.offset || copy.endOffset >= fetched.highWatermark)
+        this.#servedMs.set(copy, clock.monotonicMs());
     });
     await atMost(timers, APPEND_WAIT_MS, Promise.all(appends));
     const lingerMs = bytes < LINGER_BYTES ? startMs + LINGER_MS - clock.monotonicMs() : 0;

@@ -126,14 +126,14 @@ async function fetchOffsets(
 }
 
 /**
- * Commits offsets on the target, none past the end of its copy, and describes the groups that it rejects.
+ * Commits offsets on the target, none past the end of its copy, and describes the groups that still differ.
  * @param endOf returns the end of a partition's copy, or -1 if it is unknown
  */
 export async function writeOffsets(
   { target, mirror, epoch }: Link,
   all: readonly GroupOffsets[],
   endOf: (topicId: string, partition: number) => number,
-): Promise<string[]> {
+): Promise<{ notes: string[]; rejections: string[] }> {
   const clamped = all
     .map(({ groupId, isShare, topicId, partitions }) => ({
       groupId,
@@ -144,14 +144,15 @@ export async function writeOffsets(
         .filter(({ offset }) => offset >= 0),
     }))
     .filter(({ partitions }) => partitions.length > 0);
-  const problems = new Set<string>();
+  const [notes, rejections] = [new Set<string>(), new Set<string>()];
   const weightOf = ({ partitions }: MirroredOffsets) =>
     partitions.reduce((sum, { metadata }) => sum + 1 + metadata.length / 512, 0);
   for (const offsets of inRequests(clamped, weightOf)) {
     const { groups } = await target.sendAny(MirrorPositions, { mirror, epoch, sourceEpochs: [], offsets });
-    for (const { name, errorMessage } of groups) problems.add(`group ${name}: ${errorMessage}`);
+    for (const { name, errorCode, errorMessage } of groups)
+      (errorCode === ERROR_CODE.NONE ? notes : rejections).add(`group ${name}: ${errorMessage}`);
   }
-  return [...problems];
+  return { notes: [...rejections, ...notes], rejections: [...rejections] };
 }
 
 /** Copies the configs of share groups, such as the retry policies of queues, and describes the failures. */

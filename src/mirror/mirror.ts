@@ -9,6 +9,7 @@ import { KafkaError } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import {
   DescribeMirrors,
+  isTopicNote,
   MIRROR_NOTES_MAX,
   MIRROR_STATE,
   MIRROR_TEXT_MAX,
@@ -43,6 +44,7 @@ type Status = Pick<RequestOf<typeof MirrorHeartbeat>, 'epoch' | 'notes' | 'topic
 
 const HEARTBEAT_MS = 1_000;
 const SYNC_MS = 2_000;
+const TOPICS = 'new topics and configs';
 const RELEASE_MS = 3_000;
 /** A broker with stale metadata can list an earlier topic of the same name, so one sighting is not enough. */
 const RECREATED_SIGHTINGS = 3;
@@ -219,7 +221,8 @@ class Term {
   get isPromoted(): boolean {
     const stored = this.#stored ?? [];
     return (
-      this.#notes.has('new topics and configs') &&
+      this.#notes.has(TOPICS) &&
+      !this.#sync.notes.some(isTopicNote) &&
       stored.length > 0 &&
       stored.every(({ state }) => state === MIRROR_STATE.promoted)
     );
@@ -254,16 +257,19 @@ class Term {
         );
     }
     if (isFirst) {
-      void this.#repeat('new topics and configs', () => this.#syncTopics());
+      void this.#repeat(TOPICS, () => this.#syncTopics());
       void this.#repeat('group offsets', () => this.#syncGroups());
     }
     // Schemas that the source has gained since the last process ran must precede their records.
-    if (this.#notes.has('new topics and configs')) this.#fetchers.start();
+    if (this.#notes.has(TOPICS)) this.#fetchers.start();
     this.#options.onProgress?.(description, this.#fetchers.fetchedBytes);
   }
 
   status(): Status {
-    const notes = [...this.#notes.values()].flat().map(shortened);
+    const notes = [...this.#notes.values()]
+      .flat()
+      .sort((a, b) => Number(isTopicNote(b)) - Number(isTopicNote(a)))
+      .map(shortened);
     if (notes.length > MIRROR_NOTES_MAX)
       notes.splice(
         MIRROR_NOTES_MAX - 1,
@@ -290,6 +296,16 @@ class Term {
         isStopped: stopped !== undefined,
       };
     });
+    for (const { name, state, topicId, syncedMs, lagRecords, warnings } of this.#stored ?? [])
+      if (state === MIRROR_STATE.mirroring && !this.#selects(name))
+        topics.push({
+          topicId,
+          syncedMs,
+          lagRecords,
+          warnings,
+          isStopped: false,
+          problem: 'it is no longer selected; select it again, or promote or delete its copy',
+        });
     return { epoch: this.epoch, notes, topics };
   }
 
@@ -342,28 +358,26 @@ class Term {
     const unmatched = this.#options.topics.include.filter(
       (pattern) => pattern !== '*' && !names.some((name) => matches(pattern, name)),
     );
-    const dropped = (this.#stored ?? []).filter(
-      ({ name, state }) => state === MIRROR_STATE.mirroring && !this.#selects(name),
-    );
     return [
       ...this.#sync.notes,
-      ...unmatched.map((pattern) => `topic ${pattern}: the source lists no such topic`),
-      ...dropped.map(({ name }) => `topic ${name}: it is no longer selected; promote or delete its copy`),
+      ...unmatched.map((pattern) => `pattern ${pattern}: the source lists no such topic`),
     ];
   }
 
   async #syncGroups(): Promise<string[]> {
+    // A former standby knows only the brokers from the time of its start.
+    if (!this.#notes.has(TOPICS)) return [];
     const topics = new Map([...this.#topics.values()].map((topic) => [topic.stored.topicId, topic]));
     const { offsets, problems } = await readOffsets(
       this.#context.source,
       this.#options.groups,
       [...topics.values()].map(({ stored }) => stored),
     );
-    const rejected = await writeOffsets(this.#context, offsets, (topicId, partition) => {
+    const { notes } = await writeOffsets(this.#context, offsets, (topicId, partition) => {
       const copy = topics.get(topicId)?.partitions[partition];
       // Until a fetch has succeeded, the source's offsets may refer to a log that has diverged.
       return copy && copy.topic.stopped === undefined && copy.sourceEndOffset >= 0 ? copy.endOffset : -1;
     });
-    return [...problems, ...rejected, ...(await copyGroupConfigs(this.#context, offsets))];
+    return [...problems, ...notes, ...(await copyGroupConfigs(this.#context, offsets))];
   }
 }

@@ -10,6 +10,7 @@ import { forEachConcurrently } from '../platform/worker-pool.ts';
 import {
   type CopiedLog,
   isLeased,
+  isTopicNote,
   MIRROR_STATE,
   type MirrorDescription,
   type MirroredTopic,
@@ -69,8 +70,8 @@ interface Survey {
   readonly offsets: readonly GroupOffsets[];
   readonly notes: readonly string[];
   readonly obstacles: readonly string[];
-  /** Changes with every write and commit on the source. */
-  readonly fingerprint: string;
+  /** The source's end offsets and committed offsets, each under the text that describes a change of it. */
+  readonly marks: ReadonlyMap<string, string>;
 }
 
 const CONCURRENCY = 32;
@@ -145,7 +146,7 @@ export async function promote(options: PromoteOptions): Promise<Promotion> {
   const endOf = (topicId: string, partition: number) => logs.get(topicId)?.[partition]?.endOffset ?? -1;
   const notCopied = [...(survey?.notes ?? fenced.mirrors[0]?.notes ?? [])];
   if (link && survey && !isDryRun)
-    notCopied.push(...(await target.retry(() => writeOffsets(link, survey.offsets, endOf))));
+    notCopied.push(...(await target.retry(() => writeOffsets(link, survey.offsets, endOf))).notes);
   await advance(endsOf);
   const missing = new Map<string, number>();
   await forEachConcurrently(isDryRun ? [] : pairs, CONCURRENCY, async ({ from, to }) => {
@@ -182,18 +183,16 @@ const isReadOnly = ({ state }: MirroredTopic) => state !== MIRROR_STATE.promoted
 async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey> {
   const { clock, timers } = link.target.runtime;
   const deadlineMs = clock.monotonicMs() + options.timeoutMs;
-  let quiet: { readonly fingerprint: string; readonly sinceMs: number } | undefined;
+  let quiet: { readonly marks: Survey['marks']; readonly sinceMs: number } | undefined;
   const sync = new TopicSync(link);
   for (; ; await sleep(timers, POLL_MS)) {
     const startMs = clock.monotonicMs();
     let obstacles: readonly string[];
     try {
       const survey = await surveyOf(link, sync, options);
-      const hasChanged = quiet !== undefined && quiet.fingerprint !== survey.fingerprint;
-      if (!quiet || hasChanged) quiet = { fingerprint: survey.fingerprint, sinceMs: clock.monotonicMs() };
-      obstacles = hasChanged
-        ? ['clients still write or commit on the source', ...survey.obstacles]
-        : survey.obstacles;
+      const changes = [...survey.marks].filter(([what, mark]) => quiet && quiet.marks.get(what) !== mark);
+      if (!quiet || changes.length > 0) quiet = { marks: survey.marks, sinceMs: clock.monotonicMs() };
+      obstacles = [...changes.map(([what]) => `${what} on the source`).sort(), ...survey.obstacles];
       if (obstacles.length === 0 && (survey.topics.length === 0 || startMs - quiet.sinceMs >= QUIET_MS))
         return survey;
     } catch (error) {
@@ -204,7 +203,7 @@ async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey> 
     options.onWaiting?.(obstacles);
     if (clock.monotonicMs() >= deadlineMs)
       throw new MirrorError(
-        `nothing was promoted, because ${obstacles.slice(0, 5).join('; ')}. Resolve that and try again, or accept a loss with --force`,
+        `nothing was promoted, because ${obstacles.slice(0, 5).join('; ')}. Resolve that and try again, or accept a loss in single topics with --force --topic NAME`,
       );
   }
 }
@@ -218,15 +217,16 @@ async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): P
     const original = source.topics.get(name);
     if (state === MIRROR_STATE.stopped) throw cannotPromote(name, problem);
     if (original?.topicId !== sourceTopicId)
-      obstacles.push(`the source no longer has the topic ${name} that was copied`);
+      obstacles.push(`the source no longer has the topic ${name} that was copied (delete its copy)`);
     else if (original.partitions.length > partitions) obstacles.push(`${name} has new partitions`);
   }
   if (!options.isDryRun && topics.length > 0) {
     const selects = (name: string) => isSelectedTopic(mirror.topicPatterns, name) && isChosen(options, name);
-    // A topic that this creates changes the next fingerprint.
     if ((await sync.run(selects, all)) && (await chosenTopics(options)).topics.length > all.length)
       obstacles.push('the source has new topics');
-  }
+    obstacles.push(...sync.notes.filter(isTopicNote));
+  } else obstacles.push(...mirror.notes.filter((note) => !options.topics && isTopicNote(note)));
+  const marks = new Map<string, string>();
   const ends = new Map<string, number>();
   const pairs = pairsOf(topics).filter(({ from }) => source.topics.get(from.topic)?.topicId === from.topicId);
   await forEachConcurrently(pairs, CONCURRENCY, async ({ topic, from, to }) => {
@@ -237,6 +237,7 @@ async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): P
     } = await sendToCopy(target, to);
     const sourceEnd = await source.offsetOf(from, 'end');
     ends.set(`${to.topicId} ${to.partition}`, sourceEnd);
+    marks.set(`${name} is still written`, `${sourceEnd}`);
     if (endOffset < sourceEnd)
       obstacles.push(
         `${name} has a lag of ${sourceEnd - endOffset}${isRunning ? '' : ', and no mirror process runs'}`,
@@ -265,15 +266,25 @@ async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): P
   );
   for (const groupId of new Set(reading.map((each) => each.groupId)))
     obstacles.push(`the group ${groupId} still has members on the source`);
+  const names = new Map(topics.map(({ topicId, name }) => [topicId, name]));
+  for (const { groupId, topicId, partitions } of offsets)
+    marks.set(
+      `the group ${groupId} still commits in ${names.get(topicId)}`,
+      partitions.map(({ offset }) => offset).join(),
+    );
+  // The copies are complete. A group that the target rejects must show now, while the promotion can still wait.
+  if (obstacles.length === 0 && !options.isDryRun)
+    obstacles.push(
+      ...(
+        await writeOffsets(link, offsets, (topicId, partition) => ends.get(`${topicId} ${partition}`) ?? -1)
+      ).rejections,
+    );
   return {
     topics,
     offsets,
     notes: options.isDryRun ? mirror.notes : [...sync.notes, ...(await copyGroupConfigs(link, offsets))],
     obstacles: [...obstacles.sort(), ...problems],
-    fingerprint: JSON.stringify([
-      [...ends].sort(),
-      offsets.map(({ partitions }) => partitions.map(({ offset }) => offset)),
-    ]),
+    marks,
   };
 }
 

@@ -63,9 +63,16 @@ export function configsOf(described: readonly Pick<Described, 'name' | 'value' |
 } {
   const configs: Wanted['configs'] = [];
   const omitted: string[] = [];
-  for (const { name, value, configSource } of described.toSorted((a, b) => (a.name < b.name ? -1 : 1))) {
+  for (const { name, value: text, configSource } of described.toSorted((a, b) =>
+    a.name < b.name ? -1 : 1,
+  )) {
     if (CLUSTER_SPECIFIC.test(name)) continue;
     const definition = TOPIC_CONFIGS.get(name);
+    // Java prints small ratios in scientific notation.
+    const value =
+      definition?.type === 'double' && text?.includes('E')
+        ? Number(text).toLocaleString('en-US', { maximumFractionDigits: 19 })
+        : text;
     // The defaults of the source's brokers become configs of the topic.
     const differs = definition && !(name in NO_EFFECT_CONFIGS) && value !== definition.default;
     if (configSource !== CONFIG_SOURCE.topic && !differs && !ALWAYS_SET.test(name)) {

@@ -5,6 +5,7 @@ import { nodeDigests } from '../platform/crypto/digests.ts';
 import { forEachConcurrently } from '../platform/worker-pool.ts';
 import { AbortedBatches } from '../protocol/aborted-batches.ts';
 import { loadCodec } from '../protocol/compression.ts';
+import { type Decompressor, decompressWithin } from '../protocol/decompression.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { DescribeConfigs } from '../protocol/messages/describe-configs.ts';
 import { ATTRIBUTE, compressionOf, lastOffsetOf, type RecordBatchHeader } from '../protocol/record-batch.ts';
@@ -37,6 +38,10 @@ const TOPIC_RESOURCE = 2;
 /** Bounds the memory for the keys that only one side has compacted so far. */
 const UNMATCHED_KEYS_MAX = 2_000_000;
 const PROGRESS_RECORDS = 10_000;
+
+/** Kafka does not limit the decompressed size of a batch, so this allows more than a client does. */
+const decompress: Decompressor = (compression, body) =>
+  decompressWithin(compression, body, 512 * 2 ** 20).records;
 
 export async function verify(options: VerifyOptions): Promise<VerifiedPartition[]> {
   const { topics } = await options.source.retry(() => chosenTopics(options));
@@ -168,7 +173,7 @@ class LogReader {
       this.isAborted = this.#aborted.has(next.header);
       if (next.header.attributes & ATTRIBUTE.control || next.header.recordCount === 0) continue;
       await loadCodec(compressionOf(next.batch));
-      this.#cursor = new RecordCursor(next.batch, next.header);
+      this.#cursor = new RecordCursor(next.batch, next.header, decompress);
       if (this.step()) return;
     }
   }

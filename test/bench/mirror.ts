@@ -33,7 +33,7 @@ const jvm = new ToolsJvm();
 const kafka = await ApacheKafka.start({ parent: dir, jvm, nodes: 1 });
 let running: ChildProcess | undefined;
 let written = 0;
-process.once('SIGINT', () => process.exit(130));
+for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(130));
 process.prependListener('exit', () => {
   running?.kill('SIGKILL');
   jvm.close();
@@ -117,6 +117,7 @@ const own = await measure(process.execPath, [
   `--from=${kafka.bootstrap}`,
   `--bootstrap=${cluster.bootstrap}`,
 ]);
+console.error(`odradek mirror is done (${own.join(', ')}); starting MirrorMaker 2`);
 const file = join(dir, 'move.properties');
 // MirrorMaker runs at least once, which is its default and its cheaper mode, with the heap of its start script.
 writeFileSync(

@@ -3,7 +3,13 @@ import { expect, test } from 'vitest';
 import { batchesOf, chunkOf, Diverged, gapChunk } from '../../src/mirror/batches.ts';
 import { RESTORE_OFFSETS_MAX } from '../../src/protocol/messages/restore.ts';
 import { mirroredProducerId } from '../../src/protocol/producer-id-ranges.ts';
-import { FIELD, lastOffsetOf, RecordBatchError, stampBatch } from '../../src/protocol/record-batch.ts';
+import {
+  FIELD,
+  lastOffsetOf,
+  RecordBatchError,
+  stampBatch,
+  stampProducer,
+} from '../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { RecordCursor } from '../../src/protocol/record-cursor.ts';
 
@@ -91,4 +97,12 @@ test.each([0, 1])(
 test('a gap that cannot end all open transactions stops the topic', () => {
   const openTransactions = [1, 2].map((producerId) => ({ producerId, producerEpoch: 0, firstOffset: 0 }));
   expect(() => gapChunk({ endOffset: 5, openTransactions }, 6)).toThrow(Diverged);
+});
+
+test('a timestamp in nanoseconds stops the topic after the records before it', () => {
+  const batch = batchAt(2, 1);
+  new DataView(batch.buffer, batch.byteOffset).setBigInt64(FIELD.maxTimestamp, 2n ** 60n);
+  stampProducer(batch, 0, { producerId: -1, producerEpoch: -1, baseSequence: -1 });
+  expect(chunkOf([batchAt(0, 2), batch], 0).endOffset).toBe(2);
+  expect(() => chunkOf([batch], 2)).toThrow('offset 2 has a timestamp');
 });

@@ -1,8 +1,11 @@
 /** Runs the mirror commands between two secured clusters, with only the documented ACLs. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, test } from 'vitest';
+import { string } from '../../src/client/index.ts';
 import type { NewAclEntry } from '../../src/client/node.ts';
+import { count, streams } from '../../src/streams/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 import { run, startCluster as startProcesses } from '../compat/support.ts';
@@ -101,3 +104,38 @@ test.skipIf(!chromium)(
     expect(errors).toEqual([]);
   },
 );
+
+test('a streams application continues with its state after a promotion', { timeout: 180_000 }, async ({
+  onTestFinished,
+}) => {
+  await using source = await startCluster({ nodes: 1, topics: ['words', 'counts'] });
+  await using target = await startCluster({ nodes: 1 });
+  const args = [`--from=${source.bootstrap}`, `--bootstrap=${target.bootstrap}`];
+  const child = spawn('bin/odradek', ['mirror', 'run', ...args], { stdio: 'ignore' });
+  onTestFinished(() => void child.kill('SIGKILL'));
+  const countOneMore = async (cluster: TestCluster, expected: readonly string[]) => {
+    const client = cluster.client();
+    await client.producer().send({ topic: 'words', value: '"tea"' });
+    const app = streams(client, { applicationId: 'counter' });
+    app.stream('words').groupBy(String).aggregate('by-word', { n: count() }).toStream().to('counts');
+    const stop = new AbortController();
+    const running = app.run({ signal: stop.signal });
+    const consumer = client.consumer({
+      value: string,
+      autoOffsetReset: 'earliest',
+      isolationLevel: 'read_committed',
+      group: `reader${expected.length}`,
+    });
+    consumer.subscribe('counts');
+    const seen: unknown[] = [];
+    while (seen.length < expected.length) seen.push(...(await consumer.poll(200)).map(({ value }) => value));
+    stop.abort();
+    await running;
+    await client.close();
+    expect(seen).toEqual(expected);
+  };
+  await countOneMore(source, ['{"n":1}']);
+  await eventually(() => target.client().admin().describeMirrors()).toHaveLength(1);
+  expect(await run('bin/odradek', ['mirror', 'promote', ...args])).toMatchObject({ status: 0 });
+  await countOneMore(target, ['{"n":1}', '{"n":2}']);
+});

@@ -69,7 +69,7 @@ describe('group offsets', () => {
       await source.commit('g', 't', 2);
       await sleep(4_000);
       expect(await target.offsetOf('g')).toBe(1);
-      expect((await mirror())?.notCopied).toEqual(['group g: it has members on the target']);
+      expect((await mirror())?.notCopied).toEqual(['group g: its members on the target read t; stop them']);
       await consumer.commitSync();
       await consumer.close();
       await promote();
@@ -305,7 +305,7 @@ describe('a source that', () => {
       const writing = (async () => {
         for (let n = 0; n < 7; n++) await Promise.all([source.write('t', `${n}`), sleep(1_000)]);
       })();
-      await expect(promote()).rejects.toThrow('clients still write');
+      await expect(promote()).rejects.toThrow('t-0 is still written on the source');
       await writing;
       await promote();
       await source.write('t', 'x', 'y');

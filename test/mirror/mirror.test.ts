@@ -24,7 +24,7 @@ test(
       topics: [{ name: 't', partitions: 2, state: 'mirroring', lagRecords: 0 }, { name: 't2' }],
       notCopied: [
         'topic taken: the target has another topic of this name; delete or exclude it',
-        'topic typo: the source lists no such topic',
+        'pattern typo: the source lists no such topic',
       ],
     });
     expect(await target.read('t', 'read_committed', 1)).toMatchObject([{ value: 'a' }]);
@@ -108,4 +108,85 @@ test(
     },
     { target: { catalogueVersion: 15 } },
   ),
+);
+
+test(
+  'a group that has moved for one topic still gets its offsets in another',
+  between(async ({ source, target, start, promote }) => {
+    await source.admin.createTopic({ name: 'moved' });
+    for (const topic of ['t', 'moved']) await source.write(topic, 'a', 'b');
+    await start();
+    const consumer = target.client.consumer({ group: 'g', autoCommit: false, autoOffsetReset: 'earliest' });
+    consumer.subscribe('moved');
+    await consumer.poll(10_000);
+    for (const topic of ['t', 'moved']) await source.commit('g', topic, 1);
+    await promote({ topics: ['t'] });
+    expect(await target.admin.fetchOffsets('g')).toMatchObject([{ topic: 't', offset: 1 }]);
+    await expect(promote()).rejects.toThrow(
+      'nothing was promoted, because group g: its members on the target read moved',
+    );
+  }),
+);
+
+test(
+  'an offset that was committed on the target stays, and is reported',
+  between(async ({ source, target, start, sleep, promote, mirror }) => {
+    await source.write('t', 'a', 'b', 'c');
+    for (const group of ['ahead', 'reset']) await source.commit(group, 't', 2);
+    await start();
+    await target.commit('ahead', 't', 3);
+    await target.commit('reset', 't', 0);
+    await sleep(4_000);
+    const notes = ['ahead', 'reset'].map(
+      (group) => `group ${group}: it keeps the offsets in t that were committed on the target`,
+    );
+    expect((await mirror())?.notCopied).toEqual(notes);
+    expect((await promote()).notCopied).toEqual(notes);
+    expect([await target.offsetOf('ahead'), await target.offsetOf('reset')]).toEqual([3, 0]);
+  }),
+);
+
+test(
+  'a selected topic without a copy holds up the promotion, and keeps the process running',
+  between(async ({ source, target, start, sleep, promote, mirror }) => {
+    for (const { admin } of [source, target]) await admin.createTopic({ name: 'taken' });
+    await start();
+    await expect(promote()).rejects.toThrow('nothing was promoted, because topic taken');
+    await promote({ topics: ['t'] });
+    await sleep(3_000);
+    expect((await mirror())?.activeProcess).not.toBeNull();
+  }),
+);
+
+test(
+  'a mirrored queue is described as such',
+  between(async ({ source, target, start }) => {
+    await source.client.queue('jobs').add('later', { delayMs: 60_000 });
+    await start();
+    const { problems } = await target.admin.describeQueue('jobs');
+    expect(new Set(problems.map((problem) => problem.includes('read-only mirror')))).toEqual(new Set([true]));
+  }),
+);
+
+test(
+  'a topic that is no longer selected says so',
+  between(async ({ start, status }) => {
+    await (await start()).stop();
+    await start({ topics: { include: ['*'], exclude: ['t'] } });
+    expect(await status('t')).toMatchObject({
+      state: 'retrying',
+      problem: expect.stringContaining('no longer selected'),
+    });
+  }),
+);
+
+test(
+  'the backlog of a topic with an idle partition does not starve another topic',
+  between(async ({ source, target, start }) => {
+    await source.admin.createTopic({ name: 'busy', partitions: 2 });
+    for (let n = 0; n < 20; n++) await source.write('busy', 'x'.repeat(5_000));
+    await source.write('t', 'a');
+    await start({ bytesPerSecond: 20_000 });
+    expect(await target.lines('t')).toEqual(['0:a']);
+  }),
 );

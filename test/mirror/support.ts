@@ -83,14 +83,14 @@ function startSide(world: SimWorld, name: string, nodes: number, config?: Partia
 }
 
 interface Options {
+  readonly seed?: number;
   readonly sourceNodes?: number;
-  readonly source?: Partial<NodeConfigInput>;
   readonly target?: Partial<NodeConfigInput>;
 }
 
-function sceneOf(options: Options) {
-  const world = new SimWorld({ seed: 1 });
-  const source = startSide(world, 'source', options.sourceNodes ?? 1, options.source);
+export function sceneOf(options: Options) {
+  const world = new SimWorld({ seed: options.seed ?? 1 });
+  const source = startSide(world, 'source', options.sourceNodes ?? 1);
   const target = startSide(world, 'target', 1, options.target);
   const machineOf = (name: string) =>
     new MirrorMachine(

@@ -44,3 +44,10 @@ test("a copy gets the defaults of the source's brokers, and unknown configs are 
     omitted: ['vendor.set=x'],
   });
 });
+
+test("a ratio in Java's scientific notation is copied", () => {
+  const name = 'min.cleanable.dirty.ratio';
+  expect(configsOf([{ name, value: '1.0E-7', configSource: CONFIG_SOURCE.topic }]).configs).toEqual([
+    { name, value: '0.0000001' },
+  ]);
+});

@@ -2,6 +2,7 @@
 
 import type { TopicImage } from '../../metadata/image.ts';
 import { resolveTopic } from '../../metadata/resolve-topic.ts';
+import { mirroredTopicMessage } from '../../metadata/sections/topics.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { CountRecords } from '../../protocol/messages/count-records.ts';
 import { DescribeDelayTopic } from '../../protocol/messages/describe-delay-topic.ts';
@@ -13,7 +14,7 @@ import { serves } from '../serves.ts';
 export const describeSharePartition = serves(
   DescribeSharePartition,
   async (context, { groupId, topic, partition }) => {
-    const topicId = topicOf(context, topic, partition).id;
+    const topicId = activeTopicOf(context, topic, partition).id;
     const { waiting, running, retrying, oldestTimestamp } = await context.shares.stats(
       groupId,
       topicId,
@@ -30,7 +31,7 @@ export const countRecords = serves(CountRecords, (context, { topic, partition, f
 );
 
 export const describeDelayTopic = serves(DescribeDelayTopic, (context, { topic }) => {
-  const { id, config } = topicOf(context, topic, 0);
+  const { id, config } = activeTopicOf(context, topic, 0);
   if (!config.delay) throw new KafkaError('INVALID_REQUEST', `the topic ${topic} has no delay.targets`);
   const stats = context.scheduler.stats(id);
   if (stats === undefined)
@@ -41,6 +42,13 @@ export const describeDelayTopic = serves(DescribeDelayTopic, (context, { topic }
   const { delayed, schedules, blocked } = stats;
   return { delayed, schedules, blocked };
 });
+
+/** The state of the jobs in a mirrored topic is not loaded until its promotion. */
+function activeTopicOf(context: BrokerContext, name: string, partition: number): TopicImage {
+  const topic = topicOf(context, name, partition);
+  if (topic.isMirrored) throw new KafkaError('POLICY_VIOLATION', mirroredTopicMessage(topic));
+  return topic;
+}
 
 function topicOf(context: BrokerContext, name: string, partition: number): TopicImage {
   const topic = resolveTopic(context.image(), ZERO_UUID, name);

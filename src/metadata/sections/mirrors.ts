@@ -20,7 +20,7 @@ const records = {
   Mirror: { id: 131, since, fields: struct(mirrorFields) },
   MirrorTopic: { id: 132, since, fields: struct(mirrorTopicFields) },
   MirrorEpoch: { id: 133, since, fields: struct({ topicId: uuid(), ...sourceEpochFields }) },
-  /** The offset that the mirror last committed in each partition, or -1. Any other offset is a consumer's own. */
+  /** The offset that the mirror last sent for each partition, or -1. Any other offset is a consumer's own. */
   MirrorOffsets: {
     id: 134,
     since,

@@ -157,7 +157,7 @@ export const MirrorRecords = api({
   }),
 });
 
-/** Stores the source's leader epochs, and the offsets of its groups. The response lists the rejected groups. */
+/** Stores the source's leader epochs, and the offsets of its groups. The response lists the groups that differ. */
 export const MirrorPositions = api({
   ...common,
   key: 10113,
@@ -207,6 +207,9 @@ export type MirrorDescription = MirrorsDescription['mirrors'][number];
 export type MirroredTopic = MirrorsDescription['topics'][number];
 export type CopiedLog = ResponseOf<typeof MirrorRecords>;
 export type MirroredOffsets = RequestOf<typeof MirrorPositions>['offsets'][number];
+
+/** True if a note of a mirror is about a whole topic, or its partitions, rather than a config or a group. */
+export const isTopicNote = (note: string): boolean => note.startsWith('topic ');
 
 /** True if a process holds the lease. A renewal far in the future comes from a controller with a wrong clock. */
 export const isLeased = (
