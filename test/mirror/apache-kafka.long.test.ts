@@ -26,6 +26,9 @@ const SETTINGS = {
   'group.initial.rebalance.delay.ms': '0',
   'offsets.topic.num.partitions': '3',
   'transaction.state.log.num.partitions': '1',
+  'share.coordinator.state.topic.num.partitions': '1',
+  'group.share.min.heartbeat.interval.ms': '500',
+  'group.share.heartbeat.interval.ms': '500',
   'log.cleaner.backoff.ms': '1000',
   'log.retention.hours': '1000',
   'broker.heartbeat.interval.ms': '500',
@@ -169,6 +172,12 @@ describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, mav
       records.some(([partition, offset], i) => partition === '0' && Number(offset) > i + 50);
     await eventually(async () => hasGaps(await kcat(kafka.bootstrap, 'table'))).toBe(true);
 
+    await kafka.tools.run(
+      'org.apache.kafka.tools.consumer.ConsoleShareConsumer',
+      '--topic=orders',
+      '--group=workers',
+      '--max-messages=50',
+    );
     const first = startMirror('SCRAM-SHA-512');
     await eventually(async () =>
       (await admin.describeMirrors())[0]?.topics.map(({ state }) => state),
@@ -187,6 +196,7 @@ describe.skipIf(!hasJava || !hasKcat)('a mirror of Apache Kafka (needs java, mav
       stdout: expect.not.stringContaining('Not copied'),
     });
     expect(await standbyEnded).toEqual([0, null]);
+    expect((await admin.fetchShareOffsets('workers')).some(({ offset }) => offset > 0)).toBe(true);
     const verified = await run('env', command('verify', 'PLAIN'));
     expect(verified.stdout.match(/ equal$/gm), verified.stdout).toHaveLength(12);
     const both = (topic: string, isolation?: string) =>

@@ -100,7 +100,6 @@ test.skipIf(!chromium)(
     await page.getByText('mirror', { exact: true }).waitFor();
     await page.goto(`${url}/#/topics/orders`);
     await page.getByText('Read-only mirror of').waitFor();
-    await page.screenshot({ path: '/tmp/w/mirror-scratch/shot.png' });
     expect(errors).toEqual([]);
   },
 );

@@ -38,9 +38,9 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     file: 'src/mirror/partition-copy.ts',
     replace: 'await this.#append(chunk, logStartOffset)',
     by: 'await this.#append(chunk, log.endOffset)',
-    scenario: 'mirrorSource',
+    scenario: 'mirrorFailovers',
     seedsMax: 60,
-    trips: 'differs from the source',
+    trips: 'records deleted',
   },
   {
     name: 'mirror appends after the promotion',

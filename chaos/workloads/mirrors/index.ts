@@ -134,7 +134,7 @@ class Mirrors implements Workload {
     for (const id of ['copied-a', 'copied-b']) repeat(context.pauseMs, () => this.#transact(id));
     const fragile = this.#source.producer(TEXT);
     if (this.#hasFragile)
-      repeat(context.pauseMs / 4, () => fragile.send({ topic: FRAGILE, value: `${this.#sequence++}` }));
+      repeat(context.pauseMs, () => fragile.send({ topic: FRAGILE, value: `${this.#sequence++}` }));
     repeat(4_000, () => this.#strikeNode());
     repeat(8_000, () => this.#strikeProcess());
     repeat(50, async () => this.#checkOffset());
@@ -182,6 +182,12 @@ class Mirrors implements Workload {
     this.#other.kill(member, 'power');
     await this.#writer.sleep(random.between(100, 1_500));
     this.#other.start(member);
+    if (!this.#hasFragile || random.chance(0.2)) return;
+    // The burst often passes the copied offset before the mirror fetches again, which hides a truncation.
+    const producer = this.#source.producer(TEXT);
+    await producer
+      .sendMany(Array.from({ length: 300 }, () => ({ topic: FRAGILE, value: `${this.#sequence++}` })))
+      .finally(() => producer.close());
   }
 
   /** A pause can outlast the lease, so that the process wakes up deposed. */

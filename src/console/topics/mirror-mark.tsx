@@ -1,9 +1,15 @@
 import { Feed, useFeeds } from '../feed.ts';
+import { nodes } from '../feeds.ts';
+import { allows } from '../permissions.ts';
 import { admin } from '../session.ts';
 import { counted, duration } from '../text/format.ts';
 
-// The request fails during a rolling upgrade, and without permission on the cluster. Neither is worth an error.
+/** The read-only topics, by name. */
 export const mirrored = new Feed(async () => {
+  const cluster =
+    nodes.value.peek() ?? (await admin().describeCluster({ includeAuthorizedOperations: true }));
+  if (!allows(cluster, 'describe')) return undefined;
+  // The request fails during a rolling upgrade, which is no reason to show an error.
   const mirrors = (await admin().bestEffort((quick) => quick.describeMirrors())) ?? [];
   const topics = mirrors.flatMap((mirror) => mirror.topics.map((topic) => ({ ...topic, mirror })));
   return new Map(topics.filter(({ state }) => state !== 'promoted').map((topic) => [topic.name, topic]));
