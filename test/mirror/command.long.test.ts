@@ -11,6 +11,7 @@ import { chromium, collectPageErrors, launch } from '../browser/support/chromium
 import { run, startCluster as startProcesses } from '../compat/support.ts';
 import { owner, security } from '../server/support/owner.ts';
 
+const ODRADEK = 'bin/odradek';
 const PASSWORD = 'a-test-password';
 const ENV = ['ODRADEK_SOURCE', 'ODRADEK'].flatMap((prefix) => [
   `${prefix}_USER=mirror`,
@@ -32,13 +33,7 @@ const allow = (
 test('run, status, verify and a forced promotion', { timeout: 180_000 }, async ({ onTestFinished }) => {
   await using source = await startCluster({ nodes: 1, config: { security } });
   await using target = await startCluster({ nodes: 1, config: { security } });
-  const args = (...rest: string[]) => [
-    ...ENV,
-    'bin/odradek',
-    'mirror',
-    ...rest,
-    `--bootstrap=${target.bootstrap}`,
-  ];
+  const args = (...rest: string[]) => [...ENV, ODRADEK, 'mirror', ...rest, `--bootstrap=${target.bootstrap}`];
   const mirror = (...rest: string[]) => run('env', args(...rest));
   const from = `--from=${source.bootstrap}`;
   for (const cluster of [source, target]) {
@@ -84,7 +79,7 @@ test.skipIf(!chromium)(
     const target = await startProcesses(1);
     onTestFinished(() => target.stop());
     const child = spawn(
-      'bin/odradek',
+      ODRADEK,
       ['mirror', 'run', `--from=${source.bootstrap}`, `--bootstrap=${target.bootstrap}`],
       { stdio: 'ignore' },
     );
@@ -110,7 +105,7 @@ test('a streams application continues with its state after a promotion', { timeo
   await using source = await startCluster({ nodes: 1, topics: ['words', 'counts'] });
   await using target = await startCluster({ nodes: 1 });
   const args = [`--from=${source.bootstrap}`, `--bootstrap=${target.bootstrap}`];
-  const child = spawn('bin/odradek', ['mirror', 'run', ...args], { stdio: 'ignore' });
+  const child = spawn(ODRADEK, ['mirror', 'run', ...args], { stdio: 'ignore' });
   onTestFinished(() => void child.kill('SIGKILL'));
   const countOneMore = async (cluster: TestCluster, expected: readonly string[]) => {
     const client = cluster.client();
@@ -135,6 +130,6 @@ test('a streams application continues with its state after a promotion', { timeo
   };
   await countOneMore(source, ['{"n":1}']);
   await eventually(() => target.client().admin().describeMirrors()).toHaveLength(1);
-  expect(await run('bin/odradek', ['mirror', 'promote', ...args])).toMatchObject({ status: 0 });
+  expect(await run(ODRADEK, ['mirror', 'promote', ...args])).toMatchObject({ status: 0 });
   await countOneMore(target, ['{"n":1}', '{"n":2}']);
 });

@@ -6,7 +6,7 @@ import { array, bool, int8, int16, int32, int64, records, string, struct, uuid }
 import { topicOrigins } from './restore.ts';
 
 /** A standby takes over once the active process has sent no heartbeat for this long. */
-export const MIRROR_LEASE_MS = 10_000;
+const MIRROR_LEASE_MS = 10_000;
 /** The epoch in the requests of an operator's command, which holds no lease and cannot append records. */
 export const NO_LEASE = -1;
 /** The most topics in one MirrorTopics request. */
