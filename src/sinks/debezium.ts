@@ -16,7 +16,7 @@ export const UNAVAILABLE =
  * The placeholder that Debezium writes for an unchanged TOAST value (the default of
  * `unavailable.value.placeholder`), and its forms in binary and UUID array columns.
  */
-const PLACEHOLDER = '__debezium_unavailable_value';
+export const PLACEHOLDER = '__debezium_unavailable_value';
 const PLACEHOLDER_BYTES = new TextEncoder().encode(PLACEHOLDER);
 const PLACEHOLDER_BASE64 = base64Of(PLACEHOLDER_BYTES);
 const PLACEHOLDER_UUID = 'b68a35a7-17ad-35b3-af2a-ae46edb4545a';

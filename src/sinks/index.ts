@@ -3,20 +3,16 @@
  * @packageDocumentation
  */
 
-import { createServer } from 'node:http';
 import { silentLogger } from '../client/cluster/rpc.ts';
 import type { Odradek } from '../client/node.ts';
 import { asError } from '../platform/as-error.ts';
-import { measureProcess } from '../platform/metrics/process-metrics.ts';
-import { PrometheusMeter } from '../platform/metrics/prometheus.ts';
 import type { Logger, Meter } from '../platform/ports.ts';
-import { nodeClock } from '../platform/time/clock.ts';
 import { SinkError } from './errors.ts';
 import type { SinkKind } from './kind.ts';
 import { kinds, type SinkConfig } from './kinds.ts';
+import { ownMeter, serveMetrics } from './metrics-server.ts';
 import { previewOf } from './preview.ts';
 import { retrying } from './retrying.ts';
-import type { CommonSettings } from './settings.ts';
 import { checkedSettings } from './settings.ts';
 import { Sink } from './sink.ts';
 
@@ -99,36 +95,4 @@ async function parsed({ kind: name, ...keys }: SinkConfig) {
       `kind must be one of ${Object.keys(kinds).join(', ')}, not ${name}`,
     );
   return { kind, settings: checkedSettings(kind.keys, keys) };
-}
-
-function ownMeter(): Meter {
-  const meter = new PrometheusMeter(nodeClock);
-  measureProcess(meter);
-  return meter;
-}
-
-/**
- * Serves `/metrics`, and returns a function that stops the server.
- * @throws SinkError `INVALID_CONFIG` if the port cannot be bound
- */
-async function serveMetrics(
-  meter: Meter,
-  { metricsPort, metricsHost }: Pick<CommonSettings, 'metricsPort' | 'metricsHost'>,
-): Promise<() => void> {
-  if (metricsPort === undefined) return () => {};
-  const server = createServer(async (request, response) => {
-    if (request.url !== '/metrics') return void response.writeHead(404).end('see /metrics\n');
-    const { contentType, body } = await meter.scrape();
-    response.writeHead(200, { 'content-type': contentType }).end(body);
-  });
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (cause) =>
-      reject(new SinkError('INVALID_CONFIG', `metricsPort: ${asError(cause).message}`, { cause })),
-    );
-    server.listen(metricsPort, metricsHost, resolve);
-  });
-  return () => {
-    server.close();
-    server.closeAllConnections();
-  };
 }

@@ -116,7 +116,7 @@ function checkCombination(
  * Prepares a raw config for validation. It converts numbers and booleans given as strings, which
  * substitutions such as `${PORT}` produce, and applies the defaults that depend on other keys.
  */
-function prepared(input: unknown, keys: KindKeys): unknown {
+export function prepared(input: unknown, keys: KindKeys): unknown {
   if (typeof input !== 'object' || input === null || Array.isArray(input)) return input;
   const config: Record<string, unknown> = { ...input };
   for (const [key, schema] of Object.entries(keys)) {
@@ -132,7 +132,7 @@ function prepared(input: unknown, keys: KindKeys): unknown {
 const isOfType = (schema: z.ZodType, example: unknown): boolean =>
   schema.safeParse(example).error?.issues.every(({ code }) => code === 'too_small') ?? true;
 
-function problemsOf(issue: z.core.$ZodIssue, known: readonly string[], input: unknown): string[] {
+export function problemsOf(issue: z.core.$ZodIssue, known: readonly string[], input: unknown): string[] {
   if (issue.code === 'unrecognized_keys')
     return issue.keys.map((key) => `${key} is an unknown key; did you mean ${nearest(key, known)}?`);
   const [key] = issue.path.map(String);

@@ -59,25 +59,35 @@ export class Database {
     }
   }
 
-  async #connect(): Promise<PoolClient> {
-    const failures: unknown[] = [];
-    for (const pool of this.#pools) {
-      try {
-        const client = await pool.connect();
-        this.#pools = [pool, ...this.#pools.filter((other) => other !== pool)];
-        return client;
-      } catch (error) {
-        // Rethrow a transient error, so that the sink retries later. Only a permanent error makes this loop
-        // fall back to the next transport (TLS or plaintext) that `sslmode` allows.
-        if (faultOf(error) === 'again') throw error;
-        failures.push(error);
-      }
-    }
-    // Prefer a specific error, such as a wrong password, over one saying that a transport is not allowed.
-    throw (
-      failures.find((error) => !/does not support SSL|pg_hba/.test(asError(error).message)) ?? failures.at(-1)
-    );
+  #connect(): Promise<PoolClient> {
+    return connectToFirst(this.#pools, async (pool) => {
+      const client = await pool.connect();
+      this.#pools = [pool, ...this.#pools.filter((other) => other !== pool)];
+      return client;
+    });
   }
+}
+
+/** Connects with the first transport that the server accepts. */
+export async function connectToFirst<Transport, Client>(
+  transports: readonly Transport[],
+  connect: (transport: Transport) => Promise<Client>,
+): Promise<Client> {
+  const failures: unknown[] = [];
+  for (const transport of transports) {
+    try {
+      return await connect(transport);
+    } catch (error) {
+      // Rethrow a transient error, so that the caller retries later. Only a permanent error makes this loop
+      // fall back to the next transport (TLS or plaintext) that `sslmode` allows.
+      if (faultOf(error) === 'again') throw error;
+      failures.push(error);
+    }
+  }
+  // Prefer a specific error, such as a wrong password, over one saying that a transport is not allowed.
+  throw (
+    failures.find((error) => !/does not support SSL|pg_hba/.test(asError(error).message)) ?? failures.at(-1)
+  );
 }
 
 const isUsableAfter = (error: unknown): boolean => stateOf(error) !== undefined && faultOf(error) !== 'again';
