@@ -86,6 +86,8 @@ async function bundleNode(outdir = 'dist') {
       'src/nest/index.ts',
       'src/schema/index.ts',
       'src/sinks/index.ts',
+      'src/sources/index.ts',
+      'src/outbox/index.ts',
       'src/streams/index.ts',
       'src/testing/index.ts',
       'src/log/compaction/thread.ts',
@@ -172,7 +174,11 @@ async function bundleBrowser(outdir = 'dist/browser') {
 async function bundleWorkerd(outdir = 'dist/workerd') {
   const { metafile } = await build({
     ...browserOptions,
-    entryPoints: { odradek: 'src/client/workerd.ts', schema: 'src/schema/index.ts' },
+    entryPoints: {
+      odradek: 'src/client/workerd.ts',
+      outbox: 'src/outbox/index.ts',
+      schema: 'src/schema/index.ts',
+    },
     chunkNames: 'chunks/[name]-[hash]',
     // Only unused loaders in native-codecs.ts import these.
     external: ['node:zlib', 'snappy', 'lz4-napi'],

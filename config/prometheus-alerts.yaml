@@ -82,3 +82,17 @@ groups:
         for: 1m
         annotations:
           summary: 'Retention will delete records of {{ $labels.topic }} that {{ $labels.group }} has not finished'
+      - alert: OdradekSourceRetainsWal
+        expr: max by (source) (odradek_source_retained_wal_bytes) > 5 * 2^30
+        for: 5m
+        annotations:
+          summary: 'PostgreSQL retains more than 5 GiB of WAL for the source {{ $labels.source }}'
+      - alert: OdradekSourceDown
+        expr: max by (source) (max_over_time(odradek_source_active[1d])) unless max by (source) (odradek_source_active) == 1
+        for: 5m
+        annotations:
+          summary: 'The source {{ $labels.source }} has no active instance, so its slot retains WAL'
+      - alert: OdradekSourceDeadLetters
+        expr: sum by (source) (increase(odradek_source_dead_letters_total[15m])) > 0
+        annotations:
+          summary: 'The source {{ $labels.source }} rejected outbox messages or rows'

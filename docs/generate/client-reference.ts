@@ -25,6 +25,8 @@ const OPTIONS: TypeDocOptions & PluginOptions = {
     'nest/index',
     'schema/index',
     'sinks/index',
+    'sources/index',
+    'outbox/index',
     'streams/index',
     'otel/index',
     'testing/index',

@@ -1,6 +1,9 @@
 import { kinds } from '../../src/sinks/kinds.ts';
 import { SINK_METRICS } from '../../src/sinks/metrics.ts';
 import { commonKeys } from '../../src/sinks/settings.ts';
+import { SOURCE_ADVICE } from '../../src/sources/errors.ts';
+import { SOURCE_METRICS } from '../../src/sources/metrics.ts';
+import { outboxKeys, sourceKeys, tableKeys } from '../../src/sources/settings.ts';
 import { accessTable } from './access-table.ts';
 import { brokerConfigTable } from './broker-config-table.ts';
 import { commandHelp } from './command-help.ts';
@@ -33,4 +36,9 @@ export const sections: Readonly<Record<string, () => string | Promise<string>>> 
   ),
   'sink-metrics': () => metricTable(Object.values(SINK_METRICS)),
   'sink-errors': sinkErrorTable,
+  'source-keys': () => sinkKeyTable(sourceKeys),
+  'source-table-keys': () => sinkKeyTable(tableKeys),
+  'source-outbox-keys': () => sinkKeyTable(outboxKeys),
+  'source-metrics': () => metricTable(Object.values(SOURCE_METRICS)),
+  'source-errors': () => sinkErrorTable(SOURCE_ADVICE),
 };

@@ -23,14 +23,15 @@ function valuesOf({ enum: choices, type, minimum, maximum }: z.core.JSONSchema.B
   if (choices) return choices.map((choice) => `\`${choice}\``).join(', ');
   if (type === 'boolean') return '`true`, `false`';
   if (type === 'array') return 'a list';
+  if (type === 'object') return 'a map';
   if (type !== 'integer') return type === 'string' ? 'text' : 'text or a list';
   return maximum === Number.MAX_SAFE_INTEGER ? `${minimum} or more` : `${minimum} to ${maximum}`;
 }
 
-/** The codes of a `SinkError`. */
-export function sinkErrorTable(): string {
+/** The codes of a `SinkError` or a `SourceError`. */
+export function sinkErrorTable(remedies: Readonly<Record<string, string>> = SINK_ADVICE): string {
   return markdownTable(
     ['code', 'what to do'],
-    Object.entries(SINK_ADVICE).map(([code, advice]) => [`\`${code}\``, advice]),
+    Object.entries(remedies).map(([code, advice]) => [`\`${code}\``, advice]),
   );
 }

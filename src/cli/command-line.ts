@@ -18,6 +18,7 @@ import { quotasCommand } from './commands/quotas.ts';
 import { restoreCommand } from './commands/restore.ts';
 import { schemasCommand } from './commands/schemas.ts';
 import { sinkCommand } from './commands/sink.ts';
+import { sourceCommand } from './commands/source.ts';
 import { startCommand } from './commands/start.ts';
 import { streamsCommand } from './commands/streams.ts';
 import { topicsCommand } from './commands/topics.ts';
@@ -46,7 +47,7 @@ export function odradekCommandLine(args: Argv): Argv {
     .epilogue(EXIT_STATUSES)
     .demandCommand(
       1,
-      'Specify a command: dev, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, sink, backup, restore, mirror, acls, users, quotas, cluster, quorum, log, metadata, config or completion',
+      'Specify a command: dev, start, topics, produce, consume, get, groups, queues, streams, transactions, schemas, sink, source, backup, restore, mirror, acls, users, quotas, cluster, quorum, log, metadata, config or completion',
     );
   devCommand(cli);
   startCommand(cli);
@@ -61,6 +62,7 @@ export function odradekCommandLine(args: Argv): Argv {
     transactionsCommand,
     schemasCommand,
     sinkCommand,
+    sourceCommand,
     backupCommand,
     restoreCommand,
     mirrorCommand,

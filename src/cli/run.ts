@@ -16,6 +16,9 @@ export class UsageError extends Error {
   }
 }
 
+/** A failure whose message keeps its line breaks, such as a list of problems. */
+export class MultilineError extends Error {}
+
 /** Applies the settings shared by all commands: strict parsing, help and usage errors. */
 export function usage<T>(command: Argv<T>, name: string): Argv<T> {
   return (
@@ -88,7 +91,8 @@ export async function run(
   try {
     await command();
   } catch (error) {
-    const text = (error instanceof UsageError ? printableLines : escapeError)(asError(error).message);
+    const hasLines = error instanceof UsageError || error instanceof MultilineError;
+    const text = (hasLines ? printableLines : escapeError)(asError(error).message);
     process.stderr.write(`${name}: ${text}\n`);
     if (error instanceof UsageError)
       process.stderr.write(`${error.advice ?? `Run "${name} --help" for usage.`}\n`);

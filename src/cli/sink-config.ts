@@ -9,14 +9,14 @@ import { textOf } from './text-encoding.ts';
 
 export const CONFIG_ADVICE = 'docs/reference/sinks.md lists every key.';
 
-/** Reads a sink config from a YAML file and substitutes environment variables. @throws UsageError */
-export function readSinkConfig(file: string): object {
+/** Reads a sink or source config from a YAML file and substitutes environment variables. @throws UsageError */
+export function readSinkConfig(file: string, advice = CONFIG_ADVICE): object {
   let config: object;
   try {
     // The parser does not treat a lone CR as a line break.
     config = { ...parse(textOf(readFileSync(expandHome(file))).replace(/\r\n?/g, '\n')) };
   } catch (error) {
-    throw new UsageError(`cannot read the config file ${file}: ${asError(error).message}`, CONFIG_ADVICE);
+    throw new UsageError(`cannot read the config file ${file}: ${asError(error).message}`, advice);
   }
   return withVariables(config, process.env);
 }

@@ -93,7 +93,7 @@ export const positionAttributes = ({
   readonly partition: number;
   readonly offset: number;
 }): Attributes => ({
-  'messaging.destination.partition.id': String(partition),
+  'messaging.destination.partition.id': partition < 0 ? undefined : String(partition),
   'messaging.kafka.offset': offset < 0 ? undefined : offset,
 });
 

@@ -34,6 +34,7 @@ const connect = productOf('connect', 'test/compat/connect/pom.xml');
 const flink = productOf('flink', 'test/compat/flink/pom.xml');
 const samza = productOf('samza', 'test/compat/samza/pom.xml');
 const debezium = productOf('debezium', 'test/compat/debezium/pom.xml');
+const debeziumEngine = productOf('debezium', 'test/compat/debezium-engine/pom.xml');
 const openSearch = productOf('opensearch', 'test/counterparts/opensearch/pom.xml');
 const hadoop = productOf('hadoop', 'test/counterparts/hdfs/pom.xml');
 const spark = productOf('spark', 'test/compat/spark/pom.xml');
@@ -58,6 +59,9 @@ export const samzaClassPath = (): string => join(jarsOf(samza), '*');
  * @throws Error if the download fails.
  */
 export const debeziumPlugin = (): string => jarsOf(debezium);
+
+/** A class path with Debezium's embedded engine. @throws Error when it cannot be fetched */
+export const debeziumEngineClassPath = (): string => join(jarsOf(debeziumEngine), '*');
 
 /** A class path with a whole HDFS. @throws Error when it cannot be fetched */
 export const hadoopClassPath = (): string => join(jarsOf(hadoop), '*');

@@ -1,7 +1,7 @@
 /** A temporary PostgreSQL server on a free local port, without a password. */
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { appendFileSync, chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -11,6 +11,8 @@ import { run } from '../compat/support.ts';
 /** Debian installs each version's programs in a directory that is not on the PATH. */
 const debian = '/usr/lib/postgresql';
 const directories = [
+  // POSTGRES_BIN selects another version.
+  ...(process.env.POSTGRES_BIN ? [process.env.POSTGRES_BIN] : []),
   ...(existsSync(debian) ? readdirSync(debian) : []).map((version) => join(debian, version, 'bin')),
   ...(process.env.PATH ?? '').split(':'),
 ];
@@ -35,12 +37,7 @@ export class Postgres {
 
   #spawn(): ChildProcess {
     // The data is temporary, so fsync is disabled.
-    const settings = [
-      `listen_addresses=${this.host}`,
-      'unix_socket_directories=',
-      'wal_level=logical',
-      'fsync=off',
-    ];
+    const settings = [`listen_addresses=${this.host}`, 'unix_socket_directories=', 'fsync=off'];
     const args = ['-D', this.#dir, '-p', `${this.port}`, ...settings.flatMap((setting) => ['-c', setting])];
     return spawn(program('postgres'), args, {
       ...ownerOfData(),
@@ -51,11 +48,14 @@ export class Postgres {
 
   /** Resolves once the server accepts connections. */
   static async start(): Promise<Postgres> {
-    const dir = mkdtempSync(join(tmpdir(), 'odradek-postgres-'));
-    const owner = ownerOfData();
-    if (owner) chownSync(dir, owner.uid, owner.gid);
+    const dir = newDirectory();
     const init = ['-D', dir, '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--locale=C', '--no-sync'];
-    await promisify(execFile)(program('initdb'), init, { ...owner, cwd: dir });
+    await promisify(execFile)(program('initdb'), init, { ...ownerOfData(), cwd: dir });
+    appendFileSync(join(dir, 'postgresql.conf'), 'wal_level = logical\n');
+    return Postgres.#launch(dir);
+  }
+
+  static async #launch(dir: string): Promise<Postgres> {
     const postgres = new Postgres(dir, (await freeBasePort(1)) + 1);
     await postgres.#untilReady();
     return postgres;
@@ -73,9 +73,17 @@ export class Postgres {
     return stdout.split('\n').slice(0, -1);
   }
 
-  /** Crashes and restarts the server. */
-  async restart(): Promise<void> {
-    await this.#end();
+  /** Starts a streaming standby of this server, with a physical slot named `standby`. */
+  async standby(): Promise<Postgres> {
+    const dir = newDirectory();
+    const args = ['-D', dir, '-d', this.url, '-R', '-C', '-S', 'standby', '-c', 'fast', '--no-sync'];
+    await promisify(execFile)(program('pg_basebackup'), args, { ...ownerOfData(), cwd: dir });
+    return Postgres.#launch(dir);
+  }
+
+  /** Restarts the server after a crash, or with SIGINT after a fast shutdown. */
+  async restart(signal: 'SIGQUIT' | 'SIGINT' = 'SIGQUIT'): Promise<void> {
+    await this.#end(signal);
     this.#server = this.#spawn();
     await this.#untilReady();
   }
@@ -86,10 +94,10 @@ export class Postgres {
     rmSync(this.#dir, { recursive: true, force: true });
   }
 
-  async #end(): Promise<void> {
+  async #end(signal: NodeJS.Signals = 'SIGQUIT'): Promise<void> {
     if (this.#server.exitCode !== null || this.#server.signalCode !== null) return;
     const ended = once(this.#server, 'close');
-    this.#server.kill('SIGQUIT');
+    this.#server.kill(signal);
     await ended;
   }
 
@@ -98,7 +106,7 @@ export class Postgres {
     const ready = new Promise<boolean>((resolve) => {
       this.#server.stderr?.on('data', (chunk) => {
         log += chunk;
-        if (log.includes('ready to accept connections')) resolve(true);
+        if (/ready to accept (read-only )?connections/.test(log)) resolve(true);
       });
       this.#server.on('close', () => resolve(false));
     });
@@ -106,6 +114,13 @@ export class Postgres {
     await this.stop();
     throw new Error(`PostgreSQL did not start: ${log}`);
   }
+}
+
+function newDirectory(): string {
+  const dir = mkdtempSync(join(tmpdir(), 'odradek-postgres-'));
+  const owner = ownerOfData();
+  if (owner) chownSync(dir, owner.uid, owner.gid);
+  return dir;
 }
 
 interface Owner {

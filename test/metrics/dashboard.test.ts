@@ -5,6 +5,7 @@ import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import type { Metric } from '../../src/platform/ports.ts';
 import { allMetrics } from '../../src/server/metrics.ts';
+import { SOURCE_METRICS } from '../../src/sources/metrics.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { dashboardQueries, hasPrometheus, lint, Prometheus } from './support.ts';
 
@@ -54,7 +55,8 @@ test('the alert rules are valid and query only declared metrics', () => {
   const file = join(import.meta.dirname, '../../config/prometheus-alerts.yaml');
   const names = readFileSync(file, 'utf8').match(/\bodradek_[a-z_]+/g) ?? [];
   expect(names.length).toBeGreaterThan(4);
-  for (const name of names) expect(metricOf(name), name).toBeDefined();
+  const ofSources = new Map(Object.values(SOURCE_METRICS).map((metric) => [metric.name, metric]));
+  for (const name of names) expect(metricOf(name) ?? ofSources.get(name), name).toBeDefined();
   if (hasPrometheus) expect(spawnSync('promtool', ['check', 'rules', file]).status).toBe(0);
 });
 

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 
-/** `odradek sink` of the built program, in a process of its own that can be killed and started again. */
+/** `odradek sink` or `odradek source` of the built program, in a process that can be killed and started again. */
 export class SinkProcess {
   readonly #dir = mkdtempSync(join(tmpdir(), 'odradek-sink-'));
   readonly #args: readonly string[];
@@ -13,11 +13,17 @@ export class SinkProcess {
   #log = '';
 
   /** `env` is added to the environment of the test. */
-  constructor(kind: string, bootstrap: string, config: object, env: NodeJS.ProcessEnv = {}) {
+  constructor(
+    kind: string,
+    bootstrap: string,
+    config: object,
+    env: NodeJS.ProcessEnv = {},
+    command: 'sink' | 'source' = 'sink',
+  ) {
     const file = join(this.#dir, 'sink.yaml');
     // JSON is YAML.
     writeFileSync(file, JSON.stringify(config));
-    this.#args = ['sink', kind, '--config', file, '--bootstrap', bootstrap];
+    this.#args = [command, kind, '--config', file, '--bootstrap', bootstrap];
     this.#env = { ...process.env, ...env };
     this.start();
   }

@@ -11,6 +11,7 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, readonly string[]>
   tools: {
     cli: [
       'sinks',
+      'sources',
       'backup',
       'mirror',
       'object-store',
@@ -42,6 +43,8 @@ const GROUPS: Readonly<Record<string, Readonly<Record<string, readonly string[]>
       'platform',
     ],
     nest: ['client', 'protocol', 'platform'],
+    sources: ['outbox', 'sinks', 'values', 'client', 'protocol', 'platform'],
+    outbox: ['values', 'client', 'platform'],
     sinks: ['schema', 'values', 'client', 'object-store', 'protocol', 'platform'],
     otel: ['client', 'protocol'],
     streams: ['values', 'client', 'transport', 'protocol', 'platform'],

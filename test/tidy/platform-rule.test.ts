@@ -40,14 +40,25 @@ const bans: readonly Ban[] = [
   {
     pattern: /from ['"]node:/,
     instead: 'a port of platform/ports.ts',
-    allowed: ['platform', 'object-store', 'transport', 'cli', 'sinks', 'testing'],
+    allowed: ['platform', 'object-store', 'transport', 'cli', 'sinks', 'sources', 'testing'],
     raw: true,
   },
   { pattern: /from ['"]ws['"]/, instead: 'the Network or Dialer port', allowed: ['transport'], raw: true },
   {
     pattern: /\bBuffer\b/,
     instead: 'Uint8Array, DataView and TextEncoder: this code also runs in browsers',
-    allowed: ['platform', 'transport', 'cli', 'sinks', 'server', 'http-api', 'log', 'raft', 'object-store'],
+    allowed: [
+      'platform',
+      'transport',
+      'cli',
+      'sinks',
+      'sources',
+      'server',
+      'http-api',
+      'log',
+      'raft',
+      'object-store',
+    ],
   },
 ];
 

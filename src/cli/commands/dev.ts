@@ -2,13 +2,16 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { Argv } from 'yargs';
+import { createLogger } from '../../platform/logging/logger.ts';
 import { addressText } from '../../platform/text/address.ts';
 import type { NodeConfig } from '../../server/config.ts';
 import type { NodePorts } from '../node.ts';
 import { type ConfigArguments, configOptions, loadConfig } from '../node-config.ts';
-import { example } from '../options.ts';
+import { example, oneText } from '../options.ts';
 import { say, sayJson } from '../output.ts';
+import { run } from '../run.ts';
 import { startNode } from '../start-node.ts';
+import { runSource, withSourceConfig } from './source.ts';
 
 const DEFAULTS = [
   'nodeId=1',
@@ -31,23 +34,56 @@ export function devCommand(cli: Argv): Argv {
     'Run one node for local development, without a config file',
     (command) =>
       configOptions(command)
+        .option('source', {
+          type: 'string',
+          nargs: 1,
+          coerce: oneText('--source'),
+          describe: 'Also run the PostgreSQL source with this YAML file',
+        })
         .example(example('odradek dev', 'Keep data in .odradek, and listen on ports 7001, 9092 and 8081'))
         .example(example('odradek dev --set port=7100 --set dataDir=data', 'Choose a port and a directory')),
-    ({ config, set, json }) => runDev({ config, set, defaults: DEFAULTS }, json === true),
+    ({ config, set, json, source }) => runDev({ config, set, defaults: DEFAULTS }, json === true, source),
   );
 }
 
-async function runDev(sources: ConfigArguments, asJson: boolean): Promise<void> {
+async function runDev(
+  sources: ConfigArguments,
+  asJson: boolean,
+  sourceFile: string | undefined,
+): Promise<void> {
   const { config } = await loadConfig(sources);
   const data = resolve(config.dataDir);
   const isNew = !existsSync(data);
   await startNode({ ...sources, pretty: false }, (ports) => {
     if (isNew || config.dataDir === '.odradek') writeFileSync(join(data, '.gitignore'), '*\n');
     const addresses = { ...addressesOf(config, ports), data };
-    if (asJson) return sayJson(addresses);
-    const lines = Object.entries(addresses).map(([name, address]) => `${`${name}:`.padEnd(11)}${address}`);
-    say(['Odradek is ready. Press Ctrl-C to stop it.', ...lines].join('\n'));
+    if (sourceFile === undefined) announce(addresses, asJson);
+    else void runBesideNode(sourceFile, addresses, asJson);
   });
+}
+
+/** Announces the node only once the slot exists, because an earlier outbox message would be lost. */
+async function runBesideNode(
+  file: string,
+  addresses: Record<string, string>,
+  asJson: boolean,
+): Promise<void> {
+  const logger = createLogger({ level: 'warn', stream: process.stderr });
+  await run('odradek', () =>
+    withSourceConfig(file, (config) =>
+      runSource(addresses.bootstrap ?? '', config, logger, () =>
+        announce({ ...addresses, source: config.name }, asJson),
+      ),
+    ),
+  );
+  // A node without its source would look healthy and deliver nothing.
+  if (process.exitCode) process.exit();
+}
+
+function announce(addresses: Record<string, string>, asJson: boolean): void {
+  const lines = Object.entries(addresses).map(([name, address]) => `${`${name}:`.padEnd(11)}${address}`);
+  if (asJson) sayJson(addresses);
+  else say(['Odradek is ready. Press Ctrl-C to stop it.', ...lines].join('\n'));
 }
 
 function addressesOf(config: NodeConfig, { main, kafka, registry }: NodePorts): Record<string, string> {

@@ -1,0 +1,119 @@
+import type { Argv } from 'yargs';
+import { createLogger } from '../../platform/logging/logger.ts';
+import type { Logger } from '../../platform/ports.ts';
+import { collectMoreOften } from '../../platform/process/v8-flags.ts';
+import type { SourceConfig } from '../../sources/index.ts';
+import { withConnection } from '../connection.ts';
+import { interruption } from '../interrupt.ts';
+import { example, oneText } from '../options.ts';
+import { say, sayJson } from '../output.ts';
+import { MultilineError, UsageError } from '../run.ts';
+
+interface Common {
+  readonly bootstrap: string;
+  readonly json: boolean;
+}
+
+interface SourceOptions extends Common, Readonly<Record<'check' | 'resync' | 'remove', boolean | undefined>> {
+  readonly config: string;
+}
+
+const CONFIG_ADVICE = 'docs/reference/sources.md lists every key.';
+
+/** Defines the command `odradek source KIND --config FILE`. */
+export function sourceCommand(cli: Argv<Common>): Argv<Common> {
+  return cli.command(
+    'source <kind>',
+    'Copy table changes and outbox messages from a database exactly once, until Ctrl-C',
+    (command: Argv<Common>) =>
+      command
+        .positional('kind', {
+          type: 'string',
+          demandOption: true,
+          choices: ['postgres'],
+          describe: 'Type of the database',
+        })
+        .option('config', {
+          type: 'string',
+          nargs: 1,
+          demandOption: true,
+          coerce: (value: unknown) => oneText('--config')(value) ?? '',
+          describe: 'YAML file with the database, its tables and the outbox targets',
+        })
+        .option('check', {
+          type: 'boolean',
+          conflicts: ['resync', 'remove'],
+          describe: 'Check the settings, privileges and tables of the database, and exit',
+        })
+        .option('resync', {
+          type: 'boolean',
+          conflicts: 'remove',
+          describe: 'Accept a lost position, so that the next start takes new snapshots, and exit',
+        })
+        .option('remove', {
+          type: 'boolean',
+          describe: 'Drop the replication slot and the publication, and exit',
+        })
+        .example(example('$0 source postgres --config shop.yaml', 'Capture changes from PostgreSQL')),
+    run,
+  );
+}
+
+function run({ config: file, bootstrap, json, check, resync, remove }: SourceOptions): Promise<void> {
+  return withSourceConfig(file, async (config) => {
+    const { checkSource, removeSource, resyncSource } = await import('../../sources/index.ts');
+    const report = (result: object, text: string): void =>
+      json ? sayJson({ source: config.name, ...result }) : say(text);
+    if (check) {
+      const warnings = await checkSource(config);
+      report({ ready: true, warnings }, ['The database is ready.', ...warnings].join('\n'));
+    } else if (remove) {
+      await removeSource(config);
+      report(
+        { removed: true },
+        `The slot and the publication of ${config.name} are removed. Its topics remain.`,
+      );
+    } else if (resync) {
+      await withConnection(bootstrap, ({ client }) => resyncSource(client, config));
+      report({ resynced: true }, `The source ${config.name} takes new snapshots at its next start.`);
+    } else {
+      collectMoreOften();
+      await runSource(bootstrap, config, createLogger({ level: 'info' }));
+    }
+  });
+}
+
+/** Runs a source until Ctrl-C. */
+export async function runSource(
+  bootstrap: string,
+  config: SourceConfig,
+  logger: Logger,
+  onStarted?: () => void,
+): Promise<void> {
+  const { source } = await import('../../sources/index.ts');
+  await withConnection(bootstrap, async ({ client }) => {
+    const running = await source(client, config, { logger });
+    interruption().addEventListener('abort', () => void running.stop().catch(() => {}));
+    onStarted?.();
+    await running.done;
+  });
+}
+
+/** Reads and validates a config file, and adds the remedy to the errors of `work`. */
+export async function withSourceConfig(
+  file: string,
+  work: (config: SourceConfig) => Promise<void>,
+): Promise<void> {
+  const { SourceError } = await import('../../sources/errors.ts');
+  const { settingsOf } = await import('../../sources/settings.ts');
+  const { readSinkConfig } = await import('../sink-config.ts');
+  const config = { kind: 'postgres', ...readSinkConfig(file, CONFIG_ADVICE) };
+  try {
+    settingsOf(config);
+    await work(config as SourceConfig);
+  } catch (error) {
+    if (!(error instanceof SourceError)) throw error;
+    if (error.code === 'INVALID_CONFIG') throw new UsageError(`${file}: ${error.message}`, CONFIG_ADVICE);
+    throw new MultilineError(`${error.code}: ${error.message}\n${error.advice}`, { cause: error });
+  }
+}

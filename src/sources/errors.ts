@@ -1,0 +1,42 @@
+/** Identifies why a source failed. `SOURCE_ADVICE` has the remedy for each code. */
+export type SourceErrorCode =
+  | 'CLUSTER_REJECTS'
+  | 'DATABASE_NOT_READY'
+  | 'INVALID_CONFIG'
+  | 'MISSING_PACKAGE'
+  | 'POSITION_LOST'
+  | 'ROW_REJECTED'
+  | 'SOURCE_RUNNING'
+  | 'UNAVAILABLE';
+
+/** The suggested remedy for each error code, also available as `SourceError.advice`. */
+export const SOURCE_ADVICE: Readonly<Record<SourceErrorCode, string>> = {
+  CLUSTER_REJECTS: 'Correct the ACL or the topic that the message names, and restart the source.',
+  DATABASE_NOT_READY:
+    'Correct the settings, privileges or tables that the message names, and restart the source.',
+  INVALID_CONFIG: 'Correct the configuration keys that the message names.',
+  MISSING_PACKAGE: 'Install the package that the message names in the same project as odradek.',
+  POSITION_LOST:
+    'Check name and url. To accept the gap, run the command once with --resync and start the source again: new snapshots repair the topics, but outbox messages from the gap are lost.',
+  ROW_REJECTED:
+    'Correct the cause, exclude the column, or set onRejectedRow: dead-letter, and restart the source. The slot retains WAL until then.',
+  SOURCE_RUNNING: 'Stop all instances of the source first.',
+  UNAVAILABLE: 'Check that the database and the cluster are reachable, or raise startTimeoutMs.',
+};
+
+/** A fatal error that stops a source. `cause` holds the underlying error, if there is one. */
+export class SourceError extends Error {
+  /** The error name, which is always `SourceError`. */
+  override readonly name = 'SourceError';
+  /** A stable identifier of the failure. Match on this, not on the message. */
+  readonly code: SourceErrorCode;
+  /** The suggested remedy, suitable for showing to an operator. */
+  readonly advice: string;
+
+  /** Creates an error, and sets `advice` from the code. */
+  constructor(code: SourceErrorCode, message: string, options: ErrorOptions = {}) {
+    super(message, options);
+    this.code = code;
+    this.advice = SOURCE_ADVICE[code];
+  }
+}

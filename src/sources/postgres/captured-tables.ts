@@ -1,0 +1,95 @@
+/** Follows the definitions of the captured tables during a session, and keeps an encoder for each. */
+
+import type { SourceContext } from '../writer.ts';
+import { readServer, readTable, readTypes, type Table } from './catalog.ts';
+import type { Connection } from './connection.ts';
+import type { Column, Relation } from './pgoutput.ts';
+import { fingerprintOf, tableProblems } from './preflight.ts';
+import { includedColumns, layoutOf, TableEncoder } from './table-encoder.ts';
+
+export const replicatedColumns = ({ columns }: Table): Column[] =>
+  columns.filter(({ isGenerated }) => !isGenerated);
+
+export class CapturedTables {
+  readonly all: readonly Table[];
+  readonly #context: SourceContext;
+  readonly #database: Connection;
+  readonly #encoders = new Map<number, TableEncoder>();
+  readonly #warnings = new Set<string>();
+
+  constructor(context: SourceContext, database: Connection, tables: readonly Table[]) {
+    this.#context = context;
+    this.#database = database;
+    this.all = tables;
+  }
+
+  /** Returns undefined for a table that is not captured. */
+  encoderOf(oid: number): TableEncoder | undefined {
+    return this.#encoders.get(oid);
+  }
+
+  /** Returns the captured table if its columns have changed. */
+  async onRelation({ oid, schema, table: name, columns }: Relation): Promise<Table | undefined> {
+    // The backlog may hold changes from before a table was renamed, or dropped and created again.
+    const table =
+      this.all.find((each) => each.oid === oid) ??
+      this.all.find(({ settings }) => settings.schema === schema && settings.table === name);
+    const previous = this.#encoders.get(oid);
+    this.#encoders.delete(oid);
+    if (!table) return undefined;
+    await this.load(oid, table, columns);
+    if (layoutOf(previous?.columns ?? replicatedColumns(table)) === layoutOf(columns)) return undefined;
+    this.#context.logger.warn(
+      { table: table.name, columns: includedColumns(table, columns).map((column) => column.name) },
+      'The columns of a table changed. To rewrite the records of its existing rows, change snapshotVersion',
+    );
+    return table;
+  }
+
+  async load(oid: number, table: Table, columns: readonly Column[]): Promise<TableEncoder> {
+    const encoder = await this.newEncoder(table, columns);
+    this.#encoders.set(oid, encoder);
+    return encoder;
+  }
+
+  async newEncoder(table: Table, columns: readonly Column[]): Promise<TableEncoder> {
+    const types = await readTypes(this.#database, columns);
+    for (const { name, type } of columns)
+      if (!types.has(type))
+        this.#warnOnce(
+          `The earlier type of ${table.name}.${name} was dropped, so its values are written as text`,
+        );
+    return new TableEncoder(
+      table,
+      columns,
+      types,
+      this.#context.settings,
+      this.#database.client.database ?? '',
+    );
+  }
+
+  /**
+   * Returns the current definition of a table.
+   * @throws Error if it requires a new session, which checks it and takes a snapshot
+   */
+  async verify(table: Table): Promise<Table> {
+    const { settings } = this.#context;
+    const current = await readTable(this.#database, settings.slot, table.settings);
+    if (!current || current.isFiltered || fingerprintOf(current, settings) !== fingerprintOf(table, settings))
+      throw new Error(`the table ${table.name} was replaced, or its primary key or publication changed`);
+    for (const problem of tableProblems(current)) this.#warnOnce(problem);
+    return current;
+  }
+
+  /** The stream does not report that a table was dropped or is no longer published. */
+  async verifyAll(): Promise<void> {
+    const { publication } = await readServer(this.#database, this.#context.settings);
+    if (!publication?.hasOptions) throw new Error('the publication was dropped or altered');
+    for (const table of this.all) await this.verify(table);
+  }
+
+  #warnOnce(message: string): void {
+    if (!this.#warnings.has(message)) this.#context.logger.warn({}, message);
+    this.#warnings.add(message);
+  }
+}

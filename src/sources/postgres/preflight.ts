@@ -1,0 +1,206 @@
+/** Checks the database before the source changes anything in it, and names the SQL that fixes each problem. */
+
+import { createHash } from 'node:crypto';
+import { quoted } from '../../sinks/postgres/table.ts';
+import { SourceError } from '../errors.ts';
+import type { Settings } from '../settings.ts';
+import { readServer, readTable, type Server, type Table } from './catalog.ts';
+import type { Connection } from './connection.ts';
+import { keyColumnsOf } from './table-encoder.ts';
+
+/** pgoutput sends logical messages from PostgreSQL 14 on. */
+const VERSION_MIN = 140_000;
+const PUBLICATION_OPTIONS =
+  "(publish = 'insert, update, delete, truncate', publish_via_partition_root = true)";
+
+export interface Preflight {
+  readonly server: Server;
+  readonly tables: readonly Table[];
+  /** The statements that make the publication match the config. */
+  readonly statements: readonly string[];
+  readonly warnings: string[];
+}
+
+/** @throws SourceError `DATABASE_NOT_READY` */
+export async function preflight(database: Connection, settings: Settings): Promise<Preflight> {
+  const server = await readServer(database, settings);
+  // This is retried, because the URL may lead to a standby for a moment during a failover.
+  if (server.isStandby) throw new Error('the server is a standby, but url must lead to the primary');
+  const problems = [...serverProblems(server, settings)];
+  const tables: Table[] = [];
+  for (const each of settings.tables) {
+    const table = await readTable(database, settings.slot, each);
+    if (table) tables.push(table);
+    else
+      problems.push(
+        `The table ${each.schema}.${each.table} does not exist. Create it, or correct tables in the config.`,
+      );
+  }
+  for (const table of tables) {
+    problems.push(...accessProblems(table, server, settings), ...tableProblems(table));
+    if (tables.some(({ oid }) => table.ancestors.includes(oid)))
+      problems.push(
+        `${table.name} is a partition of another captured table. Remove one of them from tables.`,
+      );
+  }
+  const statements = publicationStatements(server, tables, settings);
+  const mayPublish =
+    (server.publication?.isOwned ?? server.canCreate) &&
+    tables.every(({ isOwned, membership }) => isOwned || membership);
+  if (statements.length > 0 && !mayPublish)
+    problems.push(
+      problem(
+        `The role ${server.role} may not set up the publication. Run this last, as an administrator`,
+        ...statements,
+      ),
+    );
+  if (problems.length > 0)
+    throw new SourceError(
+      'DATABASE_NOT_READY',
+      ['the database is not ready:', ...new Set(problems)].join('\n- '),
+    );
+  return { server, tables, statements, warnings: [...warningsOf(server, tables)] };
+}
+
+/** Covers everything whose change makes the existing records of a topic incomplete or outdated. */
+export function fingerprintOf({ oid, membership, primaryKey, settings }: Table, { times }: Settings): string {
+  const { format, key, exclude, snapshotVersion } = settings;
+  const facts = [
+    oid,
+    membership,
+    primaryKey,
+    format,
+    format === 'debezium' && times,
+    key,
+    [...exclude].sort(),
+    snapshotVersion,
+  ];
+  return createHash('sha256').update(JSON.stringify(facts)).digest('hex').slice(0, 16);
+}
+
+const problem = (cause: string, ...statements: string[]): string =>
+  [`${cause}:`, ...statements.map((sql) => `    ${sql};`)].join('\n');
+
+function* serverProblems(server: Server, { tables }: Settings): Generator<string> {
+  const { role, walLevel, slotsMax, deniedFunction } = server;
+  const setting = (cause: string, assignment: string): string =>
+    problem(`${cause}. Run this, and restart PostgreSQL`, `ALTER SYSTEM SET ${assignment}`);
+  if (server.version < VERSION_MIN) yield 'The source requires PostgreSQL 14 or later.';
+  if (walLevel !== 'logical') yield setting(`wal_level is ${walLevel}`, 'wal_level = logical');
+  if (server.otherSlots >= slotsMax)
+    yield setting('No replication slot is free', `max_replication_slots = ${slotsMax + 10}`);
+  if (server.sendersMax === 0) yield setting('max_wal_senders is 0', 'max_wal_senders = 10');
+  if (!server.canReplicate)
+    yield problem(`The role ${role} may not replicate`, `ALTER ROLE ${role} REPLICATION`);
+  if (deniedFunction && tables.length > 0)
+    yield problem(
+      `The role ${role} may not write the watermarks of a snapshot`,
+      `GRANT EXECUTE ON FUNCTION ${deniedFunction} TO ${role}`,
+    );
+  if (server.synchronousStandbys.includes('*'))
+    yield problem(
+      'synchronous_standby_names contains *, so commits could wait for the source instead of a standby. Name your standbys',
+      "ALTER SYSTEM SET synchronous_standby_names = 'STANDBY_NAME'",
+      'SELECT pg_reload_conf()',
+    );
+}
+
+function* accessProblems(table: Table, { role }: Server, { slot }: Settings): Generator<string> {
+  const { name, settings } = table;
+  const schema = quoted(settings.schema);
+  if (table.isFiltered)
+    yield problem(
+      `The publication filters the rows or columns of ${name}, so its snapshot would differ from its changes`,
+      `ALTER PUBLICATION ${slot} DROP TABLE ONLY ${name}`,
+    );
+  if (!table.canUseSchema)
+    yield problem(
+      `The role ${role} may not use the schema ${schema}`,
+      `GRANT USAGE ON SCHEMA ${schema} TO ${role}`,
+    );
+  if (settings.snapshotVersion === 0) return;
+  if (!table.canSelect)
+    yield problem(`The role ${role} may not read ${name}`, `GRANT SELECT ON ${name} TO ${role}`);
+  if (table.hasRowSecurity)
+    yield problem(
+      `Row security would hide rows of ${name} from the snapshot`,
+      `ALTER ROLE ${role} BYPASSRLS`,
+    );
+}
+
+export function* tableProblems(table: Table): Generator<string> {
+  const { name, columns, primaryKey, parts, settings } = table;
+  for (const part of parts)
+    if (!part.isLogged) yield problem(`${part.name} is unlogged`, `ALTER TABLE ${part.name} SET LOGGED`);
+  if (primaryKey.length === 0) {
+    const column = columns.some((each) => each.name === 'id') ? 'row_id' : 'id';
+    yield problem(
+      `${name} requires a primary key that is not deferrable. For example`,
+      `ALTER TABLE ${name} ADD COLUMN ${column} bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY`,
+    );
+  }
+  const key = keyColumnsOf(table);
+  for (const wanted of [...key, ...settings.exclude])
+    if (!columns.some((column) => column.name === wanted))
+      yield `${name} has no column ${wanted}. Correct key or exclude in the config.`;
+  for (const column of primaryKey)
+    if (!key.includes(column))
+      yield `The key of ${name} must include {${column}}, or rows would overwrite each other.`;
+  for (const column of columns.filter((each) => key.includes(each.name))) {
+    const subject = `The key column ${column.name} of ${name}`;
+    if (column.isGenerated) yield `${subject} is generated, so PostgreSQL does not replicate it.`;
+    if (settings.exclude.includes(column.name)) yield `${subject} cannot be excluded.`;
+    if (column.isNullable)
+      yield problem(
+        `${subject} can be null`,
+        `ALTER TABLE ${name} ALTER ${quoted(column.name)} SET NOT NULL`,
+      );
+  }
+  const reason = fullIdentityReason(table);
+  const statements = parts
+    .filter(({ identity }) => identity !== 'full')
+    .map((part) => `ALTER TABLE ${part.name} REPLICA IDENTITY FULL`);
+  if (reason && statements.length > 0) yield problem(reason, ...statements);
+}
+
+function fullIdentityReason(table: Table): string | undefined {
+  const { name, columns, primaryKey, parts, settings } = table;
+  if (primaryKey.length > 0 && parts.some(({ identity }) => identity === 'none'))
+    return `${name} or one of its partitions lacks the replica identity that updates and deletes require`;
+  if (keyColumnsOf(table).some((column) => !primaryKey.includes(column)))
+    return `Deletes from ${name} would lack the key columns that are not in the primary key`;
+  const skipped = [...primaryKey, ...settings.exclude];
+  const large = columns.find((each) => each.isToastable && !each.isGenerated && !skipped.includes(each.name));
+  if (large && settings.unchangedToast === 'require' && parts.some(({ hasToast }) => hasToast))
+    return `Updates of ${name} would lack unchanged large (TOAST) values, for example in the column ${large.name}`;
+  return undefined;
+}
+
+function publicationStatements(
+  { publication }: Server,
+  tables: readonly Table[],
+  { slot }: Settings,
+): string[] {
+  // Without ONLY, child tables would be published too, and their updates fail if they have no primary key.
+  const added = tables
+    .filter(({ membership }) => !membership)
+    .map(({ name }) => `ONLY ${name}`)
+    .join(', ');
+  if (!publication)
+    return [`CREATE PUBLICATION ${slot}${added && ` FOR TABLE ${added}`} WITH ${PUBLICATION_OPTIONS}`];
+  const changes = publication.tables
+    .filter((name) => !tables.some((table) => table.name === name))
+    .map((name) => `DROP TABLE ONLY ${name}`);
+  if (!publication.hasOptions) changes.push(`SET ${PUBLICATION_OPTIONS}`);
+  if (added) changes.push(`ADD TABLE ${added}`);
+  return changes.map((change) => `ALTER PUBLICATION ${slot} ${change}`);
+}
+
+function* warningsOf({ walKeepSize }: Server, tables: readonly Table[]): Generator<string> {
+  if (walKeepSize === '-1')
+    yield "A stopped source retains WAL without a limit. Set one that fits the disk: ALTER SYSTEM SET max_slot_wal_keep_size = '20GB'; SELECT pg_reload_conf();";
+  for (const { name, columns, settings } of tables)
+    for (const column of columns)
+      if (column.isGenerated && !settings.exclude.includes(column.name))
+        yield `The generated column ${column.name} of ${name} is omitted, because PostgreSQL does not replicate it.`;
+}

@@ -1,0 +1,230 @@
+/** Runs one session after another. Each waits for its turn, fences its predecessors and resumes from their state. */
+
+import { abortable } from '../../client/waiting.ts';
+import { asError } from '../../platform/as-error.ts';
+import type { Sample } from '../../platform/ports.ts';
+import { nodeClock } from '../../platform/time/clock.ts';
+import { atMost, backoffMs, sleep } from '../../platform/time/retry.ts';
+import { nodeTimers } from '../../platform/time/timers.ts';
+import { SourceError } from '../errors.ts';
+import { fatalOf } from '../failures.ts';
+import { SOURCE_METRICS } from '../metrics.ts';
+import { OutboxRelay } from '../outbox-relay.ts';
+import type { State } from '../state.ts';
+import { endOffsets } from '../topic-keys.ts';
+import { type SourceContext, Writer } from '../writer.ts';
+import type { Table } from './catalog.ts';
+import { Connection, withDatabase } from './connection.ts';
+import { lsnOf } from './pgoutput.ts';
+import { Pipeline, type Session } from './pipeline.ts';
+import { fingerprintOf, preflight } from './preflight.ts';
+import { ReplicationStream } from './replication.ts';
+import {
+  createSlot,
+  identify,
+  lost,
+  readSlot,
+  type Slot,
+  tryLock,
+  verifyHistory,
+  verifySlot,
+} from './slot.ts';
+
+const FIRST_WAIT_MS = 100;
+const WAIT_MS_MAX = 5_000;
+const STANDBY_POLL_MS = 500;
+/** An instance that freezes after taking the lock, but before it streams, loses the lock after this time. */
+const SETUP_TIMEOUT_MS = 60_000;
+const SCRAPE_TIMEOUT_MS = 3_000;
+
+export class PostgresSource {
+  closed = false;
+  readonly #context: SourceContext;
+  readonly #outbox: OutboxRelay;
+  readonly #stopping = new AbortController();
+  #running: Promise<void> | undefined;
+  #hasStarted = false;
+  #session: Session | undefined;
+  /** Concurrent scrapes share one connection. */
+  #slotQuery: Promise<Slot | undefined> | undefined;
+
+  constructor(context: SourceContext) {
+    const { settings, meter, client } = context;
+    this.#context = context;
+    this.#outbox = new OutboxRelay(settings);
+    client.attach(this);
+    meter.onScrape((sample) => this.#measure(sample));
+    // An alert on an increase needs the zero before it.
+    meter.counter(SOURCE_METRICS.deadLetters, settings.name).add(0);
+  }
+
+  /** Calls `onStarted` once the slot exists. @throws SourceError */
+  run(onStarted: () => void): Promise<void> {
+    this.#running = this.#runSessions(() => {
+      this.#hasStarted = true;
+      onStarted();
+    }).finally(() => {
+      this.closed = true;
+    });
+    return this.#running;
+  }
+
+  async close(): Promise<void> {
+    this.#stopping.abort();
+    await this.#running?.catch(() => {});
+  }
+
+  async #runSessions(onStarted: () => void): Promise<void> {
+    const { settings, logger, meter } = this.#context;
+    const { signal } = this.#stopping;
+    const deadlineMs = nodeClock.monotonicMs() + settings.startTimeoutMs;
+    for (let failures = 0; !signal.aborted; ) {
+      const startMs = nodeClock.monotonicMs();
+      const error = await this.#runSession(onStarted).catch(asError);
+      if (signal.aborted) return;
+      const isOfMessage = this.#outbox.onFailure(error);
+      const fatal = isOfMessage ? undefined : fatalOf(error);
+      if (fatal) throw fatal;
+      const nowMs = nodeClock.monotonicMs();
+      if (!this.#hasStarted && nowMs >= deadlineMs)
+        throw new SourceError('UNAVAILABLE', error.message, { cause: error });
+      failures = isOfMessage || nowMs - startMs > WAIT_MS_MAX ? 1 : failures + 1;
+      const waitMs = isOfMessage ? 0 : backoffMs(failures, FIRST_WAIT_MS, WAIT_MS_MAX);
+      meter.counter(SOURCE_METRICS.retries, settings.name).add();
+      logger.warn({ error, waitMs }, 'The source was interrupted, and resumes from its stored position');
+      await sleep(nodeTimers, waitMs, signal);
+    }
+  }
+
+  async #runSession(onStarted: () => void): Promise<never> {
+    const ending = new AbortController();
+    const writer = new Writer(this.#context);
+    try {
+      const session = await abortable(this.#open(writer, ending.signal, onStarted), this.#stopping.signal);
+      this.#session = session;
+      this.#context.logger.info(
+        { slot: this.#context.settings.slot, lsn: session.state.position.lsn },
+        'The source is active',
+      );
+      onStarted();
+      return await abortable(new Pipeline(this.#context, session, this.#outbox).run(), this.#stopping.signal);
+    } finally {
+      this.#session = undefined;
+      ending.abort();
+      await writer.close();
+    }
+  }
+
+  async #open(writer: Writer, signal: AbortSignal, onStarted: () => void): Promise<Session> {
+    const { settings, logger } = this.#context;
+    const database = await Connection.open(settings, 'queries', signal);
+    if (!this.#hasStarted)
+      for (const warning of (await preflight(database, settings)).warnings) logger.warn({}, warning);
+    const replication = await Connection.open(settings, 'replication', signal);
+    await database.rows('SET idle_session_timeout = 0');
+    await replication.rows(`SET idle_session_timeout = ${SETUP_TIMEOUT_MS}`);
+    for (let polls = 0; !(await tryLock(replication, settings)); polls++) {
+      if (polls === 0)
+        logger.info({ slot: settings.slot }, 'Another instance is active, so this one waits as a standby');
+      if ((await readSlot(database, settings))?.confirmed) onStarted();
+      await sleep(nodeTimers, STANDBY_POLL_MS, signal);
+    }
+    await writer.fence();
+    const { tables, state } = await this.#prepare(writer, database, replication);
+    const stream = new ReplicationStream(replication, settings, lsnOf(state.position.lsn), signal);
+    await stream.started;
+    // Until now, another client could still advance the slot.
+    verifySlot(await readSlot(database, settings), state.position, settings);
+    return { database, stream, writer, tables, state, signal };
+  }
+
+  /** Brings the topics, the publication, the slot and the state in line with the config. */
+  async #prepare(
+    writer: Writer,
+    database: Connection,
+    replication: Connection,
+  ): Promise<Pick<Session, 'tables' | 'state'>> {
+    const { settings, logger } = this.#context;
+    const found = await writer.readState();
+    const before = await preflight(database, settings);
+    const { publication, version } = before.server;
+    const slot = await readSlot(database, settings);
+    const server = await identify(replication);
+    if (found?.position) {
+      await verifyHistory(replication, server, found.position);
+      verifySlot(slot, found.position, settings);
+    }
+    if (slot && !found)
+      throw lost(
+        `the slot ${settings.slot} exists, but ${settings.stateTopic} has no position: it was deleted, or another cluster uses the slot`,
+      );
+    if (slot && !publication) throw lost(`the publication ${settings.slot} was dropped`);
+    await writer.createTopics();
+    const stored: State = found ?? { version: 1, tables: [] };
+    // A publication with other options has omitted changes.
+    if (!publication?.hasOptions) for (const entry of stored.tables) entry.fingerprint = '';
+    // This claims the slot before it exists, in case the source crashes right after creating it.
+    await writer.commit(stored);
+    // The publication must be older than the slot, which reads it as of each change.
+    for (const sql of before.statements) {
+      logger.info({ sql }, 'Updating the publication');
+      await database.rows(sql);
+    }
+    if (!slot)
+      logger.info(
+        { slot: settings.slot },
+        'Creating the replication slot, which waits for open write transactions',
+      );
+    const lsn = stored.position?.lsn ?? slot?.confirmed ?? (await createSlot(replication, settings, version));
+    const { tables } = before.statements.length > 0 ? await preflight(database, settings) : before;
+    const state = {
+      ...stored,
+      position: { ...stored.position, ...server, lsn },
+      tables: await this.#planSnapshots(stored, tables),
+    };
+    await writer.commit(state);
+    return { tables, state };
+  }
+
+  async #planSnapshots(stored: State, tables: readonly Table[]): Promise<State['tables']> {
+    const { client, settings } = this.#context;
+    const entries = new Map<string, State['tables'][number]>(
+      stored.tables.map(({ topic }) => [topic, { topic, fingerprint: '' }]),
+    );
+    for (const table of tables) {
+      const { topic, snapshotVersion } = table.settings;
+      const known = stored.tables.find((entry) => entry.topic === topic);
+      const fingerprint = fingerprintOf(table, settings);
+      if (known?.fingerprint === fingerprint) entries.set(topic, known);
+      else if (snapshotVersion === 0) entries.set(topic, { topic, fingerprint });
+      else
+        entries.set(topic, {
+          topic,
+          fingerprint,
+          snapshot: { rows: 0, staleBelow: known ? await endOffsets(client, topic) : [] },
+        });
+    }
+    return [...entries.values()];
+  }
+
+  /** Uses a connection of its own, because retained WAL matters most while no session works. */
+  async #measure(sample: Sample): Promise<void> {
+    if (this.closed) return;
+    const { settings } = this.#context;
+    sample(SOURCE_METRICS.active, this.#session ? 1 : 0, settings.name);
+    for (const { topic, snapshot } of this.#session?.state.tables ?? [])
+      if (snapshot) sample(SOURCE_METRICS.snapshotRows, snapshot.rows, settings.name, topic);
+    this.#slotQuery ??= withDatabase(settings, (database) => readSlot(database, settings))
+      // The session logs an unreachable database.
+      .catch(() => undefined)
+      .finally(() => {
+        this.#slotQuery = undefined;
+      });
+    const query = this.#slotQuery;
+    await atMost(nodeTimers, SCRAPE_TIMEOUT_MS, query);
+    const slot = await Promise.race([query, undefined]);
+    if (!slot) return;
+    sample(SOURCE_METRICS.retainedWal, slot.retainedBytes ?? 0, settings.name);
+    sample(SOURCE_METRICS.lag, slot.lagBytes ?? 0, settings.name);
+  }
+}

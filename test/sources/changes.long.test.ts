@@ -1,0 +1,217 @@
+/** What each kind of change becomes in the topic. */
+import { describe, expect, test } from 'vitest';
+import { json } from '../../src/client/node.ts';
+import { hasPostgres } from '../counterparts/postgres.ts';
+import { failure, holdCommits, LARGE, PLAIN, readTopic, useServers } from './support.ts';
+
+const FULL = 'ALTER TABLE t REPLICA IDENTITY FULL;';
+const TEXTS = 'CREATE TABLE t (id int PRIMARY KEY, n int, body text);';
+const rows = (count: number) => `INSERT INTO t SELECT i, 0 FROM generate_series(1, ${count}) i;`;
+
+describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => {
+  const { fixture } = useServers();
+
+  test('a snapshot is followed by inserts, updates, key changes and deletes', async () => {
+    const f = await fixture(PLAIN + rows(1));
+    await f.follow();
+    await f.sql(
+      'INSERT INTO t VALUES (2, NULL); UPDATE t SET n = 5 WHERE id = 1; UPDATE t SET id = 3 WHERE id = 1; DELETE FROM t WHERE id = 2',
+    );
+    expect(await f.entries()).toEqual([
+      ['1', { id: 1, n: 0 }],
+      ['2', { id: 2, n: null }],
+      ['1', { id: 1, n: 5 }],
+      ['1', null],
+      ['3', { id: 3, n: 5 }],
+      ['2', null],
+    ]);
+    const table = f.client.table(`${f.name}.public.t`, { value: json() });
+    await expect.poll(() => table.get('3')).toEqual({ id: 3, n: 5 });
+  });
+
+  test('with REPLICA IDENTITY FULL, the key is the primary key, and unchanged TOAST values survive a key change', async () => {
+    const f = await fixture(`${TEXTS}${FULL} INSERT INTO t VALUES (1, 0, ${LARGE})`);
+    await f.follow();
+    await f.sql('UPDATE t SET n = 1; UPDATE t SET id = 2');
+    expect((await f.records()).map(({ key }) => key)).toEqual(['1', '1', '1', '2']);
+    await f.expectMirror();
+  });
+
+  test('a missing TOAST value stops the source, or becomes a dead letter', async () => {
+    const f = await fixture(`${TEXTS}${FULL} INSERT INTO t VALUES (1, 0, ${LARGE})`);
+    const { done } = await f.follow();
+    await f.sql(`ALTER TABLE t REPLICA IDENTITY DEFAULT; UPDATE t SET n = 1; ${FULL}`);
+    await expect(done).rejects.toMatchObject(failure('ROW_REJECTED', 'body: PostgreSQL did not log'));
+    await f.start({ onRejectedRow: 'dead-letter' });
+    expect(await f.entries('dead-letters')).toEqual([
+      ['public.t ["1"]', { table: 'public.t', op: 'u', before: null, after: { id: '1', n: '1' } }],
+    ]);
+    expect(await f.records()).toHaveLength(1);
+  });
+
+  test('placeholders appear on request, also for arrays and bytes', async () => {
+    const f = await fixture(
+      `CREATE TABLE t (id int PRIMARY KEY, a text, b text[], c bytea); INSERT INTO t VALUES (1, ${LARGE}, ARRAY[${LARGE}], ${LARGE}::bytea)`,
+    );
+    await f.follow({ format: 'debezium', tables: [{ table: 't', unchangedToast: 'placeholder' }] });
+    await f.sql('UPDATE t SET id = 1');
+    const a = '__debezium_unavailable_value';
+    expect((await f.entries())[1]?.[1]).toMatchObject({ op: 'u', after: { a, b: [a], c: btoa(a) } });
+  });
+
+  test('a key template follows its owner, and an excluded column stays hidden under a new name', async () => {
+    const f = await fixture(
+      `CREATE TABLE t (id int PRIMARY KEY, "Owner" text NOT NULL, card text); ${FULL} INSERT INTO t VALUES (1, 'a/b', 'secret')`,
+    );
+    await f.follow({ tables: [{ table: 't', key: '{Owner}/{id}', exclude: ['card'] }] });
+    await f.sql(`ALTER TABLE t RENAME card TO pan; UPDATE t SET "Owner" = 'a'`);
+    expect(await f.entries()).toEqual([
+      ['a%2Fb/1', { id: 1, Owner: 'a/b' }],
+      ['a%2Fb/1', null],
+      ['a/1', { id: 1, Owner: 'a' }],
+    ]);
+    await expect(f.start()).rejects.toMatchObject(failure('DATABASE_NOT_READY', 'no column card'));
+  });
+
+  test('TRUNCATE deletes each key once, including those of its own transaction', async () => {
+    const f = await fixture(
+      `${PLAIN}${rows(20)} CREATE TABLE u (id int PRIMARY KEY); INSERT INTO u VALUES (1)`,
+    );
+    await f.follow({ partitions: 3, tables: ['t', { table: 'u', onTruncate: 'skip' }] });
+    await f.sql(
+      `DELETE FROM t WHERE id = 9; BEGIN; INSERT INTO t VALUES (21); TRUNCATE t, u; ${rows(2)} COMMIT`,
+    );
+    await f.expectMirror();
+    expect((await f.records()).filter(({ value }) => value === null)).toHaveLength(21);
+    expect(await f.entries('public.u')).toEqual([['1', { id: 1 }]]);
+  });
+
+  const PARTITIONED = `CREATE TABLE t (id int PRIMARY KEY, n int) PARTITION BY RANGE (id); ${FULL}
+    CREATE TABLE low PARTITION OF t FOR VALUES FROM (0) TO (10); ALTER TABLE low REPLICA IDENTITY FULL; ${rows(3)}`;
+  const HIGH = 'CREATE TABLE high PARTITION OF t DEFAULT; UPDATE t SET id = 11 WHERE id = 1;';
+
+  test('partitions share a topic, and a new snapshot repairs a truncated one', async () => {
+    const f = await fixture(PARTITIONED);
+    await f.follow();
+    await f.sql(HIGH);
+    await f.expectMirror();
+    await f.stop();
+    await f.sql('TRUNCATE low; ALTER TABLE high REPLICA IDENTITY FULL');
+    await f.start({ tables: [{ table: 't', snapshotVersion: 2 }] });
+    await f.expectMirror();
+  });
+
+  test('a partition without the identity of its parent yields no false nulls', async () => {
+    const f = await fixture(PARTITIONED, { format: 'debezium' });
+    await f.follow();
+    await f.sql(`${HIGH} DELETE FROM high`);
+    const events = (await f.records()).map(({ value }) => JSON.parse(value ?? '{}'));
+    expect(events.filter(({ op }) => op === 'd').map(({ before }) => before)).toEqual([
+      { id: 1, n: 0 },
+      { id: 11 },
+    ]);
+  });
+
+  test('a backlog keeps the columns of its time, and generated columns never appear', async () => {
+    const f = await fixture(`${PLAIN}${rows(1)} ALTER TABLE t ADD g int GENERATED ALWAYS AS (id * 2) STORED`);
+    await f.follow();
+    await f.stop();
+    await f.sql(`ALTER TABLE t ADD a int DEFAULT 7; INSERT INTO t VALUES (2, 0); ALTER TABLE t RENAME a TO b;
+      ALTER TABLE t DROP n, ALTER b TYPE numeric(5, 1); INSERT INTO t VALUES (3)`);
+    await f.start();
+    expect((await f.entries()).map(([, row]) => row)).toEqual([
+      { id: 1, n: 0 },
+      { id: 2, n: 0, a: 7 },
+      { id: 3, b: '7.0' },
+    ]);
+    await f.logged('change snapshotVersion');
+    await f.logged('generated column g');
+  });
+
+  test('a renamed primary key, a recreated table and an altered composite type are followed', async () => {
+    const f = await fixture(PLAIN + rows(3));
+    await f.follow();
+    await f.sql('ALTER TABLE t RENAME id TO key; INSERT INTO t VALUES (4, 4)');
+    await f.expectMirror();
+    await f.stop();
+    await f.sql(
+      `DROP TABLE t; CREATE TYPE pair AS (a int); CREATE TABLE t (id int PRIMARY KEY, p pair); ${FULL}`,
+    );
+    await f.follow();
+    await f.sql('INSERT INTO t VALUES (1, ROW(1))');
+    await f.expectMirror();
+    await f.sql('ALTER TYPE pair ADD ATTRIBUTE b int; UPDATE t SET p.b = 2');
+    await f.expectMirror();
+  });
+
+  test("the database's settings do not change values, in a snapshot or in a change", async () => {
+    const f =
+      await fixture(`CREATE TABLE t (id int PRIMARY KEY, f float8, at timestamptz, i interval, b bytea, s text); ${FULL}
+      INSERT INTO t VALUES (1, 0.30000000000000004, '2024-02-01 00:00:00.000001Z', '1 mon -2 days', '\\x00ff', U&'\\FEFFa')`);
+    const settings = [
+      'extra_float_digits = 0',
+      'DateStyle = German',
+      'IntervalStyle = sql_standard',
+      "TimeZone = 'Asia/Kolkata'",
+      'bytea_output = escape',
+    ];
+    await f.sql(settings.map((setting) => `ALTER DATABASE ${f.name} SET ${setting};`).join(''));
+    await f.follow();
+    await f.sql('UPDATE t SET id = 1');
+    const row = {
+      id: 1,
+      f: 0.1 + 0.2,
+      at: '2024-02-01T00:00:00.000001Z',
+      i: 'P1M-2D',
+      b: '\\x00ff',
+      s: '\uFEFFa',
+    };
+    expect(await f.entries()).toEqual([
+      ['1', row],
+      ['1', row],
+    ]);
+  });
+
+  test('a table that is added later gets a snapshot, which includes a transaction that was open', async () => {
+    const f = await fixture(
+      `${PLAIN}${rows(1)} CREATE TABLE u (a text, b int, PRIMARY KEY (b, a)); INSERT INTO u SELECT i, i % 3 FROM generate_series(1, 20) i`,
+    );
+    await f.follow();
+    await f.stop();
+    const open = await f.connect();
+    await open.query("BEGIN; INSERT INTO u VALUES ('early', 0)");
+    await f.start({ tables: ['t', 'u'], snapshotRowsMax: 3 });
+    await f.sql('UPDATE t SET n = 1');
+    await expect.poll(() => readTopic(f.client, `${f.name}.public.t`)).toHaveLength(2);
+    await open.query('COMMIT');
+    await f.expectMirror('u');
+    expect(await f.records()).toHaveLength(2);
+  });
+
+  test('a snapshot resumes without repeating a row', async () => {
+    const f = await fixture(PLAIN + rows(3000));
+    await f.start({ snapshotRowsMax: 1 });
+    await expect.poll(async () => (await f.meter.scrape()).body).toMatch(/snapshot_rows\{.*\} [1-9]/);
+    await f.stop();
+    await f.start({ snapshotRowsMax: 1000 });
+    expect((await f.records()).map(({ key }) => Number(key))).toEqual(
+      Array.from({ length: 3000 }, (_, i) => i + 1),
+    );
+    await f.logged('Resuming a snapshot');
+  });
+
+  test('a snapshot does not undo a change that was streamed before queries could see it', async () => {
+    const f = await fixture(PLAIN + rows(60), { snapshotRowsMax: 1 });
+    const release = await holdCommits(f);
+    const writer = await f.connect();
+    await f.start();
+    await expect
+      .poll(async () => (await f.state()).tables[0]?.snapshot?.rows, { interval: 1 })
+      .toBeGreaterThan(0);
+    const update = writer.query('SET synchronous_commit = on; UPDATE t SET n = 1 WHERE id = 60');
+    await expect.poll(() => f.log.join()).toMatch(/Snapshot complete|waiting for older/);
+    await release();
+    await update;
+    await f.expectMirror();
+  });
+});

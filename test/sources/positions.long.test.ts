@@ -1,0 +1,169 @@
+/** The source neither skips changes nor endangers the database. */
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { checkSource, removeSource, resyncSource } from '../../src/sources/index.ts';
+import { hasPostgres } from '../counterparts/postgres.ts';
+import { failure, PLAIN, readTopic, useServers } from './support.ts';
+
+const range = (count: number) => Array.from({ length: count }, (_, i) => String(i + 1));
+
+describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () => {
+  const servers = useServers();
+  const { fixture } = servers;
+
+  test('a transaction with older rows, whose commit starts at the confirmed byte, arrives after a restart', async () => {
+    const f = await fixture(PLAIN);
+    await f.follow();
+    const [early, late] = [await f.connect(), await f.connect()];
+    await early.query('BEGIN; INSERT INTO t VALUES (2)');
+    await late.query('INSERT INTO t VALUES (1)');
+    await f.caughtUp();
+    await f.stop();
+    await early.query('COMMIT');
+    await f.start();
+    expect((await f.records()).map(({ key }) => key)).toEqual(['1', '2']);
+  });
+
+  test('a COPY, whose rows share LSNs, resumes in the middle', async () => {
+    const f = await fixture(PLAIN, { transactionChangesMax: 70 });
+    const running = await f.follow();
+    let parts = 0;
+    f.onLog = (line) => line.includes('a part') && ++parts === 3 && running.stop();
+    await f.sql(`COPY t (id) FROM stdin;\n${range(500).join('\n')}\n\\.\n`);
+    await running.done;
+    expect([140, 210]).toContain((await f.state()).position?.partial?.changes);
+    await f.start();
+    expect((await f.records()).map(({ key }) => key)).toEqual(range(500));
+  });
+
+  test('no part of a transaction is visible if its last row is rejected', async () => {
+    const f = await fixture(
+      'CREATE TABLE t (id int PRIMARY KEY, a int[]); ALTER TABLE t REPLICA IDENTITY FULL',
+    );
+    const { done } = await f.follow();
+    await f.sql(
+      "BEGIN; INSERT INTO t SELECT generate_series(1, 30000); INSERT INTO t VALUES (0, '[0:0]={1}'); COMMIT",
+    );
+    await expect(done).rejects.toMatchObject(failure('ROW_REJECTED', 'lower bound'));
+    expect(await readTopic(f.client, `${f.name}.public.t`)).toEqual([]);
+  });
+
+  test.each([
+    ['ahead of the stored position', "SELECT pg_replication_slot_advance('SLOT', pg_current_wal_lsn())"],
+    [
+      'recreated',
+      "SELECT pg_drop_replication_slot('SLOT'); SELECT pg_create_logical_replication_slot('SLOT', 'pgoutput')",
+    ],
+    ['was dropped', "SELECT pg_drop_replication_slot('SLOT')"],
+    ['the publication', 'DROP PUBLICATION SLOT; UPDATE t SET n = 9'],
+    [
+      'invalidated',
+      `ALTER SYSTEM SET max_slot_wal_keep_size = 0; SELECT pg_reload_conf(); ${'UPDATE t SET n = 9; SELECT pg_switch_wal(); CHECKPOINT;'.repeat(3)}
+      ALTER SYSTEM RESET max_slot_wal_keep_size; SELECT pg_reload_conf()`,
+    ],
+  ])('a gap stops the source with "%s", and a resync repairs the topic', async (reason, damage) => {
+    const f = await fixture(`${PLAIN} INSERT INTO t VALUES (1), (2)`);
+    await f.follow();
+    await f.stop();
+    await f.sql(`UPDATE t SET id = 3 WHERE id = 1; ${damage.replaceAll('SLOT', f.slot)}`);
+    await expect(f.start()).rejects.toMatchObject(failure('POSITION_LOST', reason));
+    await resyncSource(f.client, f.config);
+    await f.start();
+    await f.expectMirror();
+  });
+
+  test('writes to another database retain no WAL, and raise no false alarm at a restart', async () => {
+    const f = await fixture(PLAIN);
+    await f.follow();
+    await f.postgres.sql('CREATE TABLE other AS SELECT generate_series(1, 100000)');
+    const retained = async () => {
+      await f.sql('CHECKPOINT');
+      return Number(/retained_wal_bytes\{.*\} (\d+)/.exec((await f.meter.scrape()).body)?.[1]);
+    };
+    await expect.poll(retained, { interval: 200 }).toBeLessThan(500_000);
+    await f.stop();
+    await f.start();
+    await f.sql('INSERT INTO t VALUES (1)');
+    await f.expectMirror();
+  });
+
+  test('under backpressure, status updates continue but confirm nothing; a shutdown is not held up', async () => {
+    const f = await fixture(PLAIN, { sessionTimeoutMs: 2000 });
+    await f.follow();
+    servers.cluster.node(1).pause();
+    const [since, end] = await f.sql(
+      'INSERT INTO t SELECT generate_series(1, 50000); SELECT now(); SELECT pg_current_wal_lsn()',
+    );
+    const status = `SELECT backend_start < '${since}' AND flush_lsn < '${end}' FROM pg_stat_replication WHERE reply_time > timestamptz '${since}' + '2.5 s'`;
+    await expect.poll(() => f.sql(status), { interval: 250 }).toEqual(['t']);
+    servers.cluster.node(1).resume();
+    await f.postgres.restart('SIGINT');
+    await f.sql('INSERT INTO t VALUES (0)');
+    expect(await f.records()).toHaveLength(50_001);
+  });
+
+  test('a failover loses the slot before PostgreSQL 17, and keeps it from then on', async () => {
+    const f = await fixture(`${PLAIN} INSERT INTO t VALUES (1)`);
+    const standby = await f.postgres.standby();
+    onTestFinished(() => standby.stop());
+    await standby.sql('ALTER SYSTEM SET hot_standby_feedback = on; SELECT pg_reload_conf()');
+    await f.follow();
+    await f.stop();
+    const [version, end] = await f.sql(
+      'SHOW server_version_num; INSERT INTO t VALUES (2); SELECT pg_current_wal_lsn()',
+    );
+    await expect.poll(() => standby.sql(`SELECT pg_last_wal_replay_lsn() >= '${end}'`)).toEqual(['t']);
+    const hasFailover = Number(version) >= 170_000;
+    await standby.sql(`${hasFailover ? 'SELECT pg_sync_replication_slots();' : ''} SELECT pg_promote()`);
+    await f.sql("SELECT pg_drop_replication_slot('standby')");
+    const url = standby.url.replace(/postgres$/, f.name);
+    if (hasFailover) {
+      await f.start({ url });
+      await expect.poll(() => readTopic(f.client, `${f.name}.public.t`)).toHaveLength(2);
+      await f.stop();
+    } else {
+      await expect(f.start({ url })).rejects.toMatchObject(failure('POSITION_LOST', 'lost in a failover'));
+      await f.sql('INSERT INTO t SELECT generate_series(3, 100)');
+      await f.start({ url: f.url });
+      await f.caughtUp();
+      await f.stop();
+    }
+    // The stored position is now on one branch of the history only.
+    await expect(f.start({ url: hasFailover ? f.url : url })).rejects.toMatchObject(
+      failure('POSITION_LOST', 'to a point before'),
+    );
+  });
+
+  test('the check publishes nothing, and its SQL fixes every problem', async () => {
+    const f =
+      await fixture(`CREATE ROLE cdc LOGIN; CREATE SCHEMA "A b"; CREATE TABLE "A b"."order" (id int PRIMARY KEY, body text);
+      CREATE UNLOGGED TABLE t (n int); INSERT INTO t VALUES (1); ALTER TABLE t ENABLE ROW LEVEL SECURITY; CREATE TABLE child (n int) INHERITS ("A b"."order");
+      ALTER SYSTEM SET wal_level = replica`);
+    await f.postgres.restart();
+    await expect(f.start()).rejects.toMatchObject(failure('DATABASE_NOT_READY', 'requires a primary key'));
+    expect(await f.sql('SELECT count(*) FROM pg_publication')).toEqual(['0']);
+    f.config = { ...f.config, url: f.url.replace('postgres@', 'cdc@'), tables: ['t', 'A b.order'] };
+    const { message } = await checkSource(f.config).catch((error) => error);
+    await f.sql(message.match(/^ {4}.*/gm).join('\n'));
+    await f.postgres.restart();
+    expect(await checkSource(f.config)).toEqual([expect.stringContaining('max_slot_wal_keep_size')]);
+    await f.follow();
+    await f.sql('UPDATE t SET n = 2; UPDATE child SET n = 2');
+    await f.expectMirror();
+  });
+
+  test('a standby takes over, and only a stopped source can be removed', async () => {
+    const f = await fixture(PLAIN);
+    const first = await f.follow();
+    await f.start();
+    await f.logged('waits as a standby');
+    await expect(removeSource(f.config)).rejects.toMatchObject({ code: 'SOURCE_RUNNING' });
+    await first.stop();
+    await f.sql('INSERT INTO t VALUES (1)');
+    expect(await f.records()).toHaveLength(1);
+    await f.stop();
+    await removeSource(f.config);
+    expect(
+      await f.sql('SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication'),
+    ).toEqual([]);
+  });
+});
