@@ -1,58 +1,50 @@
-/** Runs docs/examples/shop.mjs with all the services that it needs. `make shop` runs this test. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { afterEach, expect, test } from 'vitest';
-import { connectClassPath, debeziumPlugin, hasJava } from '../compat/kafka-jars.ts';
-import { startCluster } from '../compat/support.ts';
-import { ConnectWorkers } from '../counterparts/connect.ts';
-import { documentedSettings } from '../counterparts/documented.ts';
-import { hasOpenSearch, OpenSearch } from '../counterparts/opensearch.ts';
+import { existsSync } from 'node:fs';
+import { chromium } from 'playwright-core';
+import { expect, onTestFinished, test } from 'vitest';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
-import { hasS3, S3 } from '../counterparts/s3.ts';
 
-const isWhole = hasJava && hasOpenSearch && hasPostgres && hasS3;
+const executablePath = ['/usr/bin/chromium', '/usr/bin/google-chrome'].find(existsSync) ?? '';
 
-const stopping: (() => Promise<unknown>)[] = [];
-afterEach(async () => {
-  for (const stop of stopping.splice(0).reverse()) await stop();
-});
-
-/** Waits for a server to start, and stops it after the test. */
-async function started<Server extends { stop(): Promise<unknown> }>(start: Promise<Server>): Promise<Server> {
-  const server = await start;
-  stopping.push(() => server.stop());
-  return server;
-}
-
-test.skipIf(!isWhole)(
-  "the shop's totals, search index and archive match its database (needs java, maven, PostgreSQL and SeaweedFS)",
+test.skipIf(!hasPostgres || !executablePath)(
+  "an order runs an e-mail job, updates the revenue and appears only on its customer's page (needs PostgreSQL and chromium)",
   async () => {
-    connectClassPath();
-    const plugins = [debeziumPlugin()];
-    const cluster = await started(startCluster());
-    const settings = { ...documentedSettings('worker.properties'), 'bootstrap.servers': cluster.kafka };
-    const [workers, postgres, search, s3] = await Promise.all([
-      started(ConnectWorkers.start({ settings, plugins })),
-      started(Postgres.start()),
-      started(OpenSearch.start()),
-      started(S3.start()),
-    ]);
-    // A ready worker returns 404 for an unknown connector. Until then it returns 409 or does not respond.
-    const status = async () => (await fetch(`${workers.url}/connectors/none`, { method: 'DELETE' })).status;
-    await expect.poll(status, { timeout: 120_000 }).toBe(404);
-    const env = {
-      ...process.env,
-      BOOTSTRAP: cluster.bootstrap,
-      CONNECT: workers.url,
-      POSTGRES: postgres.url,
-      OPENSEARCH: search.url,
-      S3: s3.endpoint,
-      AWS_ACCESS_KEY_ID: s3.accessKeyId,
-      AWS_SECRET_ACCESS_KEY: s3.secretAccessKey,
-    };
-    const shop = spawn(process.execPath, ['docs/examples/shop.mjs'], { env, stdio: 'inherit' });
-    stopping.push(async () => shop.kill());
+    const postgres = await Postgres.start();
+    onTestFinished(() => postgres.stop());
+    const shop = spawn(process.execPath, ['docs/examples/shop/server.mjs'], {
+      env: { ...process.env, POSTGRES: postgres.url },
+    });
+    onTestFinished(() => void shop.kill('SIGKILL'));
+    let output = '';
+    for (const stream of [shop.stdout, shop.stderr])
+      stream.on('data', (chunk) => {
+        output += chunk;
+      });
+    await expect.poll(() => output).toContain('Press Enter');
+
+    const browser = await chromium.launch({ executablePath, args: ['--no-sandbox'] });
+    onTestFinished(() => browser.close());
+    const [ada, bob] = [await browser.newPage(), await browser.newPage()];
+    await ada.goto(String(output.match(/http\S+ada/)));
+    await bob.goto(String(output.match(/http\S+bob/)));
+    await ada.getByRole('button', { name: 'Thread' }).click();
+    await expect
+      .poll(() => ada.locator('#orders tr').allInnerTexts())
+      .toEqual(['#3\tThread\tconfirmed\t€3.50', '#1\tSpool\tconfirmed\t€12.00']);
+    const revenue = async () =>
+      (await bob.locator('#revenue td:last-child').allInnerTexts()).reduce(
+        (sum, text) => sum + Number(text.replace(/\D/g, '')),
+        0,
+      );
+    await expect.poll(revenue).toBe(Number(await postgres.sql('SELECT sum(cents) FROM shop_orders')));
+    await expect
+      .poll(() => bob.locator('#orders tr').allInnerTexts())
+      .toEqual(['#2\tCogs\tconfirmed\t€24.99']);
+    expect(output.match(/E-mail to/g)).toHaveLength(3);
+
+    shop.stdin.write('\n');
     expect(await once(shop, 'close')).toEqual([0, null]);
+    expect(await postgres.sql('SELECT slot_name FROM pg_replication_slots')).toEqual([]);
   },
-  400_000,
 );
