@@ -38,8 +38,9 @@ cluster: build ## Start three nodes on ports 7001 to 7003 (stop them with bin/cl
 live: build ## Show flights on a live map in the browser (stop with Ctrl-C)
 	@bin/live
 
-shop: build ## Run the change data capture example (2 min; requires Java, Maven and PostgreSQL)
-	@npx --no-install vitest run test/examples/shop.long.test.ts
+shop: build ## Run a shop with an outbox and change data capture (requires PostgreSQL)
+	@$(call bundle,test/examples/shop/main)
+	@node dist/test/examples/shop/main.js
 
 ##@ Develop
 
@@ -128,7 +129,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 ##@ Measure
 
 BENCHMARKS = throughput background backups browser compaction console end-users failover fanout figures groups idempotency idle keys \
-	limits logins members mirror partitions profile queues reconnects recovery registry sends sinks small-writes streams tiers transactions validation
+	limits logins members mirror partitions profile queues reconnects recovery registry sends sinks small-writes sources streams tiers transactions validation
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
 limits.file = coordinator-limits

@@ -36,7 +36,8 @@ export function emitterOf(transaction: OutboxTransaction, prefix: string): (base
       call('executeQuery', { sql, parameters: [base64], query, queryId: { queryId: 'outbox' } });
   }
   if (has('unsafe')) {
-    if (has('begin')) throw outsideTransaction('the tx of sql.begin(async (tx) => ...)');
+    if (!has('savepoint') && !has('release'))
+      throw outsideTransaction('the tx of sql.begin(async (tx) => ...)');
     return (base64) => call('unsafe', sql, [base64]);
   }
   if (has('execute')) {

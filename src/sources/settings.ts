@@ -84,6 +84,10 @@ export const sourceKeys = {
     .enum(['epoch', 'iso'])
     .default('epoch')
     .describe("`date`, `time` and `timestamp` in the `debezium` format: Debezium's numbers, or ISO 8601"),
+  jsonNull: z
+    .enum(['reject', 'allow'])
+    .default('reject')
+    .describe('`allow` lets the `rows` format write a `json` or `jsonb` value of `null` like SQL NULL'),
   partitions: z
     .int()
     .min(1)

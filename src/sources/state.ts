@@ -7,6 +7,7 @@ const lsn = z.string().regex(/^[0-9A-F]{1,8}\/[0-9A-F]{1,8}$/);
 
 const snapshot = z.object({
   rows: z.number(),
+  isRepeated: z.boolean(),
   /** The primary key of the last row that was read. */
   after: z.array(z.string()).optional(),
   /** The highest primary key at the start. Later rows arrive as changes. */
@@ -30,12 +31,29 @@ const schema = z.object({
     })
     .optional(),
   /** Every topic that has had a table. If the fingerprint of the table differs, it requires a new snapshot. */
-  tables: z.array(z.object({ topic: z.string(), fingerprint: z.string(), snapshot: snapshot.optional() })),
+  tables: z.array(
+    z.object({
+      topic: z.string(),
+      topicId: z.string().optional(),
+      fingerprint: z.string(),
+      /** Includes dropped columns that were excluded, until a snapshot shows that no backlog holds them. */
+      excluded: z.array(z.string()).optional(),
+      snapshot: snapshot.optional(),
+    }),
+  ),
 });
 
 export type State = z.infer<typeof schema>;
 export type Position = NonNullable<State['position']>;
 export type SnapshotProgress = z.infer<typeof snapshot>;
+export type TableState = State['tables'][number];
+
+/** Returns an entry that matches no table, so that its topic requires a new snapshot. */
+export const outdated = ({ topic, excluded }: Pick<TableState, 'topic' | 'excluded'>): TableState => ({
+  topic,
+  fingerprint: '',
+  excluded,
+});
 
 /** @throws SourceError `POSITION_LOST` */
 export function parseState(text: string, topic: string): State {

@@ -9,6 +9,8 @@ import type { Logger, Meter } from '../platform/ports.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { shortened } from '../sinks/dead-letters.ts';
 import { ValueError } from '../values/errors.ts';
+import { SourceError } from './errors.ts';
+import { fatalOf } from './failures.ts';
 import { SOURCE_METRICS } from './metrics.ts';
 import type { Settings } from './settings.ts';
 import { parseState, type State } from './state.ts';
@@ -99,14 +101,13 @@ export class Writer {
   }
 
   async createTopics(): Promise<void> {
-    const { tables, outbox, partitions, deadLetterTopic, onRejectedRow } = this.#context.settings;
+    const { tables, outbox, partitions, deadLetterTopic } = this.#context.settings;
     const roomy = { 'max.message.bytes': MESSAGE_BYTES_MAX };
     const compacted = { ...roomy, 'cleanup.policy': 'compact', 'key.index.enable': true };
     for (const { topic, format } of tables)
       await this.#create(topic, partitions, format === 'rows' ? compacted : roomy);
     for (const topic of outbox?.topics ?? []) await this.#create(topic, partitions, {});
-    if (outbox || onRejectedRow === 'dead-letter')
-      await this.#create(deadLetterTopic, 1, { ...roomy, 'retention.ms': -1 });
+    await this.#create(deadLetterTopic, 1, { ...roomy, 'retention.ms': -1 });
   }
 
   async #create(
@@ -115,13 +116,20 @@ export class Writer {
     configs: Record<string, string | number | boolean>,
   ): Promise<void> {
     const admin = this.#context.client.admin();
-    await admin
+    const described = await admin
       .createTopic({ name, configs, ifNotExists: true, ...(partitions && { partitions }) })
       // A principal without the CREATE permission can still use a topic that exists.
-      .catch((error: unknown) => admin.describeTopics([name]).catch(() => Promise.reject(error)));
-    const actual = new Map(
-      (await admin.describeConfigs({ topic: name })).map((each) => [each.name, each.value]),
-    );
+      .catch((error: unknown) => admin.describeTopics([name]).catch(() => Promise.reject(error)))
+      .then(() => admin.describeConfigs({ topic: name }))
+      .catch((cause: unknown) => {
+        const fatal = fatalOf(cause);
+        throw fatal
+          ? new SourceError(fatal.code, `cannot create ${name} or describe its configs: ${fatal.message}`, {
+              cause,
+            })
+          : cause;
+      });
+    const actual = new Map(described.map((each) => [each.name, each.value]));
     this.#limits.set(name, {
       bytesMax: Number(actual.get('max.message.bytes')),
       isCompacted: actual.get('cleanup.policy')?.includes('compact') ?? false,

@@ -112,8 +112,8 @@ describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => 
     ]);
   });
 
-  test('a backlog keeps the columns of its time, and generated columns never appear', async () => {
-    const f = await fixture(`${PLAIN}${rows(1)} ALTER TABLE t ADD g int GENERATED ALWAYS AS (id * 2) STORED`);
+  test('a backlog keeps the columns of its time', async () => {
+    const f = await fixture(PLAIN + rows(1));
     await f.follow();
     await f.stop();
     await f.sql(`ALTER TABLE t ADD a int DEFAULT 7; INSERT INTO t VALUES (2, 0); ALTER TABLE t RENAME a TO b;
@@ -125,7 +125,6 @@ describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => 
       { id: 3, b: '7.0' },
     ]);
     await f.logged('change snapshotVersion');
-    await f.logged('generated column g');
   });
 
   test('a renamed primary key, a recreated table and an altered composite type are followed', async () => {
@@ -212,6 +211,114 @@ describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => 
     await expect.poll(() => f.log.join()).toMatch(/Snapshot complete|waiting for older/);
     await release();
     await update;
+    await f.expectMirror();
+  });
+
+  test('an excluded column that was dropped stays out of the backlog', async () => {
+    const f = await fixture(TEXTS);
+    await f.follow({ tables: [{ table: 't', exclude: ['body'] }] });
+    await f.stop();
+    await f.sql("INSERT INTO t VALUES (1, 1, 'secret'); ALTER TABLE t DROP body");
+    await f.start({ tables: ['t'] });
+    expect(JSON.stringify(await f.records())).not.toContain('secret');
+    await f.sql("ALTER TABLE t ADD body text; UPDATE t SET body = 'public'");
+    await f.expectMirror();
+  });
+
+  test('a captured table that comes to need REPLICA IDENTITY FULL causes only a warning', async () => {
+    const f = await fixture(PARTITIONED);
+    await f.follow();
+    await f.stop();
+    await f.sql(`ALTER TABLE t ADD note text; ${HIGH} UPDATE t SET note = 'a'`);
+    await f.start();
+    await f.expectMirror();
+    await f.logged('ALTER TABLE public.high REPLICA IDENTITY FULL');
+  });
+
+  test.each([
+    ['ALTER TABLE t RENAME id TO key', {}, 3],
+    [`ALTER TABLE t ALTER n SET NOT NULL; ${FULL}`, { key: '{n}/{id}' }, 2],
+  ])('a new snapshot replaces a backlog that lacks the new key: %s', async (migration, keys, letters) => {
+    const f = await fixture(PLAIN + rows(2));
+    await f.follow();
+    await f.stop();
+    await f.sql(
+      `INSERT INTO t VALUES (3, 0); DELETE FROM t WHERE id = 3; UPDATE t SET n = 1 WHERE id = 1; ${migration}`,
+    );
+    await f.start({ tables: [{ table: 't', ...keys }] });
+    await f.expectMirror();
+    expect(await f.records('dead-letters')).toHaveLength(letters);
+  });
+
+  test('a JSON null does not become SQL NULL unless that is allowed', async () => {
+    const f = await fixture(
+      `CREATE TABLE t (id int PRIMARY KEY, j jsonb); ${FULL} INSERT INTO t VALUES (1, 'null')`,
+    );
+    await expect(f.follow()).rejects.toMatchObject(failure('ROW_REJECTED', 'jsonNull: allow'));
+    await f.start({ jsonNull: 'allow' });
+    await f.expectMirror();
+  });
+
+  test('a backlog keeps the form of values whose types were dropped', async () => {
+    const f = await fixture(
+      `CREATE TYPE e AS ENUM ('a'); CREATE DOMAIN d AS int; CREATE TABLE t (id int PRIMARY KEY, es e[], n d); ${FULL}`,
+    );
+    await f.follow();
+    await f.stop();
+    await f.sql(
+      "INSERT INTO t VALUES (1, '{a}', 1); ALTER TABLE t ALTER es TYPE text[], ALTER n TYPE int; DROP TYPE e, d",
+    );
+    await f.start();
+    await f.expectMirror();
+  });
+
+  test('during a snapshot, no placeholder precedes the value that it stands for', async () => {
+    const f = await fixture(`${TEXTS} INSERT INTO t SELECT i, 0, ${LARGE} FROM generate_series(1, 12) i`);
+    const db = await f.connect();
+    await f.start({
+      format: 'debezium',
+      snapshotRowsMax: 2,
+      tables: [{ table: 't', unchangedToast: 'placeholder' }],
+    });
+    for (let n = 0; n < 10; n++) await Promise.all([db.query('UPDATE t SET n = n + 1'), f.state()]);
+    const after = (await f.records()).map(({ value }) => JSON.parse(value ?? '').after);
+    for (let id = 1; id <= 12; id++) {
+      const versions = after.filter((row) => row.id === id);
+      expect(versions[0].body).toHaveLength(12_800);
+      expect(versions.map(({ n }) => n).reverse()).toEqual(versions.map((_, at) => 10 - at));
+    }
+  });
+
+  test('a generated column is the same in snapshots and changes, and never makes updates fail', async () => {
+    const f = await fixture(
+      `${PLAIN}${FULL}${rows(1)} ALTER TABLE t ADD g int GENERATED ALWAYS AS (id * 2) STORED`,
+    );
+    const isReplicated = Number(await f.sql('SHOW server_version_num')) >= 180_000;
+    if (isReplicated) {
+      await f.sql('ALTER TABLE t ADD v int GENERATED ALWAYS AS (id) VIRTUAL');
+      await expect(f.start()).rejects.toMatchObject(failure('DATABASE_NOT_READY', 'virtual column'));
+      await f.sql('UPDATE t SET n = 0; ALTER TABLE t DROP v');
+    }
+    await f.follow();
+    await f.sql('UPDATE t SET n = 1');
+    expect(await f.entries()).toEqual([0, 1].map((n) => ['1', { id: 1, n, ...(isReplicated && { g: 2 }) }]));
+    expect(f.log.join().includes('generated column g')).toBe(!isReplicated);
+  });
+
+  test('a deleted topic gets a new snapshot', async () => {
+    const f = await fixture(PLAIN + rows(2));
+    await f.follow();
+    await f.stop();
+    await f.client.admin().deleteTopics([`${f.name}.public.t`]);
+    await f.start();
+    await f.expectMirror();
+  });
+
+  test('a key of an extension type outside the search path keeps its order', async () => {
+    const f =
+      await fixture(`CREATE SCHEMA ext; CREATE EXTENSION citext SCHEMA ext; CREATE TABLE t (id ext.citext PRIMARY KEY);
+      INSERT INTO t VALUES ('a'), ('B'), ('c'), ('D')`);
+    await f.start({ snapshotRowsMax: 1 });
     await f.expectMirror();
   });
 });

@@ -84,7 +84,6 @@ describe.skipIf(!hasPostgres)('the outbox (needs PostgreSQL)', () => {
       [{ topic, value: 1, headers: { huge } }, /large|max.message.bytes/i],
       [{ queue, value: huge }, /large|max.message.bytes/i],
       [{ queue, value: huge, delayMs: 5 }, /large|max.message.bytes/i],
-      [{ queue, value: huge, jobId: 'a' }, /large|max.message.bytes/i],
     ];
     await db.query("BEGIN; SELECT pg_logical_emit_message(false, 'odradek', '{}'); ROLLBACK; BEGIN");
     for (const [value, [message]] of bad.entries()) {
@@ -100,7 +99,12 @@ describe.skipIf(!hasPostgres)('the outbox (needs PostgreSQL)', () => {
       ),
     );
     expect(letters[1]?.value).toBe('"text"');
-    expect((await f.meter.scrape()).body).toMatch(/dead_letters_total\{.*\} 10/);
+    expect((await f.meter.scrape()).body).toMatch(/dead_letters_total\{.*\} 9/);
+
+    // The status topic accepts a tracked job that its queue then rejects.
+    await outbox(db).add(queue, huge, { jobId: 'a' });
+    const jobs = f.client.queue(queue);
+    await expect.poll(() => jobs.getJob('a')).toMatchObject({ state: 'failed' });
   });
 
   test('a message waits until queries can see its transaction', async () => {

@@ -1,8 +1,11 @@
 /** The source neither skips changes nor endangers the database. */
-import { describe, expect, onTestFinished, test } from 'vitest';
+
+import { SignJWT } from 'jose';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { checkSource, removeSource, resyncSource } from '../../src/sources/index.ts';
+import { startCluster } from '../../src/testing/index.ts';
 import { hasPostgres } from '../counterparts/postgres.ts';
-import { failure, PLAIN, readTopic, useServers } from './support.ts';
+import { Fixture, failure, PLAIN, readTopic, useServers } from './support.ts';
 
 const range = (count: number) => Array.from({ length: count }, (_, i) => String(i + 1));
 
@@ -95,8 +98,10 @@ describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () 
     );
     const status = `SELECT backend_start < '${since}' AND flush_lsn < '${end}' FROM pg_stat_replication WHERE reply_time > timestamptz '${since}' + '2.5 s'`;
     await expect.poll(() => f.sql(status), { interval: 250 }).toEqual(['t']);
+    const restart = vi.fn(() => f.postgres.restart('SIGINT'));
+    void restart();
+    await expect.poll(() => restart).toHaveResolved();
     servers.cluster.node(1).resume();
-    await f.postgres.restart('SIGINT');
     await f.sql('INSERT INTO t VALUES (0)');
     expect(await f.records()).toHaveLength(50_001);
   });
@@ -107,18 +112,27 @@ describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () 
     onTestFinished(() => standby.stop());
     await standby.sql('ALTER SYSTEM SET hot_standby_feedback = on; SELECT pg_reload_conf()');
     await f.follow();
+    const hasFailover = Number(await f.sql('SHOW server_version_num')) >= 170_000;
+    // The standby keeps its copy of the slot only once the original has caught up with it.
+    const sync = 'SELECT pg_sync_replication_slots(); SELECT pg_sleep(0.3);'.repeat(5);
+    const synced = async () => {
+      const [slots] = await Promise.all([
+        standby.sql(`${sync} SELECT slot_name FROM pg_replication_slots WHERE NOT temporary`).catch(() => []),
+        f.sql('SELECT pg_sleep(0.2); SELECT pg_log_standby_snapshot(); UPDATE t SET n = 1;'.repeat(5)),
+      ]);
+      return slots;
+    };
+    if (hasFailover) await expect.poll(synced).toContain(f.slot);
+    const { length } = await f.records();
     await f.stop();
-    const [version, end] = await f.sql(
-      'SHOW server_version_num; INSERT INTO t VALUES (2); SELECT pg_current_wal_lsn()',
-    );
+    const [end] = await f.sql('INSERT INTO t VALUES (2); SELECT pg_current_wal_lsn()');
     await expect.poll(() => standby.sql(`SELECT pg_last_wal_replay_lsn() >= '${end}'`)).toEqual(['t']);
-    const hasFailover = Number(version) >= 170_000;
-    await standby.sql(`${hasFailover ? 'SELECT pg_sync_replication_slots();' : ''} SELECT pg_promote()`);
+    await standby.sql('SELECT pg_promote()');
     await f.sql("SELECT pg_drop_replication_slot('standby')");
     const url = standby.url.replace(/postgres$/, f.name);
     if (hasFailover) {
       await f.start({ url });
-      await expect.poll(() => readTopic(f.client, `${f.name}.public.t`)).toHaveLength(2);
+      await expect.poll(() => readTopic(f.client, `${f.name}.public.t`)).toHaveLength(length + 1);
       await f.stop();
     } else {
       await expect(f.start({ url })).rejects.toMatchObject(failure('POSITION_LOST', 'lost in a failover'));
@@ -165,5 +179,40 @@ describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () 
     expect(
       await f.sql('SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication'),
     ).toEqual([]);
+  });
+
+  test('missing ACLs stop the source, and the documented ones suffice', async () => {
+    const secret = 's'.repeat(64);
+    const security = {
+      acls: true,
+      superUsers: ['User:admin'],
+      clusterSecret: 'c'.repeat(64),
+      oauthBearer: { secret, expectedAudience: ['odradek'] },
+    };
+    const cluster = await startCluster({ config: { security } });
+    onTestFinished(() => cluster.stop());
+    const clientOf = (sub: string) => {
+      const jwt = new SignJWT({ sub, aud: 'odradek' })
+        .setProtectedHeader({ alg: 'HS256' })
+        .setExpirationTime('1h');
+      return cluster.client({ sasl: { token: () => jwt.sign(Buffer.from(secret)) } });
+    };
+    const f = await new Fixture(servers.postgres, clientOf('cdc'), {}).create(
+      `${PLAIN} INSERT INTO t VALUES (1)`,
+    );
+    await expect(f.start()).rejects.toMatchObject(failure('CLUSTER_REJECTS', 'source-state'));
+    const allow = { permission: 'allow', principal: 'User:cdc' } as const;
+    await clientOf('admin')
+      .admin()
+      .createAcls([
+        ...(['read', 'write', 'create', 'describeConfigs'] as const).map(
+          (operation) =>
+            ({ ...allow, operation, resource: 'topic', name: `${f.name}.`, pattern: 'prefixed' }) as const,
+        ),
+        { ...allow, operation: 'write', resource: 'transactionalId', name: `${f.name}.source` },
+      ]);
+    await f.follow();
+    await f.sql('TRUNCATE t; INSERT INTO t VALUES (2)');
+    await f.expectMirror();
   });
 });

@@ -167,7 +167,7 @@ interface Servers {
 }
 
 /** Runs PostgreSQL and a cluster for the current suite. */
-export function useServers(nodes = 1): Servers {
+export function useServers(nodes: 1 | 3 = 1): Servers {
   let postgres: Postgres;
   let cluster: TestCluster;
   beforeAll(async () => {

@@ -1,11 +1,13 @@
 /** Follows the definitions of the captured tables during a session, and keeps an encoder for each. */
 
+import type { State } from '../state.ts';
 import type { SourceContext } from '../writer.ts';
 import { readServer, readTable, readTypes, type Table } from './catalog.ts';
 import type { Connection } from './connection.ts';
-import type { Column, Relation } from './pgoutput.ts';
-import { fingerprintOf, tableProblems } from './preflight.ts';
-import { includedColumns, layoutOf, TableEncoder } from './table-encoder.ts';
+import type { Column, Relation, TypeName } from './pgoutput.ts';
+import { fingerprintOf, identityProblems, tableProblems } from './preflight.ts';
+import { layoutOf, TableEncoder } from './table-encoder.ts';
+import type { DataType } from './values.ts';
 
 export const replicatedColumns = ({ columns }: Table): Column[] =>
   columns.filter(({ isGenerated }) => !isGenerated);
@@ -14,10 +16,13 @@ export class CapturedTables {
   readonly all: readonly Table[];
   readonly #context: SourceContext;
   readonly #database: Connection;
+  readonly #state: State;
+  readonly #typeNames = new Map<number, TypeName>();
   readonly #encoders = new Map<number, TableEncoder>();
   readonly #warnings = new Set<string>();
 
-  constructor(context: SourceContext, database: Connection, tables: readonly Table[]) {
+  constructor(context: SourceContext, database: Connection, tables: readonly Table[], state: State) {
+    this.#state = state;
     this.#context = context;
     this.#database = database;
     this.all = tables;
@@ -37,10 +42,10 @@ export class CapturedTables {
     const previous = this.#encoders.get(oid);
     this.#encoders.delete(oid);
     if (!table) return undefined;
-    await this.load(oid, table, columns);
+    const encoder = await this.load(oid, table, columns);
     if (layoutOf(previous?.columns ?? replicatedColumns(table)) === layoutOf(columns)) return undefined;
     this.#context.logger.warn(
-      { table: table.name, columns: includedColumns(table, columns).map((column) => column.name) },
+      { table: table.name, columns: encoder.included },
       'The columns of a table changed. To rewrite the records of its existing rows, change snapshotVersion',
     );
     return table;
@@ -54,17 +59,34 @@ export class CapturedTables {
 
   async newEncoder(table: Table, columns: readonly Column[]): Promise<TableEncoder> {
     const types = await readTypes(this.#database, columns);
-    for (const { name, type } of columns)
-      if (!types.has(type))
-        this.#warnOnce(
-          `The earlier type of ${table.name}.${name} was dropped, so its values are written as text`,
-        );
+    for (const column of columns)
+      if (!types.has(column.type)) await this.#replaceDroppedType(types, table, column);
+    const { excluded = [] } = this.#state.tables.find(({ topic }) => topic === table.settings.topic) ?? {};
     return new TableEncoder(
       table,
-      columns,
-      types,
+      { columns, types, excluded },
       this.#context.settings,
       this.#database.client.database ?? '',
+    );
+  }
+
+  onType(type: TypeName): void {
+    this.#typeNames.set(type.oid, type);
+  }
+
+  /** Migrations replace enums and domains. The stream still names the base type, which starts with `_` for an array. */
+  async #replaceDroppedType(types: Map<number, DataType>, table: Table, column: Column): Promise<void> {
+    const { schema, name = '' } = this.#typeNames.get(column.type) ?? {};
+    const builtIn = schema === '' ? name : name.startsWith('_') ? '_text' : 'text';
+    const base = Number(
+      await this.#database.text("SELECT format('pg_catalog.%I', $1::text)::regtype::oid", [builtIn]),
+    );
+    for (const [oid, type] of await readTypes(this.#database, [{ ...column, type: base }])) {
+      types.set(oid, type);
+      if (oid === base) types.set(column.type, type);
+    }
+    this.#warnOnce(
+      `The earlier type of ${table.name}.${column.name} was dropped, so its values are read as ${builtIn}`,
     );
   }
 
@@ -77,7 +99,7 @@ export class CapturedTables {
     const current = await readTable(this.#database, settings.slot, table.settings);
     if (!current || current.isFiltered || fingerprintOf(current, settings) !== fingerprintOf(table, settings))
       throw new Error(`the table ${table.name} was replaced, or its primary key or publication changed`);
-    for (const problem of tableProblems(current)) this.#warnOnce(problem);
+    for (const problem of [...tableProblems(current), ...identityProblems(current)]) this.#warnOnce(problem);
     return current;
   }
 

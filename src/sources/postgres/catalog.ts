@@ -5,12 +5,16 @@ import type { Connection } from './connection.ts';
 import type { Column } from './pgoutput.ts';
 import type { DataType } from './values.ts';
 
+/** The first version of PostgreSQL that replicates stored generated columns. */
+export const GENERATED_COLUMNS_VERSION = 180_000;
+
 export interface Server {
   readonly version: number;
   /** The role and the database, quoted for SQL. */
   readonly role: string;
   readonly database: string;
   readonly walLevel: string;
+  readonly encoding: string;
   readonly isStandby: boolean;
   readonly canReplicate: boolean;
   readonly canCreate: boolean;
@@ -30,7 +34,7 @@ export interface Server {
 
 export async function readServer(database: Connection, { slot }: Settings): Promise<Server> {
   const [server] = await database.objects<Server>(
-    `SELECT current_setting('server_version_num')::int AS version,
+    `SELECT current_setting('server_version_num')::int AS version, getdatabaseencoding() AS encoding,
       quote_ident(current_user) AS role, quote_ident(current_database()) AS database,
       current_setting('wal_level') AS "walLevel", pg_is_in_recovery() AS "isStandby",
       EXISTS (SELECT FROM pg_roles WHERE rolname = current_user AND (rolsuper OR rolreplication)
@@ -44,7 +48,8 @@ export async function readServer(database: Connection, { slot }: Settings): Prom
       current_setting('max_slot_wal_keep_size') AS "walKeepSize",
       current_setting('synchronous_standby_names') AS "synchronousStandbys",
       (SELECT json_build_object('isOwned', pg_has_role(pubowner, 'usage'),
-          'hasOptions', pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot,
+          'hasOptions', pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot
+            AND coalesce(to_json(p) ->> 'pubgencols', 's') = 's',
           'tables', ARRAY(SELECT format('%s.%I', relnamespace::regnamespace, relname)
             FROM pg_publication_rel JOIN pg_class c ON c.oid = prrelid WHERE prpubid = p.oid))
         FROM pg_publication p WHERE pubname = $1) AS publication`,
@@ -54,7 +59,9 @@ export async function readServer(database: Connection, { slot }: Settings): Prom
 }
 
 interface CatalogColumn extends Column {
+  /** True for a generated column that this server does not replicate. */
   readonly isGenerated: boolean;
+  readonly isVirtual: boolean;
   readonly isNullable: boolean;
   readonly isToastable: boolean;
 }
@@ -78,7 +85,9 @@ export interface Table {
     readonly rows: number;
   }[];
   readonly isOwned: boolean;
-  readonly canUseSchema: boolean;
+  /** The schemas of the operators that compare the primary key, quoted for SQL. */
+  readonly operatorSchemas: readonly string[];
+  readonly deniedSchemas: readonly string[];
   readonly canSelect: boolean;
   readonly hasRowSecurity: boolean;
   /** Changes if the table leaves the publication and joins it again. Null if it is not published. */
@@ -95,7 +104,9 @@ export async function readTable(
     `SELECT c.oid::int8, format('%I.%I', nspname, relname) AS name, relkind = 'p' AS "isPartitioned",
       ARRAY(SELECT relid::int8 FROM pg_partition_ancestors(c.oid) WHERE relid <> c.oid) AS ancestors,
       ARRAY(SELECT json_build_object('name', attname, 'type', atttypid::int8, 'modifier', atttypmod,
-          'isGenerated', attgenerated <> '', 'isNullable', NOT attnotnull, 'isToastable', attlen = -1)
+          'isGenerated', attgenerated = 'v'
+            OR attgenerated = 's' AND current_setting('server_version_num')::int < ${GENERATED_COLUMNS_VERSION},
+          'isVirtual', attgenerated = 'v', 'isNullable', NOT attnotnull, 'isToastable', attlen = -1)
         FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum) AS columns,
       ARRAY(SELECT attname FROM pg_index, unnest(indkey) WITH ORDINALITY k(number, place), pg_attribute
         WHERE indrelid = c.oid AND indimmediate AND place <= indnkeyatts AND attrelid = c.oid AND attnum = number
@@ -110,13 +121,18 @@ export async function readTable(
           'hasToast', p.reltoastrelid <> 0, 'isLogged', p.relpersistence = 'p',
           'rows', CASE p.relkind WHEN 'r' THEN greatest(p.reltuples, 0) ELSE 0 END)
         FROM tree JOIN pg_class p ON p.oid = id WHERE p.oid = c.oid OR p.relkind <> 'p' ORDER BY p.oid) AS parts,
-      pg_has_role(relowner, 'usage') AS "isOwned", has_schema_privilege(n.oid, 'usage') AS "canUseSchema",
+      pg_has_role(relowner, 'usage') AS "isOwned", operators::regnamespace[] AS "operatorSchemas",
+      ARRAY(SELECT s::regnamespace FROM unnest(operators || n.oid) s
+        WHERE NOT has_schema_privilege(s, 'usage')) AS "deniedSchemas",
       has_table_privilege(c.oid, 'select') AS "canSelect", row_security_active(c.oid) AS "hasRowSecurity",
       coalesce(r.oid, CASE WHEN puballtables THEN pub.oid END) AS membership,
       coalesce(to_json(r) ->> 'prqual', to_json(r) ->> 'prattrs') IS NOT NULL AS "isFiltered"
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
       LEFT JOIN pg_publication pub ON pubname = $3
-      LEFT JOIN pg_publication_rel r ON prrelid = c.oid AND prpubid = pub.oid
+      LEFT JOIN pg_publication_rel r ON prrelid = c.oid AND prpubid = pub.oid,
+      LATERAL (SELECT ARRAY(SELECT DISTINCT opcnamespace FROM pg_index JOIN pg_opclass o ON o.oid = ANY(indclass)
+        WHERE indrelid = c.oid AND (indisprimary OR indisreplident)
+          AND opcnamespace <> 'pg_catalog'::regnamespace) AS operators) o
     WHERE nspname = $1 AND relname = $2 AND relkind IN ('r', 'p')`,
     [settings.schema, settings.table, publication],
   );

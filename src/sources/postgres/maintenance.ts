@@ -5,7 +5,7 @@ import { nodeTimers } from '../../platform/time/timers.ts';
 import { stateOf } from '../../sinks/postgres/sql-states.ts';
 import { SourceError } from '../errors.ts';
 import type { Settings } from '../settings.ts';
-import type { Position } from '../state.ts';
+import { outdated, type Position } from '../state.ts';
 import { type SourceContext, Writer } from '../writer.ts';
 import { readServer } from './catalog.ts';
 import { type Connection, withDatabase } from './connection.ts';
@@ -51,7 +51,9 @@ export function resync(context: SourceContext): Promise<void> {
       const slot = await readSlot(database, settings);
       const isUsable = slot !== undefined && !slot.isLost && (await isDecodable(database, settings));
       if (slot && !isUsable) await dropSlot(database, settings);
-      const topics = new Set([...(state?.tables ?? []), ...settings.tables].map(({ topic }) => topic));
+      const entries = new Map(
+        [...settings.tables, ...(state?.tables ?? [])].map((each) => [each.topic, outdated(each)]),
+      );
       const position =
         isUsable && state?.position && (await isIntact(database, slot, state.position))
           ? state.position
@@ -59,7 +61,7 @@ export function resync(context: SourceContext): Promise<void> {
       await writer.commit({
         version: 1,
         position,
-        tables: Array.from(topics, (topic) => ({ topic, fingerprint: '' })),
+        tables: [...entries.values()],
       });
     } finally {
       await writer.close();

@@ -20,6 +20,15 @@ export interface Relation {
   readonly columns: readonly Column[];
 }
 
+/** Precedes a relation that uses a type that is not built in. For a domain, it names the base type. */
+export interface TypeName {
+  readonly tag: 'type';
+  readonly oid: number;
+  /** Empty for `pg_catalog`. */
+  readonly schema: string;
+  readonly name: string;
+}
+
 export interface Begin {
   readonly tag: 'begin';
   readonly commitLsn: bigint;
@@ -53,6 +62,7 @@ export type Change =
 export type StreamMessage =
   | Begin
   | Relation
+  | TypeName
   | Change
   | { readonly tag: 'commit'; readonly endLsn: bigint }
   | { readonly tag: 'keepalive'; readonly lsn: bigint; readonly wantsReply: boolean };
@@ -77,7 +87,7 @@ export function statusUpdate(lsn: bigint, nowMs: number, wantsReply: boolean): B
 }
 
 /**
- * Decodes one CopyData message, and keeps no reference to its bytes. Returns undefined for origins and types.
+ * Decodes one CopyData message, and keeps no reference to its bytes. Returns undefined for an origin.
  * @throws RangeError if it is malformed
  */
 export function decode(bytes: Buffer): StreamMessage | undefined {
@@ -127,8 +137,9 @@ export function decode(bytes: Buffer): StreamMessage | undefined {
         prefix: reader.name(),
         content: reader.bytes(),
       };
-    case 'O':
     case 'Y':
+      return { tag: 'type', oid: reader.uint(4), schema: reader.name(), name: reader.name() };
+    case 'O':
       return undefined;
     default:
       throw malformed();

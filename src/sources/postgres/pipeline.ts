@@ -70,7 +70,7 @@ export class Pipeline {
     this.#session = session;
     this.#writer = session.writer;
     this.#outbox = outbox;
-    this.#tables = new CapturedTables(context, session.database, session.tables);
+    this.#tables = new CapturedTables(context, session.database, session.tables, session.state);
     this.#snapshots = new Snapshots(context, session.database, this.#tables, session.state);
     this.#lsn = lsnOf(session.state.position.lsn);
   }
@@ -111,6 +111,9 @@ export class Pipeline {
         if (message.lsn > this.#lsn) this.#lsn = message.lsn;
         // A server that shuts down waits until its last position is confirmed.
         return message.wantsReply ? this.#commit() : undefined;
+      case 'type':
+        this.#tables.onType(message);
+        return undefined;
       case 'relation':
         return this.#onRelation(message);
       default:
@@ -170,7 +173,13 @@ export class Pipeline {
     this.#snapshots.onChange(encoder, change, transaction.xid);
     // The chunk holds the rows of the table that replaced this one.
     if (change.oid !== encoder.table.oid) this.#snapshots.invalidate(encoder.table);
-    const error = this.#write(encoder, change, transaction);
+    const absorbed = this.#snapshots.absorbs(encoder, change);
+    if (!absorbed) return this.#writeChange(encoder, change);
+    return absorbed.then((isAbsorbed) => (isAbsorbed ? undefined : this.#writeChange(encoder, change)));
+  }
+
+  #writeChange(encoder: TableEncoder, change: RowChange): Promise<void> | undefined {
+    const error = this.#write(encoder, change, this.#current());
     return error && this.#onRejectedChange(encoder, change, error);
   }
 
@@ -180,6 +189,15 @@ export class Pipeline {
       ? this.#write(await this.#tables.load(change.oid, table, columns), change, this.#current())
       : first;
     if (!error) return;
+    if (this.#snapshots.replacesAll(table)) {
+      this.#snapshots.invalidate(table);
+      this.#writer.deadLetter(
+        table.name,
+        encoder.deadLetter(change),
+        `a new snapshot replaces this change: ${error.message}`,
+      );
+      return;
+    }
     // Deliver the earlier transactions before stopping, unless that would expose a part of this one.
     if (this.#changes === 0 && this.#context.settings.onRejectedRow === 'stop') await this.#commit();
     this.#reject(encoder, change, error);

@@ -4,14 +4,13 @@ import { createHash } from 'node:crypto';
 import { quoted } from '../../sinks/postgres/table.ts';
 import { SourceError } from '../errors.ts';
 import type { Settings } from '../settings.ts';
-import { readServer, readTable, type Server, type Table } from './catalog.ts';
+import { GENERATED_COLUMNS_VERSION, readServer, readTable, type Server, type Table } from './catalog.ts';
 import type { Connection } from './connection.ts';
 import { keyColumnsOf } from './table-encoder.ts';
 
 /** pgoutput sends logical messages from PostgreSQL 14 on. */
 const VERSION_MIN = 140_000;
-const PUBLICATION_OPTIONS =
-  "(publish = 'insert, update, delete, truncate', publish_via_partition_root = true)";
+const PUBLICATION_OPTIONS = "publish = 'insert, update, delete, truncate', publish_via_partition_root = true";
 
 export interface Preflight {
   readonly server: Server;
@@ -21,8 +20,16 @@ export interface Preflight {
   readonly warnings: string[];
 }
 
-/** @throws SourceError `DATABASE_NOT_READY` */
-export async function preflight(database: Connection, settings: Settings): Promise<Preflight> {
+/**
+ * A new column or partition must not stop a source at its next reconnect. For a table that `isCaptured` already, an
+ * insufficient replica identity is therefore a warning, and only a change that lacks a value is rejected.
+ * @throws SourceError `DATABASE_NOT_READY`
+ */
+export async function preflight(
+  database: Connection,
+  settings: Settings,
+  isCaptured: (table: Table) => boolean = () => false,
+): Promise<Preflight> {
   const server = await readServer(database, settings);
   // This is retried, because the URL may lead to a standby for a moment during a failover.
   if (server.isStandby) throw new Error('the server is a standby, but url must lead to the primary');
@@ -36,8 +43,10 @@ export async function preflight(database: Connection, settings: Settings): Promi
         `The table ${each.schema}.${each.table} does not exist. Create it, or correct tables in the config.`,
       );
   }
+  const warnings = [...warningsOf(server, tables, settings)];
   for (const table of tables) {
     problems.push(...accessProblems(table, server, settings), ...tableProblems(table));
+    (isCaptured(table) ? warnings : problems).push(...identityProblems(table));
     if (tables.some(({ oid }) => table.ancestors.includes(oid)))
       problems.push(
         `${table.name} is a partition of another captured table. Remove one of them from tables.`,
@@ -59,7 +68,7 @@ export async function preflight(database: Connection, settings: Settings): Promi
       'DATABASE_NOT_READY',
       ['the database is not ready:', ...new Set(problems)].join('\n- '),
     );
-  return { server, tables, statements, warnings: [...warningsOf(server, tables)] };
+  return { server, tables, statements, warnings };
 }
 
 /** Covers everything whose change makes the existing records of a topic incomplete or outdated. */
@@ -107,13 +116,12 @@ function* serverProblems(server: Server, { tables }: Settings): Generator<string
 
 function* accessProblems(table: Table, { role }: Server, { slot }: Settings): Generator<string> {
   const { name, settings } = table;
-  const schema = quoted(settings.schema);
   if (table.isFiltered)
     yield problem(
       `The publication filters the rows or columns of ${name}, so its snapshot would differ from its changes`,
       `ALTER PUBLICATION ${slot} DROP TABLE ONLY ${name}`,
     );
-  if (!table.canUseSchema)
+  for (const schema of table.deniedSchemas)
     yield problem(
       `The role ${role} may not use the schema ${schema}`,
       `GRANT USAGE ON SCHEMA ${schema} TO ${role}`,
@@ -156,7 +164,16 @@ export function* tableProblems(table: Table): Generator<string> {
         `ALTER TABLE ${name} ALTER ${quoted(column.name)} SET NOT NULL`,
       );
   }
+}
+
+export function* identityProblems(table: Table): Generator<string> {
+  const { name, columns, parts } = table;
   const reason = fullIdentityReason(table);
+  const virtual = columns.find(({ isVirtual }) => isVirtual);
+  if (virtual && (reason || parts.some(({ identity }) => identity === 'full'))) {
+    yield `PostgreSQL rejects updates and deletes of a published table that has both REPLICA IDENTITY FULL and a virtual column. Recreate ${name}.${virtual.name} as STORED, or use REPLICA IDENTITY DEFAULT with unchangedToast: placeholder.`;
+    return;
+  }
   const statements = parts
     .filter(({ identity }) => identity !== 'full')
     .map((part) => `ALTER TABLE ${part.name} REPLICA IDENTITY FULL`);
@@ -177,26 +194,33 @@ function fullIdentityReason(table: Table): string | undefined {
 }
 
 function publicationStatements(
-  { publication }: Server,
+  { publication, version }: Server,
   tables: readonly Table[],
   { slot }: Settings,
 ): string[] {
+  // Without this option, updates fail on a table with REPLICA IDENTITY FULL and a generated column.
+  const options = `(${PUBLICATION_OPTIONS}${version >= GENERATED_COLUMNS_VERSION ? ', publish_generated_columns = stored' : ''})`;
   // Without ONLY, child tables would be published too, and their updates fail if they have no primary key.
   const added = tables
     .filter(({ membership }) => !membership)
     .map(({ name }) => `ONLY ${name}`)
     .join(', ');
-  if (!publication)
-    return [`CREATE PUBLICATION ${slot}${added && ` FOR TABLE ${added}`} WITH ${PUBLICATION_OPTIONS}`];
+  if (!publication) return [`CREATE PUBLICATION ${slot}${added && ` FOR TABLE ${added}`} WITH ${options}`];
   const changes = publication.tables
     .filter((name) => !tables.some((table) => table.name === name))
     .map((name) => `DROP TABLE ONLY ${name}`);
-  if (!publication.hasOptions) changes.push(`SET ${PUBLICATION_OPTIONS}`);
+  if (!publication.hasOptions) changes.push(`SET ${options}`);
   if (added) changes.push(`ADD TABLE ${added}`);
   return changes.map((change) => `ALTER PUBLICATION ${slot} ${change}`);
 }
 
-function* warningsOf({ walKeepSize }: Server, tables: readonly Table[]): Generator<string> {
+function* warningsOf(
+  { walKeepSize, encoding }: Server,
+  tables: readonly Table[],
+  { outbox }: Settings,
+): Generator<string> {
+  if (outbox && encoding !== 'UTF8')
+    yield `The database's encoding is ${encoding}, so outbox messages from plain SQL require convert_to(message, 'UTF8').`;
   if (walKeepSize === '-1')
     yield "A stopped source retains WAL without a limit. Set one that fits the disk: ALTER SYSTEM SET max_slot_wal_keep_size = '20GB'; SELECT pg_reload_conf();";
   for (const { name, columns, settings } of tables)

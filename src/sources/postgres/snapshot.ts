@@ -11,7 +11,8 @@ import { sleep } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { stateOf } from '../../sinks/postgres/sql-states.ts';
 import { quoted } from '../../sinks/postgres/table.ts';
-import type { SnapshotProgress, State } from '../state.ts';
+import type { SnapshotProgress, State, TableState } from '../state.ts';
+import { endOffsets } from '../topic-keys.ts';
 import type { SourceContext } from '../writer.ts';
 import { type CapturedTables, replicatedColumns } from './captured-tables.ts';
 import { readVisibility, type Table } from './catalog.ts';
@@ -22,7 +23,8 @@ import type { TableEncoder } from './table-encoder.ts';
 const WATERMARK_PREFIX = 'odradek:watermark';
 const CHUNK_CHARS_MAX = 4 * 2 ** 20;
 const FIRST_CHUNK_ROWS = 500;
-const STREAMED_XIDS_MAX = 100_000;
+/** Bounds the ids of transactions and rows that are remembered while a backlog is streamed. */
+const TRACKED_MAX = 100_000;
 const VISIBILITY_ATTEMPTS = 10;
 const VISIBILITY_RETRY_MS = 10;
 const RETRY_MS = 250;
@@ -32,6 +34,8 @@ const LOCK_NOT_AVAILABLE = '55P03';
 export interface Chunk {
   readonly encoder: TableEncoder;
   readonly rows: Map<string, Tuple>;
+  /** The rows that changes have written since the chunk was read. Only tables with placeholders need them. */
+  readonly written: Set<string>;
   readonly watermark: string;
   /** The progress once these rows are written. */
   readonly progress: SnapshotProgress;
@@ -41,13 +45,20 @@ export interface Chunk {
 /** PostgreSQL's text never contains a zero byte. */
 const idOf = (encoder: TableEncoder, row: Tuple): string => encoder.primaryKeyOf(row).join('\0');
 
+/** True for an update that keeps its key and omits unchanged values. */
+const isPartialUpdate = (encoder: TableEncoder, { before, after }: RowChange): boolean =>
+  after !== undefined &&
+  encoder.lacksValues(after) &&
+  idOf(encoder, before ?? after) === idOf(encoder, after);
+
 export class Snapshots {
   readonly #database: Connection;
   readonly #tables: CapturedTables;
   readonly #logger: Logger;
+  readonly #client: SourceContext['client'];
   readonly #rowsMax: number;
   /** The unfinished snapshots, with their entries in the state. */
-  readonly #pending = new Map<Table, State['tables'][number]>();
+  readonly #pending = new Map<Table, TableState>();
   /** Streamed transactions that queries may not see yet. A chunk without them would undo their changes. */
   readonly #streamed = new Set<number>();
   /** Transactions before this one may have been streamed earlier, or have written before the table was published. */
@@ -58,7 +69,7 @@ export class Snapshots {
   #reportedAtMs = nodeClock.monotonicMs();
 
   constructor(
-    { logger, settings }: SourceContext,
+    { client, logger, settings }: SourceContext,
     database: Connection,
     tables: CapturedTables,
     state: State,
@@ -66,6 +77,7 @@ export class Snapshots {
     this.#database = database;
     this.#tables = tables;
     this.#logger = logger;
+    this.#client = client;
     this.#rowsMax = settings.snapshotRowsMax;
     for (const table of tables.all) {
       const entry = state.tables.find(({ topic }) => topic === table.settings.topic);
@@ -82,11 +94,12 @@ export class Snapshots {
     return this.#pending.size > 0 && !this.#chunk && nodeClock.monotonicMs() >= this.#retryAtMs;
   }
 
-  /** Reads the next chunk if it can. The caller must not process the stream meanwhile. */
+  /** Reads the next chunk if it can. The caller must have committed, and must not process the stream meanwhile. */
   async readChunk(): Promise<void> {
     const [[table, entry] = []] = this.#pending;
     if (!table || !entry?.snapshot) return;
     if (!(await this.#seesStream())) return this.#postpone(table, 'older transactions to end');
+    if (this.replacesAll(table)) entry.snapshot.staleBelow = await endOffsets(this.#client, entry.topic);
     try {
       // The lock keeps the columns as they are between reading the catalog and the rows.
       await this.#database.rows(`BEGIN; LOCK ${relationOf(table)} IN ACCESS SHARE MODE NOWAIT`);
@@ -121,8 +134,7 @@ export class Snapshots {
     const from = `FROM ${relationOf(table)}`;
     const highest = `SELECT ${key} ${from} ORDER BY ${key.map((column) => `${column} DESC`)} LIMIT 1`;
     const { after, upTo = (await this.#database.rows(highest))[0]?.map(String) } = progress;
-    const bound = (first: number): string => `(${key.map((_, at) => `$${first + at}`)})`;
-    const range = `(${key}) <= ${bound(1)}${after ? ` AND (${key}) > ${bound(key.length + 1)}` : ''}`;
+    const range = `(${key}) <= (${parameters(key, 0)})${after ? ` AND (${key}) > (${parameters(key, 1)})` : ''}`;
     const list = columns.map(({ name }) => (table.settings.exclude.includes(name) ? 'NULL' : quoted(name)));
     const limit = Math.min(this.#limit, this.#rowsMax);
     const rows = new Map<string, Tuple>();
@@ -144,6 +156,7 @@ export class Snapshots {
     return {
       encoder,
       rows,
+      written: new Set(),
       watermark: Buffer.from(nodeRandom.bytes(16)).toString('hex'),
       progress: {
         ...progress,
@@ -155,24 +168,54 @@ export class Snapshots {
     };
   }
 
-  onChange(encoder: TableEncoder, { before, after }: RowChange, xid: number): void {
+  onChange(encoder: TableEncoder, change: RowChange, xid: number): void {
+    const { before, after } = change;
     if (!this.#pending.has(encoder.table)) return;
-    if (this.#streamed.add(xid).size > STREAMED_XIDS_MAX) {
+    if (this.#streamed.add(xid).size > TRACKED_MAX) {
       this.#streamed.clear();
       this.#barrier = undefined;
     }
     if (this.#chunk?.encoder.table !== encoder.table) return;
-    const { rows } = this.#chunk;
+    const { rows, written } = this.#chunk;
+    if (after && encoder.table.settings.unchangedToast === 'placeholder' && !isPartialUpdate(encoder, change))
+      written.add(idOf(encoder, after));
     const read = rows.get(idOf(encoder, before ?? after ?? []));
     for (const row of [before, after]) if (row) rows.delete(idOf(encoder, row));
     // A change from before a migration does not replace the row as it is now.
-    if (encoder.layout !== this.#chunk.encoder.layout) this.#chunk = undefined;
+    if (encoder.layout !== this.#chunk.encoder.layout || written.size > TRACKED_MAX) this.#chunk = undefined;
     // Nor does an update with placeholders, whose TOAST values only the chunk has.
-    else if (read && after?.includes(undefined))
+    else if (read && after && encoder.lacksValues(after))
       rows.set(
         idOf(encoder, after),
         after.map((text, at) => (text === undefined ? read[at] : text)),
       );
+  }
+
+  /** True if a repeated snapshot has written nothing yet, so that it will repair any change that is skipped now. */
+  replacesAll(table: Table): boolean {
+    const snapshot = this.#pending.get(table)?.snapshot;
+    return snapshot?.isRepeated === true && snapshot.after === undefined;
+  }
+
+  /**
+   * Returns whether an update with placeholders concerns a row that the snapshot has yet to write. No consumer could
+   * apply it, and the snapshot record will include it. Returns undefined if that is ruled out without a query.
+   */
+  absorbs(encoder: TableEncoder, change: RowChange): Promise<boolean> | undefined {
+    const { table } = encoder;
+    const { after: row = [] } = change;
+    const progress = this.#pending.get(table)?.snapshot;
+    if (!progress || table.settings.unchangedToast !== 'placeholder' || !isPartialUpdate(encoder, change))
+      return undefined;
+    if (this.#chunk?.encoder.table === table && this.#chunk.written.has(idOf(encoder, row))) return undefined;
+    if (!progress.after || !progress.upTo) return Promise.resolve(true);
+    const key = table.primaryKey.map(quoted);
+    // The union gives the parameters the types and collations of the key.
+    const query = `SELECT (${key}) > (${parameters(key, 1)}) AND (${key}) <= (${parameters(key, 2)})
+      FROM (SELECT ${key} FROM ONLY ${table.name} WHERE false UNION ALL SELECT ${parameters(key, 0)}) q`;
+    return this.#database
+      .text(query, [...encoder.primaryKeyOf(row), ...progress.after, ...progress.upTo])
+      .then((isAhead) => isAhead === 't');
   }
 
   /** Discards the chunk of a table, so that it is read again. */
@@ -197,7 +240,10 @@ export class Snapshots {
 
   finish(table: Table): void {
     const entry = this.#pending.get(table);
-    if (entry) entry.snapshot = undefined;
+    if (entry) {
+      entry.snapshot = undefined;
+      entry.excluded = table.settings.exclude;
+    }
     this.#pending.delete(table);
   }
 
@@ -215,3 +261,7 @@ export class Snapshots {
 
 /** The stream includes partitions, but not tables that inherit. */
 const relationOf = ({ name, isPartitioned }: Table): string => (isPartitioned ? name : `ONLY ${name}`);
+
+/** Returns the placeholders for the nth key among the values of a query. */
+const parameters = (key: readonly string[], nth: number): string =>
+  key.map((_, at) => `$${nth * key.length + at + 1}`).join();

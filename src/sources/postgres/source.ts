@@ -10,8 +10,7 @@ import { SourceError } from '../errors.ts';
 import { fatalOf } from '../failures.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
 import { OutboxRelay } from '../outbox-relay.ts';
-import type { State } from '../state.ts';
-import { endOffsets } from '../topic-keys.ts';
+import { outdated, type State } from '../state.ts';
 import { type SourceContext, Writer } from '../writer.ts';
 import type { Table } from './catalog.ts';
 import { Connection, withDatabase } from './connection.ts';
@@ -36,6 +35,7 @@ const STANDBY_POLL_MS = 500;
 /** An instance that freezes after taking the lock, but before it streams, loses the lock after this time. */
 const SETUP_TIMEOUT_MS = 60_000;
 const SCRAPE_TIMEOUT_MS = 3_000;
+const SLOT_CACHE_MS = 1_000;
 
 export class PostgresSource {
   closed = false;
@@ -45,8 +45,9 @@ export class PostgresSource {
   #running: Promise<void> | undefined;
   #hasStarted = false;
   #session: Session | undefined;
-  /** Concurrent scrapes share one connection. */
-  #slotQuery: Promise<Slot | undefined> | undefined;
+  /** Frequent scrapes share one query, so that they cannot load the database with connections. */
+  #slotQuery: Promise<Slot | undefined> = Promise.resolve(undefined);
+  #slotQueryExpiryMs = 0;
 
   constructor(context: SourceContext) {
     const { settings, meter, client } = context;
@@ -118,9 +119,14 @@ export class PostgresSource {
   async #open(writer: Writer, signal: AbortSignal, onStarted: () => void): Promise<Session> {
     const { settings, logger } = this.#context;
     const database = await Connection.open(settings, 'queries', signal);
-    if (!this.#hasStarted)
-      for (const warning of (await preflight(database, settings)).warnings) logger.warn({}, warning);
+    if (!this.#hasStarted) {
+      const { warnings } = await preflight(database, settings, ({ membership }) => membership !== null);
+      for (const warning of warnings) logger.warn({}, warning);
+    }
     const replication = await Connection.open(settings, 'replication', signal);
+    // A server that shuts down ends ordinary connections, and then waits until its stream is confirmed or closed.
+    // Nothing can be confirmed while the cluster is down.
+    database.client.once('error', (error) => replication.client.connection.stream.destroy(error));
     await database.rows('SET idle_session_timeout = 0');
     await replication.rows(`SET idle_session_timeout = ${SETUP_TIMEOUT_MS}`);
     for (let polls = 0; !(await tryLock(replication, settings)); polls++) {
@@ -131,6 +137,9 @@ export class PostgresSource {
     }
     await writer.fence();
     const { tables, state } = await this.#prepare(writer, database, replication);
+    // A key of an extension type such as citext would otherwise compare as text, and a snapshot would skip rows.
+    const path = ['pg_catalog', ...new Set(tables.flatMap(({ operatorSchemas }) => operatorSchemas))];
+    for (const connection of [database, replication]) await connection.rows(`SET search_path = ${path}`);
     const stream = new ReplicationStream(replication, settings, lsnOf(state.position.lsn), signal);
     await stream.started;
     // Until now, another client could still advance the slot.
@@ -146,7 +155,9 @@ export class PostgresSource {
   ): Promise<Pick<Session, 'tables' | 'state'>> {
     const { settings, logger } = this.#context;
     const found = await writer.readState();
-    const before = await preflight(database, settings);
+    const isCaptured = (table: Table): boolean =>
+      found?.tables.some(({ fingerprint }) => fingerprint === fingerprintOf(table, settings)) ?? false;
+    const before = await preflight(database, settings, isCaptured);
     const { publication, version } = before.server;
     const slot = await readSlot(database, settings);
     const server = await identify(replication);
@@ -162,7 +173,7 @@ export class PostgresSource {
     await writer.createTopics();
     const stored: State = found ?? { version: 1, tables: [] };
     // A publication with other options has omitted changes.
-    if (!publication?.hasOptions) for (const entry of stored.tables) entry.fingerprint = '';
+    if (!publication?.hasOptions) stored.tables = stored.tables.map(outdated);
     // This claims the slot before it exists, in case the source crashes right after creating it.
     await writer.commit(stored);
     // The publication must be older than the slot, which reads it as of each change.
@@ -176,7 +187,8 @@ export class PostgresSource {
         'Creating the replication slot, which waits for open write transactions',
       );
     const lsn = stored.position?.lsn ?? slot?.confirmed ?? (await createSlot(replication, settings, version));
-    const { tables } = before.statements.length > 0 ? await preflight(database, settings) : before;
+    const { tables } =
+      before.statements.length > 0 ? await preflight(database, settings, isCaptured) : before;
     const state = {
       ...stored,
       position: { ...stored.position, ...server, lsn },
@@ -188,21 +200,19 @@ export class PostgresSource {
 
   async #planSnapshots(stored: State, tables: readonly Table[]): Promise<State['tables']> {
     const { client, settings } = this.#context;
-    const entries = new Map<string, State['tables'][number]>(
-      stored.tables.map(({ topic }) => [topic, { topic, fingerprint: '' }]),
-    );
+    const entries = new Map(stored.tables.map((entry) => [entry.topic, outdated(entry)]));
     for (const table of tables) {
-      const { topic, snapshotVersion } = table.settings;
+      const { topic, snapshotVersion, exclude } = table.settings;
       const known = stored.tables.find((entry) => entry.topic === topic);
+      const topicId = (await client.admin().describeTopics([topic]))[0]?.topicId;
       const fingerprint = fingerprintOf(table, settings);
-      if (known?.fingerprint === fingerprint) entries.set(topic, known);
-      else if (snapshotVersion === 0) entries.set(topic, { topic, fingerprint });
-      else
-        entries.set(topic, {
-          topic,
-          fingerprint,
-          snapshot: { rows: 0, staleBelow: known ? await endOffsets(client, topic) : [] },
-        });
+      const dropped =
+        known?.excluded?.filter((name) => !table.columns.some((column) => column.name === name)) ?? [];
+      const fresh =
+        snapshotVersion === 0 ? undefined : { rows: 0, isRepeated: known !== undefined, staleBelow: [] };
+      const snapshot =
+        known?.fingerprint === fingerprint && known.topicId === topicId ? known.snapshot : fresh;
+      entries.set(topic, { topic, topicId, fingerprint, excluded: [...exclude, ...dropped], snapshot });
     }
     return [...entries.values()];
   }
@@ -214,12 +224,15 @@ export class PostgresSource {
     sample(SOURCE_METRICS.active, this.#session ? 1 : 0, settings.name);
     for (const { topic, snapshot } of this.#session?.state.tables ?? [])
       if (snapshot) sample(SOURCE_METRICS.snapshotRows, snapshot.rows, settings.name, topic);
-    this.#slotQuery ??= withDatabase(settings, (database) => readSlot(database, settings))
-      // The session logs an unreachable database.
-      .catch(() => undefined)
-      .finally(() => {
-        this.#slotQuery = undefined;
-      });
+    if (nodeClock.monotonicMs() >= this.#slotQueryExpiryMs) {
+      this.#slotQueryExpiryMs = Number.POSITIVE_INFINITY;
+      this.#slotQuery = withDatabase(settings, (database) => readSlot(database, settings))
+        // The session logs an unreachable database.
+        .catch(() => undefined)
+        .finally(() => {
+          this.#slotQueryExpiryMs = nodeClock.monotonicMs() + SLOT_CACHE_MS;
+        });
+    }
     const query = this.#slotQuery;
     await atMost(nodeTimers, SCRAPE_TIMEOUT_MS, query);
     const slot = await Promise.race([query, undefined]);

@@ -15,6 +15,12 @@ export interface RowEvent extends Pick<RowChange, 'lsn' | 'before' | 'after'> {
   readonly op: RowChange['op'] | 'r';
 }
 
+interface Layout {
+  readonly columns: readonly Column[];
+  readonly types: ReadonlyMap<number, DataType>;
+  readonly excluded: readonly string[];
+}
+
 interface Field {
   readonly name: string;
   /** The position in a tuple, or -1 for a key column that this layout lacks. */
@@ -32,15 +38,12 @@ export const keyColumnsOf = ({ settings: { key }, primaryKey }: Table): readonly
   key === undefined ? primaryKey : templateParts(key).filter((_, at) => at % 2 === 1);
 
 /** Omits the excluded columns. If one of those is missing, any unknown column may be its other name. */
-export function includedColumns(
-  { settings: { exclude }, columns: known }: Table,
-  columns: readonly Column[],
-): Column[] {
+function includedColumns({ columns: known }: Table, { columns, excluded }: Layout): Column[] {
   const isIn = (list: readonly Column[], name: string): boolean => list.some((each) => each.name === name);
   const mayBeRenamed = known.some(
-    ({ name, isGenerated }) => !isGenerated && exclude.includes(name) && !isIn(columns, name),
+    ({ name, isGenerated }) => !isGenerated && excluded.includes(name) && !isIn(columns, name),
   );
-  return columns.filter(({ name }) => !exclude.includes(name) && (!mayBeRenamed || isIn(known, name)));
+  return columns.filter(({ name }) => !excluded.includes(name) && (!mayBeRenamed || isIn(known, name)));
 }
 
 export const layoutOf = (columns: readonly Column[]): string =>
@@ -60,19 +63,14 @@ export class TableEncoder {
   /** The constant fields of the envelope's `source`. */
   readonly #origin: string;
 
-  constructor(
-    table: Table,
-    columns: readonly Column[],
-    types: ReadonlyMap<number, DataType>,
-    { name, times }: Settings,
-    database: string,
-  ) {
+  constructor(table: Table, layout: Layout, { name, times, jsonNull }: Settings, database: string) {
+    const { columns, types } = layout;
     const { format, key, schema } = table.settings;
     const indexOf = (name: string): number => columns.findIndex((column) => column.name === name);
     const fieldOf = (name: string, format: Settings['format']): Field => {
       const at = indexOf(name);
       const { type = 0, modifier = -1 } = columns[at] ?? {};
-      const decode = decoderOf(types, type, modifier, { format, times });
+      const decode = decoderOf(types, type, modifier, { format, times, jsonNull });
       return {
         name,
         at,
@@ -85,7 +83,7 @@ export class TableEncoder {
     this.columns = columns;
     this.layout = layoutOf(columns);
     this.hasComposites = [...types.values()].some(({ attributes }) => attributes.length > 0);
-    this.#fields = includedColumns(table, columns).map((column) => fieldOf(column.name, format));
+    this.#fields = includedColumns(table, layout).map((column) => fieldOf(column.name, format));
     this.#primaryKey = table.primaryKey.map(indexOf);
     this.#keyFields = keyColumnsOf(table).map((column) =>
       fieldOf(column, key === undefined ? format : 'rows'),
@@ -101,6 +99,14 @@ export class TableEncoder {
       table: table.settings.table,
     };
     this.#origin = JSON.stringify(origin).slice(1, -1);
+  }
+
+  get included(): string[] {
+    return this.#fields.map(({ name }) => name);
+  }
+
+  lacksValues(row: Tuple): boolean {
+    return this.#fields.some(({ at }) => row[at] === undefined);
   }
 
   primaryKeyOf(row: Tuple): string[] {

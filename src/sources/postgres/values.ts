@@ -23,6 +23,7 @@ export interface DataType {
 export interface Dialect {
   readonly format: 'debezium' | 'rows';
   readonly times: 'epoch' | 'iso';
+  readonly jsonNull: 'reject' | 'allow';
 }
 
 /** @throws ValueError if the value has no exact representation */
@@ -51,10 +52,12 @@ export function decoderOf(
     );
     return (text) => compositeOf(text, attributes);
   }
-  return (dialect.format === 'debezium' && debeziumDecoder(type, modifier, dialect)) || plainDecoder(type);
+  return (
+    (dialect.format === 'debezium' && debeziumDecoder(type, modifier, dialect)) || plainDecoder(type, dialect)
+  );
 }
 
-function plainDecoder({ name, modifier }: DataType): Decoder {
+function plainDecoder({ name, modifier }: DataType, { jsonNull }: Dialect): Decoder {
   switch (name) {
     case 'bool':
       return (text) => text === 't';
@@ -72,7 +75,14 @@ function plainDecoder({ name, modifier }: DataType): Decoder {
         new Decimal(BigInt(text.replace(/\D/g, '')) * (/[-(]/.test(text) ? -1n : 1n), modifier);
     case 'json':
     case 'jsonb':
-      return parseJson;
+      return (text) => {
+        const value = parseJson(text);
+        if (value !== null || jsonNull === 'allow') return value;
+        throw new ValueError(
+          '',
+          'a JSON null would look like SQL NULL; set jsonNull: allow, or format: debezium',
+        );
+      };
     case 'date':
     case 'timestamp':
     case 'timestamptz':

@@ -1,0 +1,65 @@
+import { execFile } from 'node:child_process';
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { promisify } from 'node:util';
+import { describe, expect, onTestFinished, test } from 'vitest';
+import { hasPostgres } from '../counterparts/postgres.ts';
+import { readTopic, useServers } from '../sources/support.ts';
+import { nodeSince, npmProject } from './client-packages.ts';
+
+const node = nodeSince(22) ?? '';
+const prisma = ['prisma', '@prisma/client', '@prisma/adapter-pg'].map((name) => `${name}@7.10.1`);
+const project = npmProject('postgres@4.4.0', 'drizzle-orm@0.45.4', 'kysely@0.29.10', ...prisma) ?? '';
+
+const SCHEMA = `generator client {
+  provider = "prisma-client-js"
+  output = "./prisma"
+}
+datasource db {
+  provider = "postgresql"
+}`;
+
+describe.skipIf(!hasPostgres || !project || !node)(
+  'database drivers (needs PostgreSQL, npm and Node.js 22)',
+  () => {
+    const { fixture } = useServers();
+
+    test('the outbox type-checks with each, and commits and rolls back with its transaction', async () => {
+      const f = await fixture('', { tables: [], outbox: { topics: ['orders'], queues: ['emails'] } });
+      await f.start();
+      const cwd = mkdtempSync(join(project, 'app-'));
+      onTestFinished(() => rmSync(cwd, { recursive: true }));
+      mkdirSync(join(cwd, 'node_modules'));
+      symlinkSync(resolve('.'), join(cwd, 'node_modules/odradek'));
+      copyFileSync('test/compat/outbox/drivers.mts', join(cwd, 'drivers.mts'));
+      writeFileSync(join(cwd, 'schema.prisma'), SCHEMA);
+      // These keep Prisma from checking for updates, and from downloading an engine that only migrations use.
+      const env = { ...process.env, CHECKPOINT_DISABLE: '1', PRISMA_SCHEMA_ENGINE_BINARY: '/bin/true' };
+      const run = (command: string, ...args: string[]) =>
+        promisify(execFile)(command, args, { cwd, env }).catch(({ stdout, stderr }) =>
+          expect.fail(stdout + stderr),
+        );
+      await run(node, join(project, 'node_modules/prisma/build/index.js'), 'generate');
+      await run(
+        resolve('node_modules/.bin/tsc'),
+        ...'--ignoreConfig --strict --skipLibCheck --module nodenext --types node drivers.mts'.split(' '),
+      );
+      await run(node, 'drivers.mjs', f.url);
+
+      await f.caughtUp();
+      const keys = [
+        'pg',
+        'postgres.js',
+        'drizzle',
+        'drizzle on postgres.js',
+        'kysely',
+        'prisma',
+        'extended prisma',
+      ];
+      for (const topic of ['orders', 'emails'])
+        expect(await readTopic(f.client, topic)).toEqual(
+          keys.map((key) => ({ key, value: `"it's $1 ? é"`, headers: {} })),
+        );
+    });
+  },
+);
