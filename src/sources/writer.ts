@@ -4,7 +4,7 @@ import type { Odradek, Queue, TransactionalProducer } from '../client/node.ts';
 import type { Delivery } from '../client/producer/accumulator.ts';
 import type { ProducerRecord } from '../client/producer/record.ts';
 import type { JobOptions } from '../client/queue/add-types.ts';
-import { bytes, type TextOrBytes } from '../client/serde.ts';
+import { bytes, type Serializer, type TextOrBytes } from '../client/serde.ts';
 import type { Logger, Meter } from '../platform/ports.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { shortened } from '../sinks/dead-letters.ts';
@@ -35,6 +35,11 @@ const UNACKNOWLEDGED_JOBS_MAX = 1_000;
 /** A timeout loses nothing, because the next instance completes or aborts the transaction. */
 const CLOSE = { timeoutMs: 3_000 };
 
+/** `TextEncoder` would allocate an ArrayBuffer for each event, whereas small buffers come from a pool. */
+const pooledText: Serializer<TextOrBytes> = {
+  serialize: (value) => (typeof value === 'string' ? Buffer.from(value) : value),
+};
+
 export class Writer {
   readonly #context: SourceContext;
   readonly #producer: TransactionalProducer;
@@ -57,7 +62,11 @@ export class Writer {
     const { client, settings } = context;
     const { name, transactionTimeoutMs, outbox } = settings;
     this.#context = context;
-    this.#producer = client.producer({ transactionalId: `${name}.source`, transactionTimeoutMs });
+    this.#producer = client.producer({
+      transactionalId: `${name}.source`,
+      transactionTimeoutMs,
+      value: pooledText,
+    });
     this.#queues = new Map(
       outbox?.queues?.map((queue) => [queue, client.queue<Uint8Array | null>(queue, { value: bytes })]),
     );

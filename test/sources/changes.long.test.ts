@@ -321,4 +321,18 @@ describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => 
     await f.start({ snapshotRowsMax: 1 });
     await f.expectMirror();
   });
+
+  test('a running source notices that its table was dropped or left the publication', async () => {
+    const [dropped, unpublished] = [await fixture(PLAIN), await fixture(PLAIN + rows(2))];
+    const [{ done }] = [await dropped.follow(), await unpublished.follow()];
+    await dropped.sql('DROP TABLE t');
+    await unpublished.sql(
+      `ALTER PUBLICATION ${unpublished.slot} DROP TABLE t; UPDATE t SET id = 3 WHERE id = 1`,
+    );
+    await expect(done).rejects.toMatchObject(failure('DATABASE_NOT_READY', 'does not exist'));
+    await expect
+      .poll(() => unpublished.log.filter((line) => line.includes('Snapshot complete')))
+      .toHaveLength(2);
+    await unpublished.expectMirror();
+  });
 });

@@ -1,3 +1,4 @@
+import { readFileSync } from 'node:fs';
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
 import { describe, expect, test } from 'vitest';
 import { openTelemetry } from '../../src/otel/index.ts';
@@ -133,5 +134,15 @@ describe.skipIf(!hasPostgres)('the outbox (needs PostgreSQL)', () => {
       expect((await f.records(suffix))[0]?.headers.traceparent).toContain(traceId);
     expect(exporter.getFinishedSpans().map(({ name }) => name)).toEqual([`send ${topic}`, `send ${queue}`]);
     expect(JSON.stringify(exporter.getFinishedSpans()[0]?.attributes)).not.toContain('-1');
+  });
+
+  test("the guide's SQL restricts the outbox to chosen roles", async () => {
+    const { f, topic, db } = await started();
+    const [restriction] = /^DO .*?^END \$\$;/ms.exec(readFileSync('docs/guides/outbox.md', 'utf8')) ?? [];
+    await db.query(`CREATE ROLE app; CREATE ROLE cdc; CREATE ROLE other; ${restriction} SET ROLE other`);
+    await expect(outbox(db).send({ topic, value: 1 })).rejects.toThrow('permission denied');
+    await db.query('SET ROLE app');
+    await outbox(db).send({ topic, value: 2 });
+    expect(await f.entries('events')).toEqual([[null, 2]]);
   });
 });

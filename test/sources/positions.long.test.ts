@@ -113,17 +113,15 @@ describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () 
     await standby.sql('ALTER SYSTEM SET hot_standby_feedback = on; SELECT pg_reload_conf()');
     await f.follow();
     const hasFailover = Number(await f.sql('SHOW server_version_num')) >= 170_000;
-    // The standby keeps its copy of the slot only once the original has caught up with it.
-    const sync = 'SELECT pg_sync_replication_slots(); SELECT pg_sleep(0.3);'.repeat(5);
-    const synced = async () => {
-      const [slots] = await Promise.all([
-        standby.sql(`${sync} SELECT slot_name FROM pg_replication_slots WHERE NOT temporary`).catch(() => []),
-        f.sql('SELECT pg_sleep(0.2); SELECT pg_log_standby_snapshot(); UPDATE t SET n = 1;'.repeat(5)),
-      ]);
-      return slots;
-    };
-    if (hasFailover) await expect.poll(synced).toContain(f.slot);
-    const { length } = await f.records();
+    if (hasFailover) {
+      await standby.sql('ALTER SYSTEM SET sync_replication_slots = on; SELECT pg_reload_conf()');
+      // The standby keeps its copy of the slot only once the original has caught up with it.
+      const synced = async () => {
+        await f.sql('SELECT pg_log_standby_snapshot()');
+        return standby.sql('SELECT slot_name FROM pg_replication_slots WHERE NOT temporary');
+      };
+      await expect.poll(synced, { interval: 300 }).toEqual([f.slot]);
+    }
     await f.stop();
     const [end] = await f.sql('INSERT INTO t VALUES (2); SELECT pg_current_wal_lsn()');
     await expect.poll(() => standby.sql(`SELECT pg_last_wal_replay_lsn() >= '${end}'`)).toEqual(['t']);
@@ -132,7 +130,7 @@ describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () 
     const url = standby.url.replace(/postgres$/, f.name);
     if (hasFailover) {
       await f.start({ url });
-      await expect.poll(() => readTopic(f.client, `${f.name}.public.t`)).toHaveLength(length + 1);
+      await expect.poll(() => readTopic(f.client, `${f.name}.public.t`)).toHaveLength(2);
       await f.stop();
     } else {
       await expect(f.start({ url })).rejects.toMatchObject(failure('POSITION_LOST', 'lost in a failover'));

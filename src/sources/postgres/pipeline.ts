@@ -279,7 +279,8 @@ export class Pipeline {
       if (this.#writer.isFull) await this.#writer.flush();
     }
     this.#snapshots.advance(chunk);
-    await this.#commit();
+    rows.clear();
+    await Promise.all([this.#commit(), isLast || this.#snapshots.readChunk()]);
     if (isLast) {
       await this.#deleteKeys(table.settings.topic, progress.staleBelow);
       this.#snapshots.finish(table);

@@ -94,7 +94,10 @@ export class Snapshots {
     return this.#pending.size > 0 && !this.#chunk && nodeClock.monotonicMs() >= this.#retryAtMs;
   }
 
-  /** Reads the next chunk if it can. The caller must have committed, and must not process the stream meanwhile. */
+  /**
+   * Reads the next chunk if it can. The caller must not process the stream meanwhile, and must have committed before
+   * the first chunk of a table.
+   */
   async readChunk(): Promise<void> {
     const [[table, entry] = []] = this.#pending;
     if (!table || !entry?.snapshot) return;

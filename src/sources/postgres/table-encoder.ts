@@ -62,6 +62,7 @@ export class TableEncoder {
   readonly #keyLiterals: readonly string[] | undefined;
   /** The constant fields of the envelope's `source`. */
   readonly #origin: string;
+  #lastEnd: { op: RowEvent['op']; transaction: Begin; nowMs: number; text: string } | undefined;
 
   constructor(table: Table, layout: Layout, { name, times, jsonNull }: Settings, database: string) {
     const { columns, types } = layout;
@@ -146,16 +147,27 @@ export class TableEncoder {
     const row = after ? this.#object(this.#fields, after, true) : null;
     if (format === 'rows') return [{ topic, key, value: row }];
     const old = before ? this.#object(this.#fields, before, false) : null;
-    const { micros, xid } = transaction;
-    const times = `"ts_ms":${Math.floor(micros / 1000)},"ts_us":${micros},"ts_ns":${micros}000`;
-    const source = `{${this.#origin},"snapshot":"${op === 'r' && 'incremental'}",${times},"txId":${op === 'r' ? null : xid},"lsn":${event.lsn}}`;
-    const value = `{"before":${old},"after":${row},"source":${source},"transaction":null,"op":"${op}","ts_ms":${nowMs},"ts_us":${nowMs}000,"ts_ns":${nowMs}000000}`;
+    const value = `{"before":${old},"after":${row},"source":{"lsn":${event.lsn}${this.#envelopeEnd(op, transaction, nowMs)}`;
     return after
       ? [{ topic, key, value }]
       : [
           { topic, key, value },
           { topic, key, value: null },
         ];
+  }
+
+  /** Consecutive events share this text, and printing its large numbers costs as much as a row. */
+  #envelopeEnd(op: RowEvent['op'], transaction: Begin, nowMs: number): string {
+    const last = this.#lastEnd;
+    if (last?.op === op && last.transaction === transaction && last.nowMs === nowMs) return last.text;
+    const { micros, xid } = transaction;
+    const text = [
+      `,${this.#origin},"snapshot":"${op === 'r' ? 'incremental' : 'false'}"`,
+      `"ts_ms":${Math.floor(micros / 1000)},"ts_us":${micros},"ts_ns":${micros}000,"txId":${op === 'r' ? null : xid}}`,
+      `"transaction":null,"op":"${op}","ts_ms":${nowMs},"ts_us":${nowMs}000,"ts_ns":${nowMs}000000}`,
+    ].join();
+    this.#lastEnd = { op, transaction, nowMs, text };
+    return text;
   }
 
   /** Describes a rejected event with PostgreSQL's text of the included columns. */

@@ -113,8 +113,10 @@ function debeziumDecoder({ name }: DataType, modifier: number, { times }: Dialec
     case 'timestamptz':
       return (text) => {
         if (isInfinite(text)) return text;
-        const [seconds, fraction = ''] = isoYear(text).slice(0, -'+00'.length).replace(' ', 'T').split('.');
-        return `${seconds}.${fraction.padEnd(6, '0')}Z`;
+        const iso = isoYear(text);
+        const space = iso.indexOf(' ');
+        const time = iso.slice(space + 1, -'+00'.length);
+        return `${iso.slice(0, space)}T${time}${'00:00:00.000000'.slice(time.length)}Z`;
       };
     case 'date':
     case 'time':
