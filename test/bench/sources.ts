@@ -98,8 +98,8 @@ async function measure(
     ${insert(SNAPSHOT_ROWS)}; ANALYZE orders`);
   const contender = await start(url);
   const peakMiB = (): number => Math.round(memoryBytes(contender.pid, 'VmHWM') / 2 ** 20);
-  const reach = async (wanted: number): Promise<number> => {
-    for (const deadline = Date.now() + PHASE_TIMEOUT_MS; Date.now() < deadline; await sleep(100)) {
+  const reach = async (wanted: number, pollMs = 100): Promise<number> => {
+    for (const deadline = Date.now() + PHASE_TIMEOUT_MS; Date.now() < deadline; await sleep(pollMs)) {
       const count = await contender.count();
       if (count >= wanted) return count;
     }
@@ -110,7 +110,8 @@ async function measure(
     const before = cpuSeconds([contender.pid]);
     await db.query(statement(rows));
     total += rows;
-    await reach(total);
+    // Each poll is a metrics scrape, which counts as CPU time of the source.
+    await reach(total, 1000);
     return Math.round(rows / (cpuSeconds([contender.pid]) - before));
   };
   let onEvent = (): void => {};

@@ -3,7 +3,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { createInterface } from 'node:readline';
 import fc from 'fast-check';
 import pg from 'pg';
@@ -174,7 +174,7 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
     expect(await run('bin/odradek', args)).toMatchObject({ status: 1, stderr: expect.stringContaining(fix) });
     await f.sql(fix);
 
-    const dev = spawn('bin/odradek', args);
+    const dev = spawn(resolve('bin/odradek'), args);
     onTestFinished(() => void dev.kill('SIGKILL'));
     for await (const line of createInterface(dev.stdout)) if (line.includes('"source"')) break;
     await outbox(await f.connect()).send({ topic: 'greetings', key: 'a', value: 1 });

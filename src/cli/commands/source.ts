@@ -1,7 +1,6 @@
 import type { Argv } from 'yargs';
 import { createLogger } from '../../platform/logging/logger.ts';
 import type { Logger } from '../../platform/ports.ts';
-import { collectMoreOften } from '../../platform/process/v8-flags.ts';
 import type { SourceConfig } from '../../sources/index.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
@@ -77,7 +76,6 @@ function run({ config: file, bootstrap, json, check, resync, remove }: SourceOpt
       await withConnection(bootstrap, ({ client }) => resyncSource(client, config));
       report({ resynced: true }, `The source ${config.name} takes new snapshots at its next start.`);
     } else {
-      collectMoreOften();
       await runSource(bootstrap, config, createLogger({ level: 'info' }));
     }
   });

@@ -94,7 +94,7 @@ test('bash offers only matching prefixes, and quotes names for the shell', () =>
   expect(inBash('bin/odradek to')).toEqual(['topics']);
   expect(inBash('bin/odradek groups re')).toEqual(['reset-offsets']);
   expect(inBash('bin/odradek produce t --compression=z')).toEqual(['zstd']);
-  expect(inBash('bin/odradek nothing --begins=so')).toEqual(['']);
+  expect(inBash('bin/odradek nothing --begins=xy')).toEqual(['']);
 });
 
 test.skipIf(!has('fish'))('fish falls back to files (needs fish)', () => {
