@@ -254,7 +254,13 @@ export class RemoteCluster {
   ): Promise<Response> {
     if (this.#isClosed) throw new MirrorError('the mirror is shutting down');
     const key = `${url} ${channel}`;
-    const link = this.#links.get(key) ?? this.runtime.openLink(url, () => {});
+    const link =
+      this.#links.get(key) ??
+      this.runtime.openLink(
+        url,
+        () => {},
+        () => false,
+      );
     this.#links.set(key, link);
     try {
       const response = await link.send(api, request, { timeoutMs });
