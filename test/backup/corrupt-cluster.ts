@@ -4,8 +4,8 @@ import type { start } from './backed-up-cluster.ts';
 
 type Cluster = Awaited<ReturnType<typeof start>>;
 
-/** Makes every read go to the disk. */
-export const UNCACHED = { limits: { tailCacheBytesMax: 0 } };
+/** Makes every read go to a segment file. */
+export const UNCACHED = { limits: { tailCacheBytesMax: 0, journalBytesMax: 0 } };
 
 /** Displaces the last batch of `t` from memory. */
 export async function evictTail(t: Cluster): Promise<void> {
