@@ -146,7 +146,7 @@ export function mirrorTopics(
       )
         throw new KafkaError(
           'TOPIC_ALREADY_EXISTS',
-          'the target has another topic of this name; delete or exclude it',
+          'the target has another topic of this name; check which cluster is the source, and then exclude or delete it',
         );
       if (numPartitions > topic.partitions.length) creator.grow(draft, name, numPartitions, entropy.start);
       setConfigs(draft, name, configs, config);

@@ -13,7 +13,7 @@ import { type MirroredOffsets, type MirroredTopic, MirrorPositions } from '../pr
 import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
 import type { Link } from './partition-copy.ts';
 import { type RemoteCluster, succeeded } from './remote-cluster.ts';
-import { isSelected, type Patterns } from './topics.ts';
+import { isSelected, matches, type Patterns } from './topics.ts';
 
 /** The offsets of one group in one topic. `topicId` is that of the copy. */
 export interface GroupOffsets extends MirroredOffsets {
@@ -77,12 +77,14 @@ export async function readOffsets(
   };
   // Each broker lists the groups that it coordinates. In Odradek, only one broker is a coordinator.
   let coordinators = 0;
+  let unmatched = patterns.include.filter((pattern) => pattern !== '*');
   const readBroker = async (nodeId: number) => {
     const response = await source.send(nodeId, ListGroups, { statesFilter: [], typesFilter: [] }, 'groups');
     if (response.errorCode === ERROR_CODE.NOT_COORDINATOR) return;
     const kinds = new Map<boolean, Listed[]>();
     for (const { groupId, groupType, groupState } of succeeded(response).groups) {
       const isShare = groupType.toLowerCase() === 'share';
+      unmatched = unmatched.filter((pattern) => !matches(pattern, groupId));
       if (isSelected(patterns, groupId))
         addTo(kinds, isShare, { groupId, isShare, isActive: !/^(empty|dead)$/i.test(groupState) });
     }
@@ -100,6 +102,11 @@ export async function readOffsets(
   const isOffline = source.topics.get('__consumer_offsets')?.partitions.some(({ leaderId }) => leaderId < 0);
   if (isOffline || (coordinators === 0 && result.problems.length === 0))
     result.problems.push('groups: a coordinator of the source is unavailable');
+  // MirrorMaker's `.*` matches nothing here, and a promotion without the offsets cannot be undone.
+  for (const pattern of result.problems.length === 0 ? unmatched : [])
+    result.problems.push(
+      `pattern ${pattern}: the source lists no such group; correct --group of mirror run, in which only * is special`,
+    );
   result.offsets.sort((a, b) => (`${a.topicId} ${a.groupId}` < `${b.topicId} ${b.groupId}` ? -1 : 1));
   return result;
 }

@@ -87,7 +87,7 @@ async function checkClusters({ source, target, name, topics }: MirrorOptions): P
   );
   if (hasTwoRegistries && !isCopied)
     throw new MirrorError(
-      `both clusters have schemas, whose ids cannot be merged; delete the topic ${SCHEMAS_TOPIC} on the target, or add --exclude-topic ${SCHEMAS_TOPIC}`,
+      `both clusters have schemas or registry settings, which cannot be merged; delete the topic ${SCHEMAS_TOPIC} on the target, or add --exclude-topic ${SCHEMAS_TOPIC}`,
     );
 }
 
@@ -355,7 +355,8 @@ class Term {
     await target.refresh();
     this.#fetchers.start();
     const names = [...source.topics.values()].flatMap(({ name, isInternal }) => (isInternal ? [] : name));
-    const unmatched = this.#options.topics.include.filter(
+    const { include, exclude } = this.#options.topics;
+    const unmatched = [...include, ...exclude.filter((pattern) => pattern !== SCHEMAS_TOPIC)].filter(
       (pattern) => pattern !== '*' && !names.some((name) => matches(pattern, name)),
     );
     return [

@@ -3,6 +3,19 @@ import { sampleMirrors } from '../../src/controller/controller-events.ts';
 import { between } from './support.ts';
 
 test(
+  'patterns that match nothing are listed, and one for groups holds up the promotion',
+  between(async ({ source, start, mirror, promote, sleep }) => {
+    await source.commit('g', 't', 0);
+    await start({ topics: { include: ['*'], exclude: ['t.*'] }, groups: { include: ['.*'], exclude: [] } });
+    await sleep(3_000);
+    expect((await mirror())?.notCopied.join()).toMatch(
+      /pattern \.\*: the source lists no such group.*pattern t\.\*: /,
+    );
+    await expect(promote()).rejects.toThrow('no such group');
+  }),
+);
+
+test(
   'follows new topics, partitions and configs, and lists what it cannot copy',
   between(async ({ source, target, start, sleep, mirror }) => {
     await target.admin.createTopic({ name: 'taken' });
@@ -23,7 +36,7 @@ test(
     expect(await mirror()).toMatchObject({
       topics: [{ name: 't', partitions: 2, state: 'mirroring', lagRecords: 0 }, { name: 't2' }],
       notCopied: [
-        'topic taken: the target has another topic of this name; delete or exclude it',
+        'topic taken: the target has another topic of this name; check which cluster is the source, and then exclude or delete it',
         'pattern typo: the source lists no such topic',
       ],
     });
