@@ -24,12 +24,19 @@ const ADMIN_TIMEOUT_MS = 15_000;
 export async function withConnection<T>(
   bootstrap: string,
   work: (connection: Connection) => Promise<T>,
+  options: Pick<OdradekOptions, 'logger'> = {},
 ): Promise<T> {
   const { Odradek, ClientError } = await import('../client/node.ts');
   let client: Odradek;
   try {
     const oneAddress = process.env[ONE_ADDRESS_ENV] === 'true';
-    client = new Odradek({ bootstrap, oneAddress, clientId: CLIENT_ID, ...credentialsOf(process.env) });
+    client = new Odradek({
+      ...options,
+      bootstrap,
+      oneAddress,
+      clientId: CLIENT_ID,
+      ...credentialsOf(process.env),
+    });
   } catch (error) {
     if (error instanceof ClientError) throw new UsageError(`${sourceOf(bootstrap)}: ${error.message}`);
     throw error;

@@ -33,5 +33,7 @@ export function fatalOf(cause: unknown): SourceError | undefined {
   }
   // A table or column has just been dropped or renamed. The check of the next session explains it.
   if (faultOf(cause) === 'again' || ['42P01', '42703'].includes(stateOf(cause) ?? '')) return undefined;
-  return new SourceError('DATABASE_NOT_READY', reasonOf(cause), { cause });
+  const reason = reasonOf(cause);
+  const advice = /certificate/i.test(reason) ? '; check the host, sslmode and sslrootcert in url' : '';
+  return new SourceError('DATABASE_NOT_READY', reason + advice, { cause });
 }

@@ -38,6 +38,8 @@ const schema = z.object({
       fingerprint: z.string(),
       /** Includes dropped columns that were excluded, until a snapshot shows that no backlog holds them. */
       excluded: z.array(z.string()).optional(),
+      /** Every column that has had a name in `exclude`. A migration may rename it and give its name to another. */
+      hidden: z.array(z.object({ name: z.string(), id: z.string() })).optional(),
       snapshot: snapshot.optional(),
     }),
   ),
@@ -49,10 +51,15 @@ export type SnapshotProgress = z.infer<typeof snapshot>;
 export type TableState = State['tables'][number];
 
 /** Returns an entry that matches no table, so that its topic requires a new snapshot. */
-export const outdated = ({ topic, excluded }: Pick<TableState, 'topic' | 'excluded'>): TableState => ({
+export const outdated = ({
+  topic,
+  excluded,
+  hidden,
+}: Pick<TableState, 'topic' | 'excluded' | 'hidden'>): TableState => ({
   topic,
   fingerprint: '',
   excluded,
+  hidden,
 });
 
 /** @throws SourceError `POSITION_LOST` */

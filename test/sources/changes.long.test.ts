@@ -214,6 +214,42 @@ describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => 
     await f.expectMirror();
   });
 
+  test.each([
+    ['while the source runs', false, ''],
+    ['in a backlog', true, ''],
+    ['in a backlog that also drops it', true, 'ALTER TABLE t DROP old'],
+  ])('an excluded column stays hidden if another takes its name %s', async (_, isStopped, last) => {
+    const f = await fixture(TEXTS);
+    const config = { tables: [{ table: 't', exclude: ['body'] }] };
+    await f.follow(config);
+    if (isStopped) await f.stop();
+    await f.sql(`ALTER TABLE t RENAME body TO old; ALTER TABLE t ADD body text; ${FULL}
+      INSERT INTO t VALUES (1, 1, 'secret', 'secret'); ${last}`);
+    if (isStopped) await f.start(config);
+    expect(await f.entries()).toEqual([['1', { id: 1, n: 1 }]]);
+  });
+
+  test('a source reconnects after an excluded column was dropped', async () => {
+    const f = await fixture(TEXTS);
+    await f.follow({ tables: [{ table: 't', exclude: ['body'] }] });
+    await f.sql('ALTER TABLE t DROP body');
+    await f.sql(
+      'SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE database = current_database()',
+    );
+    await f.sql('INSERT INTO t VALUES (1, 1)');
+    await f.expectMirror();
+  });
+
+  test('a published table without a primary key is reported with the effect on its updates', async () => {
+    const f = await fixture(PLAIN);
+    await f.follow();
+    await f.stop();
+    await f.sql('ALTER TABLE t DROP CONSTRAINT t_pkey');
+    await expect(f.start()).rejects.toMatchObject(
+      failure('DATABASE_NOT_READY', 'rejects updates and deletes'),
+    );
+  });
+
   test('an excluded column that was dropped stays out of the backlog', async () => {
     const f = await fixture(TEXTS);
     await f.follow({ tables: [{ table: 't', exclude: ['body'] }] });

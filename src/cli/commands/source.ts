@@ -89,12 +89,16 @@ export async function runSource(
   onStarted?: () => void,
 ): Promise<void> {
   const { source } = await import('../../sources/index.ts');
-  await withConnection(bootstrap, async ({ client }) => {
-    const running = await source(client, config, { logger });
-    interruption().addEventListener('abort', () => void running.stop().catch(() => {}));
-    onStarted?.();
-    await running.done;
-  });
+  await withConnection(
+    bootstrap,
+    async ({ client }) => {
+      const running = await source(client, config, { logger });
+      interruption().addEventListener('abort', () => void running.stop().catch(() => {}));
+      onStarted?.();
+      await running.done;
+    },
+    { logger },
+  );
 }
 
 /** Reads and validates a config file, and adds the remedy to the errors of `work`. */

@@ -1,16 +1,25 @@
 /** Follows the definitions of the captured tables during a session, and keeps an encoder for each. */
 
-import type { State } from '../state.ts';
+import type { State, TableState } from '../state.ts';
 import type { SourceContext } from '../writer.ts';
 import { readServer, readTable, readTypes, type Table } from './catalog.ts';
 import type { Connection } from './connection.ts';
 import type { Column, Relation, TypeName } from './pgoutput.ts';
-import { fingerprintOf, identityProblems, tableProblems } from './preflight.ts';
+import { fingerprintOf, identityProblems, missingExclusions, tableProblems } from './preflight.ts';
 import { layoutOf, TableEncoder } from './table-encoder.ts';
 import type { DataType } from './values.ts';
 
 export const replicatedColumns = ({ columns }: Table): Column[] =>
   columns.filter(({ isGenerated }) => !isGenerated);
+
+/** Adds the columns that are excluded now to those that have had one of the excluded names. */
+export function hiddenColumns(
+  { columns, settings }: Table,
+  known: TableState | undefined,
+): NonNullable<TableState['hidden']> {
+  const all = [...(known?.hidden ?? []), ...columns].filter(({ name }) => settings.exclude.includes(name));
+  return [...new Map(all.map(({ name, id }) => [id, { name, id }])).values()];
+}
 
 export class CapturedTables {
   readonly all: readonly Table[];
@@ -61,13 +70,36 @@ export class CapturedTables {
     const types = await readTypes(this.#database, columns);
     for (const column of columns)
       if (!types.has(column.type)) await this.#replaceDroppedType(types, table, column);
-    const { excluded = [] } = this.#state.tables.find(({ topic }) => topic === table.settings.topic) ?? {};
+    const excluded = await this.#excludedOf(table, columns);
     return new TableEncoder(
       table,
       { columns, types, excluded },
       this.#context.settings,
       this.#database.client.database ?? '',
     );
+  }
+
+  /** The stream names its columns, and only the catalog shows which of them were excluded under another name. */
+  async #excludedOf(table: Table, columns: readonly Column[]): Promise<readonly string[]> {
+    const entry = this.#state.tables.find(({ topic }) => topic === table.settings.topic);
+    const excluded = entry?.excluded ?? [];
+    if (!entry || table.settings.exclude.length === 0) return excluded;
+    const current = (await readTable(this.#database, this.#context.settings.slot, table.settings)) ?? table;
+    entry.hidden = hiddenColumns(current, entry);
+    const hiddenIds = entry.hidden.map(({ id }) => id);
+    const ids = new Map(current.columns.map(({ name, id }) => [name, id]));
+    // Once a hidden column has lost its name, a name that the table no longer has may have been another of its names.
+    const hasMoved = entry.hidden.some(({ name, id }) => ids.get(name) !== id);
+    const isHidden = (id: string | undefined): boolean =>
+      id === undefined ? hasMoved : hiddenIds.includes(id);
+    const renamed = columns
+      .map(({ name }) => name)
+      .filter((name) => !excluded.includes(name) && isHidden(ids.get(name)));
+    for (const name of renamed)
+      this.#warnOnce(
+        `${table.name}.${name} is omitted, because it may be an excluded column under another name`,
+      );
+    return [...excluded, ...renamed];
   }
 
   onType(type: TypeName): void {
@@ -99,7 +131,12 @@ export class CapturedTables {
     const current = await readTable(this.#database, settings.slot, table.settings);
     if (!current || current.isFiltered || fingerprintOf(current, settings) !== fingerprintOf(table, settings))
       throw new Error(`the table ${table.name} was replaced, or its primary key or publication changed`);
-    for (const problem of [...tableProblems(current), ...identityProblems(current)]) this.#warnOnce(problem);
+    for (const problem of [
+      ...tableProblems(current),
+      ...missingExclusions(current),
+      ...identityProblems(current),
+    ])
+      this.#warnOnce(problem);
     return current;
   }
 

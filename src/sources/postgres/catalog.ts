@@ -61,6 +61,8 @@ export async function readServer(database: Connection, { slot }: Settings): Prom
 interface CatalogColumn extends Column {
   /** True for a generated column that this server does not replicate. */
   readonly isGenerated: boolean;
+  /** Identifies the column through renames. */
+  readonly id: string;
   readonly isVirtual: boolean;
   readonly isNullable: boolean;
   readonly isToastable: boolean;
@@ -106,7 +108,7 @@ export async function readTable(
       ARRAY(SELECT json_build_object('name', attname, 'type', atttypid::int8, 'modifier', atttypmod,
           'isGenerated', attgenerated = 'v'
             OR attgenerated = 's' AND current_setting('server_version_num')::int < ${GENERATED_COLUMNS_VERSION},
-          'isVirtual', attgenerated = 'v', 'isNullable', NOT attnotnull, 'isToastable', attlen = -1)
+          'id', format('%s.%s', attrelid, attnum), 'isVirtual', attgenerated = 'v', 'isNullable', NOT attnotnull, 'isToastable', attlen = -1)
         FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum) AS columns,
       ARRAY(SELECT attname FROM pg_index, unnest(indkey) WITH ORDINALITY k(number, place), pg_attribute
         WHERE indrelid = c.oid AND indimmediate AND place <= indnkeyatts AND attrelid = c.oid AND attnum = number

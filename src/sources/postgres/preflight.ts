@@ -29,6 +29,7 @@ export async function preflight(
   database: Connection,
   settings: Settings,
   isCaptured: (table: Table) => boolean = () => false,
+  isReconnect = false,
 ): Promise<Preflight> {
   const server = await readServer(database, settings);
   // This is retried, because the URL may lead to a standby for a moment during a failover.
@@ -47,6 +48,7 @@ export async function preflight(
   for (const table of tables) {
     problems.push(...accessProblems(table, server, settings), ...tableProblems(table));
     (isCaptured(table) ? warnings : problems).push(...identityProblems(table));
+    (isReconnect && isCaptured(table) ? warnings : problems).push(...missingExclusions(table));
     if (tables.some(({ oid }) => table.ancestors.includes(oid)))
       problems.push(
         `${table.name} is a partition of another captured table. Remove one of them from tables.`,
@@ -120,6 +122,7 @@ function* accessProblems(table: Table, { role }: Server, { slot }: Settings): Ge
     yield problem(
       `The publication filters the rows or columns of ${name}, so its snapshot would differ from its changes`,
       `ALTER PUBLICATION ${slot} DROP TABLE ONLY ${name}`,
+      `ALTER PUBLICATION ${slot} ADD TABLE ONLY ${name}`,
     );
   for (const schema of table.deniedSchemas)
     yield problem(
@@ -146,11 +149,16 @@ export function* tableProblems(table: Table): Generator<string> {
       `${name} requires a primary key that is not deferrable. For example`,
       `ALTER TABLE ${name} ADD COLUMN ${column} bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY`,
     );
+    if (table.membership && parts.some(({ identity }) => identity !== 'full'))
+      yield problem(
+        `PostgreSQL rejects updates and deletes of ${name} while it is published without a key. To allow them now`,
+        ...parts.map((part) => `ALTER TABLE ${part.name} REPLICA IDENTITY FULL`),
+      );
   }
   const key = keyColumnsOf(table);
-  for (const wanted of [...key, ...settings.exclude])
+  for (const wanted of key)
     if (!columns.some((column) => column.name === wanted))
-      yield `${name} has no column ${wanted}. Correct key or exclude in the config.`;
+      yield `${name} has no column ${wanted}. Correct key in the config.`;
   for (const column of primaryKey)
     if (!key.includes(column))
       yield `The key of ${name} must include {${column}}, or rows would overwrite each other.`;
@@ -164,6 +172,12 @@ export function* tableProblems(table: Table): Generator<string> {
         `ALTER TABLE ${name} ALTER ${quoted(column.name)} SET NOT NULL`,
       );
   }
+}
+
+export function* missingExclusions({ name, columns, settings }: Table): Generator<string> {
+  for (const wanted of settings.exclude)
+    if (!columns.some((column) => column.name === wanted))
+      yield `${name} has no column ${wanted}. Correct exclude in the config before the next start.`;
 }
 
 export function* identityProblems(table: Table): Generator<string> {

@@ -12,6 +12,7 @@ import { SOURCE_METRICS } from '../metrics.ts';
 import { OutboxRelay } from '../outbox-relay.ts';
 import { outdated, type State } from '../state.ts';
 import { type SourceContext, Writer } from '../writer.ts';
+import { hiddenColumns } from './captured-tables.ts';
 import type { Table } from './catalog.ts';
 import { Connection, withDatabase } from './connection.ts';
 import { lsnOf } from './pgoutput.ts';
@@ -157,7 +158,7 @@ export class PostgresSource {
     const found = await writer.readState();
     const isCaptured = (table: Table): boolean =>
       found?.tables.some(({ fingerprint }) => fingerprint === fingerprintOf(table, settings)) ?? false;
-    const before = await preflight(database, settings, isCaptured);
+    const before = await preflight(database, settings, isCaptured, this.#hasStarted);
     const { publication, version } = before.server;
     const slot = await readSlot(database, settings);
     const server = await identify(replication);
@@ -188,7 +189,9 @@ export class PostgresSource {
       );
     const lsn = stored.position?.lsn ?? slot?.confirmed ?? (await createSlot(replication, settings, version));
     const { tables } =
-      before.statements.length > 0 ? await preflight(database, settings, isCaptured) : before;
+      before.statements.length > 0
+        ? await preflight(database, settings, isCaptured, this.#hasStarted)
+        : before;
     const state = {
       ...stored,
       position: { ...stored.position, ...server, lsn },
@@ -212,7 +215,15 @@ export class PostgresSource {
         snapshotVersion === 0 ? undefined : { rows: 0, isRepeated: known !== undefined, staleBelow: [] };
       const snapshot =
         known?.fingerprint === fingerprint && known.topicId === topicId ? known.snapshot : fresh;
-      entries.set(topic, { topic, topicId, fingerprint, excluded: [...exclude, ...dropped], snapshot });
+      const excluded = [...new Set([...exclude, ...dropped])];
+      entries.set(topic, {
+        topic,
+        topicId,
+        fingerprint,
+        excluded,
+        hidden: hiddenColumns(table, known),
+        snapshot,
+      });
     }
     return [...entries.values()];
   }
