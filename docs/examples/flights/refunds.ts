@@ -12,7 +12,8 @@ const CLAIMS = 'claims';
 const REFUNDS = 'refunds';
 
 export async function createRefundTopics(client: Odradek): Promise<void> {
-  await client.admin().createTopics([{ name: CLAIMS }, { name: REFUNDS }]);
+  await client.admin().createTopic({ name: REFUNDS });
+  await client.queue(CLAIMS).configure();
 }
 
 /** Runs one instance of the streams job and one worker until `signal` is aborted. */
