@@ -3,6 +3,7 @@ import type { FetchedRecords } from '../../src/log/log-state.ts';
 import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../src/protocol/record-batch.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';
+import { readMarker } from '../../src/protocol/transaction-marker.ts';
 import type { TextRecord } from '../workloads/recorder.ts';
 import type { Workloads } from '../workloads/workloads.ts';
 import type { SimCluster } from './sim-cluster.ts';
@@ -10,8 +11,15 @@ import type { SimCluster } from './sim-cluster.ts';
 const READ_BYTES = 1_000_000;
 const POLL_MS = 1000;
 
-/** Reads every written topic from start to end with new clients, then reads each replica's log directly. */
-export async function readFinalState(cluster: SimCluster, workloads: Workloads): Promise<void> {
+/**
+ * Reads every written topic from start to end with new clients, then reads each replica's log directly.
+ * `mayHang` is true if a quorum recovery may have left transactions for their leaders to abort.
+ */
+export async function readFinalState(
+  cluster: SimCluster,
+  workloads: Workloads,
+  mayHang: boolean,
+): Promise<void> {
   const { written } = workloads.recorder;
   const client = workloads.machine('final').client();
   const existing = (await client.admin().listTopics()).filter(({ name }) => written.has(name));
@@ -23,7 +31,8 @@ export async function readFinalState(cluster: SimCluster, workloads: Workloads):
   for (const { id, node } of cluster.nodes) {
     for (const { log, assignment, partition } of node?.replicas.partitions() ?? []) {
       const at = { topic: assignment.topicName, partition };
-      if (log && written.has(at.topic)) await readLog(workloads, `${id}`, at, log as unknown as PartitionLog);
+      if (log && written.has(at.topic))
+        await readLog(workloads, `${id}`, at, log as unknown as PartitionLog, mayHang);
     }
   }
 }
@@ -55,16 +64,17 @@ async function readLog(
   node: string,
   at: TopicPartition,
   log: PartitionLog,
+  mayHang: boolean,
 ): Promise<void> {
   const { recorder } = workloads;
   const { logStartOffset: startOffset, highWatermark } = log;
   const found: TextRecord[] = [];
   for (let offset = startOffset; offset < highWatermark; ) {
     const read = await readAt(log, offset, highWatermark);
-    if (!read) return readLog(workloads, node, at, log);
+    if (!read) return readLog(workloads, node, at, log, mayHang);
     const { records, nextOffset } = read;
     for (const batch of records.flatMap(splitBatches)) {
-      const marker = markerIn(batch, at);
+      const marker = markerIn(batch, at, mayHang);
       for (const { offset, value } of decodeRecords(batch))
         found.push({ ...at, offset, value: marker ?? new TextDecoder().decode(value ?? undefined) });
     }
@@ -79,9 +89,16 @@ async function readLog(
 }
 
 /** Returns a unique value for a transaction marker, so that the checker detects duplicated markers. */
-function markerIn(batch: Uint8Array, { topic, partition }: TopicPartition): string | undefined {
-  const { attributes, producerId, producerEpoch } = readBatchHeader(batch);
+function markerIn(
+  batch: Uint8Array,
+  { topic, partition }: TopicPartition,
+  mayHang: boolean,
+): string | undefined {
+  const { attributes, baseOffset, producerId, producerEpoch } = readBatchHeader(batch);
   if ((attributes & ATTRIBUTE.control) === 0) return undefined;
+  // A leader aborts a hanging transaction without an epoch bump, so with the epoch of the previous marker.
+  if (mayHang && readMarker(batch)?.isCommit === false)
+    return `abort at ${baseOffset} in ${topic}-${partition}`;
   return `end of producer ${producerId} before epoch ${producerEpoch} in ${topic}-${partition}`;
 }
 

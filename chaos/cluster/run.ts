@@ -192,7 +192,8 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
 
   await untilConverged(world, () => [...waitingFor(cluster, image(), workloads), ...tiers.waitingFor()]);
   await world.settle(workloads.finalCheck());
-  await world.settle(readFinalState(cluster, workloads));
+  const isRecovered = plan.steps.some(({ fault }) => fault.kind === 'recoverQuorum');
+  await world.settle(readFinalState(cluster, workloads, isRecovered));
 
   const history = recorder.end();
   const [unexpected] = recorder.unexpected;

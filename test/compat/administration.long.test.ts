@@ -1,5 +1,5 @@
 /** Apache Kafka's tools for administrators against three node processes. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -138,9 +138,12 @@ describe.skipIf(!hasJava)("Apache Kafka's tools for administrators (need java an
     }
     const [topic] = await cluster.client.admin().describeTopics(['f']);
     const directory = join(cluster.local.node(1).dataDir, 'log', `${topic?.topicId}-0`);
+    const segment = join(directory, '00000000000000000000.log');
+    // Small records reach their segment when the journal is trimmed.
+    await expect.poll(() => readFileSync(segment, 'latin1'), { timeout: 30_000 }).toContain('three');
     const dumped = await tools.read(
       'org.apache.kafka.tools.DumpLogSegments',
-      ...['--files', join(directory, '00000000000000000000.log'), '--print-data-log'],
+      ...['--files', segment, '--print-data-log'],
     );
     expect(dumped).toMatch(/baseOffset: 2 lastOffset: 2 count: 1 .*compresscodec: none .*isvalid: true/);
     expect(dumped).toMatch(/offset: 2 .*key: k payload: three/);

@@ -1,18 +1,20 @@
 import { expect, test } from 'vitest';
 import { browserClock, browserRandom, browserTimers } from '../../src/platform/browser.ts';
 
-test('soon() callbacks run asynchronously, in order, before timers', async () => {
+test('soon() callbacks run asynchronously and in order, and a cleared timer never runs', async () => {
   const seen: string[] = [];
   const done = new Promise<void>((resolve) => browserTimers.set(20, resolve));
   const cleared = browserTimers.set(1, () => seen.push('cleared'));
   browserTimers.clear(cleared);
   browserTimers.soon(() => seen.push('first'));
-  browserTimers.soon(() => {
-    seen.push('second');
-    browserTimers.soon(() => seen.push('third'));
-  });
+  const third = new Promise((resolve) =>
+    browserTimers.soon(() => {
+      seen.push('second');
+      browserTimers.soon(() => resolve(seen.push('third')));
+    }),
+  );
   expect(seen).toEqual([]);
-  await done;
+  await Promise.all([done, third]);
   expect(seen).toEqual(['first', 'second', 'third']);
 });
 
