@@ -1,5 +1,6 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Producer } from '../../../src/client/node.ts';
+import { partitionOfKey } from '../../../src/protocol/murmur2.ts';
 import type { FlightFacts } from './flight-facts.ts';
 import type { Flight } from './flights.ts';
 import { Unavailability } from './unavailability.ts';
@@ -103,12 +104,12 @@ export class Replay {
   }
 
   /**
-   * Assigns airports to partitions round-robin. An airport keeps its partition, so its flights stay in order.
+   * Returns the default partitioner's choice. The replay needs it in advance to time each partition's outage.
    */
   #partitionOf(origin: string): number {
     let partition = this.#partitions.get(origin);
     if (partition === undefined) {
-      partition = this.#partitions.size % this.#partitionCount;
+      partition = partitionOfKey(new TextEncoder().encode(origin), this.#partitionCount);
       this.#partitions.set(origin, partition);
     }
     return partition;
