@@ -179,7 +179,8 @@ export class LogDirectory {
       this.#trash.setLowOnSpace(isLow),
     );
     const shared = { disk, pool, freeSpace, logger, events, limits, recordFailedSync: () => marks.failed() };
-    const journal = new Journal({ ...shared, dir, random, isAllowed: () => policy.mayJournal(), onError });
+    const isAllowed = () => policy.mayJournal();
+    const journal = new Journal({ ...shared, dir, random, timers, isAllowed, onError });
     this.#groupCommit = new GroupCommit(timers, journal, limits.diskFullRetryMs, events, onError);
     this.#housekeeping = new Housekeeping(timers, events, onError);
     this.#trash = new Trash(disk, timers, dir, limits.trashDelayMs, onError);

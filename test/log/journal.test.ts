@@ -199,6 +199,20 @@ describe('a corrupt journal', () => {
     );
   });
 
+  test.each(['process', 'power'] as const)('is not lost after a %s crash at any moment', async (crash) => {
+    for (const delayMs of [0, 99, 100, 100.1, 101, 300, TRIM_MS]) {
+      const { node, logs, write, values, wait } = await opened(1);
+      await write('second');
+      await wait(delayMs);
+      logs[0]?.appendAsLeader(batch(['third']), 1, 0);
+      await wait(0.5);
+      node.crash(crash);
+      const directory = await node.open();
+      expect(directory.lostJournal).toBe(false);
+      expect(await values(directory)).toContain('second 0');
+    }
+  });
+
   test.each([3, -3])(
     'is reported if it loses nothing, because byte %i is in one copy of a head',
     async (at) => {

@@ -47,7 +47,8 @@ export class LogDump {
   async journal(path: string, { files, isMissing }: Replay): Promise<void> {
     if (isMissing)
       await this.#corruption({ type: 'damage', path, verdict: 'corrupt', reason: 'the journal is missing' });
-    for (const file of files) if (file.bytes.length > 0) await this.#journalFile(file);
+    for (const file of files)
+      if (file.bytes.length > 0 || file.lostRanges.length > 0) await this.#journalFile(file);
   }
 
   async #journalFile({

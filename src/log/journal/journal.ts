@@ -10,7 +10,7 @@
  * docs/internals/journal.md describes the design.
  */
 
-import type { Counter, Disk, DiskFile, Logger, Random } from '../../platform/ports.ts';
+import type { Counter, Disk, DiskFile, Logger, Random, Timers } from '../../platform/ports.ts';
 import { readUint32 } from '../../protocol/bytes.ts';
 import {
   Coalesced,
@@ -29,8 +29,9 @@ import type { LogEvents } from '../log-events.ts';
 import { type JournaledBytes, LogFiles } from '../log-files.ts';
 import { LOG_METRICS } from '../metrics.ts';
 import { encodeFrame, frameBytes, type JournalEntry } from './frames.ts';
+import { InUseMarker } from './in-use-marker.ts';
 import { SegmentOverlay } from './overlay.ts';
-import { IN_USE_FILE, type JournalFileId, journalName, type Replay } from './replay.ts';
+import { type JournalFileId, journalName, type Replay } from './replay.ts';
 
 export type JournalWrite = Omit<JournalEntry, 'syncedPosition'>;
 
@@ -43,6 +44,7 @@ export interface JournalOptions {
   readonly limits: Pick<LogLimits, 'journalBytesMax'>;
   readonly dir: string;
   readonly random: Random;
+  readonly timers: Timers;
   /** Returns whether the cluster's feature level allows a journal. */
   isAllowed(): boolean;
   recordFailedSync(): Promise<void>;
@@ -75,6 +77,7 @@ const RELEASE = { baseOffset: 0, syncedPosition: 0, position: 0, endOffset: 0, b
 export class Journal {
   readonly #options: JournalOptions;
   readonly #entryCount: Counter;
+  readonly #inUse: InUseMarker;
   readonly #logs = new Map<string, JournaledLog>();
   readonly #frames = new Coalesced(() => this.#writeFrame());
   readonly #rolls = new Coalesced(() => this.#roll());
@@ -94,6 +97,7 @@ export class Journal {
 
   constructor(options: JournalOptions) {
     this.#options = options;
+    this.#inUse = new InUseMarker(options);
     const { meter } = options.events;
     this.#entryCount = meter.counter(LOG_METRICS.journalEntries);
     meter.onScrape((sample) => sample(LOG_METRICS.journalBytes, this.#sizeBytes));
@@ -117,7 +121,7 @@ export class Journal {
   /** Takes over the files of the previous process, and makes what was read from them durable. */
   async recover({ files, logs, isMissing }: Replay, mustRewrite: boolean): Promise<void> {
     const { disk, dir, logger } = this.#options;
-    if (isMissing) await this.#markUnused();
+    if (isMissing) await this.#inUse.remove();
     for (const { path, sequence, salt, bytes, endPosition } of files) {
       await ifExists(disk, path, async (file) => {
         if (mustRewrite) await file.write(0, [bytes.subarray(0, endPosition)]);
@@ -210,6 +214,7 @@ export class Journal {
   async close(): Promise<void> {
     this.#isClosed = true;
     await this.#trims.idle();
+    await this.#inUse.stop();
     for (const file of this.#files.splice(0)) if ('handle' in file) await file.handle.close();
   }
 
@@ -236,6 +241,7 @@ export class Journal {
       if (isDiskFull(error)) await file.handle.truncate(position).catch(unlessFull);
       await this.#rethrow(error);
     }
+    this.#inUse.record({ sequence: file.sequence, salt: file.salt, sizeBytes: position + sizeBytes });
     entries.forEach(({ baseOffset, position, bytes }, i) => {
       const log = logs[i] as JournaledLog;
       log.sequence = bytes.length > 0 ? file.sequence : 0;
@@ -278,7 +284,7 @@ export class Journal {
       const file = { ...id, handle, sizeBytes: 0 };
       this.#files.push(file);
       await disk.syncDir(dir);
-      await (await disk.open(`${dir}/${IN_USE_FILE}`, { create: true })).close();
+      await this.#inUse.create();
       this.#active = file;
     } catch (error) {
       await this.#rethrow(error);
@@ -316,19 +322,13 @@ export class Journal {
   async #deleteThrough(sequence: number): Promise<void> {
     const { disk, dir } = this.#options;
     for (const file of this.#files.filter((each) => each.sequence <= sequence)) {
-      if (this.#files.length === 1) await this.#markUnused();
+      if (this.#files.length === 1) await this.#inUse.remove();
       await disk.remove(`${dir}/${journalName(file)}`);
       await disk.syncDir(dir);
       this.#files.shift();
       this.#sizeBytes -= file.sizeBytes;
       if ('handle' in file) await file.handle.close();
     }
-  }
-
-  async #markUnused(): Promise<void> {
-    const { disk, dir } = this.#options;
-    await disk.remove(`${dir}/${IN_USE_FILE}`);
-    await disk.syncDir(dir);
   }
 
   /** Notes a full disk. An fsync that fails for that reason is not fatal, because all of its bytes are written again. */

@@ -8,10 +8,8 @@ import type { Disk, DiskFile } from '../../platform/ports.ts';
 import { ifExists, isUnreadable } from '../file-helpers.ts';
 import { pathOf } from '../log-files.ts';
 import { type DecodedEntry, type DecodedFile, decodeFile } from './frames.ts';
+import { IN_USE_FILE, readDurableSize } from './in-use-marker.ts';
 import { SegmentOverlay } from './overlay.ts';
-
-/** An empty file that exists only while there is a journal file, so that a deleted journal is noticed. */
-export const IN_USE_FILE = '.journal-in-use';
 
 export interface JournalFileId {
   readonly sequence: number;
@@ -56,6 +54,8 @@ export async function replayJournal(
   pageCacheLost: boolean,
 ): Promise<Replay> {
   const files: ReplayedFile[] = [];
+  // Beside a running node, a size that is read later could exceed what was read of its file.
+  const durable = await readDurableSize(disk, dir);
   // Read the newest first. Beside a running node, the older files are then complete or already written back.
   for (const id of journalsIn(names).reverse()) {
     const path = `${dir}/${journalName(id)}`;
@@ -64,7 +64,14 @@ export async function replayJournal(
     if (read === undefined || !(await disk.exists(path))) continue;
     // An interrupted write leaves its sectors readable, so a read error is never a torn tail.
     const decoded = decodeFile(read.bytes, id.salt, pageCacheLost && read.isReadable);
-    files.unshift({ ...id, ...decoded, path, bytes: read.bytes });
+    const isShortened =
+      durable?.sequence === id.sequence &&
+      durable.salt === id.salt &&
+      decoded.endPosition < durable.sizeBytes;
+    const lostRanges = isShortened
+      ? [...decoded.lostRanges, { position: decoded.endPosition, endPosition: durable.sizeBytes }]
+      : decoded.lostRanges;
+    files.unshift({ ...id, ...decoded, lostRanges, path, bytes: read.bytes });
   }
   const hasLostEntries = files.some(({ lostRanges }) => lostRanges.length > 0);
   const logs = new Map<string, ReplayedLog>();
