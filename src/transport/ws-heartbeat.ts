@@ -25,8 +25,8 @@ export const CALLER_SILENCE_MS_MAX = 60_000;
  * The count starts only once the kernel's socket buffers, which hold several megabytes, are full.
  */
 const STALLED_INTERVALS_MAX = 15;
-/** An unused connection lets the node ping first, but still pings within the 60 s idle timeout of common proxies. */
-const UNUSED_INTERVALS = 26;
+/** An unused connection lets the node ping first, but still pings within the 50 s idle timeout that Debian sets for HAProxy. */
+const UNUSED_INTERVALS = 23;
 /** A listener sends about this many keepalives per interval. With more subscribers, each gets them less often. */
 const KEEPALIVES_PER_INTERVAL = 300;
 /** This period exceeds `PUSH_KEEPALIVE_MS`, so the subscriptions' own keepalives make further ones unnecessary. */
@@ -87,7 +87,7 @@ export class Heartbeat {
   readonly #idleIntervalsMax: number;
   readonly #unansweredPingsMax: number;
   /**
-   * The peer of an active connection is pinged after this many silent intervals: one for a node, and 24 for a
+   * The peer of an active connection is pinged after this many silent intervals: one for a node, and 21 for a
    * client, since pings are the main cost of thousands of idle connections.
    */
   readonly #pingAfterIntervals: number;
@@ -95,7 +95,7 @@ export class Heartbeat {
 
   constructor(timers: Timers, idleTimeoutMs = Number.POSITIVE_INFINITY, silenceMsMax = NODE_SILENCE_MS_MAX) {
     const silentIntervalsMax = Math.ceil(silenceMsMax / PING_INTERVAL_MS);
-    this.#pingAfterIntervals = Math.max(1, Math.floor((silentIntervalsMax * 5) / 6) - 1);
+    this.#pingAfterIntervals = Math.max(1, Math.floor((silentIntervalsMax * 3) / 4) - 1);
     this.#unansweredPingsMax = silentIntervalsMax - this.#pingAfterIntervals;
     this.#timers = timers;
     this.#idleIntervalsMax = Math.ceil(idleTimeoutMs / PING_INTERVAL_MS);

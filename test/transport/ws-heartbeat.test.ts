@@ -218,7 +218,7 @@ test.each([
   vi.advanceTimersByTime(120_000);
   expect([reader.pings, reader.isEnded, reader.peer.isEnded]).toEqual([1, false, false]);
   expect((reader.peer.keepalives * count) / 120).toBeLessThan(200);
-  expect(Math.max(reader.longestSilenceMs, reader.peer.longestSilenceMs)).toBeLessThan(55_000);
+  expect(Math.max(reader.longestSilenceMs, reader.peer.longestSilenceMs)).toBeLessThan(48_000);
   expect(secondsToDetect(reader)).toBe(seconds);
 });
 
@@ -246,9 +246,9 @@ test('an unused connection leaves the pings to the node, and both ends detect it
   const [client] = connected(1, 'unused');
   vi.advanceTimersByTime(300_000);
   expect([client.pings, client.isEnded, client.peer.isEnded]).toEqual([0, false, false]);
-  expect(Math.max(client.longestSilenceMs, client.peer.longestSilenceMs)).toBeLessThan(55_000);
-  expect(secondsToDetect(client)).toBe(58);
-  vi.advanceTimersByTime(4000);
+  expect(Math.max(client.longestSilenceMs, client.peer.longestSilenceMs)).toBeLessThan(48_000);
+  expect(secondsToDetect(client)).toBe(52);
+  vi.advanceTimersByTime(10_000);
   expect(client.peer.isEnded).toBe(true);
 });
 
