@@ -119,7 +119,7 @@ async function setCopyRate(
   brokers: readonly number[],
   throttle: number | undefined,
 ): Promise<void> {
-  const rate = throttle === undefined ? null : throttle * MEBIBYTE;
+  const rate = throttle === undefined ? null : Math.round(throttle * MEBIBYTE);
   for (const broker of brokers) await admin.alterConfigs({ broker }, { [COPY_RATE]: rate });
 }
 

@@ -47,6 +47,14 @@ export const example = (command: string, description: string): [string][] => [
   [command],
 ];
 
+/** The yargs `coerce` function of `--throttle`, in MiB/s. A slow link requires a fraction. */
+export function throttleRate(value: unknown): number | undefined {
+  const digits = oneText('--throttle')(value);
+  if (digits === undefined) return undefined;
+  if (/^\d{0,9}(\.\d+)?$/.test(digits) && Number(digits) >= 0.01) return Number(digits);
+  throw new UsageError(`--throttle must be a number of MiB/s, 0.01 or more, not "${digits}"`);
+}
+
 /** Returns a yargs `coerce` function that accepts a decimal integer from `low` to `high`. */
 export function integer(
   name: string,

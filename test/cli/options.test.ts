@@ -1,7 +1,7 @@
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, test, vi } from 'vitest';
-import { expandHome, integer, keyValues } from '../../src/cli/options.ts';
+import { expandHome, integer, keyValues, throttleRate } from '../../src/cli/options.ts';
 
 afterEach(() => vi.unstubAllEnvs());
 
@@ -33,4 +33,10 @@ test('ODRADEK_BOOTSTRAP is the default for --bootstrap', async () => {
   expect(await parse('odradek', ['topics', 'list'])).toMatchObject({ bootstrap: 'ws://a:1,ws://b:2' });
   const args = ['topics', 'list', '--bootstrap', 'ws://c:3'];
   expect(await parse('odradek', args)).toMatchObject({ bootstrap: 'ws://c:3' });
+});
+
+test('--throttle accepts a fraction, but neither zero nor another notation', () => {
+  expect(['50', '0.5', '.25'].map((text) => throttleRate(text))).toEqual([50, 0.5, 0.25]);
+  for (const text of ['0', '0.001', '0,5', '1e3', '-1', '5M'])
+    expect(() => throttleRate(text)).toThrow('MiB/s');
 });

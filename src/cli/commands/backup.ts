@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs';
 import { encryptionOptions, storeOptions } from '../backup/store-options.ts';
-import { example, integer, NUMERIC } from '../options.ts';
+import { example, integer, NUMERIC, throttleRate } from '../options.ts';
 
 interface Common {
   readonly bootstrap: string;
@@ -72,7 +72,7 @@ const createOptions = (command: Argv<Common>) =>
     .option('throttle', {
       ...NUMERIC,
       nargs: 1,
-      coerce: integer('--throttle', 1),
+      coerce: throttleRate,
       describe: 'Rate limit, in MiB/s (default: unlimited)',
     })
     .option('concurrency', {

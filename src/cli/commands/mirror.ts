@@ -1,5 +1,5 @@
 import type { Argv } from 'yargs';
-import { example, integer, NUMERIC, oneText } from '../options.ts';
+import { example, integer, NUMERIC, oneText, throttleRate } from '../options.ts';
 
 interface Common {
   readonly bootstrap: string;
@@ -108,7 +108,7 @@ const runOptions = (command: Argv<Common>) =>
     .option('throttle', {
       ...NUMERIC,
       nargs: 1,
-      coerce: integer('--throttle', 1),
+      coerce: throttleRate,
       describe: 'Rate limit, in MiB/s (default: unlimited)',
     })
     .example(example('$0 mirror run --from kafka-1:9092', 'Copy all topics and groups from Apache Kafka'))

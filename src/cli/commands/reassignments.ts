@@ -5,7 +5,7 @@ import { readPlacement, toReassignment } from '../../client/admin/rebalance/plac
 import { assign, changeFactor } from '../../client/admin/rebalance/plan.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';
-import { example, integer, NUMERIC, optional } from '../options.ts';
+import { example, integer, NUMERIC, optional, throttleRate } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
 
@@ -40,7 +40,7 @@ const withReassignmentOptions = <T>(command: Argv<T>) =>
     .option('throttle', {
       ...NUMERIC,
       nargs: 1,
-      coerce: integer('--throttle', 1),
+      coerce: throttleRate,
       describe: 'Replication rate limit per node, in MiB/s (default: unlimited)',
     })
     .option('cancel', {
