@@ -3,6 +3,7 @@
 import type { GroupImage, MetadataImage, TopicImage } from '../metadata/image.ts';
 import { inOrder } from '../metadata/in-order.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
+import { isDeletedCopy } from '../metadata/sections/mirrors.ts';
 import type { RequestOf, ResponseOf } from '../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -135,8 +136,19 @@ export function mirrorTopics(
       },
     );
   };
+  const deleted = new Set(
+    [...image.mirrorTopics.values()]
+      .filter((each) => each.mirror === request.mirror && isDeletedCopy(each))
+      .map(({ sourceTopicId }) => sourceTopicId),
+  );
   const topics = request.topics.map((wanted, index) => {
     const { name, sourceTopicId, numPartitions, configs } = wanted;
+    if (deleted.has(sourceTopicId))
+      return {
+        name,
+        errorCode: ERROR_CODE.NONE,
+        errorMessage: `${name} was promoted and then deleted; to copy it again, run a mirror with another --name`,
+      };
     const outcome = attempt(() => {
       const topic = draft.image.topicByName(name);
       if (!topic) return create(wanted, entropy.topicIds[index] as string);

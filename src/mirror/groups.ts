@@ -162,10 +162,15 @@ export async function writeOffsets(
   return { notes: [...rejections, ...notes], rejections: [...rejections] };
 }
 
-/** Copies the configs of share groups, such as the retry policies of queues, and describes the failures. */
+/**
+ * Copies the configs of share groups, such as the retry policies of queues, and describes the failures.
+ * @param queues the queues of the copied topics, which have configs before their first worker creates the group
+ */
 export async function copyGroupConfigs(
   { source, target }: Link,
+  patterns: Patterns,
   offsets: readonly GroupOffsets[],
+  queues: readonly string[],
 ): Promise<string[]> {
   const problems: string[] = [];
   const note = ({
@@ -206,7 +211,10 @@ export async function copyGroupConfigs(
         ]),
     );
   };
-  const shareGroups = new Set(offsets.filter(({ isShare }) => isShare).map(({ groupId }) => groupId));
+  const shareGroups = new Set([
+    ...offsets.filter(({ isShare }) => isShare).map(({ groupId }) => groupId),
+    ...queues.filter((name) => isSelected(patterns, name)),
+  ]);
   for (const groupIds of inRequests(shareGroups, groupWeight)) {
     const [wanted, present] = await Promise.all([describe(source, groupIds), describe(target, groupIds)]);
     const resources = [...present].flatMap(([resourceName, own]) => {

@@ -379,6 +379,7 @@ class Term {
       // Until a fetch has succeeded, the source's offsets may refer to a log that has diverged.
       return copy && copy.topic.stopped === undefined && copy.sourceEndOffset >= 0 ? copy.endOffset : -1;
     });
-    return [...problems, ...notes, ...(await copyGroupConfigs(this.#context, offsets))];
+    const failures = await copyGroupConfigs(this.#context, this.#options.groups, offsets, this.#sync.queues);
+    return [...problems, ...notes, ...failures];
   }
 }

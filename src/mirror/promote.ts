@@ -282,7 +282,9 @@ async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): P
   return {
     topics,
     offsets,
-    notes: options.isDryRun ? mirror.notes : [...sync.notes, ...(await copyGroupConfigs(link, offsets))],
+    notes: options.isDryRun
+      ? mirror.notes
+      : [...sync.notes, ...(await copyGroupConfigs(link, mirror.groupPatterns, offsets, sync.queues))],
     obstacles: [...obstacles.sort(), ...problems],
     marks,
   };

@@ -3,6 +3,7 @@
 import { inRequests } from '../backup/restore/target.ts';
 import { NO_EFFECT_CONFIGS } from '../metadata/no-effect-configs.ts';
 import { CONFIG_SOURCE, TOPIC_CONFIGS, topicConfigProblem } from '../metadata/topic-config.ts';
+import { LONG_MAX } from '../metadata/topic-config-definition.ts';
 import type { RequestOf } from '../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../protocol/errors.ts';
 import { DescribeConfigs, type DescribeConfigsResponse } from '../protocol/messages/describe-configs.ts';
@@ -56,14 +57,28 @@ export function isSelectedTopic({ include, exclude }: Patterns, name: string): b
   return isSelected({ include: [SCHEMAS_TOPIC, ...usable], exclude }, name);
 }
 
+type SourceConfig = Pick<Described, 'name' | 'value' | 'configSource'>;
+
+/** Before Kafka 4.0, one config bounds timestamps in both directions, unless a newer one is set (KIP-937). */
+function withTimestampBounds(described: readonly SourceConfig[]): readonly SourceConfig[] {
+  const difference = described.find(({ name }) => name === 'message.timestamp.difference.max.ms');
+  if (!difference) return described;
+  const byName = new Map(described.map((each) => [each.name, each]));
+  byName.delete(difference.name);
+  for (const name of ['message.timestamp.before.max.ms', 'message.timestamp.after.max.ms'])
+    if ((byName.get(name)?.value ?? `${LONG_MAX}`) === `${LONG_MAX}`)
+      byName.set(name, { ...difference, name });
+  return [...byName.values()];
+}
+
 /** Returns the configs of a copy, with null for those that it must not set, and the ones that cannot be copied. */
-export function configsOf(described: readonly Pick<Described, 'name' | 'value' | 'configSource'>[]): {
+export function configsOf(described: readonly SourceConfig[]): {
   configs: Wanted['configs'];
   omitted: string[];
 } {
   const configs: Wanted['configs'] = [];
   const omitted: string[] = [];
-  for (const { name, value: text, configSource } of described.toSorted((a, b) =>
+  for (const { name, value: text, configSource } of withTimestampBounds(described).toSorted((a, b) =>
     a.name < b.name ? -1 : 1,
   )) {
     if (CLUSTER_SPECIFIC.test(name)) continue;
@@ -104,6 +119,11 @@ export class TopicSync {
   /** Describes the selected topics and configs that are not copied. */
   get notes(): string[] {
     return [...this.#known.values()].flatMap(({ notes }) => notes);
+  }
+
+  /** The names of the queues that own selected topics. */
+  get queues(): string[] {
+    return [...this.#known.values()].flatMap(({ configs }) => configs?.get('queue.group') || []);
   }
 
   configsOf({ sourceTopicId }: MirroredTopic): Known['configs'] {
@@ -199,8 +219,11 @@ export class TopicSync {
     });
     for (const [index, { wanted, known, text }] of changes.entries()) {
       const outcome = response.topics[index];
-      if (outcome?.errorCode === ERROR_CODE.NONE) known.applied = text;
-      else known.notes.push(`topic ${wanted.name}: ${outcome?.errorMessage}`);
+      if (outcome?.errorCode !== ERROR_CODE.NONE)
+        known.notes.push(`topic ${wanted.name}: ${outcome?.errorMessage}`);
+      // A topic that is skipped on purpose must not hold up the promotion of the others, as a topic note would.
+      else if (outcome.errorMessage) known.notes.push(`deleted topic: ${outcome.errorMessage}`);
+      else known.applied = text;
     }
     return changes.some(({ known, text }) => known.applied === text);
   }

@@ -132,4 +132,8 @@ test('a streams application continues with its state after a promotion', { timeo
   await eventually(() => target.client().admin().describeMirrors()).toHaveLength(1);
   expect(await run(ODRADEK, ['mirror', 'promote', ...args])).toMatchObject({ status: 0 });
   await countOneMore(target, ['{"n":1}', '{"n":2}']);
+  // As after a promotion, the target now has the application's topics without its topology.
+  await target.client().admin().deleteGroups(['counter']);
+  const reset = await run(ODRADEK, ['streams', 'reset', 'counter', `--bootstrap=${target.bootstrap}`]);
+  expect(reset.stderr).toMatch(/"odradek groups delete counter".*counter-by-word-changelog/s);
 });

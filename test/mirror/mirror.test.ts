@@ -181,6 +181,46 @@ test(
   }),
 );
 
+test.each(['planned', 'forced'])('a queue without a worker keeps its settings in a %s promotion', (kind) =>
+  between(async ({ source, target, start, sleep, promote }) => {
+    const queue = source.client.queue('jobs');
+    await queue.add('waiting');
+    await start();
+    await source.admin.alterConfigs({ group: 'jobs' }, { 'share.delivery.count.limit': 7 });
+    await sleep(kind === 'forced' ? 3_000 : 0);
+    await promote(kind === 'forced' ? { source: undefined } : {});
+    expect(await target.admin.describeConfigs({ group: 'jobs' })).toEqual(
+      await source.admin.describeConfigs({ group: 'jobs' }),
+    );
+  })(),
+);
+
+test(
+  'a promoted topic stays deleted while the migration of others goes on',
+  between(async ({ source, target, start, sleep, promote, mirror }) => {
+    for (const name of ['u', 'v']) await source.admin.createTopic({ name });
+    await source.write('t', 'stale');
+    const first = await start();
+    await promote({ topics: ['t', 'v'] });
+    await first.stop();
+    await target.admin.deleteTopics(['t', 'v']);
+    await target.admin.createTopic({ name: 'v' });
+    const second = await start();
+    await sleep(3_000);
+    expect(target.image().topicByName('t')).toBeUndefined();
+    expect((await mirror())?.notCopied).toContainEqual(
+      expect.stringContaining('t was promoted and then deleted'),
+    );
+    await promote();
+    await second.ended;
+
+    // After a rehearsal, deleting all topics starts over.
+    await target.admin.deleteTopics(['u', 'v']);
+    await start();
+    expect(await target.lines('t')).toEqual(['0:stale']);
+  }),
+);
+
 test(
   'a topic that is no longer selected says so',
   between(async ({ start, status }) => {

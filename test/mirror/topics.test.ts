@@ -3,6 +3,8 @@ import { expect, test } from 'vitest';
 import { CONFIG_SOURCE } from '../../src/metadata/topic-config.ts';
 import { configsOf, isSelectedTopic, matches } from '../../src/mirror/topics.ts';
 
+const LONG_MAX = '9223372036854775807';
+
 test('a pattern matches what its regular expression does', () => {
   fc.assert(
     fc.property(fc.stringMatching(/^[ab*]{0,5}$/), fc.stringMatching(/^[ab]{0,5}$/), (pattern, name) => {
@@ -44,6 +46,29 @@ test("a copy gets the defaults of the source's brokers, and unknown configs are 
     omitted: ['vendor.set=x'],
   });
 });
+
+test.each([
+  ['3.1', {}, LONG_MAX, [null, LONG_MAX]],
+  ['3.1', {}, '5', ['5', '5']],
+  ['3.6', { before: LONG_MAX, after: '7' }, '5', ['5', '7']],
+])(
+  'the timestamp bounds of Kafka %s are translated: %j and a difference of %s',
+  (_, bounds, difference, expected) => {
+    const described = Object.entries({ ...bounds, difference }).map(([name, value]) => ({
+      name: `message.timestamp.${name}.max.ms`,
+      value,
+      configSource: value === LONG_MAX ? CONFIG_SOURCE.default : CONFIG_SOURCE.topic,
+    }));
+    const [before, after] = expected;
+    expect(configsOf(described)).toEqual({
+      configs: [
+        { name: 'message.timestamp.after.max.ms', value: after },
+        { name: 'message.timestamp.before.max.ms', value: before },
+      ],
+      omitted: [],
+    });
+  },
+);
 
 test("a ratio in Java's scientific notation is copied", () => {
   const name = 'min.cleanable.dirty.ratio';

@@ -1,5 +1,5 @@
 import type { Argv } from 'yargs';
-import type { StreamsGroupDescription } from '../../client/node.ts';
+import type { Admin, StreamsGroupDescription } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
 import { example } from '../options.ts';
@@ -65,7 +65,8 @@ function list({ bootstrap, json }: Common): Promise<void> {
 
 function describe(options: ApplicationOptions & WatchOptions): Promise<void> {
   return withConnection(options.bootstrap, async ({ admin }) => {
-    const load = () => explaining(options.application, admin.describeStreamsGroup(options.application));
+    const load = () =>
+      explaining(admin, options.application, admin.describeStreamsGroup(options.application));
     // With --watch, `show` would only display the error of an unknown application and keep refreshing.
     if (options.watch) await load();
     await show(options, async () => {
@@ -78,7 +79,7 @@ function describe(options: ApplicationOptions & WatchOptions): Promise<void> {
 function reset(options: ApplicationOptions & { readonly dryRun: boolean }): Promise<void> {
   const { application, dryRun } = options;
   return withConnection(options.bootstrap, async ({ admin }) => {
-    const result = await explaining(application, admin.resetStreamsGroup(application, { dryRun }));
+    const result = await explaining(admin, application, admin.resetStreamsGroup(application, { dryRun }));
     if (options.json) return sayJson({ groupId: application, dryRun, ...result });
     const verb = dryRun ? 'Would delete' : 'Deleted';
     for (const topic of result.deletedTopics) say(`${verb} topic ${printable(topic)}.`);
@@ -88,14 +89,20 @@ function reset(options: ApplicationOptions & { readonly dryRun: boolean }): Prom
   });
 }
 
-async function explaining<T>(id: string, work: Promise<T>): Promise<T> {
+async function explaining<T>(admin: Admin, id: string, work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (error) {
     if (!(error instanceof Error && 'code' in error && error.code === 'GROUP_ID_NOT_FOUND')) throw error;
-    throw new Error(
-      `there is no streams application "${id}"; "odradek streams list" shows all. If its group has expired or was deleted, start the application once to register its topology`,
-    );
+    const internal = (await admin.listTopics())
+      .map(({ name }) => name)
+      .filter((name) => name.startsWith(`${id}-`) && /-(changelog|repartition)$/.test(name));
+    // Only the topology proves which topics are the application's own (KAFKA-14922).
+    const remedy =
+      internal.length > 0
+        ? `. If it was mirrored, or its group has expired or was deleted, reset it with "odradek groups delete ${id}" and "odradek topics delete" for its own topics among ${internal.join(', ')}`
+        : '';
+    throw new Error(`there is no streams application "${id}"; "odradek streams list" shows all${remedy}`);
   }
 }
 

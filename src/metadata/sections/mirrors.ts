@@ -47,6 +47,20 @@ const withoutPositions = ({ mirrorEpochs, mirrorOffsets }: typeof empty, topicId
   mirrorOffsets: mirrorOffsets.delete(topicId),
 });
 
+/** True for the trace of a promoted topic that was deleted. It keeps the mirror from copying the topic again. */
+export const isDeletedCopy = ({ state, endOffsets }: MirrorTopicImage): boolean =>
+  state === MIRROR_STATE.promoted && endOffsets.length === 0;
+
+/** A mirror keeps traces only while it has topics to copy, so that a rehearsed promotion can be undone by deletion. */
+function withoutTopic(all: typeof empty.mirrorTopics, topicId: string): typeof empty.mirrorTopics {
+  const topic = all.get(topicId);
+  if (topic?.state !== MIRROR_STATE.promoted) return all.delete(topicId);
+  const traced = all.set(topicId, { ...topic, endOffsets: [] });
+  return all.find(({ mirror, state }) => mirror === topic.mirror && state !== MIRROR_STATE.promoted)
+    ? traced
+    : traced.filter((each) => each.mirror !== topic.mirror || !isDeletedCopy(each));
+}
+
 export const mirrors = section({
   empty,
   records,
@@ -67,7 +81,7 @@ export const mirrors = section({
       return { mirrorOffsets: mirrorOffsets.set(topicId, ofTopic.set(groupId, offsets)) };
     },
     RemoveTopic: (state, { topicId }) => ({
-      mirrorTopics: state.mirrorTopics.delete(topicId),
+      mirrorTopics: withoutTopic(state.mirrorTopics, topicId),
       ...withoutPositions(state, topicId),
     }),
     RemoveGroup({ mirrorOffsets }, { groupId }) {
