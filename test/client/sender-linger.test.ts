@@ -58,8 +58,21 @@ test.each([
   [300, 20],
 ])('a silent node delays a leader with a latency of %i ms by %i ms', (latencyMs, delayMs) => {
   const { core, send, sent } = afterFirstResponse(100, latencyMs);
-  send(0, 1000);
-  expect(core.plan(LEADERS, 1000)).toMatchObject({ requests: [], wakeAtMs: 1000 + delayMs });
-  send(2, 1001);
-  expect(sent(1000 + delayMs)).toEqual(['2 to 0']);
+  send(0, latencyMs);
+  expect(core.plan(LEADERS, latencyMs)).toMatchObject({ requests: [], wakeAtMs: latencyMs + delayMs });
+  send(2, latencyMs + 1);
+  expect(sent(latencyMs + delayMs)).toEqual(['2 to 0']);
+});
+
+test('a node that has been silent for long no longer delays the others', () => {
+  const { send, sent } = afterFirstResponse(100, 8);
+  send(0, 100);
+  expect(sent(100)).toEqual(['1 to 0']);
+});
+
+test('a node whose responses are much slower does not delay the others', () => {
+  const { core, send, sent } = afterFirstResponse(100, 8);
+  core.linger?.observe(1, 300);
+  send(0, 8);
+  expect(sent(8)).toEqual(['1 to 0']);
 });

@@ -17,6 +17,7 @@ export class AdaptiveLinger {
   readonly #lingerMs: number;
   readonly #inFlightByNode: ReadonlyMap<number, number>;
   readonly #latencyMsByNode = new Map<number, number>();
+  readonly #sentAtMsByNode = new Map<number, number>();
 
   constructor(lingerMs: number, inFlightByNode: ReadonlyMap<number, number>) {
     this.#lingerMs = lingerMs;
@@ -27,15 +28,26 @@ export class AdaptiveLinger {
     return this.records >= BUSY_RECORDS_MIN;
   }
 
+  onSent(nodeId: number, nowMs: number): void {
+    this.#sentAtMsByNode.set(nodeId, nowMs);
+  }
+
   observe(nodeId: number, latencyMs: number): void {
     this.#latencyMsByNode.set(nodeId, latencyMs);
   }
 
   /** Returns the linger for a leader's batches. */
-  of(nodeId: number): number {
+  of(nodeId: number, nowMs: number): number {
     const lingerMs = this.#inFlightByNode.has(nodeId) ? this.#lingerMs : 0;
-    if (!this.isBusy || this.#inFlightByNode.size === 0) return lingerMs;
-    // The bound is this leader's own latency, so that a slow node at most doubles the latency of the others.
-    return Math.max(lingerMs, Math.min(this.#latencyMsByNode.get(nodeId) ?? 0, BUSY_LINGER_MS_MAX));
+    if (!this.isBusy) return lingerMs;
+    const ownMs = this.#latencyMsByNode.get(nodeId) ?? 0;
+    // A node that is far slower than this one, or frozen, would not respond in time to be worth the wait.
+    const slowMs = ownMs + Math.max(ownMs, BUSY_LINGER_MS_MAX);
+    for (const other of this.#inFlightByNode.keys()) {
+      const silentMs = nowMs - (this.#sentAtMsByNode.get(other) ?? nowMs);
+      if (Math.max(silentMs, this.#latencyMsByNode.get(other) ?? 0) <= slowMs)
+        return Math.max(lingerMs, Math.min(ownMs, BUSY_LINGER_MS_MAX));
+    }
+    return lingerMs;
   }
 }

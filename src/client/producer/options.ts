@@ -21,7 +21,8 @@ export type ProducerLimits = {
    * The time to wait for more records before sending a batch that is not full, in milliseconds (Kafka:
    * `linger.ms`). 0 disables the wait. By default, a batch is sent at once if no request to its leader is in
    * flight, and otherwise waits for at most 5 ms. While 32 or more records are unacknowledged, it waits for the
-   * responses of all leaders, for at most its own leader's latency and 20 ms. With `acks: 0`, the default is 5.
+   * responses of all leaders that are about as fast as its own, for at most that leader's latency and 20 ms. With
+   * `acks: 0`, the default is 5.
    */
   lingerMs: number;
   /**

@@ -170,7 +170,7 @@ export class SenderCore {
     const requests: ProduceWork[] = [];
     if (this.linger) this.linger.records = records;
     // Decide for all leaders first, because each new request changes the linger of the others.
-    const lingersMs = Array.from(byNode.keys(), (nodeId) => this.linger?.of(nodeId));
+    const lingersMs = Array.from(byNode.keys(), (nodeId) => this.linger?.of(nodeId, nowMs));
     for (const [nodeId, queues] of byNode) {
       const lingerMs = this.#sharedLinger(queues, lingersMs.shift(), nowMs);
       this.#fillRequests(nodeId, queues, lingerMs, nowMs, requests);
@@ -291,6 +291,7 @@ export class SenderCore {
       }
       if (batches.length === 0) break;
       requests.push({ requestId: this.#nextRequestId++, nodeId, batches });
+      this.linger?.onSent(nodeId, nowMs);
     }
     if (inFlight > 0) this.#inFlightByNode.set(nodeId, inFlight);
   }
