@@ -2,6 +2,8 @@
 
 import { type MetadataImage, replicationFactorOf, type TopicImage } from '../metadata/image.ts';
 import type { RecordOf } from '../metadata/records.ts';
+import { CLUSTER_SPECIFIC_CONFIGS } from '../metadata/sections/mirrors.ts';
+import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
 import { minIsrForReplicas, TOPIC_CONFIGS, topicConfigProblem } from '../metadata/topic-config.ts';
 import { itemsOf } from '../metadata/topic-config-definition.ts';
 import { KafkaError } from '../protocol/errors.ts';
@@ -163,12 +165,27 @@ function alterTopics<Config extends { readonly name: string }>(
         return;
       }
       const topic = topicOf(image, resource);
-      alterOne(draft, topic, changesOf(topic, configs), config);
+      const changes = changesOf(topic, configs);
+      if (topic.isMirrored) checkMirrored(image, topic, changes);
+      alterOne(draft, topic, changes, config);
     });
     return { ...outcome, resourceType, resourceName };
   });
   const response = { throttleTimeMs: 0, responses };
   return { draft: validateOnly ? new Draft(image) : draft, reply: () => response };
+}
+
+/** The source decides these configs. A change could compact the copy, and the mirror would later undo it. */
+function checkMirrored(image: MetadataImage, topic: TopicImage, changes: readonly ConfigChange[]): void {
+  for (const { name, value } of changes.flatMap((change) => recordOf(image, topic, change) ?? [])) {
+    const fallback = TOPIC_CONFIGS.get(name)?.default;
+    const isOwn = CLUSTER_SPECIFIC_CONFIGS.test(name) || name === 'key.index.enable';
+    if (!isOwn && (value ?? fallback) !== (topic.configs.get(name) ?? fallback))
+      throw new KafkaError(
+        'POLICY_VIOLATION',
+        `${mirroredTopicMessage(topic)}. Until then, change ${name} on the source`,
+      );
+  }
 }
 
 const keyOf = ({ resourceType, resourceName }: Resource<unknown>) => `${resourceType} ${resourceName}`;

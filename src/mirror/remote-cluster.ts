@@ -89,7 +89,7 @@ export class RemoteCluster {
     if (found?.topicId !== topicId)
       throw new KafkaError(
         'UNKNOWN_TOPIC_ID',
-        `${this.address} does not list the topic ${topic}; it was deleted, or an ACL hides it`,
+        `${this.address} does not list the topic ${topic}; it was deleted or recreated, or an ACL hides it`,
       );
     const led = found.partitions[partition];
     if (led && this.#urls.has(led.leaderId)) return led;

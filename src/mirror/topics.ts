@@ -2,6 +2,7 @@
 
 import { inRequests } from '../backup/restore/target.ts';
 import { NO_EFFECT_CONFIGS } from '../metadata/no-effect-configs.ts';
+import { CLUSTER_SPECIFIC_CONFIGS } from '../metadata/sections/mirrors.ts';
 import { CONFIG_SOURCE, TOPIC_CONFIGS, topicConfigProblem } from '../metadata/topic-config.ts';
 import { LONG_MAX } from '../metadata/topic-config-definition.ts';
 import type { RequestOf } from '../protocol/api.ts';
@@ -28,9 +29,6 @@ type Wanted = RequestOf<typeof MirrorTopics>['topics'][number];
 const TOPIC_RESOURCE = 2;
 /** The configs of this many topics are read in each cycle, besides those of new topics. */
 const DESCRIBED_PER_CYCLE = 100;
-/** These configs describe a cluster's replicas and disks, so the target has its own. */
-const CLUSTER_SPECIFIC =
-  /^(min\.insync\.replicas|unclean\.leader\..*|flush(\..*)?|remote\..*|local\.retention\..*|.*\.throttled\.replicas)$/;
 /** These are set even if the source uses the default, because another default on the target would delete records. */
 const ALWAYS_SET = /^(retention\.(ms|bytes)|cleanup\.policy|delete\.retention\.ms)$/;
 
@@ -81,7 +79,7 @@ export function configsOf(described: readonly SourceConfig[]): {
   for (const { name, value: text, configSource } of withTimestampBounds(described).toSorted((a, b) =>
     a.name < b.name ? -1 : 1,
   )) {
-    if (CLUSTER_SPECIFIC.test(name)) continue;
+    if (CLUSTER_SPECIFIC_CONFIGS.test(name)) continue;
     const definition = TOPIC_CONFIGS.get(name);
     // Java prints small ratios in scientific notation.
     const value =

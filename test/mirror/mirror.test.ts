@@ -55,8 +55,13 @@ test(
     await expect(target.write('t', 'b')).rejects.toThrow('odradek mirror promote');
     await expect(target.admin.createPartitions('t', 2)).rejects.toThrow('read-only mirror');
     await expect(target.admin.deleteRecords([{ topic: 't', partition: 0, offset: 1 }])).rejects.toMatchObject(
-      { code: 'POLICY_VIOLATION' },
+      { code: 'POLICY_VIOLATION', message: expect.stringContaining('mirror') },
     );
+    const alter = (configs: Record<string, string>) => target.admin.alterConfigs({ topic: 't' }, configs);
+    await expect(alter({ 'cleanup.policy': 'compact' })).rejects.toThrow(
+      'change cleanup.policy on the source',
+    );
+    await alter({ 'cleanup.policy': 'delete', flush: 'os', 'key.index.enable': 'true' });
     expect(target.image().topicByName('t')?.config.retentionMs).toBe(-1);
     // The promotion itself copies the last offsets and configs.
     await source.commit('g', 't', 1);

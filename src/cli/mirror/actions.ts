@@ -223,9 +223,11 @@ function promotedLines(
     syncedMs < 0
       ? 'the first copy was incomplete, so any later offset'
       : `what the source accepted after ${new Date(syncedMs).toISOString()}`;
+  // The lag of a topic that was never fetched is unknown.
+  const lag = syncedMs < 0 && missingRecords === 0 ? '' : ` (last known lag: ${missingRecords} records)`;
   return [
     `${isDryRun ? 'Would promote' : 'Promoted'} ${name} at the offsets ${endOffsets.join(', ')}.`,
-    ...(isForced ? [`  May be lost: ${since} (last known lag: ${missingRecords} records).`] : []),
+    ...(isForced ? [`  May be lost: ${since}${lag}.`] : []),
     ...abortedTransactions.map(
       ({ partition, firstOffset }) =>
         `  ${isDryRun ? 'Would abort' : 'Aborted'} the open transaction at offset ${firstOffset} of partition ${partition}.`,

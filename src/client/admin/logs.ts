@@ -53,7 +53,11 @@ export async function deleteRecords(
     timeoutMs: cluster.limits.requestTimeoutMs,
   });
   const result = only(only(response.topics).partitions);
-  const isHeld = result.errorCode === ERROR_CODE.THROTTLING_QUOTA_EXCEEDED;
-  check({ ...result, errorMessage: isHeld ? `a backup is copying ${topic}; try again later` : null });
+  // The response has no message.
+  const causes: Record<number, string> = {
+    [ERROR_CODE.THROTTLING_QUOTA_EXCEEDED]: `a backup is copying ${topic}; try again later`,
+    [ERROR_CODE.POLICY_VIOLATION]: `${topic} has cleanup.policy=compact, or is a read-only mirror`,
+  };
+  check({ ...result, errorMessage: causes[result.errorCode] ?? null });
   return result.lowWatermark;
 }
