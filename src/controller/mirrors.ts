@@ -117,7 +117,8 @@ export function mirrorTopics(
   const draft = new Draft(image);
   const create = (wanted: (typeof request.topics)[number], topicId: string) => {
     const configs = wanted.configs.filter(({ value }) => value !== null);
-    creator.add(draft, { ...wanted, configs, replicationFactor, assignments: [] }, topicId, entropy.start);
+    const topic = { ...wanted, configs, replicationFactor, assignments: [], isMirrored: true };
+    creator.add(draft, topic, topicId, entropy.start);
     draft.push(
       { type: 'TopicMirrored', topicId, isMirrored: true },
       {

@@ -34,7 +34,10 @@ import { checkStatusConfigs, checkStatusPartitions, hasJobTargets } from './stat
 import { configRecord, withDefaults } from './topic-configs.ts';
 
 /** A topic to create. With a `restoreId`, it is staged for a restore. */
-type NewTopic = CreateTopicsRequest['topics'][number] & { readonly restoreId?: string };
+type NewTopic = CreateTopicsRequest['topics'][number] & {
+  readonly restoreId?: string;
+  readonly isMirrored?: boolean;
+};
 
 /**
  * The random values and the time for one request. The caller supplies them so that `ControllerCore` stays
@@ -187,8 +190,9 @@ export class Topics {
       existingReplicas: [],
       start,
       clusterLoad: budget.clusterLoad,
-      // Applications create queues on first use, when no operator is there to wait for a broker.
-      allowsOffline: topic.configs.some(({ name, value }) => name === 'queue.group' && Boolean(value)),
+      // Applications and mirrors create these topics when no operator is there to wait for a broker.
+      allowsOffline:
+        topic.isMirrored || topic.configs.some(({ name, value }) => name === 'queue.group' && Boolean(value)),
     });
     budget.left -= count;
     return replicas;
@@ -287,6 +291,7 @@ export class Topics {
         existingReplicas,
         start,
         clusterLoad: budget.clusterLoad,
+        allowsOffline: topic.isMirrored ?? false,
       });
     addLoad(budget.clusterLoad, added);
     draft.pushAll(

@@ -40,14 +40,17 @@ export interface Chunk {
   isCompacted: boolean;
 }
 
+export interface Batch {
+  readonly batch: Uint8Array;
+  readonly header: RecordBatchHeader;
+}
+
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 /** A chunk ends at the first batch that starts this far on, which keeps it below `RESTORE_OFFSETS_MAX`. */
 const SPAN_MAX = 2 ** 31 - 1;
 
 /** Yields the complete batches of a fetch, with verified checksums. @throws RecordBatchError, Diverged */
-export function* batchesOf(
-  runs: readonly Uint8Array[],
-): Generator<{ batch: Uint8Array; header: RecordBatchHeader }> {
+export function* batchesOf(runs: readonly Uint8Array[]): Generator<Batch> {
   for (const run of runs)
     for (let at = 0; at + FIELD.magic < run.length; ) {
       const end = at + FIELD.partitionLeaderEpoch + readInt32(run, at + FIELD.length);
@@ -80,7 +83,7 @@ export function chunkOf(runs: readonly Uint8Array[], fromOffset: number): Chunk 
     if (baseOffset >= fromOffset + SPAN_MAX) break;
     // An empty batch only preserves the state of its producer. It must not open a transaction in the copy.
     if (recordCount === 0) cover(chunk, endOffset);
-    else if (baseOffset < chunk.endOffset) addRest(chunk, batch, header);
+    else if (baseOffset < chunk.endOffset) addPart(chunk, batch, header, endOffset);
     else {
       if (header.producerId >= 0) setProducer(batch, header);
       addView(chunk.records, batch);
@@ -100,13 +103,56 @@ export function gapChunk({ endOffset, openTransactions }: CopiedLog, toOffset: n
       `the source deleted the offsets from ${endOffset} on before they were copied, and with them the outcome of a transaction`,
     );
   const chunk: Chunk = { records: [], endOffset, leaderEpoch: -1, isCompacted: false };
-  for (const { producerId, producerEpoch } of openTransactions) {
-    const marker = encodeMarker({ producerId, producerEpoch, isCommit: false, coordinatorEpoch: 0 }, 0);
-    stampBatch(marker, 0, chunk.endOffset++, -1);
-    chunk.records.push(marker);
-  }
+  for (const open of openTransactions) addMarker(chunk, { ...open, isCommit: false });
   cover(chunk, Math.min(toOffset, endOffset + SPAN_MAX));
   return chunk;
+}
+
+/** An open transaction of the copy, with the outcome that it had on the source. */
+export type Ended = CopiedLog['openTransactions'][number] & { readonly isCommit: boolean };
+
+/**
+ * Ends a chunk with a marker for one transaction whose own marker compaction may have removed. It takes the first
+ * offset that has no record, or only a marker of that producer. The compressors of the batches must be loaded.
+ * @throws Diverged
+ */
+export function withMarker(chunk: Chunk, fromOffset: number, ended: readonly [Ended, ...Ended[]]): Chunk {
+  const batches = [...batchesOf(chunk.records)];
+  const ownerOf = ({ header }: Batch) => ended.find(({ producerId }) => producerId === header.producerId);
+  const isMarker = ({ header }: Batch) => (header.attributes & ATTRIBUTE.control) !== 0;
+  // A transaction must end before its producer's next one begins, so the most urgent one comes first.
+  const urgent =
+    batches
+      .filter((each) => !isMarker(each))
+      .map(ownerOf)
+      .find(Boolean) ?? ended[0];
+  const head: Chunk = { ...chunk, records: [], endOffset: fromOffset };
+  for (const each of batches) {
+    const { batch, header } = each;
+    const owner = ownerOf(each);
+    if (owner && !isMarker(each))
+      throw new Diverged(
+        `the source was compacted while the lag exceeded delete.retention.ms, so the outcome of the transaction at offset ${owner.firstOffset} is unknown`,
+      );
+    if (!owner && header.recordCount > header.lastOffsetDelta) {
+      head.records.push(batch);
+      head.endOffset = lastOffsetOf(header) + 1;
+      continue;
+    }
+    let free = header.baseOffset;
+    for (const cursor = new RecordCursor(batch, header); !owner && cursor.next() && cursor.offset === free; )
+      free++;
+    addPart(head, batch, header, free);
+    addMarker(head, owner ?? urgent);
+    break;
+  }
+  return head;
+}
+
+function addMarker(chunk: Chunk, { producerId, producerEpoch, isCommit }: Ended): void {
+  const marker = encodeMarker({ producerId, producerEpoch, isCommit, coordinatorEpoch: 0 }, 0);
+  stampBatch(marker, 0, chunk.endOffset++, -1);
+  chunk.records.push(marker);
 }
 
 /** Describes what a valid batch of Kafka has that no log of Odradek can store. */
@@ -129,15 +175,15 @@ function cover(chunk: Chunk, endOffset: number): void {
   chunk.endOffset = endOffset;
 }
 
-/** Adds the part of a batch that the copy lacks. The log start, or the end of the copy, can be inside a batch. */
-function addRest(chunk: Chunk, batch: Uint8Array, header: RecordBatchHeader): void {
+/** Adds a batch from the end of the chunk to `toOffset`. The log start, or the end of the copy, can be inside a batch. */
+function addPart(chunk: Chunk, batch: Uint8Array, header: RecordBatchHeader, toOffset: number): void {
   const packer = new BatchPacker(chunk.endOffset, 64 * 1024, (packed) => {
     if (readBatchHeader(packed).recordCount > 0) setProducer(packed, header);
     chunk.records.push(packed);
   });
   for (const cursor = new RecordCursor(batch, header); cursor.next(); )
-    if (cursor.offset >= chunk.endOffset) packer.add(cursor, -1);
-  chunk.endOffset = lastOffsetOf(header) + 1;
+    if (cursor.offset >= chunk.endOffset && cursor.offset < toOffset) packer.add(cursor, -1);
+  chunk.endOffset = toOffset;
   packer.coverTo(chunk.endOffset);
 }
 

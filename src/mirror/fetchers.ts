@@ -5,7 +5,10 @@ import { TokenBucket } from '../platform/time/token-bucket.ts';
 import type { CopyContext, PartitionCopy, TopicCopy } from './partition-copy.ts';
 import { SCHEMAS_TOPIC } from './topics.ts';
 
-const FETCH_BYTES = 4 * 1024 * 1024;
+/** A fetch starts small, and is then sized to take `FETCH_MS`. On a slow link, a larger one would time out. */
+const FETCH_BYTES_MIN = 128 * 1024;
+const FETCH_BYTES_MAX = 4 * 1024 * 1024;
+const FETCH_MS = 4_000;
 const FETCH_WAIT_MS = 250;
 /** Small fetches are at least this far apart, so that a trickle of records does not cost a request each. */
 const LINGER_MS = 20;
@@ -27,6 +30,7 @@ export class Fetchers {
   readonly #running = new Set<number | typeof SCHEMAS_TOPIC>();
   /** The partition that has waited longest for records comes first in a fetch, so that none starves. */
   readonly #servedMs = new WeakMap<PartitionCopy, number>();
+  readonly #fetchBytes = new Map<number | typeof SCHEMAS_TOPIC, number>();
   #heldBytes = 0;
   #schemasLateMs: number | undefined;
   fetchedBytes = 0;
@@ -79,9 +83,10 @@ export class Fetchers {
     if (!wanted[0] || (!isSchemas && this.#heldBytes > HELD_BYTES_MAX)) return IDLE_MS;
     const rate = isSchemas ? undefined : this.#bytesPerSecond;
     const [sentMs, startMs] = [nowMs(), clock.monotonicMs()];
+    const fetchBytes = this.#fetchBytes.get(lane) ?? FETCH_BYTES_MIN;
     const options = {
       waitMs: FETCH_WAIT_MS,
-      bytesMax: Math.ceil(Math.min(FETCH_BYTES, (rate ?? Number.POSITIVE_INFINITY) / 4)),
+      bytesMax: Math.ceil(Math.min(fetchBytes, (rate ?? Number.POSITIVE_INFINITY) / 4)),
       channel: `fetches ${lane}`,
     };
     const results = await source
@@ -99,6 +104,11 @@ export class Fetchers {
     );
     const bytes = sizes.reduce((sum, size) => sum + size, 0);
     this.fetchedBytes += bytes;
+    const elapsedMs = Math.max(1, clock.monotonicMs() - startMs);
+    if (elapsedMs > FETCH_MS || bytes > fetchBytes / 4) {
+      const fitting = (bytes * FETCH_MS) / elapsedMs;
+      this.#fetchBytes.set(lane, Math.max(FETCH_BYTES_MIN, Math.min(fitting, FETCH_BYTES_MAX)));
+    }
     if (bytes > 0 && !isSchemas) await this.#awaitSchemas();
     if (this.#signal.aborted) return 0;
     const appends = wanted.map(async ({ copy, position }, index) => {

@@ -18,9 +18,9 @@ import {
   MirrorRecords,
   NO_LEASE,
 } from '../protocol/messages/mirror.ts';
-import { mirroredProducerId } from '../protocol/producer-id-ranges.ts';
-import { ATTRIBUTE, compressionOf, RECORD_BATCH_HEADER_BYTES } from '../protocol/record-batch.ts';
-import { batchesOf, type Chunk, chunkOf, Diverged, gapChunk } from './batches.ts';
+import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../protocol/record-batch.ts';
+import { batchesOf, type Chunk, chunkOf, Diverged, type Ended, gapChunk, withMarker } from './batches.ts';
+import { checkRecord, compactedOutcome, type Side } from './copied-range.ts';
 import {
   type Fetched,
   type FetchPosition,
@@ -80,6 +80,8 @@ export class PartitionCopy {
   #failures = 0;
   #retryAtMs = 0;
   #isBusy = false;
+  /** False at first and after a failure, when the source may have restarted. */
+  #isLastRecordChecked = false;
   /** All in-sync replicas of the target have the records below this offset. It is -1 until it is known. */
   endOffset = -1;
   sourceEndOffset = -1;
@@ -116,6 +118,10 @@ export class PartitionCopy {
     if (!this.#isReady || log?.endOffset !== position.offset) return;
     await this.#step(async () => {
       const startOffset = await checkContinuity(this.#context.source, position, fetched);
+      if (!this.#isLastRecordChecked && fetched.highWatermark >= log.endOffset) {
+        if (position.lastEpoch >= 0) await checkRecord(...this.#sides, log.endOffset - 1);
+        this.#isLastRecordChecked = true;
+      }
       if (startOffset > log.endOffset) await this.#skipTo(log, startOffset);
       else await this.#copy(log, fetched, sentMs);
       if (this.problem !== '') this.#context.logger.info(this.#fields, 'Copying a partition again');
@@ -133,6 +139,7 @@ export class PartitionCopy {
       stopTopic(this.topic, problem, logger);
       return;
     }
+    this.#isLastRecordChecked = false;
     this.#retryAtMs = source.runtime.clock.monotonicMs() + backoffMs(++this.#failures, 100, 2000);
     // Later failures rely on the periodic refresh, which also reports its errors.
     if (this.#failures <= QUIET_FAILURES) void Promise.allSettled([source.refresh(), target.refresh()]);
@@ -169,8 +176,8 @@ export class PartitionCopy {
     const [first] = records;
     if (first && first.length >= RECORD_BATCH_HEADER_BYTES && readInt64(first, 0) < log.endOffset)
       await loadCompressor(compressionOf(first));
-    const chunk = chunkOf(records, log.endOffset);
-    if (chunk.isCompacted && log.endOffset > logStartOffset) await this.#checkCompaction(log);
+    let chunk = chunkOf(records, log.endOffset);
+    if (chunk.isCompacted && log.endOffset > logStartOffset) chunk = await this.#afterCompaction(chunk, log);
     if (chunk.records.length > 0) await this.#append(chunk, logStartOffset);
     else if (logStartOffset > this.#startOffset) await this.#write([], logStartOffset);
     while (this.#samples[0] && this.#samples[0].offset <= this.endOffset)
@@ -196,34 +203,33 @@ export class PartitionCopy {
   }
 
   /** After `delete.retention.ms`, compaction removes tombstones and markers whose records the copy may have. */
-  async #checkCompaction({ openTransactions, endOffset }: CopiedLog): Promise<void> {
-    const { source, nowMs } = this.#context;
-    const lagMs = nowMs() - (this.syncedMs < 0 ? this.topic.stored.createdMs : this.syncedMs);
+  async #afterCompaction(chunk: Chunk, { openTransactions, endOffset }: CopiedLog): Promise<Chunk> {
+    const lagMs = this.#context.nowMs() - (this.syncedMs < 0 ? this.topic.stored.createdMs : this.syncedMs);
     if (
       !this.#config('cleanup.policy')?.includes('compact') ||
       lagMs < Number(this.#config('delete.retention.ms'))
     )
-      return;
-    const cause = 'the source was compacted while the lag exceeded delete.retention.ms';
-    for (const { producerId, firstOffset } of openTransactions) {
-      // Compaction keeps a marker as long as it keeps a batch of its transaction.
-      const { records } = succeeded(
-        await source.fetchOne({
-          ...this.from,
-          offset: Math.max(firstOffset, await source.offsetOf(this.from, 'start')),
-          lastEpoch: -1,
-        }),
-      );
-      const isKept = [...batchesOf(records)].some(
-        ({ header }) =>
-          header.baseOffset < endOffset &&
-          header.attributes & ATTRIBUTE.transactional &&
-          mirroredProducerId(header.producerId) === producerId,
-      );
-      if (!isKept)
-        throw new Diverged(`${cause}, so the outcome of the transaction at offset ${firstOffset} is unknown`);
+      return chunk;
+    await this.#warn(
+      'the source was compacted while the lag exceeded delete.retention.ms, so the copy may keep deleted keys; run "odradek mirror verify"',
+    );
+    const ended: Ended[] = [];
+    for (const open of openTransactions) {
+      const outcome = await compactedOutcome(...this.#sides, open, endOffset);
+      if (outcome) ended.push({ ...open, isCommit: outcome === 'commit' });
     }
-    await this.#warn(`${cause}, so the copy may keep deleted keys; run "odradek mirror verify"`);
+    const [first, ...others] = ended;
+    if (!first) return chunk;
+    for (const { batch } of batchesOf(chunk.records)) await loadCompressor(compressionOf(batch));
+    return withMarker(chunk, endOffset, [first, ...others]);
+  }
+
+  get #sides(): [Side, Side] {
+    const { source, target } = this.#context;
+    return [
+      { cluster: source, at: this.from },
+      { cluster: target, at: this.#to },
+    ];
   }
 
   #config(name: string): string | null | undefined {

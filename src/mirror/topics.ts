@@ -96,6 +96,9 @@ export function configsOf(described: readonly SourceConfig[]): {
   return { configs, omitted };
 }
 
+/** A source without topic ids gives all topics the same one. */
+const keyOf = ({ name, topicId }: Pick<RemoteTopic, 'name' | 'topicId'>): string => `${name} ${topicId}`;
+
 interface Known {
   readonly configs: ReadonlyMap<string, string | null> | undefined;
   readonly notes: string[];
@@ -106,7 +109,7 @@ interface Known {
 
 export class TopicSync {
   readonly #link: Link;
-  /** Keyed by the id of the source's topic. */
+  /** Keyed by the source's topic. */
   readonly #known = new Map<string, Known>();
   #cycle = 0;
 
@@ -124,8 +127,8 @@ export class TopicSync {
     return [...this.#known.values()].flatMap(({ configs }) => configs?.get('queue.group') || []);
   }
 
-  configsOf({ sourceTopicId }: MirroredTopic): Known['configs'] {
-    return this.#known.get(sourceTopicId)?.configs;
+  configsOf({ name, sourceTopicId }: MirroredTopic): Known['configs'] {
+    return this.#known.get(keyOf({ name, topicId: sourceTopicId }))?.configs;
   }
 
   /** Updates the target from the source's latest metadata, and returns whether it has changed anything. */
@@ -139,9 +142,9 @@ export class TopicSync {
         (!copy || (copy.state === MIRROR_STATE.mirroring && copy.sourceTopicId === topicId))
       );
     });
-    const ids = new Set(selected.map(({ topicId }) => topicId));
-    for (const id of this.#known.keys()) if (!ids.has(id)) this.#known.delete(id);
-    const cycleOf = ({ topicId }: RemoteTopic) => this.#known.get(topicId)?.cycle ?? 0;
+    const keys = new Set(selected.map(keyOf));
+    for (const key of this.#known.keys()) if (!keys.has(key)) this.#known.delete(key);
+    const cycleOf = (topic: RemoteTopic) => this.#known.get(keyOf(topic))?.cycle ?? 0;
     const isLacking = ({ name, partitions }: RemoteTopic) =>
       partitions.length > (copies.get(name)?.partitions ?? 0);
     const due = selected
@@ -175,7 +178,7 @@ export class TopicSync {
       const { name, topicId: sourceTopicId, partitions } = topic;
       const { errorCode = ERROR_CODE.UNKNOWN_TOPIC_OR_PARTITION, configs: described = [] } =
         results.find(({ resourceName }) => resourceName === name) ?? {};
-      const before = this.#known.get(sourceTopicId);
+      const before = this.#known.get(keyOf(topic));
       const { configs, omitted } = configsOf(described);
       const known: Known = {
         configs:
@@ -186,7 +189,7 @@ export class TopicSync {
         applied: copies.has(name) ? before?.applied : undefined,
         cycle: this.#cycle,
       };
-      this.#known.set(sourceTopicId, known);
+      this.#known.set(keyOf(topic), known);
       const text = JSON.stringify([partitions.length, configs]);
       if (errorCode !== ERROR_CODE.NONE)
         known.notes.push(
@@ -194,7 +197,7 @@ export class TopicSync {
         );
       else if (sourceTopicId === ZERO_UUID)
         known.notes.push(
-          `topic ${name}: the source has no topic ids; raise its inter.broker.protocol.version`,
+          `topic ${name}: the source has no topic ids; raise its inter.broker.protocol.version to 2.8 or later`,
         );
       else if (text !== known.applied)
         changes.push({

@@ -4,14 +4,13 @@ import { asError } from '../platform/as-error.ts';
 import { nodeDigests } from '../platform/crypto/digests.ts';
 import { forEachConcurrently } from '../platform/worker-pool.ts';
 import { AbortedBatches } from '../protocol/aborted-batches.ts';
-import { loadCodec } from '../protocol/compression.ts';
-import { type Decompressor, decompressWithin } from '../protocol/decompression.ts';
 import { ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { DescribeConfigs } from '../protocol/messages/describe-configs.ts';
-import { ATTRIBUTE, compressionOf, lastOffsetOf, type RecordBatchHeader } from '../protocol/record-batch.ts';
-import { RecordCursor } from '../protocol/record-cursor.ts';
-import { isEqual, toBase64 } from '../protocol/scram.ts';
-import { batchesOf } from './batches.ts';
+import { ATTRIBUTE, lastOffsetOf } from '../protocol/record-batch.ts';
+import type { RecordCursor } from '../protocol/record-cursor.ts';
+import { toBase64 } from '../protocol/scram.ts';
+import { type Batch, batchesOf } from './batches.ts';
+import { cursorOf, isSameRecord } from './copied-range.ts';
 import { chosenTopics, type PartitionPair, pairsOf, type TopicChoice } from './promote.ts';
 import { MirrorError, type PartitionName, type RemoteCluster, succeeded } from './remote-cluster.ts';
 
@@ -39,12 +38,12 @@ const TOPIC_RESOURCE = 2;
 const UNMATCHED_KEYS_MAX = 2_000_000;
 const PROGRESS_RECORDS = 10_000;
 
-/** Kafka does not limit the decompressed size of a batch, so this allows more than a client does. */
-const decompress: Decompressor = (compression, body) =>
-  decompressWithin(compression, body, 512 * 2 ** 20).records;
-
 export async function verify(options: VerifyOptions): Promise<VerifiedPartition[]> {
   const { topics } = await options.source.retry(() => chosenTopics(options));
+  if (topics.length === 0)
+    throw new MirrorError(
+      `the mirror ${options.name} has copied no topic; "odradek mirror status" shows why`,
+    );
   const jobs = pairsOf(topics).map((pair) => {
     const result: VerifiedPartition = {
       topic: pair.to.topic,
@@ -133,7 +132,7 @@ async function isCompactedTopic(cluster: RemoteCluster, resourceName: string): P
 class LogReader {
   readonly #cluster: RemoteCluster;
   readonly #at: PartitionName;
-  #batches: { batch: Uint8Array; header: RecordBatchHeader }[] = [];
+  #batches: Batch[] = [];
   #aborted = new AbortedBatches([]);
   #cursor: RecordCursor | undefined;
   /** The offset at which the current fetch began, and that of the next one. */
@@ -172,19 +171,13 @@ class LogReader {
       if (!next) continue;
       this.isAborted = this.#aborted.has(next.header);
       if (next.header.attributes & ATTRIBUTE.control || next.header.recordCount === 0) continue;
-      await loadCodec(compressionOf(next.batch));
-      this.#cursor = new RecordCursor(next.batch, next.header, decompress);
+      this.#cursor = await cursorOf(next);
       if (this.step()) return;
     }
   }
 
-  /** Compares the timestamp, key, value and headers of the two current records. */
   equals(other: LogReader): boolean {
-    const [a, b] = [this.#cursor, other.#cursor] as [RecordCursor, RecordCursor];
-    return (
-      a.timestamp === b.timestamp &&
-      isEqual(a.bytes.subarray(a.start, a.end), b.bytes.subarray(b.start, b.end))
-    );
+    return isSameRecord(this.#cursor as RecordCursor, other.#cursor as RecordCursor);
   }
 
   /** Notes that the other side lacks the current record, unless compaction may remove it without a successor. */

@@ -49,7 +49,7 @@ export function saslAuthenticator({
     if (errorCode !== ERROR_CODE.NONE)
       throw errorFor(
         errorCode,
-        `the server does not support ${mechanism}; use one of: ${mechanisms.join(', ')}`,
+        `the server does not support ${mechanism}${mechanisms.length > 0 ? `; use one of: ${mechanisms.join(', ')}` : ''}`,
       );
     const login = messages();
     let lifetimeMs = 0;

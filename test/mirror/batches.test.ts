@@ -1,6 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { batchesOf, chunkOf, Diverged, gapChunk } from '../../src/mirror/batches.ts';
+import { batchesOf, chunkOf, Diverged, gapChunk, withMarker } from '../../src/mirror/batches.ts';
 import { RESTORE_OFFSETS_MAX } from '../../src/protocol/messages/restore.ts';
 import { mirroredProducerId } from '../../src/protocol/producer-id-ranges.ts';
 import {
@@ -12,6 +12,7 @@ import {
 } from '../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
 import { RecordCursor } from '../../src/protocol/record-cursor.ts';
+import { readMarker } from '../../src/protocol/transaction-marker.ts';
 
 function batchAt(offset: number, count: number, transactional = false, epoch = 0): Uint8Array {
   const builder = new RecordBatchBuilder({ sizeBytesMax: 1024, transactional });
@@ -97,6 +98,24 @@ test.each([0, 1])(
 test('a gap that cannot end all open transactions stops the topic', () => {
   const openTransactions = [1, 2].map((producerId) => ({ producerId, producerEpoch: 0, firstOffset: 0 }));
   expect(() => gapChunk({ endOffset: 5, openTransactions }, 6)).toThrow(Diverged);
+});
+
+test('a removed marker is replaced before the next transaction of its producer, or the topic stops', () => {
+  const ended = (producerId: number) => ({
+    producerId: mirroredProducerId(producerId),
+    producerEpoch: 1,
+    firstOffset: 0,
+    isCommit: producerId === 7,
+  });
+  const chunk = withMarker(chunkOf([batchAt(2, 2), batchAt(5, 1, true)], 2), 2, [ended(8), ended(7)]);
+  const batches = [...batchesOf(chunk.records)];
+  expect(batches.map(({ header }) => [header.baseOffset, header.producerId])).toEqual([
+    [2, -1],
+    [4, mirroredProducerId(7)],
+  ]);
+  expect([chunk.endOffset, readMarker(chunk.records[1] ?? expect.fail())?.isCommit]).toEqual([5, true]);
+  const overtaking = chunkOf([batchAt(2, 1, true), batchAt(5, 1)], 2);
+  expect(() => withMarker(overtaking, 2, [ended(7)])).toThrow('offset 0 is unknown');
 });
 
 test('a timestamp in nanoseconds stops the topic after the records before it', () => {

@@ -8,6 +8,7 @@ import { verify } from '../../src/mirror/verify.ts';
 import { MirrorPositions } from '../../src/protocol/messages/mirror.ts';
 import { WriteTxnMarkers } from '../../src/protocol/messages/write-txn-markers.ts';
 import { isMirroredProducerId } from '../../src/protocol/producer-id-ranges.ts';
+import { ZERO_UUID } from '../../src/protocol/uuid.ts';
 import { between } from './support.ts';
 
 const T0 = { topic: 't', partition: 0 };
@@ -198,6 +199,82 @@ describe('a source that', () => {
   );
 
   test(
+    'rewrote its last records in the same leader epoch, as Kafka can after a power loss, stops the topic',
+    between(async ({ source, target, start, status, operator }) => {
+      await source.admin.createTopic({ name: 'u' });
+      await source.write('t', 'a', 'lost');
+      await source.write('u', 'a', 'rewritten', 'more');
+      const topics = { include: ['t'], exclude: [] };
+      await (await start({ topics })).stop();
+      // From now on, t has the log of u.
+      const { source: rewritten } = operator.connect();
+      const fetch = rewritten.fetch.bind(rewritten);
+      const u = { topic: 'u', topicId: source.image().topicIds.get('u') ?? '' };
+      rewritten.fetch = (nodeId, positions, options) =>
+        fetch(
+          nodeId,
+          positions.map((each) => ({ ...each, ...u })),
+          options,
+        );
+      await start({ source: rewritten, topics });
+      expect(await status('t')).toMatchObject({
+        state: 'stopped',
+        problem: expect.stringContaining('another record at offset 1'),
+      });
+      expect(await target.lines('t')).toEqual(['0:a', '1:lost']);
+    }),
+  );
+
+  test(
+    'is behind a slow link transfers nothing twice, and has its true lag reported',
+    between(async ({ source, start, sleep, status, operator }) => {
+      await source.admin.createTopic({ name: 'big', partitions: 8 });
+      for (let n = 0; n < 400; n++)
+        await source.producer.send({ topic: 'big', partition: n % 8, value: 'x'.repeat(15_000) });
+      const { source: slow } = operator.connect();
+      const fetch = slow.fetch.bind(slow);
+      let longestMs = 0;
+      slow.fetch = async (...args) => {
+        const results = await fetch(...args);
+        const bytes = results
+          .flatMap((each) => each?.records ?? [])
+          .reduce((sum, run) => sum + run.length, 0);
+        longestMs = Math.max(longestMs, bytes / 50);
+        await sleep(bytes / 50);
+        return results;
+      };
+      await start({ source: slow });
+      await sleep(15_000);
+      expect((await status('big'))?.lagRecords).toBeGreaterThan(300);
+      await sleep(150_000);
+      expect(await status('big')).toMatchObject({ state: 'mirroring', lagRecords: 0 });
+      // A fetch times out after 30 s.
+      expect(longestMs).toBeLessThan(15_000);
+    }),
+  );
+
+  test(
+    'has no topic ids gets every topic listed',
+    between(async ({ source, start, mirror, operator }) => {
+      await source.admin.createTopic({ name: 'u' });
+      const { source: old } = operator.connect();
+      const refresh = old.refresh.bind(old);
+      old.refresh = async () => {
+        await refresh();
+        old.topics = new Map(
+          [...old.topics].map(([name, topic]) => [name, { ...topic, topicId: ZERO_UUID }]),
+        );
+      };
+      await start({ source: old });
+      expect((await mirror())?.notCopied.map((note) => note.slice(0, 7)).sort()).toEqual([
+        'topic t',
+        'topic u',
+      ]);
+      await expect(verify(operator.connect())).rejects.toThrow('has copied no topic');
+    }),
+  );
+
+  test(
     'recreated a topic stops it, until the copy is deleted',
     between(async ({ source, target, start, sleep, status, promote }) => {
       await source.write('t', 'old');
@@ -274,13 +351,18 @@ describe('a source that', () => {
   );
 
   test(
-    'removed a tombstone or a marker before it was copied is reported',
-    between(async ({ source, start, sleep, status, differences }) => {
+    'removed a tombstone before it was copied is reported, and a removed marker is inferred',
+    between(async ({ source, target, start, sleep, status, differences }) => {
       for (const name of ['keys', 'txn']) await source.admin.createTopic({ name, configs: COMPACTED });
       await source.write('keys', 'deleted', 'kept');
-      const open = await source.begin('txn', 'a');
+      const [committed, aborted] = [await source.begin('txn', 'a'), await source.begin('txn', 'b')];
       await (await start()).stop();
-      await open.commit();
+      await source.write('txn', 'between');
+      await aborted.abort();
+      await source.write('txn', 'later');
+      await committed.commit();
+      // The outcome of this producer's next transaction must not decide its previous one.
+      await aborted.transaction((tx) => tx.send({ topic: 'txn', partition: 0, key: 'c', value: 'c' }));
       await source.producer.send({ topic: 'keys', key: 'deleted', value: null });
       while ((await source.read('keys')).some(({ key }) => key === 'deleted')) {
         for (const name of ['keys', 'txn']) await source.write(name, 'filler');
@@ -288,10 +370,8 @@ describe('a source that', () => {
       }
       await start();
       expect((await status('keys'))?.warnings).toEqual([expect.stringContaining('may keep deleted keys')]);
-      expect(await status('txn')).toMatchObject({
-        state: 'stopped',
-        problem: expect.stringContaining('transaction at offset 0 is unknown'),
-      });
+      expect((await status('txn'))?.state).toBe('mirroring');
+      expect((await target.lines('txn')).slice(0, 4)).toEqual(['0:a', '2:between', '4:later', '6:c']);
       expect(await differences()).toEqual([
         'the copy keeps the key at offset 0, which the source has deleted',
       ]);
@@ -369,6 +449,22 @@ describe('the target', () => {
       await sleep(10_000);
       expect(ran.sort()).toEqual(['source done', 'target delayed', 'target waiting']);
     }),
+  );
+
+  test(
+    'gets new topics while one of its nodes is down',
+    between(
+      async ({ source, target, start, sleep }) => {
+        target.cluster.kill(target.cluster.member(3), 'process');
+        await sleep(10_000);
+        await source.write('t', 'a');
+        await start();
+        await sleep(10_000);
+        expect(target.image().topicByName('t')?.partitions[0]?.replicas).toHaveLength(3);
+        expect(await target.lines('t')).toEqual(['0:a']);
+      },
+      { targetNodes: 3 },
+    ),
   );
 
   test(

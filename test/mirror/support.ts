@@ -85,13 +85,14 @@ function startSide(world: SimWorld, name: string, nodes: number, config?: Partia
 interface Options {
   readonly seed?: number;
   readonly sourceNodes?: number;
+  readonly targetNodes?: number;
   readonly target?: Partial<NodeConfigInput>;
 }
 
 export function sceneOf(options: Options) {
   const world = new SimWorld({ seed: options.seed ?? 1 });
   const source = startSide(world, 'source', options.sourceNodes ?? 1);
-  const target = startSide(world, 'target', 1, options.target);
+  const target = startSide(world, 'target', options.targetNodes ?? 1, options.target);
   const machineOf = (name: string) =>
     new MirrorMachine(
       new ClientMachine(world, name, target.cluster.bootstrap),

@@ -15,9 +15,9 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror compares only offsets with its source',
     row: 'a truncated log can grow past the copied offset again (KIP-1279)',
-    file: 'src/mirror/remote-cluster.ts',
-    replace: 'lastFetchedEpoch: position.lastEpoch',
-    by: 'lastFetchedEpoch: -1',
+    file: 'src/mirror/partition-copy.ts',
+    replace: 'offset, lastEpoch, leaderId }',
+    by: 'offset, lastEpoch: -1, leaderId }',
     scenario: 'mirrorFailovers',
     seedsMax: 60,
     trips: 'unnoticed',

@@ -117,8 +117,13 @@ function tlsOf({
 
 function readPem(name: string, file: string): string {
   try {
-    const text = textOf(readFileSync(expandHome(file))).replace(/\r\n?/g, '\n');
-    if (!text.includes('-----BEGIN ')) throw new Error('it is not a PEM file');
+    const bytes = readFileSync(expandHome(file));
+    // DER starts with a SEQUENCE whose length has two bytes, and so do PKCS #12 files.
+    const isDer = bytes[0] === 0x30 && bytes[1] === 0x82;
+    const text = isDer ? '' : textOf(bytes).replace(/\r\n?/g, '\n');
+    if (!text.includes('-----BEGIN ')) throw new Error('it is not a PEM file; convert it with openssl');
+    if (/^(-----BEGIN |Proc-Type: 4,)ENCRYPTED/m.test(text))
+      throw new Error('it is encrypted; decrypt it with "openssl pkey"');
     return text;
   } catch (error) {
     throw new UsageError(`cannot read --source-${name} ${file}: ${asError(error).message}`);
