@@ -199,6 +199,22 @@ describe('a corrupt journal', () => {
     );
   });
 
+  test('is reported if only its newest file was deleted', async () => {
+    const { node, disk, write, journals, wait } = await opened(1);
+    await write('second');
+    const [older = ''] = journals();
+    const bytes = disk.peek(older) ?? expect.fail();
+    await wait(TRIM_MS);
+    await write('third');
+    await wait(200);
+    node.crash('process');
+    // This is the state in the middle of a trim, without the newer file.
+    const { disk: files } = node.node.platform;
+    await node.settle(files.remove(journals()[0] ?? ''));
+    await node.settle(files.open(older, { create: true }).then((file) => file.write(0, [bytes])));
+    expect((await node.open()).lostJournal).toBe(true);
+  });
+
   test.each(['process', 'power'] as const)('is not lost after a %s crash at any moment', async (crash) => {
     for (const delayMs of [0, 99, 100, 100.1, 101, 300, TRIM_MS]) {
       const { node, logs, write, values, wait } = await opened(1);

@@ -29,7 +29,7 @@ export interface ReplayedLog {
 
 export interface Replay {
   readonly files: readonly ReplayedFile[];
-  /** True if something other than the node has deleted the journal. */
+  /** True if something other than the node has deleted the journal, or its newest file. */
   readonly isMissing: boolean;
   /** The logs that have entries after their last release, by name. */
   readonly logs: ReadonlyMap<string, ReplayedLog>;
@@ -56,6 +56,7 @@ export async function replayJournal(
   const files: ReplayedFile[] = [];
   // Beside a running node, a size that is read later could exceed what was read of its file.
   const durable = await readDurableSize(disk, dir);
+  const isNewestGone = durable !== undefined && !(await disk.exists(`${dir}/${journalName(durable)}`));
   // Read the newest first. Beside a running node, the older files are then complete or already written back.
   for (const id of journalsIn(names).reverse()) {
     const path = `${dir}/${journalName(id)}`;
@@ -85,7 +86,11 @@ export async function replayJournal(
     else if (hasLostEntries || entries.some(({ isCorrupt }) => isCorrupt)) overlay.dropBelow(sizeBytes);
     logs.set(name, { overlay, endOffset: sizeBytes === undefined ? 0 : (entries.at(-1)?.endOffset ?? 0) });
   }
-  return { files, logs, isMissing: names.includes(IN_USE_FILE) && journalsIn(names).length === 0 };
+  // Files are deleted oldest first, so a file cannot legitimately be gone while an older one exists.
+  const isMissing =
+    (names.includes(IN_USE_FILE) && journalsIn(names).length === 0) ||
+    (isNewestGone && files.some(({ sequence }) => sequence < durable.sequence));
+  return { files, logs, isMissing };
 }
 
 /**
