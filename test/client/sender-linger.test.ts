@@ -10,7 +10,7 @@ const LEADERS = {
 };
 
 /** Sends one record to each partition at time 0. Node 0 then responds at `latencyMs`. */
-function afterFirstResponse(partitions: number, latencyMs: number) {
+function afterFirstResponse(partitions: number, latencyMs: number, isUsed = (_partition: number) => true) {
   const core = new SenderCore({
     lingerMs: 5,
     sendsWhenIdle: true,
@@ -24,7 +24,7 @@ function afterFirstResponse(partitions: number, latencyMs: number) {
   const record = { timestamp: 0, key: null, value: null };
   const send = (partition: number, nowMs: number) =>
     core.accumulator.appendToNew('t', partition, record, delivery, 0, 10, 0, nowMs);
-  for (let partition = 0; partition < partitions; partition++) send(partition, 0);
+  for (let partition = 0; partition < partitions; partition++) if (isUsed(partition)) send(partition, 0);
   const { requests } = core.plan(LEADERS, 0);
   const respond = (nodeId: number) => {
     const work = requests[nodeId] ?? expect.fail('an idle producer did not send at once');
@@ -62,6 +62,12 @@ test.each([
   expect(core.plan(LEADERS, latencyMs)).toMatchObject({ requests: [], wakeAtMs: latencyMs + delayMs });
   send(2, latencyMs + 1);
   expect(sent(latencyMs + delayMs)).toEqual(['2 to 0']);
+});
+
+test('sparse records for one leader do not wait for the load on another', () => {
+  const { send, sent } = afterFirstResponse(100, 8, (partition) => partition === 0 || partition % 2 === 1);
+  send(0, 8);
+  expect(sent(8)).toEqual(['1 to 0']);
 });
 
 test('a node that has been silent for long no longer delays the others', () => {

@@ -10,6 +10,8 @@
 /** With fewer unacknowledged records, there is too little to combine, and latency matters more. */
 const BUSY_RECORDS_MIN = 32;
 const BUSY_LINGER_MS_MAX = 20;
+/** A leader whose requests are smaller has no share in the load, so its records have nothing to wait for. */
+const REQUEST_RECORDS_MIN = 3;
 
 export class AdaptiveLinger {
   /** The approximate number of unacknowledged records. */
@@ -17,7 +19,7 @@ export class AdaptiveLinger {
   readonly #lingerMs: number;
   readonly #inFlightByNode: ReadonlyMap<number, number>;
   readonly #latencyMsByNode = new Map<number, number>();
-  readonly #sentAtMsByNode = new Map<number, number>();
+  readonly #lastRequestByNode = new Map<number, { readonly atMs: number; readonly records: number }>();
 
   constructor(lingerMs: number, inFlightByNode: ReadonlyMap<number, number>) {
     this.#lingerMs = lingerMs;
@@ -28,8 +30,8 @@ export class AdaptiveLinger {
     return this.records >= BUSY_RECORDS_MIN;
   }
 
-  onSent(nodeId: number, nowMs: number): void {
-    this.#sentAtMsByNode.set(nodeId, nowMs);
+  onSent(nodeId: number, records: number, nowMs: number): void {
+    this.#lastRequestByNode.set(nodeId, { atMs: nowMs, records });
   }
 
   observe(nodeId: number, latencyMs: number): void {
@@ -39,12 +41,13 @@ export class AdaptiveLinger {
   /** Returns the linger for a leader's batches. */
   of(nodeId: number, nowMs: number): number {
     const lingerMs = this.#inFlightByNode.has(nodeId) ? this.#lingerMs : 0;
-    if (!this.isBusy) return lingerMs;
+    if (!this.isBusy || (this.#lastRequestByNode.get(nodeId)?.records ?? 0) < REQUEST_RECORDS_MIN)
+      return lingerMs;
     const ownMs = this.#latencyMsByNode.get(nodeId) ?? 0;
     // A node that is far slower than this one, or frozen, would not respond in time to be worth the wait.
     const slowMs = ownMs + Math.max(ownMs, BUSY_LINGER_MS_MAX);
     for (const other of this.#inFlightByNode.keys()) {
-      const silentMs = nowMs - (this.#sentAtMsByNode.get(other) ?? nowMs);
+      const silentMs = nowMs - (this.#lastRequestByNode.get(other)?.atMs ?? nowMs);
       if (Math.max(silentMs, this.#latencyMsByNode.get(other) ?? 0) <= slowMs)
         return Math.max(lingerMs, Math.min(ownMs, BUSY_LINGER_MS_MAX));
     }

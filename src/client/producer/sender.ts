@@ -291,7 +291,8 @@ export class SenderCore {
       }
       if (batches.length === 0) break;
       requests.push({ requestId: this.#nextRequestId++, nodeId, batches });
-      this.linger?.onSent(nodeId, nowMs);
+      const records = batches.reduce((sum, { count }) => sum + count, 0);
+      this.linger?.onSent(nodeId, records, nowMs);
     }
     if (inFlight > 0) this.#inFlightByNode.set(nodeId, inFlight);
   }
