@@ -19,6 +19,8 @@ import { isSelected, matches, type Patterns } from './topics.ts';
 export interface GroupOffsets extends MirroredOffsets {
   /** True if the group has members on the source. */
   readonly isActive: boolean;
+  /** The unfinished records of a share group by partition, or -1 if the source does not count them (KIP-1226). */
+  readonly lags: ReadonlyMap<number, number>;
 }
 
 export interface SourceOffsets {
@@ -69,7 +71,8 @@ export async function readOffsets(
             metadata: each.metadata ?? '',
           }))
           .sort((a, b) => a.partition - b.partition);
-        result.offsets.push({ ...listed, topicId: topic.topicId, partitions });
+        const lags = new Map(all.map((each) => [each.partitionIndex, 'lag' in each ? each.lag : -1]));
+        result.offsets.push({ ...listed, topicId: topic.topicId, partitions, lags });
       }
       const failed = codes.find((code) => code !== ERROR_CODE.NONE);
       if (failed) result.problems.push(`group ${groupId}: ${errorFor(failed).message}`);
@@ -130,6 +133,32 @@ async function fetchOffsets(
       partitions: partitions.map((each) => ({ ...each, committedOffset: each.startOffset, metadata: '' })),
     })),
   }));
+}
+
+/**
+ * Kafka moves the start offset of a share group late, so even a drained group would run finished records again. This
+ * moves a group without lag to the end, and describes the repeats that remain.
+ * @param endOf returns the source's end offset from before the offsets were read. No transaction may be open.
+ */
+export function skipFinished(
+  all: readonly GroupOffsets[],
+  endOf: (topicId: string, partition: number) => number,
+  names: ReadonlyMap<string, string>,
+): { offsets: GroupOffsets[]; notes: string[] } {
+  const notes: string[] = [];
+  const offsets = all.map(({ groupId, topicId, lags, ...group }) => {
+    const partitions = group.partitions.map((each) => {
+      const [lag = -1, end] = [lags.get(each.partition), endOf(topicId, each.partition)];
+      const finished = end - each.offset - lag;
+      if (lag > 0 && finished > 0)
+        notes.push(
+          `group ${groupId}: it runs up to ${finished} finished records of ${names.get(topicId)}-${each.partition} again, because it was not drained`,
+        );
+      return lag === 0 ? { ...each, offset: Math.max(each.offset, end) } : each;
+    });
+    return { ...group, groupId, topicId, lags, partitions };
+  });
+  return { offsets, notes };
 }
 
 /**

@@ -18,7 +18,7 @@ import {
   PromoteMirror,
 } from '../protocol/messages/mirror.ts';
 import { Diverged } from './batches.ts';
-import { copyGroupConfigs, type GroupOffsets, readOffsets, writeOffsets } from './groups.ts';
+import { copyGroupConfigs, type GroupOffsets, readOffsets, skipFinished, writeOffsets } from './groups.ts';
 import { describeMirrors } from './mirror.ts';
 import { checkContinuity, type Link, positionIn, sendToCopy } from './partition-copy.ts';
 import { MirrorError, type PartitionName, type RemoteCluster } from './remote-cluster.ts';
@@ -238,6 +238,11 @@ async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): P
     const sourceEnd = await source.offsetOf(from, 'end');
     ends.set(`${to.topicId} ${to.partition}`, sourceEnd);
     marks.set(`${name} is still written`, `${sourceEnd}`);
+    if (endOffset < sourceEnd && topic.state === MIRROR_STATE.promoting)
+      throw cannotPromote(
+        topic.name,
+        `an interrupted promotion ended its copy, and the source has since accepted records in partition ${to.partition} from offset ${endOffset} on`,
+      );
     if (endOffset < sourceEnd)
       obstacles.push(
         `${name} has a lag of ${sourceEnd - endOffset}${isRunning ? '' : ', and no mirror process runs'}`,
@@ -257,16 +262,17 @@ async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): P
       });
     }
   });
-  const { offsets, problems } = await readOffsets(source, mirror.groupPatterns, topics, true);
+  const endOf = (topicId: string, partition: number) => ends.get(`${topicId} ${partition}`) ?? -1;
+  const names = new Map(topics.map(({ topicId, name }) => [topicId, name]));
+  const { offsets: stored, problems } = await readOffsets(source, mirror.groupPatterns, topics, true);
+  const { offsets, notes: repeats } = skipFinished(stored, endOf, names);
   // Such a group may have processed records that it has not committed yet.
   const reading = offsets.filter(
     ({ isActive, topicId, partitions }) =>
-      isActive &&
-      partitions.some(({ partition, offset }) => offset < (ends.get(`${topicId} ${partition}`) ?? 0)),
+      isActive && partitions.some(({ partition, offset }) => offset < endOf(topicId, partition)),
   );
   for (const groupId of new Set(reading.map((each) => each.groupId)))
     obstacles.push(`the group ${groupId} still has members on the source`);
-  const names = new Map(topics.map(({ topicId, name }) => [topicId, name]));
   for (const { groupId, topicId, partitions } of offsets)
     marks.set(
       `the group ${groupId} still commits in ${names.get(topicId)}`,
@@ -274,17 +280,16 @@ async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): P
     );
   // The copies are complete. A group that the target rejects must show now, while the promotion can still wait.
   if (obstacles.length === 0 && !options.isDryRun)
-    obstacles.push(
-      ...(
-        await writeOffsets(link, offsets, (topicId, partition) => ends.get(`${topicId} ${partition}`) ?? -1)
-      ).rejections,
-    );
+    obstacles.push(...(await writeOffsets(link, offsets, endOf)).rejections);
   return {
     topics,
     offsets,
-    notes: options.isDryRun
-      ? mirror.notes
-      : [...sync.notes, ...(await copyGroupConfigs(link, mirror.groupPatterns, offsets, sync.queues))],
+    notes: [
+      ...repeats,
+      ...(options.isDryRun
+        ? mirror.notes
+        : [...sync.notes, ...(await copyGroupConfigs(link, mirror.groupPatterns, offsets, sync.queues))]),
+    ],
     obstacles: [...obstacles.sort(), ...problems],
     marks,
   };

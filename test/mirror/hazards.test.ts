@@ -5,7 +5,7 @@ import { string } from '../../src/client/index.ts';
 import { gapChunk } from '../../src/mirror/batches.ts';
 import { sendToCopy } from '../../src/mirror/partition-copy.ts';
 import { verify } from '../../src/mirror/verify.ts';
-import { MirrorPositions } from '../../src/protocol/messages/mirror.ts';
+import { MirrorPositions, PromoteMirror } from '../../src/protocol/messages/mirror.ts';
 import { WriteTxnMarkers } from '../../src/protocol/messages/write-txn-markers.ts';
 import { isMirroredProducerId } from '../../src/protocol/producer-id-ranges.ts';
 import { ZERO_UUID } from '../../src/protocol/uuid.ts';
@@ -78,6 +78,29 @@ describe('group offsets', () => {
     }),
   );
 });
+
+test.each([
+  [0, 3, []],
+  [1, 0, [expect.stringContaining('runs up to 2 finished records of t-0 again')]],
+])('a share group with a stale start offset and a lag of %i resumes at %i', (lag, offset, notCopied) =>
+  between(async ({ source, target, start, promote, operator }) => {
+    await source.write('t', 'a', 'b', 'c');
+    await source.admin.alterShareOffsets('g', [{ ...T0, offset: 0 }]);
+    await start();
+    // Kafka moves the stored start offset late, but counts finished records at once.
+    const { source: kafka } = operator.connect();
+    const send = kafka.send.bind(kafka);
+    kafka.send = async (nodeId, api, ...rest) => {
+      const response = await send(nodeId, api, ...rest);
+      if (api.name === 'DescribeShareGroupOffsets')
+        for (const { topics } of (response as { groups: { topics: { partitions: object[] }[] }[] }).groups)
+          Object.assign(topics[0]?.partitions[0] ?? {}, { lag });
+      return response;
+    };
+    expect(await promote({ source: kafka })).toMatchObject({ notCopied });
+    expect(await target.admin.fetchShareOffsets('g')).toMatchObject([{ offset }]);
+  })(),
+);
 
 describe('transactions', () => {
   test(
@@ -375,6 +398,19 @@ describe('a source that', () => {
       expect(await differences()).toEqual([
         'the copy keeps the key at offset 0, which the source has deleted',
       ]);
+    }),
+  );
+
+  test(
+    'is written after an interrupted promotion fails the next one at once, with the remedy',
+    between(async ({ source, target, start, promote, operator }) => {
+      await start();
+      const topics = [{ name: 't', topicId: target.image().topicIds.get('t') ?? '', endOffsets: null }];
+      await operator.connect().target.sendAny(PromoteMirror, { topics });
+      await source.write('t', 'late');
+      await expect(promote({ timeoutMs: 1e9 })).rejects.toThrow(
+        /interrupted.*from offset 0.*Delete its copy/,
+      );
     }),
   );
 
