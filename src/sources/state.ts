@@ -40,6 +40,10 @@ const schema = z.object({
       excluded: z.array(z.string()).optional(),
       /** Every column that has had a name in `exclude`. A migration may rename it and give its name to another. */
       hidden: z.array(z.object({ name: z.string(), id: z.string() })).optional(),
+      /** Another `origin` requires a new snapshot. With another `form`, the same row has another record key. */
+      key: z.object({ origin: z.string(), form: z.string() }).optional(),
+      /** True from a change of `key.form` until a snapshot has deleted the keys of the earlier form. */
+      hasOutdatedKeys: z.boolean().optional(),
       snapshot: snapshot.optional(),
     }),
   ),
@@ -55,11 +59,15 @@ export const outdated = ({
   topic,
   excluded,
   hidden,
-}: Pick<TableState, 'topic' | 'excluded' | 'hidden'>): TableState => ({
+  key,
+  hasOutdatedKeys,
+}: Omit<TableState, 'fingerprint'>): TableState => ({
   topic,
   fingerprint: '',
   excluded,
   hidden,
+  key,
+  hasOutdatedKeys,
 });
 
 /** @throws SourceError `POSITION_LOST` */

@@ -27,6 +27,8 @@ export type SourceRecord = ProducerRecord<TextOrBytes, TextOrBytes>;
 const STATE_KEY = 'state';
 /** `max.message.bytes` of new table and dead-letter topics. An update holds its row twice. */
 const MESSAGE_BYTES_MAX = 32 * 2 ** 20;
+/** The time for which a new topic in the `debezium` format keeps every event. */
+const HISTORY_MS = 7 * 86_400_000;
 /** An upper bound for the framing of a batch with one record. */
 const FRAMING_BYTES = 100;
 const DEAD_LETTER_HEADER_BYTES = 4_096;
@@ -112,9 +114,13 @@ export class Writer {
   async createTopics(): Promise<void> {
     const { tables, outbox, partitions, deadLetterTopic } = this.#context.settings;
     const roomy = { 'max.message.bytes': MESSAGE_BYTES_MAX };
-    const compacted = { ...roomy, 'cleanup.policy': 'compact', 'key.index.enable': true };
-    for (const { topic, format } of tables)
-      await this.#create(topic, partitions, format === 'rows' ? compacted : roomy);
+    // Retention would remove the keys of unchanged rows, for which a TRUNCATE must write tombstones.
+    const compacted = { ...roomy, 'cleanup.policy': 'compact' };
+    const configs = {
+      rows: { ...compacted, 'key.index.enable': true },
+      debezium: { ...compacted, 'min.compaction.lag.ms': HISTORY_MS, 'delete.retention.ms': HISTORY_MS },
+    };
+    for (const { topic, format } of tables) await this.#create(topic, partitions, configs[format]);
     for (const topic of outbox?.topics ?? []) await this.#create(topic, partitions, {});
     await this.#create(deadLetterTopic, 1, { ...roomy, 'retention.ms': -1 });
   }

@@ -261,6 +261,87 @@ describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => 
     await f.expectMirror();
   });
 
+  test('an excluded column that was renamed and dropped stays out of the backlog', async () => {
+    const f = await fixture(TEXTS + FULL);
+    await f.follow({ tables: [{ table: 't', exclude: ['body'] }] });
+    await f.stop();
+    await f.sql(
+      "ALTER TABLE t RENAME body TO old; INSERT INTO t VALUES (1, 1, 'secret'); ALTER TABLE t DROP old",
+    );
+    await f.start({ tables: ['t'] });
+    expect(JSON.stringify(await f.records())).not.toContain('secret');
+    await f.expectMirror();
+    expect((await f.state()).tables[0]?.hidden).toEqual([]);
+  });
+
+  const NEW_ID = `BEGIN; ALTER TABLE t ADD uuid uuid NOT NULL DEFAULT gen_random_uuid(); ALTER TABLE t DROP id;
+    ALTER TABLE t RENAME uuid TO id; ALTER TABLE t ADD PRIMARY KEY (id); COMMIT`;
+
+  test.each([
+    ['replaced while the source runs', false, NEW_ID, '{id}'],
+    ['replaced in a backlog', true, NEW_ID, '{id}'],
+    ['rewritten with the same type', true, 'ALTER TABLE t ALTER id TYPE int USING id + 10', '{id}'],
+    ['retyped outside the primary key', true, 'ALTER TABLE t ALTER n TYPE bool USING n > 0', '{n}/{id}'],
+  ])('a key column that is %s causes a new snapshot', async (_, isStopped, migration, key) => {
+    const f = await fixture(`${PLAIN}${FULL}${rows(2)} ALTER TABLE t ALTER n SET NOT NULL`);
+    await f.follow({ tables: [{ table: 't', key }] });
+    if (isStopped) await f.stop();
+    await f.sql(`INSERT INTO t VALUES (3, 3); ${migration}; DELETE FROM t WHERE ctid = '(0,1)'`);
+    if (isStopped) await f.start();
+    await f.expectMirror();
+  });
+
+  test('neither maintenance nor the state of an earlier release causes a new snapshot', async () => {
+    const f = await fixture(PLAIN + rows(2));
+    await f.follow();
+    await f.stop();
+    await f.sql(`VACUUM FULL t; REINDEX TABLE CONCURRENTLY t; CLUSTER t USING t_pkey;
+      ALTER TABLE t ALTER n TYPE bigint, ALTER id SET DEFAULT 0; TRUNCATE t`);
+    await f.start();
+    await f.caughtUp();
+    await f.stop();
+    const value = JSON.stringify(await f.state(), (name, each) => (name === 'key' ? undefined : each));
+    await f.client.producer().send({ topic: `${f.name}.source-state`, key: 'state', value });
+    await f.start();
+    await f.caughtUp();
+    expect(f.log.filter((line) => line.includes('Starting a snapshot'))).toHaveLength(1);
+  });
+
+  test('a repeated snapshot also deletes the stale keys of a backlog', async () => {
+    const f = await fixture(PARTITIONED);
+    await f.follow();
+    await f.stop();
+    await f.sql('INSERT INTO t VALUES (4, 4); TRUNCATE low');
+    await f.start({ tables: [{ table: 't', snapshotVersion: 2 }] });
+    await f.expectMirror();
+  });
+
+  test('a new topic keeps every live key, and a TRUNCATE warns if retention has removed some', async () => {
+    const f = await fixture(PLAIN + rows(2), { format: 'debezium' });
+    const [admin, topic] = [f.client.admin(), `${f.name}.public.t`];
+    await f.follow();
+    const configs = await admin.describeConfigs({ topic });
+    expect(Object.fromEntries(configs.map(({ name, value }) => [name, value]))).toMatchObject({
+      'cleanup.policy': 'compact',
+      'min.compaction.lag.ms': '604800000',
+      'delete.retention.ms': '604800000',
+    });
+    await admin.alterConfigs({ topic }, { 'cleanup.policy': 'delete' });
+    await f.sql(`TRUNCATE t; ${rows(2)}`);
+    await f.caughtUp();
+    expect(f.log.join()).not.toContain('cleanup.policy=compact');
+    await admin.deleteRecords([{ topic, partition: 0, offset: 1 }]);
+    await f.sql('TRUNCATE t');
+    await f.logged('cleanup.policy=compact');
+  });
+
+  test('the rows format rejects a JSON array whose dimensions would look like JSON', async () => {
+    const f = await fixture(
+      `CREATE TABLE t (id int PRIMARY KEY, j jsonb[]); ${FULL} INSERT INTO t VALUES (1, '{{1},{2}}')`,
+    );
+    await expect(f.follow()).rejects.toMatchObject(failure('ROW_REJECTED', 'several dimensions'));
+  });
+
   test('a captured table that comes to need REPLICA IDENTITY FULL causes only a warning', async () => {
     const f = await fixture(PARTITIONED);
     await f.follow();

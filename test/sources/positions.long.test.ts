@@ -69,6 +69,9 @@ describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () 
     await f.stop();
     await f.sql(`UPDATE t SET id = 3 WHERE id = 1; ${damage.replaceAll('SLOT', f.slot)}`);
     await expect(f.start()).rejects.toMatchObject(failure('POSITION_LOST', reason));
+    // The other gaps show only against the stored position, which the check does not read.
+    if (['invalidated', 'the publication'].includes(reason))
+      await expect(checkSource(f.config)).rejects.toMatchObject(failure('POSITION_LOST', reason));
     await resyncSource(f.client, f.config);
     await f.start();
     await f.expectMirror();
@@ -161,6 +164,27 @@ describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () 
     await f.follow();
     await f.sql('UPDATE t SET n = 2; UPDATE child SET n = 2');
     await f.expectMirror();
+  });
+
+  test('a role requires no privilege on an excluded column, and a new column does not stop it', async () => {
+    const f = await fixture(
+      `CREATE ROLE narrow LOGIN REPLICATION; CREATE TABLE t (id int PRIMARY KEY, "N" int, secret int);
+      INSERT INTO t VALUES (1, 2, 3)`,
+      { tables: [{ table: 't', exclude: ['secret'] }] },
+    );
+    f.config = { ...f.config, url: f.url.replace('postgres@', 'narrow@') };
+    const { message } = await checkSource(f.config).catch((error) => error);
+    expect(message).toContain('GRANT SELECT ("id", "N") ON public.t TO narrow');
+    await f.sql(message.match(/^ {4}.*/gm).join('\n'));
+    await f.follow();
+    await f.stop();
+    await f.sql('ALTER TABLE t ADD later int; UPDATE t SET later = 4');
+    await f.start();
+    expect(await f.entries()).toEqual([
+      ['1', { id: 1, N: 2 }],
+      ['1', { id: 1, N: 2, later: 4 }],
+    ]);
+    await f.logged('GRANT SELECT ("later")');
   });
 
   test('a standby takes over, and only a stopped source can be removed', async () => {

@@ -152,7 +152,7 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
     );
   });
 
-  test('--check prints SQL, odradek dev runs the source, and --remove needs no cluster', async () => {
+  test('--check prints SQL, odradek dev runs the source and starts over, and --remove needs no cluster', async () => {
     const f = await servers.fixture('CREATE TABLE t (id int PRIMARY KEY, body text)', {
       outbox: { topics: ['greetings'] },
     });
@@ -183,6 +183,15 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
     await client.close();
     dev.kill('SIGINT');
     expect(await once(dev, 'exit')).toEqual([0, null]);
+
+    rmSync(`${dir}/data`, { recursive: true });
+    expect(await run('bin/odradek', args)).toMatchObject({ stderr: expect.stringContaining('--resync') });
+    const again = spawn(resolve('bin/odradek'), [...args, '--resync']);
+    const exit = once(again, 'exit');
+    onTestFinished(() => void again.kill('SIGKILL'));
+    for await (const line of createInterface(again.stdout)) if (line.includes('"source"')) break;
+    again.kill('SIGINT');
+    expect(await exit).toEqual([0, null]);
     expect(await command('--remove')).toMatchObject({ status: 0 });
     expect(await f.sql('SELECT slot_name FROM pg_replication_slots')).toEqual([]);
   });

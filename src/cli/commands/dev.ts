@@ -11,7 +11,7 @@ import { example, oneText } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { run } from '../run.ts';
 import { startNode } from '../start-node.ts';
-import { runSource, withSourceConfig } from './source.ts';
+import { runResync, runSource, withSourceConfig } from './source.ts';
 
 const DEFAULTS = [
   'nodeId=1',
@@ -40,9 +40,15 @@ export function devCommand(cli: Argv): Argv {
           coerce: oneText('--source'),
           describe: 'Also run the PostgreSQL source with this YAML file',
         })
+        .option('resync', {
+          type: 'boolean',
+          implies: 'source',
+          describe: 'Accept a lost position of the source and take new snapshots, as after deleting the data',
+        })
         .example(example('odradek dev', 'Keep data in .odradek, and listen on ports 7001, 9092 and 8081'))
         .example(example('odradek dev --set port=7100 --set dataDir=data', 'Choose a port and a directory')),
-    ({ config, set, json, source }) => runDev({ config, set, defaults: DEFAULTS }, json === true, source),
+    ({ config, set, json, source, resync }) =>
+      runDev({ config, set, defaults: DEFAULTS }, json === true, source, resync === true),
   );
 }
 
@@ -50,6 +56,7 @@ async function runDev(
   sources: ConfigArguments,
   asJson: boolean,
   sourceFile: string | undefined,
+  resync: boolean,
 ): Promise<void> {
   const { config } = await loadConfig(sources);
   const data = resolve(config.dataDir);
@@ -58,23 +65,27 @@ async function runDev(
     if (isNew || config.dataDir === '.odradek') writeFileSync(join(data, '.gitignore'), '*\n');
     const addresses = { ...addressesOf(config, ports), data };
     if (sourceFile === undefined) announce(addresses, asJson);
-    else void runBesideNode(sourceFile, addresses, asJson);
+    else void runBesideNode(sourceFile, resync, addresses, asJson);
   });
 }
 
 /** Announces the node only once the slot exists, because an earlier outbox message would be lost. */
 async function runBesideNode(
   file: string,
+  resync: boolean,
   addresses: Record<string, string>,
   asJson: boolean,
 ): Promise<void> {
   const logger = createLogger({ level: 'warn', stream: process.stderr });
   await run('odradek', () =>
-    withSourceConfig(file, (config) =>
-      runSource(addresses.bootstrap ?? '', config, logger, () =>
+    withSourceConfig(file, async (config) => {
+      const { bootstrap = '' } = addresses;
+      // This is never automatic, because the slot may belong to another cluster.
+      if (resync) await runResync(bootstrap, config);
+      await runSource(bootstrap, config, logger, () =>
         announce({ ...addresses, source: config.name }, asJson),
-      ),
-    ),
+      );
+    }),
   );
   // A node without its source would look healthy and deliver nothing.
   if (process.exitCode) process.exit();

@@ -60,7 +60,7 @@ export function sourceCommand(cli: Argv<Common>): Argv<Common> {
 
 function run({ config: file, bootstrap, json, check, resync, remove }: SourceOptions): Promise<void> {
   return withSourceConfig(file, async (config) => {
-    const { checkSource, removeSource, resyncSource } = await import('../../sources/index.ts');
+    const { checkSource, removeSource } = await import('../../sources/index.ts');
     const report = (result: object, text: string): void =>
       json ? sayJson({ source: config.name, ...result }) : say(text);
     if (check) {
@@ -73,12 +73,17 @@ function run({ config: file, bootstrap, json, check, resync, remove }: SourceOpt
         `The slot and the publication of ${config.name} are removed. Its topics remain.`,
       );
     } else if (resync) {
-      await withConnection(bootstrap, ({ client }) => resyncSource(client, config));
+      await runResync(bootstrap, config);
       report({ resynced: true }, `The source ${config.name} takes new snapshots at its next start.`);
     } else {
       await runSource(bootstrap, config, createLogger({ level: 'info' }));
     }
   });
+}
+
+export async function runResync(bootstrap: string, config: SourceConfig): Promise<void> {
+  const { resyncSource } = await import('../../sources/index.ts');
+  await withConnection(bootstrap, ({ client }) => resyncSource(client, config));
 }
 
 /** Runs a source until Ctrl-C. */

@@ -230,12 +230,15 @@ function containerLiteral(
   const literals = items.map((item, index) => {
     const at = `${path}[${index}]`;
     if (!isArray) return literalOf(item, element, isDebezium, at) ?? 'NULL';
-    if (isList(item) && !isJson(element) && !element.element) return literalOf(item, type, isDebezium, at);
+    // Debezium writes JSON as a string, so a list is always a dimension.
+    if (isList(item) && (isDebezium || !isJson(element)) && !element.element)
+      return literalOf(item, type, isDebezium, at);
     // In an array literal, JSON elements are already JSON text and must not be encoded again.
     const isJsonText = typeof value === 'string' && typeof item === 'string' && isJson(element);
     return isJsonText ? quotedElement(item) : quoted(item, at, 'NULL');
   });
-  return `{${literals.join()}}`;
+  // `box` is the only built-in type with another delimiter.
+  return `{${literals.join(element.kind === 'box' ? ';' : ',')}}`;
 }
 
 function compositeLiteral(value: Bare, type: ColumnType, isDebezium: boolean, path: string): string {

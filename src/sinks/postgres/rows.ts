@@ -6,6 +6,7 @@ import { bare, type Value } from '../../values/value.ts';
 import { UNAVAILABLE } from '../debezium.ts';
 import type { LegacyValues } from '../files/legacy-values.ts';
 import type { CommonSettings } from '../settings.ts';
+import { templateKeyOf } from '../source-keys.ts';
 import type { SinkRecord, SinkValue } from '../store.ts';
 import { isGuessable, newColumnType } from './column-types.ts';
 import { RecordFields, VALUE_COLUMN } from './fields.ts';
@@ -105,9 +106,10 @@ class RowBuilder implements Row {
     const { keys } = this.#settings;
     const isComplete = this.#missingKey() === undefined;
     if (isComplete && (keys === 'text' || keys === 'bytes')) return;
+    const ofTemplate = this.action === 'delete' ? templateKeyOf(record, this.#table.primaryKey) : undefined;
     let key: SinkValue | null;
     try {
-      key = record.typedKey();
+      key = ofTemplate ?? record.typedKey();
     } catch (error) {
       if (isComplete) return;
       throw error;

@@ -13,7 +13,7 @@ import type { ColumnType } from './column-types.ts';
 const DIGITS_MAX = 6;
 /** Matches the common UTC timestamp format, which can be passed to PostgreSQL unchanged. */
 const PLAIN_UTC = /^[1-9]\d{3}-\d\d-\d\dT(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.\d{1,6})?Z$/;
-const TIME_WITH_ZONE = /^(\d\d:[\d:.]+)(Z|[+-]\d\d(?::?\d\d)?)?$/i;
+const TIME_WITH_ZONE = /^(\d\d:[\d:.]+)(Z|[+-]\d\d(?::?\d\d|:\d\d:\d\d)?)?$/i;
 const YEAR_1_NANOS = -62_135_596_800n * NANOS_PER.seconds;
 const YEAR_10000_NANOS = 253_402_300_800n * NANOS_PER.seconds;
 

@@ -5,19 +5,24 @@ import type { SourceContext } from '../writer.ts';
 import { readServer, readTable, readTypes, type Table } from './catalog.ts';
 import type { Connection } from './connection.ts';
 import type { Column, Relation, TypeName } from './pgoutput.ts';
-import { fingerprintOf, identityProblems, missingExclusions, tableProblems } from './preflight.ts';
+import { fingerprintOf, identityProblems, keyOf, missingExclusions, tableProblems } from './preflight.ts';
 import { layoutOf, TableEncoder } from './table-encoder.ts';
 import type { DataType } from './values.ts';
 
 export const replicatedColumns = ({ columns }: Table): Column[] =>
   columns.filter(({ isGenerated }) => !isGenerated);
 
-/** Adds the columns that are excluded now to those that have had one of the excluded names. */
+/**
+ * Adds the columns that are excluded now to those that have had one of the excluded names. A dropped column must
+ * leave `exclude`, but stays hidden, because the backlog may hold it under any name.
+ */
 export function hiddenColumns(
   { columns, settings }: Table,
   known: TableState | undefined,
 ): NonNullable<TableState['hidden']> {
-  const all = [...(known?.hidden ?? []), ...columns].filter(({ name }) => settings.exclude.includes(name));
+  const all = [...(known?.hidden ?? []), ...columns].filter(
+    ({ name, id }) => settings.exclude.includes(name) || !columns.some((column) => column.id === id),
+  );
   return [...new Map(all.map(({ name, id }) => [id, { name, id }])).values()];
 }
 
@@ -83,7 +88,7 @@ export class CapturedTables {
   async #excludedOf(table: Table, columns: readonly Column[]): Promise<readonly string[]> {
     const entry = this.#state.tables.find(({ topic }) => topic === table.settings.topic);
     const excluded = entry?.excluded ?? [];
-    if (!entry || table.settings.exclude.length === 0) return excluded;
+    if (!entry || (table.settings.exclude.length === 0 && !entry.hidden?.length)) return excluded;
     const current = (await readTable(this.#database, this.#context.settings.slot, table.settings)) ?? table;
     entry.hidden = hiddenColumns(current, entry);
     const hiddenIds = entry.hidden.map(({ id }) => id);
@@ -129,7 +134,8 @@ export class CapturedTables {
   async verify(table: Table): Promise<Table> {
     const { settings } = this.#context;
     const current = await readTable(this.#database, settings.slot, table.settings);
-    if (!current || current.isFiltered || fingerprintOf(current, settings) !== fingerprintOf(table, settings))
+    const factsOf = (each: Table): string => fingerprintOf(each, settings) + keyOf(each, settings).origin;
+    if (!current || current.isFiltered || factsOf(current) !== factsOf(table))
       throw new Error(`the table ${table.name} was replaced, or its primary key or publication changed`);
     for (const problem of [
       ...tableProblems(current),

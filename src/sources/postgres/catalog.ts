@@ -66,6 +66,7 @@ interface CatalogColumn extends Column {
   readonly isVirtual: boolean;
   readonly isNullable: boolean;
   readonly isToastable: boolean;
+  readonly canSelect: boolean;
 }
 
 export interface Table {
@@ -78,6 +79,8 @@ export interface Table {
   readonly columns: readonly CatalogColumn[];
   /** The columns of the replica identity index, or else of the primary key. A Relation message may flag all. */
   readonly primaryKey: readonly string[];
+  /** Changes if a column of the primary key is retyped, even to its own type, but not in a REINDEX or VACUUM FULL. */
+  readonly keyConstraint: string | null;
   /** The table and its leaf partitions, which do not inherit its replica identity. */
   readonly parts: readonly {
     readonly name: string;
@@ -90,7 +93,6 @@ export interface Table {
   /** The schemas of the operators that compare the primary key, quoted for SQL. */
   readonly operatorSchemas: readonly string[];
   readonly deniedSchemas: readonly string[];
-  readonly canSelect: boolean;
   readonly hasRowSecurity: boolean;
   /** Changes if the table leaves the publication and joins it again. Null if it is not published. */
   readonly membership: string | null;
@@ -108,11 +110,15 @@ export async function readTable(
       ARRAY(SELECT json_build_object('name', attname, 'type', atttypid::int8, 'modifier', atttypmod,
           'isGenerated', attgenerated = 'v'
             OR attgenerated = 's' AND current_setting('server_version_num')::int < ${GENERATED_COLUMNS_VERSION},
-          'id', format('%s.%s', attrelid, attnum), 'isVirtual', attgenerated = 'v', 'isNullable', NOT attnotnull, 'isToastable', attlen = -1)
+          'id', format('%s.%s', attrelid, attnum), 'isVirtual', attgenerated = 'v', 'isNullable', NOT attnotnull, 'isToastable', attlen = -1,
+          'canSelect', has_column_privilege(attrelid, attnum, 'select'))
         FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped ORDER BY attnum) AS columns,
       ARRAY(SELECT attname FROM pg_index, unnest(indkey) WITH ORDINALITY k(number, place), pg_attribute
         WHERE indrelid = c.oid AND indimmediate AND place <= indnkeyatts AND attrelid = c.oid AND attnum = number
           AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END ORDER BY place) AS "primaryKey",
+      (SELECT min(k.oid::text) FROM pg_constraint k JOIN pg_index ON indexrelid = conindid
+        WHERE conrelid = c.oid AND contype IN ('p', 'u')
+          AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END) AS "keyConstraint",
       ARRAY(WITH RECURSIVE tree(id) AS (SELECT c.oid
           UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = id WHERE c.relkind = 'p')
         SELECT json_build_object('name', format('%s.%I', p.relnamespace::regnamespace, p.relname),
@@ -126,7 +132,7 @@ export async function readTable(
       pg_has_role(relowner, 'usage') AS "isOwned", operators::regnamespace[] AS "operatorSchemas",
       ARRAY(SELECT s::regnamespace FROM unnest(operators || n.oid) s
         WHERE NOT has_schema_privilege(s, 'usage')) AS "deniedSchemas",
-      has_table_privilege(c.oid, 'select') AS "canSelect", row_security_active(c.oid) AS "hasRowSecurity",
+      row_security_active(c.oid) AS "hasRowSecurity",
       coalesce(r.oid, CASE WHEN puballtables THEN pub.oid END) AS membership,
       coalesce(to_json(r) ->> 'prqual', to_json(r) ->> 'prattrs') IS NOT NULL AS "isFiltered"
     FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace

@@ -11,7 +11,7 @@ import { readServer } from './catalog.ts';
 import { type Connection, withDatabase } from './connection.ts';
 import { lsnOf } from './pgoutput.ts';
 import { preflight } from './preflight.ts';
-import { readSlot, type Slot, tryLock } from './slot.ts';
+import { invalidated, lost, readSlot, type Slot, tryLock } from './slot.ts';
 
 /** PostgreSQL releases the lock of an instance a moment after that has disconnected. */
 const LOCK_ATTEMPTS = 20;
@@ -19,8 +19,10 @@ const LOCK_RETRY_MS = 100;
 
 export function check(settings: Settings): Promise<string[]> {
   return withDatabase(settings, async (database) => {
-    const { warnings } = await preflight(database, settings);
-    await readSlot(database, settings);
+    const { warnings, server } = await preflight(database, settings);
+    const slot = await readSlot(database, settings);
+    if (slot?.isLost) throw invalidated(settings.slot);
+    if (slot && !server.publication) throw lost(`the publication ${settings.slot} was dropped`);
     return warnings;
   });
 }
@@ -52,7 +54,10 @@ export function resync(context: SourceContext): Promise<void> {
       const isUsable = slot !== undefined && !slot.isLost && (await isDecodable(database, settings));
       if (slot && !isUsable) await dropSlot(database, settings);
       const entries = new Map(
-        [...settings.tables, ...(state?.tables ?? [])].map((each) => [each.topic, outdated(each)]),
+        [...settings.tables.map(({ topic }) => ({ topic })), ...(state?.tables ?? [])].map((each) => [
+          each.topic,
+          outdated(each),
+        ]),
       );
       const position =
         isUsable && state?.position && (await isIntact(database, slot, state.position))

@@ -3,13 +3,14 @@
 import { nodeClock } from '../../platform/time/clock.ts';
 import { backoffMs, sleep } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
+import { OUTDATED_KEY_HEADER } from '../../sinks/source-keys.ts';
 import { ValueError } from '../../values/errors.ts';
 import { excerpt } from '../../values/json.ts';
 import { SourceError } from '../errors.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
 import type { OutboxRelay } from '../outbox-relay.ts';
 import type { Position, State } from '../state.ts';
-import { liveKeys } from '../topic-keys.ts';
+import { hasLostKeys, liveKeys } from '../topic-keys.ts';
 import type { SourceContext, Writer } from '../writer.ts';
 import { CapturedTables } from './captured-tables.ts';
 import { readVisibility, type Table, type Visibility } from './catalog.ts';
@@ -26,7 +27,7 @@ import {
 } from './pgoutput.ts';
 import type { ReplicationStream } from './replication.ts';
 import { type Chunk, Snapshots } from './snapshot.ts';
-import type { RowEvent, TableEncoder } from './table-encoder.ts';
+import { deleteHeadersOf, type RowEvent, type TableEncoder } from './table-encoder.ts';
 
 /** With a backlog, database transactions share one transaction of the cluster for this long. */
 const BATCH_MS = 100;
@@ -254,9 +255,7 @@ export class Pipeline {
 
   async #onTruncate(oids: readonly number[]): Promise<void> {
     const tables = oids.flatMap((oid) => this.#tables.encoderOf(oid)?.table ?? []);
-    const cleared = tables
-      .map(({ settings }) => settings)
-      .filter(({ onTruncate }) => onTruncate === 'delete');
+    const cleared = tables.filter(({ settings }) => settings.onTruncate === 'delete');
     for (const table of tables) {
       this.#context.logger.warn(
         { table: table.name, onTruncate: table.settings.onTruncate },
@@ -264,8 +263,9 @@ export class Pipeline {
       );
       this.#snapshots.invalidate(table);
     }
-    if (cleared.some(({ topic }) => this.#writer.hasWritten(topic))) await this.#commit('TRUNCATE');
-    for (const { topic } of cleared) await this.#deleteKeys(topic);
+    if (cleared.some(({ settings }) => this.#writer.hasWritten(settings.topic)))
+      await this.#commit('TRUNCATE');
+    for (const table of cleared) await this.#deleteKeys(table);
   }
 
   async #writeChunk(chunk: Chunk, watermark: Begin): Promise<void> {
@@ -282,7 +282,7 @@ export class Pipeline {
     rows.clear();
     await Promise.all([this.#commit(), isLast || this.#snapshots.readChunk()]);
     if (isLast) {
-      await this.#deleteKeys(table.settings.topic, progress.staleBelow);
+      if (progress.isRepeated) await this.#deleteKeys(table, progress.staleBelow);
       this.#snapshots.finish(table);
       await this.#commit();
       this.#context.logger.info({ table: table.name, rows: progress.rows }, 'Snapshot complete');
@@ -291,11 +291,20 @@ export class Pipeline {
   }
 
   /** Repeating this after a crash writes only the missing tombstones. The topic's records must be committed. */
-  async #deleteKeys(topic: string, below?: readonly number[]): Promise<void> {
-    for await (const { partition, key } of liveKeys(this.#context.client, topic, below, () =>
-      this.#relieve(),
-    )) {
-      this.#writer.write({ topic, partition, key, value: null });
+  async #deleteKeys(table: Table, below?: readonly number[]): Promise<void> {
+    const { client, logger } = this.#context;
+    const { topic } = table.settings;
+    if (await hasLostKeys(client, topic))
+      logger.warn(
+        { table: table.name, topic },
+        'The topic no longer has its oldest records, so their keys get no tombstones, and copies of the table may keep deleted rows. Set cleanup.policy=compact on the topic, change snapshotVersion, and rebuild the copies',
+      );
+    const isOutdated = this.#session.state.tables.some(
+      (each) => each.topic === topic && each.hasOutdatedKeys,
+    );
+    const headers = isOutdated ? { [OUTDATED_KEY_HEADER]: 'true' } : deleteHeadersOf(table);
+    for await (const { partition, key } of liveKeys(client, topic, below, () => this.#relieve())) {
+      this.#writer.write({ topic, partition, key, value: null, headers });
       if (this.#writer.isFull) await this.#relieve();
     }
   }

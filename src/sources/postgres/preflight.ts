@@ -4,6 +4,7 @@ import { createHash } from 'node:crypto';
 import { quoted } from '../../sinks/postgres/table.ts';
 import { SourceError } from '../errors.ts';
 import type { Settings } from '../settings.ts';
+import type { TableState } from '../state.ts';
 import { GENERATED_COLUMNS_VERSION, readServer, readTable, type Server, type Table } from './catalog.ts';
 import type { Connection } from './connection.ts';
 import { keyColumnsOf } from './table-encoder.ts';
@@ -22,7 +23,7 @@ export interface Preflight {
 
 /**
  * A new column or partition must not stop a source at its next reconnect. For a table that `isCaptured` already, an
- * insufficient replica identity is therefore a warning, and only a change that lacks a value is rejected.
+ * insufficient replica identity or column privilege is therefore a warning, until a change or a snapshot needs it.
  * @throws SourceError `DATABASE_NOT_READY`
  */
 export async function preflight(
@@ -47,7 +48,10 @@ export async function preflight(
   const warnings = [...warningsOf(server, tables, settings)];
   for (const table of tables) {
     problems.push(...accessProblems(table, server, settings), ...tableProblems(table));
-    (isCaptured(table) ? warnings : problems).push(...identityProblems(table));
+    (isCaptured(table) ? warnings : problems).push(
+      ...selectProblems(table, server),
+      ...identityProblems(table),
+    );
     (isReconnect && isCaptured(table) ? warnings : problems).push(...missingExclusions(table));
     if (tables.some(({ oid }) => table.ancestors.includes(oid)))
       problems.push(
@@ -86,8 +90,22 @@ export function fingerprintOf({ oid, membership, primaryKey, settings }: Table, 
     [...exclude].sort(),
     snapshotVersion,
   ];
-  return createHash('sha256').update(JSON.stringify(facts)).digest('hex').slice(0, 16);
+  return hashOf(facts);
 }
+
+/** This is not part of the fingerprint, because the state of an earlier release would then match no table. */
+export function keyOf(table: Table, { times }: Settings): NonNullable<TableState['key']> {
+  const { format, key } = table.settings;
+  const columns = keyColumnsOf(table).flatMap((name) => table.columns.filter((each) => each.name === name));
+  const types = columns.map(({ name, type, modifier }) => [name, type, modifier]);
+  return {
+    origin: hashOf([table.keyConstraint, columns.map(({ id }) => id), types]),
+    form: hashOf([key ?? [format, format === 'debezium' && times], types]),
+  };
+}
+
+const hashOf = (facts: readonly unknown[]): string =>
+  createHash('sha256').update(JSON.stringify(facts)).digest('hex').slice(0, 16);
 
 const problem = (cause: string, ...statements: string[]): string =>
   [`${cause}:`, ...statements.map((sql) => `    ${sql};`)].join('\n');
@@ -130,13 +148,23 @@ function* accessProblems(table: Table, { role }: Server, { slot }: Settings): Ge
       `GRANT USAGE ON SCHEMA ${schema} TO ${role}`,
     );
   if (settings.snapshotVersion === 0) return;
-  if (!table.canSelect)
-    yield problem(`The role ${role} may not read ${name}`, `GRANT SELECT ON ${name} TO ${role}`);
   if (table.hasRowSecurity)
     yield problem(
       `Row security would hide rows of ${name} from the snapshot`,
       `ALTER ROLE ${role} BYPASSRLS`,
     );
+}
+
+function* selectProblems({ name, columns, settings }: Table, { role }: Server): Generator<string> {
+  const denied = columns.filter(
+    (column) => !column.canSelect && !column.isGenerated && !settings.exclude.includes(column.name),
+  );
+  if (denied.length === 0 || settings.snapshotVersion === 0) return;
+  const list = settings.exclude.length > 0 ? ` (${denied.map((each) => quoted(each.name)).join(', ')})` : '';
+  yield problem(
+    `The role ${role} may not read ${name}, which a snapshot requires`,
+    `GRANT SELECT${list} ON ${name} TO ${role}`,
+  );
 }
 
 export function* tableProblems(table: Table): Generator<string> {

@@ -77,12 +77,14 @@ export async function verifyHistory(
 /** @throws SourceError `POSITION_LOST` if changes may be missing, which PostgreSQL would skip without an error */
 export function verifySlot(slot: Slot | undefined, stored: Position, { slot: name }: Settings): void {
   if (!slot?.confirmed) throw lost(`the replication slot ${name} was dropped, or lost in a failover`);
-  if (slot.isLost)
-    throw lost(`PostgreSQL invalidated the replication slot ${name}; see max_slot_wal_keep_size`);
+  if (slot.isLost) throw invalidated(name);
   if (lsnOf(slot.confirmed) > lsnOf(stored.lsn))
     throw lost(
       `the replication slot ${name} is at ${slot.confirmed}, ahead of the stored position ${stored.lsn}: it was advanced or recreated, or the cluster was restored`,
     );
 }
+
+export const invalidated = (slot: string): SourceError =>
+  lost(`PostgreSQL invalidated the replication slot ${slot}; see max_slot_wal_keep_size`);
 
 export const lost = (message: string): SourceError => new SourceError('POSITION_LOST', message);

@@ -17,7 +17,7 @@ import type { SourceContext } from '../writer.ts';
 import { type CapturedTables, replicatedColumns } from './captured-tables.ts';
 import { readVisibility, type Table } from './catalog.ts';
 import type { Connection } from './connection.ts';
-import type { LogicalMessage, RowChange, Tuple } from './pgoutput.ts';
+import { type LogicalMessage, lsnOf, type RowChange, type Tuple } from './pgoutput.ts';
 import type { TableEncoder } from './table-encoder.ts';
 
 const WATERMARK_PREFIX = 'odradek:watermark';
@@ -29,6 +29,7 @@ const VISIBILITY_ATTEMPTS = 10;
 const VISIBILITY_RETRY_MS = 10;
 const RETRY_MS = 250;
 const REPORT_MS = 5_000;
+const LOCK_TIMEOUT_MS = 10;
 const LOCK_NOT_AVAILABLE = '55P03';
 
 export interface Chunk {
@@ -63,6 +64,8 @@ export class Snapshots {
   readonly #streamed = new Set<number>();
   /** Transactions before this one may have been streamed earlier, or have written before the table was published. */
   #barrier: bigint | undefined;
+  /** Changes before this LSN may precede whatever made the snapshot necessary. */
+  #backlogEnd: bigint | undefined;
   #chunk: Chunk | undefined;
   #limit = FIRST_CHUNK_ROWS;
   #retryAtMs = 0;
@@ -102,10 +105,14 @@ export class Snapshots {
     const [[table, entry] = []] = this.#pending;
     if (!table || !entry?.snapshot) return;
     if (!(await this.#seesStream())) return this.#postpone(table, 'older transactions to end');
+    this.#backlogEnd ??= lsnOf(await this.#database.text('SELECT pg_current_wal_insert_lsn()'));
     if (this.replacesAll(table)) entry.snapshot.staleBelow = await endOffsets(this.#client, entry.topic);
     try {
-      // The lock keeps the columns as they are between reading the catalog and the rows.
-      await this.#database.rows(`BEGIN; LOCK ${relationOf(table)} IN ACCESS SHARE MODE NOWAIT`);
+      // This query's lock keeps the columns as they are between reading the catalog and the rows. Unlike LOCK, it
+      // requires no privilege on excluded columns.
+      await this.#database.rows(
+        `BEGIN; SET LOCAL lock_timeout = ${LOCK_TIMEOUT_MS}; SELECT FROM ${relationOf(table)} LIMIT 0`,
+      );
       const chunk = await this.#select(table, entry.snapshot);
       await this.#database.rows(
         `SELECT pg_logical_emit_message(true, '${WATERMARK_PREFIX}', '${chunk.watermark}'::text); COMMIT`,
@@ -184,8 +191,11 @@ export class Snapshots {
       written.add(idOf(encoder, after));
     const read = rows.get(idOf(encoder, before ?? after ?? []));
     for (const row of [before, after]) if (row) rows.delete(idOf(encoder, row));
+    // The key of such a change may be stale, so its record must precede `staleBelow`, which the next read moves.
+    const isBacklog = this.replacesAll(encoder.table) && BigInt(change.lsn) < (this.#backlogEnd ?? 0n);
     // A change from before a migration does not replace the row as it is now.
-    if (encoder.layout !== this.#chunk.encoder.layout || written.size > TRACKED_MAX) this.#chunk = undefined;
+    if (isBacklog || encoder.layout !== this.#chunk.encoder.layout || written.size > TRACKED_MAX)
+      this.#chunk = undefined;
     // Nor does an update with placeholders, whose TOAST values only the chunk has.
     else if (read && after && encoder.lacksValues(after))
       rows.set(
@@ -246,6 +256,8 @@ export class Snapshots {
     if (entry) {
       entry.snapshot = undefined;
       entry.excluded = table.settings.exclude;
+      entry.hidden = entry.hidden?.filter(({ name }) => table.settings.exclude.includes(name));
+      entry.hasOutdatedKeys = undefined;
     }
     this.#pending.delete(table);
   }

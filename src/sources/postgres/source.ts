@@ -17,7 +17,7 @@ import type { Table } from './catalog.ts';
 import { Connection, withDatabase } from './connection.ts';
 import { lsnOf } from './pgoutput.ts';
 import { Pipeline, type Session } from './pipeline.ts';
-import { fingerprintOf, preflight } from './preflight.ts';
+import { fingerprintOf, keyOf, preflight } from './preflight.ts';
 import { ReplicationStream } from './replication.ts';
 import {
   createSlot,
@@ -213,8 +213,11 @@ export class PostgresSource {
         known?.excluded?.filter((name) => !table.columns.some((column) => column.name === name)) ?? [];
       const fresh =
         snapshotVersion === 0 ? undefined : { rows: 0, isRepeated: known !== undefined, staleBelow: [] };
-      const snapshot =
-        known?.fingerprint === fingerprint && known.topicId === topicId ? known.snapshot : fresh;
+      const key = keyOf(table, settings);
+      const { origin, form } = known?.key ?? key;
+      const isCurrent =
+        known?.fingerprint === fingerprint && known.topicId === topicId && origin === key.origin;
+      const snapshot = isCurrent ? known.snapshot : fresh;
       const excluded = [...new Set([...exclude, ...dropped])];
       entries.set(topic, {
         topic,
@@ -222,6 +225,8 @@ export class PostgresSource {
         fingerprint,
         excluded,
         hidden: hiddenColumns(table, known),
+        key,
+        hasOutdatedKeys: snapshot && (known?.hasOutdatedKeys || form !== key.form),
         snapshot,
       });
     }

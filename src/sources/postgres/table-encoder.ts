@@ -1,6 +1,7 @@
 /** Converts the rows and changes of one table to records, for one layout of its columns. It performs no I/O. */
 
 import { PLACEHOLDER } from '../../sinks/debezium.ts';
+import { escapedKeyPart, KEY_TEMPLATE_HEADER, parseTemplate } from '../../sinks/source-keys.ts';
 import { ValueError } from '../../values/errors.ts';
 import { printJson } from '../../values/json.ts';
 import type { Value } from '../../values/value.ts';
@@ -31,11 +32,12 @@ interface Field {
   readonly placeholder: Value;
 }
 
-/** The parts of a key template alternate between literal text and column names. */
-const templateParts = (template: string): string[] => template.split(/[{}]/);
-
 export const keyColumnsOf = ({ settings: { key }, primaryKey }: Table): readonly string[] =>
-  key === undefined ? primaryKey : templateParts(key).filter((_, at) => at % 2 === 1);
+  key === undefined ? primaryKey : parseTemplate(key).columns;
+
+/** A tombstone has no row, so a sink must read the columns from its key. */
+export const deleteHeadersOf = ({ settings: { key } }: Table): Record<string, string> =>
+  key === undefined ? {} : { [KEY_TEMPLATE_HEADER]: key };
 
 /** Omits the excluded columns. If one of those is missing, any unknown column may be its other name. */
 function includedColumns({ columns: known }: Table, { columns, excluded }: Layout): Column[] {
@@ -60,6 +62,7 @@ export class TableEncoder {
   readonly #keyFields: readonly Field[];
   /** The text around the columns of the key. Undefined if the key is a JSON object. */
   readonly #keyLiterals: readonly string[] | undefined;
+  readonly #deleteHeaders: Record<string, string>;
   /** The constant fields of the envelope's `source`. */
   readonly #origin: string;
   #lastEnd: { op: RowEvent['op']; transaction: Begin; nowMs: number; text: string } | undefined;
@@ -89,8 +92,9 @@ export class TableEncoder {
     this.#keyFields = keyColumnsOf(table).map((column) =>
       fieldOf(column, key === undefined ? format : 'rows'),
     );
-    if (key !== undefined) this.#keyLiterals = templateParts(key).filter((_, at) => at % 2 === 0);
+    if (key !== undefined) this.#keyLiterals = parseTemplate(key).literals;
     else if (format === 'rows' && table.primaryKey.length === 1) this.#keyLiterals = ['', ''];
+    this.#deleteHeaders = deleteHeadersOf(table);
     const origin = {
       version: 'odradek',
       connector: 'postgresql',
@@ -145,14 +149,15 @@ export class TableEncoder {
       return [...linked(deleted, '__debezium.newkey', key), ...linked(created, '__debezium.oldkey', oldKey)];
     }
     const row = after ? this.#object(this.#fields, after, true) : null;
-    if (format === 'rows') return [{ topic, key, value: row }];
+    if (format === 'rows')
+      return [after ? { topic, key, value: row } : { topic, key, value: null, headers: this.#deleteHeaders }];
     const old = before ? this.#object(this.#fields, before, false) : null;
     const value = `{"before":${old},"after":${row},"source":{"lsn":${event.lsn}${this.#envelopeEnd(op, transaction, nowMs)}`;
     return after
       ? [{ topic, key, value }]
       : [
-          { topic, key, value },
-          { topic, key, value: null },
+          { topic, key, value, headers: this.#deleteHeaders },
+          { topic, key, value: null, headers: this.#deleteHeaders },
         ];
   }
 
@@ -189,7 +194,7 @@ export class TableEncoder {
       const json = jsonOf(field, row[field.at] ?? null);
       const text: string = json.startsWith('"') ? JSON.parse(json) : json;
       const literal = literals[index + 1] ?? '';
-      return key + (index < length - 1 ? escaped(text, literal.charAt(0)) : text) + literal;
+      return key + (index < length - 1 ? escapedKeyPart(text, literal.charAt(0)) : text) + literal;
     }, literals[0] ?? '');
   }
 
@@ -220,10 +225,6 @@ function jsonOf({ name, decode }: Field, text: string | null): string {
     throw cause instanceof ValueError ? new ValueError(name, cause.message, { cause }) : cause;
   }
 }
-
-/** Percent-encodes the separator, so that keys stay unique, and the rows of `a/b` are not under the prefix `a/`. */
-const escaped = (text: string, separator: string): string =>
-  text.replaceAll('%', '%25').replaceAll(separator, `%${separator.charCodeAt(0).toString(16).toUpperCase()}`);
 
 function placeholderOf(type: DataType | undefined): Value {
   if (type?.element) return [PLACEHOLDER];

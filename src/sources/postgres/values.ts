@@ -44,7 +44,16 @@ export function decoderOf(
   if (type.base) return decoderOf(types, type.base, type.modifier, dialect);
   if (type.element) {
     const element = decoderOf(types, type.element, modifier, dialect);
-    return (text) => arrayOf(text, type.delimiter, element);
+    const hasLists = mayBeList(types, type.element, dialect);
+    return (text) => {
+      // Elements that start with a brace are quoted.
+      if (hasLists && text.startsWith('{{'))
+        throw new ValueError(
+          '',
+          'the array has several dimensions, which would look like lists in its elements; for JSON, set format: debezium',
+        );
+      return arrayOf(text, type.delimiter, element);
+    };
   }
   if (type.attributes.length > 0) {
     const attributes = type.attributes.map(
@@ -55,6 +64,12 @@ export function decoderOf(
   return (
     (dialect.format === 'debezium' && debeziumDecoder(type, modifier, dialect)) || plainDecoder(type, dialect)
   );
+}
+
+function mayBeList(types: ReadonlyMap<number, DataType>, oid: number, dialect: Dialect): boolean {
+  const { base = 0, element = 0, name = '' } = types.get(oid) ?? {};
+  if (base) return mayBeList(types, base, dialect);
+  return element !== 0 || (dialect.format === 'rows' && ['json', 'jsonb'].includes(name));
 }
 
 function plainDecoder({ name, modifier }: DataType, { jsonNull }: Dialect): Decoder {
