@@ -33,10 +33,14 @@ export class SourceError extends Error {
   /** The suggested remedy, suitable for showing to an operator. */
   readonly advice: string;
 
-  /** Creates an error, and sets `advice` from the code. */
-  constructor(code: SourceErrorCode, message: string, options: ErrorOptions = {}) {
+  /** Creates an error, and sets `advice` from the code unless the options have a more specific one. */
+  constructor(
+    code: SourceErrorCode,
+    message: string,
+    options: ErrorOptions & { readonly advice?: string } = {},
+  ) {
     super(message, options);
     this.code = code;
-    this.advice = SOURCE_ADVICE[code];
+    this.advice = options.advice ?? SOURCE_ADVICE[code];
   }
 }

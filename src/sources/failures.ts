@@ -34,6 +34,12 @@ export function fatalOf(cause: unknown): SourceError | undefined {
   // A table or column has just been dropped or renamed. The check of the next session explains it.
   if (faultOf(cause) === 'again' || ['42P01', '42703'].includes(stateOf(cause) ?? '')) return undefined;
   const reason = reasonOf(cause);
+  if (['22021', '22P05'].includes(stateOf(cause) ?? ''))
+    return new SourceError('DATABASE_NOT_READY', `PostgreSQL cannot send a value as UTF-8: ${reason}`, {
+      cause,
+      advice:
+        'Correct the rows that have these bytes. The slot cannot skip their changes, so then run the command with --remove and with --resync, and restart the source. Undelivered outbox messages are lost.',
+    });
   const advice = /certificate/i.test(reason) ? '; check the host, sslmode and sslrootcert in url' : '';
   return new SourceError('DATABASE_NOT_READY', reason + advice, { cause });
 }

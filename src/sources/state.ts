@@ -28,6 +28,8 @@ const schema = z.object({
       lsn,
       /** The part of the next transaction that has been written. The LSN of a row does not identify it. */
       partial: z.object({ commitLsn: lsn, changes: z.number() }).optional(),
+      /** The last transaction that has been written, even in part. Without `micros`, only a bound for it is known. */
+      last: z.object({ commitLsn: lsn, micros: z.number().optional() }).optional(),
     })
     .optional(),
   /** Every topic that has had a table. If the fingerprint of the table differs, it requires a new snapshot. */

@@ -7,6 +7,8 @@ import type { JobOptions } from '../client/queue/add-types.ts';
 import { bytes, type Serializer, type TextOrBytes } from '../client/serde.ts';
 import type { Logger, Meter } from '../platform/ports.ts';
 import { nodeClock } from '../platform/time/clock.ts';
+import { atMost } from '../platform/time/retry.ts';
+import { nodeTimers } from '../platform/time/timers.ts';
 import { shortened } from '../sinks/dead-letters.ts';
 import { ValueError } from '../values/errors.ts';
 import { SourceError } from './errors.ts';
@@ -34,6 +36,7 @@ const FRAMING_BYTES = 100;
 const DEAD_LETTER_HEADER_BYTES = 4_096;
 const UNACKNOWLEDGED_BYTES_MAX = 2 * 2 ** 20;
 const UNACKNOWLEDGED_JOBS_MAX = 1_000;
+const SLOW_FLUSH_MS = 3_000;
 /** A timeout loses nothing, because the next instance completes or aborts the transaction. */
 const CLOSE = { timeoutMs: 3_000 };
 
@@ -49,6 +52,7 @@ export class Writer {
   readonly #limits = new Map<string, { readonly bytesMax: number; readonly isCompacted: boolean }>();
   /** The number of records in the open transaction, by topic. */
   readonly #counts = new Map<string, number>();
+  #topicIds: ReadonlyMap<string, string> = new Map();
   #jobs: Promise<unknown>[] = [];
   #jobBytes = 0;
   #firstWriteMs = 0;
@@ -120,16 +124,33 @@ export class Writer {
       rows: { ...compacted, 'key.index.enable': true },
       debezium: { ...compacted, 'min.compaction.lag.ms': HISTORY_MS, 'delete.retention.ms': HISTORY_MS },
     };
-    for (const { topic, format } of tables) await this.#create(topic, partitions, configs[format]);
+    for (const { topic, format } of tables) {
+      const policy = await this.#create(topic, partitions, configs[format]);
+      if (format === 'rows' && policy.includes('delete'))
+        this.#context.logger.warn(
+          { topic },
+          'Rows that do not change will expire from this topic. Set cleanup.policy=compact on it',
+        );
+    }
     for (const topic of outbox?.topics ?? []) await this.#create(topic, partitions, {});
     await this.#create(deadLetterTopic, 1, { ...roomy, 'retention.ms': -1 });
+    const described = await this.#context.client.admin().describeTopics([...this.#limits.keys()]);
+    this.#topicIds = new Map(described.map(({ name, topicId }) => [name, topicId]));
   }
 
+  /** @throws Error if a topic was deleted. The next session creates it, and takes a snapshot. */
+  async verifyTopics(): Promise<void> {
+    const described = await this.#context.client.admin().describeTopics([...this.#topicIds.keys()]);
+    for (const { name, topicId } of described)
+      if (topicId !== this.#topicIds.get(name)) throw new Error(`the topic ${name} was recreated`);
+  }
+
+  /** Returns the topic's `cleanup.policy`. */
   async #create(
     name: string,
     partitions: number | undefined,
     configs: Record<string, string | number | boolean>,
-  ): Promise<void> {
+  ): Promise<string> {
     const admin = this.#context.client.admin();
     const described = await admin
       .createTopic({ name, configs, ifNotExists: true, ...(partitions && { partitions }) })
@@ -145,10 +166,12 @@ export class Writer {
           : cause;
       });
     const actual = new Map(described.map((each) => [each.name, each.value]));
+    const policy = actual.get('cleanup.policy') ?? '';
     this.#limits.set(name, {
       bytesMax: Number(actual.get('max.message.bytes')),
-      isCompacted: actual.get('cleanup.policy')?.includes('compact') ?? false,
+      isCompacted: policy.includes('compact'),
     });
+    return policy;
   }
 
   /** @throws ValueError if the topic would reject the record, which would abort the whole transaction */
@@ -202,7 +225,16 @@ export class Writer {
   }
 
   async flush(): Promise<void> {
-    await Promise.all([...this.#jobs.splice(0), this.#producer.flush()]);
+    let isFlushed = false;
+    const flushed = Promise.all([...this.#jobs.splice(0), this.#producer.flush()]).then(() => {
+      isFlushed = true;
+    });
+    // The producer would wait for a deleted topic until its delivery timeout, and hold up all other topics.
+    for (;;) {
+      await atMost(nodeTimers, SLOW_FLUSH_MS, flushed);
+      if (isFlushed) break;
+      if (this.#topicIds.size > 0) await Promise.race([flushed, this.verifyTopics()]);
+    }
     this.#jobBytes = 0;
     if (this.#failure) throw this.#failure;
   }

@@ -1,7 +1,7 @@
 /** A temporary PostgreSQL server on a free local port, without a password. */
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
+import { appendFileSync, chownSync, existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -82,10 +82,22 @@ export class Postgres {
   }
 
   /** Restarts the server after a crash, or with SIGINT after a fast shutdown. */
-  async restart(signal: 'SIGQUIT' | 'SIGINT' = 'SIGQUIT'): Promise<void> {
+  async restart(signal: 'SIGQUIT' | 'SIGINT' = 'SIGQUIT', whileStopped?: () => void): Promise<void> {
     await this.#end(signal);
+    whileStopped?.();
     this.#server = this.#spawn();
     await this.#untilReady();
+  }
+
+  /** Copies the data directory, as a disk snapshot does. Returns a function that puts the copy back. */
+  async diskSnapshot(): Promise<() => Promise<void>> {
+    const copy = `${this.#dir}.copy`;
+    await this.restart('SIGINT', () => execFileSync('cp', ['-a', this.#dir, copy]));
+    return () =>
+      this.restart('SIGINT', () => {
+        rmSync(this.#dir, { recursive: true });
+        renameSync(copy, this.#dir);
+      });
   }
 
   /** Stops the server without waiting for clients, and removes its data. */

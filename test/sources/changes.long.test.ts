@@ -1,6 +1,7 @@
 /** What each kind of change becomes in the topic. */
 import { describe, expect, test } from 'vitest';
 import { json } from '../../src/client/node.ts';
+import { source } from '../../src/sources/index.ts';
 import { hasPostgres } from '../counterparts/postgres.ts';
 import { failure, holdCommits, LARGE, PLAIN, readTopic, useServers } from './support.ts';
 
@@ -9,7 +10,8 @@ const TEXTS = 'CREATE TABLE t (id int PRIMARY KEY, n int, body text);';
 const rows = (count: number) => `INSERT INTO t SELECT i, 0 FROM generate_series(1, ${count}) i;`;
 
 describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => {
-  const { fixture } = useServers();
+  const servers = useServers();
+  const { fixture } = servers;
 
   test('a snapshot is followed by inserts, updates, key changes and deletes', async () => {
     const f = await fixture(PLAIN + rows(1));
@@ -314,6 +316,80 @@ describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => 
     await f.sql('INSERT INTO t VALUES (4, 4); TRUNCATE low');
     await f.start({ tables: [{ table: 't', snapshotVersion: 2 }] });
     await f.expectMirror();
+  });
+
+  test('a repeated snapshot after adding partitions deletes only the rows that are gone', async () => {
+    const f = await fixture(PLAIN + rows(20), { partitions: 2 });
+    const topic = `${f.name}.public.t`;
+    await f.follow();
+    await f.stop();
+    await f.client.admin().createPartitions(topic, 5);
+    await f.sql(`ALTER PUBLICATION ${f.slot} DROP TABLE t; DELETE FROM t WHERE id > 15`);
+    // The metadata of a new client has all partitions.
+    await using client = servers.cluster.client();
+    await source(client, f.config);
+    await f.caughtUp();
+    const deleted = (await readTopic(client, topic)).filter(({ value }) => value === null);
+    expect(deleted.map(({ key }) => key).sort()).toEqual(['16', '17', '18', '19', '20']);
+  });
+
+  test('a running source follows a replaced or renamed attribute of a composite type', async () => {
+    const f = await fixture(
+      `CREATE TYPE pair AS (a int, b int); CREATE TABLE t (id int PRIMARY KEY, p pair); ${FULL}`,
+    );
+    await f.follow();
+    await f.sql('INSERT INTO t VALUES (1)');
+    await f.caughtUp();
+    for (const change of ['DROP ATTRIBUTE b, ADD ATTRIBUTE c int', 'RENAME ATTRIBUTE a TO d']) {
+      await f.sql(`ALTER TYPE pair ${change}; UPDATE t SET p = ROW(1, 2)`);
+      await f.expectMirror();
+    }
+    await f.logged('change snapshotVersion');
+  });
+
+  test('a locked partition postpones the snapshot, but not the changes of other tables', async () => {
+    const f = await fixture(`${PARTITIONED} CREATE TABLE u (id int PRIMARY KEY)`, { tables: ['t', 'u'] });
+    await f.sql(
+      'CREATE TABLE high PARTITION OF t DEFAULT; ALTER TABLE high REPLICA IDENTITY FULL; INSERT INTO t SELECT generate_series(10, 150)',
+    );
+    const locker = await f.connect();
+    await f.start({ snapshotRowsMax: 1 });
+    await expect
+      .poll(async () => (await f.state()).tables[0]?.snapshot?.rows, { interval: 1 })
+      .toBeGreaterThan(0);
+    await locker.query('BEGIN; LOCK high');
+    await f.logged('waiting for a lock');
+    await f.sql('INSERT INTO u VALUES (1)');
+    await expect.poll(() => readTopic(f.client, `${f.name}.public.u`)).toHaveLength(1);
+    await locker.query('COMMIT');
+    await f.expectMirror();
+  });
+
+  test('a snapshot starts over if its key is retyped', async () => {
+    const f = await fixture(PLAIN + rows(300));
+    await f.start({ snapshotRowsMax: 10 });
+    const db = await f.connect();
+    await expect
+      .poll(async () => (await f.state()).tables[0]?.snapshot?.rows, { interval: 1 })
+      .toBeGreaterThan(0);
+    await db.query('ALTER TABLE t ALTER id TYPE text');
+    await f.expectMirror();
+  });
+
+  test('a topic that is deleted while the source runs gets a new snapshot, and holds up no other', async () => {
+    const f = await fixture(`${PLAIN}${rows(2)} CREATE TABLE u (id int PRIMARY KEY)`, { tables: ['t', 'u'] });
+    await f.follow();
+    await f.client.admin().deleteTopics([`${f.name}.public.t`]);
+    await f.sql('INSERT INTO t VALUES (3); INSERT INTO u VALUES (1)');
+    await f.expectMirror('u');
+    await f.expectMirror();
+  }, 45_000);
+
+  test('the rows format warns about a topic whose records expire', async () => {
+    const f = await fixture(PLAIN);
+    await f.client.admin().createTopic({ name: `${f.name}.public.t` });
+    await f.start();
+    expect(f.log.join()).toContain('cleanup.policy=compact');
   });
 
   test('a new topic keeps every live key, and a TRUNCATE warns if retention has removed some', async () => {

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { openTelemetry } from '../../src/otel/index.ts';
 import { outbox } from '../../src/outbox/index.ts';
 import { hasPostgres } from '../counterparts/postgres.ts';
-import { holdCommits, PLAIN, readTopic, useServers } from './support.ts';
+import { failure, holdCommits, PLAIN, readTopic, useServers } from './support.ts';
 
 describe.skipIf(!hasPostgres)('the outbox (needs PostgreSQL)', () => {
   const servers = useServers();
@@ -116,6 +116,20 @@ describe.skipIf(!hasPostgres)('the outbox (needs PostgreSQL)', () => {
     expect(await readTopic(f.client, topic)).toEqual([]);
     await release();
     await sent;
+    expect(await f.records('events')).toHaveLength(1);
+  });
+
+  test('a source stops instead of waiting for a commit that waits for the source', async () => {
+    const f = await servers.fixture(PLAIN, { tables: [] });
+    const topic = `${f.name}.events`;
+    const { done } = await f.start({ outbox: { topics: [topic] } });
+    const db = await f.connect();
+    const release = await holdCommits(f, "'*'");
+    const sent = outbox(db).send({ topic, value: 1 });
+    await expect(done).rejects.toMatchObject(failure('DATABASE_NOT_READY', 'Name your standbys'));
+    await release();
+    await sent;
+    await f.start();
     expect(await f.records('events')).toHaveLength(1);
   });
 

@@ -148,6 +148,75 @@ describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () 
     );
   });
 
+  test.each([
+    ['lacks a delivered change', 'INSERT INTO t VALUES (2)', ''],
+    ['has a new change before the stored position', '', 'INSERT INTO t VALUES (3);'],
+  ])('a restored disk snapshot that %s stops the source', async (_, undone, added) => {
+    const f = await fixture(`${PLAIN} INSERT INTO t VALUES (1)`);
+    const filler = (rows: number) => `CREATE TABLE other AS SELECT generate_series(1, ${rows})`;
+    await f.follow();
+    await f.stop();
+    const restore = await f.postgres.diskSnapshot();
+    await f.start();
+    await f.sql(`${filler(1000)}; ${undone}`);
+    await f.caughtUp();
+    await f.stop();
+    await restore();
+    await f.sql(added + filler(20_000));
+    // The first failure must not confirm the position, or the second start would find nothing wrong.
+    for (const _ of [1, 2])
+      await expect(f.start().then(() => f.caughtUp())).rejects.toMatchObject(
+        failure('POSITION_LOST', 'restored'),
+      );
+    await resyncSource(f.client, f.config);
+    await f.start();
+    await f.expectMirror();
+  });
+
+  test('a slot that falls back in a crash repeats nothing, and advances again', async () => {
+    const f = await fixture(PLAIN);
+    await f.follow();
+    await f.sql('INSERT INTO t VALUES (1); INSERT INTO t VALUES (2)');
+    await f.caughtUp();
+    await f.stop();
+    const { position } = await f.state();
+    await f.postgres.restart();
+    await f.start();
+    const confirmed = `SELECT confirmed_flush_lsn >= '${position?.lsn}' FROM pg_replication_slots WHERE slot_name = '${f.slot}'`;
+    await expect.poll(() => f.sql(confirmed)).toEqual(['t']);
+    expect((await f.records()).map(({ key }) => key)).toEqual(range(2));
+  });
+
+  test('the check explains a join table, a quoted name and a password that is not encoded', async () => {
+    const f = await fixture(
+      'CREATE TABLE "T" (a int NOT NULL, b int NOT NULL); CREATE UNIQUE INDEX "T_ab" ON "T" (a, b)',
+    );
+    const errorOf = (changes: object) => checkSource({ ...f.config, ...changes }).catch(String);
+    expect(await errorOf({ tables: ['T'] })).toContain('REPLICA IDENTITY USING INDEX "T_ab";');
+    expect(await errorOf({ tables: ['"T"'] })).toContain('without quotes');
+    for (const password of ['p@localhost/x', '1/x==', '1#x', '1?x'])
+      expect(await errorOf({ url: f.url.replace('postgres@', `localhost:${password}@`) })).toContain(
+        'percent-encode',
+      );
+  });
+
+  test('invalid text in a SQL_ASCII database is announced, and its remedy works', async () => {
+    const f = await fixture('');
+    await f.postgres.sql(
+      `DROP DATABASE ${f.name}; CREATE DATABASE ${f.name} ENCODING SQL_ASCII TEMPLATE template0`,
+    );
+    await f.sql('CREATE TABLE t (id text PRIMARY KEY)');
+    const { done } = await f.follow();
+    await f.logged('SQL_ASCII');
+    await f.sql("INSERT INTO t VALUES (E'caf\\351')");
+    await expect(done).rejects.toMatchObject({ advice: expect.stringContaining('--remove') });
+    await f.sql("UPDATE t SET id = 'cafe'");
+    await removeSource(f.config);
+    await resyncSource(f.client, f.config);
+    await f.start();
+    await f.expectMirror();
+  });
+
   test('the check publishes nothing, and its SQL fixes every problem', async () => {
     const f =
       await fixture(`CREATE ROLE cdc LOGIN; CREATE SCHEMA "A b"; CREATE TABLE "A b"."order" (id int PRIMARY KEY, body text);
@@ -201,6 +270,20 @@ describe.skipIf(!hasPostgres)('the position of a source (needs PostgreSQL)', () 
     expect(
       await f.sql('SELECT slot_name FROM pg_replication_slots UNION SELECT pubname FROM pg_publication'),
     ).toEqual([]);
+  });
+
+  test('a slot that is still being created is reported with the SQL that cancels it', async () => {
+    const f = await fixture(PLAIN);
+    await (await f.connect()).query('BEGIN; SELECT pg_current_xact_id()');
+    const starting = f.start();
+    await expect
+      .poll(() => f.sql(`SELECT 1 FROM pg_replication_slots WHERE slot_name = '${f.slot}'`))
+      .toEqual(['1']);
+    await f.client.close();
+    await starting;
+    const { advice } = await removeSource(f.config).catch((error) => error);
+    await f.sql(advice.match(/SELECT.*/)[0]);
+    await removeSource(f.config);
   });
 
   test('missing ACLs stop the source, and the documented ones suffice', async () => {

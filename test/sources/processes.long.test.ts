@@ -12,6 +12,7 @@ import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { Odradek } from '../../src/client/node.ts';
 import { outbox } from '../../src/outbox/index.ts';
 import { sink } from '../../src/sinks/index.ts';
+import { startCluster } from '../../src/testing/index.ts';
 import { run } from '../compat/support.ts';
 import { hasPostgres } from '../counterparts/postgres.ts';
 import { SinkProcess } from '../sinks/sink-process.ts';
@@ -21,8 +22,8 @@ import { type Fixture, PLAIN, readTopic, useServers } from './support.ts';
 describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () => {
   const servers = useServers(3);
 
-  async function launch(f: Fixture, awaited: string): Promise<SinkProcess> {
-    const process = new SinkProcess('postgres', String(servers.cluster.bootstrap), f.config, {}, 'source');
+  async function launch(f: Fixture, awaited: string, cluster = servers.cluster): Promise<SinkProcess> {
+    const process = new SinkProcess('postgres', String(cluster.bootstrap), f.config, {}, 'source');
     onTestFinished(() => process.remove());
     await expect.poll(() => process.log).toContain(awaited);
     return process;
@@ -151,6 +152,17 @@ describe.skipIf(!hasPostgres)('odradek source postgres (needs PostgreSQL)', () =
       Array.from({ length: 10_001 }, (_, i) => i + 1),
     );
   });
+
+  test('SIGTERM stops a source while the cluster is down', async () => {
+    const cluster = await startCluster();
+    onTestFinished(() => cluster.stop());
+    const f = await servers.fixture(PLAIN);
+    const source = await launch(f, 'Snapshot complete', cluster);
+    await cluster.node(1).kill();
+    const [end] = await f.sql('INSERT INTO t VALUES (1); SELECT pg_current_wal_lsn()');
+    await expect.poll(() => f.sql(`SELECT sent_lsn >= '${end}' FROM pg_stat_replication`)).toEqual(['t']);
+    expect(await source.end('SIGTERM')).toBe(0);
+  }, 25_000);
 
   test('--check prints SQL, odradek dev runs the source and starts over, and --remove needs no cluster', async () => {
     const f = await servers.fixture('CREATE TABLE t (id int PRIMARY KEY, body text)', {

@@ -72,10 +72,10 @@ describe.skipIf(!hasPostgres)('a table through a source and a sink (needs Postgr
     expect(await f.sql('SELECT id FROM copy')).toEqual(['1']);
   });
 
-  test('arrays of JSON and boxes, and offsets with seconds, are exact', async () => {
+  test('arrays of JSON and boxes, offsets with seconds and long numbers are exact', async () => {
     const f = await fixture(
-      `CREATE TABLE t (id int PRIMARY KEY, j jsonb[], b box[], z timetz); ${FULL} CREATE TABLE copy (LIKE t INCLUDING ALL);
-      INSERT INTO t VALUES (1, '{{1,"[2]"},{3,NULL}}', '{{(1,1),(0,0);(2,2),(0,0)};{(3,3),(0,0);NULL}}', '12:00+05:30:15')`,
+      `CREATE TABLE t (id int PRIMARY KEY, j jsonb[], b box[], z timetz, n numeric); ${FULL} CREATE TABLE copy (LIKE t INCLUDING ALL);
+      INSERT INTO t VALUES (1, '{{1,"[2]"},{3,NULL}}', '{{(1,1),(0,0);(2,2),(0,0)};{(3,3),(0,0);NULL}}', '12:00+05:30:15', repeat('12', 6400)::numeric)`,
       { format: 'debezium' },
     );
     await f.follow();

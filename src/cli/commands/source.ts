@@ -17,6 +17,7 @@ interface SourceOptions extends Common, Readonly<Record<'check' | 'resync' | 're
   readonly config: string;
 }
 
+const CLOSE_TIMEOUT_MS = 1_000;
 const CONFIG_ADVICE = 'docs/reference/sources.md lists every key.';
 
 /** Defines the command `odradek source KIND --config FILE`. */
@@ -100,7 +101,8 @@ export async function runSource(
       const running = await source(client, config, { logger });
       interruption().addEventListener('abort', () => void running.stop().catch(() => {}));
       onStarted?.();
-      await running.done;
+      // The source has already aborted what it could, so an unreachable cluster must not delay the exit.
+      await running.done.finally(() => client.close({ timeoutMs: CLOSE_TIMEOUT_MS }));
     },
     { logger },
   );

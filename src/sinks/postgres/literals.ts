@@ -149,6 +149,8 @@ const numericLiteral: Converter = (value, { kind, modifier }, isDebezium) => {
   // string without a decimal point must be base64.
   if (isDebezium && hasScale && scale > 0 && typeof value === 'string' && /^(\w{4})+$/.test(value))
     return DEBEZIUM_DECIMAL;
+  // PostgreSQL stores more digits than `Decimal` parses.
+  if (!hasScale && typeof value === 'string' && /^-?[1-9]\d*(\.\d+)?$|^-?0\.\d+$/.test(value)) return value;
   const text = isNumeric(value) ? String(value) : numberLiteral(value, { kind: 'decimal' }, isDebezium);
   if (text instanceof Mismatch || !hasScale) return text;
   const scaled = decimalOf(new NumberLiteral(text))?.withScale(scale);

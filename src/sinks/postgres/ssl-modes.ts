@@ -18,12 +18,18 @@ const ATTEMPTS: ReadonlyMap<string, readonly boolean[]> = new Map([
   ['verify-full', [true]],
 ]);
 
+/** Matches a URL with a password, and with an `@` after the end of its host that is not in a parameter's value. */
+const SPLIT_PASSWORD = /^postgres(?:ql)?:\/\/[^/?#@]*:[^/?#]*(?:[/?#][^=]*|[/#][^?]*)@[^@]*[:/]/;
+
 /**
  * Returns the connection configs (TLS, plaintext or both) that the URL allows, in the order in which to try
  * them.
  * @throws SinkError `INVALID_CONFIG`
  */
 export function connectionsFor(url: string, env: NodeJS.ProcessEnv): PoolConfig[] {
+  // The driver would take a part of such a password for the host, and print it in its error.
+  if (SPLIT_PASSWORD.test(url))
+    throw invalid('percent-encode the characters @ / ? # % in the user name, password and database name');
   const [address = '', ...query] = url.split('?');
   const parameters = new URLSearchParams(query.join('?'));
   const take = (name: string): string | undefined => {

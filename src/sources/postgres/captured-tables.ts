@@ -4,7 +4,7 @@ import type { State, TableState } from '../state.ts';
 import type { SourceContext } from '../writer.ts';
 import { readServer, readTable, readTypes, type Table } from './catalog.ts';
 import type { Connection } from './connection.ts';
-import type { Column, Relation, TypeName } from './pgoutput.ts';
+import type { Column, Relation, StreamMessage, TypeName } from './pgoutput.ts';
 import { fingerprintOf, identityProblems, keyOf, missingExclusions, tableProblems } from './preflight.ts';
 import { layoutOf, TableEncoder } from './table-encoder.ts';
 import type { DataType } from './values.ts';
@@ -63,6 +63,27 @@ export class CapturedTables {
       'The columns of a table changed. To rewrite the records of its existing rows, change snapshotVersion',
     );
     return table;
+  }
+
+  /**
+   * Reloads the composite types of the tables in these messages. A type with another number of attributes is left
+   * until a value does not fit, because the messages may precede the change.
+   */
+  async refreshComposites(messages: readonly StreamMessage[]): Promise<void> {
+    for (const [oid, { table, columns, composites }] of this.#encoders) {
+      if (composites.size === 0 || !messages.some((each) => each.tag === 'row' && each.oid === oid)) continue;
+      const types = await readTypes(this.#database, columns);
+      const hasChanged = [...composites].some(([type, { attributes }]) => {
+        const current = types.get(type)?.attributes ?? [];
+        return current.length === attributes.length && layoutOf(current) !== layoutOf(attributes);
+      });
+      if (!hasChanged) continue;
+      await this.load(oid, table, columns);
+      this.#context.logger.warn(
+        { table: table.name },
+        'A composite type changed, and pending changes get its new attribute names. To rewrite the records of existing rows, change snapshotVersion',
+      );
+    }
   }
 
   async load(oid: number, table: Table, columns: readonly Column[]): Promise<TableEncoder> {
@@ -148,9 +169,16 @@ export class CapturedTables {
 
   /** The stream does not report that a table was dropped or is no longer published. */
   async verifyAll(): Promise<void> {
-    const { publication } = await readServer(this.#database, this.#context.settings);
-    if (!publication?.hasOptions) throw new Error('the publication was dropped or altered');
+    await this.verifyServer();
     for (const table of this.all) await this.verify(table);
+  }
+
+  /** @throws Error if the server requires a new session, whose check names the remedy */
+  async verifyServer(): Promise<void> {
+    const { publication, synchronousStandbys } = await readServer(this.#database, this.#context.settings);
+    if (!publication?.hasOptions) throw new Error('the publication was dropped or altered');
+    if (synchronousStandbys.includes('*'))
+      throw new Error('the source may have become a synchronous standby');
   }
 
   #warnOnce(message: string): void {

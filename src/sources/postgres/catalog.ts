@@ -81,6 +81,8 @@ export interface Table {
   readonly primaryKey: readonly string[];
   /** Changes if a column of the primary key is retyped, even to its own type, but not in a REINDEX or VACUUM FULL. */
   readonly keyConstraint: string | null;
+  /** An index that could serve as the replica identity. Its name is quoted for SQL. */
+  readonly uniqueIndex: { readonly name: string; readonly columns: readonly string[] } | null;
   /** The table and its leaf partitions, which do not inherit its replica identity. */
   readonly parts: readonly {
     readonly name: string;
@@ -119,6 +121,10 @@ export async function readTable(
       (SELECT min(k.oid::text) FROM pg_constraint k JOIN pg_index ON indexrelid = conindid
         WHERE conrelid = c.oid AND contype IN ('p', 'u')
           AND CASE relreplident WHEN 'i' THEN indisreplident ELSE indisprimary END) AS "keyConstraint",
+      (SELECT json_build_object('name', quote_ident(i.relname), 'columns', array_agg(attname))
+        FROM pg_index JOIN pg_class i ON i.oid = indexrelid JOIN pg_attribute ON attrelid = c.oid AND attnum = ANY(indkey)
+        WHERE indrelid = c.oid AND indisunique AND indimmediate AND indisvalid AND indpred IS NULL AND indexprs IS NULL
+        GROUP BY i.relname HAVING bool_and(attnotnull) ORDER BY i.relname LIMIT 1) AS "uniqueIndex",
       ARRAY(WITH RECURSIVE tree(id) AS (SELECT c.oid
           UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = id WHERE c.relkind = 'p')
         SELECT json_build_object('name', format('%s.%I', p.relnamespace::regnamespace, p.relname),

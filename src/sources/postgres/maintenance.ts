@@ -35,6 +35,7 @@ export function remove(settings: Settings): Promise<void> {
       throw new SourceError(
         'DATABASE_NOT_READY',
         `the slot is removed, but only the owner of the publication can run: ${drop};`,
+        { advice: 'Run that statement as the owner. The source no longer retains WAL.' },
       );
     await database.rows(drop);
   });
@@ -61,7 +62,7 @@ export function resync(context: SourceContext): Promise<void> {
       );
       const position =
         isUsable && state?.position && (await isIntact(database, slot, state.position))
-          ? state.position
+          ? { ...state.position, last: undefined }
           : undefined;
       await writer.commit({
         version: 1,
@@ -101,11 +102,24 @@ const dropSlot = (database: Connection, { slot }: Settings): Promise<unknown> =>
 function exclusively(settings: Settings, work: (database: Connection) => Promise<void>): Promise<void> {
   return withDatabase(settings, async (database) => {
     for (let attempt = 1; !(await tryLock(database, settings)); attempt++) {
-      if (attempt === LOCK_ATTEMPTS)
-        throw new SourceError('SOURCE_RUNNING', `the source ${settings.name} is running`);
+      if (attempt === LOCK_ATTEMPTS) throw await running(database, settings);
       await sleep(nodeTimers, LOCK_RETRY_MS);
     }
     await work(database);
     await database.rows('SELECT pg_advisory_unlock_all()');
   });
+}
+
+/** PostgreSQL goes on creating a slot, and keeps the lock, even if the instance has exited. */
+async function running(database: Connection, settings: Settings): Promise<SourceError> {
+  const { name, slot } = settings;
+  if ((await readSlot(database, settings))?.confirmed !== null)
+    return new SourceError('SOURCE_RUNNING', `the source ${name} is running`);
+  return new SourceError(
+    'SOURCE_RUNNING',
+    `PostgreSQL is still creating the slot ${slot}, which waits for open write transactions`,
+    {
+      advice: `Stop all instances of the source. Then wait, or run: SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = '${slot}';`,
+    },
+  );
 }

@@ -25,6 +25,7 @@ import {
   type RowChange,
   type StreamMessage,
 } from './pgoutput.ts';
+import { Replay } from './replay.ts';
 import type { ReplicationStream } from './replication.ts';
 import { type Chunk, Snapshots } from './snapshot.ts';
 import { deleteHeadersOf, type RowEvent, type TableEncoder } from './table-encoder.ts';
@@ -41,6 +42,8 @@ const SLOW_COMMIT_ATTEMPTS = 12;
 export interface Session {
   readonly database: Connection;
   readonly stream: ReplicationStream;
+  /** The position of the slot, at which the stream starts. It may precede the stored position. */
+  readonly from: bigint;
   readonly writer: Writer;
   readonly tables: readonly Table[];
   readonly state: State & { readonly position: Position };
@@ -54,9 +57,12 @@ export class Pipeline {
   readonly #outbox: OutboxRelay;
   readonly #tables: CapturedTables;
   readonly #snapshots: Snapshots;
+  readonly #replay: Replay;
   /** The position up to which the stream has been handed to the writer. */
   #lsn: bigint;
   #transaction: Begin | undefined;
+  /** The last transaction of which this session has written anything. */
+  #last: Begin | undefined;
   /** The changes of the current transaction that have been processed, and those that have been committed. */
   #changes = 0;
   #committedChanges = 0;
@@ -74,6 +80,7 @@ export class Pipeline {
     this.#tables = new CapturedTables(context, session.database, session.tables, session.state);
     this.#snapshots = new Snapshots(context, session.database, this.#tables, session.state);
     this.#lsn = lsnOf(session.state.position.lsn);
+    this.#replay = new Replay(session.state.position, session.from, (lsn) => session.stream.confirm(lsn));
   }
 
   async run(): Promise<never> {
@@ -81,7 +88,9 @@ export class Pipeline {
     for (;;) {
       if (this.#transaction) await this.#relieve();
       else if (stream.isDrained || this.#writer.isEmpty) await this.#betweenTransactions();
-      for (const message of await stream.take(TICK_MS)) {
+      const messages = await stream.take(TICK_MS);
+      await this.#tables.refreshComposites(messages);
+      for (const message of messages) {
         const pending = this.#handle(message);
         if (pending) await pending;
       }
@@ -96,12 +105,16 @@ export class Pipeline {
         this.#changes = 0;
         this.#committedChanges =
           partial && lsnOf(partial.commitLsn) === message.commitLsn ? partial.changes : 0;
+        if (this.#replay.onBegin(message)) this.#committedChanges = Number.POSITIVE_INFINITY;
         return undefined;
       }
       case 'commit': {
         const transaction = this.#current();
         this.#transaction = undefined;
+        this.#replay.onProgress(message.endLsn);
+        if (message.endLsn <= this.#lsn) return undefined;
         this.#lsn = message.endLsn;
+        this.#last = transaction;
         if (this.#chunk) return this.#writeChunk(this.#chunk, transaction);
         return this.#writer.ageMs > BATCH_MS || this.#outbox.isIsolating
           ? this.#betweenTransactions()
@@ -109,6 +122,7 @@ export class Pipeline {
       }
       case 'keepalive':
         if (this.#transaction) return undefined;
+        this.#replay.onProgress(message.lsn);
         if (message.lsn > this.#lsn) this.#lsn = message.lsn;
         // A server that shuts down waits until its last position is confirmed.
         return message.wantsReply ? this.#commit() : undefined;
@@ -136,6 +150,7 @@ export class Pipeline {
       await this.#commit();
     if (nowMs > this.#verifiedAtMs + VERIFY_MS) {
       await this.#tables.verifyAll();
+      await this.#writer.verifyTopics();
       this.#verifiedAtMs = nodeClock.monotonicMs();
       // Transaction ids wrap around, so an old result must not be used.
       this.#visible = undefined;
@@ -185,10 +200,11 @@ export class Pipeline {
   }
 
   async #onRejectedChange(encoder: TableEncoder, change: RowChange, first: ValueError): Promise<void> {
-    const { table, columns, hasComposites } = encoder;
-    const error = hasComposites
-      ? this.#write(await this.#tables.load(change.oid, table, columns), change, this.#current())
-      : first;
+    const { table, columns, composites } = encoder;
+    const error =
+      composites.size > 0
+        ? this.#write(await this.#tables.load(change.oid, table, columns), change, this.#current())
+        : first;
     if (!error) return;
     if (this.#snapshots.replacesAll(table)) {
       this.#snapshots.invalidate(table);
@@ -235,6 +251,8 @@ export class Pipeline {
           { xid },
           'An outbox message is waiting for its commit to reach a synchronous standby',
         );
+      // The commit may be waiting for this source.
+      if (attempt >= SLOW_COMMIT_ATTEMPTS) await this.#tables.verifyServer();
       await this.#relieve();
       this.#visible = await readVisibility(this.#session.database);
     }
@@ -332,12 +350,14 @@ export class Pipeline {
     if (this.#transaction && this.#changes > this.#committedChanges) {
       position.partial = { commitLsn: lsnText(this.#transaction.commitLsn), changes: this.#changes };
       this.#committedChanges = this.#changes;
+      this.#last = this.#transaction;
       meter.counter(SOURCE_METRICS.splits, settings.name).add();
       logger.warn({ ...position.partial, reason }, 'Committing a part of a database transaction');
     }
+    if (this.#last) position.last = { commitLsn: lsnText(this.#last.commitLsn), micros: this.#last.micros };
     await this.#writer.commit(state);
     this.#outbox.onCommit();
     this.#committedAtMs = nodeClock.monotonicMs();
-    stream.confirm(this.#lsn);
+    if (this.#replay.isVerified) stream.confirm(this.#lsn);
   }
 }

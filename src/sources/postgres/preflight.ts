@@ -42,7 +42,7 @@ export async function preflight(
     if (table) tables.push(table);
     else
       problems.push(
-        `The table ${each.schema}.${each.table} does not exist. Create it, or correct tables in the config.`,
+        `The table ${each.schema}.${each.table} does not exist. Create it, or correct tables in the config, where names are case-sensitive and without quotes.`,
       );
   }
   const warnings = [...warningsOf(server, tables, settings)];
@@ -172,10 +172,22 @@ export function* tableProblems(table: Table): Generator<string> {
   for (const part of parts)
     if (!part.isLogged) yield problem(`${part.name} is unlogged`, `ALTER TABLE ${part.name} SET LOGGED`);
   if (primaryKey.length === 0) {
+    const index = table.uniqueIndex;
+    // REPLICA IDENTITY FULL would replace the index as the identity.
+    const canUseIndex =
+      index &&
+      !table.isPartitioned &&
+      !fullIdentityReason({
+        ...table,
+        primaryKey: index.columns,
+        parts: parts.map((part) => ({ ...part, identity: 'key' })),
+      });
     const column = columns.some((each) => each.name === 'id') ? 'row_id' : 'id';
     yield problem(
       `${name} requires a primary key that is not deferrable. For example`,
-      `ALTER TABLE ${name} ADD COLUMN ${column} bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY`,
+      canUseIndex
+        ? `ALTER TABLE ${name} REPLICA IDENTITY USING INDEX ${index.name}`
+        : `ALTER TABLE ${name} ADD COLUMN ${column} bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY`,
     );
     if (table.membership && parts.some(({ identity }) => identity !== 'full'))
       yield problem(
@@ -263,6 +275,8 @@ function* warningsOf(
 ): Generator<string> {
   if (outbox && encoding !== 'UTF8')
     yield `The database's encoding is ${encoding}, so outbox messages from plain SQL require convert_to(message, 'UTF8').`;
+  if (encoding === 'SQL_ASCII' && tables.length > 0)
+    yield "The database's encoding is SQL_ASCII, which accepts any bytes. A value that is not valid UTF-8 stops the source and requires a resync.";
   if (walKeepSize === '-1')
     yield "A stopped source retains WAL without a limit. Set one that fits the disk: ALTER SYSTEM SET max_slot_wal_keep_size = '20GB'; SELECT pg_reload_conf();";
   for (const { name, columns, settings } of tables)

@@ -70,7 +70,7 @@ export async function verifyHistory(
   const needed = stored.partial ? lsnOf(stored.partial.commitLsn) + 1n : lsnOf(stored.lsn);
   if (end === undefined || lsnOf(end) < needed)
     throw lost(
-      `the database was restored or failed over to a point before the stored position ${stored.lsn}`,
+      `the database was restored or failed over to a point before the stored position ${stored.lsn}, or url leads to a copy of it`,
     );
 }
 

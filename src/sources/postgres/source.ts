@@ -15,7 +15,7 @@ import { type SourceContext, Writer } from '../writer.ts';
 import { hiddenColumns } from './captured-tables.ts';
 import type { Table } from './catalog.ts';
 import { Connection, withDatabase } from './connection.ts';
-import { lsnOf } from './pgoutput.ts';
+import { lsnOf, lsnText } from './pgoutput.ts';
 import { Pipeline, type Session } from './pipeline.ts';
 import { fingerprintOf, keyOf, preflight } from './preflight.ts';
 import { ReplicationStream } from './replication.ts';
@@ -137,15 +137,15 @@ export class PostgresSource {
       await sleep(nodeTimers, STANDBY_POLL_MS, signal);
     }
     await writer.fence();
-    const { tables, state } = await this.#prepare(writer, database, replication);
+    const { tables, state, from } = await this.#prepare(writer, database, replication);
     // A key of an extension type such as citext would otherwise compare as text, and a snapshot would skip rows.
     const path = ['pg_catalog', ...new Set(tables.flatMap(({ operatorSchemas }) => operatorSchemas))];
     for (const connection of [database, replication]) await connection.rows(`SET search_path = ${path}`);
-    const stream = new ReplicationStream(replication, settings, lsnOf(state.position.lsn), signal);
+    const stream = new ReplicationStream(replication, settings, from, signal);
     await stream.started;
     // Until now, another client could still advance the slot.
     verifySlot(await readSlot(database, settings), state.position, settings);
-    return { database, stream, writer, tables, state, signal };
+    return { database, stream, from, writer, tables, state, signal };
   }
 
   /** Brings the topics, the publication, the slot and the state in line with the config. */
@@ -153,7 +153,7 @@ export class PostgresSource {
     writer: Writer,
     database: Connection,
     replication: Connection,
-  ): Promise<Pick<Session, 'tables' | 'state'>> {
+  ): Promise<Pick<Session, 'tables' | 'state' | 'from'>> {
     const { settings, logger } = this.#context;
     const found = await writer.readState();
     const isCaptured = (table: Table): boolean =>
@@ -192,13 +192,14 @@ export class PostgresSource {
       before.statements.length > 0
         ? await preflight(database, settings, isCaptured, this.#hasStarted)
         : before;
+    const last = stored.position?.last ?? { commitLsn: lsnText(lsnOf(lsn) - 1n) };
     const state = {
       ...stored,
-      position: { ...stored.position, ...server, lsn },
+      position: { ...stored.position, ...server, lsn, last },
       tables: await this.#planSnapshots(stored, tables),
     };
     await writer.commit(state);
-    return { tables, state };
+    return { tables, state, from: lsnOf(slot?.confirmed ?? lsn) };
   }
 
   async #planSnapshots(stored: State, tables: readonly Table[]): Promise<State['tables']> {

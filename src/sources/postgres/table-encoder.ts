@@ -55,8 +55,8 @@ export class TableEncoder {
   readonly table: Table;
   readonly columns: readonly Column[];
   readonly layout: string;
-  /** A composite type can change without a Relation message. */
-  readonly hasComposites: boolean;
+  /** The composite types by oid. They can change without a Relation message. */
+  readonly composites: ReadonlyMap<number, DataType>;
   readonly #fields: readonly Field[];
   readonly #primaryKey: readonly number[];
   readonly #keyFields: readonly Field[];
@@ -86,7 +86,7 @@ export class TableEncoder {
     this.table = table;
     this.columns = columns;
     this.layout = layoutOf(columns);
-    this.hasComposites = [...types.values()].some(({ attributes }) => attributes.length > 0);
+    this.composites = new Map([...types].filter(([, { attributes }]) => attributes.length > 0));
     this.#fields = includedColumns(table, layout).map((column) => fieldOf(column.name, format));
     this.#primaryKey = table.primaryKey.map(indexOf);
     this.#keyFields = keyColumnsOf(table).map((column) =>
