@@ -167,6 +167,17 @@ test('closing a producer aborts its transaction, so that consumers are not block
   expect(await committed('closed')).toEqual([]);
 });
 
+test('closing a producer again does not wait for an unreachable cluster again', async () => {
+  await using own = await startCluster({ nodes: 1, topics: ['t'] });
+  const producer = own.client().producer({ transactionalId: 'closer' });
+  await producer.begin();
+  await producer.send({ topic: 't', value: 'open' });
+  await own.leaderOf('t').kill();
+  const closed = producer.close({ timeoutMs: 10 });
+  expect(producer.close()).toBe(closed);
+  await closed;
+});
+
 test('after an unconfirmed commit, only another commit is allowed', async () => {
   const client = cluster.client();
   await client.admin().createTopic({ name: 'patience', partitions: 2 });

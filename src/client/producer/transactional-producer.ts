@@ -61,7 +61,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   /** Resolves once the latest call of `begin`, `commit` or `abort` has ended. */
   #call: Promise<void> = Promise.resolve();
   readonly #participants: TransactionParticipant[] = [];
-  #isClosing = false;
+  #closing: Promise<void> | undefined;
 
   /** @internal Use `client.producer()`. */
   constructor(cluster: Cluster, options: ProducerOptions<K, V>) {
@@ -99,7 +99,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
    * @throws ClientError `INVALID_STATE` if a transaction is in progress, `TRANSACTION_FENCED` or `CLOSED`
    */
   async begin(): Promise<void> {
-    if (this.#isClosing) throw closedError('producer');
+    if (this.#closing) throw closedError('producer');
     this.#core.begin();
     await this.#execute();
   }
@@ -200,7 +200,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     if (this.#participants.length === 0) return;
     const { producerId, producerEpoch } = this.#core.producer;
     const transaction = { transactionalId: this.#transactionalId, producerId, producerEpoch };
-    if (this.#isClosing) throw closedError('producer');
+    if (this.#closing) throw closedError('producer');
     const prepared = this.#participants.map((each) => this.#add(() => each.prepare(transaction)));
     this.#offsets = Promise.allSettled([this.#offsets, ...prepared]).then(() => {});
   }
@@ -209,14 +209,18 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
     for (const each of this.#participants.splice(0)) each.onEnd(error);
   }
 
-  /** Aborts the transaction if one is open, and closes the producer. */
-  override async close(
+  /** Aborts the transaction if one is open, and closes the producer. Repeated calls return the same promise. */
+  override close(
     options: {
       /** The maximum time to wait, in milliseconds. Default `deliveryTimeoutMs`. */
       readonly timeoutMs?: number;
     } = {},
   ): Promise<void> {
-    this.#isClosing = true;
+    this.#closing ??= this.#abortAndClose(options);
+    return this.#closing;
+  }
+
+  async #abortAndClose(options: { readonly timeoutMs?: number }): Promise<void> {
     const { runtime } = this.#cluster;
     const { timeoutMs = this.#limits.deliveryTimeoutMs } = options;
     const ended = this.#call.then(() =>
@@ -237,7 +241,7 @@ export class TransactionalProducer<K = TextOrBytes, V = TextOrBytes> extends Pro
   /** Runs a send or offset commit within the transaction, and fails the transaction if it fails. */
   #add<T>(send: () => Promise<T>, isEmpty = false): Promise<T> {
     try {
-      if (this.#isClosing) throw closedError('producer');
+      if (this.#closing) throw closedError('producer');
       this.#core.add(isEmpty);
     } catch (error) {
       const rejected = Promise.reject(error);
