@@ -64,12 +64,12 @@ test('no parameter shown as [string] is a number', async () => {
   }
 });
 
-test('parameters shown as [number] accept only decimal integers', async () => {
+test('parameters shown as [number] accept only decimal integers, or a fraction as a rate', async () => {
   const parameters = parametersOf('number');
   expect(parameters.length).toBeGreaterThan(50);
   for (const { label, key, parseWith } of parameters) {
     expect((await parseWith('7'))[key], label).toBe(7);
-    for (const value of ['1e1', '0x10', '7.0', ''])
+    for (const value of ['1e1', '0x10', key === 'throttle' ? '7.' : '7.0', ''])
       await expect(parseWith(value), `${label} ${value}`).rejects.toThrow(`not "${value}"`);
   }
 });

@@ -33,7 +33,8 @@ describe('deleting records', () => {
 
   test('waits for an unresponsive follower until it leaves the ISR', async () => {
     const cluster = await withRecords();
-    cluster.cut.add('3>1');
+    // The response to a fetch that is already waiting would tell the follower the new log start.
+    cluster.cut.add('3>1').add('1>3');
     expect(await deleteRecords(cluster, 11, 100)).toEqual(['REQUEST_TIMED_OUT', 0]);
     await cluster.world.settle(cluster.produce(1));
     expect(await deleteRecords(cluster, 11)).toEqual(['NONE', 11]);
