@@ -8,7 +8,7 @@ import { type PromotedTopic, promote as promoteTopics } from '../../mirror/promo
 import type { RemoteCluster } from '../../mirror/remote-cluster.ts';
 import { verify as verifyTopics } from '../../mirror/verify.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
-import { collectMoreOften } from '../../platform/process/v8-flags.ts';
+import { collectLessOften } from '../../platform/process/v8-flags.ts';
 import { printable } from '../../platform/text/printable.ts';
 import type { MirrorsDescription } from '../../protocol/messages/mirror.ts';
 import { ProgressLine } from '../backup/progress-line.ts';
@@ -60,7 +60,7 @@ export async function run(options: RunOptions): Promise<void> {
     throw new UsageError(
       `"${wrong}" is not a topic pattern: use a name in which * matches any text, and repeat the option for several`,
     );
-  collectMoreOften();
+  collectLessOften();
   const logger = createLogger({ level: 'info' });
   let last = { atMs: performance.now(), bytes: 0, intervalMs: PROGRESS_MS / 5 };
   const onProgress = (description: MirrorsDescription, bytes: number) => {

@@ -1,4 +1,4 @@
-/** The V8 flags that nodes and sinks set. docs/internals/tuning.md has the measurements. */
+/** The V8 flags that nodes, mirrors and sinks set. docs/internals/tuning.md has the measurements. */
 
 import { setFlagsFromString } from 'node:v8';
 
