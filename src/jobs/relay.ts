@@ -10,6 +10,7 @@ import { InvariantError } from '../platform/assert.ts';
 import type { Clock, Logger, Meter, Timer, Timers } from '../platform/ports.ts';
 import type { RequestOf } from '../protocol/api.ts';
 import { DEAD_LETTER_HEADER } from '../protocol/dead-letter-headers.ts';
+import { withErrorFitted } from '../protocol/dead-letter-size.ts';
 import { DELAY_HEADER, JOB_ID_HEADER } from '../protocol/delay-headers.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../protocol/errors.ts';
 import { TRACKING_HEADER, textBytes, trackedDelayKey, trackingText } from '../protocol/job-tracking.ts';
@@ -272,6 +273,9 @@ export class Relay {
       put(DEAD_LETTER_HEADER.group, job.queue);
       put(DEAD_LETTER_HEADER.deliveryCount, job.attempts);
       put(DEAD_LETTER_HEADER.message, job.error ?? '');
+      return withErrorFitted({ key, value, headers }, topic.config.maxMessageBytes, [
+        DEAD_LETTER_HEADER.message,
+      ]);
     }
     if (!topic.config.delay) return { key, value, headers };
     put(DELAY_HEADER.until, job.dueAt ?? 0);

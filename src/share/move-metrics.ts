@@ -9,6 +9,12 @@ export const MOVE_METRICS = {
     help: "Records that were moved to their share group's dead-letter topic",
     worry: 'it grows: jobs fail permanently',
   },
+  shortened: {
+    name: 'odradek_share_dead_letters_shortened_total',
+    type: 'counter',
+    labels: ['group', 'topic'],
+    help: "Dead letters whose stack trace or error message was shortened to fit the dead-letter topic's max.message.bytes",
+  },
   delayedRetries: {
     name: 'odradek_share_delayed_retries_total',
     type: 'counter',

@@ -6,6 +6,7 @@
 import type { MetadataImage } from '../metadata/image.ts';
 import { queueOf } from '../metadata/queue-topics.ts';
 import { DEAD_LETTER_HEADER } from '../protocol/dead-letter-headers.ts';
+import { shortenedText, withErrorFitted } from '../protocol/dead-letter-size.ts';
 import { JOB_ID_HEADER, REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../protocol/delay-headers.ts';
 import {
   commandRecord,
@@ -17,6 +18,7 @@ import {
   trackingText,
 } from '../protocol/job-tracking.ts';
 import { JOB_COMMAND } from '../protocol/messages/update-jobs.ts';
+import { sizeAsBatch } from '../protocol/record-batch-builder.ts';
 import { readUtf8 } from '../protocol/utf8.ts';
 import { type OutgoingRecord, whyUndeliverable } from '../scheduler/routing.ts';
 import type { MovableRecord, MoveKind, MoveSource } from './move-source.ts';
@@ -42,9 +44,10 @@ export function withNotices(
   const replies = image.topicByName(`${groupId}.replies`);
   if (error && replyId && replies && queueOf(image, replies) === groupId) {
     const failure = [{ key: REPLY_ERROR_HEADER, value: error }];
-    const reply = { topic: replies.name, partition: 0, key: replyId, value: null, headers: failure };
+    const whole = { topic: replies.name, partition: 0, key: replyId, value: null, headers: failure };
+    const reply = withErrorFitted(whole, replies.config.maxMessageBytes, [REPLY_ERROR_HEADER]);
     // The caller has a timeout, so an outage of the reply topic need not hold up dead letters.
-    if (!whyUndeliverable(image, reply)) records.push(reply);
+    if (reply.headers.length > 0 && !whyUndeliverable(image, reply)) records.push(reply);
   }
   const tracking = trackingOf(headers);
   const id = header(JOB_ID_HEADER);
@@ -58,16 +61,20 @@ export function withNotices(
   } else records[0] = { ...copy, key: textBytes(trackedDelayKey(tracking.token)) };
   const status = image.topicByName(statusTopicOf(tracking.owner));
   if (!status?.config.jobs?.targets.includes(from.name)) return records;
-  const command = commandRecord(`${topicId}:${partition}:${offset}`, {
-    type: kind === 'dead' ? JOB_COMMAND.fail : JOB_COMMAND.moved,
-    id: readUtf8(id),
-    token: tracking.token,
-    topic: from.name,
-    partition,
-    offset,
-    attempt: deliveryCount,
-    text: error ? readUtf8(error) : null,
-    dueAt: Math.ceil(dueMs),
-  });
+  const commandWith = (text: Uint8Array | undefined) =>
+    commandRecord(`${topicId}:${partition}:${offset}`, {
+      type: kind === 'dead' ? JOB_COMMAND.fail : JOB_COMMAND.moved,
+      id: readUtf8(id),
+      token: tracking.token,
+      topic: from.name,
+      partition,
+      offset,
+      attempt: deliveryCount,
+      text: text ? readUtf8(text) : null,
+      dueAt: Math.ceil(dueMs),
+    });
+  let command = commandWith(error);
+  const excess = sizeAsBatch(command) - status.config.maxMessageBytes;
+  if (error && excess > 0) command = commandWith(shortenedText(error, error.length - excess));
   return [...records, { topic: status.name, partition: 0, ...command }];
 }

@@ -9,7 +9,10 @@ import { asError } from '../platform/as-error.ts';
 import { InvariantError } from '../platform/assert.ts';
 import type { Platform, Timer } from '../platform/ports.ts';
 import { TokenBucket } from '../platform/time/token-bucket.ts';
+import { DEAD_LETTER_HEADER } from '../protocol/dead-letter-headers.ts';
+import { withErrorFitted } from '../protocol/dead-letter-size.ts';
 import { KafkaError } from '../protocol/errors.ts';
+import { sizeAsBatch } from '../protocol/record-batch-builder.ts';
 import { type OutgoingRecord, whyUndeliverable } from '../scheduler/routing.ts';
 import { type TransactionalWriter, UndeliverableRecords } from '../scheduler/transactional-writer.ts';
 import { MOVE_METRICS } from './move-metrics.ts';
@@ -88,6 +91,7 @@ class PartitionMover {
   readonly #blocked = new Set<number>();
   #unblockAtMs = 0;
   #warnAtMs = Number.NEGATIVE_INFINITY;
+  #noteShortenedAtMs = Number.NEGATIVE_INFINITY;
   /** A mover that cannot make progress is `paused` until the next tick. */
   #state: 'idle' | 'moving' | 'paused' = 'idle';
   #timer: Timer | undefined;
@@ -165,11 +169,29 @@ class PartitionMover {
       const copy = destination.copy(record, original);
       const image = this.#options.image();
       const written = copy ? withNotices(image, this.#source, this.#kind, record, copy) : [];
+      if (written[0] && this.#kind === 'dead') written[0] = this.#fitted(written[0], destination, record);
       const problem = written.map((each) => whyUndeliverable(image, each)).find(Boolean);
       if (copy && !problem) for (const each of written) copies.set(each, record);
       else this.#block(record, problem);
     }
     return copies;
+  }
+
+  #fitted(letter: OutgoingRecord, { topic }: Destination, { offset }: MovableRecord): OutgoingRecord {
+    const { stack, message } = DEAD_LETTER_HEADER;
+    const bytesMax = topic.config.maxMessageBytes;
+    const fitted = withErrorFitted(letter, bytesMax, [stack, message]);
+    if (fitted === letter || sizeAsBatch(fitted) > bytesMax) return fitted;
+    const { clock, logger, meter } = this.#options;
+    const { groupId: group, partition } = this.#source;
+    meter?.counter(MOVE_METRICS.shortened, group, this.#topicName).add();
+    if (clock.monotonicMs() < this.#noteShortenedAtMs) return fitted;
+    this.#noteShortenedAtMs = clock.monotonicMs() + WARNING_INTERVAL_MS;
+    logger.warn(
+      { group, topic: this.#topicName, partition, offset, deadLetterTopic: topic.name, bytesMax },
+      "Shortened the error of a dead letter; raise the dead-letter topic's max.message.bytes to keep errors whole",
+    );
+    return fitted;
   }
 
   async #write(copies: Map<OutgoingRecord, MovableRecord>): Promise<void> {

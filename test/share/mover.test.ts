@@ -102,6 +102,28 @@ test.each([
   expect(started).toHaveLength(2);
 });
 
+test.each([
+  [900, /^é{200}$/, /^at first\n(at \/long\/path\n)+…$/],
+  [600, /^é{150,199}…$/, undefined],
+  [301, /^é{0,40}…$/, undefined],
+])('the error is shortened to fit max.message.bytes=%i', async (limit, message, stack) => {
+  const sim = await simulatedQueue();
+  const error = new UnrecoverableError('é'.repeat(200));
+  error.stack = `Error\n    at first${'\n    at /long/path'.repeat(200)}`;
+  const { worker } = sim.work(() => {
+    throw error;
+  });
+  await sim.run(worker.ready());
+  await sim.run(sim.client.admin().alterConfigs(DEAD, { 'max.message.bytes': limit }));
+  await sim.add('small');
+  const [letter] = await letters(sim);
+  expect(letter?.value).toBe('"small"');
+  expect(letter?.headers['__dlq.errors.message']).toMatch(message);
+  expect(letter?.headers['__dlq.errors.stack']).toEqual(stack && expect.stringMatching(stack));
+  expect(reasons(sim)).toBe('[]');
+  expect(sim.world.log.filter(({ message }) => message.startsWith('Shortened'))).toHaveLength(1);
+});
+
 test('a job outlasts a missing dead-letter topic and a restart, and then moves without a worker', async () => {
   const sim = await simulatedQueue();
   const admin = sim.client.admin();

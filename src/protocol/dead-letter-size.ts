@@ -1,0 +1,44 @@
+/** Shortens the description of a failure, so that it never keeps a dead letter out of its topic. */
+
+import { type RecordInput, sizeAsBatch } from './record-batch-builder.ts';
+
+type Content = Omit<RecordInput, 'timestamp'>;
+
+const ELLIPSIS = new TextEncoder().encode('…');
+const NEWLINE = 0x0a;
+
+/**
+ * Shortens the named text headers, in their order, until a batch with the record has at most `bytesMax` bytes.
+ * A header that has no room is removed. Returns the same object if the record fits already.
+ */
+export function withErrorFitted<R extends Content>(record: R, bytesMax: number, names: readonly string[]): R {
+  let fitted = record;
+  for (const name of names) {
+    const excess = sizeAsBatch(fitted) - bytesMax;
+    if (excess <= 0) break;
+    const { headers = [] } = fitted;
+    const at = headers.findLastIndex(({ key }) => key === name);
+    const text = headers[at]?.value;
+    if (!text) continue;
+    const value = shortenedText(text, text.length - excess);
+    fitted = { ...fitted, headers: headers.toSpliced(at, 1, ...(value ? [{ key: name, value }] : [])) };
+  }
+  return fitted;
+}
+
+/**
+ * Truncates UTF-8 text to `bytesMax`, including a final ellipsis. It keeps whole lines if the first line fits, and
+ * whole characters otherwise. Returns undefined if there is no room for the ellipsis.
+ */
+export function shortenedText(text: Uint8Array, bytesMax: number): Uint8Array | undefined {
+  if (text.length <= bytesMax) return text;
+  let end = bytesMax - ELLIPSIS.length;
+  if (end < 0) return undefined;
+  end = text.subarray(0, end).lastIndexOf(NEWLINE) + 1 || end;
+  // The continuation bytes of a character have the form 10xxxxxx.
+  while (end > 0 && ((text[end] as number) & 0xc0) === 0x80) end--;
+  const result = new Uint8Array(end + ELLIPSIS.length);
+  result.set(text.subarray(0, end));
+  result.set(ELLIPSIS, end);
+  return result;
+}
