@@ -64,9 +64,14 @@ clean: ## Remove dist/ and node_modules/
 
 ##@ Test
 
-# ONLY names a directory of test/. The tests in test/tidy run as part of `make check`.
+# ONLY names a directory of test/, such as cluster, cluster/raft or raft. The tests in test/tidy run as part of `make check`.
 LAYERS = $(shell find test -mindepth 2 -name '*.test.ts' | cut -d/ -f2 | sort -u)
-tests = npx --no-install vitest run $(if $(ONLY),test/$(ONLY)/,--exclude 'test/tidy/**')
+alias.broker = server/apis
+alias.http-api = server/http
+alias.schema = schemas/serdes
+only = $(firstword $(wildcard test/$(or $(alias.$(ONLY)),$(ONLY))/ \
+	$(foreach parent,cluster connectors integrations queues schemas server storage,test/$(parent)/$(ONLY)/)))
+tests = npx --no-install vitest run $(if $(ONLY),$(only),--exclude 'test/tidy/**')
 
 test: $(if $(ONLY),layer build,build check) ## Run the checks and the test suite (ONLY=raft for one layer, SEED=7 for other random inputs)
 	@$(tests) --exclude '**/*.long.test.ts'
@@ -83,7 +88,7 @@ dist/test/ci/main.js: build
 	@$(call bundle,test/ci/main)
 
 layer:
-	@[ -n "$(filter $(ONLY),$(LAYERS))" ] || { echo ONLY is one of: $(LAYERS); exit 2; }
+	@[ -n "$(only)" ] || { echo ONLY is one of these, or a directory in one: $(LAYERS); exit 2; }
 
 SEEDS ?= 200
 SEED_BASE ?= 1

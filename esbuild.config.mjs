@@ -8,6 +8,20 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { build } from 'esbuild';
 
+/** The files in dist/ that package.json exports, and their sources. The files keep their paths if a source moves. */
+const EXPORTS = {
+  'client/node': 'client/node',
+  'client/live/node': 'client/live/node',
+  'nest/index': 'integrations/nest/index',
+  'otel/index': 'integrations/otel/index',
+  'outbox/index': 'connectors/outbox/index',
+  'schema/index': 'schemas/serdes/index',
+  'sinks/index': 'connectors/sinks/index',
+  'sources/index': 'connectors/sources/index',
+  'streams/index': 'streams/index',
+  'testing/index': 'testing/index',
+};
+
 /** ES modules have no `require`, so a CommonJS package's `require` of a built-in module becomes an import. */
 const requiredBuiltins = {
   name: 'required-builtins',
@@ -78,20 +92,13 @@ async function bundleNode(outdir = 'dist') {
   const peers = Object.keys(JSON.parse(readFileSync('package.json', 'utf8')).peerDependencies);
   const native = ['@node-rs/crc32', 'lz4-napi', 'pino-pretty', 'snappy', ...peers];
 
+  const modulePaths = Object.entries(EXPORTS).filter(([path]) => path !== 'otel/index');
   const modules = await build({
     ...options,
-    entryPoints: [
-      'src/client/node.ts',
-      'src/client/live/node.ts',
-      'src/nest/index.ts',
-      'src/schema/index.ts',
-      'src/sinks/index.ts',
-      'src/sources/index.ts',
-      'src/outbox/index.ts',
-      'src/streams/index.ts',
-      'src/testing/index.ts',
-      'src/log/compaction/thread.ts',
-    ],
+    entryPoints: {
+      ...Object.fromEntries(modulePaths.map(([path, source]) => [path, `src/${source}.ts`])),
+      'log/compaction/thread': 'src/storage/log/compaction/thread.ts',
+    },
     outdir,
     chunkNames: 'chunks/[name]-[hash]',
     splitting: true,
@@ -101,12 +108,15 @@ async function bundleNode(outdir = 'dist') {
   // A separate build, because all runtimes use this file and the shared chunks import Node.js modules.
   await build({
     ...options,
-    entryPoints: ['src/otel/index.ts'],
+    entryPoints: ['src/integrations/otel/index.ts'],
     outfile: join(outdir, 'otel/index.js'),
     platform: 'neutral',
     format: 'esm',
     external: peers,
   });
+  // The compiler's declarations follow the layout of src/.
+  for (const [path, source] of Object.entries(EXPORTS))
+    if (path !== source) writeFileSync(join(outdir, `${path}.d.ts`), `export * from '../${source}.js';\n`);
   // V8's code cache works only for scripts, so each command is one CommonJS function without dynamic imports.
   // `src/cli/compiled.ts` loads it.
   const programs = await build({
@@ -154,7 +164,7 @@ const browserOptions = {
 async function bundleBrowser(outdir = 'dist/browser') {
   const { metafile } = await build({
     ...browserOptions,
-    entryPoints: { odradek: 'src/client/browser.ts', schema: 'src/schema/index.ts' },
+    entryPoints: { odradek: 'src/client/browser.ts', schema: 'src/schemas/serdes/index.ts' },
     chunkNames: 'chunks/[name]-[hash]',
     outdir,
   });
@@ -176,8 +186,8 @@ async function bundleWorkerd(outdir = 'dist/workerd') {
     ...browserOptions,
     entryPoints: {
       odradek: 'src/client/workerd.ts',
-      outbox: 'src/outbox/index.ts',
-      schema: 'src/schema/index.ts',
+      outbox: 'src/connectors/outbox/index.ts',
+      schema: 'src/schemas/serdes/index.ts',
     },
     chunkNames: 'chunks/[name]-[hash]',
     // Only unused loaders in native-codecs.ts import these.

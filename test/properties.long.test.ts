@@ -4,15 +4,16 @@ import { describe, vi } from 'vitest';
 vi.stubEnv('ALL_RUNS', '1');
 
 describe('client/group', async () => void (await import('./client/group.test.ts')));
-describe('controller/random', async () => void (await import('./controller/random.test.ts')));
-describe('coordinator/core.model', async () => void (await import('./coordinator/core.model.test.ts')));
+describe('controller/random', async () => void (await import('./cluster/controller/random.test.ts')));
+describe('coordinator/core.model', async () =>
+  void (await import('./cluster/coordinator/core.model.test.ts')));
 describe('coordinator/transactions/world', async () =>
-  void (await import('./coordinator/transactions/world.test.ts')));
-describe('log/direct-writes', async () => void (await import('./log/direct-writes.test.ts')));
-describe('log/histories', async () => void (await import('./log/histories.test.ts')));
+  void (await import('./cluster/coordinator/transactions/world.test.ts')));
+describe('log/direct-writes', async () => void (await import('./storage/log/direct-writes.test.ts')));
+describe('log/histories', async () => void (await import('./storage/log/histories.test.ts')));
 describe('log/truncation-during-reads', async () =>
-  void (await import('./log/truncation-during-reads.test.ts')));
-describe('raft/core-fuzz', async () => void (await import('./raft/core-fuzz.test.ts')));
-describe('raft/voters-fuzz', async () => void (await import('./raft/voters-fuzz.test.ts')));
+  void (await import('./storage/log/truncation-during-reads.test.ts')));
+describe('raft/core-fuzz', async () => void (await import('./cluster/raft/core-fuzz.test.ts')));
+describe('raft/voters-fuzz', async () => void (await import('./cluster/raft/voters-fuzz.test.ts')));
 describe('replication/replication-sim', async () =>
-  void (await import('./replication/replication-sim.test.ts')));
+  void (await import('./storage/replication/replication-sim.test.ts')));

@@ -1,11 +1,11 @@
 /** Reads a backup as docs/internals/backup-format.md specifies, independently of the restore. */
 
-import type { PartitionBackup } from '../../src/backup/manifest.ts';
-import { readFooter, readSegmentObject } from '../../src/log/segment-object/reader.ts';
-import type { ReadableObjectStore } from '../../src/object-store/object-store.ts';
+import type { PartitionBackup } from '../../src/connectors/backup/manifest.ts';
 import { ATTRIBUTE, splitBatches, verifyBatch } from '../../src/protocol/record-batch.ts';
 import { RecordCursor } from '../../src/protocol/record-cursor.ts';
 import { readUtf8 } from '../../src/protocol/utf8.ts';
+import { readFooter, readSegmentObject } from '../../src/storage/log/segment-object/reader.ts';
+import type { ReadableObjectStore } from '../../src/storage/object-store/object-store.ts';
 
 export interface TextRecord {
   readonly offset: number;

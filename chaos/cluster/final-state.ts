@@ -1,9 +1,9 @@
 import { string, type TopicPartition } from '../../src/client/index.ts';
-import type { FetchedRecords } from '../../src/log/log-state.ts';
-import type { PartitionLog } from '../../src/log/partition-log.ts';
 import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../src/protocol/record-batch.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';
 import { readMarker } from '../../src/protocol/transaction-marker.ts';
+import type { FetchedRecords } from '../../src/storage/log/log-state.ts';
+import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { TextRecord } from '../workloads/recorder.ts';
 import type { Workloads } from '../workloads/workloads.ts';
 import type { SimCluster } from './sim-cluster.ts';

@@ -1,6 +1,6 @@
 import { LogTruncationError } from '../../src/client/index.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
-import { loadCron } from '../../src/scheduler/cron.ts';
+import { loadCron } from '../../src/queues/scheduler/cron.ts';
 import { checkHistory } from '../checker/checker.ts';
 import type { Anomaly } from '../checker/history.ts';
 import { type Counts, Coverage } from '../coverage.ts';

@@ -3,9 +3,9 @@
  * and restarts the nodes, and `run.ts` drives a whole run.
  */
 
-import type { MetadataImage } from '../../src/metadata/image.ts';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { RaftError } from '../../src/cluster/raft/errors.ts';
 import { DiskError } from '../../src/platform/ports.ts';
-import { RaftError } from '../../src/raft/errors.ts';
 import type { NodeConfigInput } from '../../src/server/config.ts';
 import { nodeConfig } from '../../src/server/config-check.ts';
 import { OdradekNode } from '../../src/server/odradek-node.ts';

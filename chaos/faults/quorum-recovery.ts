@@ -7,7 +7,7 @@
  */
 
 import * as fc from 'fast-check';
-import type { MetadataImage } from '../../src/metadata/image.ts';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { DiskError, type Platform } from '../../src/platform/ports.ts';
 import { planJoin, planRecovery, type RecoveryPreview } from '../../src/server/quorum-recovery/plans.ts';
 import { readStoppedNode, type StoppedNode } from '../../src/server/quorum-recovery/stopped-node.ts';

@@ -1,5 +1,5 @@
-import { deltaOf } from '../../src/metadata/delta.ts';
-import type { GroupImage, MetadataImage } from '../../src/metadata/image.ts';
+import { deltaOf } from '../../src/cluster/metadata/delta.ts';
+import type { GroupImage, MetadataImage } from '../../src/cluster/metadata/image.ts';
 import type { SyncGroupRequest } from '../../src/protocol/messages/sync-group.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';

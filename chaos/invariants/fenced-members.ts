@@ -1,5 +1,5 @@
-import { GROUP_LIMITS } from '../../src/coordinator/limits.ts';
-import type { GroupMemberImage, MetadataImage } from '../../src/metadata/image.ts';
+import { GROUP_LIMITS } from '../../src/cluster/coordinator/limits.ts';
+import type { GroupMemberImage, MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
 import type { HeartbeatRequest } from '../../src/protocol/messages/heartbeat.ts';

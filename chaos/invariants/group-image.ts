@@ -1,4 +1,4 @@
-import type { GroupImage } from '../../src/metadata/image.ts';
+import type { GroupImage } from '../../src/cluster/metadata/image.ts';
 import { InvariantViolation } from './violation.ts';
 
 /** Checks a group's committed state and the transition from its previous state. */

@@ -1,13 +1,13 @@
-import { deltaOf } from '../../src/metadata/delta.ts';
+import { deltaOf } from '../../src/cluster/metadata/delta.ts';
 import {
   MetadataImage,
   minIsrOf,
   NO_LEADER,
   type PartitionImage,
   type TopicImage,
-} from '../../src/metadata/image.ts';
-import { decodeRecords } from '../../src/metadata/records.ts';
-import { encodeSnapshot } from '../../src/metadata/snapshot.ts';
+} from '../../src/cluster/metadata/image.ts';
+import { decodeRecords } from '../../src/cluster/metadata/records.ts';
+import { encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
 import { concatenate } from '../sim/trace.ts';
 import { checkGroup } from './group-image.ts';
 import { InvariantViolation } from './violation.ts';

@@ -1,7 +1,7 @@
-import type { PartitionLog } from '../../src/log/partition-log.ts';
-import type { MetadataImage } from '../../src/metadata/image.ts';
-import type { Partition } from '../../src/replication/partition.ts';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
+import type { Partition } from '../../src/storage/replication/partition.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 
 /**

@@ -1,9 +1,9 @@
-import type { PartitionLog } from '../../src/log/partition-log.ts';
-import { deltaOf } from '../../src/metadata/delta.ts';
-import type { MetadataImage, TopicImage } from '../../src/metadata/image.ts';
-import { sharePartitionOf } from '../../src/metadata/sections/share-state.ts';
-import type { Partition } from '../../src/replication/partition.ts';
+import { deltaOf } from '../../src/cluster/metadata/delta.ts';
+import type { MetadataImage, TopicImage } from '../../src/cluster/metadata/image.ts';
+import { sharePartitionOf } from '../../src/cluster/metadata/sections/share-state.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
+import type { Partition } from '../../src/storage/replication/partition.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';

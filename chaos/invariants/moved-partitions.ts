@@ -1,5 +1,5 @@
-import { deltaOf } from '../../src/metadata/delta.ts';
-import type { MetadataImage, PartitionImage } from '../../src/metadata/image.ts';
+import { deltaOf } from '../../src/cluster/metadata/delta.ts';
+import type { MetadataImage, PartitionImage } from '../../src/cluster/metadata/image.ts';
 import type { Invariant } from './invariant.ts';
 import { InvariantViolation } from './violation.ts';
 

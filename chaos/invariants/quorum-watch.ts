@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import type { MetadataImage } from '../../src/metadata/image.ts';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import type { RequestOf } from '../../src/protocol/api.ts';
 import { AppendEntries } from '../../src/protocol/messages/append-entries.ts';
 import { Vote, type VoteRequest, type VoteResponse } from '../../src/protocol/messages/vote.ts';

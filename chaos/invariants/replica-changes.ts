@@ -1,7 +1,7 @@
-import type { PartitionLog } from '../../src/log/partition-log.ts';
-import type { Partition } from '../../src/replication/partition.ts';
-import type { PartitionLeader } from '../../src/replication/partition-leader.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
+import type { Partition } from '../../src/storage/replication/partition.ts';
+import type { PartitionLeader } from '../../src/storage/replication/partition-leader.ts';
 
 /** The fields of a replica that the invariants depend on. */
 interface ReplicaState {

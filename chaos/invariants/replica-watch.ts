@@ -1,9 +1,9 @@
-import type { PartitionLog } from '../../src/log/partition-log.ts';
-import { deltaOf } from '../../src/metadata/delta.ts';
-import type { MetadataImage, PartitionImage } from '../../src/metadata/image.ts';
-import type { Partition } from '../../src/replication/partition.ts';
-import type { PartitionLeader } from '../../src/replication/partition-leader.ts';
+import { deltaOf } from '../../src/cluster/metadata/delta.ts';
+import type { MetadataImage, PartitionImage } from '../../src/cluster/metadata/image.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
+import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
+import type { Partition } from '../../src/storage/replication/partition.ts';
+import type { PartitionLeader } from '../../src/storage/replication/partition-leader.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Acknowledged } from './acknowledgements.ts';
 import { CommittedLog, DurableReader } from './committed-log.ts';

@@ -1,4 +1,4 @@
-import type { MetadataImage } from '../../src/metadata/image.ts';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import type { Api } from '../../src/protocol/api.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
 import {

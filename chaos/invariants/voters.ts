@@ -1,5 +1,5 @@
+import type { Entry, Voter } from '../../src/cluster/raft/types.ts';
 import { Vote, type VoteRequest, type VoteResponse } from '../../src/protocol/messages/vote.ts';
-import type { Entry, Voter } from '../../src/raft/types.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { ClusterNode } from '../cluster/sim-cluster.ts';
 import type { Invariant } from './invariant.ts';

@@ -1,8 +1,8 @@
 import { ClientError, DeliveryError, string } from '../../src/client/index.ts';
-import type { PartitionLog } from '../../src/log/partition-log.ts';
-import type { ProducerEntry } from '../../src/log/producer-states.ts';
 import { ATTRIBUTE, readBatchHeader } from '../../src/protocol/record-batch.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';
+import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
+import type { ProducerEntry } from '../../src/storage/log/producer-states.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';

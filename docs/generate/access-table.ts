@@ -1,5 +1,5 @@
-import * as apis from '../../src/broker/apis/index.ts';
 import { type ConfigReference, NODES_ONLY, type Rule } from '../../src/protocol/access.ts';
+import * as apis from '../../src/server/apis/handlers/index.ts';
 import { markdownTable } from './markdown.ts';
 
 const RESOURCES: Readonly<Record<Rule['on'], string>> = {

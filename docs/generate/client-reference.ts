@@ -22,13 +22,13 @@ const OPTIONS: TypeDocOptions & PluginOptions = {
   entryPoints: [
     'client/node',
     'client/live/node',
-    'nest/index',
-    'schema/index',
-    'sinks/index',
-    'sources/index',
-    'outbox/index',
+    'integrations/nest/index',
+    'schemas/serdes/index',
+    'connectors/sinks/index',
+    'connectors/sources/index',
+    'connectors/outbox/index',
     'streams/index',
-    'otel/index',
+    'integrations/otel/index',
     'testing/index',
   ].map((name) => `dist/${name}.d.ts`),
   tsconfig: 'docs/generate/tsconfig.reference.json',
@@ -62,7 +62,9 @@ export async function writeClientReference(out: string): Promise<string[]> {
   });
   app.converter.on(Converter.EVENT_RESOLVE_END, ({ project }) => {
     for (const module of project.children ?? [])
-      module.name = `odradek/${module.name}`.replace(/\/(client|node)/g, '');
+      module.name = `odradek/${module.name}`
+        .replace(/\/(client|node|connectors|integrations)/g, '')
+        .replace('schemas/serdes', 'schema');
   });
   const project = await app.convert();
   if (project) await app.generateOutputs(project);

@@ -1,9 +1,9 @@
-import { kinds } from '../../src/sinks/kinds.ts';
-import { SINK_METRICS } from '../../src/sinks/metrics.ts';
-import { commonKeys } from '../../src/sinks/settings.ts';
-import { SOURCE_ADVICE } from '../../src/sources/errors.ts';
-import { SOURCE_METRICS } from '../../src/sources/metrics.ts';
-import { outboxKeys, sourceKeys, tableKeys } from '../../src/sources/settings.ts';
+import { kinds } from '../../src/connectors/sinks/kinds.ts';
+import { SINK_METRICS } from '../../src/connectors/sinks/metrics.ts';
+import { commonKeys } from '../../src/connectors/sinks/settings.ts';
+import { SOURCE_ADVICE } from '../../src/connectors/sources/errors.ts';
+import { SOURCE_METRICS } from '../../src/connectors/sources/metrics.ts';
+import { outboxKeys, sourceKeys, tableKeys } from '../../src/connectors/sources/settings.ts';
 import { accessTable } from './access-table.ts';
 import { brokerConfigTable } from './broker-config-table.ts';
 import { commandHelp } from './command-help.ts';

@@ -1,6 +1,6 @@
 import * as z from 'zod';
-import { SINK_ADVICE } from '../../src/sinks/errors.ts';
-import type { KindKeys } from '../../src/sinks/settings.ts';
+import { SINK_ADVICE } from '../../src/connectors/sinks/errors.ts';
+import type { KindKeys } from '../../src/connectors/sinks/settings.ts';
 import { markdownTable } from './markdown.ts';
 
 /** Lists a sink's config keys, with the defaults and descriptions from their schemas. */

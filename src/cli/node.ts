@@ -48,7 +48,7 @@ async function runNode(args: ConfigArguments, onReady: (ports: NodePorts) => voi
   const [written, { createNode }, { serveRegistry }] = await Promise.all([
     loadConfig(args),
     import('../server/main.ts'),
-    import('../registry/serve.ts'),
+    import('../schemas/registry/serve.ts'),
   ]);
   // Make the data directory absolute, so that log lines show which directory is in use. This reveals the
   // mistake if a relative path is used from the wrong working directory and the node starts without its data.

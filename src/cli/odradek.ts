@@ -1,7 +1,7 @@
 /**
  * `bin/odradek` runs a node or acts as a client. Start reading in `command-line.ts`; `commands/` has one file
  * per command group. This layer uses `client/` and starts nodes through `server/`. Only `dump/` uses broker
- * internals: it reads a node's files with `log/`, `raft/` and `metadata/`.
+ * internals: it reads a node's files with `log/`, `raft/` and `cluster/metadata/`.
  */
 import yargs from 'yargs';
 import { odradekCommandLine } from './command-line.ts';

@@ -4,7 +4,7 @@
  */
 
 import type { RecordData } from '../protocol/record-decoder.ts';
-import type { SchemaId } from '../schema/wire-format.ts';
+import type { SchemaId } from '../schemas/serdes/wire-format.ts';
 import { parseJson, printJson } from '../values/json.ts';
 import { floatOf, NumberLiteral } from '../values/numbers.ts';
 import { isFields, isList, type Value } from '../values/value.ts';

@@ -2,6 +2,7 @@
 
 import { statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
+import { parseQuorumId } from '../cluster/raft/quorum-id.ts';
 import { nodeRandom } from '../platform/crypto/random.ts';
 import { lockDirectory } from '../platform/disk/directory-lock.ts';
 import { nodeDisk } from '../platform/disk/node-disk.ts';
@@ -10,7 +11,6 @@ import { nodeCrash } from '../platform/process/crash.ts';
 import { addressText } from '../platform/text/address.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
-import { parseQuorumId } from '../raft/quorum-id.ts';
 import { checkOldVoters, type VoterProbe } from '../server/quorum-recovery/old-voters.ts';
 import {
   type JoinPreview,

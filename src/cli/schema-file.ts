@@ -5,7 +5,7 @@
 
 import { readFileSync } from 'node:fs';
 import { applyEdits, format, stripComments } from 'jsonc-parser';
-import type { SchemaType } from '../registry/formats/format.ts';
+import type { SchemaType } from '../schemas/registry/formats/format.ts';
 import { UsageError } from './run.ts';
 import { textOf } from './text-encoding.ts';
 

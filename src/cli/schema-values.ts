@@ -1,6 +1,6 @@
 /** Connects the commands to the cluster's schema registry. */
 
-import type { TypedSchemas } from '../schema/typed.ts';
+import type { TypedSchemas } from '../schemas/serdes/typed.ts';
 
 /** Returns the registry URLs of the bootstrap nodes, with the credentials from the environment. */
 export function registryUrl(bootstrap: string): string {
@@ -20,6 +20,6 @@ export function registryUrl(bootstrap: string): string {
  * codecs take longer to load than most commands take to run.
  */
 export async function typedSchemas(bootstrap: string, context: string | undefined): Promise<TypedSchemas> {
-  const typed = await import('../schema/typed.ts');
+  const typed = await import('../schemas/serdes/typed.ts');
   return new typed.TypedSchemas(registryUrl(bootstrap), context);
 }

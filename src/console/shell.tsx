@@ -52,7 +52,10 @@ const SECTIONS: readonly [Section, ...Section[]] = [
       const { gzip, snappy, lz4, zstd } = COMPRESSION;
       const [{ TopicPage }] = await Promise.all([
         import('./topics/topic-page.tsx'),
-        Promise.allSettled([import('../schema/typed.ts'), ...[gzip, snappy, lz4, zstd].map(loadCodec)]),
+        Promise.allSettled([
+          import('../schemas/serdes/typed.ts'),
+          ...[gzip, snappy, lz4, zstd].map(loadCodec),
+        ]),
       ]);
       return TopicPage;
     }),

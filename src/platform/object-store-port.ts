@@ -1,4 +1,4 @@
-/** The port for object stores. `object-store/` implements it, and `chaos/sim/` simulates it. */
+/** The port for object stores. `storage/object-store/` implements it, and `chaos/sim/` simulates it. */
 
 /** Options of every object store request. */
 export interface StoreRequestOptions {

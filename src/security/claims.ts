@@ -1,6 +1,6 @@
 /** Reads the claims of a token that key patterns name. */
 
-import { EDITABLE_CLAIM } from '../metadata/key-pattern.ts';
+import { EDITABLE_CLAIM } from '../cluster/metadata/key-pattern.ts';
 import { ANONYMOUS, type Principal } from './principal.ts';
 
 export interface Claim {

@@ -1,7 +1,7 @@
 /** Finds the topics that the configs in a request refer to, for access rules with `inConfigs`. */
 
-import { DEAD_LETTER_TOPIC_CONFIG } from '../metadata/group-config.ts';
-import { itemsOf } from '../metadata/topic-config-definition.ts';
+import { DEAD_LETTER_TOPIC_CONFIG } from '../cluster/metadata/group-config.ts';
+import { itemsOf } from '../cluster/metadata/topic-config-definition.ts';
 import type { ConfigReference } from '../protocol/access.ts';
 
 /** Kafka's ConfigResource.Type of groups. */

@@ -3,7 +3,7 @@
  * enumeration, an unknown user gets a stable fake credential that looks like the real ones.
  */
 
-import type { MetadataImage } from '../metadata/image.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
 import type { Digests } from '../platform/ports.ts';
 import {
   bytesOf,

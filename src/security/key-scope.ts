@@ -1,6 +1,6 @@
 /** Resolves the key patterns of ACLs to the record keys that one principal may read or write. */
 
-import { type KeyPattern, literalOf, sharedClaimCount } from '../metadata/key-pattern.ts';
+import { type KeyPattern, literalOf, sharedClaimCount } from '../cluster/metadata/key-pattern.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { claimOf } from './claims.ts';
 import type { Principal } from './principal.ts';

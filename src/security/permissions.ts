@@ -1,7 +1,7 @@
 /** Evaluates ACLs with the semantics of Kafka's StandardAuthorizer. */
 
-import { type AclImage, EVERYBODY } from '../metadata/acls.ts';
-import { type KeyPattern, parseKeyPattern } from '../metadata/key-pattern.ts';
+import { type AclImage, EVERYBODY } from '../cluster/metadata/acls.ts';
+import { type KeyPattern, parseKeyPattern } from '../cluster/metadata/key-pattern.ts';
 import { canonicalAddress } from '../platform/text/address.ts';
 import {
   OPERATION,

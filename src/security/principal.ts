@@ -1,5 +1,5 @@
 /**
- * The security layer authenticates and authorizes callers. It does no I/O, and may import only `metadata/`,
+ * The security layer authenticates and authorizes callers. It does no I/O, and may import only `cluster/metadata/`,
  * `protocol/` and `platform/`.
  */
 

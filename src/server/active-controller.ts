@@ -1,14 +1,14 @@
-import type { AccessControl } from '../broker/auth/access-control.ts';
-import { Controller } from '../controller/controller.ts';
-import { BackupCoordinator } from '../coordinator/backups/coordinator.ts';
-import type { CutSources } from '../coordinator/backups/cut.ts';
-import { GroupCoordinator } from '../coordinator/coordinator.ts';
-import type { ListOffsetsAt } from '../coordinator/share/coordinator.ts';
+import { Controller } from '../cluster/controller/controller.ts';
+import { BackupCoordinator } from '../cluster/coordinator/backups/coordinator.ts';
+import type { CutSources } from '../cluster/coordinator/backups/cut.ts';
+import { GroupCoordinator } from '../cluster/coordinator/coordinator.ts';
+import type { ListOffsetsAt } from '../cluster/coordinator/share/coordinator.ts';
 import {
   TransactionCoordinator,
   type TransactionCoordinatorOptions,
-} from '../coordinator/transactions/coordinator.ts';
-import type { MetadataImage } from '../metadata/image.ts';
+} from '../cluster/coordinator/transactions/coordinator.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
+import type { RaftNode } from '../cluster/raft/raft-node.ts';
 import type { Platform } from '../platform/ports.ts';
 import type { AnyApi, Api } from '../protocol/api.ts';
 import { AddPartitionsToTxn } from '../protocol/messages/add-partitions-to-txn.ts';
@@ -18,7 +18,7 @@ import { InitProducerId } from '../protocol/messages/init-producer-id.ts';
 import { ListTransactions } from '../protocol/messages/list-transactions.ts';
 import { OffsetFetch } from '../protocol/messages/offset-fetch.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
-import type { RaftNode } from '../raft/raft-node.ts';
+import type { AccessControl } from './apis/auth/access-control.ts';
 import type { NodeConfig } from './config.ts';
 import { VoterChanges } from './quorum.ts';
 

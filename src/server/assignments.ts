@@ -1,18 +1,18 @@
 /** Translates changes of the cluster metadata into assignments for this broker's replicas. */
 
-import type { LogDirectory } from '../log/log-directory.ts';
-import { brokerConfigIn, COPY_RATE } from '../metadata/broker-configs.ts';
-import { deltaOf } from '../metadata/delta.ts';
+import { brokerConfigIn, COPY_RATE } from '../cluster/metadata/broker-configs.ts';
+import { deltaOf } from '../cluster/metadata/delta.ts';
 import {
   type MetadataImage,
   minIsrOf,
   type PartitionImage,
   replicationFactorOf,
   type TopicImage,
-} from '../metadata/image.ts';
+} from '../cluster/metadata/image.ts';
 import type { Logger } from '../platform/ports.ts';
-import type { ReplicaManager } from '../replication/replica-manager.ts';
-import type { AssignmentDelta, PartitionAssignment, PartitionId } from '../replication/types.ts';
+import type { LogDirectory } from '../storage/log/log-directory.ts';
+import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
+import type { AssignmentDelta, PartitionAssignment, PartitionId } from '../storage/replication/types.ts';
 
 /**
  * Compares two metadata images, and returns the broker's replicas that changed or must be removed. A replica

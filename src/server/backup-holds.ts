@@ -1,13 +1,17 @@
 /** Keeps a node's logs from deleting records that a running backup, or the next one, needs. */
 
-import type { LogPolicy } from '../log/log-directory.ts';
-import type { MetadataImage } from '../metadata/image.ts';
-import { queueOf } from '../metadata/queue-topics.ts';
-import { BACKUP_MARGIN_MS, isHeldForBackup, nextBackupStartMs } from '../metadata/sections/backups.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
+import { queueOf } from '../cluster/metadata/queue-topics.ts';
+import {
+  BACKUP_MARGIN_MS,
+  isHeldForBackup,
+  nextBackupStartMs,
+} from '../cluster/metadata/sections/backups.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { DescribeBackups } from '../protocol/messages/backups.ts';
+import type { LogPolicy } from '../storage/log/log-directory.ts';
 import type { ControllerLink } from './controller-link.ts';
 
 /** Makes retention and compaction skip the topics that a backup holds. */

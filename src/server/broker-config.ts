@@ -1,11 +1,11 @@
-import { BROKER_DEFAULTS, type BrokerConfig, type ShownConfig } from '../broker/context.ts';
-import { METADATA_VERSION } from '../broker/features.ts';
-import { brokerConfigIn, CONNECTION_LIMITS } from '../metadata/broker-configs.ts';
-import { connectionRateOf } from '../metadata/client-quotas.ts';
-import type { MetadataImage } from '../metadata/image.ts';
-import { minIsrForReplicas, TOPIC_CONFIGS } from '../metadata/topic-config.ts';
+import { brokerConfigIn, CONNECTION_LIMITS } from '../cluster/metadata/broker-configs.ts';
+import { connectionRateOf } from '../cluster/metadata/client-quotas.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
+import { minIsrForReplicas, TOPIC_CONFIGS } from '../cluster/metadata/topic-config.ts';
 import { OPEN_LISTENERS } from '../protocol/messages/describe-configs.ts';
 import type { ConnectionLimits } from '../transport/connection-limiter.ts';
+import { BROKER_DEFAULTS, type BrokerConfig, type ShownConfig } from './apis/context.ts';
+import { METADATA_VERSION } from './apis/features.ts';
 import type { NodeConfig } from './config.ts';
 import { type ConfigKey, configKey } from './config-keys.ts';
 import { openListeners } from './security-settings.ts';

@@ -1,27 +1,26 @@
 /** Assembles the context through which request handlers reach a node. */
 
-import type { AccessControl } from '../broker/auth/access-control.ts';
-import { Authenticator } from '../broker/auth/authenticator.ts';
-import type { ClientThrottle } from '../broker/client-quotas/throttle.ts';
-import type { BrokerContext } from '../broker/context.ts';
-import { FetchSessionCache } from '../broker/fetch-sessions/cache.ts';
-import { KeyLookups } from '../broker/key-lookups.ts';
-import { Audit, type EndUserLines } from '../broker/logging/audit.ts';
-import { Rejections } from '../broker/logging/rejections.ts';
-import type { MetadataCatchUp } from '../broker/metadata-catch-up.ts';
-import { OffsetsLog } from '../broker/offsets-topic/log.ts';
-import { Subscribers } from '../broker/subscribers.ts';
-import { DecompressionLimiter } from '../broker/validation/decompression-limiter.ts';
-import { SchemaValidator } from '../broker/validation/schema-validator.ts';
-import type { Controller } from '../controller/controller.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
-import { OFFSETS_TOPIC_ID } from '../metadata/offsets-topic.ts';
+import type { Controller } from '../cluster/controller/controller.ts';
+import { OFFSETS_TOPIC_ID } from '../cluster/metadata/offsets-topic.ts';
+import type { RaftNode } from '../cluster/raft/raft-node.ts';
 import type { Platform } from '../platform/ports.ts';
-import type { RaftNode } from '../raft/raft-node.ts';
-import type { ReplicaManager } from '../replication/replica-manager.ts';
 import { EndUserLimiter } from '../security/end-user-limiter.ts';
-import { SubscriptionService } from '../subscriptions/service.ts';
+import type { LogDirectory } from '../storage/log/log-directory.ts';
+import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
 import type { ActiveController } from './active-controller.ts';
+import type { AccessControl } from './apis/auth/access-control.ts';
+import { Authenticator } from './apis/auth/authenticator.ts';
+import type { ClientThrottle } from './apis/client-quotas/throttle.ts';
+import type { BrokerContext } from './apis/context.ts';
+import { FetchSessionCache } from './apis/fetch-sessions/cache.ts';
+import { KeyLookups } from './apis/key-lookups.ts';
+import { Audit, type EndUserLines } from './apis/logging/audit.ts';
+import { Rejections } from './apis/logging/rejections.ts';
+import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
+import { OffsetsLog } from './apis/offsets-topic/log.ts';
+import { Subscribers } from './apis/subscribers.ts';
+import { DecompressionLimiter } from './apis/validation/decompression-limiter.ts';
+import { SchemaValidator } from './apis/validation/schema-validator.ts';
 import { brokerConfig } from './broker-config.ts';
 import type { BrokerLifecycle } from './broker-lifecycle.ts';
 import type { NodeConfig } from './config.ts';
@@ -31,6 +30,7 @@ import type { NodeSender } from './node-sender.ts';
 import { quorumResponse } from './quorum.ts';
 import type { StoredAddresses } from './relocation.ts';
 import { authenticationOptions } from './security-settings.ts';
+import { SubscriptionService } from './subscriptions/service.ts';
 
 const LEADER_TIMEOUT_MS = 5000;
 

@@ -1,4 +1,4 @@
-import type { MetadataImage } from '../metadata/image.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
 import { pointsTo } from '../platform/text/address.ts';
 import type { HttpCall, HttpRoute } from '../transport/http-router.ts';
 import { StaticFiles } from '../transport/static-files.ts';

@@ -1,4 +1,4 @@
-import { isLost, type PartitionImage } from '../metadata/image.ts';
+import { isLost, type PartitionImage } from '../cluster/metadata/image.ts';
 import type { HttpResponse } from '../platform/ports.ts';
 import type { HttpRoute } from '../transport/http-router.ts';
 

@@ -1,14 +1,14 @@
 /** Connects the HTTP API to a node. Most nodes never get such a request, so the layer is loaded on demand. */
 
-import type { ClientThrottle } from '../broker/client-quotas/throttle.ts';
-import type { HttpApi } from '../http-api/api.ts';
-import type { HttpApiHost } from '../http-api/host.ts';
 import { silentMeter } from '../platform/metrics/silent-meter.ts';
 import type { HttpRequest, HttpResponse, Platform } from '../platform/ports.ts';
 import { addressOf } from '../transport/connection-limiter.ts';
 import type { HttpRouter } from '../transport/http-router.ts';
 import type { RpcServer } from '../transport/rpc-server.ts';
+import type { ClientThrottle } from './apis/client-quotas/throttle.ts';
 import type { NodeConfig } from './config.ts';
+import type { HttpApi } from './http/api.ts';
+import type { HttpApiHost } from './http/host.ts';
 import { NODE_LISTENER } from './listener-config.ts';
 import type { NodeSender } from './node-sender.ts';
 import { certificatePrincipal } from './security-settings.ts';
@@ -43,7 +43,7 @@ export function httpHandler(node: NodeParts): ListenerHttpHandler {
     }
     if (!API_PATHS.test(request.url))
       return listener === NODE_LISTENER ? node.router.handle(request) : { status: 404, body: 'not found\n' };
-    api ??= import('../http-api/api.ts').then((layer) => new layer.HttpApi(hostOf(node)));
+    api ??= import('./http/api.ts').then((layer) => new layer.HttpApi(hostOf(node)));
     return (await api).handle(request, listener);
   };
 }

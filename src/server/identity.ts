@@ -1,6 +1,6 @@
-import { makeDirectory } from '../log/file-helpers.ts';
 import type { Disk, Random } from '../platform/ports.ts';
 import { uuidFrom } from '../protocol/uuid.ts';
+import { makeDirectory } from '../storage/log/file-helpers.ts';
 import type { ClusterLocation } from './relocation.ts';
 
 /**

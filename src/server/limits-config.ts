@@ -1,7 +1,7 @@
 /** The config keys under `limits`, and the numeric types that other keys share with them. */
 import * as z from 'zod';
-import { GROUP_LIMITS } from '../coordinator/limits.ts';
-import { TRANSACTION_LIMITS } from '../coordinator/transactions/limits.ts';
+import { GROUP_LIMITS } from '../cluster/coordinator/limits.ts';
+import { TRANSACTION_LIMITS } from '../cluster/coordinator/transactions/limits.ts';
 import { REGEX_SIZE_MAX } from '../platform/text/patterns.ts';
 import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
 import { END_USER_LIMITS } from '../security/end-user-limiter.ts';

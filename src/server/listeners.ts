@@ -1,4 +1,4 @@
-import type { MetadataImage } from '../metadata/image.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
 import type { Listener, ListenOptions, Platform } from '../platform/ports.ts';
 import { addressText, isLoopback } from '../platform/text/address.ts';
 import { kafkaWire } from '../transport/kafka-wire.ts';

@@ -1,11 +1,11 @@
-import { type CleanerTuning, LogDirectory, type LogPolicy } from '../log/log-directory.ts';
-import { brokerConfigIn, CLEANER_BACKOFF, CLEANER_RATE } from '../metadata/broker-configs.ts';
-import type { MetadataImage } from '../metadata/image.ts';
+import { brokerConfigIn, CLEANER_BACKOFF, CLEANER_RATE } from '../cluster/metadata/broker-configs.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
 import { boundedDisk } from '../platform/disk/bounded-disk.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
 import type { Platform } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
-import type { Tiering } from '../tiering/tiering.ts';
+import { type CleanerTuning, LogDirectory, type LogPolicy } from '../storage/log/log-directory.ts';
+import type { Tiering } from '../storage/tiering/tiering.ts';
 import { backupHolds } from './backup-holds.ts';
 import type { NodeConfig } from './config.ts';
 import type { ControllerLink } from './controller-link.ts';

@@ -1,7 +1,7 @@
-import { MetadataImage } from '../metadata/image.ts';
-import { decodeRecords, featureLevelIn } from '../metadata/records.ts';
-import { decodeSnapshot, encodeSnapshot, snapshotLevel } from '../metadata/snapshot.ts';
-import { tooOld } from '../raft/errors.ts';
+import { MetadataImage } from '../cluster/metadata/image.ts';
+import { decodeRecords, featureLevelIn } from '../cluster/metadata/records.ts';
+import { decodeSnapshot, encodeSnapshot, snapshotLevel } from '../cluster/metadata/snapshot.ts';
+import { tooOld } from '../cluster/raft/errors.ts';
 
 /** A callback that receives the old and the new metadata image after each change. Both images are immutable. */
 export type ImageListener = (before: MetadataImage, after: MetadataImage) => void;

@@ -1,15 +1,15 @@
 /** Delivers the requests that a node makes itself, to another node or to its own handlers. */
 
-import type { BrokerContext } from '../broker/context.ts';
-import type { BrokerRoute, RequestContext } from '../broker/request-context.ts';
-import { brokerRoutes } from '../broker/routes.ts';
-import type { MetadataImage } from '../metadata/image.ts';
-import { LeaderClient, type SendToNode } from '../metadata/leader-client.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
+import { LeaderClient, type SendToNode } from '../cluster/metadata/leader-client.ts';
 import type { Platform } from '../platform/ports.ts';
 import type { Api } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { NODE } from '../security/principal.ts';
 import { RpcError } from '../transport/rpc-error.ts';
+import type { BrokerContext } from './apis/context.ts';
+import type { BrokerRoute, RequestContext } from './apis/request-context.ts';
+import { brokerRoutes } from './apis/routes.ts';
 import type { NodeConfig } from './config.ts';
 import type { Channel, Peers } from './peers.ts';
 

@@ -1,4 +1,4 @@
-import type { MetadataImage } from '../metadata/image.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
 
 /**
  * A part of a node that runs in the background or follows the cluster metadata. The node keeps one list of them.

@@ -1,4 +1,5 @@
-import type { MetadataImage } from '../metadata/image.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
+import type { Endpoint, Voter } from '../cluster/raft/types.ts';
 import type {
   CloseReason,
   Connection,
@@ -11,7 +12,6 @@ import { addressText } from '../platform/text/address.ts';
 import type { Api } from '../protocol/api.ts';
 import { KafkaError } from '../protocol/errors.ts';
 import { type OriginalCaller, ProxyConnection } from '../protocol/messages/proxy-connection.ts';
-import type { Endpoint, Voter } from '../raft/types.ts';
 import { RpcClient } from '../transport/rpc-client.ts';
 import type { ClientAuthenticator } from '../transport/sasl-client.ts';
 import type { NodeConfig } from './config.ts';

@@ -1,17 +1,17 @@
 /** Assembles the server side of queues: the scheduler of delayed records, job tracking, and the share partitions. */
 
-import { JobTracker } from '../jobs/tracker.ts';
-import type { LogDirectory } from '../log/log-directory.ts';
 import type { Platform } from '../platform/ports.ts';
 import { Metadata } from '../protocol/messages/metadata.ts';
 import { DiscardShareRecords } from '../protocol/messages/share-records.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
-import type { ReplicaManager } from '../replication/replica-manager.ts';
-import { Scheduler } from '../scheduler/scheduler.ts';
-import { FormerLeaders } from '../share/former-leaders.ts';
-import { ShareMover } from '../share/mover.ts';
-import { ShareRetention } from '../share/retention.ts';
-import { ShareService } from '../share/service.ts';
+import { JobTracker } from '../queues/jobs/tracker.ts';
+import { Scheduler } from '../queues/scheduler/scheduler.ts';
+import { FormerLeaders } from '../queues/share/former-leaders.ts';
+import { ShareMover } from '../queues/share/mover.ts';
+import { ShareRetention } from '../queues/share/retention.ts';
+import { ShareService } from '../queues/share/service.ts';
+import type { LogDirectory } from '../storage/log/log-directory.ts';
+import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
 import type { BrokerLifecycle } from './broker-lifecycle.ts';
 import type { NodeConfig } from './config.ts';
 import type { ControllerLink } from './controller-link.ts';

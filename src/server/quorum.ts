@@ -1,16 +1,16 @@
 /** Adapts the Raft layer to the server: its limits, its DescribeQuorum response and its voter change APIs. */
 
-import type { Controller } from '../controller/controller.ts';
-import type { MetadataImage } from '../metadata/image.ts';
+import type { Controller } from '../cluster/controller/controller.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
+import type { QuorumDescription, ReplicaDescription } from '../cluster/raft/describe.ts';
+import { DEFAULT_RAFT_NODE_LIMITS, type RaftNode, type RaftNodeLimits } from '../cluster/raft/raft-node.ts';
+import type { VoterChange } from '../cluster/raft/types.ts';
 import type { AnyApi, RequestOf } from '../protocol/api.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../protocol/errors.ts';
 import { AddRaftVoter, type VoterChangeResponse } from '../protocol/messages/add-raft-voter.ts';
 import type { DescribeQuorumResponse } from '../protocol/messages/describe-quorum.ts';
 import { RemoveRaftVoter } from '../protocol/messages/remove-raft-voter.ts';
 import { OLDEST_PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
-import type { QuorumDescription, ReplicaDescription } from '../raft/describe.ts';
-import { DEFAULT_RAFT_NODE_LIMITS, type RaftNode, type RaftNodeLimits } from '../raft/raft-node.ts';
-import type { VoterChange } from '../raft/types.ts';
 import type { NodeConfig } from './config.ts';
 import { NODE_LISTENER } from './listener-config.ts';
 import { addressOf } from './voter-addresses.ts';

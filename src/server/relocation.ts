@@ -5,10 +5,10 @@
  * directory ids and secret. So a relocated node neither dials those addresses nor gives them to clients.
  */
 
-import { type BrokerImage, MetadataImage } from '../metadata/image.ts';
+import { type BrokerImage, MetadataImage } from '../cluster/metadata/image.ts';
+import type { Endpoint, Voter } from '../cluster/raft/types.ts';
 import type { Logger } from '../platform/ports.ts';
 import { addressText } from '../platform/text/address.ts';
-import type { Endpoint, Voter } from '../raft/types.ts';
 import { addressOf } from './voter-addresses.ts';
 
 /** The cluster's addresses as persisted in `node.json`. */

@@ -1,4 +1,3 @@
-import type { AccessControlOptions } from '../broker/auth/access-control.ts';
 import { nodeDigests } from '../platform/crypto/digests.ts';
 import type { Platform, Random } from '../platform/ports.ts';
 import { isLoopback } from '../platform/text/address.ts';
@@ -10,6 +9,7 @@ import type { TokenCheck } from '../security/tokens.ts';
 import { issuerKeys } from '../transport/issuer-keys.ts';
 import { type ClientAuthenticator, saslAuthenticator } from '../transport/sasl-client.ts';
 import { configuredKeys } from '../transport/token-keys.ts';
+import type { AccessControlOptions } from './apis/auth/access-control.ts';
 import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
 

@@ -1,11 +1,11 @@
 /** The config keys under `tieredStorage`, and the object store that they select. */
 
 import * as z from 'zod';
-import { ENCRYPTIONS, invalidSetting } from '../object-store/location.ts';
-import type { ObjectStore } from '../object-store/object-store.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Metric, Platform } from '../platform/ports.ts';
-import { REMOTE_READ_DEFAULTS } from '../tiering/read/remote-reader.ts';
+import { ENCRYPTIONS, invalidSetting } from '../storage/object-store/location.ts';
+import type { ObjectStore } from '../storage/object-store/object-store.ts';
+import { REMOTE_READ_DEFAULTS } from '../storage/tiering/read/remote-reader.ts';
 import { count } from './limits-config.ts';
 import { text } from './listener-config.ts';
 
@@ -95,7 +95,7 @@ export async function openTieredStore(
   { logger, clock, meter }: Pick<Platform, 'logger' | 'clock' | 'meter'>,
 ): Promise<ObjectStore | undefined> {
   if (url === undefined) return undefined;
-  const { openObjectStore } = await import('../object-store/open.ts');
+  const { openObjectStore } = await import('../storage/object-store/open.ts');
   const [bounded, retries] = [boundedLogger(logger, clock), meter?.counter(OBJECT_STORE_METRICS.retries)];
   return openObjectStore({ url, ...settings }, (reason) => {
     retries?.add();

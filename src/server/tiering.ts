@@ -1,13 +1,13 @@
 /** Connects tiered storage to a node's logs, replicas and metadata. */
 
-import type { LogDirectory } from '../log/log-directory.ts';
+import type { RaftNode } from '../cluster/raft/raft-node.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
 import { AlterRemoteLog } from '../protocol/messages/alter-remote-log.ts';
-import type { RaftNode } from '../raft/raft-node.ts';
-import type { ReplicaManager } from '../replication/replica-manager.ts';
-import { RemoteReader } from '../tiering/read/remote-reader.ts';
-import { Tiering } from '../tiering/tiering.ts';
+import type { LogDirectory } from '../storage/log/log-directory.ts';
+import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
+import { RemoteReader } from '../storage/tiering/read/remote-reader.ts';
+import { Tiering } from '../storage/tiering/tiering.ts';
 import type { NodeConfig } from './config.ts';
 import type { ControllerLink } from './controller-link.ts';
 import type { Identity } from './identity.ts';

@@ -1,8 +1,8 @@
-import type { MetadataImage } from '../metadata/image.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
+import type { RaftNode } from '../cluster/raft/raft-node.ts';
+import type { Voter } from '../cluster/raft/types.ts';
 import { asError } from '../platform/as-error.ts';
 import type { Logger } from '../platform/ports.ts';
-import type { RaftNode } from '../raft/raft-node.ts';
-import type { Voter } from '../raft/types.ts';
 import { NODE_LISTENER } from './listener-config.ts';
 
 const TIMEOUT_MS = 10_000;

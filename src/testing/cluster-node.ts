@@ -1,4 +1,4 @@
-import type { MetadataImage } from '../metadata/image.ts';
+import type { MetadataImage } from '../cluster/metadata/image.ts';
 import { asError } from '../platform/as-error.ts';
 import { measureDisk, measureProcess } from '../platform/metrics/process-metrics.ts';
 import { PrometheusMeter } from '../platform/metrics/prometheus.ts';
@@ -6,7 +6,7 @@ import type { Logger, TimeAdvance } from '../platform/ports.ts';
 import { packageRoot } from '../platform/process/package.ts';
 import { addressText } from '../platform/text/address.ts';
 import { nodeClock } from '../platform/time/clock.ts';
-import { serveRegistry } from '../registry/serve.ts';
+import { serveRegistry } from '../schemas/registry/serve.ts';
 import type { NodeConfig } from '../server/config.ts';
 import { consoleRoutes } from '../server/console.ts';
 import { OdradekNode } from '../server/odradek-node.ts';

@@ -1,6 +1,6 @@
 import { Odradek, type OdradekOptions } from '../client/node.ts';
-import type { MetadataImage, PartitionImage } from '../metadata/image.ts';
-import { NO_LEADER } from '../metadata/image.ts';
+import type { MetadataImage, PartitionImage } from '../cluster/metadata/image.ts';
+import { NO_LEADER } from '../cluster/metadata/image.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { jobTimeMs } from '../platform/time/job-time.ts';
 import { atMost } from '../platform/time/retry.ts';

@@ -1,4 +1,3 @@
-import type { ObjectStore } from '../object-store/object-store.ts';
 import { asError } from '../platform/as-error.ts';
 import { backgroundPbkdf2 } from '../platform/crypto/digests.ts';
 import { nodeRandom } from '../platform/crypto/random.ts';
@@ -19,6 +18,7 @@ import type {
 import { threadLoadMeter } from '../platform/process/thread-load.ts';
 import type { NodeConfig } from '../server/config.ts';
 import { createNetworks } from '../server/networks.ts';
+import type { ObjectStore } from '../storage/object-store/object-store.ts';
 import { type HeldPort, NodeSockets } from './node-sockets.ts';
 import { processObjectStore } from './process-object-store.ts';
 import { processClock } from './test-clock.ts';

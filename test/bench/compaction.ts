@@ -6,8 +6,6 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { DEFAULT_LOG_CONFIG } from '../../src/log/log-config.ts';
-import { LogDirectory } from '../../src/log/log-directory.ts';
 import { installNativeCrc32c } from '../../src/platform/crypto/crc32c.ts';
 import { nodeRandom as random } from '../../src/platform/crypto/random.ts';
 import { nodeDisk as disk } from '../../src/platform/disk/node-disk.ts';
@@ -18,7 +16,9 @@ import { nodeClock as clock } from '../../src/platform/time/clock.ts';
 import { nodeTimers as timers } from '../../src/platform/time/timers.ts';
 import { crc32cJs, setCrc32c } from '../../src/protocol/crc32c.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
-import { PERMIT_ALL } from '../log/support.ts';
+import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts';
+import { LogDirectory } from '../../src/storage/log/log-directory.ts';
+import { PERMIT_ALL } from '../storage/log/support.ts';
 
 const MB = 1e6;
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA';

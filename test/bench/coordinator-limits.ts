@@ -4,16 +4,22 @@
  * Times are the CPU time of this process, including the threads of its garbage collector.
  */
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { GroupCoordinator } from '../../src/coordinator/coordinator.ts';
-import { GROUP_LIMITS } from '../../src/coordinator/limits.ts';
-import { TransactionCoordinator } from '../../src/coordinator/transactions/coordinator.ts';
-import { TRANSACTION_LIMITS } from '../../src/coordinator/transactions/limits.ts';
-import { MetadataImage } from '../../src/metadata/image.ts';
-import type { MetadataRecord } from '../../src/metadata/records.ts';
-import { decodeSnapshot, encodeSnapshot } from '../../src/metadata/snapshot.ts';
+import { GroupCoordinator } from '../../src/cluster/coordinator/coordinator.ts';
+import { GROUP_LIMITS } from '../../src/cluster/coordinator/limits.ts';
+import { TransactionCoordinator } from '../../src/cluster/coordinator/transactions/coordinator.ts';
+import { TRANSACTION_LIMITS } from '../../src/cluster/coordinator/transactions/limits.ts';
+import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
+import { decodeSnapshot, encodeSnapshot } from '../../src/cluster/metadata/snapshot.ts';
 import { PrometheusMeter } from '../../src/platform/metrics/prometheus.ts';
 import { PROTOCOL_VERSION } from '../../src/protocol/protocol-version.ts';
-import { FakeLog, FakeTime, fakeRandom, settled, topicRecords } from '../coordinator/support/fakes.ts';
+import {
+  FakeLog,
+  FakeTime,
+  fakeRandom,
+  settled,
+  topicRecords,
+} from '../cluster/coordinator/support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const OTHER_TOPIC = 'AgICAgICAgICAgICAgICAg';

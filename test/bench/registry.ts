@@ -5,10 +5,10 @@
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Odradek } from '../../src/client/node.ts';
-import { guidOf } from '../../src/registry/guid.ts';
-import { schemaRecord } from '../../src/registry/records.ts';
-import type { RegisteredSchema } from '../../src/registry/schema.ts';
-import { avro, jsonSchema, protobuf } from '../../src/schema/index.ts';
+import { guidOf } from '../../src/schemas/registry/guid.ts';
+import { schemaRecord } from '../../src/schemas/registry/records.ts';
+import type { RegisteredSchema } from '../../src/schemas/registry/schema.ts';
+import { avro, jsonSchema, protobuf } from '../../src/schemas/serdes/index.ts';
 import { requestsAtPace } from './paced-requests.ts';
 import { serdeUs, serializerCost } from './serializer-cost.ts';
 import { temporaryCluster } from './temporary-cluster.ts';

@@ -7,10 +7,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import pg from 'pg';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { Odradek } from '../../src/client/node.ts';
-import { outbox } from '../../src/outbox/index.ts';
+import { outbox } from '../../src/connectors/outbox/index.ts';
+import { SinkProcess } from '../connectors/sinks/sink-process.ts';
 import { startEngine } from '../counterparts/debezium-engine.ts';
 import { Postgres } from '../counterparts/postgres.ts';
-import { SinkProcess } from '../sinks/sink-process.ts';
 import { cpuSeconds, memoryBytes } from './node-costs.ts';
 import { temporaryCluster } from './temporary-cluster.ts';
 

@@ -4,8 +4,6 @@
  */
 
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { DEFAULT_LOG_CONFIG } from '../../src/log/log-config.ts';
-import { checkRecords } from '../../src/log/record-checks.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import {
   COMPRESSION,
@@ -15,6 +13,8 @@ import {
 } from '../../src/protocol/compression.ts';
 import { readBatchHeader } from '../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
+import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts';
+import { checkRecords } from '../../src/storage/log/record-checks.ts';
 
 const GB = 1e9;
 const ROUND_BYTES = 40e6;

@@ -3,7 +3,7 @@
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import type * as BrowserClient from '../../src/client/browser.ts';
-import type * as Schemas from '../../src/schema/index.ts';
+import type * as Schemas from '../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { chromium, collectPageErrors, launch } from './support/chromium.ts';
 import { type PageServer, servePages } from './support/page-server.ts';

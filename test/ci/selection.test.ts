@@ -47,7 +47,7 @@ test('a new or changed test runs with every shard, and moves no other test', () 
 });
 
 test('all bugs in a changed file run with every shard', () => {
-  const file = 'src/raft/election.ts';
+  const file = 'src/cluster/raft/election.ts';
   const inFile = PLANTED_BUGS.filter((bug) => bug.file === file);
   expect(inFile.length).toBeGreaterThan(1);
   for (let number = 1; number <= SHARDS; number++)

@@ -11,7 +11,7 @@ import { parseFormat } from '../../src/cli/consume/record-format.ts';
 import { run } from '../../src/cli/run.ts';
 import { LogOutput } from '../../src/platform/logging/log-output.ts';
 import { createLogger, prettyStream } from '../../src/platform/logging/logger.ts';
-import { SchemaRegistry } from '../../src/schema/index.ts';
+import { SchemaRegistry } from '../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 
 const HOSTILE = 'a\u001b[31m\u001b]52;c;eA\u0007\r\nforged\u009b2J\u0085\u202e\u2066\u2028';

@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import { expect, onTestFinished, test } from 'vitest';
 import { walkSegment } from '../../src/cli/dump/segment-walk.ts';
-import type { LogFiles } from '../../src/log/log-files.ts';
-import { batch } from '../log/support.ts';
+import type { LogFiles } from '../../src/storage/log/log-files.ts';
+import { batch } from '../storage/log/support.ts';
 import { runBin } from './support/bin.ts';
 
 test('a dump keeps the last batches if the node removes the padding after them to journal its next writes', async () => {

@@ -1,7 +1,7 @@
 /** `odradek get`, as a process. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { avro, SchemaRegistry } from '../../src/schema/index.ts';
+import { avro, SchemaRegistry } from '../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { runBin } from './support/bin.ts';
 

@@ -6,7 +6,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ClusterNode } from '../../chaos/cluster/sim-cluster.ts';
 import { type Producer, string } from '../../src/client/index.ts';
-import { makeDirectory } from '../../src/log/file-helpers.ts';
+import { makeDirectory } from '../../src/storage/log/file-helpers.ts';
 import { simulated } from './support/simulated.ts';
 
 const send = (producer: Producer, ...values: string[]) =>

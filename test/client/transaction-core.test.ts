@@ -3,14 +3,14 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { type ProducerIdentity, TransactionCore } from '../../src/client/producer/transaction-core.ts';
-import { addPartitions } from '../../src/coordinator/transactions/add-to-transaction.ts';
-import { complete, endTransaction } from '../../src/coordinator/transactions/end-transaction.ts';
-import { TRANSACTION_LIMITS } from '../../src/coordinator/transactions/limits.ts';
-import { initProducer } from '../../src/coordinator/transactions/producers.ts';
-import { MetadataImage } from '../../src/metadata/image.ts';
-import type { MetadataRecord } from '../../src/metadata/records.ts';
+import { addPartitions } from '../../src/cluster/coordinator/transactions/add-to-transaction.ts';
+import { complete, endTransaction } from '../../src/cluster/coordinator/transactions/end-transaction.ts';
+import { TRANSACTION_LIMITS } from '../../src/cluster/coordinator/transactions/limits.ts';
+import { initProducer } from '../../src/cluster/coordinator/transactions/producers.ts';
+import { MetadataImage } from '../../src/cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../src/cluster/metadata/records.ts';
 import { KafkaError } from '../../src/protocol/errors.ts';
-import { topicRecords } from '../coordinator/support/fakes.ts';
+import { topicRecords } from '../cluster/coordinator/support/fakes.ts';
 
 const ID = 'payments';
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';

@@ -1,7 +1,7 @@
 /** Debezium copies the changes of a table in PostgreSQL exactly once, while its worker and a partition's leader are killed. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Consumer, json } from '../../src/client/node.ts';
-import { sink } from '../../src/sinks/index.ts';
+import { sink } from '../../src/connectors/sinks/index.ts';
 import { ConnectWorkers } from '../counterparts/connect.ts';
 import { documentedFile, documentedSettings } from '../counterparts/documented.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';

@@ -3,8 +3,8 @@ import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSyn
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { readTopic, useServers } from '../connectors/sources/support.ts';
 import { hasPostgres } from '../counterparts/postgres.ts';
-import { readTopic, useServers } from '../sources/support.ts';
 import { nodeSince, npmProject } from './client-packages.ts';
 
 const node = nodeSince(22) ?? '';

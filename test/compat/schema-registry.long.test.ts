@@ -1,7 +1,7 @@
 /** Tests unmodified Confluent Schema Registry clients against three node processes. */
 
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { avro, protobuf } from '../../src/schema/index.ts';
+import { avro, protobuf } from '../../src/schemas/serdes/index.ts';
 import { npmPackage, pythonWith } from './client-packages.ts';
 import { type CompatCluster, run, startCluster } from './support.ts';
 

@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { LOG_MESSAGE } from '../../chaos/log-messages.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { FakeLogger } from '../coordinator/support/fakes.ts';
+import { FakeLogger } from '../cluster/coordinator/support/fakes.ts';
 import { AUDIENCE, Issuer } from '../server/support/issuer.ts';
 import { pythonWith } from './client-packages.ts';
 import { hasJava } from './kafka-jars.ts';

@@ -7,7 +7,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vit
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { Odradek, UnrecoverableError } from '../../src/client/node.ts';
-import { avro, protobuf, SchemaRegistry } from '../../src/schema/index.ts';
+import { avro, protobuf, SchemaRegistry } from '../../src/schemas/serdes/index.ts';
 import { count, streams } from '../../src/streams/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 

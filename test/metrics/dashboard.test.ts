@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { WebSocket } from 'ws';
+import { SOURCE_METRICS } from '../../src/connectors/sources/metrics.ts';
 import type { Metric } from '../../src/platform/ports.ts';
 import { allMetrics } from '../../src/server/metrics.ts';
-import { SOURCE_METRICS } from '../../src/sources/metrics.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { dashboardQueries, hasPrometheus, lint, Prometheus } from './support.ts';
 

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { sleep } from '../../src/platform/time/retry.ts';
 import { forEachConcurrently } from '../../src/platform/worker-pool.ts';
-import { FakeTime } from '../coordinator/support/fakes.ts';
+import { FakeTime } from '../cluster/coordinator/support/fakes.ts';
 
 test('an item starts as soon as a worker is free', async () => {
   const time = new FakeTime();

@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { AbortedBatches } from '../../src/protocol/aborted-batches.ts';
 import { readBatchHeader, stampBatch } from '../../src/protocol/record-batch.ts';
 import { encodeMarker } from '../../src/protocol/transaction-marker.ts';
-import { batch } from '../log/support.ts';
+import { batch } from '../storage/log/support.ts';
 
 const steps = fc.array(
   fc.tuple(fc.integer({ min: 0, max: 3 }), fc.constantFrom('write', 'write', 'plain', 'commit', 'abort')),

@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { RECORDS } from '../../src/metadata/records.ts';
+import { RECORDS } from '../../src/cluster/metadata/records.ts';
 import { api } from '../../src/protocol/api.ts';
 import {
   decodeRequestBody,

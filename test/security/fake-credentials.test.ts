@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { MetadataImage } from '../../src/metadata/image.ts';
+import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { bytesOf, textOf, toBase64 } from '../../src/protocol/scram.ts';
 import { FakeCredentials } from '../../src/security/fake-credentials.ts';

@@ -3,15 +3,15 @@
  * APIs, routes and ports are those of the nodes. `SEED=7` draws other requests.
  */
 import { afterAll, afterEach, beforeAll, describe, expect, test, vi } from 'vitest';
-import { AccessControl } from '../../src/broker/auth/access-control.ts';
-import { OPERATIONS } from '../../src/http-api/operations.ts';
 import type { AnyApi } from '../../src/protocol/api.ts';
 import { COMPRESSION, loadCompressor } from '../../src/protocol/compression.ts';
 import { ShareFetch } from '../../src/protocol/messages/share-fetch.ts';
 import { ShareGroupHeartbeat } from '../../src/protocol/messages/share-group-heartbeat.ts';
 import { RecordBatchBuilder } from '../../src/protocol/record-batch-builder.ts';
+import { AccessControl } from '../../src/server/apis/auth/access-control.ts';
+import { OPERATIONS } from '../../src/server/http/operations.ts';
 import { EXISTING } from '../fuzz/harness/target.ts';
-import { originOf, tokenOf } from '../http-api/support.ts';
+import { originOf, tokenOf } from '../server/http/support.ts';
 import { APIS, aimedRequest, carriesBytes } from './isolation/api-requests.ts';
 import { Prober, pathOf } from './isolation/prober.ts';
 import { Transcript } from './isolation/transcript.ts';

@@ -6,7 +6,7 @@ import {
   type KeyPattern,
   keyPatternProblem,
   parseKeyPattern,
-} from '../../src/metadata/key-pattern.ts';
+} from '../../src/cluster/metadata/key-pattern.ts';
 import { hasKeys, type KeyScope, keyMatcher, scopeOf as scopeWith } from '../../src/security/key-scope.ts';
 import { ANONYMOUS, type Principal } from '../../src/security/principal.ts';
 

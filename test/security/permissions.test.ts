@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
-import type { AclImage } from '../../src/metadata/acls.ts';
+import type { AclImage } from '../../src/cluster/metadata/acls.ts';
 import { canonicalAddress } from '../../src/platform/text/address.ts';
 import { OPERATION, type Operation, PATTERN, PERMISSION, RESOURCE } from '../../src/protocol/access.ts';
 import { Permissions, type Sender } from '../../src/security/permissions.ts';

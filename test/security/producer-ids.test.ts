@@ -1,6 +1,5 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { ProducerStates } from '../../src/log/producer-states.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import {
   END_USER_IDS_START,
@@ -9,7 +8,8 @@ import {
 } from '../../src/protocol/producer-id-ranges.ts';
 import { readBatchHeader } from '../../src/protocol/record-batch.ts';
 import { ownedProducerId, ownsProducerId, storedProducerId } from '../../src/security/producer-ids.ts';
-import { batch, TestNode, TOPIC } from '../log/support.ts';
+import { ProducerStates } from '../../src/storage/log/producer-states.ts';
+import { batch, TestNode, TOPIC } from '../storage/log/support.ts';
 
 test('an owned id is a safe integer in its range, for any serial number', () => {
   fc.assert(

@@ -8,7 +8,7 @@ import { DescribeTransactions } from '../../src/protocol/messages/describe-trans
 import { InitProducerId } from '../../src/protocol/messages/init-producer-id.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { batch } from '../log/support.ts';
+import { batch } from '../storage/log/support.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
 import { errorName, produceOf } from './support/kafka-listener.ts';
 import { KafkaPeer } from './support/kafka-peer.ts';

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import type { MetadataImage } from '../../src/metadata/image.ts';
+import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { consoleRoutes } from '../../src/server/console.ts';
 import { HttpRouter } from '../../src/transport/http-router.ts';
 

@@ -3,11 +3,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { SimWorld } from '../../chaos/sim/world.ts';
-import { DEFAULT_LOG_CONFIG } from '../../src/log/log-config.ts';
 import { nodeConfig } from '../../src/server/config-check.ts';
 import { createNode } from '../../src/server/main.ts';
 import { OdradekNode } from '../../src/server/odradek-node.ts';
-import { batch, TOPIC } from '../log/support.ts';
+import { DEFAULT_LOG_CONFIG } from '../../src/storage/log/log-config.ts';
+import { batch, TOPIC } from '../storage/log/support.ts';
 
 test('starting a node twice does not truncate the log that the first process is writing', async () => {
   const dir = await mkdtemp(join(tmpdir(), 'odradek-'));

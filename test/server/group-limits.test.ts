@@ -8,7 +8,7 @@ import { decodeKafkaResponse, encodeKafkaRequest } from '../../src/protocol/kafk
 import { ConsumerGroupHeartbeat } from '../../src/protocol/messages/consumer-group-heartbeat.ts';
 import { LeaveGroup } from '../../src/protocol/messages/leave-group.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
-import { EMPTY } from '../coordinator/support/core-world.ts';
+import { EMPTY } from '../cluster/coordinator/support/core-world.ts';
 import { errorName } from './support/kafka-listener.ts';
 
 let cluster: TestCluster;

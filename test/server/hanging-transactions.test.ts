@@ -4,7 +4,7 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { string, type TransactionalProducer } from '../../src/client/index.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
-import { batch } from '../log/support.ts';
+import { batch } from '../storage/log/support.ts';
 
 const TOPIC = 'payments';
 

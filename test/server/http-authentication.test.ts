@@ -1,6 +1,6 @@
 /** HTTP callers have the same principals and ACLs as callers on the other ports. */
 import { afterAll, beforeAll, expect, test } from 'vitest';
-import { avro, SchemaRegistry } from '../../src/schema/index.ts';
+import { avro, SchemaRegistry } from '../../src/schemas/serdes/index.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 import { owner, security } from './support/owner.ts';
 

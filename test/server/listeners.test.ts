@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { Odradek } from '../../src/client/node.ts';
-import { MetadataImage } from '../../src/metadata/image.ts';
+import { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import type { Logger } from '../../src/platform/ports.ts';
 import { CreateTopics } from '../../src/protocol/messages/create-topics.ts';
 import { DescribeCluster } from '../../src/protocol/messages/describe-cluster.ts';

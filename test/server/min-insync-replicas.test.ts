@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { inCluster } from '../backup/restore/support.ts';
+import { inCluster } from '../connectors/backup/restore/support.ts';
 
 const MIN_ISR = 'min.insync.replicas';
 const UNCONFIGURED = { nodes: 3, config: { topicDefaults: {}, createTopicsOnUse: true } };

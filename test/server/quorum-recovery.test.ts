@@ -5,8 +5,8 @@ import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import '../../src/client/admin/operations.ts';
 import '../../src/client/security.ts';
 import { string } from '../../src/client/index.ts';
-import { decideBootstrap } from '../../src/raft/bootstrap.ts';
-import { formatQuorumId } from '../../src/raft/quorum-id.ts';
+import { decideBootstrap } from '../../src/cluster/raft/bootstrap.ts';
+import { formatQuorumId } from '../../src/cluster/raft/quorum-id.ts';
 import { planJoin, planRecovery } from '../../src/server/quorum-recovery/plans.ts';
 import {
   type RecoveryPorts,

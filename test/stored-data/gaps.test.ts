@@ -9,13 +9,13 @@ import { expect, test } from 'vitest';
 import { SimCluster } from '../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
-import { listBackupIds } from '../../src/backup/catalog.ts';
-import { verifyBackup } from '../../src/backup/inspect.ts';
-import { numbered } from '../backup/backed-up-cluster.ts';
-import { consume } from '../backup/corrupt-cluster.ts';
-import { inCluster, valuesOf } from '../backup/restore/support.ts';
-import { MemoryObjectStore } from '../object-store/memory-store.ts';
-import { startFrom } from '../tiering/data-copies.ts';
+import { listBackupIds } from '../../src/connectors/backup/catalog.ts';
+import { verifyBackup } from '../../src/connectors/backup/inspect.ts';
+import { numbered } from '../connectors/backup/backed-up-cluster.ts';
+import { consume } from '../connectors/backup/corrupt-cluster.ts';
+import { inCluster, valuesOf } from '../connectors/backup/restore/support.ts';
+import { MemoryObjectStore } from '../storage/object-store/memory-store.ts';
+import { startFrom } from '../storage/tiering/data-copies.ts';
 
 const fixture: Record<'files' | 'objects' | 'backups', Record<string, string>> = JSON.parse(
   gunzipSync(readFileSync(join(import.meta.dirname, 'gaps-1.json.gz'))).toString(),

@@ -10,7 +10,6 @@ import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { acceptRecordLoss } from '../../src/client/admin/record-loss.ts';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { string } from '../../src/client/index.ts';
-import { writeAtomically } from '../../src/log/file-helpers.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import { loadCodec, setCodecLoader } from '../../src/protocol/compression.ts';
@@ -18,10 +17,11 @@ import { ERROR_CODE } from '../../src/protocol/errors.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { END_USER_IDS_START, OWNED_IDS_START } from '../../src/protocol/producer-id-ranges.ts';
 import { readBatchHeader, splitBatches, stampProducer } from '../../src/protocol/record-batch.ts';
-import { readRecord } from '../../src/registry/records.ts';
-import { RegistryState } from '../../src/registry/state.ts';
+import { readRecord } from '../../src/schemas/registry/records.ts';
+import { RegistryState } from '../../src/schemas/registry/state.ts';
 import { ownedProducerId, storedProducerId } from '../../src/security/producer-ids.ts';
 import type { NodeConfigInput } from '../../src/server/config.ts';
+import { writeAtomically } from '../../src/storage/log/file-helpers.ts';
 import * as dsl from '../../src/streams/index.ts';
 import { RpcClient } from '../../src/transport/rpc-client.ts';
 import { produceOf } from '../server/support/kafka-listener.ts';
@@ -207,7 +207,7 @@ describe.each(FORMATS)('%s', (name) => {
     await Promise.all([1, 2, 3, 4].map(loadCodec));
     await import('../../src/client/security.ts');
     await import('../../src/client/queue/engine.ts');
-    await import('../../src/http-api/api.ts');
+    await import('../../src/server/http/api.ts');
   });
 
   test('opens with all records, committed offsets and topics', async () => {

@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest';
+import { layerOf } from './layers.ts';
 import { codeOf, sources } from './sources.ts';
 
 interface Ban {
   readonly pattern: RegExp;
   readonly instead: string;
-  /** The directories of src/ that are exempt. */
+  /** The layers that are exempt. */
   readonly allowed: readonly string[];
   /** Matches the line including its strings, for bans on module names. */
   readonly raw?: boolean;
@@ -40,7 +41,15 @@ const bans: readonly Ban[] = [
   {
     pattern: /from ['"]node:/,
     instead: 'a port of platform/ports.ts',
-    allowed: ['platform', 'object-store', 'transport', 'cli', 'sinks', 'sources', 'testing'],
+    allowed: [
+      'platform',
+      'storage/object-store',
+      'transport',
+      'cli',
+      'connectors/sinks',
+      'connectors/sources',
+      'testing',
+    ],
     raw: true,
   },
   { pattern: /from ['"]ws['"]/, instead: 'the Network or Dialer port', allowed: ['transport'], raw: true },
@@ -51,19 +60,19 @@ const bans: readonly Ban[] = [
       'platform',
       'transport',
       'cli',
-      'sinks',
-      'sources',
+      'connectors/sinks',
+      'connectors/sources',
       'server',
-      'http-api',
-      'log',
-      'raft',
-      'object-store',
+      'server/http',
+      'storage/log',
+      'cluster/raft',
+      'storage/object-store',
     ],
   },
 ];
 
 function platformViolations(path: string, lines: readonly string[]): string[] {
-  const layer = path.split('/')[1] ?? '';
+  const layer = layerOf(path);
   return lines.flatMap((line, index) =>
     bans
       .filter((ban) => !ban.allowed.includes(layer) && ban.pattern.test(ban.raw ? line : codeOf(line)))
@@ -86,9 +95,13 @@ test('the rule sees each banned call, and leaves comments and strings alone', ()
     'process.exit(1);',
     'Buffer.from(x);',
   ]) {
-    expect(platformViolations('src/controller/x.ts', [line]), line).toHaveLength(1);
+    expect(platformViolations('src/cluster/controller/x.ts', [line]), line).toHaveLength(1);
   }
   expect(
-    platformViolations('src/controller/x.ts', ['// not Date.now()', ' * Math.random', "log('setTimeout')"]),
+    platformViolations('src/cluster/controller/x.ts', [
+      '// not Date.now()',
+      ' * Math.random',
+      "log('setTimeout')",
+    ]),
   ).toEqual([]);
 });

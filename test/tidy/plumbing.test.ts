@@ -19,7 +19,7 @@ const rules: readonly Rule[] = [
     instead: 'sleep or atMost',
     exempt: {
       [SHARED]: 'the shared implementation',
-      'src/http-api/reader.ts': 'it waits for a delivery, and its timeout is optional',
+      'src/server/http/reader.ts': 'it waits for a delivery, and its timeout is optional',
       'src/platform/disk/removal.ts': 'its timer must not keep the process alive',
     },
   },
@@ -30,8 +30,8 @@ const rules: readonly Rule[] = [
     instead: 'backoffMs',
     exempt: {
       [SHARED]: 'the shared implementation',
-      'src/raft/roles.ts': 'the election backoff is part of the Raft core',
-      'src/share/window.ts': "a job's backoff of 1 ms may double more than 30 times",
+      'src/cluster/raft/roles.ts': 'the election backoff is part of the Raft core',
+      'src/queues/share/window.ts': "a job's backoff of 1 ms may double more than 30 times",
     },
   },
 ];

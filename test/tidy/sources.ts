@@ -2,10 +2,8 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 export interface SourceFile {
-  /** The path relative to the repository root, such as `src/raft/core.ts`. */
+  /** The path relative to the repository root, such as `src/cluster/raft/core.ts`. */
   readonly path: string;
-  /** The first path segment below the scanned directory, such as `raft`. */
-  readonly layer: string;
   readonly lines: readonly string[];
 }
 
@@ -17,7 +15,6 @@ export function sources(directory = 'src'): SourceFile[] {
     .sort()
     .map((name) => ({
       path: `${directory}/${name}`,
-      layer: name.split('/')[0] ?? '',
       lines: readFileSync(join(root, directory, name), 'utf8').split('\n'),
     }));
 }

@@ -5,7 +5,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'newest record compacted away',
     row: 'compaction keeps the newest record of a key',
-    file: 'src/log/compaction/compactor.ts',
+    file: 'src/storage/log/compaction/compactor.ts',
     replace: 'this.#rules.newest.get(bytes, keyStart, keyEnd) > offset;',
     by: 'this.#rules.newest.get(bytes, keyStart, keyEnd) >= offset;',
     scenario: 'compaction',
@@ -14,7 +14,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'deletion compacted away before every replica has it',
     row: 'tombstones outlive the records they delete (KIP-534)',
-    file: 'src/log/compaction/compactor.ts',
+    file: 'src/storage/log/compaction/compactor.ts',
     replace: 'return isOnAllReplicas && hasHorizon(header)',
     by: 'return hasHorizon(header)',
     scenario: 'compaction',
@@ -23,7 +23,7 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'sequence numbers of a producer compacted away',
     row: 'compaction keeps the last batches of a producer (KIP-98)',
-    file: 'src/log/compaction/compactor.ts',
+    file: 'src/storage/log/compaction/compactor.ts',
     replace: 'if (!isRemembered) {',
     by: 'if (!isRemembered || header.producerId >= 0) {',
     scenario: 'compaction',

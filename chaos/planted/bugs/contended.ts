@@ -5,7 +5,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
   {
     name: 'offsets fetched without asking the quorum',
     row: 'committed offsets are linearizable',
-    file: 'src/coordinator/group-log.ts',
+    file: 'src/cluster/coordinator/group-log.ts',
     replace: 'return await this.#log.read();',
     by: 'return this.image();',
     scenario: 'contended',
@@ -14,7 +14,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
   {
     name: 'topic answered before it is committed',
     row: 'topics are linearizable',
-    file: 'src/controller/controller.ts',
+    file: 'src/cluster/controller/controller.ts',
     replace: 'if (index <= term.applied.index) return Promise.resolve(reply(index));',
     by: 'if (index >= 0) return Promise.resolve(reply(index));',
     scenario: 'contended',
@@ -23,7 +23,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
   {
     name: 'refusal before what it rests on is committed',
     row: 'topics are linearizable',
-    file: 'src/controller/controller.ts',
+    file: 'src/cluster/controller/controller.ts',
     replace: 'if (index <= term.applied.index) return Promise.resolve(reply(index));',
     by: 'if (index <= term.applied.index || draft.records.length === 0) return Promise.resolve(reply(index));',
     scenario: 'contended',
@@ -32,7 +32,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
   {
     name: "successor's entries applied before the controller is deposed",
     row: 'acknowledged metadata is committed; found by the simulator, seed 700850',
-    file: 'src/raft/state.ts',
+    file: 'src/cluster/raft/state.ts',
     replace:
       "if (leadershipChanged && this.#reportedLeading !== undefined) effects.push({ kind: 'notLeading' });",
     by: "if (leadershipChanged && this.#reportedLeading !== undefined) this.emit({ kind: 'notLeading' });",

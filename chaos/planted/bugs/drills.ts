@@ -5,7 +5,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: salvage leaves no gap',
     row: 'no reader skips corrupt records unnoticed',
-    file: 'src/log/log-salvage.ts',
+    file: 'src/storage/log/log-salvage.ts',
     replace: "await writeGap(disk, directory, gap, 'gap');",
     by: 'void gap;',
     scenario: 'corruptionDrills',
@@ -15,7 +15,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: salvage drops the rest of the segment',
     row: 'corruption costs only the corrupt range',
-    file: 'src/log/log-salvage.ts',
+    file: 'src/storage/log/log-salvage.ts',
     replace: 'const next = await this.#findNext(head);',
     by: 'const next = undefined;',
     scenario: 'corruptionDrills',
@@ -25,7 +25,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: copy deletes the objects of its original',
     row: 'a volume snapshot deleted the tiered objects of its original',
-    file: 'src/tiering/ownership.ts',
+    file: 'src/storage/tiering/ownership.ts',
     replace: "hasCopy ? 'copy' :",
     by: "false ? 'copy' :",
     scenario: 'corruptionDrills',
@@ -35,7 +35,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: prune trusts a corrupt backup',
     row: 'prune deleted the only valid backup',
-    file: 'src/backup/retention.ts',
+    file: 'src/connectors/backup/retention.ts',
     replace: 'if (!lineage.isVerified) return',
     by: 'if (false) return',
     scenario: 'corruptionDrills',
@@ -45,7 +45,7 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
   {
     name: 'drills: listing not retried',
     row: 'two seconds of status 503 ended verify and prune',
-    file: 'src/object-store/retrying-store.ts',
+    file: 'src/storage/object-store/retrying-store.ts',
     replace: 'yield* await whileUnavailable(retries, options?.signal, async () => {',
     by: 'yield* await Promise.resolve().then(async () => {',
     scenario: 'corruptionDrills',

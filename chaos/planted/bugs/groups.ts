@@ -5,7 +5,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'partition granted before it was released',
     row: 'partition ownership',
-    file: 'src/coordinator/consumer/reconcile.ts',
+    file: 'src/cluster/coordinator/consumer/reconcile.ts',
     replace: 'if (!assigned.has(key) && !input.heldByOthers.has(key)) assigned.add(key);',
     by: 'if (!assigned.has(key)) assigned.add(key);',
     scenario: 'short',
@@ -23,7 +23,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'commit of a stale member accepted',
     row: 'offset commits',
-    file: 'src/coordinator/offsets.ts',
+    file: 'src/cluster/coordinator/offsets.ts',
     replace: 'if (epoch === member.memberEpoch) return;',
     by: 'if (epoch >= 0 || member) return;',
     scenario: 'staleEpochs',
@@ -33,7 +33,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'late commit undoes a newer one',
     row: 'offset commits',
-    file: 'src/coordinator/consumer/sessions.ts',
+    file: 'src/cluster/coordinator/consumer/sessions.ts',
     replace: 'if (connectionId < session.connectionIds[kind])',
     by: 'if (connectionId < -1)',
     scenario: 'lateMembers',
@@ -42,7 +42,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'stale member obeyed',
     row: 'partition ownership, member epoch fencing',
-    file: 'src/coordinator/consumer/consumer-groups.ts',
+    file: 'src/cluster/coordinator/consumer/consumer-groups.ts',
     replace: 'if (missedTheRaise) return;',
     by: 'if (missedTheRaise || member) return;',
     scenario: 'staleEpochs',
@@ -52,7 +52,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'partition taken back without a word',
     row: 'partition ownership',
-    file: 'src/coordinator/consumer/reconcile.ts',
+    file: 'src/cluster/coordinator/consumer/reconcile.ts',
     replace: 'if (input.owned === null || overlaps(input.owned, member.pendingRevocation)) return member;',
     by: '',
     scenario: 'membership',
@@ -61,7 +61,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'new coordinator has no patience',
     row: 'partition ownership across a failover',
-    file: 'src/coordinator/consumer/sessions.ts',
+    file: 'src/cluster/coordinator/consumer/sessions.ts',
     replace: 'session.silentAtMs = nowMs + (isShort ? groupTakeoverGraceMs : this.#silenceMs(member));',
     by: 'session.silentAtMs = nowMs;',
     scenario: 'staleEpochs',
@@ -71,7 +71,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'commit answered before it is committed',
     row: 'offset commits',
-    file: 'src/coordinator/coordinator.ts',
+    file: 'src/cluster/coordinator/coordinator.ts',
     replace: ': term.log.commit(offsets));',
     by: ': void term.log.commit(offsets).catch(() => undefined));',
     scenario: 'contended',
@@ -81,7 +81,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'twin of a living static member let in',
     row: 'static membership (KIP-345, KIP-848)',
-    file: 'src/coordinator/consumer/static-members.ts',
+    file: 'src/cluster/coordinator/consumer/static-members.ts',
     replace: '&& isInUse(holder)',
     by: '&& !isInUse',
     scenario: 'staticMembers',
@@ -90,7 +90,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'partitions of classic members granted before they are released',
     row: 'partition ownership during protocol migration (KIP-848)',
-    file: 'src/coordinator/migration.ts',
+    file: 'src/cluster/coordinator/migration.ts',
     replace: '{ ...record, assignedPartitions: partitions, classic },',
     by: '{ ...record, classic },',
     scenario: 'mixedMembers',
@@ -99,7 +99,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'twin of a static member let in beside it',
     row: 'static membership (KIP-345)',
-    file: 'src/coordinator/consumer/static-members.ts',
+    file: 'src/cluster/coordinator/consumer/static-members.ts',
     replace: 'if (!holder) return undefined;',
     by: 'if (!holder || holder) return undefined;',
     scenario: 'staticMembers',
@@ -108,7 +108,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'partitions of a static member given away with its connection',
     row: 'static membership (KIP-345)',
-    file: 'src/coordinator/consumer/sessions.ts',
+    file: 'src/cluster/coordinator/consumer/sessions.ts',
     replace: 'usesServerTimeouts && member.instanceId === null;',
     by: 'usesServerTimeouts;',
     scenario: 'staticMembers',
@@ -117,7 +117,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'commit of an old generation accepted',
     row: 'offset commits, generation fencing',
-    file: 'src/coordinator/classic/classic-group.ts',
+    file: 'src/cluster/coordinator/classic/classic-group.ts',
     replace: "if (generation !== this.#generation) throw new KafkaError('ILLEGAL_GENERATION');",
     by: '',
     scenario: 'lateGenerations',
@@ -126,7 +126,7 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
   {
     name: "old generation's assignment applied to the next",
     row: 'generation fencing',
-    file: 'src/coordinator/classic/classic-group.ts',
+    file: 'src/cluster/coordinator/classic/classic-group.ts',
     replace: "if (generationId !== this.#generation) throw new KafkaError('ILLEGAL_GENERATION');",
     by: '',
     scenario: 'lateGenerations',

@@ -18,14 +18,14 @@ export const LOGIN_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'requests served after a failed login',
-    file: 'src/broker/auth/authenticator.ts',
+    file: 'src/server/apis/auth/authenticator.ts',
     replace: 'await this.#failed(from, attempt.mechanism, error);',
     by: 'if (error instanceof AuthenticationError) caller.identify({ type: USER, name: error.user });',
     ...COMMON,
   },
   {
     name: 'nodes known by their names alone',
-    file: 'src/broker/auth/access-control.ts',
+    file: 'src/server/apis/auth/access-control.ts',
     replace: 'if (!hasNodeCredentials || acceptUnprovenNodes) return isPeer(from);',
     by: 'return true;',
     ...COMMON,

@@ -5,7 +5,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror commits a group offset past the copy',
     row: 'a synced offset must be clamped to the copied data (KIP-1279)',
-    file: 'src/mirror/groups.ts',
+    file: 'src/connectors/mirror/groups.ts',
     replace: 'Math.min(each.offset, endOf(topicId, each.partition))',
     by: 'each.offset',
     scenario: 'mirrorFailovers',
@@ -15,7 +15,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror compares only offsets with its source',
     row: 'a truncated log can grow past the copied offset again (KIP-1279)',
-    file: 'src/mirror/partition-copy.ts',
+    file: 'src/connectors/mirror/partition-copy.ts',
     replace: 'offset, lastEpoch, leaderId }',
     by: 'offset, lastEpoch: -1, leaderId }',
     scenario: 'mirrorFailovers',
@@ -25,7 +25,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror merges the producers of transactions',
     row: 'aborted records are identified by their producer id (KIP-98)',
-    file: 'src/mirror/batches.ts',
+    file: 'src/connectors/mirror/batches.ts',
     replace: '{ producerId: mirroredProducerId(producerId), producerEpoch, baseSequence }',
     by: '{ producerId: mirroredProducerId(0), producerEpoch, baseSequence }',
     scenario: 'mirrorFailovers',
@@ -35,7 +35,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror moves the log start to its own position',
     row: 'the log start must follow the source (Redpanda #30785)',
-    file: 'src/mirror/partition-copy.ts',
+    file: 'src/connectors/mirror/partition-copy.ts',
     replace: 'await this.#append(chunk, logStartOffset)',
     by: 'await this.#append(chunk, log.endOffset)',
     scenario: 'mirrorFailovers',
@@ -45,7 +45,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror appends after the promotion',
     row: 'a deposed mirror must be fenced by the partition leader',
-    file: 'src/broker/apis/mirror.ts',
+    file: 'src/server/apis/handlers/mirror.ts',
     replace: 'topic.state !== MIRROR_STATE.mirroring',
     by: 'false',
     scenario: 'mirrorFailovers',
@@ -55,7 +55,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror promotion leaves a transaction open',
     row: 'a failover must abort the transactions that the source can no longer end (KIP-1279)',
-    file: 'src/broker/apis/mirror.ts',
+    file: 'src/server/apis/handlers/mirror.ts',
     replace: 'request.state === MIRROR_STATE.promoting',
     by: 'false',
     scenario: 'mirrorFailovers',
@@ -65,7 +65,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
   {
     name: 'mirror target aborts a transaction of the source as hanging',
     row: 'the coordinator of the target does not know mirrored transactions (KIP-664)',
-    file: 'src/broker/transactions/hanging-transactions.ts',
+    file: 'src/server/apis/transactions/hanging-transactions.ts',
     replace: '!isMirroredProducerId(producerId)',
     by: 'true',
     scenario: 'mirrorFailovers',

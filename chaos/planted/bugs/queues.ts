@@ -5,7 +5,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job archived without a dead letter',
     row: 'a failed record is finished only when its dead letter is written (KIP-1191)',
-    file: 'src/share/window.ts',
+    file: 'src/queues/share/window.ts',
     replace: "this.#config.deadLetters ? 'archiving' : 'finished'",
     by: "'finished'",
     scenario: 'queueFailovers',
@@ -15,7 +15,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job lock not extended by its renewal',
     row: 'a renewal restarts the lock (KIP-1222)',
-    file: 'src/share/window.ts',
+    file: 'src/queues/share/window.ts',
     replace: 'ACKNOWLEDGE_TYPE.renew)\n        range.lockedUntilMs =',
     by: 'ACKNOWLEDGE_TYPE.renew)\n        range.lockedUntilMs ||=',
     scenario: 'queueFailovers',
@@ -25,7 +25,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job acknowledgement confirmed before it is durable',
     row: 'share state is stored before the response (KIP-932)',
-    file: 'src/share/share-partition.ts',
+    file: 'src/queues/share/share-partition.ts',
     replace: 'isRepeated)) await this.#store();',
     by: 'isRepeated)) void this.#store().catch(() => {});',
     scenario: 'queueFailovers',
@@ -35,7 +35,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job lease ends with its connection',
     row: 'a lease belongs to a member, not to a connection',
-    file: 'src/share/sessions.ts',
+    file: 'src/queues/share/sessions.ts',
     replace: 'session.leaseId === undefined || session.heldRecords === 0',
     by: 'session.heldRecords >= 0',
     scenario: 'queueLeases',
@@ -45,7 +45,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job lease not awaited by a new leader',
     row: 'a new lock server waits for its clients to reclaim their locks, as in the grace period of NFSv4',
-    file: 'src/share/takeover.ts',
+    file: 'src/queues/share/takeover.ts',
     replace: 'members.filter(hasLeases)',
     by: 'members.filter(() => false)',
     scenario: 'queueLeases',
@@ -55,7 +55,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job lease of a silent worker not restored',
     row: 'silence alone never ends a lease early',
-    file: 'src/share/takeover.ts',
+    file: 'src/queues/share/takeover.ts',
     replace: 'if (!leaseId) continue;',
     by: 'if (!leaseId || leaseId) continue;',
     scenario: 'queueLeases',
@@ -65,7 +65,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job in a backoff does not block its key',
     row: "a negative acknowledgement breaks the order in Pulsar's Key_Shared subscriptions",
-    file: 'src/share/selection.ts',
+    file: 'src/queues/share/selection.ts',
     replace: 'busyKeys.add(range.key);',
     by: 'range.retryAtMs <= limits.jobTimeMs && busyKeys.add(range.key);',
     scenario: 'queueOrder',
@@ -75,7 +75,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job moved together with those that are due earlier',
     row: 'a delay is a lower bound',
-    file: 'src/scheduler/delay-index.ts',
+    file: 'src/queues/scheduler/delay-index.ts',
     replace: 'row.dueMs > nowMs',
     by: 'row.dueMs > nowMs + 250',
     scenario: 'queueFailovers',
@@ -85,7 +85,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
   {
     name: 'job moved again by the next leader of its delay topic',
     row: "a new leader must replay its predecessor's moves",
-    file: 'src/scheduler/delay-log.ts',
+    file: 'src/queues/scheduler/delay-log.ts',
     replace: 'this.#nextOffset = indexBatch(this.index, batch, this.#nextOffset);',
     by: `const header = readBatchHeader(batch);
       if (header.partitionLeaderEpoch < this.leader.core.leaderEpoch && header.attributes & ATTRIBUTE.control)

@@ -5,7 +5,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'log not synced',
     row: 'durability is the default',
-    file: 'src/log/file-helpers.ts',
+    file: 'src/storage/log/file-helpers.ts',
     replace: 'await file.writeDurably(position, parts, mode);',
     by: 'await file.write(position, parts);',
     scenario: 'short',
@@ -14,7 +14,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'padding left in a closed segment',
     row: 'direct writes',
-    file: 'src/log/log-writer.ts',
+    file: 'src/storage/log/log-writer.ts',
     replace:
       'await this.#awaitSync(segment, this.#files.truncate(segment.baseOffset, position));\n    this.#padding = undefined;',
     by: 'this.#padding = undefined;',
@@ -34,7 +34,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'sync that found no room taken for late',
     row: 'failed fsync (PostgreSQL 2018, ATC 20)',
-    file: 'src/log/log-writer.ts',
+    file: 'src/storage/log/log-writer.ts',
     replace: 'if (segment.mustRewrite) await this.#rewrite(segment);',
     by: '',
     scenario: 'fullSyncs',
@@ -52,7 +52,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'quorum log not synced',
     row: 'durability is the default',
-    file: 'src/raft/storage.ts',
+    file: 'src/cluster/raft/storage.ts',
     replace: 'await file.writeDurably(meta.sizeBytes, [frame]);',
     by: 'await file.write(meta.sizeBytes, [frame]);',
     scenario: 'votes',
@@ -61,7 +61,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'name of a quorum file not synced',
     row: 'unsynced rename (KAFKA-16541, 9892)',
-    file: 'src/raft/storage.ts',
+    file: 'src/cluster/raft/storage.ts',
     replace: 'if (isNew) await this.#options.disk.syncDir(this.#options.dir);',
     by: '',
     scenario: 'votes',
@@ -70,7 +70,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'name of a segment not synced',
     row: 'unsynced rename (KAFKA-16541, 9892)',
-    file: 'src/log/log-writer.ts',
+    file: 'src/storage/log/log-writer.ts',
     replace: '      await this.#files.syncDirectory();\n      segment.created = true;',
     by: '      segment.created = true;',
     scenario: 'short',
@@ -79,7 +79,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'mark of a clean stop stays',
     row: 'stale clean shutdown marker',
-    file: 'src/log/stop-marks.ts',
+    file: 'src/storage/log/stop-marks.ts',
     replace: 'if (marks.isClean) {',
     by: 'if (marks.isClean && disk === undefined) {',
     scenario: 'marks',
@@ -88,7 +88,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'sync that failed at a start forgotten',
     row: 'found by the simulator, seed 6011778',
-    file: 'src/log/log-directory.ts',
+    file: 'src/storage/log/log-directory.ts',
     replace: 'if (!isDiskFull(error)) await marks.failed().catch(() => {});',
     by: '',
     scenario: 'failingStarts',
@@ -97,7 +97,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'torn tail taken for whole',
     row: 'torn and reordered writes',
-    file: 'src/log/batch-scan.ts',
+    file: 'src/storage/log/batch-scan.ts',
     replace: 'return { header: verifyBatch(bytes, position) };',
     by: 'return { header: readBatchHeader(bytes, position) };',
     scenario: 'torn',
@@ -121,7 +121,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'damage taken for a torn tail',
     row: 'crash or corruption? (FAST 18; NATS 7549)',
-    file: 'src/log/batch-scan.ts',
+    file: 'src/storage/log/batch-scan.ts',
     replace: "return { verdict: 'corrupt', reason };\n}",
     by: "return { verdict: 'torn', reason };\n}",
     scenario: 'rot',
@@ -130,7 +130,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'damage below the checkpoint taken for a torn tail',
     row: 'crash or corruption? (FAST 18; NATS 7549)',
-    file: 'src/log/batch-scan.ts',
+    file: 'src/storage/log/batch-scan.ts',
     replace: 'if (corruption.offset < corruption.recoveryPoint) {',
     by: 'if (corruption.offset < 0) {',
     scenario: 'rottenTails',
@@ -139,7 +139,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'damage of the quorum log taken for a torn tail',
     row: 'crash or corruption? (FAST 18)',
-    file: 'src/raft/wal-recovery.ts',
+    file: 'src/cluster/raft/wal-recovery.ts',
     replace:
       'const isTorn = isLast && !hasFrameAfter(bytes, sequence, position) && isTornFrame(bytes, position);',
     by: 'const isTorn = true;',
@@ -149,7 +149,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'damaged replica is never rebuilt',
     row: 'corruption on several replicas',
-    file: 'src/replication/partition.ts',
+    file: 'src/storage/replication/partition.ts',
     replace: '  #goOffline(): void {\n',
     by: '  #goOffline(): void {\n    if (this.#log) return;\n',
     scenario: 'rot',
@@ -158,7 +158,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'segment checkpoint without its leader epochs',
     row: 'recovery skips state that only a scan rebuilds',
-    file: 'src/log/log-recovery.ts',
+    file: 'src/storage/log/log-recovery.ts',
     replace: 'state.epochs = new LeaderEpochs(checkpoint.epochs);',
     by: '',
     scenario: 'failovers',
@@ -167,7 +167,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'old segments are never read again',
     row: 'silent corruption (FAST 08)',
-    file: 'src/log/log-scrub.ts',
+    file: 'src/storage/log/log-scrub.ts',
     replace: 'await this.#check(segment, walk);',
     by: '',
     scenario: 'oldRot',
@@ -176,7 +176,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'write on a full disk taken for whole',
     row: 'full disk, short writev',
-    file: 'src/log/file-helpers.ts',
+    file: 'src/storage/log/file-helpers.ts',
     replace: 'await file.writeDurably(position, parts, mode);',
     by: "await file.writeDurably(position, parts).catch((error: { code?: string }) => {\n        if (error.code !== 'ENOSPC') throw error;\n      });",
     scenario: 'fullDisks',
@@ -185,7 +185,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
   {
     name: 'loss of power not noted before it is told',
     row: 'found by the simulator, seed 40100',
-    file: 'src/log/stop-marks.ts',
+    file: 'src/storage/log/stop-marks.ts',
     replace:
       'if (!marks.nothingLost && !marks.#isLossUnreported) await writeAtomically(disk, dir, LOSS_FILE, NOTHING);',
     by: '',

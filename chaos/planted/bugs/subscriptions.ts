@@ -5,7 +5,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber resumes at the end after a failover',
     row: 'a position of an earlier leader epoch is validated, not reset (KIP-320)',
-    file: 'src/subscriptions/replay.ts',
+    file: 'src/server/subscriptions/replay.ts',
     replace: 'const isAtEnd =',
     by: 'const isAtEnd = (leaderEpoch >= 0 && leaderEpoch < end.leaderEpoch) ||',
     scenario: 'subscriberFailovers',
@@ -15,7 +15,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber goes live before its indexed load has ended',
     row: 'live records continue at the offset that the load has reached',
-    file: 'src/subscriptions/lookups.ts',
+    file: 'src/server/subscriptions/lookups.ts',
     replace: 'if (sent) cursor.position = positionAfter(sent);',
     by: 'if (sent) cursor.position = { offset: page.endOffset, leaderEpoch: page.endLeaderEpoch };',
     scenario: 'subscriberFailovers',
@@ -25,7 +25,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber key matched as a prefix',
     row: 'user-1 never matches user-12',
-    file: 'src/subscriptions/key-index.ts',
+    file: 'src/server/subscriptions/key-index.ts',
     replace: 'prefixes: filter.prefixes,',
     by: 'prefixes: [...filter.prefixes, ...filter.keys],',
     scenario: 'subscriberFailovers',
@@ -45,7 +45,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber receives aborted batches',
     row: 'read_committed (KIP-98)',
-    file: 'src/subscriptions/chunk.ts',
+    file: 'src/server/subscriptions/chunk.ts',
     replace: '!aborted.has(header) && ',
     by: '',
     scenario: 'subscriberFailovers',

@@ -5,7 +5,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
   {
     name: 'tracked job is acknowledged before it is replicated',
     row: 'a command is confirmed once its records are durable',
-    file: 'src/jobs/status-log.ts',
+    file: 'src/queues/jobs/status-log.ts',
     replace: 'if (commands.every((_, at) => mayRun(at)) && this.#host.hasLease()) {',
     by: 'if (true) {',
     scenario: 'trackedJobs',
@@ -14,7 +14,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
   {
     name: 'tracked job is not written again after a failover',
     row: 'a new leader writes the jobs that are not known to be in their queue',
-    file: 'src/jobs/job-table.ts',
+    file: 'src/queues/jobs/job-table.ts',
     replace: "if (job.content && job.state !== 'waiting-children') this.#effects.ready.push(job);",
     by: ';',
     scenario: 'trackedJobs',
@@ -23,7 +23,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
   {
     name: 'tracked parent starts after its first child',
     row: 'a parent enters its queue once all of its children have completed',
-    file: 'src/jobs/job-table.ts',
+    file: 'src/queues/jobs/job-table.ts',
     replace: '} else if (--parent.pendingChildren <= 0) {',
     by: '} else if (parent.children > 1) this.#release(parent, nowMs); else {',
     scenario: 'trackedJobs',
@@ -33,7 +33,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
   {
     name: 'tracked job is added by an aborted transaction',
     row: 'a command of a transaction runs only if that commits',
-    file: 'src/jobs/inbox.ts',
+    file: 'src/queues/jobs/inbox.ts',
     replace: 'onMarker(producerId: number, isCommit: boolean): void {',
     by: 'onMarker(producerId: number, _: boolean, isCommit = true): void {',
     scenario: 'trackedJobs',
@@ -42,7 +42,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
   {
     name: 'tracked job is a duplicate of its own retried request',
     row: 'a retried command has no second effect',
-    file: 'src/jobs/job-table.ts',
+    file: 'src/queues/jobs/job-table.ts',
     replace: 'if (holder?.token === token || this.#finishedAs(id, token))',
     by: 'if (false)',
     scenario: 'trackedJobsNetwork',

@@ -5,7 +5,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
   {
     name: 'level raised without the silent',
     row: 'rolling upgrade',
-    file: 'src/controller/feature-levels.ts',
+    file: 'src/cluster/controller/feature-levels.ts',
     replace: 'this.#versions.get(id) ?? before));',
     by: 'this.#versions.get(id) ?? Number.POSITIVE_INFINITY));',
     scenario: 'upgrades',
@@ -14,7 +14,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
   {
     name: 'new controller never asks what nodes read',
     row: 'rolling upgrade',
-    file: 'src/controller/brokers.ts',
+    file: 'src/cluster/controller/brokers.ts',
     replace: 'this.#featureLevels.recordVersion(image, broker.id, request.catalogueVersion);',
     by: '',
     scenario: 'upgrades',
@@ -23,7 +23,7 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
   {
     name: 'voters named to older releases',
     row: 'rolling upgrade',
-    file: 'src/raft/state.ts',
+    file: 'src/cluster/raft/state.ts',
     replace: 'return this.featureLevel >= FEATURE_LEVEL.voterSets;',
     by: 'return this.featureLevel >= 0 && FEATURE_LEVEL.voterSets > 0;',
     scenario: 'upgrades',

@@ -2,12 +2,12 @@ import type { PlantedBug } from '../planted-bug.ts';
 
 const planted = { scenario: 'voters', seedsMax: 50 } as const;
 
-/** Bugs in voter changes. `test/raft/voters-fuzz.test.ts` covers cases that a whole cluster rarely reaches. */
+/** Bugs in voter changes. `test/cluster/raft/voters-fuzz.test.ts` covers cases that a whole cluster rarely reaches. */
 export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'voters changed over an open change',
     row: 'single-server membership',
-    file: 'src/raft/voter-changes.ts',
+    file: 'src/cluster/raft/voter-changes.ts',
     replace: "if (s.log.voterSetIndex > s.commitIndex) return 'changePending';",
     by: '',
     scenario: 'voters',
@@ -16,7 +16,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'removed leader counts itself',
     row: 'leader outside the voters (KAFKA-16530)',
-    file: 'src/raft/commit.ts',
+    file: 'src/cluster/raft/commit.ts',
     replace: 'const matches = s.voters.map((voter) =>',
     by: 'const matches = (s.isVoter ? s.voters : [s.self, ...s.voters.slice(1)]).map((voter) =>',
     ...planted,
@@ -24,7 +24,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'removed leader stays',
     row: 'leader outside the voters (KAFKA-17608)',
-    file: 'src/raft/core.ts',
+    file: 'src/cluster/raft/core.ts',
     replace: 'if (isRemovalCommitted(s)) startResigning(s, nowMs);',
     by: 'void isRemovalCommitted;',
     ...planted,
@@ -32,7 +32,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'acknowledgements counted by node, not by disk',
     row: 'wiped disk, same id',
-    file: 'src/raft/commit.ts',
+    file: 'src/cluster/raft/commit.ts',
     replace: '(s.replicas.get(keyOf(voter))?.matchIndex ?? 0)',
     by: 'Math.max(0, ...[...s.replicas.values()].filter(({ key }) => key.id === voter.id).map((each) => each.matchIndex))',
     ...planted,
@@ -40,7 +40,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'wiped disk votes as its old self',
     row: 'wiped disk, same id',
-    file: 'src/raft/raft-node.ts',
+    file: 'src/cluster/raft/raft-node.ts',
     replace: 'target.voterId === this.#self.id && target.voterDirectoryId === this.#self.directoryId;',
     by: 'target.voterId === this.#self.id;',
     ...planted,
@@ -48,7 +48,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'wiped disk taken for a voter',
     row: 'wiped disk, same id',
-    file: 'src/raft/voter-set.ts',
+    file: 'src/cluster/raft/voter-set.ts',
     replace: 'set.voters.some((voter) => isSame(voter, replica));',
     by: 'set.voters.some((voter) => voter.id === replica.id);',
     ...planted,
@@ -56,7 +56,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'wiped voter never takes its seat',
     row: 'wiped disk, same id',
-    file: 'src/raft/core.ts',
+    file: 'src/cluster/raft/core.ts',
     replace: 'maybeReplaceWiped(s, nowMs);',
     by: 'void maybeReplaceWiped;',
     ...planted,
@@ -73,7 +73,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
   {
     name: 'voters changed before an entry of the epoch is committed',
     row: 'single-server membership (Ongaro 2015)',
-    file: 'src/raft/voter-changes.ts',
+    file: 'src/cluster/raft/voter-changes.ts',
     replace: "if (!s.noOpCommitted) return 'epochOpen';",
     // Skip the `changePending` check too. The epoch's first entry repeats the voter set and would trigger it.
     by: 'if (!s.noOpCommitted && s.log.lastIndex === s.epochStartIndex) return apply(s, change, nowMs);',

@@ -3,11 +3,11 @@
  * applications continue in each restored cluster, where they may repeat work but must skip none.
  */
 
-import { createBackup } from '../../../src/backup/create.ts';
-import { BackupError } from '../../../src/backup/errors.ts';
-import { planRestore, runRestore } from '../../../src/backup/restore/restore.ts';
 import type { OdradekClient, TransactionalProducer } from '../../../src/client/index.ts';
-import type { ObjectStore } from '../../../src/object-store/object-store.ts';
+import { createBackup } from '../../../src/connectors/backup/create.ts';
+import { BackupError } from '../../../src/connectors/backup/errors.ts';
+import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
+import type { ObjectStore } from '../../../src/storage/object-store/object-store.ts';
 import { type TextRecord, tableOf } from '../../checker/backup-contents.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { SimObjectStore } from '../../sim/object-store.ts';

@@ -2,14 +2,15 @@
  * Changes several logs of one directory at once, and crashes their machine every few operations. In a cluster, a
  * crash rarely follows a truncation or a deletion so closely that the journal still has the old entries.
  */
-import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../../src/log/log-config.ts';
-import { LogDirectory, type LogPolicy } from '../../../src/log/log-directory.ts';
-import type { PartitionLog } from '../../../src/log/partition-log.ts';
+
 import { sleep } from '../../../src/platform/time/retry.ts';
 import { KafkaError } from '../../../src/protocol/errors.ts';
 import { stampBatch } from '../../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
 import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
+import { DEFAULT_LOG_CONFIG, type LogConfig } from '../../../src/storage/log/log-config.ts';
+import { LogDirectory, type LogPolicy } from '../../../src/storage/log/log-directory.ts';
+import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import type { SimNode } from '../../sim/node.ts';
 import type { Prng } from '../../sim/prng.ts';

@@ -1,9 +1,9 @@
 /** A cluster of one node beside the simulated cluster. Its records have no second replica. */
 
-import { makeDirectory } from '../../../src/log/file-helpers.ts';
 import type { NodeConfigInput } from '../../../src/server/config.ts';
 import { nodeConfig } from '../../../src/server/config-check.ts';
 import { OdradekNode } from '../../../src/server/odradek-node.ts';
+import { makeDirectory } from '../../../src/storage/log/file-helpers.ts';
 import type { SimNode } from '../../sim/node.ts';
 import { SimObjectStore } from '../../sim/object-store.ts';
 import type { SimWorld } from '../../sim/world.ts';

@@ -4,8 +4,8 @@
  */
 
 import { type OdradekClient, string } from '../../../src/client/index.ts';
-import { type Promotion, promote } from '../../../src/mirror/promote.ts';
-import { verify } from '../../../src/mirror/verify.ts';
+import { type Promotion, promote } from '../../../src/connectors/mirror/promote.ts';
+import { verify } from '../../../src/connectors/mirror/verify.ts';
 import { SimCluster } from '../../cluster/sim-cluster.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';

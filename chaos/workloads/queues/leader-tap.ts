@@ -3,7 +3,7 @@
  * ended, and it never sees the deliveries that were lost on the way.
  */
 
-import type { OffsetRange } from '../../../src/metadata/share-ranges.ts';
+import type { OffsetRange } from '../../../src/cluster/metadata/share-ranges.ts';
 import { ATTEMPTS_HEADER, JOB_DUE_HEADER, JOB_ID_HEADER } from '../../../src/protocol/delay-headers.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import {

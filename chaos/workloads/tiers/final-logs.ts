@@ -1,7 +1,5 @@
 /** Compares what a tiered replica reports about its log with a plain scan of the batches in both tiers. */
 
-import type { PartitionLog } from '../../../src/log/partition-log.ts';
-import type { AbortedTransaction } from '../../../src/log/transactions.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
@@ -12,6 +10,8 @@ import {
 } from '../../../src/protocol/record-batch.ts';
 import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
 import { readMarker } from '../../../src/protocol/transaction-marker.ts';
+import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
+import type { AbortedTransaction } from '../../../src/storage/log/transactions.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import type { WorkloadContext } from '../workload.ts';
 

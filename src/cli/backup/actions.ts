@@ -1,12 +1,12 @@
 /** Runs the subcommands of `odradek backup`. */
 
 import { setMaxListeners } from 'node:events';
-import { listBackupIds, newestBackups } from '../../backup/catalog.ts';
-import { createBackup } from '../../backup/create.ts';
-import { listBackups, summaryOf, type Verification, verifyBackup } from '../../backup/inspect.ts';
-import type { BackupGap } from '../../backup/manifest.ts';
-import { pruneBackups } from '../../backup/prune.ts';
 import { silentLogger } from '../../client/cluster/rpc.ts';
+import { listBackupIds, newestBackups } from '../../connectors/backup/catalog.ts';
+import { createBackup } from '../../connectors/backup/create.ts';
+import { listBackups, summaryOf, type Verification, verifyBackup } from '../../connectors/backup/inspect.ts';
+import type { BackupGap } from '../../connectors/backup/manifest.ts';
+import { pruneBackups } from '../../connectors/backup/prune.ts';
 import { asError } from '../../platform/as-error.ts';
 import { installNativeCrc32c } from '../../platform/crypto/crc32c.ts';
 import { printable } from '../../platform/text/printable.ts';

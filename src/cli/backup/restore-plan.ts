@@ -1,8 +1,8 @@
 /** Shows the plan and the result of `odradek restore`. */
 
-import { bytesOf } from '../../backup/manifest.ts';
-import type { RestorePlan, RestoreResult } from '../../backup/restore/restore.ts';
-import { listOf } from '../../backup/restore/topic-plan.ts';
+import { bytesOf } from '../../connectors/backup/manifest.ts';
+import type { RestorePlan, RestoreResult } from '../../connectors/backup/restore/restore.ts';
+import { listOf } from '../../connectors/backup/restore/topic-plan.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { note, say, table } from '../output.ts';
 import { sizeText } from '../partition-table.ts';

@@ -1,5 +1,7 @@
 /** Runs `odradek restore`. */
-import type { RestoreOptions, RestorePart } from '../../backup/restore/options.ts';
+
+import type { Cluster } from '../../client/cluster/cluster.ts';
+import type { RestoreOptions, RestorePart } from '../../connectors/backup/restore/options.ts';
 import {
   cancelRestore,
   LossError,
@@ -9,11 +11,10 @@ import {
   type RestorePlan,
   type RestoreResult,
   runRestore,
-} from '../../backup/restore/restore.ts';
-import type { Cluster } from '../../client/cluster/cluster.ts';
-import { readOnly } from '../../object-store/object-store.ts';
+} from '../../connectors/backup/restore/restore.ts';
 import { asError } from '../../platform/as-error.ts';
 import { collectLessOften } from '../../platform/process/v8-flags.ts';
+import { readOnly } from '../../storage/object-store/object-store.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import { keyValues } from '../options.ts';

@@ -1,10 +1,10 @@
 /** The arguments that select the store of `odradek backup` and `odradek restore`. */
 import type { Argv } from 'yargs';
-import { ENCRYPTIONS, invalidSetting, type StoreSettings } from '../../object-store/location.ts';
-import type { ObjectStore } from '../../object-store/object-store.ts';
-import { retryingStore } from '../../object-store/retrying-store.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
+import { ENCRYPTIONS, invalidSetting, type StoreSettings } from '../../storage/object-store/location.ts';
+import type { ObjectStore } from '../../storage/object-store/object-store.ts';
+import { retryingStore } from '../../storage/object-store/retrying-store.ts';
 import { expandHome, oneText } from '../options.ts';
 import { note } from '../output.ts';
 import { UsageError } from '../run.ts';
@@ -97,7 +97,7 @@ export async function withBareStore<T>(
   };
   const [key, rule] = invalidSetting(settings) ?? [];
   if (key) throw new UsageError(`${key === 'url' ? 'the location' : `--${key}`} ${rule}`);
-  const { openObjectStore } = await import('../../object-store/open.ts');
+  const { openObjectStore } = await import('../../storage/object-store/open.ts');
   const store = await openObjectStore(settings);
   try {
     return await work(store);

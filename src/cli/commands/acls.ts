@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs';
 import type { AclEntry, AclOperation, NewAclEntry } from '../../client/node.ts';
-import { overlapWarning } from '../../metadata/acls.ts';
+import { overlapWarning } from '../../cluster/metadata/acls.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { CLUSTER_NAME, OPERATION, PATTERN } from '../../protocol/access.ts';
 import { withConnection } from '../connection.ts';

@@ -1,5 +1,5 @@
 import type { Argv } from 'yargs';
-import { RESTORE_PARTS } from '../../backup/restore/options.ts';
+import { RESTORE_PARTS } from '../../connectors/backup/restore/options.ts';
 import { storeOptions } from '../backup/store-options.ts';
 import { example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { UsageError } from '../run.ts';

@@ -2,7 +2,7 @@ import type { Argv } from 'yargs';
 import { asError } from '../../platform/as-error.ts';
 import { nearest } from '../../platform/text/nearest.ts';
 import { printable } from '../../platform/text/printable.ts';
-import type { SchemaRegistry } from '../../schema/registry-client.ts';
+import type { SchemaRegistry } from '../../schemas/serdes/registry-client.ts';
 import { example, keyValues, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';

@@ -1,8 +1,8 @@
 import type { Argv } from 'yargs';
 import { lineDiff } from '../../platform/text/line-diff.ts';
 import { printable } from '../../platform/text/printable.ts';
-import type { SchemaType } from '../../registry/formats/format.ts';
-import type { SchemaRegistry, SchemaText } from '../../schema/registry-client.ts';
+import type { SchemaType } from '../../schemas/registry/formats/format.ts';
+import type { SchemaRegistry, SchemaText } from '../../schemas/serdes/registry-client.ts';
 import { example, expandHome, integer, keyValues, NUMERIC, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
@@ -147,7 +147,7 @@ const withFile = (command: Argv<Common>) =>
 
 /** Returns a client for the schema registry on the bootstrap nodes. */
 async function registryOf({ bootstrap }: Common): Promise<SchemaRegistry> {
-  const { SchemaRegistry: Client } = await import('../../schema/registry-client.ts');
+  const { SchemaRegistry: Client } = await import('../../schemas/serdes/registry-client.ts');
   return new Client({ url: registryUrl(bootstrap) });
 }
 

@@ -1,10 +1,10 @@
 import type { Argv } from 'yargs';
 import type { Odradek } from '../../client/node.ts';
+import type { SinkConfig } from '../../connectors/sinks/index.ts';
+import { kinds } from '../../connectors/sinks/kinds.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import { collectMoreOften } from '../../platform/process/v8-flags.ts';
 import { printableLines } from '../../platform/text/printable.ts';
-import type { SinkConfig } from '../../sinks/index.ts';
-import { kinds } from '../../sinks/kinds.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import { example, oneText } from '../options.ts';
@@ -54,7 +54,7 @@ export function sinkCommand(cli: Argv<Common>): Argv<Common> {
 }
 
 async function run({ kind, config, bootstrap, dryRun }: SinkOptions): Promise<void> {
-  const { SinkError } = await import('../../sinks/index.ts');
+  const { SinkError } = await import('../../connectors/sinks/index.ts');
   const { CONFIG_ADVICE, readSinkConfig } = await import('../sink-config.ts');
   const settings = { kind, registry: registryUrl(bootstrap), ...readSinkConfig(config) };
   try {
@@ -70,14 +70,14 @@ async function run({ kind, config, bootstrap, dryRun }: SinkOptions): Promise<vo
 
 async function write(client: Odradek, settings: SinkConfig): Promise<void> {
   collectMoreOften();
-  const { sink } = await import('../../sinks/index.ts');
+  const { sink } = await import('../../connectors/sinks/index.ts');
   const running = await sink(client, settings, { logger: createLogger({ level: 'info' }) });
   interruption().addEventListener('abort', () => void running.stop());
   await running.done;
 }
 
 async function print(client: Odradek, settings: SinkConfig): Promise<void> {
-  const { preview } = await import('../../sinks/index.ts');
+  const { preview } = await import('../../connectors/sinks/index.ts');
   const stopped = interruption();
   for await (const text of preview(client, settings)) {
     if (stopped.aborted) return;

@@ -1,7 +1,7 @@
 import type { Argv } from 'yargs';
+import type { SourceConfig } from '../../connectors/sources/index.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import type { Logger } from '../../platform/ports.ts';
-import type { SourceConfig } from '../../sources/index.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
 import { example, oneText } from '../options.ts';
@@ -61,7 +61,7 @@ export function sourceCommand(cli: Argv<Common>): Argv<Common> {
 
 function run({ config: file, bootstrap, json, check, resync, remove }: SourceOptions): Promise<void> {
   return withSourceConfig(file, async (config) => {
-    const { checkSource, removeSource } = await import('../../sources/index.ts');
+    const { checkSource, removeSource } = await import('../../connectors/sources/index.ts');
     const report = (result: object, text: string): void =>
       json ? sayJson({ source: config.name, ...result }) : say(text);
     if (check) {
@@ -83,7 +83,7 @@ function run({ config: file, bootstrap, json, check, resync, remove }: SourceOpt
 }
 
 export async function runResync(bootstrap: string, config: SourceConfig): Promise<void> {
-  const { resyncSource } = await import('../../sources/index.ts');
+  const { resyncSource } = await import('../../connectors/sources/index.ts');
   await withConnection(bootstrap, ({ client }) => resyncSource(client, config));
 }
 
@@ -94,7 +94,7 @@ export async function runSource(
   logger: Logger,
   onStarted?: () => void,
 ): Promise<void> {
-  const { source } = await import('../../sources/index.ts');
+  const { source } = await import('../../connectors/sources/index.ts');
   await withConnection(
     bootstrap,
     async ({ client }) => {
@@ -113,8 +113,8 @@ export async function withSourceConfig(
   file: string,
   work: (config: SourceConfig) => Promise<void>,
 ): Promise<void> {
-  const { SourceError } = await import('../../sources/errors.ts');
-  const { settingsOf } = await import('../../sources/settings.ts');
+  const { SourceError } = await import('../../connectors/sources/errors.ts');
+  const { settingsOf } = await import('../../connectors/sources/settings.ts');
   const { readSinkConfig } = await import('../sink-config.ts');
   const config = { kind: 'postgres', ...readSinkConfig(file, CONFIG_ADVICE) };
   try {

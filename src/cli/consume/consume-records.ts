@@ -1,6 +1,6 @@
 import { type EndGoal, EndWatch } from '../../client/consumer/end-watch.ts';
 import type { ConsumerRecord, PartitionOffset, TopicPartition } from '../../client/node.ts';
-import type { Decoded } from '../../schema/typed.ts';
+import type { Decoded } from '../../schemas/serdes/typed.ts';
 
 /** The printable bytes of a key or value: the raw bytes, or JSON if it was decoded with a schema. */
 export interface Content extends Uint8Array {

@@ -1,5 +1,5 @@
 import { printableJson, printableLines } from '../../platform/text/printable.ts';
-import type { Decoded } from '../../schema/typed.ts';
+import type { Decoded } from '../../schemas/serdes/typed.ts';
 import { printJson } from '../../values/json.ts';
 import type { Value } from '../../values/value.ts';
 import { contentMembers } from '../record-json.ts';

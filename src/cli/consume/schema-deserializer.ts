@@ -3,8 +3,8 @@
 import type { Deserializer } from '../../client/node.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import type { Decoded, TypedSchemas } from '../../schema/typed.ts';
-import { idIn, type SchemaId, tagIn } from '../../schema/wire-format.ts';
+import type { Decoded, TypedSchemas } from '../../schemas/serdes/typed.ts';
+import { idIn, type SchemaId, tagIn } from '../../schemas/serdes/wire-format.ts';
 import { printJson } from '../../values/json.ts';
 import type { Content } from './consume-records.ts';
 

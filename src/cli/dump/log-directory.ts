@@ -1,11 +1,11 @@
 /** Reads the partitions and the checkpoint in a node's `log/` directory without modifying them. */
 
-import { decodeOffsets, type OffsetsCheckpoint } from '../../log/checkpoint-format.ts';
-import { readIfExists } from '../../log/file-helpers.ts';
-import { FilePool } from '../../log/file-pool.ts';
-import { type Replay, type ReplayedLog, replayJournal } from '../../log/journal/replay.ts';
-import { LogFiles } from '../../log/log-files.ts';
 import type { Disk } from '../../platform/ports.ts';
+import { decodeOffsets, type OffsetsCheckpoint } from '../../storage/log/checkpoint-format.ts';
+import { readIfExists } from '../../storage/log/file-helpers.ts';
+import { FilePool } from '../../storage/log/file-pool.ts';
+import { type Replay, type ReplayedLog, replayJournal } from '../../storage/log/journal/replay.ts';
+import { LogFiles } from '../../storage/log/log-files.ts';
 
 export interface PartitionDirectory {
   readonly topicId: string;

@@ -4,15 +4,15 @@
  * `producers`. The dump reports each corrupt range and continues after it.
  */
 
-import { classifyCorruption } from '../../log/batch-scan.ts';
-import type { ProducerSnapshot } from '../../log/checkpoint-format.ts';
-import type { Replay, ReplayedFile } from '../../log/journal/replay.ts';
-import type { LogFiles } from '../../log/log-files.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
 import { COMPRESSION, loadCodec } from '../../protocol/compression.ts';
 import { ATTRIBUTE, lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
 import { BatchLimitError, iterateRecords } from '../../protocol/record-decoder.ts';
+import { classifyCorruption } from '../../storage/log/batch-scan.ts';
+import type { ProducerSnapshot } from '../../storage/log/checkpoint-format.ts';
+import type { Replay, ReplayedFile } from '../../storage/log/journal/replay.ts';
+import type { LogFiles } from '../../storage/log/log-files.ts';
 import { type BytesFormat, contentMembers } from '../record-json.ts';
 import type { JsonLines } from './json-lines.ts';
 import { fileName, listPartition, type PartitionDirectory, withFiles } from './log-directory.ts';

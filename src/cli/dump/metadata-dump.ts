@@ -4,11 +4,11 @@
  * with the topic name.
  */
 
-import type { MetadataImage } from '../../metadata/image.ts';
-import { decodeRecords, type MetadataRecord } from '../../metadata/records.ts';
-import { decodeSnapshotRecords } from '../../metadata/snapshot.ts';
+import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import { decodeRecords, type MetadataRecord } from '../../cluster/metadata/records.ts';
+import { decodeSnapshotRecords } from '../../cluster/metadata/snapshot.ts';
+import type { WalRecord } from '../../cluster/raft/wal-format.ts';
 import { asError } from '../../platform/as-error.ts';
-import type { WalRecord } from '../../raft/wal-format.ts';
 import { HIDDEN } from '../../server/written-config.ts';
 import type { JsonLines } from './json-lines.ts';
 import { imageOf, type RaftDirectory, type ReadSnapshot, type ReadWal } from './raft-directory.ts';

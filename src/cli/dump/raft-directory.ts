@@ -1,15 +1,20 @@
 /** Reads a node's `raft/` directory without modifying it. */
 
-import { readIfExists } from '../../log/file-helpers.ts';
-import { MetadataImage } from '../../metadata/image.ts';
-import { decodeRecords } from '../../metadata/records.ts';
-import { decodeSnapshot } from '../../metadata/snapshot.ts';
+import { MetadataImage } from '../../cluster/metadata/image.ts';
+import { decodeRecords } from '../../cluster/metadata/records.ts';
+import { decodeSnapshot } from '../../cluster/metadata/snapshot.ts';
+import {
+  listSnapshots,
+  readSnapshot,
+  type SnapshotHeader,
+  snapshotName,
+} from '../../cluster/raft/snapshot-file.ts';
+import type { Entry } from '../../cluster/raft/types.ts';
+import { decodeFrame, type WalRecord } from '../../cluster/raft/wal-format.ts';
+import { walName, walSequences } from '../../cluster/raft/wal-recovery.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Disk } from '../../platform/ports.ts';
-import { listSnapshots, readSnapshot, type SnapshotHeader, snapshotName } from '../../raft/snapshot-file.ts';
-import type { Entry } from '../../raft/types.ts';
-import { decodeFrame, type WalRecord } from '../../raft/wal-format.ts';
-import { walName, walSequences } from '../../raft/wal-recovery.ts';
+import { readIfExists } from '../../storage/log/file-helpers.ts';
 import { isMissing } from './read-only-disk.ts';
 
 export interface ReadSnapshot {

@@ -1,7 +1,7 @@
 import { silentLogger } from '../../client/cluster/rpc.ts';
-import { readIfExists } from '../../log/file-helpers.ts';
 import { nodeCodecs } from '../../protocol/codecs/native.ts';
 import { setCodecLoader } from '../../protocol/compression.ts';
+import { readIfExists } from '../../storage/log/file-helpers.ts';
 import { loadConfig } from '../node-config.ts';
 import { expandHome } from '../options.ts';
 import type { BytesFormat } from '../record-json.ts';

@@ -1,13 +1,13 @@
 /** Scans a whole segment file, continuing after corrupt ranges. */
 
-import { scanBatches } from '../../log/batch-scan.ts';
-import type { LogFiles } from '../../log/log-files.ts';
-import { inspectCorruption } from '../../log/segment-scan.ts';
 import {
   RECORD_BATCH_HEADER_BYTES,
   type RecordBatchHeader,
   readBatchHeader,
 } from '../../protocol/record-batch.ts';
+import { scanBatches } from '../../storage/log/batch-scan.ts';
+import type { LogFiles } from '../../storage/log/log-files.ts';
+import { inspectCorruption } from '../../storage/log/segment-scan.ts';
 
 const CHUNK_BYTES = 2 ** 20;
 

@@ -1,11 +1,11 @@
 /** Checks a log's index files and its epoch checkpoint against its segments. */
 
-import type { OffsetsCheckpoint } from '../../log/checkpoint-format.ts';
-import { readIfExists } from '../../log/file-helpers.ts';
-import { type EpochStart, LeaderEpochs } from '../../log/leader-epochs.ts';
-import { readIndexTrailer, SegmentIndex } from '../../log/segment-index.ts';
 import type { Disk } from '../../platform/ports.ts';
 import { lastOffsetOf, type RecordBatchHeader } from '../../protocol/record-batch.ts';
+import type { OffsetsCheckpoint } from '../../storage/log/checkpoint-format.ts';
+import { readIfExists } from '../../storage/log/file-helpers.ts';
+import { type EpochStart, LeaderEpochs } from '../../storage/log/leader-epochs.ts';
+import { readIndexTrailer, SegmentIndex } from '../../storage/log/segment-index.ts';
 import { fileName } from './log-directory.ts';
 
 /**

@@ -3,10 +3,10 @@
 import { hostname } from 'node:os';
 import { mirrorStatusOf } from '../../client/admin/mirrors.ts';
 import type { MirrorStatus } from '../../client/admin/operation-types.ts';
-import { describeMirrors, runMirror } from '../../mirror/mirror.ts';
-import { type PromotedTopic, promote as promoteTopics } from '../../mirror/promote.ts';
-import type { RemoteCluster } from '../../mirror/remote-cluster.ts';
-import { verify as verifyTopics } from '../../mirror/verify.ts';
+import { describeMirrors, runMirror } from '../../connectors/mirror/mirror.ts';
+import { type PromotedTopic, promote as promoteTopics } from '../../connectors/mirror/promote.ts';
+import type { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
+import { verify as verifyTopics } from '../../connectors/mirror/verify.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import { collectLessOften } from '../../platform/process/v8-flags.ts';
 import { printable } from '../../platform/text/printable.ts';

@@ -3,8 +3,8 @@
 import { readFileSync } from 'node:fs';
 import { Odradek } from '../../client/node.ts';
 import { addressesOf } from '../../client/options.ts';
-import { kafkaSource } from '../../mirror/kafka-source.ts';
-import { RemoteCluster } from '../../mirror/remote-cluster.ts';
+import { kafkaSource } from '../../connectors/mirror/kafka-source.ts';
+import { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
 import { asError } from '../../platform/as-error.ts';
 import { withConnection } from '../connection.ts';
 import { expandHome } from '../options.ts';

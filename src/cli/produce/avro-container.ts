@@ -3,8 +3,8 @@
 import { crc32, inflateRawSync } from 'node:zlib';
 import { asError } from '../../platform/as-error.ts';
 import { snappyLength, snappyUncompress } from '../../protocol/codecs/snappy-block.ts';
-import { avroDecoder } from '../../schema/avro/codec.ts';
-import { Input } from '../../schema/bytes.ts';
+import { avroDecoder } from '../../schemas/serdes/avro/codec.ts';
+import { Input } from '../../schemas/serdes/bytes.ts';
 import type { Value } from '../../values/value.ts';
 import { asBuffer } from '../record-json.ts';
 import { textOf } from '../text-encoding.ts';

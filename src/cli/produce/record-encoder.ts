@@ -1,8 +1,8 @@
 /** Turns the keys and values of the input into bytes: with a schema of the registry, or as text. */
 
 import { asError } from '../../platform/as-error.ts';
-import type { SubjectEncoder, TypedSchemas } from '../../schema/typed.ts';
-import { headerName, type SchemaId } from '../../schema/wire-format.ts';
+import type { SubjectEncoder, TypedSchemas } from '../../schemas/serdes/typed.ts';
+import { headerName, type SchemaId } from '../../schemas/serdes/wire-format.ts';
 import { fieldsByName } from '../../values/conform.ts';
 import { parseJson, printJson, scalarText } from '../../values/json.ts';
 import type { Type } from '../../values/type.ts';

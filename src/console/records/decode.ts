@@ -5,7 +5,7 @@ import {
   ExtensionCodec,
   decode as readMessagePack,
 } from '@msgpack/msgpack';
-import type { Decoded as BySchema } from '../../schema/typed.ts';
+import type { Decoded as BySchema } from '../../schemas/serdes/typed.ts';
 import { parseJson, printJson } from '../../values/json.ts';
 import { NANOS_PER, TimeValue } from '../../values/times.ts';
 import type { Value } from '../../values/value.ts';

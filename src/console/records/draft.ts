@@ -1,7 +1,7 @@
 /** Converts keys and values between bytes and their editable form. */
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import type { SubjectEncoder } from '../../schema/typed.ts';
-import { headerName, type SchemaId, tagIn } from '../../schema/wire-format.ts';
+import type { SubjectEncoder } from '../../schemas/serdes/typed.ts';
+import { headerName, type SchemaId, tagIn } from '../../schemas/serdes/wire-format.ts';
 import { parseJson } from '../../values/json.ts';
 import { hexOf, textOf } from './decode.ts';
 import { prettyJson } from './pretty-json.ts';

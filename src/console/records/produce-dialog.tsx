@@ -1,5 +1,5 @@
 import { useEffect, useId, useMemo, useState } from 'preact/hooks';
-import type { SchemaVersion } from '../../schema/registry-client.ts';
+import type { SchemaVersion } from '../../schemas/serdes/registry-client.ts';
 import { useFeeds } from '../feed.ts';
 import { topics } from '../feeds.ts';
 import { LANGUAGES, schemas, subjectNames } from '../schemas/schemas.ts';

@@ -1,7 +1,7 @@
 import { useEffect, useState } from 'preact/hooks';
-import type { SchemaVersion } from '../../schema/registry-client.ts';
-import type { Decoded } from '../../schema/typed.ts';
-import type { SchemaId } from '../../schema/wire-format.ts';
+import type { SchemaVersion } from '../../schemas/serdes/registry-client.ts';
+import type { Decoded } from '../../schemas/serdes/typed.ts';
+import type { SchemaId } from '../../schemas/serdes/wire-format.ts';
 import { linkTo } from '../route.ts';
 import { LANGUAGES, schemas } from '../schemas/schemas.ts';
 

@@ -2,8 +2,8 @@
 
 import { signal } from '@preact/signals';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import type { TypedSchemas } from '../../schema/typed.ts';
-import { idIn, type Origin, type SchemaId, tagIn } from '../../schema/wire-format.ts';
+import type { TypedSchemas } from '../../schemas/serdes/typed.ts';
+import { idIn, type Origin, type SchemaId, tagIn } from '../../schemas/serdes/wire-format.ts';
 import { Feed } from '../feed.ts';
 import { subjectNames } from '../schemas/schemas.ts';
 import { registry, theClient } from '../session.ts';
@@ -46,7 +46,7 @@ function schemas(): Schemas {
 /** Loads the Avro, Protobuf and JSON Schema parsers on first use. */
 export function typedSchemas(): Promise<TypedSchemas> {
   const own = schemas();
-  own.loading ??= Promise.all([import('../../schema/typed.ts'), registry()]).then(
+  own.loading ??= Promise.all([import('../../schemas/serdes/typed.ts'), registry()]).then(
     ([{ TypedSchemas }, options]) => {
       own.typed = new TypedSchemas(options);
       return own.typed;

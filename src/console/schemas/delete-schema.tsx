@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { SchemaRegistryError } from '../../schema/registry-client.ts';
+import type { SchemaRegistryError } from '../../schemas/serdes/registry-client.ts';
 import { go } from '../navigation.ts';
 import { Dialog, Field, Form, TypedName } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';

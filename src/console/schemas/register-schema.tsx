@@ -1,5 +1,5 @@
 import { useState } from 'preact/hooks';
-import type { SchemaText } from '../../schema/registry-client.ts';
+import type { SchemaText } from '../../schemas/serdes/registry-client.ts';
 import { Dialog, Field, Form } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
 import { schemas, subjects } from './schemas.ts';

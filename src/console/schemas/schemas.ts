@@ -1,5 +1,5 @@
 import type { KafkaError } from '../../client/index.ts';
-import { SchemaRegistry, type SchemaVersion } from '../../schema/registry-client.ts';
+import { SchemaRegistry, type SchemaVersion } from '../../schemas/serdes/registry-client.ts';
 import { Feed } from '../feed.ts';
 import { admin, registry } from '../session.ts';
 

@@ -15,7 +15,7 @@ export const offsetRange = { firstOffset: int64(), lastOffset: int64() };
 /** Consecutive records with the same durable delivery state. */
 export const shareRange = struct({
   ...offsetRange,
-  /** One of `RANGE_STATE` in `metadata/share-ranges.ts`. */
+  /** One of `RANGE_STATE` in `cluster/metadata/share-ranges.ts`. */
   state: int8(),
   deliveryCount: int16(),
   /** The wall-clock time before which the records are not delivered again, or 0. */

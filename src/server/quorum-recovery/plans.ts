@@ -4,12 +4,12 @@
  * hold the lock of the data directory.
  */
 
-import { encodeSnapshot } from '../../metadata/snapshot.ts';
+import { encodeSnapshot } from '../../cluster/metadata/snapshot.ts';
+import { checkNotSuperseded } from '../../cluster/raft/generation-fence.ts';
+import { formatQuorumId, parseQuorumId, supersedes } from '../../cluster/raft/quorum-id.ts';
+import { isSame } from '../../cluster/raft/types.ts';
 import { GENERATION_ENTRIES } from '../../protocol/messages/metadata.ts';
 import { uuidFrom, ZERO_UUID } from '../../protocol/uuid.ts';
-import { checkNotSuperseded } from '../../raft/generation-fence.ts';
-import { formatQuorumId, parseQuorumId, supersedes } from '../../raft/quorum-id.ts';
-import { isSame } from '../../raft/types.ts';
 import { addressOf } from '../voter-addresses.ts';
 import {
   chooseReplicas,

@@ -5,13 +5,13 @@
  * and partition logs. Every counter therefore jumps past any value that the old quorum can plausibly have reached.
  */
 
-import { EPOCH_MAX } from '../../coordinator/transactions/transaction.ts';
-import { type MetadataImage, NO_LEADER, type PartitionImage } from '../../metadata/image.ts';
-import type { MetadataRecord } from '../../metadata/records.ts';
-import { nextProducerIdAt } from '../../metadata/sections/producer-ids.ts';
-import { remoteLogIn } from '../../metadata/sections/remote-logs.ts';
+import { EPOCH_MAX } from '../../cluster/coordinator/transactions/transaction.ts';
+import { type MetadataImage, NO_LEADER, type PartitionImage } from '../../cluster/metadata/image.ts';
+import type { MetadataRecord } from '../../cluster/metadata/records.ts';
+import { nextProducerIdAt } from '../../cluster/metadata/sections/producer-ids.ts';
+import { remoteLogIn } from '../../cluster/metadata/sections/remote-logs.ts';
+import type { ReplicaKey } from '../../cluster/raft/types.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
-import type { ReplicaKey } from '../../raft/types.ts';
 
 /** The jump of leader, partition and group epochs. Their 31 bits allow about 2,000 recoveries. */
 const EPOCH_JUMP = 1_000_000;

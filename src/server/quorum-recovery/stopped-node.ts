@@ -5,13 +5,13 @@
  * After a crash between the renames the node does not start, and a repeated recovery reads the renamed log.
  */
 
-import { LogDirectory, type LogPolicy } from '../../log/log-directory.ts';
-import type { MetadataImage } from '../../metadata/image.ts';
+import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import type { LogBase } from '../../cluster/raft/log-view.ts';
+import { DEFAULT_STORAGE_LIMITS, RaftStorage } from '../../cluster/raft/storage.ts';
+import type { ReplicaKey, VoterSet } from '../../cluster/raft/types.ts';
 import type { Platform } from '../../platform/ports.ts';
 import { PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
-import type { LogBase } from '../../raft/log-view.ts';
-import { DEFAULT_STORAGE_LIMITS, RaftStorage } from '../../raft/storage.ts';
-import type { ReplicaKey, VoterSet } from '../../raft/types.ts';
+import { LogDirectory, type LogPolicy } from '../../storage/log/log-directory.ts';
 import { readIdentity } from '../identity.ts';
 import { MetadataStore } from '../metadata-store.ts';
 

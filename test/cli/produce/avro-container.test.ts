@@ -3,7 +3,7 @@ import { Zstd } from '@hpcc-js/wasm-zstd';
 import avsc from 'avsc';
 import { compressSync } from 'snappy';
 import { expect, test } from 'vitest';
-import { draw } from '../../schema/random-values.ts';
+import { draw } from '../../schemas/serdes/random-values.ts';
 import { chunked, produced, sourceOf } from '../support/input.ts';
 
 const zstd = await Zstd.load();

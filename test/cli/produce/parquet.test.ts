@@ -2,7 +2,7 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync }
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
-import { draw } from '../../schema/random-values.ts';
+import { draw } from '../../schemas/serdes/random-values.ts';
 import { produced, sourceOf } from '../support/input.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'odradek-parquet-'));

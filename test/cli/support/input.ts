@@ -4,7 +4,7 @@ import { type InputOptions, InputReader } from '../../../src/cli/produce/input-r
 import type { InputSource } from '../../../src/cli/produce/input-source.ts';
 import type { Batches, LineRecord } from '../../../src/cli/produce/line-record.ts';
 import { type EncodingOptions, RecordEncoder } from '../../../src/cli/produce/record-encoder.ts';
-import { TypedSchemas } from '../../../src/schema/typed.ts';
+import { TypedSchemas } from '../../../src/schemas/serdes/typed.ts';
 
 export type Options = InputOptions & Partial<EncodingOptions> & { readonly registry?: string };
 

@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import '../../../src/client/admin/queues/queues.ts';
-import { start } from '../../backup/backed-up-cluster.ts';
+import { start } from '../../connectors/backup/backed-up-cluster.ts';
 
 const VALUES = Array.from({ length: 10 }, (_, i) => `${i}`.padEnd(5000));
 const CORRUPTION = { corruptRate: 0.2 };

@@ -1,7 +1,7 @@
 /** Draws sequences of requests for every shape of schema, every graph of references and every route. */
-import type { SchemaType } from '../../../src/registry/formats/format.ts';
-import { registryRoutes } from '../../../src/registry/routes.ts';
-import type { SchemasTopic } from '../../../src/registry/schemas-topic.ts';
+import type { SchemaType } from '../../../src/schemas/registry/formats/format.ts';
+import { registryRoutes } from '../../../src/schemas/registry/routes.ts';
+import type { SchemasTopic } from '../../../src/schemas/registry/schemas-topic.ts';
 import { type Draw, times } from '../harness/draw.ts';
 import type { HttpRequest as Request } from '../harness/target.ts';
 import { SHAPES, using } from './schemas.ts';

@@ -3,7 +3,7 @@
  * each. `v` is the version, 0 or 1, so that two schemas of one shape differ.
  */
 import descriptor from 'protobufjs/ext/descriptor.js';
-import type { SchemaType } from '../../../src/registry/formats/format.ts';
+import type { SchemaType } from '../../../src/schemas/registry/formats/format.ts';
 import { times } from '../harness/draw.ts';
 
 type Shape = (n: number, v: number) => unknown;

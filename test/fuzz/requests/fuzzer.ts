@@ -1,9 +1,10 @@
 /** Sends expensive requests to every API, over Kafka's protocol and over WebSocket. */
-import * as apis from '../../../src/broker/apis/index.ts';
+
+import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
 import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
-import { RAFT_APIS } from '../../../src/raft/wire.ts';
+import * as apis from '../../../src/server/apis/handlers/index.ts';
 import { linear, untilIdle } from '../harness/cost.ts';
 import type { Fuzzer, Kind } from '../harness/fuzzer.ts';
 import { EXISTING } from '../harness/target.ts';

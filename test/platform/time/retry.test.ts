@@ -1,7 +1,7 @@
 import { getEventListeners } from 'node:events';
 import { expect, test, vi } from 'vitest';
 import { atMost, backoffMs, retry, sleep } from '../../../src/platform/time/retry.ts';
-import { FakeTime } from '../../coordinator/support/fakes.ts';
+import { FakeTime } from '../../cluster/coordinator/support/fakes.ts';
 
 test('sleep resolves after the delay, and leaves no listener on its signal', async () => {
   const time = new FakeTime();

@@ -3,9 +3,6 @@ import { type ClientRequest, type IncomingMessage, request } from 'node:http';
 import { finished } from 'node:stream/promises';
 import { createBrotliDecompress, createUnzip } from 'node:zlib';
 import { expect } from 'vitest';
-import { EVENTS_TYPE } from '../../../src/http-api/events.ts';
-import { PARAMETERS } from '../../../src/http-api/openapi-components.ts';
-import type { Operation } from '../../../src/http-api/operations.ts';
 import type { AnyApi } from '../../../src/protocol/api.ts';
 import { decodeResponseHeader } from '../../../src/protocol/codec.ts';
 import type { CompressionName } from '../../../src/protocol/compression.ts';
@@ -16,6 +13,9 @@ import {
   Unsubscribe,
 } from '../../../src/protocol/messages/subscribe.ts';
 import { partitionOfKey } from '../../../src/protocol/murmur2.ts';
+import { EVENTS_TYPE } from '../../../src/server/http/events.ts';
+import { PARAMETERS } from '../../../src/server/http/openapi-components.ts';
+import type { Operation } from '../../../src/server/http/operations.ts';
 import { Draw } from '../../fuzz/harness/draw.ts';
 import { EXISTING } from '../../fuzz/harness/target.ts';
 import { bodyOf, plausible, type Schema } from '../../fuzz/http/bodies.ts';

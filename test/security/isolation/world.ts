@@ -9,7 +9,7 @@ import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { type HttpRoute, HttpRouter } from '../../../src/transport/http-router.ts';
 import { RpcServer } from '../../../src/transport/rpc-server.ts';
 import { EXISTING } from '../../fuzz/harness/target.ts';
-import { http, oauthBearer, originOf, tokenOf } from '../../http-api/support.ts';
+import { http, oauthBearer, originOf, tokenOf } from '../../server/http/support.ts';
 
 export const SEED = Number(process.env.SEED ?? 1);
 const marker = (name: string) => createHash('sha256').update(`${name} ${SEED}`).digest('hex').slice(0, 20);

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { decodeKafkaResponse } from '../../../src/protocol/kafka-codec.ts';
 import { Fetch } from '../../../src/protocol/messages/fetch.ts';
 import { Produce } from '../../../src/protocol/messages/produce.ts';
-import { batch as transactionalBatch } from '../../log/support.ts';
+import { batch as transactionalBatch } from '../../storage/log/support.ts';
 import { batch, errorName, fetchOf, header, kafkaListener, produceOf } from '../support/kafka-listener.ts';
 
 const { bugs, peer, describeTopic, produce, fetch } = kafkaListener();

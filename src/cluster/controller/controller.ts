@@ -1,0 +1,309 @@
+/**
+ * Connects `ControllerCore` to Raft. The controller keeps the speculative image (the metadata including
+ * uncommitted changes), proposes each change as a Raft entry, and responds once the entry is committed. Every
+ * node has a controller, but only the Raft leader's is active. The others reject every request with
+ * NOT_CONTROLLER.
+ */
+
+import { asError } from '../../platform/as-error.ts';
+import type { Clock, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
+import type { Api } from '../../protocol/api.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import { CreateTopics, type CreateTopicsRequest } from '../../protocol/messages/create-topics.ts';
+import { MirrorTopics } from '../../protocol/messages/mirror.ts';
+import { BeginRestore } from '../../protocol/messages/restore.ts';
+import { ProtocolError } from '../../protocol/protocol-error.ts';
+import { uuidFrom } from '../../protocol/uuid.ts';
+import type { MetadataImage } from '../metadata/image.ts';
+import { Leadership } from '../metadata/leadership.ts';
+import { encodeRecords, type MetadataRecord } from '../metadata/records.ts';
+import { CONTROLLER_DEFAULTS, type ControllerConfig } from './config.ts';
+import { ControllerEvents, sampleCluster, sampleMirrors } from './controller-events.ts';
+import { ControllerCore } from './core.ts';
+import { type Decision, Draft } from './draft.ts';
+import { CONTROLLER_METRICS } from './metrics.ts';
+import { PendingReplies, UnknownOutcomeError } from './pending-replies.ts';
+import type { Entropy } from './topics.ts';
+
+const TOPIC_ID_BYTES = 16;
+
+export interface ControllerShellOptions {
+  /** Appends an entry to the Raft log and returns its index. Throws if this node is not the leader. */
+  readonly propose: (payload: Uint8Array) => number;
+  /** Resolves if this node was still the Raft leader at the time of the call, and rejects otherwise. */
+  readonly confirmLeadership: (isUrgent: boolean) => Promise<void>;
+  /** Returns the cluster id, which is known once the quorum has elected a leader. */
+  readonly clusterId: () => string;
+  /**
+   * Returns the ids of the Raft voters. The feature level is raised only when all voters support the new
+   * level.
+   */
+  readonly voterIds?: () => readonly number[];
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly meter?: Meter | undefined;
+  /**
+   * Exits the process. The controller calls it when an invariant is violated, so that an invalid change is
+   * never written to the metadata log.
+   */
+  readonly crash: (error: Error) => never;
+  readonly config?: Partial<ControllerConfig>;
+}
+
+/** The sender of a request. */
+export interface ControllerRequestContext {
+  /** The broker that sent the request, if known. A broker may not send requests on behalf of another. */
+  readonly brokerId?: number;
+}
+
+/** The controller's state for one Raft term. It is discarded when leadership is lost. */
+interface Term {
+  readonly epoch: number;
+  readonly core: ControllerCore;
+  readonly pending: PendingReplies;
+  /** The committed image plus all entries that are appended but not yet committed. */
+  speculative: MetadataImage;
+  applied: MetadataImage;
+}
+
+export class Controller {
+  readonly #options: ControllerShellOptions;
+  readonly #config: ControllerConfig;
+  readonly #events: ControllerEvents;
+  readonly #leadership: Leadership<Term>;
+
+  constructor(options: ControllerShellOptions) {
+    this.#options = options;
+    const config = { ...CONTROLLER_DEFAULTS, ...options.config };
+    // An expired broker session is noticed only at the next timer tick. Cap the tick interval at a quarter of
+    // the session timeout to keep that delay small.
+    this.#config = { ...config, tickMs: Math.min(config.tickMs, config.brokerSessionTimeoutMs / 4) };
+    this.#events = new ControllerEvents(options.logger, options.meter);
+    this.#leadership = new Leadership({
+      timers: options.timers,
+      notLeaderError: 'NOT_CONTROLLER',
+      tickMs: this.#config.tickMs,
+      onTick: (term) => this.#tick(term),
+      onTickError: (error) => options.crash(asError(error)),
+      onStop: ({ epoch, pending }) => {
+        options.logger.info({ epoch, pending: pending.size }, 'No longer the active controller');
+        pending.rejectAll();
+      },
+    });
+    options.meter?.onScrape((sample) => {
+      const { term } = this.#leadership;
+      sample(CONTROLLER_METRICS.active, term ? 1 : 0);
+      if (term) sampleCluster(term.applied, term.pending.size, sample);
+      if (term) sampleMirrors(term.applied, options.clock.wallMs(), sample);
+    });
+  }
+
+  /** True when this node is the active controller. */
+  get active(): boolean {
+    return this.#leadership.term !== undefined;
+  }
+
+  /**
+   * Activates the controller for `epoch`. `image` contains all entries of earlier epochs. `before` identifies
+   * the previous leader and the time of the last contact with it.
+   */
+  onLeader(epoch: number, image: MetadataImage, before?: { id: number; contactMs: number }): void {
+    const { clock, clusterId, logger, voterIds = () => [] } = this.#options;
+    this.#leadership.start(() => {
+      const core = new ControllerCore({
+        config: this.#config,
+        clusterId: clusterId(),
+        voterIds,
+        image,
+        nowMs: clock.monotonicMs(),
+        before,
+      });
+      return { epoch, core, pending: new PendingReplies(), speculative: image, applied: image };
+    });
+    logger.info({ epoch, index: image.index }, 'Became the active controller');
+  }
+
+  /** Deactivates the controller, if it is active, and discards uncommitted changes. */
+  onNotLeader(): void {
+    this.#leadership.stop();
+  }
+
+  /** Called with the new image after committed entries have been applied. */
+  onApplied(image: MetadataImage): void {
+    const { term } = this.#leadership;
+    if (!term) return;
+    term.applied = image;
+    // All appended entries are committed, so the speculative and applied images are equal and can share one
+    // object.
+    if (image.index >= term.speculative.index) term.speculative = image;
+    term.pending.applied(image.index);
+  }
+
+  /** Handles a controller request. Rejects with a `KafkaError` if the request fails as a whole. */
+  handle<Request, Response>(
+    api: Api<Request, Response>,
+    request: Request,
+    context: ControllerRequestContext = {},
+  ): Promise<Response> {
+    return this.#attempt((term) => {
+      checkSender(request, context);
+      const entropy = this.#entropyFor(api, request, term.speculative);
+      const decision = term.core.decide(api, term.speculative, request, entropy);
+      return this.#execute(term, decision);
+    });
+  }
+
+  /**
+   * Appends records to the metadata log for the group or transaction coordinator, which must have computed
+   * them from `speculativeImage()`. Resolves once they are committed and applied.
+   */
+  propose(records: readonly MetadataRecord[]): Promise<MetadataImage> {
+    return this.#attempt((term) => {
+      const draft = new Draft(term.speculative);
+      draft.pushAll(records);
+      return this.#execute(term, { draft, reply: () => term.applied });
+    });
+  }
+
+  /**
+   * Confirms with the quorum that this controller is still active.
+   * @throws KafkaError NOT_CONTROLLER
+   */
+  confirm(isUrgent = false): Promise<void> {
+    return this.#attempt(() => this.#options.confirmLeadership(isUrgent));
+  }
+
+  /**
+   * Performs a linearizable read: resolves with a metadata image that has every change committed before this
+   * call. Unless it `isUrgent`, it may wait some milliseconds to share its round trip with other reads.
+   */
+  async read(isUrgent = false): Promise<MetadataImage> {
+    await this.confirm(isUrgent);
+    return this.#leadership.requireTerm().applied;
+  }
+
+  /**
+   * Returns the image including uncommitted entries.
+   * @throws KafkaError NOT_CONTROLLER
+   */
+  speculativeImage(): MetadataImage {
+    return this.#leadership.requireTerm().speculative;
+  }
+
+  /**
+   * Fences a broker whose port refuses connections, since its process is probably dead. If the broker is in
+   * fact alive, a later heartbeat unfences it.
+   */
+  brokerUnreachable(brokerId: number): void {
+    this.#act((term) => term.core.brokerUnreachable(term.speculative, brokerId));
+  }
+
+  /**
+   * Returns the feature level and the nodes that prevent raising it. Undefined unless this controller is
+   * active.
+   */
+  featureLevels(): { readonly level: number; readonly heldBackBy: readonly number[] } | undefined {
+    const { term } = this.#leadership;
+    if (!term) return undefined;
+    const { core, applied } = term;
+    return { level: applied.featureLevel, heldBackBy: core.featureLevels.heldBackBy(applied) };
+  }
+
+  #tick({ pending }: Term): void {
+    const nowMs = this.#options.clock.monotonicMs();
+    pending.expire(nowMs);
+    this.#act(({ core, speculative }) => core.tick(speculative, nowMs));
+  }
+
+  /** Appends a metadata change that the controller initiates itself, so no request waits for the result. */
+  #act(decide: (term: Term) => Draft): void {
+    const done = this.#attempt((term) => {
+      const draft = decide(term);
+      if (draft.records.length > 0) this.#append(term, draft);
+      return Promise.resolve();
+    });
+    // The append can fail, for example because this node is no longer the Raft leader. Logging is enough: no
+    // client is waiting, and the next controller makes the change itself if it is still needed.
+    done.catch((error: KafkaError) =>
+      this.#options.logger.debug({ error: error.message }, 'Dropped a decision'),
+    );
+  }
+
+  /**
+   * Calls `run` with the state of the current Raft term. A `KafkaError` or `ProtocolError` rejects the
+   * promise. Any other error is a bug and exits the process.
+   */
+  #attempt<T>(run: (term: Term) => Promise<T>): Promise<T> {
+    try {
+      return run(this.#leadership.requireTerm());
+    } catch (error) {
+      if (error instanceof KafkaError || error instanceof ProtocolError) return Promise.reject(error);
+      return this.#options.crash(asError(error));
+    }
+  }
+
+  #execute<T>(term: Term, decision: Decision<T>): Promise<T> {
+    const { draft, reply, immediate, onAppended } = decision;
+    if (immediate) return Promise.resolve(reply(draft.base.index));
+    if (term.pending.size >= this.#config.pendingRequestsMax)
+      throw new KafkaError(
+        'THROTTLING_QUOTA_EXCEEDED',
+        `${term.pending.size} requests are waiting for the metadata quorum; try again later`,
+      );
+    // A request that changes nothing still waits for an empty entry to commit, which shows that this node was
+    // the leader when it made the decision. Otherwise a deposed controller could respond from a stale image
+    // (Raft thesis 6.4).
+    const index = this.#append(term, draft);
+    onAppended?.();
+    if (index <= term.applied.index) return Promise.resolve(reply(index));
+    return new Promise((resolve, reject) => {
+      const deadlineMs = this.#options.clock.monotonicMs() + this.#config.requestTimeoutMs;
+      const isChange = draft.records.length > 0;
+      term.pending.add({ index, isChange, deadlineMs, run: () => resolve(reply(index)), reject });
+    });
+  }
+
+  /** Proposes the records of `draft` as one Raft entry and returns the index of that entry. */
+  #append(term: Term, draft: Draft): number {
+    const index = this.#proposeEntry(encodeRecords(draft.records, draft.image.featureLevel));
+    if (!this.#leadership.isCurrent(term)) throw new UnknownOutcomeError();
+    if (index <= draft.base.index)
+      throw new Error(
+        `entry ${index} was proposed after entry ${draft.base.index}: the log index did not advance`,
+      );
+    const isExpectedIndex = index === draft.image.index;
+    term.speculative = isExpectedIndex ? draft.image : draft.base.at(index - 1).apply(draft.records, index);
+    this.#events.onAppended(draft);
+    return index;
+  }
+
+  #proposeEntry(payload: Uint8Array): number {
+    try {
+      return this.#options.propose(payload);
+    } catch (cause) {
+      if (cause instanceof KafkaError) throw cause;
+      throw new KafkaError('NOT_CONTROLLER', undefined, { cause });
+    }
+  }
+
+  #entropyFor(api: { readonly key: number }, request: unknown, image: MetadataImage): Entropy {
+    const { random, clock } = this.#options;
+    const createsTopics = [CreateTopics.key, BeginRestore.key, MirrorTopics.key].includes(api.key);
+    const ids = createsTopics ? (request as CreateTopicsRequest).topics.length : 0;
+    const topicIds = Array.from({ length: ids }, () => uuidFrom(random.bytes(TOPIC_ID_BYTES)));
+    const secret = image.producerIdOwnership ? undefined : uuidFrom(random.bytes(TOPIC_ID_BYTES));
+    return { topicIds, secret, start: random.float(), wallMs: clock.wallMs() };
+  }
+}
+
+/** Rejects a request that one broker sends with the id of another broker. */
+function checkSender(request: unknown, { brokerId }: ControllerRequestContext): void {
+  if (brokerId === undefined || request === null || typeof request !== 'object') return;
+  if ('brokerId' in request && request.brokerId !== brokerId)
+    throw new KafkaError(
+      'CLUSTER_AUTHORIZATION_FAILED',
+      `broker ${brokerId} cannot send requests for broker ${request.brokerId}`,
+    );
+}

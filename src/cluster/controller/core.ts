@@ -1,0 +1,185 @@
+/**
+ * The controller layer manages brokers, topics, replicas and partition leaders on the Raft leader. It may
+ * import `cluster/metadata/` and lower layers, and uses no sockets or files. Start with `ControllerCore`, which maps
+ * each request to its handler, then read the election rules in `partition-change.ts`. `controller.ts` writes
+ * the resulting decisions to the Raft log.
+ *
+ * Handlers do no I/O. Each reads the speculative image, which includes uncommitted entries, and returns a
+ * decision: the records to append and the response to send once they commit. In-memory state such as broker
+ * sessions is discarded when leadership is lost.
+ */
+
+import type { Api } from '../../protocol/api.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import { AllocateProducerIds } from '../../protocol/messages/allocate-producer-ids.ts';
+import { AlterClientQuotas } from '../../protocol/messages/alter-client-quotas.ts';
+import { AlterConfigs } from '../../protocol/messages/alter-configs.ts';
+import { AlterPartition } from '../../protocol/messages/alter-partition.ts';
+import { AlterPartitionReassignments } from '../../protocol/messages/alter-partition-reassignments.ts';
+import { AlterRemoteLog } from '../../protocol/messages/alter-remote-log.ts';
+import { AlterUserScramCredentials } from '../../protocol/messages/alter-user-scram-credentials.ts';
+import { BrokerHeartbeat } from '../../protocol/messages/broker-heartbeat.ts';
+import { BrokerRegistration } from '../../protocol/messages/broker-registration.ts';
+import { CreateAcls } from '../../protocol/messages/create-acls.ts';
+import { CreatePartitions } from '../../protocol/messages/create-partitions.ts';
+import { CreateTopics } from '../../protocol/messages/create-topics.ts';
+import { DeleteAcls } from '../../protocol/messages/delete-acls.ts';
+import { DeleteTopics } from '../../protocol/messages/delete-topics.ts';
+import { ElectLeaders } from '../../protocol/messages/elect-leaders.ts';
+import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
+import { ListPartitionReassignments } from '../../protocol/messages/list-partition-reassignments.ts';
+import {
+  DescribeMirrors,
+  MirrorHeartbeat,
+  MirrorPositions,
+  MirrorTopics,
+  PromoteMirror,
+} from '../../protocol/messages/mirror.ts';
+import { BeginRestore, DescribeRestores, EndRestore, RestoreState } from '../../protocol/messages/restore.ts';
+import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
+import type { MetadataImage } from '../metadata/image.ts';
+import { createAcls, deleteAcls } from './acls.ts';
+import { Brokers } from './brokers.ts';
+import { alterClientQuotas } from './client-quotas.ts';
+import type { ControllerConfig } from './config.ts';
+import type { Decision, Draft } from './draft.ts';
+import { FeatureLevels } from './feature-levels.ts';
+import { alterPartition } from './in-sync-replicas.ts';
+import { electLeaders, rebalanceLeaders } from './leaders.ts';
+import { describeMirrors, mirrorHeartbeat, mirrorPositions, mirrorTopics, promoteMirror } from './mirrors.ts';
+import { allocateProducerIds, withOwnership } from './producer-ids.ts';
+import { alterReassignments, listReassignments } from './reassignments.ts';
+import { alterRemoteLog } from './remote-logs.ts';
+import { beginRestore, describeRestores, endRestore, restoreState } from './restores.ts';
+import { alterScramUsers } from './scram-users.ts';
+import { BrokerSessions } from './sessions.ts';
+import { alterConfigs, replaceConfigs } from './topic-configs.ts';
+import { type Entropy, Topics } from './topics.ts';
+import { unregisterBroker } from './unregister-broker.ts';
+
+type Decide = (image: MetadataImage, request: unknown, entropy: Entropy) => Decision<unknown>;
+
+/** The inputs of a newly active controller. `image` contains all changes made by its predecessors. */
+interface ControllerStart {
+  readonly config: ControllerConfig;
+  readonly clusterId: string;
+  /** Returns the current voters of the quorum. */
+  readonly voterIds: () => readonly number[];
+  readonly image: MetadataImage;
+  readonly nowMs: number;
+  /** The previous Raft leader and the time of this node's last contact with it. */
+  readonly before?: { readonly id: number; readonly contactMs: number } | undefined;
+}
+
+/**
+ * The pause between two batches of preferred leader elections, which gives clients time to discover the new
+ * leaders. Several batches are needed after a cluster start, when one node may lead thousands of partitions.
+ */
+const REBALANCE_PAUSE_MS = 500;
+
+export class ControllerCore {
+  readonly featureLevels: FeatureLevels;
+  readonly #config: ControllerConfig;
+  readonly #sessions: BrokerSessions;
+  readonly #brokers: Brokers;
+  readonly #deciders: ReadonlyMap<number, Decide>;
+  #sinceRebalanceMs = 0;
+
+  constructor({ config, clusterId, voterIds, image, nowMs, before }: ControllerStart) {
+    const { brokerSessionTimeoutMs: sessionTimeoutMs, tickMs, producerIdBlockLength } = config;
+    this.#config = config;
+    this.#sessions = new BrokerSessions({ sessionTimeoutMs, tickMs, nowMs });
+    this.featureLevels = new FeatureLevels(voterIds);
+    this.#brokers = new Brokers({
+      sessions: this.#sessions,
+      featureLevels: this.featureLevels,
+      clusterId,
+      image,
+    });
+    if (before) this.#sessions.wasSilent(before.id, nowMs - before.contactMs);
+    const topics = new Topics(config);
+    this.#deciders = new Map([
+      decider(CreateTopics, (image, request, entropy) => topics.create(image, request, entropy)),
+      decider(DeleteTopics, (image, request) => topics.delete(image, request)),
+      decider(CreatePartitions, (image, request, { start }) => topics.addPartitions(image, request, start)),
+      decider(IncrementalAlterConfigs, (image, request) => alterConfigs(image, request, config)),
+      decider(AlterConfigs, (image, request) => replaceConfigs(image, request, config)),
+      decider(BeginRestore, (image, request, entropy) => beginRestore(image, request, entropy, topics)),
+      decider(RestoreState, (image, request, { wallMs }) => restoreState(image, request, wallMs, config)),
+      decider(EndRestore, endRestore),
+      decider(DescribeRestores, describeRestores),
+      decider(MirrorHeartbeat, (image, request, { wallMs }) => mirrorHeartbeat(image, request, wallMs)),
+      decider(MirrorTopics, (image, request, entropy) =>
+        mirrorTopics(image, request, entropy, topics, config),
+      ),
+      decider(MirrorPositions, (image, request, { wallMs }) =>
+        mirrorPositions(image, request, wallMs, config),
+      ),
+      decider(PromoteMirror, (image, request, { wallMs }) => promoteMirror(image, request, wallMs)),
+      decider(DescribeMirrors, (image, { mirror }, { wallMs }) => describeMirrors(image, mirror, wallMs)),
+      decider(CreateAcls, createAcls),
+      decider(DeleteAcls, deleteAcls),
+      decider(AlterClientQuotas, alterClientQuotas),
+      decider(AlterUserScramCredentials, alterScramUsers),
+      decider(ElectLeaders, electLeaders),
+      decider(AlterPartition, alterPartition),
+      decider(AlterRemoteLog, alterRemoteLog),
+      decider(AlterPartitionReassignments, alterReassignments),
+      decider(ListPartitionReassignments, listReassignments),
+      decider(BrokerRegistration, (image, request, entropy) =>
+        withOwnership(this.#brokers.register(image, request), entropy),
+      ),
+      decider(UnregisterBroker, (image, { brokerId }) =>
+        unregisterBroker(image, brokerId, voterIds(), this.featureLevels),
+      ),
+      decider(BrokerHeartbeat, (image, request, entropy) =>
+        withOwnership(this.#brokers.heartbeat(image, request), entropy),
+      ),
+      decider(AllocateProducerIds, (image, request, { wallMs }) =>
+        allocateProducerIds(image, request, producerIdBlockLength, wallMs),
+      ),
+    ]);
+  }
+
+  /** Dispatches a request to its handler. Throws a `KafkaError` if the request fails as a whole. */
+  decide<Request, Response>(
+    api: Api<Request, Response>,
+    image: MetadataImage,
+    request: Request,
+    entropy: Entropy,
+  ): Decision<Response> {
+    const decide = this.#deciders.get(api.key);
+    if (!decide) throw new KafkaError('UNSUPPORTED_VERSION', `the controller does not serve ${api.name}`);
+    return decide(image, request, entropy) as Decision<Response>;
+  }
+
+  /**
+   * Runs periodic work: fences brokers with expired sessions, elects leaders for leaderless partitions, and
+   * moves leadership back to preferred replicas.
+   */
+  tick(image: MetadataImage, nowMs: number): Draft {
+    this.#sinceRebalanceMs += this.#sessions.tick(nowMs);
+    const fenced = this.#brokers.fenceExpired(image);
+    if (fenced.records.length > 0) return fenced;
+    const elected = this.#brokers.electMissing(image);
+    if (elected.records.length > 0) return elected;
+    if (this.#sinceRebalanceMs < this.#config.leaderRebalanceIntervalMs) return fenced;
+    const { leaderRebalanceIntervalMs, leaderRebalancePartitionsMax } = this.#config;
+    const balanced = rebalanceLeaders(image, leaderRebalancePartitionsMax);
+    const isLastBatch = balanced.records.length < leaderRebalancePartitionsMax;
+    this.#sinceRebalanceMs = isLastBatch ? 0 : leaderRebalanceIntervalMs - REBALANCE_PAUSE_MS;
+    return balanced;
+  }
+
+  /** Fences a broker whose process was seen to be dead (its port refuses connections). */
+  brokerUnreachable(image: MetadataImage, brokerId: number): Draft {
+    return this.#brokers.fenceUnreachable(image, brokerId);
+  }
+}
+
+function decider<Request, Response>(
+  api: Api<Request, Response>,
+  decide: (image: MetadataImage, request: Request, entropy: Entropy) => Decision<Response>,
+): [number, Decide] {
+  return [api.key, (image, request, entropy) => decide(image, request as Request, entropy)];
+}

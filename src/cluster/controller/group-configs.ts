@@ -1,0 +1,103 @@
+/** Alters group configs. */
+
+import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import type { AlterConfigsRequest } from '../../protocol/messages/alter-configs.ts';
+import type { IncrementalAlterConfigsRequest } from '../../protocol/messages/incremental-alter-configs.ts';
+import { groupConfigProblem, groupConfigsConflict, QUEUE_CONTROL_CONFIGS } from '../metadata/group-config.ts';
+import type { ControllerConfig } from './config.ts';
+import type { Draft } from './draft.ts';
+
+type ConfigChange = IncrementalAlterConfigsRequest['resources'][number]['configs'][number];
+type NewConfig = AlterConfigsRequest['resources'][number]['configs'][number];
+
+/** Kafka's AlterConfigOp.OpType. */
+const SET = 0;
+const DELETE = 1;
+
+/** Sets or deletes individual configs of a group, which need not exist. Either all changes apply or none. */
+export function alterGroup(
+  draft: Draft,
+  groupId: string,
+  changes: readonly ConfigChange[],
+  config: ControllerConfig,
+): void {
+  const overrides = new Map(draft.image.groupConfigs.get(groupId)?.overrides);
+  const records = changes
+    .map((change) => ({
+      type: 'GroupConfig' as const,
+      groupId,
+      name: change.name,
+      value: valueAfter(change),
+    }))
+    .filter(({ name, value }) => (overrides.get(name) ?? null) !== value);
+  if (records.length === 0) return;
+  const level = FEATURE_LEVEL.streamsStandbys;
+  if (draft.image.featureLevel < level && records.some(({ name }) => name.startsWith('streams.')))
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `the configs of streams groups require feature level ${level}. Upgrade the nodes that "odradek cluster describe" names`,
+    );
+  const control = records.find(({ name }) => QUEUE_CONTROL_CONFIGS.includes(name));
+  if (control && draft.image.featureLevel < FEATURE_LEVEL.jobLeases)
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `${control.name} requires feature level ${FEATURE_LEVEL.jobLeases}. Upgrade the nodes that "odradek cluster describe" names`,
+    );
+  if (overrides.size === 0) checkNewGroup(draft, groupId, config);
+  for (const { name, value } of records) {
+    if (value === null) overrides.delete(name);
+    else overrides.set(name, value);
+  }
+  const conflict = groupConfigsConflict(overrides);
+  if (conflict) throw new KafkaError('INVALID_CONFIG', conflict);
+  draft.pushAll(records);
+  draft.note({ groupId, configs: records.map(({ name }) => name) }, 'Altered the configs of a group');
+}
+
+/** Sets the given configs of a group and deletes all of its other configs. */
+export function replaceGroup(
+  draft: Draft,
+  groupId: string,
+  configs: readonly NewConfig[],
+  config: ControllerConfig,
+): void {
+  const before = draft.image.groupConfigs.get(groupId)?.overrides;
+  const removed = [...(before?.keys() ?? [])].filter((own) => !configs.some(({ name }) => name === own));
+  const changes = [
+    ...removed.sort().map((name) => ({ name, configOperation: DELETE, value: null })),
+    ...configs.map((each) => ({ ...each, configOperation: SET })),
+  ];
+  alterGroup(draft, groupId, changes, config);
+}
+
+function valueAfter({ name, configOperation, value }: ConfigChange): string | null {
+  if (configOperation === DELETE) return null;
+  if (configOperation !== SET)
+    throw new KafkaError('INVALID_CONFIG', 'group configs are not lists: set (0) or delete (1) them');
+  const problem = groupConfigProblem(name, value);
+  if (problem) throw new KafkaError('INVALID_CONFIG', problem);
+  return value;
+}
+
+function checkNewGroup(
+  { image }: Draft,
+  groupId: string,
+  { groupsMax, groupIdBytesMax }: ControllerConfig,
+): void {
+  if (image.featureLevel < FEATURE_LEVEL.shareGroups)
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `group configs require feature level ${FEATURE_LEVEL.shareGroups}. Upgrade the nodes that "odradek cluster describe" names`,
+    );
+  if (groupId === '' || groupId.length > groupIdBytesMax)
+    throw new KafkaError(
+      'INVALID_REQUEST',
+      `the group id must have 1 to ${groupIdBytesMax} characters (limits.groupIdBytesMax)`,
+    );
+  if (image.groupConfigs.size >= groupsMax)
+    throw new KafkaError(
+      'POLICY_VIOLATION',
+      `${groupsMax} groups may have configs: delete those of unused groups, or raise the limit (limits.groupsMax)`,
+    );
+}

@@ -1,0 +1,122 @@
+import type { Metric } from '../../platform/ports.ts';
+
+/**
+ * The controller's metrics. A node updates them only while it is the active controller, so sum each metric
+ * over all nodes to get the cluster's value.
+ */
+export const CONTROLLER_METRICS = {
+  active: {
+    name: 'odradek_controller_active',
+    type: 'gauge',
+    help: '1 on the active controller, 0 on other nodes',
+    worry: 'the sum over all nodes is not 1 for longer than an election takes',
+  },
+  brokers: {
+    name: 'odradek_controller_brokers',
+    type: 'gauge',
+    labels: ['state'],
+    help: 'Registered brokers by state (active or fenced). Reported by the active controller',
+    worry: 'any broker is fenced',
+  },
+  topics: {
+    name: 'odradek_controller_topics',
+    type: 'gauge',
+    help: 'Number of topics. Reported by the active controller',
+  },
+  partitions: {
+    name: 'odradek_controller_partitions',
+    type: 'gauge',
+    help: 'Number of partitions. Reported by the active controller',
+  },
+  offline: {
+    name: 'odradek_controller_partitions_offline',
+    type: 'gauge',
+    help: 'Partitions without a leader. Reported by the active controller',
+    worry: 'it is above 0: these partitions cannot be read or written',
+  },
+  lost: {
+    name: 'odradek_controller_partitions_lost',
+    type: 'gauge',
+    help: 'Offline partitions whose last in-sync replica lost its data. Reported by the active controller',
+    worry:
+      'it is above 0: they stay offline until the loss is accepted with `odradek topics elect-leaders --unclean`',
+  },
+  reassigning: {
+    name: 'odradek_controller_partitions_reassigning',
+    type: 'gauge',
+    help: 'Partitions with a reassignment in progress. Reported by the active controller',
+    worry: 'it stays above 0 for longer than copying takes: a new replica cannot catch up',
+  },
+  restoring: {
+    name: 'odradek_controller_topics_restoring',
+    type: 'gauge',
+    help: 'Topics that an unfinished restore has staged. Reported by the active controller',
+    worry: 'it stays above 0: a restore was interrupted; run it again, or run `odradek restore --cancel`',
+  },
+  mirrorLagRecords: {
+    name: 'odradek_mirror_lag_records',
+    type: 'gauge',
+    labels: ['mirror', 'topic'],
+    help: 'Offsets of the source that a mirrored topic lacked at the last report of its mirror. Reported by the active controller',
+    worry: 'it keeps growing',
+  },
+  mirrorLagSeconds: {
+    name: 'odradek_mirror_lag_seconds',
+    type: 'gauge',
+    labels: ['mirror', 'topic'],
+    help: 'Time since a mirrored topic was last known to have all records of its source. It also grows while no mirror process runs. Reported by the active controller',
+    worry: 'it exceeds the time for which you can afford to lose records',
+  },
+  mirrorProblems: {
+    name: 'odradek_mirror_topic_problems',
+    type: 'gauge',
+    labels: ['mirror', 'topic', 'kind'],
+    help: '1 if a mirrored topic has `stopped`, is `retrying` after a failure, or has a `warning` about missed records. Reported by the active controller',
+    worry: 'it is 1: `odradek mirror status` shows the cause',
+  },
+  mirrorNotes: {
+    name: 'odradek_mirror_not_copied',
+    type: 'gauge',
+    labels: ['mirror', 'kind'],
+    help: 'Selected topics (`topic`), and configs or groups (`other`), that a mirror cannot copy at present. Reported by the active controller',
+    worry: 'it grows: `odradek mirror status` lists them',
+  },
+  pending: {
+    name: 'odradek_controller_pending_requests',
+    type: 'gauge',
+    help: 'Requests waiting for their metadata change to commit. Reported by the active controller',
+    worry: 'it keeps growing',
+  },
+  featureLevel: {
+    name: 'odradek_controller_catalogue_level',
+    type: 'gauge',
+    help: 'The feature level: the highest protocol version that every node supports. Reported by the active controller',
+    worry: 'it does not rise after a rolling upgrade: a node still reports an older version',
+  },
+  elections: {
+    name: 'odradek_controller_leader_elections_total',
+    type: 'counter',
+    labels: ['kind'],
+    help:
+      'Partition leader elections by kind: first (new partition), failover, preferred, same (same leader, new epoch), ' +
+      'moved (a reassignment removed the leader), unclean (may lose records), none (no eligible replica)',
+    worry: 'the kind unclean or none increases, or failover increases although no node was stopped',
+  },
+  shrinks: {
+    name: 'odradek_controller_isr_shrinks_total',
+    type: 'counter',
+    help: 'In-sync replica sets that lost a member',
+    worry: 'it increases although no node was stopped: followers are too slow',
+  },
+  expansions: {
+    name: 'odradek_controller_isr_expansions_total',
+    type: 'counter',
+    help: 'In-sync replica sets that gained a member',
+  },
+  fences: {
+    name: 'odradek_controller_fences_total',
+    type: 'counter',
+    help: 'Brokers fenced because their session expired or their process exited',
+    worry: 'it increases although no node was stopped',
+  },
+} satisfies Record<string, Metric>;

@@ -1,0 +1,350 @@
+/** Handles the metadata of mirrors: their lease, their topics, the offsets of groups, and promotions. */
+
+import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import {
+  isLeased,
+  MIRROR_STATE,
+  type MirroredOffsets,
+  type MirrorHeartbeat,
+  type MirrorPositions,
+  type MirrorsDescription,
+  type MirrorTopics,
+  NO_LEASE,
+  type PromoteMirror,
+} from '../../protocol/messages/mirror.ts';
+import type { GroupImage, MetadataImage, TopicImage } from '../metadata/image.ts';
+import { inOrder } from '../metadata/in-order.ts';
+import type { MetadataRecord } from '../metadata/records.ts';
+import { isDeletedCopy } from '../metadata/sections/mirrors.ts';
+import type { ControllerConfig } from './config.ts';
+import { type Decision, Draft } from './draft.ts';
+import { attempt, type Outcome, unknownPartition, unknownTopic } from './responses.ts';
+import { admitGroup, ORIGINS_MAX } from './restores.ts';
+import { setConfigs } from './topic-configs.ts';
+import type { Entropy, Topics } from './topics.ts';
+
+/** An unchanged offset is committed again after this time, so that it does not expire on a standby. */
+const RECOMMIT_MS = 3_600_000;
+
+interface Writer {
+  readonly mirror: string;
+  readonly epoch: number;
+}
+
+const invalid = (message: string) => new KafkaError('INVALID_REQUEST', message);
+
+/** Handles MirrorHeartbeat. The clock only decides when a standby takes over; the epoch makes that safe. */
+export function mirrorHeartbeat(
+  image: MetadataImage,
+  { mirror: name, epoch, holder, release, topics, ...report }: RequestOf<typeof MirrorHeartbeat>,
+  wallMs: number,
+): Decision<MirrorsDescription> {
+  if (image.featureLevel < FEATURE_LEVEL.mirrors)
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `a mirror requires feature level ${FEATURE_LEVEL.mirrors}. Upgrade the nodes that "odradek cluster describe" names`,
+    );
+  if (!/^[\w.-]{1,100}$/.test(name) || holder === '')
+    throw invalid(
+      'the name of a mirror must consist of 1 to 100 letters, digits, dots, underscores and hyphens',
+    );
+  const draft = new Draft(image);
+  const decision = { draft, reply: () => describe(draft.image, name, wallMs) };
+  const stored = image.mirrors.get(name);
+  if (
+    stored &&
+    stored.sourceClusterId !== report.sourceClusterId &&
+    image.mirrorTopics.find(({ mirror, state }) => mirror === name && state !== MIRROR_STATE.promoted)
+  )
+    throw new KafkaError(
+      'INCONSISTENT_CLUSTER_ID',
+      `the mirror ${name} copies the cluster ${stored.sourceClusterId}, but the source is ${report.sourceClusterId}; correct --from, use another --name, or promote or delete its topics`,
+    );
+  const isHolder = stored?.holder === holder;
+  if (!isHolder && (release || (stored && isLeased(stored, wallMs)))) return decision;
+  const records: MetadataRecord[] = [
+    {
+      type: 'Mirror',
+      name,
+      epoch: (stored?.epoch ?? 0) + (isHolder ? 0 : 1),
+      holder: release ? '' : holder,
+      renewedMs: Math.floor(wallMs),
+      ...report,
+    },
+  ];
+  if (!isHolder)
+    draft.note({ mirror: name, holder, source: report.source }, 'A mirror process became active');
+  for (const { isStopped, ...progress } of isHolder && stored.epoch === epoch ? topics : []) {
+    const topic = image.mirrorTopics.get(progress.topicId);
+    if (topic?.mirror !== name || topic.state !== MIRROR_STATE.mirroring) continue;
+    records.push({
+      type: 'MirrorTopic',
+      ...topic,
+      ...progress,
+      state: isStopped ? MIRROR_STATE.stopped : topic.state,
+    });
+    if (isStopped)
+      draft.note(
+        { topic: image.topics.get(topic.topicId)?.name, cause: progress.problem },
+        'Stopped mirroring a topic',
+        'warn',
+      );
+  }
+  draft.pushAll(records);
+  return decision;
+}
+
+/** Handles DescribeMirrors. */
+export function describeMirrors(
+  image: MetadataImage,
+  name: string | null,
+  wallMs: number,
+): Decision<MirrorsDescription> {
+  return { draft: new Draft(image), reply: () => describe(image, name, wallMs) };
+}
+
+/** Handles MirrorTopics. A topic is created and made read-only in one entry, so no client can write to it. */
+export function mirrorTopics(
+  image: MetadataImage,
+  request: RequestOf<typeof MirrorTopics>,
+  entropy: Entropy,
+  creator: Topics,
+  config: ControllerConfig,
+): Decision<ResponseOf<typeof MirrorTopics>> {
+  const { replicationFactor } = checkWriter(image, request);
+  const draft = new Draft(image);
+  const create = (wanted: (typeof request.topics)[number], topicId: string) => {
+    const configs = wanted.configs.filter(({ value }) => value !== null);
+    const topic = { ...wanted, configs, replicationFactor, assignments: [], isMirrored: true };
+    creator.add(draft, topic, topicId, entropy.start);
+    draft.push(
+      { type: 'TopicMirrored', topicId, isMirrored: true },
+      {
+        type: 'MirrorTopic',
+        topicId,
+        mirror: request.mirror,
+        sourceTopicId: wanted.sourceTopicId,
+        lineage: wanted.lineage,
+        state: MIRROR_STATE.mirroring,
+        createdMs: Math.floor(entropy.wallMs),
+        syncedMs: -1,
+        lagRecords: 0,
+        problem: '',
+        warnings: [],
+        endOffsets: [],
+      },
+    );
+  };
+  const deleted = new Set(
+    [...image.mirrorTopics.values()]
+      .filter((each) => each.mirror === request.mirror && isDeletedCopy(each))
+      .map(({ sourceTopicId }) => sourceTopicId),
+  );
+  const topics = request.topics.map((wanted, index) => {
+    const { name, sourceTopicId, numPartitions, configs } = wanted;
+    if (deleted.has(sourceTopicId))
+      return {
+        name,
+        errorCode: ERROR_CODE.NONE,
+        errorMessage: `${name} was promoted and then deleted; to copy it again, run a mirror with another --name`,
+      };
+    const outcome = attempt(() => {
+      const topic = draft.image.topicByName(name);
+      if (!topic) return create(wanted, entropy.topicIds[index] as string);
+      if (
+        !mayWrite(image, request, topic.id) ||
+        image.mirrorTopics.get(topic.id)?.sourceTopicId !== sourceTopicId
+      )
+        throw new KafkaError(
+          'TOPIC_ALREADY_EXISTS',
+          'the target has another topic of this name; check which cluster is the source, and then exclude or delete it',
+        );
+      if (numPartitions > topic.partitions.length) creator.grow(draft, name, numPartitions, entropy.start);
+      setConfigs(draft, name, configs, config);
+    });
+    return { name, ...outcome };
+  });
+  return { draft, reply: () => ({ topics }) };
+}
+
+/** Handles MirrorPositions. It skips the topics that the writer has lost to a promotion or a deletion. */
+export function mirrorPositions(
+  image: MetadataImage,
+  request: RequestOf<typeof MirrorPositions>,
+  wallMs: number,
+  config: ControllerConfig,
+): Decision<ResponseOf<typeof MirrorPositions>> {
+  checkWriter(image, request);
+  const draft = new Draft(image);
+  draft.pushAll(
+    request.sourceEpochs
+      .filter(
+        ({ topicId, partition }) =>
+          mayWrite(image, request, topicId) && image.topics.get(topicId)?.partitions[partition],
+      )
+      .map((epoch) => ({ type: 'MirrorEpoch', ...epoch })),
+  );
+  const groups: ({ name: string } & Outcome)[] = [];
+  for (const offsets of request.offsets) {
+    const topic = image.topics.get(offsets.topicId);
+    if (!topic || !mayWrite(image, request, topic.id)) continue;
+    const outcome = attempt(() => {
+      const wrong = offsets.partitions.find(
+        ({ partition, offset }) => !topic.partitions[partition] || offset < 0,
+      );
+      if (wrong) throw unknownPartition(topic.name, wrong.partition);
+      admitGroup(draft, offsets.groupId, null, offsets.isShare, config, 'the source');
+      if (offsets.isShare) copyShareOffsets(draft, topic, offsets);
+      else if (!copyOffsets(draft, topic, offsets, Math.floor(wallMs)))
+        groups.push({
+          name: offsets.groupId,
+          errorCode: ERROR_CODE.NONE,
+          errorMessage: `it keeps the offsets in ${topic.name} that were committed on the target`,
+        });
+    });
+    if (outcome.errorCode !== ERROR_CODE.NONE) groups.push({ name: offsets.groupId, ...outcome });
+  }
+  return { draft, reply: () => ({ groups }) };
+}
+
+/** Returns false if the group keeps an offset that was committed in this cluster. */
+function copyOffsets(
+  draft: Draft,
+  topic: TopicImage,
+  { groupId, topicId, partitions }: MirroredOffsets,
+  wallMs: number,
+): boolean {
+  const group = draft.image.groups.get(groupId);
+  const before = draft.image.mirrorOffsets.get(topicId)?.get(groupId) ?? [];
+  const changed = partitions.filter(({ partition, offset, metadata }) => {
+    const own = group?.offsets.get(topicId)?.get(partition);
+    if (!own) return true;
+    // A group that has moved here, or was reset here, follows the source only if it overtakes that offset there.
+    if (own.offset !== before[partition]) return offset !== before[partition] && offset > own.offset;
+    return (
+      offset !== own.offset ||
+      (!isReading(group, topic) &&
+        (metadata !== own.metadata || wallMs - own.commitTimestampMs > RECOMMIT_MS))
+    );
+  });
+  if (changed.length > 0) {
+    if (isReading(group, topic))
+      throw new KafkaError('NON_EMPTY_GROUP', `its members on the target read ${topic.name}; stop them`);
+    // With the source's leader epoch, the Java consumer would wait for this cluster to reach that epoch (KIP-320).
+    const commits = changed.map((each) => ({ ...each, topicId, leaderEpoch: -1, commitTimestampMs: wallMs }));
+    draft.push({ type: 'GroupOffsets', groupId, commits });
+  }
+  if (partitions.some(({ partition, offset }) => offset !== before[partition])) {
+    const offsets = topic.partitions.map((_, partition) => before[partition] ?? -1);
+    for (const { partition, offset } of partitions) offsets[partition] = offset;
+    draft.push({ type: 'MirrorOffsets', groupId, topicId, offsets });
+  }
+  const committed = draft.image.groups.get(groupId)?.offsets.get(topicId);
+  return partitions.every(({ partition, offset }) => committed?.get(partition)?.offset === offset);
+}
+
+/** A member whose subscription is not a list of names may read any topic. */
+const isReading = (group: GroupImage | undefined, { name }: TopicImage): boolean =>
+  group?.members.find(
+    ({ subscribedTopicNames: names, subscribedTopicRegex: pattern }) =>
+      Boolean(pattern) || names.length === 0 || names.includes(name),
+  ) !== undefined;
+
+/** A mirrored topic delivers nothing to share groups, so there is no progress of their members to protect. */
+function copyShareOffsets(
+  draft: Draft,
+  topic: TopicImage,
+  { groupId, topicId, partitions }: MirroredOffsets,
+): void {
+  const stored = draft.image.shareStates.get(groupId)?.get(topicId);
+  const wanted = new Map(partitions.map(({ partition, offset }) => [partition, offset]));
+  draft.pushAll(
+    topic.partitions.flatMap(({ partition }): MetadataRecord[] => {
+      const own = stored?.get(partition)?.startOffset;
+      const startOffset = wanted.get(partition) ?? own ?? -1;
+      if (startOffset === own) return [];
+      return [
+        {
+          type: 'SharePartition',
+          groupId,
+          topicId,
+          partition,
+          startOffset,
+          stateEpoch: draft.base.index + 1,
+          leaderEpoch: -1,
+          sequence: 0,
+          ranges: [],
+          transactions: [],
+        },
+      ];
+    }),
+  );
+}
+
+/** Handles PromoteMirror. A topic that has already taken the requested step is skipped. */
+export function promoteMirror(
+  image: MetadataImage,
+  { topics }: RequestOf<typeof PromoteMirror>,
+  wallMs: number,
+): Decision<ResponseOf<typeof PromoteMirror>> {
+  const draft = new Draft(image);
+  for (const { name, topicId, endOffsets } of topics) {
+    const topic = draft.image.mirrorTopics.get(topicId);
+    if (image.topicIds.get(name) !== topicId) throw unknownTopic(name);
+    if (!topic) throw invalid(`the topic ${name} is not mirrored`);
+    const state = endOffsets ? MIRROR_STATE.promoted : MIRROR_STATE.promoting;
+    if (topic.state >= state) continue;
+    draft.push({ type: 'MirrorTopic', ...topic, state, endOffsets: endOffsets ?? [] });
+    if (!endOffsets) continue;
+    if (
+      topic.state !== MIRROR_STATE.promoting ||
+      endOffsets.length !== image.topics.get(topicId)?.partitions.length
+    )
+      throw invalid(`the promotion of ${name} has not closed all of its partitions; promote it again`);
+    const { restoredMs, origins } = topic.lineage;
+    draft.push(
+      { type: 'TopicMirrored', topicId, isMirrored: false },
+      // Sinks identify the records that they have written by the source's topic id.
+      {
+        type: 'TopicOrigins',
+        topicId,
+        restoredMs: Math.max(Math.floor(wallMs), restoredMs + 1),
+        origins: [...origins, { topicId: topic.sourceTopicId, restoredMs, endOffsets }].slice(-ORIGINS_MAX),
+      },
+    );
+    draft.note({ topic: name, topicId, mirror: topic.mirror }, 'Promoted a mirrored topic');
+  }
+  return { draft, reply: () => ({ throttleTimeMs: 0 }) };
+}
+
+function checkWriter(image: MetadataImage, { mirror: name, epoch }: Writer) {
+  const mirror = image.mirrors.get(name);
+  if (!mirror) throw invalid(`there is no mirror ${name}`);
+  if (epoch !== NO_LEASE && epoch !== mirror.epoch)
+    throw new KafkaError('PRODUCER_FENCED', `another process has taken over the mirror ${name}`);
+  return mirror;
+}
+
+/** Once a promotion has begun, only the promoting command may write, so that its offsets are the final ones. */
+function mayWrite(image: MetadataImage, { mirror, epoch }: Writer, topicId: string): boolean {
+  const topic = image.mirrorTopics.get(topicId);
+  if (topic?.mirror !== mirror) return false;
+  return (
+    topic.state === MIRROR_STATE.mirroring || (topic.state === MIRROR_STATE.promoting && epoch === NO_LEASE)
+  );
+}
+
+function describe(image: MetadataImage, name: string | null, wallMs: number): MirrorsDescription {
+  const topics = image.sortedTopics().flatMap((topic) => {
+    const state = image.mirrorTopics.get(topic.id);
+    if (!state || (name !== null && state.mirror !== name)) return [];
+    const sourceEpochs = [...(image.mirrorEpochs.get(topic.id)?.values() ?? [])];
+    return { ...state, name: topic.name, partitions: topic.partitions.length, sourceEpochs };
+  });
+  const mirrors = inOrder(image.mirrors).flatMap(([key, mirror]) =>
+    name === null || key === name ? mirror : [],
+  );
+  return { nowMs: Math.floor(wallMs), mirrors, topics } as MirrorsDescription;
+}

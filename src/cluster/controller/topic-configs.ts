@@ -1,0 +1,296 @@
+/** Sets the configs of new topics, and handles AlterConfigs and IncrementalAlterConfigs. */
+
+import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import type { AlterConfigsRequest, AlterConfigsResponse } from '../../protocol/messages/alter-configs.ts';
+import type {
+  IncrementalAlterConfigsRequest,
+  IncrementalAlterConfigsResponse,
+} from '../../protocol/messages/incremental-alter-configs.ts';
+import { type MetadataImage, replicationFactorOf, type TopicImage } from '../metadata/image.ts';
+import type { RecordOf } from '../metadata/records.ts';
+import { CLUSTER_SPECIFIC_CONFIGS } from '../metadata/sections/mirrors.ts';
+import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
+import { minIsrForReplicas, TOPIC_CONFIGS, topicConfigProblem } from '../metadata/topic-config.ts';
+import { itemsOf } from '../metadata/topic-config-definition.ts';
+import { alterBroker, replaceBroker } from './broker-configs.ts';
+import type { ControllerConfig } from './config.ts';
+import { checkDelayConfigs, withDelayDefaults } from './delay-topics.ts';
+import { type Decision, Draft } from './draft.ts';
+import { alterGroup, replaceGroup } from './group-configs.ts';
+import { applyTopicConfig } from './partitions.ts';
+import { checkTieringConfigs, dropRemoteLogsIfDisabled } from './remote-logs.ts';
+import { attempt, countBy, unknownTopic } from './responses.ts';
+import { checkStatusConfigs } from './status-topics.ts';
+
+type ConfigChange = IncrementalAlterConfigsRequest['resources'][number]['configs'][number];
+type NewConfig = AlterConfigsRequest['resources'][number]['configs'][number];
+
+const TOPIC_RESOURCE = 2;
+const BROKER_RESOURCE = 4;
+const GROUP_RESOURCE = 32;
+/** Kafka's AlterConfigOp.OpType. */
+const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
+
+const MIN_INSYNC_REPLICAS = 'min.insync.replicas';
+
+/**
+ * Copies the cluster's defaults into a new topic's configs, so that changing the defaults later does not
+ * affect it.
+ * @param fallbackMinIsr the `min.insync.replicas` to use if the cluster configures no default
+ */
+export function withDefaults(
+  configs: readonly NewConfig[],
+  { defaultMinInsyncReplicas }: Pick<ControllerConfig, 'defaultMinInsyncReplicas'>,
+  fallbackMinIsr: number,
+): readonly NewConfig[] {
+  const minIsr = defaultMinInsyncReplicas ?? fallbackMinIsr;
+  if (minIsr === 1 || configs.some(({ name }) => name === MIN_INSYNC_REPLICAS)) return configs;
+  return [...configs, { name: MIN_INSYNC_REPLICAS, value: String(minIsr) }];
+}
+
+/**
+ * Builds the record that sets a topic config.
+ * @throws KafkaError if the value is invalid or requires a higher feature level
+ */
+export function configRecord(
+  { featureLevel }: MetadataImage,
+  topicId: string,
+  { name, value }: NewConfig,
+): RecordOf<'Config'> {
+  const problem = topicConfigProblem(name, value);
+  if (problem) throw new KafkaError('INVALID_CONFIG', problem);
+  const isKept = name === 'cleanup.policy' && value !== 'delete';
+  if (isKept && featureLevel < FEATURE_LEVEL.cleanupPolicy)
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `cleanup.policy=${value} requires feature level ${FEATURE_LEVEL.cleanupPolicy}. Upgrade the nodes ` +
+        'that "odradek cluster describe" names: older ones would delete records',
+    );
+  if (
+    name.endsWith('.schema.validation') &&
+    value === 'true' &&
+    featureLevel < FEATURE_LEVEL.schemaValidation
+  )
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `${name} requires feature level ${FEATURE_LEVEL.schemaValidation}. Upgrade the nodes that "odradek cluster describe" ` +
+        'names: older ones would not validate records',
+    );
+  const { featureLevel: required = 0, default: fallback } = TOPIC_CONFIGS.get(name) ?? {};
+  if (value !== fallback && featureLevel < required)
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `${name} requires feature level ${required}. Upgrade the nodes that "odradek cluster describe" names`,
+    );
+  return { type: 'Config', topicId, name, value };
+}
+
+/** Handles IncrementalAlterConfigs, which changes only the configs in the request. */
+export function alterConfigs(
+  image: MetadataImage,
+  request: IncrementalAlterConfigsRequest,
+  config: ControllerConfig,
+): Decision<IncrementalAlterConfigsResponse> {
+  return alterTopics(
+    image,
+    config,
+    request,
+    (_, changes: readonly ConfigChange[]) => changes,
+    alterBroker,
+    (draft, groupId, changes) => alterGroup(draft, groupId, changes, config),
+  );
+}
+
+/**
+ * Handles AlterConfigs, which replaces all configs of a resource. Topics get the same defaults as at
+ * creation.
+ */
+export function replaceConfigs(
+  image: MetadataImage,
+  request: AlterConfigsRequest,
+  config: ControllerConfig,
+): Decision<AlterConfigsResponse> {
+  const changesOf = (topic: TopicImage, configs: readonly NewConfig[]) => {
+    // The fallback never raises the value, so a topic that was created without it keeps accepting the same writes.
+    const [first] = topic.partitions;
+    const fallbackMinIsr = Math.min(
+      topic.config.minInsyncReplicas,
+      minIsrForReplicas(first ? replicationFactorOf(first) : 1),
+    );
+    const wanted = withDefaults(withDelayDefaults(configs), config, fallbackMinIsr);
+    const removed = [...topic.configs.keys()].filter((own) => !wanted.some(({ name }) => name === own));
+    return [
+      ...removed.sort().map((name) => ({ name, configOperation: OPERATION.delete, value: null })),
+      ...wanted.map((each) => ({ ...each, configOperation: OPERATION.set })),
+    ];
+  };
+  return alterTopics(image, config, request, changesOf, replaceBroker, (draft, groupId, configs) =>
+    replaceGroup(draft, groupId, configs, config),
+  );
+}
+
+interface Resource<Config> {
+  readonly resourceType: number;
+  readonly resourceName: string;
+  readonly configs: readonly Config[];
+}
+
+function alterTopics<Config extends { readonly name: string }>(
+  image: MetadataImage,
+  config: ControllerConfig,
+  {
+    resources,
+    validateOnly,
+  }: { readonly resources: readonly Resource<Config>[]; readonly validateOnly: boolean },
+  changesOf: (topic: TopicImage, configs: readonly Config[]) => readonly ConfigChange[],
+  alterBrokers: (draft: Draft, brokerName: string, configs: readonly Config[]) => void,
+  alterGroups: (draft: Draft, groupId: string, configs: readonly Config[]) => void,
+): Decision<AlterConfigsResponse> {
+  const draft = new Draft(image);
+  const named = countBy(resources.map(keyOf));
+  const responses = resources.map((resource) => {
+    const { resourceType, resourceName, configs } = resource;
+    const outcome = attempt(() => {
+      if ((named.get(keyOf(resource)) ?? 0) > 1)
+        throw new KafkaError('INVALID_REQUEST', `the request names ${JSON.stringify(resourceName)} twice`);
+      if (countBy(configs.map(({ name }) => name)).size < configs.length)
+        throw new KafkaError('INVALID_REQUEST', 'the request names a config twice');
+      if (resourceType === BROKER_RESOURCE) {
+        alterBrokers(draft, resourceName, configs);
+        return;
+      }
+      if (resourceType === GROUP_RESOURCE) {
+        alterGroups(draft, resourceName, configs);
+        return;
+      }
+      const topic = topicOf(image, resource);
+      const changes = changesOf(topic, configs);
+      if (topic.isMirrored) checkMirrored(image, topic, changes);
+      alterOne(draft, topic, changes, config);
+    });
+    return { ...outcome, resourceType, resourceName };
+  });
+  const response = { throttleTimeMs: 0, responses };
+  return { draft: validateOnly ? new Draft(image) : draft, reply: () => response };
+}
+
+/** The source decides these configs. A change could compact the copy, and the mirror would later undo it. */
+function checkMirrored(image: MetadataImage, topic: TopicImage, changes: readonly ConfigChange[]): void {
+  for (const { name, value } of changes.flatMap((change) => recordOf(image, topic, change) ?? [])) {
+    const fallback = TOPIC_CONFIGS.get(name)?.default;
+    const isOwn = CLUSTER_SPECIFIC_CONFIGS.test(name) || name === 'key.index.enable';
+    if (!isOwn && (value ?? fallback) !== (topic.configs.get(name) ?? fallback))
+      throw new KafkaError(
+        'POLICY_VIOLATION',
+        `${mirroredTopicMessage(topic)}. Until then, change ${name} on the source`,
+      );
+  }
+}
+
+const keyOf = ({ resourceType, resourceName }: Resource<unknown>) => `${resourceType} ${resourceName}`;
+
+function topicOf(image: MetadataImage, { resourceType, resourceName }: Resource<unknown>): TopicImage {
+  if (resourceType !== TOPIC_RESOURCE)
+    throw new KafkaError(
+      'INVALID_REQUEST',
+      'only the configs of topics (2), brokers (4) and groups (32) can be altered',
+    );
+  const topic = image.topicByName(resourceName);
+  if (!topic) throw unknownTopic(resourceName);
+  return topic;
+}
+
+/** Sets those configs of a topic that differ, and removes those whose value is null. @throws KafkaError */
+export function setConfigs(
+  draft: Draft,
+  resourceName: string,
+  configs: readonly NewConfig[],
+  config: ControllerConfig,
+): void {
+  const topic = topicOf(draft.image, { resourceType: TOPIC_RESOURCE, resourceName, configs });
+  const changes = configs
+    .filter(({ name, value }) => value !== (topic.configs.get(name) ?? null))
+    .map((each) => ({ ...each, configOperation: each.value === null ? OPERATION.delete : OPERATION.set }));
+  if (changes.length > 0) alterOne(draft, topic, changes, config);
+}
+
+function alterOne(
+  draft: Draft,
+  topic: TopicImage,
+  changes: readonly ConfigChange[],
+  config: ControllerConfig,
+): void {
+  const records = changes.flatMap((change) => recordOf(draft.image, topic, change) ?? []);
+  checkFlush(draft.image, topic, records);
+  checkDelayConfigs(records, topic);
+  checkStatusConfigs(records, topic);
+  checkTieringConfigs(draft.image, config, records, topic);
+  draft.pushAll(records);
+  dropRemoteLogsIfDisabled(draft, topic);
+  // Update the eligible leader replicas (ELR) in the same log entry as the config. If min.insync.replicas is
+  // lowered, the leader may start committing records that these replicas lack, so they must stop being
+  // eligible at once.
+  applyTopicConfig(draft, topic);
+  const configs = changes.map(({ name }) => name);
+  draft.note({ topic: topic.name, topicId: topic.id, configs }, 'Altered the configs of a topic');
+}
+
+/**
+ * Rejects a change of the topic config `flush`, which controls fsync, while an ISR or ELR member is offline.
+ * When that broker restarts, the controller reads `flush` to decide whether it may have lost acknowledged
+ * records. If the value had changed meanwhile, the controller could trust an incomplete replica or distrust a
+ * complete one.
+ */
+function checkFlush(image: MetadataImage, topic: TopicImage, records: readonly RecordOf<'Config'>[]): void {
+  const change = records.find(({ name }) => name === 'flush');
+  if (!change || (change.value === 'os') === (topic.config.flush === 'os')) return;
+  const trusted = topic.partitions.flatMap(({ replicas, isr, elr }) =>
+    replicas.length > 1 ? [...isr, ...elr] : [],
+  );
+  const offline = trusted.find((id) => image.brokers.get(id)?.fenced !== false);
+  if (offline === undefined) return;
+  throw new KafkaError(
+    'INVALID_CONFIG',
+    `broker ${offline} is offline, and flush=${topic.config.flush} determines whether it lost records of ${topic.name}; start it first`,
+  );
+}
+
+/**
+ * Builds the record for a config change, or returns undefined if nothing changes.
+ * @throws KafkaError if the value is invalid
+ */
+function recordOf(
+  image: MetadataImage,
+  topic: TopicImage,
+  { name, configOperation, value }: ConfigChange,
+): RecordOf<'Config'> | undefined {
+  if (configOperation === OPERATION.delete) {
+    // Deleting a config succeeds even if its name is unknown. Mirroring tools send a delete for every config
+    // that the source topic does not override, and the source may run a Kafka version with other configs.
+    if (!topic.configs.has(name)) return undefined;
+    return { type: 'Config', topicId: topic.id, name, value: null };
+  }
+  if (value === null) throw new KafkaError('INVALID_REQUEST', `the topic config ${name} needs a value`);
+  return configRecord(image, topic.id, { name, value: valueAfter(topic, name, configOperation, value) });
+}
+
+/** Returns the value of a config after a set, append or subtract operation. */
+function valueAfter(topic: TopicImage, name: string, operation: number, value: string): string {
+  if (operation === OPERATION.set) return value;
+  if (operation !== OPERATION.append && operation !== OPERATION.subtract)
+    throw new KafkaError(
+      'INVALID_REQUEST',
+      `the config operation must be set (0), delete (1), append (2) or subtract (3), not ${operation}`,
+    );
+  const definition = TOPIC_CONFIGS.get(name);
+  if (definition && definition.type !== 'list')
+    throw new KafkaError('INVALID_CONFIG', `the topic config ${name} is not a list: set it as a whole`);
+  const before = itemsOf(topic.configs.get(name) ?? definition?.default ?? '');
+  const named = itemsOf(value);
+  const after =
+    operation === OPERATION.append
+      ? new Set([...before, ...named])
+      : before.filter((item) => !named.includes(item));
+  return [...after].join(',');
+}

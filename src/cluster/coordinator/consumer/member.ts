@@ -1,0 +1,125 @@
+/** A member of a consumer or streams group, and the functions that update it from a heartbeat. */
+
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import type { ConsumerGroupHeartbeatRequest } from '../../../protocol/messages/consumer-group-heartbeat.ts';
+import type { GroupMemberImage } from '../../metadata/image.ts';
+import type { ClientInfo } from '../decision.ts';
+import type { GroupLimits } from '../limits.ts';
+import { NO_PARTITIONS } from '../partitions.ts';
+import type { Holding } from './reconcile.ts';
+import { type Subscription, sameSubscription, subscriptionOf } from './subscription.ts';
+
+export interface Member extends Holding, Subscription {
+  readonly memberId: string;
+  readonly instanceId: string | null;
+  readonly rackId: string | null;
+  readonly clientId: string;
+  readonly clientHost: string;
+  readonly principal?: string | null;
+  readonly rebalanceTimeoutMs: number;
+  readonly serverAssignor: string | null;
+  readonly sessionTimeoutMs: number;
+  /** The member's classic-protocol state, or null if the member does not use the classic protocol. */
+  readonly classic: GroupMemberImage['classic'];
+}
+
+/** The additional fields that a classic-protocol member supplies when it joins. */
+export type ClassicPart = Pick<Member, 'sessionTimeoutMs' | 'classic'>;
+
+/** The field values of a member that owns no partitions, such as a new member. */
+export const NOTHING_HELD = {
+  previousMemberEpoch: -1,
+  assigned: NO_PARTITIONS,
+  pendingRevocation: NO_PARTITIONS,
+};
+
+/**
+ * Applies the fields of a heartbeat to a member. Returns the existing member object, `known`, if nothing
+ * changes.
+ */
+export function withHeartbeat(
+  known: Member | undefined,
+  request: ConsumerGroupHeartbeatRequest,
+  client: ClientInfo,
+  classic: ClassicPart | null,
+  limits: GroupLimits,
+  featureLevel: number,
+): Member {
+  const sessionTimeoutMs = sessionTimeoutOf(request, client, limits, featureLevel);
+  const member: Member = {
+    memberEpoch: 0,
+    ...NOTHING_HELD,
+    ...known,
+    memberId: request.memberId,
+    instanceId: request.instanceId,
+    rackId: request.rackId ?? known?.rackId ?? null,
+    clientId: client.clientId,
+    clientHost: client.clientHost,
+    ...(client.principal !== undefined && { principal: client.principal }),
+    rebalanceTimeoutMs: rebalanceTimeoutMs(
+      known,
+      request,
+      client.usesServerTimeouts ? sessionTimeoutMs : -1,
+      limits,
+    ),
+    serverAssignor: request.serverAssignor ?? known?.serverAssignor ?? null,
+    ...subscriptionOf(request, known),
+    sessionTimeoutMs,
+    classic: null,
+    ...classic,
+  };
+  return known && isSame(known, member) ? known : member;
+}
+
+/** True if the member is new or changed its subscription or assignor, which requires a new target assignment. */
+export const needsNewAssignment = (known: Member | undefined, member: Member): boolean =>
+  known === undefined || known.serverAssignor !== member.serverAssignor || !sameSubscription(known, member);
+
+/** Returns the member with its assigned and revoking partitions restricted to `owned`. */
+export function withOnly(member: Member, owned: ReadonlySet<string>): Member {
+  const kept = (keys: ReadonlySet<string>) => new Set([...keys].filter((key) => owned.has(key)));
+  return { ...member, assigned: kept(member.assigned), pendingRevocation: kept(member.pendingRevocation) };
+}
+
+/**
+ * Returns the session timeout to store for a member. Only Odradek's client can request its own timeout. A
+ * result of -1 stands for the minimum, `groupSessionTimeoutMs`.
+ */
+function sessionTimeoutOf(
+  { sessionTimeoutMs: requestedMs = -1 }: ConsumerGroupHeartbeatRequest,
+  { usesServerTimeouts }: ClientInfo,
+  limits: GroupLimits,
+  featureLevel: number,
+): number {
+  if (!usesServerTimeouts) return limits.groupConsumerSessionTimeoutMs;
+  // The metadata log stores a member's session timeout only from this feature level on.
+  if (featureLevel < FEATURE_LEVEL.classicGroups) return -1;
+  const allowedMs = Math.min(requestedMs, limits.groupMaxSessionTimeoutMs);
+  return allowedMs > limits.groupSessionTimeoutMs ? allowedMs : -1;
+}
+
+/**
+ * Returns the time that a member is allowed for revoking partitions. A requested value is raised to at least
+ * the session timeout, because the member may need that long to learn of a revocation. By then it has either
+ * received a heartbeat response, or has timed out and released all of its partitions.
+ */
+function rebalanceTimeoutMs(
+  known: Member | undefined,
+  { rebalanceTimeoutMs: requestedMs }: ConsumerGroupHeartbeatRequest,
+  sessionTimeoutMs: number,
+  { groupSessionTimeoutMs, groupRebalanceTimeoutMs, groupRebalanceTimeoutMsMax }: GroupLimits,
+): number {
+  if (requestedMs <= 0) return known?.rebalanceTimeoutMs ?? groupRebalanceTimeoutMs;
+  return Math.max(groupSessionTimeoutMs, sessionTimeoutMs, Math.min(requestedMs, groupRebalanceTimeoutMsMax));
+}
+
+const isSame = (a: Member, b: Member): boolean =>
+  a.rackId === b.rackId &&
+  a.clientId === b.clientId &&
+  a.clientHost === b.clientHost &&
+  a.principal === b.principal &&
+  a.classic === b.classic &&
+  a.rebalanceTimeoutMs === b.rebalanceTimeoutMs &&
+  a.sessionTimeoutMs === b.sessionTimeoutMs &&
+  a.serverAssignor === b.serverAssignor &&
+  sameSubscription(a, b);

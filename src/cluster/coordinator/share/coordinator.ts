@@ -1,0 +1,169 @@
+/**
+ * The part of the group coordinator that serves the state of share partitions: the leaders' writes and the admin
+ * APIs. The decisions are pure functions in this directory. This shell responds once their records are committed.
+ */
+
+import type { Clock, Logger } from '../../../platform/ports.ts';
+import { jobTimeMs } from '../../../platform/time/job-time.ts';
+import type { Api, RequestOf, ResponseOf } from '../../../protocol/api.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { AlterShareGroupOffsets } from '../../../protocol/messages/alter-share-group-offsets.ts';
+import { DeleteShareGroupOffsets } from '../../../protocol/messages/delete-share-group-offsets.ts';
+import { DescribeShareGroupOffsets } from '../../../protocol/messages/describe-share-group-offsets.ts';
+import type { ListOffsetsRequest, ListOffsetsResponse } from '../../../protocol/messages/list-offsets.ts';
+import { ShareGroupDescribe } from '../../../protocol/messages/share-group-describe.ts';
+import { WriteShareState } from '../../../protocol/messages/write-share-state.ts';
+import { type MetadataImage, NO_LEADER, type PartitionImage } from '../../metadata/image.ts';
+import type { GroupLog } from '../group-log.ts';
+import type { GroupLimits } from '../limits.ts';
+import { checkLevel } from '../validate.ts';
+import { describeShareGroup, describeShareOffsets, startedPartitions } from './describe.ts';
+import { alterShareOffsets, createSharePartitions, deleteShareOffsets } from './offsets.ts';
+import { grantPermits, inEntries, StateWrites } from './state-writes.ts';
+
+type Handles<A> = (request: RequestOf<A>) => Promise<ResponseOf<A>>;
+
+/** Sends ListOffsets to a partition leader. Rejects if there is no response within the timeout. */
+export type ListOffsetsAt = (
+  leaderId: number,
+  request: ListOffsetsRequest,
+  timeoutMs: number,
+) => Promise<ListOffsetsResponse>;
+
+interface ShareCoordinatorOptions {
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly limits: GroupLimits;
+  readonly listOffsets: ListOffsetsAt | undefined;
+  /** Runs a handler in the group coordinator's current term, and turns a failure into the API's error response. */
+  handle<Request extends object, Response>(
+    api: Api<Request, Response>,
+    request: Request,
+    run: (term: { readonly log: GroupLog }) => Promise<Response>,
+  ): Promise<Response>;
+}
+
+/** The lag of a partition is reported as unknown if its leader takes longer than this. */
+const LIST_OFFSETS_TIMEOUT_MS = 2_000;
+/** The special timestamps of ListOffsets. */
+const LATEST = -1;
+const EARLIEST = -2;
+
+/** Unless this node is the active controller, every request fails with NOT_COORDINATOR. */
+export class ShareCoordinator {
+  readonly #options: ShareCoordinatorOptions;
+
+  constructor(options: ShareCoordinatorOptions) {
+    this.#options = options;
+  }
+
+  /** Handles WriteShareState. A request becomes one log entry unless it is very large. */
+  readonly write: Handles<typeof WriteShareState> = (request) =>
+    this.#options
+      .handle(WriteShareState, request, ({ log }) => this.#write(log, request))
+      .catch((error: unknown) => {
+        if (!(error instanceof KafkaError)) throw error;
+        return { errorCode: error.errorCode, index: -1, partitions: [], permits: [] };
+      });
+
+  async #write(
+    log: GroupLog,
+    request: RequestOf<typeof WriteShareState>,
+  ): Promise<ResponseOf<typeof WriteShareState>> {
+    const { clock, limits } = this.#options;
+    for (const { groupId, topicId } of request.creations ?? [])
+      await log.append([groupId], createSharePartitions(log.image(), groupId, topicId, limits));
+    const permits = grantPermits(log.image(), request.permits ?? [], Math.floor(jobTimeMs(clock)));
+    const partitions: ResponseOf<typeof WriteShareState>['partitions'] = [];
+    let index = -1;
+    for (const writes of inEntries(request.partitions)) {
+      const entry = new StateWrites(log.image(), clock.wallMs());
+      for (const write of writes) partitions.push(entry.add(write));
+      // Even an empty entry is committed, so that no leader is fenced by a change that is later discarded.
+      index = await log.appendEntry(index < 0 ? [...permits.records, ...entry.records] : entry.records);
+    }
+    return { errorCode: ERROR_CODE.NONE, index, partitions, permits: permits.reply };
+  }
+
+  /** Handles ShareGroupDescribe. */
+  readonly describe: Handles<typeof ShareGroupDescribe> = (request) =>
+    this.#options.handle(ShareGroupDescribe, request, async ({ log }) => {
+      const image = await log.read();
+      return { throttleTimeMs: 0, groups: request.groupIds.map((id) => describeShareGroup(image, id)) };
+    });
+
+  /** Handles DescribeShareGroupOffsets. The lags need the current offsets from the partition leaders (KIP-1226). */
+  readonly describeOffsets: Handles<typeof DescribeShareGroupOffsets> = (request) =>
+    this.#options.handle(DescribeShareGroupOffsets, request, async ({ log }) => {
+      const image = await log.read();
+      const partitions = [...new Set(request.groups.flatMap((group) => startedPartitions(image, group)))];
+      const [starts, ends] = await Promise.all([
+        this.#listOffsets(image, partitions, EARLIEST),
+        this.#listOffsets(image, partitions, LATEST),
+      ]);
+      const groups = request.groups.map((group) => describeShareOffsets(image, group, { starts, ends }));
+      return { throttleTimeMs: 0, groups };
+    });
+
+  /**
+   * Handles AlterShareGroupOffsets.
+   * @param owner The principal whose limit on groups applies if the group is new
+   */
+  alterOffsets(
+    request: RequestOf<typeof AlterShareGroupOffsets>,
+    owner: string | null,
+  ): Promise<ResponseOf<typeof AlterShareGroupOffsets>> {
+    const { handle, limits, logger } = this.#options;
+    const { groupId } = request;
+    return handle(AlterShareGroupOffsets, request, async ({ log }) => {
+      checkLevel(log.image(), FEATURE_LEVEL.shareGroups);
+      const { records, reply } = alterShareOffsets(log.image(), request, owner, limits);
+      await log.append([groupId], records);
+      if (records.length > 0) logger.info({ groupId, principal: owner }, 'Share group offsets reset');
+      return reply;
+    });
+  }
+
+  /** Handles DeleteShareGroupOffsets. */
+  readonly deleteOffsets: Handles<typeof DeleteShareGroupOffsets> = (request) =>
+    this.#options.handle(DeleteShareGroupOffsets, request, async ({ log }) => {
+      const { records, reply } = deleteShareOffsets(log.image(), request);
+      await log.append([request.groupId], records);
+      return reply;
+    });
+
+  /** Sends one request to each leader. The result omits the partitions that are unavailable. */
+  async #listOffsets(
+    image: MetadataImage,
+    partitions: readonly PartitionImage[],
+    timestamp: number,
+  ): Promise<Map<PartitionImage, number>> {
+    const { listOffsets, logger } = this.#options;
+    const offsets = new Map<PartitionImage, number>();
+    const query = async (leaderId: number) => {
+      const topics = partitions
+        .filter(({ leader }) => leader === leaderId)
+        .map(({ topicId, partition, leaderEpoch }) => ({
+          name: image.topics.get(topicId)?.name ?? '',
+          partitions: [{ partitionIndex: partition, currentLeaderEpoch: leaderEpoch, timestamp }],
+        }));
+      const request = { replicaId: -1, isolationLevel: 0, topics };
+      const response = await listOffsets?.(leaderId, request, LIST_OFFSETS_TIMEOUT_MS).catch(
+        (error: unknown) => {
+          logger.debug({ leaderId, error }, 'The lag of a share group is unknown');
+          return undefined;
+        },
+      );
+      for (const topic of response?.topics ?? []) {
+        for (const { partitionIndex, errorCode, offset } of topic.partitions) {
+          const partition = image.topicByName(topic.name)?.partitions[partitionIndex];
+          if (partition && errorCode === ERROR_CODE.NONE) offsets.set(partition, offset);
+        }
+      }
+    };
+    const leaderIds = new Set(partitions.map(({ leader }) => leader).filter((id) => id !== NO_LEADER));
+    await Promise.all([...leaderIds].map(query));
+    return offsets;
+  }
+}

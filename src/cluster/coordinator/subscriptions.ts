@@ -1,0 +1,46 @@
+/**
+ * Determines whether a group has members and which topics they subscribe to, so that offsets in use are kept.
+ */
+
+import { CONSUMER_PROTOCOL_TYPE } from '../../protocol/consumer-protocol.ts';
+import type { GroupImage } from '../metadata/sections/groups.ts';
+import type { Phase } from './classic/classic-group.ts';
+import { TopicPatterns } from './consumer/topic-patterns.ts';
+import { rulesOf } from './group-kinds.ts';
+
+/**
+ * Returns a classic group's current state, such as PreparingRebalance, from the coordinator's memory. The
+ * metadata image cannot provide it, because a rebalance is stored only once it completes.
+ */
+export type PhaseOf = (groupId: string) => Phase | undefined;
+
+/** True if the group has neither stored members nor classic members that are still joining. */
+export const isEmpty = (group: GroupImage, phaseOf: PhaseOf): boolean =>
+  group.members.size === 0 && (phaseOf(group.id) ?? 'Empty') === 'Empty';
+
+/**
+ * Returns the topics in `among` that members subscribe to. The result is unknown while a classic group
+ * rebalances, or if its members' metadata is not a consumer subscription.
+ */
+export function subscribedTopics(
+  group: GroupImage,
+  phaseOf: PhaseOf,
+  among: ReadonlySet<string>,
+): ReadonlySet<string> | 'unknown' {
+  if (isEmpty(group, phaseOf)) return new Set();
+  const phase = phaseOf(group.id);
+  const members = [...group.members.values()];
+  const isKnown = phase
+    ? phase === 'Stable' &&
+      group.classic?.protocolType === CONSUMER_PROTOCOL_TYPE &&
+      members.every(({ subscribedTopicNames }) => subscribedTopicNames.length > 0)
+    : rulesOf(group).isServerAssigned;
+  if (!isKnown) return 'unknown';
+  const patterns = new TopicPatterns();
+  const subscribed = members.flatMap(({ subscribedTopicNames: names, subscribedTopicRegex: pattern }) =>
+    pattern === null ? names : [...names, ...patterns.matches(pattern, among)],
+  );
+  if (members.some(({ subscribedTopicRegex: pattern }) => pattern !== null && patterns.problemOf(pattern)))
+    return 'unknown';
+  return new Set(subscribed.filter((name) => among.has(name)));
+}

@@ -1,0 +1,239 @@
+/** The part of the cluster metadata that holds the topics, with their partitions and configs. */
+
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { array, bool, int32, string, struct, uuid } from '../../../protocol/schema.ts';
+import { inOrder } from '../in-order.ts';
+import { type PersistentMap, persistentMap } from '../persistent-map.ts';
+import { type FieldsOf, recordConflict, section } from '../section.ts';
+import { TOPIC_DEFAULTS, type TopicConfig, topicConfigOf } from '../topic-config.ts';
+import { ALL_BROKERS, brokerConfigs } from './broker-configs.ts';
+
+/** The value of a partition's `leader` field while the partition has no leader. */
+export const NO_LEADER = -1;
+
+/** Begins the name of a staged topic in logs and metrics. No valid topic name contains a tilde. */
+const STAGED_PREFIX = '~restoring.';
+
+/** The configs in effect while a topic is staged, so that nothing deletes or delivers its records. */
+const WHILE_STAGED: ReadonlyMap<string, string> = new Map([
+  ['cleanup.policy', 'delete'],
+  ['retention.ms', '-1'],
+  ['retention.bytes', '-1'],
+  ['unclean.leader.election.enable', 'false'],
+  ['queue.group', ''],
+  ['delay.targets', ''],
+  ['job.targets', ''],
+]);
+
+/** A mirrored topic is compacted, but otherwise only its source decides what is deleted or delivered. */
+const WHILE_MIRRORED = [...WHILE_STAGED].filter(([name]) => name !== 'cleanup.policy');
+
+const records = {
+  Topic: { id: 3, fields: struct({ name: string(), topicId: uuid() }) },
+  /** Creates a staged topic: one that a restore is filling, and that cannot be found by name. */
+  StagedTopic: {
+    id: 95,
+    since: FEATURE_LEVEL.backups,
+    fields: struct({ name: string(), topicId: uuid(), restoreId: string() }),
+  },
+  /** Turns a staged topic into an ordinary one. */
+  PublishTopic: { id: 96, since: FEATURE_LEVEL.backups, fields: struct({ topicId: uuid() }) },
+  /** Makes a topic a read-only copy of another cluster's topic, or writable again. */
+  TopicMirrored: {
+    id: 130,
+    since: FEATURE_LEVEL.mirrors,
+    fields: struct({ topicId: uuid(), isMirrored: bool() }),
+  },
+  RemoveTopic: { id: 4, fields: struct({ topicId: uuid() }) },
+  Partition: {
+    id: 5,
+    fields: struct({
+      topicId: uuid(),
+      partition: int32(),
+      /** The first replica is the preferred leader. */
+      replicas: array(int32()),
+      isr: array(int32()),
+      /**
+       * Eligible leader replicas: replicas outside the ISR that still have every acknowledged record
+       * (KIP-966).
+       */
+      elr: array(int32()),
+      /** The leader's broker id, or `NO_LEADER`. */
+      leader: int32(),
+      leaderEpoch: int32(),
+      partitionEpoch: int32(),
+      /**
+       * The reassignment in progress (KIP-455). Cancelling it restores `original`. Until it completes,
+       * `replicas` is the union of both lists, with the original replicas first.
+       */
+      reassignment: struct({ original: array(int32()), target: array(int32()) })
+        .nullable()
+        .sinceProtocol(FEATURE_LEVEL.reassignment),
+    }),
+  },
+  /** Sets one topic config. A null value resets the config to its default. */
+  Config: { id: 6, fields: struct({ topicId: uuid(), name: string(), value: string().nullable() }) },
+};
+
+export type PartitionImage = FieldsOf<typeof records, 'Partition'>;
+
+export interface TopicImage extends Omit<FieldsOf<typeof records, 'Topic'>, 'topicId'> {
+  readonly id: string;
+  /** The topic's partitions, indexed by partition number. The array has no gaps. */
+  readonly partitions: readonly PartitionImage[];
+  /** The topic's config overrides. */
+  readonly configs: PersistentMap<string, string>;
+  /** The topic's effective configs as parsed values: its overrides applied on top of the cluster's defaults. */
+  readonly config: TopicConfig;
+  /** Identifies the restore that is filling this topic. It is set only while the topic is staged. */
+  readonly restoreId?: string;
+  /** Set while only a mirror may write to this topic. */
+  readonly isMirrored?: true;
+}
+
+type Topics = PersistentMap<string, TopicImage>;
+
+export const topics = section({
+  empty: {
+    /** The topics, keyed by topic id. */
+    topics: persistentMap() as Topics,
+    /** The id of each topic, keyed by topic name. */
+    topicIds: persistentMap<string, string>(),
+    /** The id of each staged topic, keyed by the name under which it will be published. */
+    stagedTopicIds: persistentMap<string, string>(),
+    /** Cluster-wide defaults for topic configs, keyed by topic config name. */
+    topicDefaults: persistentMap<string, string>(),
+  },
+  records,
+  otherRecords: { BrokerConfig: brokerConfigs.records.BrokerConfig },
+
+  apply: {
+    Topic({ topics, topicIds, topicDefaults }, record) {
+      const { type, topicId: id, ...fields } = record;
+      if (topicIds.has(fields.name) || topics.has(id)) throw recordConflict(record, undefined);
+      const configs = persistentMap<string, string>();
+      const topic = { id, ...fields, partitions: [], configs, config: topicConfigOf(configs, topicDefaults) };
+      return { topics: topics.set(id, topic), topicIds: topicIds.set(topic.name, id) };
+    },
+    StagedTopic({ topics, stagedTopicIds, topicDefaults }, record) {
+      const { topicId: id, name, restoreId } = record;
+      if (stagedTopicIds.has(name) || topics.has(id)) throw recordConflict(record, undefined);
+      const topic = {
+        id,
+        name: STAGED_PREFIX + name,
+        restoreId,
+        partitions: [],
+        configs: persistentMap<string, string>(),
+      };
+      return {
+        topics: topics.set(id, configured(topic, topicDefaults)),
+        stagedTopicIds: stagedTopicIds.set(name, id),
+      };
+    },
+    PublishTopic({ topics, topicIds, stagedTopicIds, topicDefaults }, record) {
+      const { restoreId, ...topic } = topicIn(topics, record);
+      const name = publishedNameOf(topic);
+      if (restoreId === undefined || topicIds.has(name)) throw recordConflict(record, topic.name);
+      return {
+        topics: topics.set(topic.id, configured({ ...topic, name }, topicDefaults)),
+        topicIds: topicIds.set(name, topic.id),
+        stagedTopicIds: stagedTopicIds.delete(name),
+      };
+    },
+    TopicMirrored({ topics, topicDefaults }, record) {
+      const { isMirrored, ...topic } = topicIn(topics, record);
+      const changed = configured(record.isMirrored ? { ...topic, isMirrored: true } : topic, topicDefaults);
+      return { topics: topics.set(topic.id, changed) };
+    },
+    RemoveTopic({ topics, topicIds, stagedTopicIds }, record) {
+      const { id, name, restoreId } = topicIn(topics, record);
+      if (restoreId !== undefined)
+        return {
+          topics: topics.delete(id),
+          stagedTopicIds: stagedTopicIds.delete(publishedNameOf({ name })),
+        };
+      return { topics: topics.delete(id), topicIds: topicIds.delete(name) };
+    },
+    Partition({ topics }, partition, entry) {
+      const topic = topicIn(topics, partition);
+      if (partition.partition > topic.partitions.length) throw recordConflict(partition, topic);
+      const partitions = entry.own(topic.partitions);
+      partitions[partition.partition] = partition;
+      return partitions === topic.partitions
+        ? {}
+        : { topics: topics.set(topic.id, { ...topic, partitions }) };
+    },
+    Config({ topics, topicDefaults }, record) {
+      const { name, value } = record;
+      const topic = topicIn(topics, record);
+      const configs = value === null ? topic.configs.delete(name) : topic.configs.set(name, value);
+      return { topics: topics.set(topic.id, configured({ ...topic, configs }, topicDefaults)) };
+    },
+    BrokerConfig({ topics, topicDefaults }, { brokerId, name, value }) {
+      const changed = brokerId === ALL_BROKERS ? TOPIC_DEFAULTS.get(name)?.name : undefined;
+      if (changed === undefined) return {};
+      const defaults = value === null ? topicDefaults.delete(changed) : topicDefaults.set(changed, value);
+      return { topicDefaults: defaults, topics: topics.map((topic) => configured(topic, defaults)) };
+    },
+  },
+
+  *recordsOf({ topics }) {
+    for (const topic of byName(topics)) {
+      const { id: topicId, partitions, configs, restoreId } = topic;
+      if (restoreId === undefined) yield { type: 'Topic', topicId, ...topic };
+      else yield { type: 'StagedTopic', topicId, name: publishedNameOf(topic), restoreId };
+      if (topic.isMirrored) yield { type: 'TopicMirrored', topicId, isMirrored: true };
+      for (const partition of partitions) yield { type: 'Partition', ...partition };
+      for (const [name, value] of inOrder(configs)) yield { type: 'Config', topicId, name, value };
+    }
+  },
+});
+
+/** Returns the topic with the effective configs that follow from its overrides. */
+function configured(topic: Omit<TopicImage, 'config'>, defaults: TopicImage['configs']): TopicImage {
+  const imposed = topic.restoreId === undefined ? topic.isMirrored && WHILE_MIRRORED : WHILE_STAGED;
+  const configs = imposed ? persistentMap([...topic.configs, ...imposed]) : topic.configs;
+  return { ...topic, config: topicConfigOf(configs, defaults) };
+}
+
+/** Returns the name under which a staged topic will be published. */
+export function publishedNameOf({ name }: Pick<TopicImage, 'name'>): string {
+  return name.slice(STAGED_PREFIX.length);
+}
+
+/** Explains why a change to a mirrored topic is rejected. */
+export const mirroredTopicMessage = ({ name }: TopicImage): string =>
+  `${name} is a read-only mirror of another cluster's topic; "odradek mirror promote" makes it writable`;
+
+function topicIn(topics: Topics, record: { readonly topicId: string }): TopicImage {
+  const topic = topics.get(record.topicId);
+  if (!topic) throw recordConflict(record, undefined);
+  return topic;
+}
+
+export function byName(topics: Topics): TopicImage[] {
+  return [...topics.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+}
+
+/** Returns the target replicas of a partition's reassignment, or its current replicas if there is none. */
+export function targetReplicasOf({ replicas, reassignment }: PartitionImage): readonly number[] {
+  return reassignment?.target ?? replicas;
+}
+
+/** Returns the replication factor of a partition. It changes only once a reassignment is complete. */
+export function replicationFactorOf({ replicas, reassignment }: PartitionImage): number {
+  return (reassignment?.original ?? replicas).length;
+}
+
+/** Returns the effective `min.insync.replicas`, which cannot exceed the partition's replication factor. */
+export function minIsrOf(topic: TopicImage, partition: PartitionImage): number {
+  return Math.min(topic.config.minInsyncReplicas, replicationFactorOf(partition));
+}
+
+/**
+ * True when no replica is known to hold all acknowledged records: the last in-sync replica lost its disk, or its unsynced
+ * writes. Only an unclean election gives the partition a leader again.
+ */
+export function isLost({ isr }: Pick<PartitionImage, 'isr'>): boolean {
+  return isr.length === 0;
+}

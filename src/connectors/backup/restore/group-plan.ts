@@ -1,0 +1,274 @@
+/**
+ * Decides where every consumer continues after a restore. Pure: no I/O.
+ *
+ * A consumer must not be ahead of its own results. Nothing records which topics those are, so a consumer is rewound
+ * whenever the point in time leaves out a record that it may have written.
+ */
+
+import { addTo } from '../../../client/grouping.ts';
+import { isSinkCommit, SINK_COMMIT } from '../../../client/sink-commits.ts';
+import type { MetadataImage } from '../../../cluster/metadata/image.ts';
+import type { CommittedOffset } from '../../../cluster/metadata/sections/groups.ts';
+import { sharePartitionOf, truncated } from '../../../cluster/metadata/sections/share-state.ts';
+import { lagOf, type ShareProgress, type ShareRange } from '../../../cluster/metadata/share-ranges.ts';
+import type { History } from './history.ts';
+import type { StateSource, StreamsApp } from './streams-apps.ts';
+import type { PartitionPlan } from './survey.ts';
+import type { LiveGroup, TargetFacts } from './target-facts.ts';
+import { listOf, type TopicPlan } from './topic-plan.ts';
+
+const NEVER = Number.POSITIVE_INFINITY;
+/** Allows for differences between the clocks of nodes. */
+const CLOCK_SKEW_MS = 60_000;
+
+/** The place of a group in one partition. */
+export interface Position {
+  readonly topic: string;
+  readonly partition: number;
+  /** The committed offset, or the start offset of a share partition. */
+  readonly offset: number;
+  readonly metadata: string;
+  /** The delivery state above the start offset of a share partition. */
+  readonly ranges: readonly ShareRange[];
+}
+
+/** How one consumer group, queue, sink or streams application continues. */
+export interface GroupPlan {
+  readonly groupId: string;
+  readonly kind: 'group' | 'share group' | 'queue' | 'sink' | 'streams';
+  readonly isShare: boolean;
+  readonly owner: string | null;
+  readonly positions: readonly Position[];
+  /** The number of restored offsets that it has yet to process. */
+  readonly pending: number;
+  /** The number of those that it is known to have processed before. */
+  readonly repeated: number;
+  readonly notes: readonly string[];
+}
+
+/** The inputs of the decisions. */
+export interface GroupContext {
+  readonly history: History;
+  readonly target: TargetFacts;
+  /** The topics that keep their names, and so their groups. */
+  readonly topics: ReadonlyMap<string, TopicPlan>;
+  readonly horizon: Horizon;
+  readonly apps: ReadonlyMap<string, StreamsApp & { readonly source: StateSource }>;
+}
+
+/** The time before which no record that the point in time leaves out can have been appended. */
+export class Horizon {
+  /** The two topics with the earliest times. */
+  readonly #earliest: readonly { readonly name: string; readonly timeMs: number }[];
+
+  constructor(topics: Iterable<TopicPlan>) {
+    const times = Array.from(topics, ({ name, source: { config }, partitions }) => {
+      const omittedMs = partitions.reduce((least, each) => Math.min(least, each.earliestOmittedMs), NEVER);
+      const aheadMs = config.timestampType === 'CreateTime' ? config.timestampAfterMaxMs : 0;
+      return { name, timeMs: omittedMs - aheadMs - CLOCK_SKEW_MS };
+    });
+    this.#earliest = times
+      .filter(({ timeMs }) => timeMs < NEVER)
+      .sort((a, b) => a.timeMs - b.timeMs)
+      .slice(0, 2);
+  }
+
+  /** True if the point in time leaves out any record. */
+  get omitsRecords(): boolean {
+    return this.#earliest.length > 0;
+  }
+
+  /** True if all results of a commit are restored, apart from those in `exceptTopic`. */
+  covers({ commitTimestampMs }: CommittedOffset, exceptTopic?: string): boolean {
+    return this.#earliest.every(({ name, timeMs }) => name === exceptTopic || commitTimestampMs < timeMs);
+  }
+}
+
+/** Plans every group that reads a restored topic. `losses` describes the work that would be skipped. */
+export function planGroups(context: GroupContext): { groups: GroupPlan[]; losses: string[] } {
+  const { history, target, topics, apps } = context;
+  const { image } = history.backup;
+  const queues = new Set(Array.from(topics.values(), ({ queue }) => queue ?? []).flat());
+  const groups: GroupPlan[] = [];
+  const losses: string[] = [];
+  for (const groupId of new Set([...image.groups.keys(), ...target.groups.keys(), ...queues].sort())) {
+    const planner = new GroupPlanner(context, groupId, queues.has(groupId));
+    const plan = planner.plan();
+    if (plan.positions.length === 0 && !queues.has(groupId) && !apps.has(groupId)) continue;
+    groups.push(plan);
+    if (planner.skipped.length > 0)
+      losses.push(
+        `The ${plan.kind === 'streams' ? 'streams application' : plan.kind} ${groupId} may lose work: it may have processed ` +
+          `${listOf(planner.skipped)} after the point in time, but these records were deleted before a backup could copy them. ` +
+          `A backup without --until is always complete${plan.kind === 'queue' ? ', and queue.finished.retention.ms keeps finished jobs for later backups' : ''}`,
+      );
+  }
+  return { groups, losses };
+}
+
+class GroupPlanner {
+  /** The offsets that the group should process again, but that no backup has. */
+  readonly skipped: string[] = [];
+  readonly #context: GroupContext;
+  readonly #groupId: string;
+  readonly #image: MetadataImage;
+  readonly #earlier: MetadataImage | undefined;
+  readonly #live: LiveGroup | undefined;
+  readonly #liveOffsets = new Map<string, LiveGroup['offsets'][number][]>();
+  readonly #kind: GroupPlan['kind'];
+  readonly #positions: Position[] = [];
+  readonly #notes = new Set<string>();
+  #pending = 0;
+  #repeated = 0;
+
+  constructor(context: GroupContext, groupId: string, isQueue: boolean) {
+    this.#context = context;
+    this.#groupId = groupId;
+    this.#image = context.history.backup.image;
+    this.#earlier = context.history.earlier?.image;
+    this.#live = context.target.groups.get(groupId);
+    for (const each of this.#live?.offsets ?? []) addTo(this.#liveOffsets, each.topic, each);
+    const group = this.#image.groups.get(groupId);
+    const isShare = group ? group.kind === 'share' : (this.#live?.isShare ?? isQueue);
+    if (isShare) this.#kind = isQueue ? 'queue' : 'share group';
+    else if (context.apps.has(groupId) || group?.topology) this.#kind = 'streams';
+    else if (
+      isSinkIn(this.#image, groupId) ||
+      this.#live?.offsets.some(({ metadata }) => isSinkCommit(metadata))
+    )
+      this.#kind = 'sink';
+    else this.#kind = 'group';
+  }
+
+  plan(): GroupPlan {
+    const [groupId, kind] = [this.#groupId, this.#kind];
+    const isShare = kind === 'queue' || kind === 'share group';
+    const group = this.#image.groups.get(groupId);
+    const stored = isShare ? this.#image.shareStates.get(groupId) : group?.offsets;
+    const names = Array.from(stored?.keys() ?? [], (topicId) => this.#image.topics.get(topicId)?.name ?? '');
+    for (const name of new Set([...names, ...this.#liveOffsets.keys()].sort())) {
+      const topic = this.#context.topics.get(name);
+      for (const partition of topic?.partitions ?? [])
+        if (topic && isShare) this.#placeShare(topic, partition);
+        else if (topic) this.#placeOffset(topic, partition);
+    }
+    // Until its first worker starts, a queue has no state.
+    for (const topic of kind === 'queue' ? this.#context.topics.values() : [])
+      if (
+        topic.configs.get('queue.group') === groupId &&
+        !this.#positions.some((each) => each.topic === topic.name)
+      )
+        this.#pending += topic.records;
+    if (this.#live?.hasMembers) this.#notes.add('it has members; stop them first');
+    return {
+      groupId,
+      kind,
+      isShare,
+      owner: group?.owner ?? null,
+      positions: this.#positions,
+      pending: this.#pending,
+      repeated: this.#repeated,
+      notes: [...this.#notes],
+    };
+  }
+
+  #placeOffset(topic: TopicPlan, plan: PartitionPlan): void {
+    const { partition, selection } = plan;
+    const commitIn = (image: MetadataImage | undefined, topicId = topic.source.id) =>
+      image?.groups.get(this.#groupId)?.offsets.get(topicId)?.get(partition);
+    const stored = commitIn(this.#image);
+    const live = this.#liveIn(topic, partition);
+    if (!stored && !live) return;
+    const reached = Math.max(stored?.offset ?? 0, live?.isSameLog ? live.offset : 0);
+    const app = this.#context.apps.get(this.#groupId);
+    const isInternal = app?.internalTopics.includes(topic.name) === true;
+    let chosen: Pick<CommittedOffset, 'offset' | 'metadata'> | undefined = stored;
+    if (this.#kind === 'sink') {
+      if (live?.isSameLog) chosen = live;
+      if (reached > selection.endOffset)
+        this.#notes.add('its destination keeps records that are not restored');
+    } else if (app ? app.source !== 'backup' : stored && !this.#context.horizon.covers(stored)) {
+      const earlierId = isInternal ? this.#earlier?.topicIds.get(topic.name) : topic.source.id;
+      const earlier = app?.source === 'start' ? undefined : commitIn(this.#earlier, earlierId);
+      // The state of an application fixes its offsets. Other groups may have been reset since the earlier backup.
+      chosen = !app && earlier && stored && stored.offset < earlier.offset ? stored : earlier;
+      this.#noteRewind(chosen !== undefined, app !== undefined);
+      // Few groups write to their own input, so that possibility alone does not reject the restore.
+      if (!isInternal && stored && (app || !this.#context.horizon.covers(stored, topic.name)))
+        this.#checkMissing(topic, plan, chosen?.offset ?? 0, stored.offset);
+    } else if (!stored) this.#noteRewind(false, false);
+    // An offset beyond the end would skip new records. One that is absent could, with `from: latest`.
+    const offset = Math.min(chosen?.offset ?? selection.startOffset, selection.endOffset);
+    // The file that a sink has announced at the end of the log consists of lost records.
+    const isSinkMoved = this.#kind === 'sink' && (!chosen?.metadata || offset === selection.endOffset);
+    const metadata = isSinkMoved ? SINK_COMMIT : (chosen?.metadata ?? '');
+    this.#positions.push({ topic: topic.name, partition, offset, metadata, ranges: [] });
+    const from = Math.max(offset, selection.startOffset);
+    this.#noteGaps(plan, from);
+    if (isInternal) return;
+    this.#pending += selection.endOffset - from;
+    this.#repeated += Math.max(0, Math.min(reached, selection.endOffset) - from);
+  }
+
+  /** The state of a share group has no times, and its jobs often add jobs to their own topic. */
+  #placeShare(topic: TopicPlan, plan: PartitionPlan): void {
+    const { partition, selection } = plan;
+    const { startOffset: start, endOffset: end } = selection;
+    const stored = sharePartitionOf(this.#image, this.#groupId, topic.source.id, partition);
+    const live = this.#liveIn(topic, partition);
+    const earlier =
+      this.#earlier && sharePartitionOf(this.#earlier, this.#groupId, topic.source.id, partition);
+    let state: ShareProgress = stored ? truncated(stored, end) : { startOffset: start, ranges: [] };
+    const reached =
+      live?.isSameLog && live.offset > state.startOffset ? { startOffset: live.offset, ranges: [] } : state;
+    if (stored && stored.startOffset >= 0 && this.#context.horizon.omitsRecords) {
+      const isUsable =
+        earlier !== undefined && earlier.startOffset >= 0 && earlier.startOffset <= stored.startOffset;
+      state = isUsable ? truncated(earlier, end) : { startOffset: start, ranges: [] };
+      this.#noteRewind(isUsable, false);
+      this.#checkMissing(topic, plan, isUsable ? state.startOffset : 0, stored.startOffset);
+    }
+    this.#positions.push({
+      topic: topic.name,
+      partition,
+      offset: state.startOffset,
+      metadata: '',
+      ranges: state.ranges,
+    });
+    this.#noteGaps(plan, state.startOffset);
+    this.#pending += lagOf(state, start, end);
+    this.#repeated += Math.max(0, lagOf(state, start, end) - lagOf(reached, start, end));
+  }
+
+  #liveIn({ name, source }: TopicPlan, partition: number) {
+    const live = this.#liveOffsets.get(name)?.find((each) => each.partition === partition);
+    return live && { ...live, isSameLog: this.#context.target.topics.get(name)?.topicId === source.id };
+  }
+
+  #noteRewind(isEarlier: boolean, hasState: boolean): void {
+    const timeMs = this.#context.history.earlier?.manifest.timeMs;
+    if (isEarlier && timeMs !== undefined)
+      this.#notes.add(
+        `continues ${hasState ? 'with its state of' : 'as at'} ${new Date(timeMs).toISOString()}`,
+      );
+    else if (this.#context.apps.get(this.#groupId)?.source === 'start')
+      this.#notes.add('rebuilds its state from the start of its inputs');
+    else if (!hasState) this.#notes.add('continues at the start of the log');
+  }
+
+  #noteGaps({ gaps }: PartitionPlan, fromOffset: number): void {
+    if (gaps.some(({ endOffset }) => endOffset > fromOffset)) this.#notes.add('it will miss corrupt records');
+  }
+
+  #checkMissing({ name }: TopicPlan, { partition, missing }: PartitionPlan, from: number, to: number): void {
+    if (!missing) return;
+    const [first, end] = [Math.max(from, missing.baseOffset), Math.min(to, missing.endOffset)];
+    if (first < end) this.skipped.push(`${name}-${partition} at offsets ${first} to ${end - 1}`);
+  }
+}
+
+/** True if the group belongs to a sink. */
+export function isSinkIn(image: MetadataImage, groupId: string): boolean {
+  const offsets = [...(image.groups.get(groupId)?.offsets.values() ?? [])];
+  return offsets.some((commits) => [...commits.values()].some(({ metadata }) => isSinkCommit(metadata)));
+}

@@ -1,0 +1,183 @@
+/** Reads the batches of one partition from one or two backups, and goes on past corrupt ones if it may. */
+
+import { readInt64 } from '../../../protocol/bytes.ts';
+import { hasCompressor, loadCompressor } from '../../../protocol/compression.ts';
+import {
+  ATTRIBUTE,
+  compressionsIn,
+  FIELD,
+  lastOffsetOf,
+  RECORD_BATCH_HEADER_BYTES,
+  RECORD_BATCH_MAGIC,
+  readBatchHeader,
+  splitBatches,
+} from '../../../protocol/record-batch.ts';
+import { readMarker } from '../../../protocol/transaction-marker.ts';
+import { scanBatches } from '../../../storage/log/batch-scan.ts';
+import { decodeFooter, type SegmentFooter } from '../../../storage/log/segment-object/footer.ts';
+import { readFooter, readSegmentObject } from '../../../storage/log/segment-object/reader.ts';
+import type { AbortedTransaction } from '../../../storage/log/transactions.ts';
+import {
+  isStoreError,
+  type ObjectStoreError,
+  type ReadableObjectStore,
+} from '../../../storage/object-store/object-store.ts';
+import { abortedIn, type PartitionBackup, type SegmentBackup } from '../manifest.ts';
+import { TransactionRanges } from './batch-rewriter.ts';
+
+/** Consecutive offsets. `endOffset` is exclusive. */
+export interface OffsetSpan {
+  readonly baseOffset: number;
+  readonly endOffset: number;
+}
+
+/** The offsets of a partition that are read from one backup. Its end is a batch boundary of that backup. */
+export interface Piece extends OffsetSpan {
+  readonly backup: PartitionBackup;
+}
+
+/** Valid batches, which the caller may modify. */
+export interface Run {
+  readonly run: Uint8Array;
+  readonly aborted: TransactionRanges;
+}
+
+interface ReaderOptions {
+  readonly store: ReadableObjectStore;
+  readonly signal: AbortSignal | undefined;
+  /** Receives the offsets that cannot be read. It throws the error to stop the read. */
+  onGap(gap: OffsetSpan, error: ObjectStoreError): void;
+}
+
+/** Returns the segments that hold the offsets of a piece. */
+export const segmentsIn = ({ backup, baseOffset, endOffset }: Piece): SegmentBackup[] =>
+  backup.segments.filter((segment) => segment.endOffset > baseOffset && segment.baseOffset < endOffset);
+
+/** Yields the batches that overlap a piece, in order and with their codecs loaded. */
+export async function* readPiece(piece: Piece, options: ReaderOptions): AsyncGenerator<Run> {
+  const onGap: ReaderOptions['onGap'] = (gap, error) => {
+    const baseOffset = Math.max(gap.baseOffset, piece.baseOffset);
+    const endOffset = Math.min(gap.endOffset, piece.endOffset);
+    // Damage to a footer or a leader epoch loses no record, and so leaves no gap.
+    if (baseOffset < endOffset) options.onGap({ baseOffset, endOffset }, error);
+  };
+  for (const segment of segmentsIn(piece))
+    for await (const { run: whole, aborted } of readSegment(piece, segment, { ...options, onGap })) {
+      const isInside = segment.baseOffset >= piece.baseOffset && segment.endOffset <= piece.endOffset;
+      const run = isInside ? whole : overlapping(whole, piece);
+      for (const id of compressionsIn(run)) if (!hasCompressor(id)) await loadCompressor(id);
+      if (run.length > 0) yield { run, aborted };
+    }
+}
+
+const isDamage = (error: unknown): error is ObjectStoreError =>
+  isStoreError(error, 'corrupt') || isStoreError(error, 'not-found');
+
+async function* readSegment(
+  piece: Piece,
+  segment: SegmentBackup,
+  options: ReaderOptions,
+): AsyncGenerator<Run> {
+  const { store, signal, onGap } = options;
+  let footer: SegmentFooter;
+  try {
+    footer = await readFooter(store, segment, { signal });
+  } catch (error) {
+    if (!isDamage(error)) throw error;
+    return yield* readWithoutFooter(piece.backup, segment, error, options);
+  }
+  const aborted = new TransactionRanges(abortedIn(piece.backup, footer.aborted));
+  const blocks = footer.blocks.filter(
+    (block) => block.endOffset > piece.baseOffset && block.baseOffset < piece.endOffset,
+  );
+  for (let next = 0; next < blocks.length; ) {
+    try {
+      const rest = { ...footer, blocks: blocks.slice(next) };
+      for await (const run of readSegmentObject(store, segment, { footer: rest, signal })) {
+        next++;
+        yield { run, aborted };
+      }
+    } catch (error) {
+      const block = blocks[next++];
+      if (!block || !isStoreError(error, 'corrupt')) throw error;
+      const range = { position: block.position, length: block.sizeBytes };
+      for (const part of salvage(await store.get(segment.name, { range, signal }), block))
+        if (part instanceof Uint8Array) yield { run: part, aborted };
+        else onGap(part, error);
+    }
+  }
+}
+
+/**
+ * Salvages an object whose footer is unreadable. The markers then decide which transactions were aborted, so the
+ * batches are used only up to the first transaction whose outcome is unknown.
+ */
+async function* readWithoutFooter(
+  backup: PartitionBackup,
+  segment: SegmentBackup,
+  error: ObjectStoreError,
+  { store, signal, onGap }: ReaderOptions,
+): AsyncGenerator<Run> {
+  const bytes = await store.get(segment.name, { signal }).catch((cause: unknown) => {
+    if (!isDamage(cause)) throw cause;
+    return new Uint8Array(0);
+  });
+  // An object with a valid footer that the manifest does not describe was replaced, so its batches are foreign.
+  if (hasValidFooter(segment.name, bytes)) return onGap(segment, error);
+  const { consumedBytes, nextOffset } = scanBatches(bytes, segment.baseOffset, () => {});
+  const run = bytes.subarray(0, consumedBytes);
+  const open = new Map<number, number>();
+  const aborted: AbortedTransaction[] = [];
+  for (const batch of splitBatches(run)) {
+    const { attributes, producerId, baseOffset } = readBatchHeader(batch);
+    if ((attributes & ATTRIBUTE.transactional) === 0) continue;
+    const firstOffset = open.get(producerId) ?? baseOffset;
+    if ((attributes & ATTRIBUTE.control) === 0) open.set(producerId, firstOffset);
+    else if (open.delete(producerId) && !readMarker(batch)?.isCommit)
+      aborted.push({ producerId, firstOffset, lastOffset: baseOffset });
+  }
+  const unknown = nextOffset === backup.endOffset ? [] : open.values();
+  const endOffset = Math.min(nextOffset, segment.endOffset, ...unknown);
+  yield {
+    run: overlapping(run, { baseOffset: segment.baseOffset, endOffset }),
+    aborted: new TransactionRanges(abortedIn(backup, aborted)),
+  };
+  onGap({ baseOffset: endOffset, endOffset: segment.endOffset }, error);
+}
+
+function hasValidFooter(name: string, bytes: Uint8Array): boolean {
+  try {
+    return decodeFooter(name, bytes).dataBytes < bytes.length;
+  } catch {
+    return false;
+  }
+}
+
+/** Splits a corrupt block into the valid batches at its start, a gap, and the valid batches at its end. */
+function* salvage(bytes: Uint8Array, block: OffsetSpan): Generator<Uint8Array | OffsetSpan> {
+  const head = scanBatches(bytes, block.baseOffset, () => {});
+  yield bytes.subarray(0, head.consumedBytes);
+  for (let at = head.consumedBytes + 1; at + RECORD_BATCH_HEADER_BYTES <= bytes.length; at++) {
+    if (bytes[at + FIELD.magic] !== RECORD_BATCH_MAGIC) continue;
+    const baseOffset = readInt64(bytes, at);
+    if (!(baseOffset > head.nextOffset && baseOffset < block.endOffset)) continue;
+    // No checksum covers a base offset, but only the true one leads to the end offset of the block.
+    const tail = scanBatches(bytes.subarray(at), baseOffset, () => {});
+    if (at + tail.consumedBytes !== bytes.length || tail.nextOffset !== block.endOffset) continue;
+    yield { baseOffset: head.nextOffset, endOffset: baseOffset };
+    return yield bytes.subarray(at);
+  }
+  yield { baseOffset: head.nextOffset, endOffset: block.endOffset };
+}
+
+/** Returns the batches of a run that overlap the offsets. */
+function overlapping(run: Uint8Array, { baseOffset, endOffset }: OffsetSpan): Uint8Array {
+  let [start, end] = [0, 0];
+  while (end < run.length) {
+    const header = readBatchHeader(run, end);
+    if (header.baseOffset >= endOffset) break;
+    end += header.sizeBytes;
+    if (lastOffsetOf(header) < baseOffset) start = end;
+  }
+  return run.subarray(start, end);
+}

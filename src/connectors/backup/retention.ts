@@ -1,0 +1,113 @@
+/** Decides which complete backups a prune keeps. A backup goes only if a later one can take its place. */
+
+import { forEachConcurrently } from '../../platform/worker-pool.ts';
+import { verifySegmentObject } from '../../storage/log/segment-object/reader.ts';
+import type { ObjectInfo, ReadableObjectStore } from '../../storage/object-store/object-store.ts';
+import { isLost } from './inspect.ts';
+import { descendsFrom, type Manifest, objectsOf, segmentsOf } from './manifest.ts';
+
+const CONCURRENCY = 4;
+
+interface Policy {
+  readonly nowMs: number;
+  readonly keepLast?: number | undefined;
+  readonly keepMs?: number | undefined;
+}
+
+/** The backups of one cluster. A copy of its data directories has the same id, but starts another lineage. */
+interface Lineage {
+  readonly newest: Manifest;
+  /** The backups that are kept and have all their objects, newest first. */
+  readonly kept: Manifest[];
+  /** True once one of them was read and found valid. */
+  isVerified: boolean;
+}
+
+type IsReadable = (object: Pick<ObjectInfo, 'name' | 'sizeBytes'>) => boolean;
+
+export class Retention {
+  readonly warnings: string[] = [];
+  readonly #store: ReadableObjectStore;
+  readonly #isReadable: IsReadable;
+  readonly #policy: Policy;
+  readonly #lineages: Lineage[] = [];
+  /** Whether each object that has been read is valid. */
+  readonly #checked = new Map<string, boolean>();
+
+  constructor(store: ReadableObjectStore, isReadable: IsReadable, policy: Policy) {
+    this.#store = store;
+    this.#isReadable = isReadable;
+    this.#policy = policy;
+  }
+
+  /** Must be called for every complete backup, from the newest to the oldest. */
+  async keeps(backup: Manifest): Promise<boolean> {
+    const { nowMs, keepLast, keepMs } = this.#policy;
+    const countMax = Math.max(1, keepLast ?? (keepMs === undefined ? Number.POSITIVE_INFINITY : 1));
+    const isOwn = ({ newest }: Lineage) => descendsFrom(newest, backup);
+    if (!this.#lineages.some(isOwn)) this.#lineages.push({ newest: backup, kept: [], isVerified: false });
+    const lineages = this.#lineages.filter(isOwn);
+    const isYoung = keepMs !== undefined && nowMs - backup.timeMs < keepMs;
+    const isWanted = isYoung || lineages.some(({ kept }) => kept.length < countMax);
+    const lost = objectsOf(backup).find((object) => !this.#isReadable(object));
+    const reason = isWanted ? undefined : await this.#reasonToKeep(backup, lineages);
+    if (!isWanted && reason === undefined) return false;
+    if (reason !== undefined) this.warnings.push(`the backup ${backup.id} is kept, because ${reason}`);
+    if (lost && isWanted)
+      this.warnings.push(
+        `the backup ${backup.id} does not count, because its object ${lost.name} is missing, truncated or archived`,
+      );
+    else for (const { kept } of lineages) kept.push(backup);
+    return true;
+  }
+
+  async #reasonToKeep(backup: Manifest, lineages: readonly Lineage[]): Promise<string | undefined> {
+    for (const lineage of lineages) {
+      const missing = lineage.kept.map((later) => missingFrom(later, backup));
+      if (!missing.includes(undefined)) return `later backups lack ${missing[0]}; remove it with --id`;
+      for (const later of lineage.kept.toReversed())
+        lineage.isVerified ||= await this.#isValidBeyond(later, backup);
+      if (!lineage.isVerified) return 'all later backups have corrupt objects';
+    }
+    return undefined;
+  }
+
+  /** Reads the objects that `later` does not share with `earlier`. A corrupt shared object would spoil both. */
+  async #isValidBeyond(later: Manifest, earlier: Manifest): Promise<boolean> {
+    const shared = new Set(segmentsOf(earlier).map(({ name }) => name));
+    const added = segmentsOf(later).filter(({ name }) => !shared.has(name));
+    await forEachConcurrently(added, CONCURRENCY, async (segment) => {
+      if (this.#checked.has(segment.name)) return;
+      const isValid = await verifySegmentObject(this.#store, segment).then(
+        () => true,
+        (error: unknown) => (isLost(error) ? false : Promise.reject(error)),
+      );
+      this.#checked.set(segment.name, isValid);
+    });
+    return added.every(({ name }) => this.#checked.get(name));
+  }
+}
+
+/** Names records of `earlier` that `later` lacks because of an exclusion or a gap. */
+function missingFrom(later: Manifest, earlier: Manifest): string | undefined {
+  const excluded = new Set(later.excludedTopics);
+  const topics = new Map(later.topics.map(({ topicId, partitions }) => [topicId, partitions]));
+  for (const { name, topicId, partitions } of earlier.topics) {
+    if (excluded.has(name)) return `the topic ${name}`;
+    for (const { partition, startOffset, endOffset, gaps = [] } of partitions) {
+      const gap = topics
+        .get(topicId)
+        ?.[partition]?.gaps?.find(
+          (each) =>
+            each.baseOffset < endOffset &&
+            each.endOffset > startOffset &&
+            !gaps.some(
+              (own) =>
+                own.baseOffset <= each.baseOffset && own.endOffset >= Math.min(each.endOffset, endOffset),
+            ),
+        );
+      if (gap) return `the offsets ${gap.baseOffset} to ${gap.endOffset - 1} of ${name}-${partition}`;
+    }
+  }
+  return undefined;
+}

@@ -1,0 +1,63 @@
+/** Connects to a source that speaks Kafka's protocol. */
+
+import type { ClientRuntime } from '../../client/cluster/rpc.ts';
+import { nodeDigests } from '../../platform/crypto/digests.ts';
+import { type Login, ScramClient } from '../../security/scram-client.ts';
+import { KafkaClient } from '../../transport/kafka-client.ts';
+import { type ClientAuthenticator, saslAuthenticator } from '../../transport/sasl-client.ts';
+import type { Pem } from '../../transport/tls.ts';
+import { RemoteCluster } from './remote-cluster.ts';
+
+/** Kafka 3.1 has them all: topic ids, the check for divergence, and the lookup of many groups at once. */
+const VERSIONS_MIN = { Metadata: 12, Fetch: 13, ListOffsets: 4, OffsetFetch: 8, SaslHandshake: 1 };
+
+interface Sasl extends Login {
+  readonly mechanism: string;
+}
+
+/** Returns the cluster at `addresses`, each of which is `host:port`. */
+export function kafkaSource(
+  addresses: readonly string[],
+  { tls, sasl }: { readonly tls?: Pem | undefined; readonly sasl?: Sasl | undefined },
+  runtime: ClientRuntime,
+): RemoteCluster {
+  const login = sasl && authenticatorOf(sasl, runtime);
+  const openLink = (url: string) => {
+    const { hostname, port } = new URL(url);
+    return new KafkaClient({
+      ...runtime.realTime,
+      logger: runtime.logger,
+      host: hostname.replace(/^\[|\]$/g, ''),
+      port: Number(port),
+      clientId: 'odradek-mirror',
+      versionsMin: VERSIONS_MIN,
+      tls,
+      login,
+    });
+  };
+  return new RemoteCluster(
+    addresses.map((address) => `kafka://${address}`),
+    { ...runtime, oneAddress: false, openLink },
+  );
+}
+
+function authenticatorOf(
+  { mechanism, username, password }: Sasl,
+  { random }: ClientRuntime,
+): ClientAuthenticator {
+  if (mechanism === 'PLAIN')
+    return saslAuthenticator({
+      mechanism,
+      *messages() {
+        // RFC 4616, without an authorization identity.
+        yield new TextEncoder().encode(`\0${username}\0${password}`);
+      },
+    });
+  const scram = new ScramClient(
+    { username, password },
+    nodeDigests,
+    random,
+    mechanism === 'SCRAM-SHA-512' ? 'sha512' : 'sha256',
+  );
+  return saslAuthenticator({ mechanism, messages: () => scram.messages() });
+}

@@ -1,0 +1,385 @@
+/** A mirror process: it waits for the lease, and then copies topics, records and offsets until it loses it. */
+
+import { isRetriable } from '../../client/errors.ts';
+import { asError } from '../../platform/as-error.ts';
+import type { Logger } from '../../platform/ports.ts';
+import { atMost, sleep } from '../../platform/time/retry.ts';
+import type { RequestOf } from '../../protocol/api.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import {
+  DescribeMirrors,
+  isTopicNote,
+  MIRROR_NOTES_MAX,
+  MIRROR_STATE,
+  MIRROR_TEXT_MAX,
+  type MirroredTopic,
+  MirrorHeartbeat,
+  type MirrorsDescription,
+  NO_LEASE,
+} from '../../protocol/messages/mirror.ts';
+import { Fetchers } from './fetchers.ts';
+import { copyGroupConfigs, readOffsets, writeOffsets } from './groups.ts';
+import { type CopyContext, PartitionCopy, stopTopic, type TopicCopy } from './partition-copy.ts';
+import { MirrorError, type RemoteCluster } from './remote-cluster.ts';
+import { isSelectedTopic, matches, type Patterns, SCHEMAS_TOPIC, TopicSync } from './topics.ts';
+
+export interface MirrorOptions {
+  readonly source: RemoteCluster;
+  readonly target: RemoteCluster;
+  readonly name: string;
+  /** Identifies this process, and must differ from every other. */
+  readonly holder: string;
+  readonly topics: Patterns;
+  readonly groups: Patterns;
+  readonly replicationFactor?: number | undefined;
+  readonly bytesPerSecond?: number | undefined;
+  readonly logger: Logger;
+  readonly signal: AbortSignal;
+  /** Called after each heartbeat of the active process. */
+  readonly onProgress?: (description: MirrorsDescription, fetchedBytes: number) => void;
+}
+
+type Status = Pick<RequestOf<typeof MirrorHeartbeat>, 'epoch' | 'notes' | 'topics'>;
+
+const HEARTBEAT_MS = 1_000;
+const SYNC_MS = 2_000;
+const TOPICS = 'new topics and configs';
+const RELEASE_MS = 3_000;
+/** A broker with stale metadata can list an earlier topic of the same name, so one sighting is not enough. */
+const RECREATED_SIGHTINGS = 3;
+
+const shortened = (text: string) => text.slice(0, MIRROR_TEXT_MAX);
+
+/** Describes one mirror of the target, or all of them. @throws MirrorError if the target is too old */
+export async function describeMirrors(
+  target: RemoteCluster,
+  mirror: string | null,
+): Promise<MirrorsDescription> {
+  try {
+    return await target.retry(() => target.sendAny(DescribeMirrors, { mirror }));
+  } catch (cause) {
+    if (!(cause instanceof KafkaError && cause.code === 'UNSUPPORTED_VERSION')) throw cause;
+    throw new MirrorError(
+      `a mirror requires feature level ${FEATURE_LEVEL.mirrors}; upgrade all nodes of the target first`,
+      { cause },
+    );
+  }
+}
+
+/** Runs until `signal` is aborted, or all topics of the mirror have been promoted. */
+export async function runMirror(options: MirrorOptions): Promise<void> {
+  await checkClusters(options);
+  await new MirrorProcess(options).run();
+}
+
+async function checkClusters({ source, target, name, topics }: MirrorOptions): Promise<void> {
+  await Promise.all([source, target].map((cluster) => cluster.retry(() => cluster.refresh())));
+  if (source.clusterId === target.clusterId)
+    throw new MirrorError('the source and the target are the same cluster');
+  const hasTwoRegistries =
+    [source, target].every((cluster) => cluster.topics.has(SCHEMAS_TOPIC)) &&
+    isSelectedTopic(topics, SCHEMAS_TOPIC);
+  const stored = await describeMirrors(target, null);
+  const isCopied = stored.topics.some(
+    ({ mirror, sourceTopicId }) =>
+      mirror === name || sourceTopicId === source.topics.get(SCHEMAS_TOPIC)?.topicId,
+  );
+  if (hasTwoRegistries && !isCopied)
+    throw new MirrorError(
+      `both clusters have schemas or registry settings, which cannot be merged; delete the topic ${SCHEMAS_TOPIC} on the target, or add --exclude-topic ${SCHEMAS_TOPIC}`,
+    );
+}
+
+class MirrorProcess {
+  readonly #options: MirrorOptions;
+  #term: Term | undefined;
+  #heartbeats: Promise<unknown> = Promise.resolve();
+  /** The controller's clock minus the monotonic clock. It errs towards a higher lag. */
+  #clockOffsetMs = 0;
+  #activeHolder: string | undefined;
+  #isOver = false;
+
+  constructor(options: MirrorOptions) {
+    this.#options = options;
+  }
+
+  async run(): Promise<void> {
+    const { target, signal, logger } = this.#options;
+    const { timers } = target.runtime;
+    const aborted = new Promise((resolve) => signal.addEventListener('abort', resolve, { once: true }));
+    const beat = async () => {
+      for (
+        let isFailing = false;
+        !signal.aborted && !this.#term?.isPromoted;
+        await sleep(timers, HEARTBEAT_MS, signal)
+      )
+        try {
+          await this.#heartbeat();
+          isFailing = false;
+        } catch (error) {
+          if (!isRetriable(error)) throw error;
+          if (!isFailing) logger.warn({ error: asError(error).message }, 'Cannot reach the target, retrying');
+          isFailing = true;
+        }
+    };
+    try {
+      await Promise.race([beat(), aborted]);
+      if (this.#term?.isPromoted) logger.info({}, 'All topics have been promoted');
+    } finally {
+      this.#isOver = true;
+      const status = this.#term?.status();
+      this.#term?.end();
+      // If this fails, a standby waits for the lease to expire.
+      await atMost(
+        timers,
+        RELEASE_MS,
+        this.#heartbeats.then(() => this.#send(status, true)).catch(() => {}),
+      );
+    }
+  }
+
+  /** Heartbeats are sent one at a time, so that their responses are applied in order. */
+  #heartbeat(): Promise<void> {
+    const sent = this.#heartbeats.then(async () => {
+      if (!this.#isOver) this.#apply(await this.#send(this.#term?.status(), false));
+    });
+    this.#heartbeats = sent.catch(() => {});
+    return sent;
+  }
+
+  #send(status: Status | undefined, release: boolean): Promise<MirrorsDescription> {
+    const { source, target, name, holder, topics, groups, replicationFactor = -1 } = this.#options;
+    return target.sendAny(MirrorHeartbeat, {
+      mirror: name,
+      holder,
+      release,
+      source: shortened(source.address),
+      sourceClusterId: source.clusterId,
+      topicPatterns: topics,
+      groupPatterns: groups,
+      replicationFactor,
+      ...(status ?? { epoch: NO_LEASE, notes: [], topics: [] }),
+    });
+  }
+
+  #apply(description: MirrorsDescription): void {
+    const { source, target, name, holder, logger } = this.#options;
+    const { clock } = target.runtime.realTime;
+    const [mirror] = description.mirrors;
+    if (!mirror || this.#isOver) return;
+    this.#clockOffsetMs = description.nowMs - clock.monotonicMs();
+    if (mirror.holder !== this.#activeHolder)
+      logger.info(
+        { mirror: name, active: mirror.holder },
+        mirror.holder === holder ? 'This process is active' : 'Waiting as a standby',
+      );
+    this.#activeHolder = mirror.holder;
+    if (this.#term?.epoch !== mirror.epoch) {
+      this.#term?.end();
+      this.#term = undefined;
+    }
+    if (mirror.holder !== holder) return;
+    this.#term ??= new Term(this.#options, {
+      source,
+      target,
+      logger,
+      mirror: name,
+      epoch: mirror.epoch,
+      nowMs: () => Math.floor(clock.monotonicMs() + this.#clockOffsetMs),
+      report: () => this.#heartbeat(),
+    });
+    this.#term.update(description);
+  }
+}
+
+/** The work of the active process during one epoch of the lease. */
+class Term {
+  readonly #options: MirrorOptions;
+  readonly #context: CopyContext;
+  readonly #stop = new AbortController();
+  /** The topics that are being copied, by name. */
+  readonly #topics = new Map<string, TopicCopy>();
+  readonly #sightings = new WeakMap<TopicCopy, number>();
+  readonly #sync: TopicSync;
+  readonly #fetchers: Fetchers;
+  readonly #notes = new Map<string, readonly string[]>();
+  #stored: readonly MirroredTopic[] | undefined;
+
+  constructor(options: MirrorOptions, context: CopyContext) {
+    this.#options = options;
+    this.#context = context;
+    this.#sync = new TopicSync(context);
+    this.#fetchers = new Fetchers(context, this.#topics, options.bytesPerSecond, this.#stop.signal);
+  }
+
+  get epoch(): number {
+    return this.#context.epoch;
+  }
+
+  /** True if nothing is left to copy. The process first looks for new topics once. */
+  get isPromoted(): boolean {
+    const stored = this.#stored ?? [];
+    return (
+      this.#notes.has(TOPICS) &&
+      !this.#sync.notes.some(isTopicNote) &&
+      stored.length > 0 &&
+      stored.every(({ state }) => state === MIRROR_STATE.promoted)
+    );
+  }
+
+  /** Starts and ends the copies of topics and partitions, as the target lists them. */
+  update(description: MirrorsDescription): void {
+    const isFirst = !this.#stored;
+    this.#stored = description.topics;
+    const active = description.topics.filter(
+      ({ name, state }) => state === MIRROR_STATE.mirroring && this.#selects(name),
+    );
+    const ids = new Set(active.map(({ topicId }) => topicId));
+    for (const [name, topic] of this.#topics) {
+      if (ids.has(topic.stored.topicId)) continue;
+      topic.stopped ??= 'it is no longer mirrored';
+      this.#topics.delete(name);
+    }
+    for (const stored of active) {
+      const topic = this.#topics.get(stored.name) ?? {
+        stored,
+        partitions: [],
+        configs: undefined,
+        warnings: stored.warnings,
+        stopped: undefined,
+      };
+      this.#topics.set(stored.name, topic);
+      topic.configs = this.#sync.configsOf(stored) ?? topic.configs;
+      while (topic.partitions.length < stored.partitions)
+        topic.partitions.push(
+          new PartitionCopy(this.#context, topic, topic.partitions.length, stored.syncedMs),
+        );
+    }
+    if (isFirst) {
+      void this.#repeat(TOPICS, () => this.#syncTopics());
+      void this.#repeat('group offsets', () => this.#syncGroups());
+    }
+    // Schemas that the source has gained since the last process ran must precede their records.
+    if (this.#notes.has(TOPICS)) this.#fetchers.start();
+    this.#options.onProgress?.(description, this.#fetchers.fetchedBytes);
+  }
+
+  status(): Status {
+    const notes = [...this.#notes.values()]
+      .flat()
+      .sort((a, b) => Number(isTopicNote(b)) - Number(isTopicNote(a)))
+      .map(shortened);
+    if (notes.length > MIRROR_NOTES_MAX)
+      notes.splice(
+        MIRROR_NOTES_MAX - 1,
+        notes.length,
+        `${notes.length - MIRROR_NOTES_MAX + 1} more, which the mirror's log lists`,
+      );
+    const reported = new Map(this.#stored?.map((topic) => [topic.topicId, topic]));
+    const topics = [...this.#topics.values()].map(({ stored, partitions, warnings, stopped }) => {
+      const last = reported.get(stored.topicId) ?? stored;
+      const lagRecords = partitions.reduce(
+        (sum, each) => sum + Math.max(0, each.sourceEndOffset - each.endOffset),
+        0,
+      );
+      const lacksPartitions =
+        (this.#context.source.topics.get(stored.name)?.partitions.length ?? 0) > partitions.length;
+      return {
+        topicId: stored.topicId,
+        syncedMs: lacksPartitions ? last.syncedMs : Math.min(...partitions.map(({ syncedMs }) => syncedMs)),
+        lagRecords: partitions.some(({ sourceEndOffset }) => sourceEndOffset < 0)
+          ? Math.max(lagRecords, last.lagRecords)
+          : lagRecords,
+        problem: shortened(stopped ?? partitions.find(({ problem }) => problem !== '')?.problem ?? ''),
+        warnings,
+        isStopped: stopped !== undefined,
+      };
+    });
+    for (const { name, state, topicId, syncedMs, lagRecords, warnings } of this.#stored ?? [])
+      if (state === MIRROR_STATE.mirroring && !this.#selects(name))
+        topics.push({
+          topicId,
+          syncedMs,
+          lagRecords,
+          warnings,
+          isStopped: false,
+          problem: 'it is no longer selected; select it again, or promote or delete its copy',
+        });
+    return { epoch: this.epoch, notes, topics };
+  }
+
+  end(): void {
+    this.#stop.abort();
+    for (const topic of this.#topics.values()) topic.stopped ??= 'the process is no longer active';
+  }
+
+  readonly #selects = (name: string): boolean => isSelectedTopic(this.#options.topics, name);
+
+  /** Repeats a task that returns what it could not copy, and logs each such note when it appears. */
+  async #repeat(subject: string, task: () => Promise<string[]>): Promise<void> {
+    const { source, logger } = this.#context;
+    const { signal } = this.#stop;
+    for (let hasFailed = false; !signal.aborted; await sleep(source.runtime.timers, SYNC_MS, signal)) {
+      // The message of a lasting outage varies with the node that was tried last.
+      const [before, hadFailed] = [new Set(this.#notes.get(subject)), hasFailed];
+      hasFailed = false;
+      const notes = await task().catch((error: unknown) => {
+        hasFailed = true;
+        return [`${subject}: ${asError(error).message}`];
+      });
+      if (signal.aborted) return;
+      if (!(hasFailed && hadFailed))
+        for (const what of notes) if (!before.has(what)) logger.warn({ what }, 'Not copied');
+      this.#notes.set(subject, notes);
+    }
+  }
+
+  async #syncTopics(): Promise<string[]> {
+    const { source, target, logger, report } = this.#context;
+    await source.refresh();
+    for (const [name, topic] of this.#topics) {
+      const { sourceTopicId } = topic.stored;
+      const { topicId = sourceTopicId } = source.topics.get(name) ?? {};
+      const sightings = topicId === sourceTopicId ? 0 : (this.#sightings.get(topic) ?? 0) + 1;
+      this.#sightings.set(topic, sightings);
+      if (sightings === RECREATED_SIGHTINGS)
+        stopTopic(
+          topic,
+          `the source has deleted and recreated the topic: its id was ${sourceTopicId}, and is now ${topicId}`,
+          logger,
+        );
+    }
+    const hasChanged = await this.#sync.run(this.#selects, this.#stored ?? []);
+    if (hasChanged) await report();
+    await target.refresh();
+    this.#fetchers.start();
+    const names = [...source.topics.values()].flatMap(({ name, isInternal }) => (isInternal ? [] : name));
+    const { include, exclude } = this.#options.topics;
+    const unmatched = [...include, ...exclude.filter((pattern) => pattern !== SCHEMAS_TOPIC)].filter(
+      (pattern) => pattern !== '*' && !names.some((name) => matches(pattern, name)),
+    );
+    return [
+      ...this.#sync.notes,
+      ...unmatched.map((pattern) => `pattern ${pattern}: the source lists no such topic`),
+    ];
+  }
+
+  async #syncGroups(): Promise<string[]> {
+    // A former standby knows only the brokers from the time of its start.
+    if (!this.#notes.has(TOPICS)) return [];
+    const topics = new Map([...this.#topics.values()].map((topic) => [topic.stored.topicId, topic]));
+    const { offsets, problems } = await readOffsets(
+      this.#context.source,
+      this.#options.groups,
+      [...topics.values()].map(({ stored }) => stored),
+    );
+    const { notes } = await writeOffsets(this.#context, offsets, (topicId, partition) => {
+      const copy = topics.get(topicId)?.partitions[partition];
+      // Until a fetch has succeeded, the source's offsets may refer to a log that has diverged.
+      return copy && copy.topic.stopped === undefined && copy.sourceEndOffset >= 0 ? copy.endOffset : -1;
+    });
+    const failures = await copyGroupConfigs(this.#context, this.#options.groups, offsets, this.#sync.queues);
+    return [...problems, ...notes, ...failures];
+  }
+}

@@ -1,0 +1,301 @@
+/**
+ * Makes mirrored topics writable. A promotion fences the mirror, ends the open transactions of each partition,
+ * writes the final offsets of groups, and then opens all topics in one step. It can be repeated after any failure.
+ */
+
+import { isRetriable } from '../../client/errors.ts';
+import { asError } from '../../platform/as-error.ts';
+import { sleep } from '../../platform/time/retry.ts';
+import { forEachConcurrently } from '../../platform/worker-pool.ts';
+import {
+  type CopiedLog,
+  isLeased,
+  isTopicNote,
+  MIRROR_STATE,
+  type MirrorDescription,
+  type MirroredTopic,
+  NO_LEASE,
+  PromoteMirror,
+} from '../../protocol/messages/mirror.ts';
+import { Diverged } from './batches.ts';
+import { copyGroupConfigs, type GroupOffsets, readOffsets, skipFinished, writeOffsets } from './groups.ts';
+import { describeMirrors } from './mirror.ts';
+import { checkContinuity, type Link, positionIn, sendToCopy } from './partition-copy.ts';
+import { MirrorError, type PartitionName, type RemoteCluster } from './remote-cluster.ts';
+import { isSelectedTopic, matches, TopicSync } from './topics.ts';
+
+/** Names some topics of a mirror. */
+export interface TopicChoice {
+  readonly target: RemoteCluster;
+  /** Without a source, a promotion is forced. */
+  readonly source: RemoteCluster | undefined;
+  readonly name: string;
+  /** Patterns, each of which must match. The default is all topics. */
+  readonly topics?: readonly string[] | undefined;
+}
+
+export interface PromoteOptions extends TopicChoice {
+  readonly timeoutMs: number;
+  readonly isDryRun?: boolean;
+  readonly onWaiting?: (reasons: readonly string[]) => void;
+}
+
+export interface PromotedTopic {
+  readonly name: string;
+  /** The end of the copied records in each partition. */
+  readonly endOffsets: readonly number[];
+  readonly abortedTransactions: readonly { readonly partition: number; readonly firstOffset: number }[];
+  /** After a forced promotion, records that the source accepted after this time may be lost; with -1, any may be. */
+  readonly syncedMs: number;
+  /** The number of offsets of the source that the copy is known to lack. */
+  readonly missingRecords: number;
+  readonly warnings: readonly string[];
+}
+
+export interface Promotion {
+  readonly topics: readonly PromotedTopic[];
+  readonly notCopied: readonly string[];
+}
+
+/** A partition on both sides. */
+export interface PartitionPair {
+  readonly topic: MirroredTopic;
+  readonly from: PartitionName;
+  readonly to: PartitionName;
+}
+
+/** The source as a promotion found it. */
+interface Survey {
+  readonly topics: readonly MirroredTopic[];
+  readonly offsets: readonly GroupOffsets[];
+  readonly notes: readonly string[];
+  readonly obstacles: readonly string[];
+  /** The source's end offsets and committed offsets, each under the text that describes a change of it. */
+  readonly marks: ReadonlyMap<string, string>;
+}
+
+const CONCURRENCY = 32;
+const POLL_MS = 500;
+/** The source must be unchanged for this long, since a lag of zero may be the pause between two writes. */
+const QUIET_MS = 3_000;
+
+export const pairsOf = (topics: readonly MirroredTopic[]): PartitionPair[] =>
+  topics.flatMap((topic) =>
+    Array.from({ length: topic.partitions }, (_, partition) => ({
+      topic,
+      from: { topic: topic.name, topicId: topic.sourceTopicId, partition },
+      to: { topic: topic.name, topicId: topic.topicId, partition },
+    })),
+  );
+
+const isChosen = ({ topics }: TopicChoice, name: string) =>
+  topics?.some((pattern) => matches(pattern, name)) ?? true;
+
+/** Returns the mirror and the chosen topics, with fresh metadata of both clusters. @throws MirrorError */
+export async function chosenTopics(
+  choice: TopicChoice,
+): Promise<{ mirror: MirrorDescription; topics: MirroredTopic[]; isRunning: boolean }> {
+  const { source, target, name } = choice;
+  const {
+    mirrors: [mirror],
+    topics,
+    nowMs,
+  } = await describeMirrors(target, name);
+  if (!mirror)
+    throw new MirrorError(`there is no mirror "${name}"; "odradek mirror status" lists the mirrors`);
+  await Promise.all([source?.refresh(), target.retry(() => target.refresh())]);
+  if (source && source.clusterId !== mirror.sourceClusterId)
+    throw new MirrorError(
+      `the mirror ${name} copies the cluster ${mirror.sourceClusterId} (${mirror.source}), but --from names ${source.clusterId}`,
+    );
+  const unmatched = choice.topics?.find((pattern) => !topics.some((topic) => matches(pattern, topic.name)));
+  if (unmatched !== undefined) throw new MirrorError(`the mirror ${name} has no topic "${unmatched}"`);
+  return {
+    mirror,
+    topics: topics.filter((topic) => isChosen(choice, topic.name)),
+    isRunning: isLeased(mirror, nowMs),
+  };
+}
+
+/** Promotes the chosen topics that are still read-only. @throws MirrorError if they do not catch up in time */
+export async function promote(options: PromoteOptions): Promise<Promotion> {
+  const { source, target, name, isDryRun } = options;
+  const link = source && { source, target, mirror: name, epoch: NO_LEASE };
+  const survey = link && (await awaitQuiet(link, options));
+  const chosen = survey?.topics ?? (await chosenTopics(options)).topics.filter(isReadOnly);
+  const advance = async (endsOf: (topicId: string) => number[] | null) => {
+    const topics = chosen.map(({ name, topicId }) => ({ name, topicId, endOffsets: endsOf(topicId) }));
+    if (!isDryRun) await target.retry(() => target.sendAny(PromoteMirror, { topics }));
+  };
+  await advance(() => null);
+  // Until it was fenced, the mirror may have added partitions and reported progress.
+  const fenced = await describeMirrors(target, name);
+  const logs = new Map<string, CopiedLog[]>(chosen.map(({ topicId }) => [topicId, []]));
+  const topics = fenced.topics.filter(({ topicId }) => logs.has(topicId));
+  const pairs = pairsOf(topics);
+  await forEachConcurrently(pairs, CONCURRENCY, async ({ to }) => {
+    // The response to the abort can be lost, so the transactions are listed first.
+    const log = await target.retry(() =>
+      sendToCopy(target, to, { state: isDryRun ? MIRROR_STATE.mirroring : MIRROR_STATE.stopped }),
+    );
+    (logs.get(to.topicId) as CopiedLog[])[to.partition] = log;
+    if (!isDryRun && log.openTransactions.length > 0)
+      await target.retry(() => sendToCopy(target, to, { state: MIRROR_STATE.promoting }));
+  });
+  const endsOf = (topicId: string) => logs.get(topicId)?.map(({ endOffset }) => endOffset) ?? [];
+  const endOf = (topicId: string, partition: number) => logs.get(topicId)?.[partition]?.endOffset ?? -1;
+  const notCopied = [...(survey?.notes ?? fenced.mirrors[0]?.notes ?? [])];
+  if (link && survey && !isDryRun)
+    notCopied.push(...(await target.retry(() => writeOffsets(link, survey.offsets, endOf))).notes);
+  await advance(endsOf);
+  const missing = new Map<string, number>();
+  await forEachConcurrently(isDryRun ? [] : pairs, CONCURRENCY, async ({ from, to }) => {
+    // Clients do not retry the rejection of a leader that has not learned of the promotion yet.
+    await target.retry(() => sendToCopy(target, to, { state: MIRROR_STATE.promoted }));
+    const sourceEnd = await source?.offsetOf(from, 'end').catch((error: unknown) => {
+      notCopied.push(`any later writes to ${from.topic}-${from.partition}: ${asError(error).message}`);
+    });
+    missing.set(
+      to.topicId,
+      (missing.get(to.topicId) ?? 0) + Math.max(0, (sourceEnd ?? 0) - endOf(to.topicId, to.partition)),
+    );
+  });
+  return {
+    notCopied,
+    topics: topics.map(({ name, topicId, syncedMs, lagRecords, warnings, problem }) => ({
+      name,
+      endOffsets: endsOf(topicId),
+      abortedTransactions: (logs.get(topicId) ?? []).flatMap((log, partition) =>
+        log.openTransactions.map(({ firstOffset }) => ({ partition, firstOffset })),
+      ),
+      syncedMs,
+      missingRecords: source ? (missing.get(topicId) ?? 0) : lagRecords,
+      warnings: chosen.some((each) => each.topicId === topicId && each.state === MIRROR_STATE.stopped)
+        ? [...warnings, problem]
+        : warnings,
+    })),
+  };
+}
+
+const isReadOnly = ({ state }: MirroredTopic) => state !== MIRROR_STATE.promoted;
+
+/** Waits until the copies are complete, and the source has been unchanged for `QUIET_MS`. */
+async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey> {
+  const { clock, timers } = link.target.runtime;
+  const deadlineMs = clock.monotonicMs() + options.timeoutMs;
+  let quiet: { readonly marks: Survey['marks']; readonly sinceMs: number } | undefined;
+  const sync = new TopicSync(link);
+  for (; ; await sleep(timers, POLL_MS)) {
+    const startMs = clock.monotonicMs();
+    let obstacles: readonly string[];
+    try {
+      const survey = await surveyOf(link, sync, options);
+      const changes = [...survey.marks].filter(([what, mark]) => quiet && quiet.marks.get(what) !== mark);
+      if (!quiet || changes.length > 0) quiet = { marks: survey.marks, sinceMs: clock.monotonicMs() };
+      obstacles = [...changes.map(([what]) => `${what} on the source`).sort(), ...survey.obstacles];
+      if (obstacles.length === 0 && (survey.topics.length === 0 || startMs - quiet.sinceMs >= QUIET_MS))
+        return survey;
+    } catch (error) {
+      if (!isRetriable(error)) throw error;
+      obstacles = [asError(error).message];
+    }
+    if (obstacles.length === 0) continue;
+    options.onWaiting?.(obstacles);
+    if (clock.monotonicMs() >= deadlineMs)
+      throw new MirrorError(
+        `nothing was promoted, because ${obstacles.slice(0, 5).join('; ')}. Resolve that and try again, or accept a loss in single topics with --force --topic NAME`,
+      );
+  }
+}
+
+async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): Promise<Survey> {
+  const { source, target } = link;
+  const { mirror, topics: all, isRunning } = await chosenTopics(options);
+  const topics = all.filter(isReadOnly);
+  const obstacles: string[] = [];
+  for (const { name, state, problem, sourceTopicId, partitions } of topics) {
+    const original = source.topics.get(name);
+    if (state === MIRROR_STATE.stopped) throw cannotPromote(name, problem);
+    if (original?.topicId !== sourceTopicId)
+      obstacles.push(`the source no longer has the topic ${name} that was copied (delete its copy)`);
+    else if (original.partitions.length > partitions) obstacles.push(`${name} has new partitions`);
+  }
+  if (!options.isDryRun && topics.length > 0) {
+    const selects = (name: string) => isSelectedTopic(mirror.topicPatterns, name) && isChosen(options, name);
+    if ((await sync.run(selects, all)) && (await chosenTopics(options)).topics.length > all.length)
+      obstacles.push('the source has new topics');
+    obstacles.push(...sync.notes.filter(isTopicNote));
+  } else obstacles.push(...mirror.notes.filter((note) => !options.topics && isTopicNote(note)));
+  const marks = new Map<string, string>();
+  const ends = new Map<string, number>();
+  const pairs = pairsOf(topics).filter(({ from }) => source.topics.get(from.topic)?.topicId === from.topicId);
+  await forEachConcurrently(pairs, CONCURRENCY, async ({ topic, from, to }) => {
+    const name = `${to.topic}-${to.partition}`;
+    const {
+      endOffset,
+      openTransactions: [open],
+    } = await sendToCopy(target, to);
+    const sourceEnd = await source.offsetOf(from, 'end');
+    ends.set(`${to.topicId} ${to.partition}`, sourceEnd);
+    marks.set(`${name} is still written`, `${sourceEnd}`);
+    if (endOffset < sourceEnd && topic.state === MIRROR_STATE.promoting)
+      throw cannotPromote(
+        topic.name,
+        `an interrupted promotion ended its copy, and the source has since accepted records in partition ${to.partition} from offset ${endOffset} on`,
+      );
+    if (endOffset < sourceEnd)
+      obstacles.push(
+        `${name} has a lag of ${sourceEnd - endOffset}${isRunning ? '' : ', and no mirror process runs'}`,
+      );
+    else if (open) obstacles.push(`${name} has an open transaction at offset ${open.firstOffset}`);
+    else {
+      const position = positionIn(
+        source,
+        from,
+        endOffset,
+        topic.sourceEpochs.find(({ partition }) => partition === to.partition),
+      );
+      await checkContinuity(source, position, await source.fetchOne(position)).catch((error: unknown) => {
+        // The mirror may have stored a newer epoch since `topic` was read, so the next survey checks again.
+        if (!(error instanceof Diverged)) throw error;
+        obstacles.push(`${name}: ${error.message}`);
+      });
+    }
+  });
+  const endOf = (topicId: string, partition: number) => ends.get(`${topicId} ${partition}`) ?? -1;
+  const names = new Map(topics.map(({ topicId, name }) => [topicId, name]));
+  const { offsets: stored, problems } = await readOffsets(source, mirror.groupPatterns, topics, true);
+  const { offsets, notes: repeats } = skipFinished(stored, endOf, names);
+  // Such a group may have processed records that it has not committed yet.
+  const reading = offsets.filter(
+    ({ isActive, topicId, partitions }) =>
+      isActive && partitions.some(({ partition, offset }) => offset < endOf(topicId, partition)),
+  );
+  for (const groupId of new Set(reading.map((each) => each.groupId)))
+    obstacles.push(`the group ${groupId} still has members on the source`);
+  for (const { groupId, topicId, partitions } of offsets)
+    marks.set(
+      `the group ${groupId} still commits in ${names.get(topicId)}`,
+      partitions.map(({ offset }) => offset).join(),
+    );
+  // The copies are complete. A group that the target rejects must show now, while the promotion can still wait.
+  if (obstacles.length === 0 && !options.isDryRun)
+    obstacles.push(...(await writeOffsets(link, offsets, endOf)).rejections);
+  return {
+    topics,
+    offsets,
+    notes: [
+      ...repeats,
+      ...(options.isDryRun
+        ? mirror.notes
+        : [...sync.notes, ...(await copyGroupConfigs(link, mirror.groupPatterns, offsets, sync.queues))]),
+    ],
+    obstacles: [...obstacles.sort(), ...problems],
+    marks,
+  };
+}
+
+const cannotPromote = (name: string, cause: string) =>
+  new MirrorError(
+    `nothing was promoted, because ${name} has stopped (${cause}). Delete its copy so that it is copied again, or promote it with --force --topic ${name}`,
+  );

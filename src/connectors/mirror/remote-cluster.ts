@@ -1,0 +1,282 @@
+/**
+ * The source or the target of a mirror. Unlike the client's `Cluster`, it assumes nothing that Apache Kafka lacks,
+ * knows all topics, and never adopts another cluster that appears at the same address.
+ */
+
+import type { ClientRuntime, NodeLink } from '../../client/cluster/rpc.ts';
+import { isRetriable } from '../../client/errors.ts';
+import { addTo, topicsOf } from '../../client/grouping.ts';
+import { addressOfNode, addressText } from '../../platform/text/address.ts';
+import { backoffMs, retry } from '../../platform/time/retry.ts';
+import type { Api } from '../../protocol/api.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { Fetch, type FetchResponse } from '../../protocol/messages/fetch.ts';
+import { ListOffsets } from '../../protocol/messages/list-offsets.ts';
+import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
+
+/** A mirror cannot do what was asked. The message has the cause and the remedy. */
+export class MirrorError extends Error {
+  override readonly name = 'MirrorError';
+}
+
+/** A topic, with its partitions in order. */
+export type RemoteTopic = MetadataResponse['topics'][number] & { readonly name: string };
+export type Fetched = FetchResponse['responses'][number]['partitions'][number];
+
+export interface PartitionName {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly partition: number;
+}
+
+export interface FetchPosition extends PartitionName {
+  readonly offset: number;
+  /** The leader epoch of the record before `offset`, or -1 to skip the check for divergence. */
+  readonly lastEpoch: number;
+}
+
+interface FetchOptions {
+  readonly waitMs?: number;
+  readonly bytesMax?: number;
+  readonly isCommitted?: boolean;
+  readonly channel?: string;
+}
+
+/** Short enough for a heartbeat to try another node before the lease ends. */
+const CONTROL_TIMEOUT_MS = 4_000;
+/** A source that enforces a quota delays its responses. */
+const DATA_TIMEOUT_MS = 30_000;
+const PARTITION_BYTES = 1024 * 1024;
+const RETRY_MS = 60_000;
+
+export class RemoteCluster {
+  readonly runtime: ClientRuntime;
+  readonly #bootstrap: readonly string[];
+  readonly #links = new Map<string, NodeLink>();
+  readonly #failedMs = new Map<string, number>();
+  #urls = new Map<number, string>();
+  #refreshing: Promise<void> | undefined;
+  #isClosed = false;
+  clusterId = '';
+  /** The topics by name, as of the last `refresh`. */
+  topics: ReadonlyMap<string, RemoteTopic> = new Map();
+
+  constructor(bootstrap: readonly string[], runtime: ClientRuntime) {
+    this.#bootstrap = bootstrap;
+    this.runtime = runtime;
+  }
+
+  /** The bootstrap addresses, without any credentials or query. */
+  get address(): string {
+    return this.#bootstrap.map((url) => new URL(url).host).join(',');
+  }
+
+  get nodeIds(): number[] {
+    return [...this.#urls.keys()];
+  }
+
+  /** Reads the brokers and all topics. Concurrent calls share one request. */
+  refresh(): Promise<void> {
+    this.#refreshing ??= this.#refresh().finally(() => {
+      this.#refreshing = undefined;
+    });
+    return this.#refreshing;
+  }
+
+  /** Returns the leader of a partition. @throws KafkaError if it has none */
+  leaderOf({ topic, topicId, partition }: PartitionName): RemoteTopic['partitions'][number] {
+    const found = this.topics.get(topic);
+    if (found?.topicId !== topicId)
+      throw new KafkaError(
+        'UNKNOWN_TOPIC_ID',
+        `${this.address} does not list the topic ${topic}; it was deleted or recreated, or an ACL hides it`,
+      );
+    const led = found.partitions[partition];
+    if (led && this.#urls.has(led.leaderId)) return led;
+    throw new KafkaError('LEADER_NOT_AVAILABLE', `${topic}-${partition} has no leader at ${this.address}`);
+  }
+
+  /** Sends a request to one node. Each channel has its own connection, because Kafka responds in order. */
+  async send<Request, Response>(
+    nodeId: number,
+    api: Api<Request, Response>,
+    request: NoInfer<Request>,
+    channel = 'requests',
+  ): Promise<Response> {
+    const url = this.#urls.get(nodeId);
+    if (url === undefined) throw new KafkaError('BROKER_NOT_AVAILABLE', `node ${nodeId} is not known`);
+    return await this.#send(url, api, request, channel, DATA_TIMEOUT_MS);
+  }
+
+  /** Sends an idempotent request to one node after another, until one responds. */
+  async sendAny<Request, Response>(
+    api: Api<Request, Response>,
+    request: NoInfer<Request>,
+  ): Promise<Response> {
+    // The order is random, so that an isolated node with stale metadata is not asked forever.
+    const urls = [...new Set([...this.#urls.values(), ...this.#bootstrap])]
+      .map((url) => ({ url, rank: this.#failedMs.get(url) ?? -1 - this.runtime.random.float() }))
+      .sort((a, b) => a.rank - b.rank);
+    let failure: unknown;
+    for (const { url } of urls) {
+      try {
+        return await this.#send(url, api, request, 'control', CONTROL_TIMEOUT_MS);
+      } catch (error) {
+        if (!isRetriable(error)) throw error;
+        failure = error;
+      }
+    }
+    throw failure;
+  }
+
+  /** Repeats `step` with fresh metadata while it fails retriably, for up to a minute. */
+  retry<T>(step: () => Promise<T>): Promise<T> {
+    const { clock, timers } = this.runtime;
+    const deadlineMs = clock.monotonicMs() + RETRY_MS;
+    return retry(
+      timers,
+      async (failures) => {
+        if (failures > 0) await this.refresh();
+        return step();
+      },
+      (error, failures) => {
+        if (!isRetriable(error) || clock.monotonicMs() > deadlineMs) throw error;
+        return backoffMs(failures, 50, 1000);
+      },
+    );
+  }
+
+  /** Fetches partitions from their leader. The results are in the order of `positions`, and a quota can omit some. */
+  async fetch(
+    nodeId: number,
+    positions: readonly FetchPosition[],
+    { waitMs = 0, bytesMax = PARTITION_BYTES, isCommitted = false, channel }: FetchOptions = {},
+  ): Promise<(Fetched | undefined)[]> {
+    const byTopic = new Map<string, FetchPosition[]>();
+    for (const position of positions) addTo(byTopic, position.topicId, position);
+    const topics = topicsOf(byTopic).map(({ topicId, partitions }) => ({
+      topicId,
+      partitions: partitions.map((position) => ({
+        partition: position.partition,
+        currentLeaderEpoch: this.leaderOf(position).leaderEpoch,
+        fetchOffset: position.offset,
+        lastFetchedEpoch: position.lastEpoch,
+        logStartOffset: -1,
+        partitionMaxBytes: Math.min(bytesMax, PARTITION_BYTES),
+      })),
+    }));
+    const request = {
+      replicaState: { replicaId: -1, replicaEpoch: -1 },
+      maxWaitMs: waitMs,
+      minBytes: 1,
+      maxBytes: bytesMax,
+      isolationLevel: Number(isCommitted),
+      rackId: '',
+      topics,
+    };
+    const { responses } = succeeded(await this.send(nodeId, Fetch, request, channel));
+    const results = new Map(
+      responses.flatMap(({ topicId, partitions }) =>
+        partitions.map((each) => [`${topicId} ${each.partitionIndex}`, each]),
+      ),
+    );
+    return positions.map(({ topicId, partition }) => results.get(`${topicId} ${partition}`));
+  }
+
+  /** Fetches one partition without waiting. The caller checks the error code. */
+  async fetchOne(position: FetchPosition, options?: FetchOptions): Promise<Fetched> {
+    const [fetched] = await this.fetch(this.leaderOf(position).leaderId, [position], options);
+    if (fetched) return fetched;
+    throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', `${this.address} throttles the fetches`);
+  }
+
+  /** Returns the log start offset, the high watermark or the last stable offset of a partition. */
+  async offsetOf(at: PartitionName, which: 'start' | 'end' | 'stable'): Promise<number> {
+    const { leaderId, leaderEpoch: currentLeaderEpoch } = this.leaderOf(at);
+    const partitions = [
+      { partitionIndex: at.partition, currentLeaderEpoch, timestamp: which === 'start' ? -2 : -1 },
+    ];
+    const { topics } = await this.send(leaderId, ListOffsets, {
+      replicaId: -1,
+      isolationLevel: Number(which === 'stable'),
+      topics: [{ name: at.topic, partitions }],
+    });
+    const result = topics[0]?.partitions[0];
+    if (result && succeeded(result).offset >= 0) return result.offset;
+    throw new KafkaError(
+      'OFFSET_NOT_AVAILABLE',
+      `${this.address} returned no offset for ${at.topic}-${at.partition}`,
+    );
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    for (const link of this.#links.values()) link.close();
+  }
+
+  async #refresh(): Promise<void> {
+    const { brokers, clusterId, topics } = succeeded(
+      await this.sendAny(Metadata, { topics: null, allowAutoTopicCreation: false }),
+    );
+    if (!clusterId || brokers.length === 0)
+      throw new KafkaError('BROKER_NOT_AVAILABLE', `${this.address} is starting`);
+    if (this.clusterId !== '' && clusterId !== this.clusterId)
+      throw new MirrorError(
+        `${this.address} is now the cluster ${clusterId}, and no longer ${this.clusterId}`,
+      );
+    this.clusterId = clusterId;
+    const [first = ''] = this.#bootstrap;
+    this.#urls = new Map(
+      brokers.map(({ nodeId, host, port }) => [
+        nodeId,
+        this.runtime.oneAddress
+          ? addressOfNode(first, nodeId)
+          : first.replace(/(?<=:\/\/)[^/]+/, addressText(host, port)),
+      ]),
+    );
+    for (const { partitions } of topics) partitions.sort((a, b) => a.partitionIndex - b.partitionIndex);
+    this.topics = new Map(
+      topics
+        .filter((topic): topic is RemoteTopic => topic.name !== null && topic.partitions.length > 0)
+        .map((topic) => [topic.name, topic]),
+    );
+    // A node that has failed gets another chance after a while.
+    for (const [url, failedMs] of this.#failedMs)
+      if (this.runtime.clock.monotonicMs() - failedMs > DATA_TIMEOUT_MS) this.#failedMs.delete(url);
+  }
+
+  async #send<Request, Response>(
+    url: string,
+    api: Api<Request, Response>,
+    request: Request,
+    channel: string,
+    timeoutMs: number,
+  ): Promise<Response> {
+    if (this.#isClosed) throw new MirrorError('the mirror is shutting down');
+    const key = `${url} ${channel}`;
+    const link =
+      this.#links.get(key) ??
+      this.runtime.openLink(
+        url,
+        () => {},
+        () => false,
+      );
+    this.#links.set(key, link);
+    try {
+      const response = await link.send(api, request, { timeoutMs });
+      this.#failedMs.delete(url);
+      return response;
+    } catch (error) {
+      this.#failedMs.set(url, this.runtime.clock.monotonicMs());
+      throw error;
+    }
+  }
+}
+
+/** Returns a response, or a part of one, that has no error. @throws KafkaError */
+export function succeeded<T extends { readonly errorCode: number; readonly errorMessage?: string | null }>(
+  result: T,
+): T {
+  if (result.errorCode !== ERROR_CODE.NONE) throw errorFor(result.errorCode, result.errorMessage);
+  return result;
+}

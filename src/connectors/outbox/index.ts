@@ -1,0 +1,110 @@
+/**
+ * Sends records and adds jobs as part of a PostgreSQL transaction. A source delivers them after the commit.
+ * @packageDocumentation
+ */
+
+import { ClientError } from '../../client/errors.ts';
+import { stringifyExact } from '../../client/exact-json.ts';
+import type { HeadersInput } from '../../client/producer/record.ts';
+import { headersOf } from '../../client/producer/record-serializer.ts';
+import type { JobOptions } from '../../client/queue/add-types.ts';
+import { string, tagOf, text } from '../../client/serde.ts';
+import type { Tracing } from '../../client/tracing.ts';
+import { asError } from '../../platform/as-error.ts';
+import { base64Of } from '../../values/base64.ts';
+import { emitterOf, type OutboxTransaction } from './drivers.ts';
+import { DEFAULT_PREFIX, PREFIX_PATTERN, parseMessage } from './message.ts';
+
+export type { OutboxTransaction } from './drivers.ts';
+
+/** The options of `outbox`. */
+export interface OutboxOptions {
+  /** The `outbox.prefix` of the source that delivers the messages. Default `odradek`. */
+  readonly prefix?: string;
+  /** `openTelemetry()` from `odradek/otel`. Consumers and workers then continue the caller's trace. */
+  readonly tracing?: Tracing;
+}
+
+/** A record for `Outbox.send`. */
+export interface OutboxRecord {
+  /** The topic, which must be in the source's `outbox.topics`. */
+  readonly topic: string;
+  /** The key. A number is written as its digits. */
+  readonly key?: string | number | bigint | null | undefined;
+  /** The value, which is written as JSON. A `Uint8Array` is written as it is, and null is a tombstone. */
+  readonly value: unknown;
+  /** The headers. Their names must be distinct, and their values must be text. */
+  readonly headers?: HeadersInput | undefined;
+}
+
+/** Writes messages in one database transaction. Await each call before the commit. */
+export interface Outbox {
+  /**
+   * Sends a record if the transaction commits.
+   * @throws ClientError `INVALID_RECORD`, or the error of the database driver
+   */
+  send(record: OutboxRecord): Promise<void>;
+  /**
+   * Adds a job if the transaction commits. The queue must be in the source's `outbox.queues`.
+   * @throws ClientError `INVALID_RECORD`, or the error of the database driver
+   */
+  add(queue: string, value: unknown, options?: JobOptions): Promise<void>;
+}
+
+type Content = Pick<OutboxRecord, 'value' | 'headers'>;
+
+/**
+ * Returns the outbox of an open database transaction. It needs no connection to the cluster.
+ *
+ * ```ts
+ * await outbox(tx).send({ topic: 'orders', key: order.id, value: order });
+ * await outbox(tx).add('emails', { to }, { delayMs: 60_000 });
+ * ```
+ * @throws ClientError `INVALID_CONFIG` if `transaction` is a connection pool
+ */
+export function outbox(
+  transaction: OutboxTransaction,
+  { prefix = DEFAULT_PREFIX, tracing }: OutboxOptions = {},
+): Outbox {
+  if (!PREFIX_PATTERN.test(prefix))
+    throw new ClientError(
+      'INVALID_CONFIG',
+      'outbox: prefix must consist of 1 to 100 letters, digits, dots, underscores and hyphens',
+    );
+  const emit = emitterOf(transaction, prefix);
+  const tracer = tracing?.forClient('odradek-outbox');
+
+  async function write<Message extends Content>(topic: string, message: Message): Promise<void> {
+    const record = { topic, value: message.value, headers: message.headers ?? [] };
+    const traced = tracer?.send([record], { delivered() {}, failed() {} });
+    try {
+      await emit(encode({ ...message, headers: (traced?.records[0] ?? record).headers }));
+      traced?.delivery.delivered(0, topic, -1, -1, -1);
+    } catch (error) {
+      traced?.delivery.failed(0, asError(error));
+      throw error;
+    }
+  }
+
+  return {
+    send: (record) => write(record?.topic, { ...record }),
+    add: (queue, value, options) => write(queue, { ...options, queue, value }),
+  };
+}
+
+function encode({ value, headers: given = [], ...fields }: Content): string {
+  try {
+    const list = headersOf(given);
+    const headers = Object.fromEntries(list.map((header) => [header.key, text(header.value)]));
+    if (Object.keys(headers).length < list.length)
+      throw new TypeError('the names of headers must be distinct');
+    const content =
+      tagOf(value) === '[object Uint8Array]' ? { valueBase64: base64Of(value as Uint8Array) } : { value };
+    const bytes = string.serialize(stringifyExact({ ...fields, ...content, headers }), '');
+    // Fail while the caller can still roll back, instead of leaving a dead letter.
+    parseMessage(bytes);
+    return base64Of(bytes);
+  } catch (cause) {
+    throw new ClientError('INVALID_RECORD', `outbox: ${asError(cause).message}`, { cause });
+  }
+}

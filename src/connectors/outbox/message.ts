@@ -1,0 +1,118 @@
+/** Parses an outbox message. Any database role can write one, so nothing in it is trusted. */
+
+import type { JobOptions } from '../../client/queue/add-types.ts';
+import { checkOptions, jobInstructions, timingOf, trackedId } from '../../client/queue/job-options.ts';
+import { string } from '../../client/serde.ts';
+import { asError } from '../../platform/as-error.ts';
+import { bytesOfBase64 } from '../../values/base64.ts';
+import { ValueError } from '../../values/errors.ts';
+import { excerpt, parseJson, printJson } from '../../values/json.ts';
+import { isNumeric } from '../../values/numbers.ts';
+import { TimeValue } from '../../values/times.ts';
+import { type Fields, isFields, type Value } from '../../values/value.ts';
+
+export const DEFAULT_PREFIX = 'odradek';
+export const PREFIX_PATTERN = /^[\w.-]{1,100}$/;
+
+const MESSAGE_BYTES_MAX = 16 * 2 ** 20;
+const CONTENT_FIELDS = ['key', 'value', 'valueBase64', 'headers'];
+const JOB_FIELDS = ['id', 'jobId', 'priority', 'delayMs', 'at', 'replace', 'deduplicationMs'];
+/** Queues and delay topics act on these headers, which could otherwise select another target. */
+const RESERVED_HEADER = /^(odradek\.|__dlq\.errors\.)/;
+
+type Headers = (readonly [string, string | null])[];
+
+export type Message =
+  | {
+      readonly topic: string;
+      readonly key: string | null;
+      readonly value: Uint8Array | null;
+      readonly headers: Headers;
+    }
+  | { readonly queue: string; readonly value: Uint8Array | null; readonly options: JobOptions };
+
+/** @throws ValueError */
+export function parseMessage(content: Uint8Array): Message {
+  if (content.length > MESSAGE_BYTES_MAX)
+    throw new ValueError('', `a message may have at most ${MESSAGE_BYTES_MAX} bytes`);
+  const fields = parseJson(checked(() => string.deserialize(content, '')));
+  if (!isFields(fields) || fields.has('topic') === fields.has('queue'))
+    throw new ValueError('', 'a message must be a JSON object with either topic or queue');
+  const known = fields.has('topic')
+    ? ['topic', ...CONTENT_FIELDS]
+    : ['queue', ...CONTENT_FIELDS, ...JOB_FIELDS];
+  for (const name of fields.keys())
+    if (!known.includes(name))
+      throw new ValueError('', `${excerpt(name)} is not one of the fields ${known.join(', ')}`);
+  const target = fields.get('topic') ?? fields.get('queue');
+  if (typeof target !== 'string' || target === '')
+    throw new ValueError('', 'the topic or queue must be a name');
+  const key = textOf('key', fields.get('key'));
+  const value = contentOf(fields);
+  const headers = headersOf(fields.get('headers') ?? new Map());
+  if (fields.has('topic')) return { topic: target, key, value, headers };
+  return { queue: target, value, options: { ...jobOptionsOf(fields), key: key ?? undefined, headers } };
+}
+
+function textOf(path: string, value: Value = null): string | null {
+  if (isNumeric(value)) return String(value);
+  if (value === null || (typeof value === 'string' && !/\p{Surrogate}/u.test(value))) return value;
+  throw new ValueError(path, `expected a valid string or a number, not ${excerpt(value)}`);
+}
+
+function contentOf(fields: Fields): Uint8Array | null {
+  const value = fields.get('value');
+  const base64 = fields.get('valueBase64');
+  if ((value === undefined) === (base64 === undefined))
+    throw new ValueError('', 'a message requires either value, which may be null, or valueBase64');
+  if (value !== undefined) return value === null ? null : string.serialize(printJson(value), '');
+  // PostgreSQL's `encode` breaks lines.
+  const bytes = typeof base64 === 'string' && checked(() => bytesOfBase64(base64.replaceAll('\n', '')));
+  if (!bytes) throw new ValueError('valueBase64', 'expected base64');
+  return bytes;
+}
+
+function headersOf(given: Value): Headers {
+  if (!isFields(given)) throw new ValueError('headers', 'expected an object');
+  return Array.from(given, ([name, value]) => {
+    if (RESERVED_HEADER.test(name)) throw new ValueError('headers', `the name ${excerpt(name)} is reserved`);
+    return [name, textOf('headers', value)];
+  });
+}
+
+function jobOptionsOf(fields: Fields): JobOptions {
+  const given: Record<string, unknown> = {};
+  for (const name of JOB_FIELDS) {
+    const value = fields.get(name) ?? null;
+    if (value === null) continue;
+    if (name === 'id' || name === 'jobId') given[name] = textOf(name, value);
+    else if (name === 'at' && typeof value === 'string') given[name] = millisOf(value);
+    else given[name] = isNumeric(value) ? Number(String(value)) : value;
+  }
+  const options: JobOptions = given;
+  if (typeof (options.replace ?? false) !== 'boolean')
+    throw new ValueError('replace', 'expected true or false');
+  if (options.jobId !== undefined && (options.id ?? options.deduplicationMs) !== undefined)
+    throw new ValueError('jobId', 'it cannot be combined with id or deduplicationMs');
+  checked(() => {
+    checkOptions('add', options);
+    timingOf(options);
+    return options.jobId === undefined ? jobInstructions(options) : trackedId(options.jobId);
+  });
+  return options;
+}
+
+function millisOf(text: string): number {
+  const time = TimeValue.parse(text);
+  if (time?.kind !== 'timestamp')
+    throw new ValueError('at', `${excerpt(text)} is not an ISO 8601 time with a zone`);
+  return Number(time.nanos / 1000n) / 1000;
+}
+
+function checked<T>(check: () => T): T {
+  try {
+    return check();
+  } catch (cause) {
+    throw new ValueError('', asError(cause).message, { cause });
+  }
+}

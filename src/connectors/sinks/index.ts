@@ -1,0 +1,98 @@
+/**
+ * Copies topics to PostgreSQL, OpenSearch, Elasticsearch, S3, Google Cloud Storage or HDFS, exactly once.
+ * @packageDocumentation
+ */
+
+import { silentLogger } from '../../client/cluster/rpc.ts';
+import type { Odradek } from '../../client/node.ts';
+import { asError } from '../../platform/as-error.ts';
+import type { Logger, Meter } from '../../platform/ports.ts';
+import { SinkError } from './errors.ts';
+import type { SinkKind } from './kind.ts';
+import { kinds, type SinkConfig } from './kinds.ts';
+import { ownMeter, serveMetrics } from './metrics-server.ts';
+import { previewOf } from './preview.ts';
+import { retrying } from './retrying.ts';
+import { checkedSettings } from './settings.ts';
+import { Sink } from './sink.ts';
+
+export { SINK_ADVICE, SinkError, type SinkErrorCode } from './errors.ts';
+export type { SinkConfig } from './kinds.ts';
+
+/** A handle to a sink that `sink` has started. */
+export interface RunningSink {
+  /**
+   * Resolves after a graceful shutdown. Rejects if the sink fails, for example when the store is unavailable
+   * for longer than `retryMs`, or a record is rejected and no `deadLetterTopic` is set.
+   */
+  readonly done: Promise<void>;
+  /**
+   * Shuts down gracefully: writes buffered records, commits offsets and leaves the consumer group. Returns
+   * `done`.
+   */
+  stop(): Promise<void>;
+}
+
+/** Logging and metrics options for `sink`. */
+export interface SinkOptions {
+  /** Receives the sink's log messages. By default nothing is logged. */
+  readonly logger?: Logger;
+  /** Receives the sink's metrics, which `metricsPort` serves. Defaults to a new Prometheus meter. */
+  readonly meter?: Meter;
+}
+
+/**
+ * Starts a sink. Resolves once the store is open; the sink then runs in the background until it is stopped or
+ * fails.
+ * @throws SinkError if the configuration is invalid or the store cannot be opened
+ */
+export async function sink(
+  client: Odradek,
+  config: SinkConfig,
+  { logger = silentLogger, meter = ownMeter() }: SinkOptions = {},
+): Promise<RunningSink> {
+  const { kind, settings } = await parsed(config);
+  const closeMetrics = await serveMetrics(meter, settings);
+  const store = await retrying(
+    () => kind.open(settings, logger, meter),
+    settings.retryMs,
+    new AbortController().signal,
+    (error, waitMs) => {
+      logger.warn({ error: asError(error), waitMs }, 'Cannot open the store, retrying');
+    },
+  ).catch((error: unknown) => {
+    closeMetrics();
+    throw error;
+  });
+  const running = new Sink(settings, { client, store, logger, meter }, kind.acceptsPartialRows);
+  const done = running.run().finally(closeMetrics);
+  // Prevent an unhandled rejection. Callers that await `done` still receive the error.
+  done.catch(() => {});
+  return {
+    done,
+    stop() {
+      running.stop();
+      return done;
+    },
+  };
+}
+
+/**
+ * Performs a dry run. Yields, as text, what the sink would write for the records between the group's
+ * committed offsets and the current end of each partition. Nothing is written or committed.
+ * @throws SinkError if the configuration is invalid
+ */
+export async function* preview(client: Odradek, config: SinkConfig): AsyncGenerator<string> {
+  const { kind, settings } = await parsed(config);
+  yield* previewOf(client, kind, settings);
+}
+
+async function parsed({ kind: name, ...keys }: SinkConfig) {
+  const kind = Object.hasOwn(kinds, name) ? ((await kinds[name]()) as SinkKind) : undefined;
+  if (!kind)
+    throw new SinkError(
+      'INVALID_CONFIG',
+      `kind must be one of ${Object.keys(kinds).join(', ')}, not ${name}`,
+    );
+  return { kind, settings: checkedSettings(kind.keys, keys) };
+}

@@ -1,0 +1,64 @@
+import type { Metric } from '../../platform/ports.ts';
+
+/** The metrics of a sink process, listed in docs/reference/sinks.md. */
+export const SINK_METRICS = {
+  records: {
+    name: 'odradek_sink_records_total',
+    type: 'counter',
+    labels: ['topic'],
+    help: 'Records that the store has accepted',
+    worry: 'it stops increasing while the lag grows',
+  },
+  rejected: {
+    name: 'odradek_sink_rejected_records_total',
+    type: 'counter',
+    labels: ['topic'],
+    help: 'Rejected records that were sent to the dead-letter topic',
+    worry: 'it grows',
+  },
+  omitted: {
+    name: 'odradek_sink_omitted_dead_letters_total',
+    type: 'counter',
+    labels: ['topic'],
+    help: 'Dead letters that only name their record, because the dead-letter topic rejected its content',
+    worry: 'it grows: raise `max.message.bytes` of the dead-letter topic',
+  },
+  tombstones: {
+    name: 'odradek_sink_tombstones_total',
+    type: 'counter',
+    labels: ['topic'],
+    help: 'Tombstones among the records that the store has accepted',
+    worry: 'it grows in `mode: insert`, which skips them',
+  },
+  conflicts: {
+    name: 'odradek_sink_version_conflicts_total',
+    type: 'counter',
+    labels: ['topic'],
+    help: 'Upserts and tombstones that OpenSearch skipped because the document has the same or a higher version',
+    worry: 'it grows other than after a restart',
+  },
+  retries: {
+    name: 'odradek_sink_retries_total',
+    type: 'counter',
+    help: 'Retries after a failed operation, such as a batch write',
+    worry: 'it keeps growing',
+  },
+  overtaken: {
+    name: 'odradek_sink_overtaken_total',
+    type: 'counter',
+    help: 'Batches that another process of the group had written already',
+  },
+  writeSeconds: {
+    name: 'odradek_sink_write_seconds',
+    type: 'histogram',
+    help: 'Latency of writing a batch to the store, including retries',
+    worry: 'its 0.99 quantile nears retryMs',
+  },
+  lag: {
+    name: 'odradek_sink_lag_records',
+    type: 'gauge',
+    labels: ['topic', 'partition'],
+    help: 'Records not yet written to the store, for each partition assigned to this process',
+    worry: 'it keeps growing',
+  },
+} satisfies Record<string, Metric>;

@@ -1,0 +1,136 @@
+import { readFileSync } from 'node:fs';
+import * as z from 'zod';
+import { asError } from '../../../platform/as-error.ts';
+import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
+import { SinkError } from '../errors.ts';
+import { kindOf, loadPeerDependency } from '../kind.ts';
+import { Documents } from './documents.ts';
+import { HAS_TIME, INDEX_NAME, operationOf } from './operations.ts';
+import { failureOf, statusOf } from './responses.ts';
+import { OpenSearchStore } from './store.ts';
+
+/** The request timeout. It is longer than the minute that OpenSearch itself waits for an unavailable shard. */
+const REQUEST_TIMEOUT_MS = 90_000;
+
+const keys = {
+  url: z
+    .union([z.url().transform((one) => [one]), z.array(z.url()).min(1)])
+    .describe('The URL of the cluster, such as https://search.example:9200, or a list of node URLs'),
+  username: z.string().optional().describe('The user name for HTTP Basic authentication'),
+  password: z.string().optional().describe('The password for HTTP Basic authentication'),
+  apiKey: z
+    .string()
+    .optional()
+    .describe('An Elasticsearch API key in base64, used instead of a user name and password'),
+  awsRegion: z
+    .string()
+    .optional()
+    .describe(
+      'The region of an Amazon OpenSearch Service: requests are signed with the credentials that its SDK finds (`npm install @aws-sdk/credential-provider-node`)',
+    ),
+  awsService: z
+    .enum(['es', 'aoss'])
+    .optional()
+    .describe(
+      'The service that requests are signed for; `aoss` (Serverless) if the host name has `.aoss.`, otherwise `es`',
+    ),
+  caFile: z.string().optional().describe("A file with the certificate of the store's CA, in PEM"),
+  index: z
+    .string()
+    .regex(INDEX_NAME, 'the only placeholders allowed are {topic}, {date}, {month} and {year}')
+    .default('{topic}')
+    .describe(
+      'The index or data stream to write to. It may contain `{topic}`, and the record timestamp in UTC as `{date}` (2026.12.24), `{month}` or `{year}`',
+    ),
+  mode: z
+    .enum(['insert', 'upsert', 'stream'])
+    .default('insert')
+    .describe(
+      'The [write mode](../guides/sink-opensearch.md#write-modes): one document per record, one per key, or a data stream',
+    ),
+  valueTypes: z
+    .enum(['legacy', 'logical'])
+    .default('legacy')
+    .describe(
+      'The [representation](values.md#opensearch-documents) of keys and values that have a schema; use `logical` for new indexes',
+    ),
+};
+
+/** The sink for OpenSearch and Elasticsearch. It uses their common bulk API. */
+export const openSearch = kindOf({
+  keys,
+  async open(settings, logger, meter = silentMeter) {
+    const { url, username, password, apiKey, awsRegion, caFile, index, mode } = settings;
+    const service = settings.awsService ?? awsServiceOf(url);
+    if (service === 'aoss' && awsRegion === undefined)
+      throw new SinkError('INVALID_CONFIG', 'OpenSearch Serverless requires awsRegion');
+    if (service === 'aoss' && mode === 'stream')
+      throw new SinkError('INVALID_CONFIG', 'mode: OpenSearch Serverless has no data streams; use insert');
+    if (mode === 'upsert' && HAS_TIME.test(index))
+      logger.warn(
+        { index },
+        'With mode: upsert and a time in the name of the index, an update or a tombstone cannot replace or delete a document in the index of another period. Remove {date}, {month} and {year} from index to keep one document per key',
+      );
+    const { Client } = await loadPeerDependency(
+      '@opensearch-project/opensearch',
+      () => import('@opensearch-project/opensearch'),
+    );
+    const signer =
+      awsRegion === undefined
+        ? {}
+        : (await import('@opensearch-project/opensearch/aws-v3')).AwsSigv4Signer({
+            region: awsRegion,
+            service,
+          });
+    const client = new Client({
+      nodes: url,
+      ...signer,
+      // Disable the client library's retries, because the sink retries failed requests itself and logs each
+      // retry.
+      maxRetries: 0,
+      requestTimeout: REQUEST_TIMEOUT_MS,
+      ...(username !== undefined && password !== undefined ? { auth: { username, password } } : {}),
+      ...(apiKey === undefined ? {} : { headers: { authorization: `ApiKey ${apiKey}` } }),
+      ...(caFile === undefined ? {} : { ssl: { ca: fileOf(caFile) } }),
+    });
+    try {
+      await client.info();
+    } catch (error) {
+      // Ignore 403 and 404: a write-only user may not read cluster info, and OpenSearch Serverless lacks this
+      // endpoint.
+      if (![403, 404].includes(statusOf(error) ?? 0)) {
+        await client.close();
+        throw failureOf(error);
+      }
+    }
+    return new OpenSearchStore(
+      { client, logger, meter },
+      { ...settings, documents: await Documents.create(settings) },
+    );
+  },
+  async preview(settings, records) {
+    const target = { ...settings, documents: await Documents.create(settings) };
+    await target.documents.prepare(records);
+    const texts = records.map((record) => {
+      const operation = operationOf(record, { topicId: record.topic }, target);
+      if (!operation) return '';
+      return 'reason' in operation ? `rejected: ${operation.reason}\n` : operation.lines;
+    });
+    return texts.join('');
+  },
+});
+
+/**
+ * Returns the AWS service name for request signing. OpenSearch Serverless (`aoss`) is recognized by hosts
+ * such as `ID.eu-west-1.aoss.amazonaws.com` and `ID.aoss.eu-west-1.on.aws`.
+ */
+export const awsServiceOf = (urls: readonly string[]): 'es' | 'aoss' =>
+  urls.some((url) => new URL(url).hostname.includes('.aoss.')) ? 'aoss' : 'es';
+
+function fileOf(path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    throw new SinkError('INVALID_CONFIG', `caFile: ${asError(error).message}`, { cause: error });
+  }
+}

@@ -1,0 +1,112 @@
+/** Groups records into the batch for one PostgreSQL transaction, and serializes their rows as JSON. */
+
+import { asError } from '../../../platform/as-error.ts';
+import type { RejectedRecord, SinkRecord } from '../store.ts';
+import { type Row, type RowSettings, rowOf } from './rows.ts';
+import { SHAPE, type Shape } from './statement.ts';
+import type { Column, Table } from './table.ts';
+
+/** Limits the JSON of a batch to save memory in the sink. PostgreSQL would accept up to 1 GB. */
+const CHARACTERS_MAX = 4_194_304;
+/**
+ * The maximum number of distinct row shapes (an action and a set of columns) in a batch. Each shape needs its
+ * own SQL statement, which PostgreSQL has to plan.
+ */
+const SHAPES_MAX = 64;
+/**
+ * The maximum number of upserts per transaction. Within a transaction, each update of a row scans all its
+ * earlier versions, so repeated updates of one key take quadratic time.
+ */
+const UPSERTS_MAX = 1_000;
+
+// biome-ignore lint/suspicious/noControlCharactersInRegex: JSON escapes them
+const NEEDS_ESCAPES = /["\\\0-\x1f]/;
+
+export interface Batch {
+  /** The number of input records that the batch covers. */
+  readonly count: number;
+  readonly json: string;
+  readonly shapes: readonly Shape[];
+  /** The first row, used to diagnose an error once the batch has been narrowed to one record. */
+  readonly first: Row | undefined;
+  /** The first record after the batch, if the batch ended because that record cannot be converted to a row. */
+  readonly rejected?: RejectedRecord;
+  /** The columns to create, if the batch ended because the next record requires new columns or a new table. */
+  readonly newColumns?: readonly Column[];
+}
+
+/**
+ * Builds a batch from the leading records. It stops at a size limit, or before a record that is invalid or
+ * requires a table change.
+ */
+export function batchOf(records: readonly SinkRecord[], table: Table, settings: RowSettings): Batch {
+  const labels = table.columns.map(({ index }) => `,"c${index}":`);
+  const countMax = settings.mode === 'upsert' ? UPSERTS_MAX : records.length;
+  const shapes = new Shapes(table);
+  const texts: string[] = [];
+  let characters = 0;
+  let count = 0;
+  let first: Row | undefined;
+  const batch = (): Batch => ({ count, json: `[${texts.join()}]`, shapes: shapes.all, first });
+  for (const record of records) {
+    if (count === countMax || characters > CHARACTERS_MAX || shapes.all.length === SHAPES_MAX) break;
+    let row: Row | undefined;
+    try {
+      row = rowOf(record, table, settings);
+    } catch (error) {
+      // The conversion is deterministic, so reject the record instead of retrying.
+      return { ...batch(), rejected: { source: record.source, reason: asError(error).message } };
+    }
+    if (row && (row.newColumns.length > 0 || table.origin === 'planned'))
+      return { ...batch(), newColumns: row.newColumns };
+    count++;
+    if (!row) continue;
+    first ??= row;
+    const text = jsonOf(row, shapes.numberOf(row), labels);
+    texts.push(text);
+    characters += text.length;
+  }
+  return batch();
+}
+
+/**
+ * Serializes a row as JSON. The final `join` makes V8 flatten the string. Concatenation alone would keep all
+ * its parts alive, which doubles the garbage collection time.
+ */
+function jsonOf({ literals }: Row, shape: number, labels: readonly string[]): string {
+  let text = `{"${SHAPE}":${shape}`;
+  for (let index = 0; index < literals.length; index++) {
+    const literal = literals[index];
+    if (typeof literal !== 'string') continue;
+    text += labels[index] + (NEEDS_ESCAPES.test(literal) ? JSON.stringify(literal) : `"${literal}"`);
+  }
+  return [text, '}'].join('');
+}
+
+class Shapes {
+  readonly all: Shape[] = [];
+  readonly #numbers = new Map<string, number>();
+  readonly #columns: readonly Column[];
+  readonly #withDefault: readonly Column[];
+
+  constructor({ columns }: Table) {
+    this.#columns = columns;
+    this.#withDefault = columns.filter(({ hasDefault }) => hasDefault);
+  }
+
+  /**
+   * Returns the index of the row's shape (its action and set of columns), adding the shape if it is new. A
+   * column with a default is omitted if the record lacks it, so that the default applies.
+   */
+  numberOf({ action, literals, unchanged }: Row): number {
+    let key: string = action;
+    for (const { index } of this.#withDefault) if (literals[index] === undefined) key += `,${index}`;
+    for (const { index } of unchanged) key += `,${index}`;
+    const known = this.#numbers.get(key);
+    if (known !== undefined) return known;
+    const isOmitted = (column: Column): boolean =>
+      unchanged.includes(column) || (column.hasDefault && literals[column.index] === undefined);
+    this.#numbers.set(key, this.all.length);
+    return this.all.push({ action, columns: this.#columns.filter((column) => !isOmitted(column)) }) - 1;
+  }
+}

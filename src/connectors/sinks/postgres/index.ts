@@ -1,0 +1,118 @@
+import * as z from 'zod';
+import { environment } from '../../../platform/process/environment.ts';
+import { ValueError } from '../../../values/errors.ts';
+import { printJson } from '../../../values/json.ts';
+import type { Value } from '../../../values/value.ts';
+import { kindOf, loadPeerDependency } from '../kind.ts';
+import type { SinkRecord, SinkValue } from '../store.ts';
+import { Database } from './database.ts';
+import { RecordFields, VALUE_COLUMN } from './fields.ts';
+import { isTombstone } from './rows.ts';
+import { rethrowClassified } from './sql-states.ts';
+import { connectionsFor } from './ssl-modes.ts';
+import { PostgresStore } from './store.ts';
+import type { TableSettings } from './table.ts';
+import { exactNameFault, identifierFault } from './table.ts';
+
+/**
+ * The size of the connection pool. It is small because hosted databases allow few connections, and each
+ * partition uses only one at a time.
+ */
+const CONNECTIONS_MAX = 3;
+const CONNECT_TIMEOUT_MS = 10_000;
+/**
+ * How long the sink waits for the result of a query. Without a timeout, a query on a silently dropped
+ * connection would hang.
+ */
+const STATEMENT_TIMEOUT_MS = 60_000;
+
+const nameWithout = (faultOf: (name: string) => string | undefined) =>
+  z.string().superRefine((given, context) => {
+    const message = faultOf(given);
+    if (message) context.addIssue({ code: 'custom', message });
+  });
+const name = nameWithout(identifierFault);
+const names = z.array(nameWithout(exactNameFault)).min(1);
+
+const keys = {
+  url: z.string().min(1).describe('The database: `postgres://user:password@host:5432/name?sslmode=require`'),
+  table: name.optional().describe('The table to write to; defaults to the topic name'),
+  schema: name
+    .optional()
+    .describe('The schema of the table; defaults to the first schema in the search path'),
+  mode: z
+    .enum(['insert', 'upsert'])
+    .default('insert')
+    .describe(
+      '`insert`: each record is a row, and tombstones are skipped; `upsert`: each key is a row, which a tombstone deletes',
+    ),
+  primaryKey: names
+    .optional()
+    .describe('For `upsert`: the columns that identify a row; defaults to the primary key of the table'),
+  columns: names.optional().describe('The fields to write; defaults to all fields'),
+  valueTypes: z
+    .enum(['auto', 'logical', 'legacy'])
+    .default('auto')
+    .describe(
+      'The form of Avro and Protobuf within JSON columns; `auto` is `legacy` only in columns that an earlier release created',
+    ),
+};
+
+/** The PostgreSQL sink. It commits rows and their offsets in the same transaction. */
+export const postgres = kindOf({
+  keys,
+  acceptsPartialRows: true,
+  async open(settings, logger) {
+    const { default: pg } = await loadPeerDependency('pg', () => import('pg'));
+    const pools = connectionsFor(settings.url, environment()).map((connection) => {
+      const pool = new pg.Pool({
+        ...connection,
+        application_name: 'odradek sink',
+        max: CONNECTIONS_MAX,
+        connectionTimeoutMillis: CONNECT_TIMEOUT_MS,
+        query_timeout: STATEMENT_TIMEOUT_MS,
+        keepAlive: true,
+      });
+      // Without an error listener, losing an idle connection would crash the process.
+      return pool.on('error', (error) => logger.info({ error }, 'PostgreSQL closed an idle connection'));
+    });
+    const store = new PostgresStore(new Database(pools), settings, logger);
+    try {
+      await store.open();
+      return store;
+    } catch (error) {
+      await store.close();
+      return rethrowClassified(error);
+    }
+  },
+  preview: (settings, records) => records.map((record) => previewLine(record, settings)).join(''),
+});
+
+/**
+ * Formats a record for `--dry-run`. A dry run does not connect to the database, so the table's columns are
+ * not checked.
+ */
+function previewLine(record: SinkRecord, settings: TableSettings): string {
+  const { mode, primaryKey = [], columns, table = record.topic } = settings;
+  const isDeleted = isTombstone(record);
+  if (isDeleted && mode === 'insert') return '';
+  const row = new Map<string, Value>();
+  const add = (given: SinkValue | null, scalarName: string): void => {
+    const fields = given && new RecordFields(given, scalarName);
+    for (const [field, value] of fields?.values ?? []) {
+      const names = fields?.columnNames(field) ?? [];
+      const configured = names.find((name) => primaryKey.includes(name) || columns?.includes(name));
+      const name = configured ?? (columns ? undefined : names.at(-1));
+      if (name !== undefined && (row.get(name) ?? null) === null) row.set(name, value);
+    }
+  };
+  if (!isDeleted) add(record.typedValue, VALUE_COLUMN);
+  try {
+    if (mode === 'upsert' && (isDeleted || primaryKey.some((name) => (row.get(name) ?? null) === null)))
+      add(record.typedKey(), primaryKey[0] ?? 'key');
+  } catch (error) {
+    if (!(error instanceof ValueError)) throw error;
+    return `${record.topic}-${record.partition} at offset ${record.offset} would be rejected: ${error.message}\n`;
+  }
+  return `${table}: ${isDeleted ? 'delete ' : ''}${printJson(row, { numbers: 'bare' })}\n`;
+}

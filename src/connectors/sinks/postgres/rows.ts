@@ -1,0 +1,222 @@
+/** Converts a record to a row of a table. The result depends on the record and the table alone, never on other records. */
+
+import { ValueError } from '../../../values/errors.ts';
+import { excerpt } from '../../../values/json.ts';
+import { bare, type Value } from '../../../values/value.ts';
+import { UNAVAILABLE } from '../debezium.ts';
+import type { LegacyValues } from '../files/legacy-values.ts';
+import type { CommonSettings } from '../settings.ts';
+import { templateKeyOf } from '../source-keys.ts';
+import type { SinkRecord, SinkValue } from '../store.ts';
+import { isGuessable, newColumnType } from './column-types.ts';
+import { RecordFields, VALUE_COLUMN } from './fields.ts';
+import { legacyFieldsOf } from './legacy-json.ts';
+import { literalOf } from './literals.ts';
+import { type Column, columnNameFault, quoted, type Table, type TableSettings } from './table.ts';
+
+export type RowSettings = TableSettings &
+  Pick<CommonSettings, 'keys' | 'unwrap'> & {
+    /**
+     * Decodes values for JSON columns that use the representation of earlier releases (`valueTypes: legacy`).
+     */
+    readonly legacy?: LegacyValues | undefined;
+  };
+
+export interface Row {
+  /**
+   * The operation to apply. `write` inserts or upserts the row. If the table has no row with this key,
+   * `delete` does nothing, whereas `update` and `delete-existing` reject the record.
+   */
+  readonly action: 'write' | 'update' | 'delete' | 'delete-existing';
+  /**
+   * The row's values as PostgreSQL literals, indexed by column. Null is SQL NULL, and undefined means that
+   * the record lacks the field.
+   */
+  readonly literals: readonly (string | null | undefined)[];
+  /** Columns that an `update` leaves as they are. */
+  readonly unchanged: readonly Column[];
+  /** Columns that must be added to the table before this row can be written. */
+  readonly newColumns: readonly Column[];
+}
+
+const NONE: readonly never[] = [];
+/**
+ * Matches a text key that is probably serialized data: it starts like a JSON object or string, or with the
+ * magic byte of a schema id.
+ */
+const ENCODED_KEY = /^\s*[{"]|^\0/;
+
+/**
+ * Returns true if the record's value is null or is the JSON text `null`. The JSON text is used if available,
+ * because reading `value` may convert the whole document.
+ */
+export const isTombstone = ({ typedValue: given }: SinkRecord): boolean =>
+  !given || (given.json === undefined ? given.value === null : given.json.trim() === 'null');
+
+/**
+ * Converts a record to a row. Returns undefined for a tombstone in insert mode, or for a tombstone whose
+ * table does not exist yet.
+ * @throws ValueError if the table cannot store the record exactly
+ */
+export function rowOf(record: SinkRecord, table: Table, settings: RowSettings): Row | undefined {
+  const value = isTombstone(record) ? null : record.typedValue;
+  if (!value && (settings.mode === 'insert' || table.origin === 'planned')) return undefined;
+  const row = new RowBuilder(table, settings);
+  if (value) row.addValue(value, record);
+  if (table.primaryKey.length > 0) row.addKey(record);
+  return row;
+}
+
+class RowBuilder implements Row {
+  action: Row['action'] = 'delete';
+  readonly literals: (string | null | undefined)[] = [];
+  unchanged: readonly Column[] = NONE;
+  newColumns: readonly Column[] = NONE;
+  readonly #table: Table;
+  readonly #settings: RowSettings;
+
+  constructor(table: Table, settings: RowSettings) {
+    this.#table = table;
+    this.#settings = settings;
+  }
+
+  addValue(given: SinkValue, record: SinkRecord): void {
+    const { legacy } = this.#settings;
+    const legacyFields = legacy && legacyFieldsOf(record, legacy);
+    this.action = 'write';
+    const fields = new RecordFields(given, VALUE_COLUMN);
+    for (const [name, field] of fields.values) {
+      const column = this.#table.byName.get(name) ?? this.#columnFor(fields, name, field);
+      if (!column) continue;
+      const earlier = column.isLegacy ? legacyFields?.get(column.name) : undefined;
+      const value = earlier ?? fields.valueFor(column, name, field);
+      if (this.#table.origin === 'sink') this.#checkGuess(column, name, bare(value));
+      this.#set(column, name, value);
+    }
+    // When adding columns, also add those that the schema declares but this record lacks.
+    if (this.newColumns.length > 0) for (const name of fields.declared) this.#columnFor(fields, name, null);
+    if (given.unavailable) this.#keep(given.unavailable);
+  }
+
+  /**
+   * Copies fields of the record key into the columns that the record value did not set. A text or bytes key
+   * is decoded only if a primary key column is still missing.
+   */
+  addKey(record: SinkRecord): void {
+    const { keys } = this.#settings;
+    const isComplete = this.#missingKey() === undefined;
+    if (isComplete && (keys === 'text' || keys === 'bytes')) return;
+    const ofTemplate = this.action === 'delete' ? templateKeyOf(record, this.#table.primaryKey) : undefined;
+    let key: SinkValue | null;
+    try {
+      key = ofTemplate ?? record.typedKey();
+    } catch (error) {
+      if (isComplete) return;
+      throw error;
+    }
+    try {
+      if (key) this.#fillFrom(key);
+      const missing = this.#missingKey();
+      if (missing !== undefined)
+        throw new ValueError(missing, 'neither the value nor the key has this column of the primary key');
+    } catch (error) {
+      if (!(error instanceof ValueError)) throw error;
+      throw new ValueError(error.path, `${error.reason} (the key is read with keys: ${keys})`);
+    }
+    // The key looks like JSON or schema-encoded data but was read as text, so the `keys` setting is probably
+    // wrong and the key may match no row. Make the delete fail in that case instead of silently doing
+    // nothing.
+    if (this.action === 'delete' && keys === 'text' && ENCODED_KEY.test(String(key?.value)))
+      this.action = 'delete-existing';
+  }
+
+  #fillFrom(key: SinkValue): void {
+    const { primaryKey } = this.#table;
+    const fields = new RecordFields(key, primaryKey[0] ?? VALUE_COLUMN);
+    for (const [name, value] of fields.values) {
+      const isKey = fields.columnNames(name).some((each) => primaryKey.includes(each));
+      if (!isKey && this.action === 'delete') continue;
+      const column = this.#columnFor(fields, name, value);
+      const present = column && this.literals[column.index];
+      if (column && (present === undefined || (present === null && isKey)))
+        this.#set(column, name, fields.valueFor(column, name, value));
+    }
+  }
+
+  #missingKey(): string | undefined {
+    return this.#table.primaryKey.find(
+      (name) => typeof this.literals[this.#find(name)?.index ?? -1] !== 'string',
+    );
+  }
+
+  #find(name: string): Column | undefined {
+    return this.#table.byName.get(name) ?? this.newColumns.find((column) => column.name === name);
+  }
+
+  /**
+   * Returns the column of a field, and adds it to `newColumns` if the table lacks it. Returns undefined if
+   * the `columns` setting excludes the field, or if the value is null and no column can be added.
+   */
+  #columnFor(fields: RecordFields, field: string, value: Value): Column | undefined {
+    const names = fields.columnNames(field);
+    for (const name of names) {
+      const found = this.#find(name);
+      if (found) return found;
+    }
+    // Earlier releases stored all members of a Protobuf oneof in one column, named after the oneof. Use that
+    // column if it exists.
+    const ofOneof = this.#find(fields.oneofOf(field) ?? '');
+    if (ofOneof) return ofOneof;
+    const { columns: listed } = this.#settings;
+    const { name: table, origin, primaryKey, columns } = this.#table;
+    const configured = names.find((name) => primaryKey.includes(name) || listed?.includes(name));
+    const name = configured ?? (listed ? undefined : names.at(-1));
+    const type = newColumnType({ value, type: fields.typeOf(field) });
+    if (name === undefined || !type) return undefined;
+    const addition = `ALTER TABLE ${table} ADD COLUMN ${quoted(name)} ${type.sql}`;
+    const fault =
+      columnNameFault(name) ??
+      (origin === 'foreign' ? `the table ${table} has no such column; run ${addition}` : undefined) ??
+      (columns.length + this.newColumns.length < COLUMNS_MAX
+        ? undefined
+        : `a table has up to ${COLUMNS_MAX} columns`);
+    if (fault && bare(value) === null) return undefined;
+    if (fault) throw new ValueError(field, `${fault}, or list the fields to write in columns`);
+    const index = columns.length + this.newColumns.length;
+    const column: Column = { name, index, type, declared: type.sql, hasDefault: false };
+    this.newColumns = [...this.newColumns, column];
+    return column;
+  }
+
+  #checkGuess({ type }: Column, name: string, value: Value): void {
+    if (typeof value !== 'string' || !isGuessable(type)) return;
+    const cause = `the sink chose ${type.sql} for this column from an earlier value`;
+    throw new ValueError(name, `${excerpt(value)} is text, but ${cause}; change the column's type to text`);
+  }
+
+  #set(column: Column, name: string, value: Value): void {
+    if (column.generated) {
+      if (bare(value) === null) return;
+      // An INSERT can set a GENERATED ALWAYS identity column, but an UPDATE cannot. The column is therefore
+      // writable only in insert mode, or as part of the primary key, which an upsert never changes.
+      const { primaryKey } = this.#table;
+      const isWritable = primaryKey.length === 0 || primaryKey.includes(column.name);
+      if (column.generated === 'expression' || !isWritable)
+        throw new ValueError(name, 'the column is GENERATED ALWAYS; list the other fields in columns');
+    }
+    const isDebezium = this.#settings.unwrap === 'debezium';
+    this.literals[column.index] = literalOf(value, column.type, isDebezium, name);
+  }
+
+  #keep(names: readonly string[]): void {
+    const { byName, primaryKey } = this.#table;
+    const [first] = names.filter((name) => this.#settings.columns?.includes(name) ?? true);
+    if (first === undefined) return;
+    if (primaryKey.length === 0) throw new ValueError(first, UNAVAILABLE);
+    this.action = 'update';
+    this.unchanged = names.flatMap((name) => byName.get(name) ?? []);
+  }
+}
+
+/** PostgreSQL's maximum number of columns per table. */
+const COLUMNS_MAX = 1_600;

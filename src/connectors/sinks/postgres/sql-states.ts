@@ -1,0 +1,90 @@
+/** Classifies PostgreSQL and connection errors (PostgreSQL manual, Appendix A, "Error Codes"). */
+
+import { asError } from '../../../platform/as-error.ts';
+import { SinkError } from '../errors.ts';
+
+/**
+ * The category of a PostgreSQL error. `again` is transient and is retried, `record` means that the row can
+ * never be stored, and `config` requires an operator to intervene.
+ */
+export type Fault = 'again' | 'record' | 'config';
+
+const BY_STATE: Readonly<Record<string, Fault>> = {
+  '08': 'again', // connection
+  '21': 'record', // cardinality, in a trigger
+  '22': 'record', // data, such as a number that is too large
+  '23': 'record', // constraint
+  '25': 'again', // invalid transaction state, such as a read-only standby during failover
+  '40': 'again', // deadlock, serialization
+  '44': 'record', // a view's WITH CHECK OPTION
+  '53': 'again', // resources: connections, memory, disk
+  '54': 'record', // limits, such as the size of an index entry
+  '55': 'again', // locked, or in use
+  '57': 'again', // shutdown, start, timeout
+  '58': 'again', // system errors, such as I/O
+  P0: 'record', // raised by a trigger
+  XX: 'again', // internal errors, including those of connection poolers
+};
+
+/**
+ * Matches connection errors (without a SQLSTATE) that persist until the URL's TLS or authentication settings
+ * change.
+ */
+const PERMANENT_CONNECTION_ERROR =
+  /^(ERR_TLS|ERR_SSL|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO|CERT_|ERR_INVALID)|SSL|SASL|certificate/i;
+
+/**
+ * The name of the PostgreSQL source function that appears in an error's `routine` field if the error came
+ * from a PL/pgSQL `RAISE` statement.
+ */
+const RAISE = 'exec_stmt_raise';
+
+/** The SQLSTATE of an error that PostgreSQL reported. */
+export function stateOf(error: unknown): string | undefined {
+  const { code = '' } = asError(error) as Error & { readonly code?: string };
+  return /^[0-9A-Z]{5}$/.test(code) && !/^E[A-Z]+$/.test(code) ? code : undefined;
+}
+
+export function faultOf(error: unknown): Fault {
+  const {
+    code = '',
+    message,
+    routine,
+  } = asError(error) as Error & Partial<Record<'code' | 'routine', string>>;
+  const state = stateOf(error);
+  if (state === undefined)
+    return PERMANENT_CONNECTION_ERROR.test(code) || PERMANENT_CONNECTION_ERROR.test(message)
+      ? 'config'
+      : 'again';
+  // A trigger can `RAISE` a custom SQLSTATE, which counts as a rejection of the record.
+  return BY_STATE[state.slice(0, 2)] ?? (routine === RAISE ? 'record' : 'config');
+}
+
+/**
+ * Returns true if a record's data may have caused the error. This includes syntax errors and internal errors,
+ * which tsvector and PostGIS respectively report for an invalid literal.
+ */
+export function mayBeCausedByRecord(error: unknown): boolean {
+  const state = stateOf(error);
+  return state !== undefined && (faultOf(error) !== 'again' || state === 'XX000');
+}
+
+/**
+ * True for a constraint violation, a `RAISE` or a missing privilege, whose message already identifies the
+ * cause.
+ */
+export function namesItsCause(error: unknown): boolean {
+  const { table, routine } = asError(error) as Error & Partial<Record<'table' | 'routine', string>>;
+  return table !== undefined || routine === RAISE || stateOf(error) === '42501';
+}
+
+export function reasonOf(error: unknown): string {
+  const { message, detail } = asError(error) as Error & { readonly detail?: string };
+  return detail ? `${message} (${detail})` : message;
+}
+
+/** Rethrows an error, as a fatal `SinkError` if it is a configuration problem. */
+export function rethrowClassified(error: unknown): never {
+  if (error instanceof SinkError || faultOf(error) !== 'config') throw error;
+  throw new SinkError('STORE_REFUSES', reasonOf(error), { cause: error });
+}

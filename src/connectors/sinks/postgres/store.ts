@@ -1,0 +1,225 @@
+import type { Logger } from '../../../platform/ports.ts';
+import { LegacyValues } from '../files/legacy-values.ts';
+import type { CommonSettings } from '../settings.ts';
+import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
+import { type Batch, batchOf } from './batch.ts';
+import { createMissingTable } from './create-table.ts';
+import type { Database } from './database.ts';
+import { LongNames } from './long-names.ts';
+import { isTombstone, type Row } from './rows.ts';
+import {
+  faultOf,
+  mayBeCausedByRecord,
+  namesItsCause,
+  reasonOf,
+  rethrowClassified,
+  stateOf,
+} from './sql-states.ts';
+import { blockFor, castTo, OVERTAKEN, ROWS_SETTING, TABLE_CHANGED } from './statement.ts';
+import type { Table, TableSettings } from './table.ts';
+import { Tables } from './tables.ts';
+
+export type PostgresSettings = CommonSettings & TableSettings;
+
+/**
+ * Writes to PostgreSQL exactly once, by committing rows and the partition's next offset in one transaction.
+ * The offset is updated with compare-and-set, which fences a stalled process whose partition has been
+ * reassigned.
+ */
+export class PostgresStore implements Store {
+  readonly #database: Database;
+  readonly #settings: PostgresSettings;
+  readonly #logger: Logger;
+  readonly #positionsTable: string;
+  readonly #positions = new Map<string, number | undefined>();
+  readonly #tables: Tables;
+  /**
+   * The batch size limit of each partition. It is halved after a failure, to isolate the record that
+   * PostgreSQL rejects.
+   */
+  readonly #sizes = new Map<string, number>();
+  #legacy: LegacyValues | undefined;
+  #hasSkippedTombstone = false;
+
+  constructor(database: Database, settings: PostgresSettings, logger: Logger) {
+    this.#database = database;
+    this.#settings = settings;
+    this.#logger = logger;
+    this.#tables = new Tables(database, settings, new LongNames(database, settings.group, logger));
+    this.#positionsTable = this.#tables.qualified('odradek_positions');
+  }
+
+  /** Creates the `odradek_positions` table if it does not exist. */
+  async open(): Promise<void> {
+    const columns = `sink text, topic_id text, partition integer, next_offset bigint NOT NULL,
+      PRIMARY KEY (sink, topic_id, partition)`;
+    await createMissingTable(this.#database, this.#positionsTable, columns);
+  }
+
+  checkTopics(topics: readonly string[]): void {
+    this.#tables.checkDistinct(topics);
+  }
+
+  async position(partition: SinkPartition): Promise<number | undefined> {
+    const [row] = await this.#database.query<{ readonly next_offset: string }>(
+      `SELECT next_offset FROM ${this.#positionsTable} WHERE sink = $1 AND topic_id = $2 AND partition = $3`,
+      [this.#settings.group, partition.topicId, partition.partition],
+    );
+    const position = row && Number(row.next_offset);
+    this.#positions.set(keyOf(partition), position);
+    return position;
+  }
+
+  async write(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written> {
+    const key = keyOf(partition);
+    const position = (): number => this.#positions.get(key) ?? 0;
+    this.#warnOfTombstones(records);
+    for (;;) {
+      // Skip the records that an earlier attempt or iteration has written.
+      const stored = position();
+      const start = records.findIndex(({ offset }) => offset >= stored);
+      if (start < 0) return { stored };
+      const size = this.#sizes.get(key) ?? records.length;
+      const written = await this.#step(partition, records.slice(start, start + size)).catch(
+        rethrowClassified,
+      );
+      if (written) return written;
+      if (position() === stored) continue;
+      if (size >= records.length) this.#sizes.delete(key);
+      else this.#sizes.set(key, size * 2);
+    }
+  }
+
+  close(): Promise<void> {
+    return this.#database.close();
+  }
+
+  /**
+   * Writes one batch, or alters the table for it. Returns a result if `write` must stop, or undefined to
+   * continue.
+   */
+  async #step(partition: SinkPartition, records: readonly SinkRecord[]): Promise<Written | undefined> {
+    const { topic } = partition;
+    const table = await this.#tables.of(topic);
+    const batch = batchOf(records, table, {
+      ...this.#settings,
+      legacy: await this.#legacyFor(table, records),
+    });
+    const { count, newColumns } = batch;
+    let { rejected } = batch;
+    try {
+      if (count > 0)
+        return await this.#commit(partition, table, batch, (records[count - 1]?.offset ?? 0) + 1);
+      if (newColumns) await this.#tables.extend(topic, table, newColumns);
+    } catch (error) {
+      if (!mayBeCausedByRecord(error)) throw error;
+      if (await this.#hasChanged(topic, table)) return undefined;
+      // PostgreSQL reported changed columns, but the reloaded definition equals the cached one. The change
+      // was reverted, or was in progress when the definition was read, so retry.
+      if (stateOf(error) === TABLE_CHANGED) return undefined;
+      const [first] = records;
+      if (count > 1 || !first) {
+        this.#sizes.set(keyOf(partition), Math.ceil(count / 2));
+        return undefined;
+      }
+      return rejection({ source: first.source, reason: await this.#reasonFor(error, table, batch.first) });
+    }
+    // The record was checked against a cached table definition. If the table has been altered since then, the
+    // record may now fit, so try it again instead of rejecting it.
+    if (rejected && (await this.#hasChanged(topic, table))) rejected = undefined;
+    return rejected && rejection(rejected);
+  }
+
+  /**
+   * Returns a decoder for JSON columns that use `valueTypes: legacy`, which requires decoding each record a
+   * second time. Returns undefined if the table has no such columns, or if `unwrap` is set.
+   */
+  async #legacyFor({ columns }: Table, records: readonly SinkRecord[]): Promise<LegacyValues | undefined> {
+    const { values, unwrap, registry = '' } = this.#settings;
+    if (values !== 'schema' || unwrap || !columns.some(({ isLegacy }) => isLegacy)) return undefined;
+    this.#legacy ??= await LegacyValues.create(registry, 'value');
+    const legacy = this.#legacy;
+    await legacy.prepare(records);
+    return legacy;
+  }
+
+  async #hasChanged(topic: string, known: Table): Promise<boolean> {
+    const { fingerprint, origin } = await this.#tables.reload(topic);
+    return fingerprint !== known.fingerprint || origin !== known.origin;
+  }
+
+  /**
+   * Commits a batch together with its end offset. Returns undefined on success, or the offset to resume at if
+   * another process has changed the partition's stored offset.
+   */
+  async #commit(
+    partition: SinkPartition,
+    table: Table,
+    batch: Batch,
+    to: number,
+  ): Promise<Written | undefined> {
+    const key = keyOf(partition);
+    // If the table did not exist when the batch was built, the batch holds only tombstones, which were
+    // skipped. Another process may since have created the table and inserted rows that these tombstones must
+    // delete, so check before committing the offset.
+    if (table.origin === 'planned' && (await this.#hasChanged(partition.topic, table))) return undefined;
+    const move = {
+      table: this.#positionsTable,
+      sink: this.#settings.group,
+      topicId: partition.topicId,
+      partition: partition.partition,
+      from: this.#positions.get(key),
+      to,
+    };
+    try {
+      await this.#database.runBlock(blockFor(move, table, batch.shapes), ROWS_SETTING, batch.json);
+    } catch (error) {
+      if (stateOf(error) !== OVERTAKEN) throw error;
+      const position = (await this.position(partition)) ?? 0;
+      // If the stored offset already equals this batch's end offset, treat the batch as written: an earlier
+      // attempt may have committed and lost its response.
+      if (position !== to) return { stored: position, isOvertaken: true };
+    }
+    this.#positions.set(key, to);
+    return undefined;
+  }
+
+  /**
+   * Finds the column that caused an error by casting each literal separately. PostgreSQL does not name the
+   * column, and some types report an invalid literal as a syntax error.
+   * @throws the original error if the row did not cause it
+   */
+  async #reasonFor(error: unknown, table: Table, row: Row | undefined): Promise<string> {
+    for (const column of namesItsCause(error) ? [] : table.columns) {
+      const literal = row?.literals[column.index];
+      if (typeof literal !== 'string') continue;
+      try {
+        await this.#database.query(`SELECT $1::text${castTo(column)}::${column.declared} IS NULL`, [literal]);
+      } catch (ofColumn) {
+        if (!mayBeCausedByRecord(ofColumn)) throw ofColumn;
+        if (stateOf(ofColumn) === stateOf(error)) return `${column.name}: ${reasonOf(ofColumn)}`;
+      }
+    }
+    if (faultOf(error) !== 'record') throw error;
+    return reasonOf(error);
+  }
+
+  #warnOfTombstones(records: readonly SinkRecord[]): void {
+    if (this.#settings.mode !== 'insert' || this.#hasSkippedTombstone) return;
+    const tombstone = records.find(isTombstone);
+    if (!tombstone) return;
+    this.#hasSkippedTombstone = true;
+    const { topic, partition, offset } = tombstone;
+    this.#logger.warn(
+      { topic, partition, offset },
+      'mode: insert skips tombstones; mode: upsert deletes their rows',
+    );
+  }
+}
+
+const rejection = (rejected: RejectedRecord): Written => ({
+  stored: rejected.source.offset + 1,
+  rejected: [rejected],
+});
+
+const keyOf = ({ topicId, partition }: SinkPartition): string => `${topicId}/${partition}`;

@@ -1,0 +1,65 @@
+/** The key templates of `odradek source postgres`, and the headers with which it explains the key of a delete. */
+
+import { text } from '../../client/node.ts';
+import { ValueError } from '../../values/errors.ts';
+import { excerpt } from '../../values/json.ts';
+import { ANY } from '../../values/type.ts';
+import type { SinkRecord, SinkValue } from './store.ts';
+
+/** Holds the template of the key. */
+export const KEY_TEMPLATE_HEADER = 'odradek.key.template';
+/** Marks the tombstone of a key that may have an earlier form. Its row may still exist under a new key. */
+export const OUTDATED_KEY_HEADER = 'odradek.key.outdated';
+
+/** Splits a template into its columns, and the literal texts around them. */
+export function parseTemplate(template: string): { columns: string[]; literals: string[] } {
+  const parts = template.split(/[{}]/);
+  return { columns: parts.filter((_, at) => at % 2 === 1), literals: parts.filter((_, at) => at % 2 === 0) };
+}
+
+/** Percent-encodes the separator, so that keys stay unique, and the rows of `a/b` are not under the prefix `a/`. */
+export const escapedKeyPart = (part: string, separator: string): string =>
+  part.replaceAll('%', '%25').replaceAll(separator, `%${separator.charCodeAt(0).toString(16).toUpperCase()}`);
+
+/**
+ * Returns the columns in the key of a delete, or undefined if the key is to be read as the `keys` setting says.
+ * @throws ValueError if the delete could remove the wrong row, or miss its row
+ */
+export function templateKeyOf({ source }: SinkRecord, primaryKey: readonly string[]): SinkValue | undefined {
+  const headerOf = (name: string) => source.headers.find(({ key }) => key === name)?.value;
+  if (headerOf(OUTDATED_KEY_HEADER))
+    throw new ValueError(
+      '',
+      'the source has changed the form of its keys, so this tombstone may match a row that still exists; give the source a new topic and copy that to an empty table, or set deadLetterTopic to skip these tombstones',
+    );
+  const header = headerOf(KEY_TEMPLATE_HEADER);
+  if (!header || !source.key) return undefined;
+  const template = text(header);
+  const { columns, literals } = parseTemplate(template);
+  // The table may store the whole key in a column of its own.
+  if (!columns.some((name) => primaryKey.includes(name))) return undefined;
+  // A row whose other key column changes moves to another partition, so its delete could overtake its insert.
+  if (!columns.every((name) => primaryKey.includes(name)))
+    throw new ValueError(
+      '',
+      `the key has the template ${template}, so deletes require the primary key (${columns.map((name) => JSON.stringify(name)).join(', ')}) in the table and in primaryKey`,
+    );
+  const key = text(source.key);
+  const values = valuesOf(key, literals);
+  if (!values) throw new ValueError('', `the key ${excerpt(key)} does not match its template ${template}`);
+  return { value: new Map(columns.map((name, at) => [name, values[at] ?? null])), type: ANY };
+}
+
+function valuesOf(key: string, [prefix = '', ...separators]: readonly string[]): string[] | undefined {
+  const suffix = separators.pop() ?? '';
+  if (!key.startsWith(prefix)) return undefined;
+  let rest = key.slice(prefix.length);
+  const values: string[] = [];
+  for (const separator of separators) {
+    const end = rest.indexOf(separator);
+    if (end < 0) return undefined;
+    values.push(rest.slice(0, end).replace(/%[2-7][0-9A-F]/g, decodeURIComponent));
+    rest = rest.slice(end + separator.length);
+  }
+  return rest.endsWith(suffix) ? [...values, rest.slice(0, rest.length - suffix.length)] : undefined;
+}

@@ -1,0 +1,94 @@
+/**
+ * Copies the changes of PostgreSQL tables and the messages of an outbox to topics and queues, exactly once.
+ * @packageDocumentation
+ */
+
+import { silentLogger } from '../../client/cluster/rpc.ts';
+import type { Odradek } from '../../client/node.ts';
+import { asError } from '../../platform/as-error.ts';
+import type { Logger, Meter } from '../../platform/ports.ts';
+import { ownMeter, serveMetrics } from '../sinks/metrics-server.ts';
+import { SourceError } from './errors.ts';
+import { fatalOf } from './failures.ts';
+import { check, remove, resync } from './postgres/maintenance.ts';
+import { PostgresSource } from './postgres/source.ts';
+import { type SourceConfig, settingsOf } from './settings.ts';
+import type { SourceContext } from './writer.ts';
+
+export { SOURCE_ADVICE, SourceError, type SourceErrorCode } from './errors.ts';
+export type { SourceConfig } from './settings.ts';
+
+/** A handle to a source that `source` has started. */
+export interface RunningSource {
+  /** Resolves after `stop` or `client.close`. Rejects with a `SourceError` if the source needs an operator. */
+  readonly done: Promise<void>;
+  /** Disconnects, so that a standby takes over. The slot remains and retains WAL. Returns `done`. */
+  stop(): Promise<void>;
+}
+
+/** Logging and metrics options for `source`. */
+export interface SourceOptions {
+  /** Receives the source's log messages. By default nothing is logged. */
+  readonly logger?: Logger;
+  /** Receives the source's metrics, which `metricsPort` serves. Defaults to a new Prometheus meter. */
+  readonly meter?: Meter;
+}
+
+/**
+ * Starts a source. Resolves once its replication slot exists, so that every later commit is captured. The source
+ * then runs in the background, or waits as a standby, until it is stopped or fails.
+ * @throws SourceError if the configuration is invalid or the database is not ready
+ */
+export async function source(
+  client: Odradek,
+  config: SourceConfig,
+  options: SourceOptions = {},
+): Promise<RunningSource> {
+  const context = contextOf(client, config, options);
+  const closeMetrics = await serveMetrics(context.meter, context.settings).catch(rethrow);
+  const running = new PostgresSource(context);
+  return new Promise((resolve, reject) => {
+    const stop = (): Promise<void> => running.close().then(() => done);
+    const onStarted = (): void => resolve({ done, stop });
+    const done: Promise<void> = running.run(onStarted).finally(closeMetrics);
+    done.then(onStarted, reject);
+  });
+}
+
+/**
+ * Checks the settings, privileges and tables of the database without changing anything. Returns warnings.
+ * @throws SourceError `DATABASE_NOT_READY`, whose message lists each problem with the SQL that fixes it
+ */
+export async function checkSource(config: SourceConfig): Promise<string[]> {
+  return check(settingsOf(config)).catch(rethrow);
+}
+
+/**
+ * Discards the stored position of a stopped source, for example after `POSITION_LOST`. Its next start takes new
+ * snapshots, and deletes the keys whose rows no longer exist.
+ * @throws SourceError `SOURCE_RUNNING`
+ */
+export async function resyncSource(client: Odradek, config: SourceConfig): Promise<void> {
+  await resync(contextOf(client, config, {})).catch(rethrow);
+}
+
+/**
+ * Drops the replication slot and the publication of a stopped source, which releases its WAL and discards
+ * undelivered outbox messages. It does not need the cluster. To use the source again, call `resyncSource`.
+ * @throws SourceError `SOURCE_RUNNING`
+ */
+export async function removeSource(config: SourceConfig): Promise<void> {
+  await remove(settingsOf(config)).catch(rethrow);
+}
+
+function contextOf(
+  client: Odradek,
+  config: SourceConfig,
+  { logger = silentLogger, meter = ownMeter() }: SourceOptions,
+): SourceContext {
+  return { client, settings: settingsOf(config), logger, meter };
+}
+
+function rethrow(cause: unknown): never {
+  throw fatalOf(cause) ?? new SourceError('UNAVAILABLE', asError(cause).message, { cause });
+}

@@ -1,0 +1,232 @@
+/** Converts the rows and changes of one table to records, for one layout of its columns. It performs no I/O. */
+
+import { ValueError } from '../../../values/errors.ts';
+import { printJson } from '../../../values/json.ts';
+import type { Value } from '../../../values/value.ts';
+import { PLACEHOLDER } from '../../sinks/debezium.ts';
+import { escapedKeyPart, KEY_TEMPLATE_HEADER, parseTemplate } from '../../sinks/source-keys.ts';
+import type { Settings } from '../settings.ts';
+import type { SourceRecord } from '../writer.ts';
+import type { Table } from './catalog.ts';
+import type { Begin, Column, RowChange, Tuple } from './pgoutput.ts';
+import { type DataType, type Decoder, decoderOf } from './values.ts';
+
+/** A change, or with `r` a row of a snapshot. */
+export interface RowEvent extends Pick<RowChange, 'lsn' | 'before' | 'after'> {
+  readonly op: RowChange['op'] | 'r';
+}
+
+interface Layout {
+  readonly columns: readonly Column[];
+  readonly types: ReadonlyMap<number, DataType>;
+  readonly excluded: readonly string[];
+}
+
+interface Field {
+  readonly name: string;
+  /** The position in a tuple, or -1 for a key column that this layout lacks. */
+  readonly at: number;
+  /** The name as JSON, with its colon. */
+  readonly label: string;
+  readonly decode: Decoder;
+  readonly placeholder: Value;
+}
+
+export const keyColumnsOf = ({ settings: { key }, primaryKey }: Table): readonly string[] =>
+  key === undefined ? primaryKey : parseTemplate(key).columns;
+
+/** A tombstone has no row, so a sink must read the columns from its key. */
+export const deleteHeadersOf = ({ settings: { key } }: Table): Record<string, string> =>
+  key === undefined ? {} : { [KEY_TEMPLATE_HEADER]: key };
+
+/** Omits the excluded columns. If one of those is missing, any unknown column may be its other name. */
+function includedColumns({ columns: known }: Table, { columns, excluded }: Layout): Column[] {
+  const isIn = (list: readonly Column[], name: string): boolean => list.some((each) => each.name === name);
+  const mayBeRenamed = known.some(
+    ({ name, isGenerated }) => !isGenerated && excluded.includes(name) && !isIn(columns, name),
+  );
+  return columns.filter(({ name }) => !excluded.includes(name) && (!mayBeRenamed || isIn(known, name)));
+}
+
+export const layoutOf = (columns: readonly Column[]): string =>
+  JSON.stringify(columns.map(({ name, type, modifier }) => [name, type, modifier]));
+
+export class TableEncoder {
+  readonly table: Table;
+  readonly columns: readonly Column[];
+  readonly layout: string;
+  /** The composite types by oid. They can change without a Relation message. */
+  readonly composites: ReadonlyMap<number, DataType>;
+  readonly #fields: readonly Field[];
+  readonly #primaryKey: readonly number[];
+  readonly #keyFields: readonly Field[];
+  /** The text around the columns of the key. Undefined if the key is a JSON object. */
+  readonly #keyLiterals: readonly string[] | undefined;
+  readonly #deleteHeaders: Record<string, string>;
+  /** The constant fields of the envelope's `source`. */
+  readonly #origin: string;
+  #lastEnd: { op: RowEvent['op']; transaction: Begin; nowMs: number; text: string } | undefined;
+
+  constructor(table: Table, layout: Layout, { name, times, jsonNull }: Settings, database: string) {
+    const { columns, types } = layout;
+    const { format, key, schema } = table.settings;
+    const indexOf = (name: string): number => columns.findIndex((column) => column.name === name);
+    const fieldOf = (name: string, format: Settings['format']): Field => {
+      const at = indexOf(name);
+      const { type = 0, modifier = -1 } = columns[at] ?? {};
+      const decode = decoderOf(types, type, modifier, { format, times, jsonNull });
+      return {
+        name,
+        at,
+        label: `${JSON.stringify(name)}:`,
+        decode,
+        placeholder: placeholderOf(types.get(type)),
+      };
+    };
+    this.table = table;
+    this.columns = columns;
+    this.layout = layoutOf(columns);
+    this.composites = new Map([...types].filter(([, { attributes }]) => attributes.length > 0));
+    this.#fields = includedColumns(table, layout).map((column) => fieldOf(column.name, format));
+    this.#primaryKey = table.primaryKey.map(indexOf);
+    this.#keyFields = keyColumnsOf(table).map((column) =>
+      fieldOf(column, key === undefined ? format : 'rows'),
+    );
+    if (key !== undefined) this.#keyLiterals = parseTemplate(key).literals;
+    else if (format === 'rows' && table.primaryKey.length === 1) this.#keyLiterals = ['', ''];
+    this.#deleteHeaders = deleteHeadersOf(table);
+    const origin = {
+      version: 'odradek',
+      connector: 'postgresql',
+      name,
+      db: database,
+      schema,
+      table: table.settings.table,
+    };
+    this.#origin = JSON.stringify(origin).slice(1, -1);
+  }
+
+  get included(): string[] {
+    return this.#fields.map(({ name }) => name);
+  }
+
+  lacksValues(row: Tuple): boolean {
+    return this.#fields.some(({ at }) => row[at] === undefined);
+  }
+
+  primaryKeyOf(row: Tuple): string[] {
+    return this.#primaryKey.map((at) => row[at] ?? '');
+  }
+
+  /** Fills unchanged TOAST values from the old row, and removes nulls that may be false from the old row. */
+  complete({ before, after }: RowEvent): void {
+    if (!before) return;
+    // A partition without REPLICA IDENTITY FULL logs only its key, even if its parent claims a full row.
+    if (
+      this.table.isPartitioned &&
+      before.every((text, at) => text === null || this.#primaryKey.includes(at))
+    )
+      for (const at of before.keys()) before[at] ??= undefined;
+    for (let at = 0; after && at < after.length; at++)
+      if (after[at] === undefined) after[at] = before[at] ?? undefined;
+  }
+
+  /** @throws ValueError if the event cannot be written exactly */
+  records(event: RowEvent, transaction: Begin, nowMs: number): SourceRecord[] {
+    const { op, before, after } = event;
+    const { topic, format } = this.table.settings;
+    const key = this.#key(after ?? before ?? []);
+    if (op === 'u' && !before && this.#keyFields.some(({ at }) => !this.#primaryKey.includes(at)))
+      throw this.#missing('', 'the previous key of an update');
+    const oldKey = before && after ? this.#key(before) : key;
+    if (oldKey !== key) {
+      const deleted = this.records({ ...event, op: 'd', after: undefined }, transaction, nowMs);
+      const created = this.records({ ...event, op: 'c', before: undefined }, transaction, nowMs);
+      if (format === 'rows') return [...deleted, ...created];
+      // With a template, the two keys may belong to different users.
+      const linked = (records: SourceRecord[], name: string, other: string): SourceRecord[] =>
+        this.#keyLiterals ? records : records.map((record) => ({ ...record, headers: { [name]: other } }));
+      return [...linked(deleted, '__debezium.newkey', key), ...linked(created, '__debezium.oldkey', oldKey)];
+    }
+    const row = after ? this.#object(this.#fields, after, true) : null;
+    if (format === 'rows')
+      return [after ? { topic, key, value: row } : { topic, key, value: null, headers: this.#deleteHeaders }];
+    const old = before ? this.#object(this.#fields, before, false) : null;
+    const value = `{"before":${old},"after":${row},"source":{"lsn":${event.lsn}${this.#envelopeEnd(op, transaction, nowMs)}`;
+    return after
+      ? [{ topic, key, value }]
+      : [
+          { topic, key, value, headers: this.#deleteHeaders },
+          { topic, key, value: null, headers: this.#deleteHeaders },
+        ];
+  }
+
+  /** Consecutive events share this text, and printing its large numbers costs as much as a row. */
+  #envelopeEnd(op: RowEvent['op'], transaction: Begin, nowMs: number): string {
+    const last = this.#lastEnd;
+    if (last?.op === op && last.transaction === transaction && last.nowMs === nowMs) return last.text;
+    const { micros, xid } = transaction;
+    const text = [
+      `,${this.#origin},"snapshot":"${op === 'r' ? 'incremental' : 'false'}"`,
+      `"ts_ms":${Math.floor(micros / 1000)},"ts_us":${micros},"ts_ns":${micros}000,"txId":${op === 'r' ? null : xid}}`,
+      `"transaction":null,"op":"${op}","ts_ms":${nowMs},"ts_us":${nowMs}000,"ts_ns":${nowMs}000000}`,
+    ].join();
+    this.#lastEnd = { op, transaction, nowMs, text };
+    return text;
+  }
+
+  /** Describes a rejected event with PostgreSQL's text of the included columns. */
+  deadLetter({ op, before, after }: RowEvent): string {
+    const texts = (row: Tuple | undefined): object | null =>
+      row ? Object.fromEntries(this.#fields.map(({ name, at }) => [name, row[at]])) : null;
+    return JSON.stringify({ table: this.table.name, op, before: texts(before), after: texts(after) });
+  }
+
+  #key(row: Tuple): string {
+    for (const { name, at } of this.#keyFields) {
+      if (at < 0 || row[at] === null)
+        throw new ValueError(name, 'this key column was null or did not exist at the time of the change');
+      if (row[at] === undefined) throw this.#missing(name, 'this key column');
+    }
+    const literals = this.#keyLiterals;
+    if (!literals) return this.#object(this.#keyFields, row, true);
+    return this.#keyFields.reduce((key, field, index, { length }) => {
+      const json = jsonOf(field, row[field.at] ?? null);
+      const text: string = json.startsWith('"') ? JSON.parse(json) : json;
+      const literal = literals[index + 1] ?? '';
+      return key + (index < length - 1 ? escapedKeyPart(text, literal.charAt(0)) : text) + literal;
+    }, literals[0] ?? '');
+  }
+
+  #object(fields: readonly Field[], row: Tuple, requiresAll: boolean): string {
+    let json = '';
+    for (const field of fields) {
+      const text = row[field.at];
+      if (text === undefined && !requiresAll) continue;
+      if (text === undefined && this.table.settings.unchangedToast === 'require')
+        throw this.#missing(field.name, 'this unchanged TOAST value');
+      json += `${json && ','}${field.label}${text === undefined ? printJson(field.placeholder) : jsonOf(field, text)}`;
+    }
+    return `{${json}}`;
+  }
+
+  #missing(column: string, what: string): ValueError {
+    return new ValueError(
+      column,
+      `PostgreSQL did not log ${what}, because the table or its partition lacked REPLICA IDENTITY FULL at the time`,
+    );
+  }
+}
+
+function jsonOf({ name, decode }: Field, text: string | null): string {
+  try {
+    return text === null ? 'null' : printJson(decode(text));
+  } catch (cause) {
+    throw cause instanceof ValueError ? new ValueError(name, cause.message, { cause }) : cause;
+  }
+}
+
+function placeholderOf(type: DataType | undefined): Value {
+  if (type?.element) return [PLACEHOLDER];
+  return type?.name === 'bytea' ? Buffer.from(PLACEHOLDER) : PLACEHOLDER;
+}

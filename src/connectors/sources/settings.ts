@@ -1,0 +1,211 @@
+/** Defines and validates the configuration of a source. docs/reference/sources.md is generated from it. */
+
+import * as z from 'zod';
+import { checkQueueName } from '../../client/queue/names.ts';
+import { asError } from '../../platform/as-error.ts';
+import { DEFAULT_PREFIX, PREFIX_PATTERN } from '../outbox/message.ts';
+import { commonKeys, prepared, problemsOf } from '../sinks/settings.ts';
+import { SourceError } from './errors.ts';
+
+const text = z.string().min(1);
+const topic = z
+  .string()
+  .regex(/^[\w.-]{1,249}$/, 'use 1 to 249 letters, digits, dots, underscores and hyphens');
+const format = z.enum(['debezium', 'rows']);
+
+export const tableKeys = {
+  table: text.describe(
+    '`TABLE` or `SCHEMA.TABLE`, case-sensitive and without quotes; the default schema is `public`',
+  ),
+  topic: topic.optional().describe('The topic; defaults to `NAME.SCHEMA.TABLE`'),
+  format: format.optional().describe('Overrides the `format` of the source'),
+  key: z
+    .string("expected a template in quotes, such as '{customer}/{id}'")
+    .regex(
+      /^[^{}]*\{[^{}]+\}((?![%\w])[ -z|~][^{}]*\{[^{}]+\})*[^{}]*$/,
+      'write columns in braces, with a separator such as / or : between them',
+    )
+    .optional()
+    .describe("A template for the record key that includes the primary key, such as `'{customer}/{id}'`"),
+  exclude: z.array(text).optional().describe('Columns to omit'),
+  unchangedToast: z
+    .enum(['require', 'placeholder'])
+    .default('require')
+    .describe("`placeholder` writes Debezium's placeholder instead of requiring `REPLICA IDENTITY FULL`"),
+  onTruncate: z
+    .enum(['delete', 'skip'])
+    .default('delete')
+    .describe('`delete` writes a tombstone for every key of the topic; `skip` only logs a warning'),
+  snapshotVersion: z
+    .int()
+    .min(0)
+    .default(1)
+    .describe('Change this number to take a new snapshot; 0 takes none'),
+};
+
+export const outboxKeys = {
+  topics: z.array(topic).optional().describe('The topics that messages may be sent to'),
+  queues: z.array(text).optional().describe('The queues that jobs may be added to'),
+  prefix: z
+    .string()
+    .regex(PREFIX_PATTERN)
+    .default(DEFAULT_PREFIX)
+    .describe('The prefix of the messages; give each outbox of a database its own'),
+};
+
+const tableSchema = z.strictObject(tableKeys);
+
+export const sourceKeys = {
+  name: z
+    .string()
+    .regex(/^[a-z0-9_]{1,55}$/, 'use 1 to 55 lowercase letters, digits and underscores')
+    .describe(
+      'Identifies the source in the cluster and in PostgreSQL, where its slot and publication are `odradek_NAME`',
+    ),
+  url: text.describe('The database: `postgres://user:password@host:5432/name?sslmode=require`'),
+  tables: z
+    .array(
+      z.preprocess(
+        (given: string | z.input<typeof tableSchema>) =>
+          typeof given === 'string' ? { table: given } : prepared(given, tableKeys),
+        tableSchema,
+      ),
+    )
+    .optional()
+    .describe('The tables to capture, each as a name or with [table keys](#table-keys)'),
+  outbox: z
+    .strictObject(outboxKeys)
+    .optional()
+    .describe('Enables the outbox, with [outbox keys](#outbox-keys)'),
+  format: format
+    .default('debezium')
+    .describe("`debezium`: Debezium's change events; `rows`: plain rows and tombstones"),
+  times: z
+    .enum(['epoch', 'iso'])
+    .default('epoch')
+    .describe("`date`, `time` and `timestamp` in the `debezium` format: Debezium's numbers, or ISO 8601"),
+  jsonNull: z
+    .enum(['reject', 'allow'])
+    .default('reject')
+    .describe('`allow` lets the `rows` format write a `json` or `jsonb` value of `null` like SQL NULL'),
+  partitions: z
+    .int()
+    .min(1)
+    .optional()
+    .describe("The partition count of new table and outbox topics; defaults to the cluster's"),
+  deadLetterTopic: topic
+    .optional()
+    .describe('The topic for rejected outbox messages and rows; defaults to `NAME.dead-letters`'),
+  onRejectedRow: z
+    .enum(['stop', 'dead-letter'])
+    .default('stop')
+    .describe('What to do with a row that cannot be written exactly'),
+  snapshotRowsMax: z
+    .int()
+    .min(1)
+    .max(100_000)
+    .default(8_000)
+    .describe('The maximum number of rows per snapshot query'),
+  transactionChangesMax: z
+    .int()
+    .min(1)
+    .default(1_000_000)
+    .describe('A database transaction with more changes is committed in parts'),
+  transactionTimeoutMs: z
+    .int()
+    .min(1_000)
+    .max(86_400_000)
+    .default(60_000)
+    .describe(
+      'The timeout of transactions in the cluster; a database transaction that takes over half of it to copy is committed in parts',
+    ),
+  sessionTimeoutMs: z
+    .int()
+    .min(1_000)
+    .max(3_600_000)
+    .default(30_000)
+    .describe('The time after which PostgreSQL disconnects a silent instance, so that a standby takes over'),
+  startTimeoutMs: z
+    .int()
+    .min(0)
+    .default(30_000)
+    .describe(
+      'The time for which a starting source retries; once it has started, it retries without a limit',
+    ),
+  metricsPort: commonKeys.metricsPort,
+  metricsHost: commonKeys.metricsHost,
+};
+
+const schema = z.strictObject({ kind: z.literal('postgres'), ...sourceKeys });
+
+/** The configuration of a source: `kind: 'postgres'`, and the keys of its config file. */
+export type SourceConfig = z.input<typeof schema>;
+
+export interface TableSettings extends z.output<typeof tableSchema> {
+  readonly schema: string;
+  readonly topic: string;
+  readonly format: z.output<typeof format>;
+  readonly exclude: string[];
+}
+
+export interface Settings extends z.output<typeof schema> {
+  readonly tables: TableSettings[];
+  /** The name of both the replication slot and the publication. */
+  readonly slot: string;
+  readonly deadLetterTopic: string;
+  readonly stateTopic: string;
+}
+
+/** @throws SourceError `INVALID_CONFIG`, with a message that names every invalid key */
+export function settingsOf(config: unknown): Settings {
+  const { data, error } = schema.safeParse(prepared(config, sourceKeys));
+  if (error) {
+    const keysAt = ([key]: readonly PropertyKey[]): string[] =>
+      Object.keys(key === 'tables' ? tableKeys : key === 'outbox' ? outboxKeys : sourceKeys);
+    throw invalid(error.issues.flatMap((issue) => problemsOf(issue, keysAt(issue.path), config)));
+  }
+  const { name, tables = [], deadLetterTopic = `${name}.dead-letters` } = data;
+  const settings: Settings = {
+    ...data,
+    slot: `odradek_${name}`,
+    deadLetterTopic,
+    stateTopic: `${name}.source-state`,
+    tables: tables.map((given) => {
+      const [, schema = 'public', table = ''] = /^(?:([^.]+)\.)?(.*)$/s.exec(given.table) ?? [];
+      const topic = given.topic ?? `${name}.${schema}.${table}`.replace(/[^\w.-]/g, '_');
+      return {
+        ...given,
+        schema,
+        table,
+        topic,
+        format: given.format ?? data.format,
+        exclude: given.exclude ?? [],
+      };
+    }),
+  };
+  const problems = [...conflictsOf(settings)];
+  if (problems.length > 0) throw invalid(problems);
+  return settings;
+}
+
+function* conflictsOf({ tables, outbox, deadLetterTopic, stateTopic }: Settings): Generator<string> {
+  const targets = [...tables.map(({ topic }) => topic), ...(outbox?.topics ?? []), ...(outbox?.queues ?? [])];
+  if (targets.length === 0) yield 'set tables, outbox.topics or outbox.queues';
+  for (const name of repeated(tables.map(({ schema, table }) => `${schema}.${table}`)))
+    yield `tables: ${name} is listed twice`;
+  for (const name of repeated([...targets, deadLetterTopic, stateTopic]))
+    yield `the topic ${name} is used twice, but each table and outbox target requires its own`;
+  for (const { table, format, unchangedToast } of tables)
+    if (format === 'rows' && unchangedToast === 'placeholder')
+      yield `tables: unchangedToast: placeholder of ${table} requires format: debezium`;
+  try {
+    outbox?.queues?.forEach(checkQueueName);
+  } catch (error) {
+    yield `outbox: ${asError(error).message}`;
+  }
+}
+
+const repeated = (names: readonly string[]): string[] => names.filter((name, at) => names.indexOf(name) < at);
+
+const invalid = (problems: readonly string[]): SourceError =>
+  new SourceError('INVALID_CONFIG', problems.join('; '));

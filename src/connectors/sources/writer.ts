@@ -1,0 +1,262 @@
+/** The cluster's side of a source: its topics, and the transactions that hold its records and its state. */
+
+import type { Odradek, Queue, TransactionalProducer } from '../../client/node.ts';
+import type { Delivery } from '../../client/producer/accumulator.ts';
+import type { ProducerRecord } from '../../client/producer/record.ts';
+import type { JobOptions } from '../../client/queue/add-types.ts';
+import { bytes, type Serializer, type TextOrBytes } from '../../client/serde.ts';
+import type { Logger, Meter } from '../../platform/ports.ts';
+import { nodeClock } from '../../platform/time/clock.ts';
+import { atMost } from '../../platform/time/retry.ts';
+import { nodeTimers } from '../../platform/time/timers.ts';
+import { ValueError } from '../../values/errors.ts';
+import { shortened } from '../sinks/dead-letters.ts';
+import { SourceError } from './errors.ts';
+import { fatalOf } from './failures.ts';
+import { SOURCE_METRICS } from './metrics.ts';
+import type { Settings } from './settings.ts';
+import { parseState, type State } from './state.ts';
+
+export interface SourceContext {
+  readonly client: Odradek;
+  readonly settings: Settings;
+  readonly logger: Logger;
+  readonly meter: Meter;
+}
+
+export type SourceRecord = ProducerRecord<TextOrBytes, TextOrBytes>;
+
+const STATE_KEY = 'state';
+/** `max.message.bytes` of new table and dead-letter topics. An update holds its row twice. */
+const MESSAGE_BYTES_MAX = 32 * 2 ** 20;
+/** The time for which a new topic in the `debezium` format keeps every event. */
+const HISTORY_MS = 7 * 86_400_000;
+/** An upper bound for the framing of a batch with one record. */
+const FRAMING_BYTES = 100;
+const DEAD_LETTER_HEADER_BYTES = 4_096;
+const UNACKNOWLEDGED_BYTES_MAX = 2 * 2 ** 20;
+const UNACKNOWLEDGED_JOBS_MAX = 1_000;
+const SLOW_FLUSH_MS = 3_000;
+/** A timeout loses nothing, because the next instance completes or aborts the transaction. */
+const CLOSE = { timeoutMs: 3_000 };
+
+/** `TextEncoder` would allocate an ArrayBuffer for each event, whereas small buffers come from a pool. */
+const pooledText: Serializer<TextOrBytes> = {
+  serialize: (value) => (typeof value === 'string' ? Buffer.from(value) : value),
+};
+
+export class Writer {
+  readonly #context: SourceContext;
+  readonly #producer: TransactionalProducer;
+  readonly #queues: ReadonlyMap<string, Queue<Uint8Array | null>>;
+  readonly #limits = new Map<string, { readonly bytesMax: number; readonly isCompacted: boolean }>();
+  /** The number of records in the open transaction, by topic. */
+  readonly #counts = new Map<string, number>();
+  #topicIds: ReadonlyMap<string, string> = new Map();
+  #jobs: Promise<unknown>[] = [];
+  #jobBytes = 0;
+  #firstWriteMs = 0;
+  #failure: Error | undefined;
+  readonly #delivery: Delivery = {
+    delivered() {},
+    failed: (_, error) => {
+      this.#failure ??= error;
+    },
+  };
+
+  constructor(context: SourceContext) {
+    const { client, settings } = context;
+    const { name, transactionTimeoutMs, outbox } = settings;
+    this.#context = context;
+    this.#producer = client.producer({
+      transactionalId: `${name}.source`,
+      transactionTimeoutMs,
+      value: pooledText,
+    });
+    this.#queues = new Map(
+      outbox?.queues?.map((queue) => [queue, client.queue<Uint8Array | null>(queue, { value: bytes })]),
+    );
+  }
+
+  get isEmpty(): boolean {
+    return this.#counts.size === 0;
+  }
+
+  /** The time since the first record of the open transaction. */
+  get ageMs(): number {
+    return this.isEmpty ? 0 : nodeClock.monotonicMs() - this.#firstWriteMs;
+  }
+
+  /** True if the caller must `flush` before it writes more. */
+  get isFull(): boolean {
+    return (
+      this.#producer.bufferedBytes + this.#jobBytes > UNACKNOWLEDGED_BYTES_MAX ||
+      this.#jobs.length > UNACKNOWLEDGED_JOBS_MAX
+    );
+  }
+
+  hasWritten(topic: string): boolean {
+    return this.#counts.has(topic);
+  }
+
+  /** Fences earlier instances. After that, `readState` returns the last state that any of them committed. */
+  async fence(): Promise<void> {
+    const { stateTopic: topic } = this.#context.settings;
+    await this.#create(topic, 1, { 'cleanup.policy': 'compact', 'segment.bytes': 16 * 2 ** 20 });
+    // This record follows the marker of the predecessor's last transaction, so a lookup sees its outcome.
+    const value = JSON.stringify(new Date(nodeClock.wallMs()));
+    await this.#producer.transaction((tx) => tx.send({ topic, partition: 0, key: 'started', value }));
+    await this.#producer.begin();
+  }
+
+  async readState(): Promise<State | undefined> {
+    const { client, settings } = this.#context;
+    const record = await client.get(settings.stateTopic, STATE_KEY);
+    return record && parseState(record.value, settings.stateTopic);
+  }
+
+  async createTopics(): Promise<void> {
+    const { tables, outbox, partitions, deadLetterTopic } = this.#context.settings;
+    const roomy = { 'max.message.bytes': MESSAGE_BYTES_MAX };
+    // Retention would remove the keys of unchanged rows, for which a TRUNCATE must write tombstones.
+    const compacted = { ...roomy, 'cleanup.policy': 'compact' };
+    const configs = {
+      rows: { ...compacted, 'key.index.enable': true },
+      debezium: { ...compacted, 'min.compaction.lag.ms': HISTORY_MS, 'delete.retention.ms': HISTORY_MS },
+    };
+    for (const { topic, format } of tables) {
+      const policy = await this.#create(topic, partitions, configs[format]);
+      if (format === 'rows' && policy.includes('delete'))
+        this.#context.logger.warn(
+          { topic },
+          'Rows that do not change will expire from this topic. Set cleanup.policy=compact on it',
+        );
+    }
+    for (const topic of outbox?.topics ?? []) await this.#create(topic, partitions, {});
+    await this.#create(deadLetterTopic, 1, { ...roomy, 'retention.ms': -1 });
+    const described = await this.#context.client.admin().describeTopics([...this.#limits.keys()]);
+    this.#topicIds = new Map(described.map(({ name, topicId }) => [name, topicId]));
+  }
+
+  /** @throws Error if a topic was deleted. The next session creates it, and takes a snapshot. */
+  async verifyTopics(): Promise<void> {
+    const described = await this.#context.client.admin().describeTopics([...this.#topicIds.keys()]);
+    for (const { name, topicId } of described)
+      if (topicId !== this.#topicIds.get(name)) throw new Error(`the topic ${name} was recreated`);
+  }
+
+  /** Returns the topic's `cleanup.policy`. */
+  async #create(
+    name: string,
+    partitions: number | undefined,
+    configs: Record<string, string | number | boolean>,
+  ): Promise<string> {
+    const admin = this.#context.client.admin();
+    const described = await admin
+      .createTopic({ name, configs, ifNotExists: true, ...(partitions && { partitions }) })
+      // A principal without the CREATE permission can still use a topic that exists.
+      .catch((error: unknown) => admin.describeTopics([name]).catch(() => Promise.reject(error)))
+      .then(() => admin.describeConfigs({ topic: name }))
+      .catch((cause: unknown) => {
+        const fatal = fatalOf(cause);
+        throw fatal
+          ? new SourceError(fatal.code, `cannot create ${name} or describe its configs: ${fatal.message}`, {
+              cause,
+            })
+          : cause;
+      });
+    const actual = new Map(described.map((each) => [each.name, each.value]));
+    const policy = actual.get('cleanup.policy') ?? '';
+    this.#limits.set(name, {
+      bytesMax: Number(actual.get('max.message.bytes')),
+      isCompacted: policy.includes('compact'),
+    });
+    return policy;
+  }
+
+  /** @throws ValueError if the topic would reject the record, which would abort the whole transaction */
+  check({ topic, key, value }: SourceRecord): void {
+    const { bytesMax = 0, isCompacted = false } = this.#limits.get(topic) ?? {};
+    if (isCompacted && (key ?? null) === null)
+      throw new ValueError('key', `the compacted topic ${topic} requires a key`);
+    // A UTF-16 unit takes at most three bytes in UTF-8.
+    if (3 * ((key?.length ?? 0) + (value?.length ?? 0)) + FRAMING_BYTES <= bytesMax) return;
+    const size = Buffer.byteLength(key ?? '') + Buffer.byteLength(value ?? '') + FRAMING_BYTES;
+    if (size > bytesMax)
+      throw new ValueError(
+        '',
+        `the record has ${size} bytes, but max.message.bytes of ${topic} is ${bytesMax}`,
+      );
+  }
+
+  write(record: SourceRecord): void {
+    if (this.#failure) throw this.#failure;
+    this.#count(record.topic);
+    this.#producer.write(record, nodeClock.wallMs(), this.#delivery);
+  }
+
+  addJob(name: string, value: Uint8Array | null, options: JobOptions): void {
+    const queue = this.#queues.get(name);
+    if (!queue) throw new Error(`the queue ${name} is not configured`);
+    this.#count(name);
+    this.#jobBytes += value?.length ?? 0;
+    const added = queue.add(value, { ...options, transaction: this.#producer });
+    this.#jobs.push(added.catch((error: Error) => this.#delivery.failed(0, error)));
+  }
+
+  /** Writes a dead letter with the same headers as those of a sink. */
+  deadLetter(key: string, content: TextOrBytes, cause: string): void {
+    const { settings, logger } = this.#context;
+    const topic = settings.deadLetterTopic;
+    const reason = shortened(cause);
+    const fits =
+      Buffer.byteLength(content) + DEAD_LETTER_HEADER_BYTES <= (this.#limits.get(topic)?.bytesMax ?? 0);
+    const headers = {
+      '__connect.errors.exception.message': reason,
+      ...(!fits && { '__connect.errors.omitted': 'true' }),
+    };
+    if (!this.hasWritten(topic)) logger.warn({ topic, key, reason }, 'Writing dead letters');
+    this.write({ topic, key, value: fits ? content : key, headers });
+  }
+
+  #count(topic: string): void {
+    if (this.isEmpty) this.#firstWriteMs = nodeClock.monotonicMs();
+    this.#counts.set(topic, (this.#counts.get(topic) ?? 0) + 1);
+  }
+
+  async flush(): Promise<void> {
+    let isFlushed = false;
+    const flushed = Promise.all([...this.#jobs.splice(0), this.#producer.flush()]).then(() => {
+      isFlushed = true;
+    });
+    // The producer would wait for a deleted topic until its delivery timeout, and hold up all other topics.
+    for (;;) {
+      await atMost(nodeTimers, SLOW_FLUSH_MS, flushed);
+      if (isFlushed) break;
+      if (this.#topicIds.size > 0) await Promise.race([flushed, this.verifyTopics()]);
+    }
+    this.#jobBytes = 0;
+    if (this.#failure) throw this.#failure;
+  }
+
+  /** Commits the records together with the state, and begins the next transaction. */
+  async commit(state: State): Promise<void> {
+    const { settings, meter } = this.#context;
+    this.write({ topic: settings.stateTopic, partition: 0, key: STATE_KEY, value: JSON.stringify(state) });
+    await this.flush();
+    await this.#producer.commit();
+    for (const [topic, count] of this.#counts) {
+      if (topic === settings.deadLetterTopic)
+        meter.counter(SOURCE_METRICS.deadLetters, settings.name).add(count);
+      else if (topic !== settings.stateTopic)
+        meter.counter(SOURCE_METRICS.records, settings.name, topic).add(count);
+    }
+    this.#counts.clear();
+    await this.#producer.begin();
+  }
+
+  /** Aborts the open transaction. */
+  async close(): Promise<void> {
+    await Promise.allSettled([this.#producer, ...this.#queues.values()].map((each) => each.close(CLOSE)));
+  }
+}

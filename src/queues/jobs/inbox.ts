@@ -1,0 +1,61 @@
+/**
+ * The commands that transactions have written to a status topic. Each waits under its own key until its transaction
+ * commits. The leader then runs it and deletes the key in one batch, so it runs exactly once.
+ */
+
+import { decodeCommand } from '../../protocol/job-tracking.ts';
+import { JOB_COMMAND, type JobCommand } from '../../protocol/messages/update-jobs.ts';
+
+/** The command is undefined if the record cannot be decoded. */
+type Entry = [key: string, command: JobCommand | undefined];
+
+const MOVES: readonly number[] = [JOB_COMMAND.fail, JOB_COMMAND.moved, JOB_COMMAND.redriven];
+
+export class Inbox {
+  /** The commands of open transactions, by producer id. */
+  readonly #open = new Map<number, Entry[]>();
+  readonly #committed = new Map<string, JobCommand | undefined>();
+
+  /** Applies a record. `transaction` is its producer id, or -1 outside a transaction. */
+  onRecord(key: string, value: Uint8Array | null, transaction: number): void {
+    if (value === null) this.#committed.delete(key);
+    else if (transaction < 0) this.#committed.set(key, commandOf(value));
+    else {
+      const entries = this.#open.get(transaction) ?? [];
+      entries.push([key, commandOf(value)]);
+      this.#open.set(transaction, entries);
+    }
+  }
+
+  onMarker(producerId: number, isCommit: boolean): void {
+    if (isCommit)
+      for (const [key, command] of this.#open.get(producerId) ?? []) this.#committed.set(key, command);
+    this.#open.delete(producerId);
+  }
+
+  /** Returns the tokens of the jobs whose record an open transaction moves to another topic. */
+  movingTokens(): ReadonlySet<string> | undefined {
+    if (this.#open.size === 0) return undefined;
+    const tokens = new Set<string>();
+    for (const entries of this.#open.values())
+      for (const [, command] of entries)
+        if (command && MOVES.includes(command.type)) tokens.add(command.token);
+    return tokens;
+  }
+
+  /** Removes and returns the committed commands, in the order of their commits. */
+  take(): Entry[] {
+    const entries = [...this.#committed];
+    this.#committed.clear();
+    return entries;
+  }
+}
+
+function commandOf(value: Uint8Array): JobCommand | undefined {
+  try {
+    // The command keeps views of these bytes, and the log reuses its buffers.
+    return decodeCommand(new Uint8Array(value));
+  } catch {
+    return undefined;
+  }
+}

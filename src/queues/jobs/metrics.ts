@@ -1,0 +1,24 @@
+import type { Metric } from '../../platform/ports.ts';
+
+export const JOB_METRICS = {
+  tracked: {
+    name: 'odradek_tracked_jobs',
+    type: 'gauge',
+    labels: ['topic', 'state'],
+    help: 'Jobs in the status topics that this node leads: unfinished, finished, or unsent (stored, but not yet in their queue)',
+    worry: 'unsent jobs remain for more than a few seconds',
+  },
+  memory: {
+    name: 'odradek_tracked_jobs_memory_bytes',
+    type: 'gauge',
+    help: 'The estimated memory of the tracked jobs on this node',
+    worry: 'it nears `limits.trackedJobsBytesMax`',
+  },
+  events: {
+    name: 'odradek_tracked_job_events_total',
+    type: 'counter',
+    labels: ['event'],
+    help: 'Unusual events of tracked jobs: rejected (an invalid command, or the memory limit), write_failed (retried), evicted (a status was deleted early to free memory), or unreported (a job finished without a report from its worker)',
+    worry: 'rejected or evicted grows',
+  },
+} as const satisfies Record<string, Metric>;

@@ -1,0 +1,151 @@
+/**
+ * The jobs layer tracks the jobs of queues by id: their state, their results, and the flows that they belong to.
+ * Start reading here.
+ *
+ * For each status topic that this node leads, `status-log.ts` runs commands on the pure core in `job-table.ts`.
+ * `relay.ts` writes the added jobs to their queues, and `inbox.ts` holds the commands of transactions.
+ */
+
+import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
+import { silentMeter } from '../../platform/metrics/silent-meter.ts';
+import type { Meter, Sample, Timer } from '../../platform/ports.ts';
+import { onJobTimeAdvanced } from '../../platform/time/job-time.ts';
+import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import type { JobCommand } from '../../protocol/messages/update-jobs.ts';
+import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
+import type { PartitionId } from '../../storage/replication/types.ts';
+import { JOB_METRICS } from './metrics.ts';
+import { type StatusHost, StatusLog, type UpdatedJobs } from './status-log.ts';
+
+const TICK_MS = 1_000;
+/** Statuses are deleted early above this fraction of the memory limit, so that new jobs still have room. */
+const EVICTION_FRACTION = 0.9;
+const EVICTION_COUNT = 2_000;
+
+interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom' | 'jobClock'> {
+  readonly nodeId: number;
+  readonly meter?: Meter | undefined;
+  readonly replicas: Pick<ReplicaManager, 'partition'>;
+  /** The memory for the jobs of all status topics that this node leads. */
+  readonly bytesMax: number;
+  image(): MetadataImage;
+}
+
+export class JobTracker {
+  readonly #host: JobTrackerOptions & StatusHost;
+  /** The status topics that the metadata assigns to this node, by id. The value is set once it leads. */
+  readonly #logs = new Map<string, StatusLog | undefined>();
+  readonly #stopListening: () => void;
+  #timer: Timer | undefined;
+  #isClosed = false;
+
+  constructor(options: JobTrackerOptions) {
+    const { clock, logger, meter = silentMeter } = options;
+    this.#host = {
+      ...options,
+      meter,
+      logger: boundedLogger(logger, clock),
+      jobClock: new SteadyJobClock(clock),
+      checkRoom: () => this.#checkRoom(),
+    };
+    this.#stopListening = onJobTimeAdvanced(clock, () => this.#tick());
+    meter.onScrape((sample) => this.#sample(sample));
+  }
+
+  /** Starts and stops leading status topics. Call it after the replica manager has seen the same changes. */
+  onAssignments(changed: readonly PartitionId[]): void {
+    for (const { topicId } of changed) this.#led(topicId);
+  }
+
+  /** @throws KafkaError if this node does not lead the topic, or the outcome is unknown */
+  async update(topic: TopicImage, commands: readonly JobCommand[]): Promise<UpdatedJobs> {
+    const partition = this.#host.replicas.partition(topic.id, 0);
+    if (partition?.opening) await partition.opening;
+    const log = this.#led(topic.id);
+    if (!log) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    return await log.update(commands);
+  }
+
+  /** Returns the number of jobs that are unfinished or unsent, or undefined unless this node has loaded the topic. */
+  unfinishedIn(topicId: string): number | undefined {
+    const log = this.#logs.get(topicId);
+    return log?.isCurrent ? log.table.jobs.size + log.relay.size : undefined;
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#stopListening();
+    this.#tick();
+  }
+
+  /** Returns the log for the current leader epoch, and discards that of an earlier one. */
+  #led(topicId: string): StatusLog | undefined {
+    const host = this.#host;
+    const topic = host.image().topics.get(topicId);
+    const isAssigned = !this.#isClosed && topic?.config.jobs && topic.partitions[0]?.leader === host.nodeId;
+    const partition = isAssigned ? host.replicas.partition(topicId, 0) : undefined;
+    let log = this.#logs.get(topicId);
+    if (log && (log.isClosed || log.leader !== partition?.led)) {
+      log.close();
+      log = undefined;
+    }
+    if (!isAssigned) {
+      this.#logs.delete(topicId);
+      return undefined;
+    }
+    // Nothing has read the clock while this node led no status topic.
+    if (this.#logs.size === 0) host.jobClock.reset();
+    if (!log && partition?.led && partition.log) log = new StatusLog(host, topic, partition);
+    this.#logs.set(topicId, log);
+    this.#timer ??= host.timers.set(TICK_MS, () => this.#tick());
+    return log;
+  }
+
+  #tick(): void {
+    if (this.#timer) this.#host.timers.clear(this.#timer);
+    this.#timer = undefined;
+    for (const topicId of this.#logs.keys()) this.#led(topicId)?.tick();
+  }
+
+  get #bytes(): number {
+    let bytes = 0;
+    for (const log of this.#logs.values()) bytes += log?.table.bytes ?? 0;
+    return bytes;
+  }
+
+  #checkRoom(): KafkaError | undefined {
+    const { bytesMax, nodeId, logger, meter } = this.#host;
+    const configKey = 'limits.trackedJobsBytesMax';
+    if (this.#bytes <= bytesMax * EVICTION_FRACTION) return undefined;
+    let largest: StatusLog | undefined;
+    for (const log of this.#logs.values())
+      if (log && log.table.finishedCount > (largest?.table.finishedCount ?? 0)) largest = log;
+    const count = largest?.evict(Math.min(EVICTION_COUNT, Math.ceil(largest.table.finishedCount / 2))) ?? 0;
+    if (count > 0) {
+      meter.counter(JOB_METRICS.events, 'evicted').add(count);
+      logger.warn(
+        { topic: largest?.topic.name, configKey },
+        'Deleting the oldest job statuses early to free memory',
+      );
+    }
+    return this.#bytes < bytesMax
+      ? undefined
+      : new KafkaError(
+          'POLICY_VIOLATION',
+          `the unfinished tracked jobs on node ${nodeId} have reached ${configKey} (${bytesMax}); add workers or raise the limit`,
+        );
+  }
+
+  #sample(sample: Sample): void {
+    if (this.#logs.size > 0) sample(JOB_METRICS.memory, this.#bytes);
+    for (const log of this.#logs.values()) {
+      if (!log) continue;
+      const { topic, table, relay } = log;
+      sample(JOB_METRICS.tracked, table.jobs.size, topic.name, 'unfinished');
+      sample(JOB_METRICS.tracked, table.finishedCount, topic.name, 'finished');
+      sample(JOB_METRICS.tracked, relay.size, topic.name, 'unsent');
+    }
+  }
+}

@@ -1,0 +1,258 @@
+/**
+ * The log of a delay topic during one leader epoch, with the index that follows it. Only the log changes the
+ * index's entries, so a write with an unknown outcome needs no special handling.
+ */
+
+import type { TopicImage } from '../../cluster/metadata/image.ts';
+import { InvariantError } from '../../platform/assert.ts';
+import type { Logger, Meter, Random } from '../../platform/ports.ts';
+import type { Slabs } from '../../platform/slabs.ts';
+import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
+import { COMPRESSION, hasCodec, loadCodec } from '../../protocol/compression.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import {
+  ATTRIBUTE,
+  compressionOf,
+  lastOffsetOf,
+  readBatchHeader,
+  splitBatches,
+} from '../../protocol/record-batch.ts';
+import { RecordCursor } from '../../protocol/record-cursor.ts';
+import { readMarker } from '../../protocol/transaction-marker.ts';
+import type { Partition } from '../../storage/replication/partition.ts';
+import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
+import type { ReplicaLog } from '../../storage/replication/types.ts';
+import { DelayIndex } from './delay-index.ts';
+import { DelayRecord } from './delay-record.ts';
+import type { WriterHost } from './transactional-writer.ts';
+
+const READ_BYTES = 256 * 1024;
+/** Records that lie further apart than this are read one batch at a time. */
+const READ_AHEAD_RECORDS = 200;
+
+export interface DelayHost extends WriterHost {
+  readonly jobClock: SteadyJobClock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly meter: Meter;
+  readonly slabs: Slabs;
+  readonly crash: (error: Error) => never;
+}
+
+export class DelayLog {
+  readonly index: DelayIndex;
+  readonly leader: PartitionLeader;
+  /** Called after the index has changed. */
+  onChange: () => void = () => {};
+  readonly #host: DelayHost;
+  readonly #partition: Partition;
+  readonly #log: ReplicaLog;
+  readonly #waiting = new Set<() => void>();
+  /** Waits like a consumer's fetch, to notice the markers that the transaction coordinator appends. */
+  readonly #watcher = { wake: () => this.follow() };
+  #topic: TopicImage;
+  /** Invariant: the index reflects exactly the records below this offset. */
+  #nextOffset: number;
+  #indexing: Promise<void> | undefined;
+  #isLoaded = false;
+  #isClosed = false;
+
+  constructor(
+    host: DelayHost,
+    topic: TopicImage,
+    partition: Partition,
+    leader: PartitionLeader,
+    log: ReplicaLog,
+  ) {
+    this.index = new DelayIndex(host.random.bytes(8));
+    this.leader = leader;
+    this.#host = host;
+    this.#topic = topic;
+    this.#partition = partition;
+    this.#log = log;
+    this.#nextOffset = log.logStartOffset;
+    partition.waiters.consumerFetches.add(this.#watcher);
+  }
+
+  /** The topic's current metadata, or its last if it was deleted. */
+  get topic(): TopicImage {
+    this.#topic = this.#host.image().topics.get(this.#topic.id) ?? this.#topic;
+    return this.#topic;
+  }
+
+  get endOffset(): number {
+    return this.#log.logEndOffset;
+  }
+
+  /** True once the index has reached the log end for the first time. */
+  get isLoaded(): boolean {
+    this.#isLoaded ||= this.#nextOffset >= this.endOffset;
+    return this.#isLoaded;
+  }
+
+  /** True while a request waits for the index to change. */
+  get hasWaiters(): boolean {
+    return this.#waiting.size > 0;
+  }
+
+  /** False after the leader epoch has ended, and while the broker is fenced. */
+  get isLeading(): boolean {
+    return !this.#isClosed && this.#partition.ledFor(-1, -1) === this.leader;
+  }
+
+  /**
+   * Calls `act` when the index has reached the log end. Whatever `act` appends synchronously is therefore
+   * based on every earlier record.
+   * @throws KafkaError if this node is no longer the leader, or cannot read the log
+   */
+  async atEnd<T>(act: () => T): Promise<T> {
+    while (this.#nextOffset < this.endOffset) {
+      this.#indexing ??= this.#indexNext().finally(() => {
+        this.#indexing = undefined;
+      });
+      await this.#indexing;
+    }
+    this.#checkLeading();
+    return act();
+  }
+
+  /** Starts to index new records, if there are any. */
+  follow(): void {
+    if (this.#indexing || this.#nextOffset >= this.endOffset || !this.isLeading) return;
+    this.atEnd(() => {}).catch((err: unknown) => {
+      if (this.isLeading)
+        this.#host.logger.error({ topic: this.topic.name, err }, 'Cannot read a delay topic');
+    });
+  }
+
+  /** Resolves with true once `holds` is true of the index, or with false after a timeout or `close`. */
+  until(holds: () => boolean, timeoutMs: number): Promise<boolean> {
+    const { timers } = this.#host;
+    return new Promise((resolve) => {
+      const finish = (result: boolean) => {
+        timers.clear(timer);
+        this.#waiting.delete(check);
+        resolve(result);
+      };
+      const check = () => {
+        if (this.#isClosed) finish(false);
+        else if (this.#nextOffset >= this.endOffset && holds()) finish(true);
+      };
+      const timer = timers.set(timeoutMs, () => finish(false));
+      this.#waiting.add(check);
+      check();
+      if (this.#waiting.has(check)) this.onChange();
+      this.follow();
+    });
+  }
+
+  /** Announces a change of the index. */
+  changed(): void {
+    for (const check of this.#waiting) check();
+    this.onChange();
+  }
+
+  /** Reads the records at these offsets, except those that compaction has removed. */
+  async read(offsets: readonly number[]): Promise<Map<number, DelayRecord>> {
+    const records = new Map<number, DelayRecord>();
+    await this.scan(Float64Array.from(offsets).sort(), (cursor) =>
+      records.set(cursor.offset, new DelayRecord(cursor, true)),
+    );
+    return records;
+  }
+
+  /** Visits the records at ascending offsets. The cursor's bytes are valid only during the call. */
+  async scan(wanted: Float64Array, visit: (cursor: RecordCursor) => void): Promise<void> {
+    for (let at = 0; at < wanted.length; ) {
+      const first = wanted[at] as number;
+      const isNextNear = (wanted[at + 1] ?? Infinity) - first < READ_AHEAD_RECORDS;
+      await this.#visit(first, isNextNear ? READ_BYTES : 1, (batch) => {
+        at = visitRecords(batch, wanted, at, visit);
+      });
+    }
+  }
+
+  close(): void {
+    this.#isClosed = true;
+    this.#partition.waiters.consumerFetches.delete(this.#watcher);
+    this.changed();
+  }
+
+  async #indexNext(): Promise<void> {
+    let bytes = 0;
+    await this.#visit(this.#nextOffset, READ_BYTES, (batch) => {
+      this.#nextOffset = indexBatch(this.index, batch, this.#nextOffset);
+      bytes += batch.length;
+    }).catch((error: unknown) => {
+      // The callers retry a failed read, but an inconsistent index could deliver a record twice.
+      if (error instanceof InvariantError) this.#host.crash(error);
+      throw error;
+    });
+    if (this.isLoaded) this.changed();
+    // Reads from memory do not yield to the event loop by themselves.
+    if (bytes > READ_BYTES / 2 && this.#nextOffset < this.endOffset)
+      await new Promise<void>((resolve) => this.#host.timers.soon(resolve));
+  }
+
+  /** Reads at least one batch. `visit` must not keep a view of the bytes, because their buffer is reused. */
+  async #visit(offset: number, bytesMax: number, visit: (batch: Uint8Array) => void): Promise<void> {
+    this.#checkLeading();
+    const { records } = await this.#log.read(offset, bytesMax, this.endOffset);
+    const batches = records.flatMap((run) => splitBatches(run));
+    if (batches.length === 0) throw new KafkaError('KAFKA_STORAGE_ERROR', `offset ${offset} cannot be read`);
+    for (const batch of batches) {
+      const compression = compressionOf(batch);
+      if (!hasCodec(compression)) await loadCodec(compression);
+      visit(batch);
+      // Compressed batches can expand enormously, so let other requests run between them.
+      if (compression !== COMPRESSION.none)
+        await new Promise<void>((resolve) => this.#host.timers.soon(resolve));
+    }
+    for (const run of records) this.#host.slabs.release(run);
+  }
+
+  #checkLeading(): void {
+    if (!this.isLeading) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+  }
+}
+
+/** Applies a batch to the index, and returns the offset after it. */
+function indexBatch(index: DelayIndex, batch: Uint8Array, fromOffset: number): number {
+  const header = readBatchHeader(batch);
+  const { attributes, producerId } = header;
+  if ((attributes & ATTRIBUTE.control) !== 0) {
+    const marker = readMarker(batch);
+    if (marker) index.endTransaction(producerId, marker.isCommit);
+    return lastOffsetOf(header) + 1;
+  }
+  const transaction = (attributes & ATTRIBUTE.transactional) === 0 ? -1 : producerId;
+  for (const cursor = new RecordCursor(batch, header); cursor.next(); ) {
+    // Compaction can merge records that are already indexed into one batch with later records.
+    if (cursor.offset < fromOffset || cursor.keyStart === cursor.keyEnd) continue;
+    const record = new DelayRecord(cursor);
+    const id = index.digest(record.key);
+    const { offset, isMove, previous } = record;
+    index.apply({ id, offset, entry: record.entry(id), transaction, isMove, previous });
+    if (record.isSchedule) index.scheduleWrittenMs = Math.max(index.scheduleWrittenMs, record.timestamp);
+  }
+  return lastOffsetOf(header) + 1;
+}
+
+/** Visits a batch's records at the offsets `wanted[from...]`. Returns the index of the first offset after it. */
+export function visitRecords(
+  batch: Uint8Array,
+  wanted: Float64Array,
+  from: number,
+  visit: (cursor: RecordCursor) => void,
+): number {
+  const header = readBatchHeader(batch);
+  let end = from;
+  while ((wanted[end] ?? Infinity) <= lastOffsetOf(header)) end++;
+  if (end === from) return end;
+  const cursor = new RecordCursor(batch, header);
+  for (let at = from; at < end && cursor.next(); ) {
+    while (at < end && (wanted[at] as number) < cursor.offset) at++;
+    if (wanted[at] === cursor.offset) visit(cursor);
+  }
+  return end;
+}

@@ -1,0 +1,376 @@
+/**
+ * Moves the due records of one delay topic to their targets, exactly once.
+ *
+ * A move is one transaction. It first *claims* the records, by appending their successors (usually tombstones)
+ * to the local log with `acks=all`, and then writes the targets. A deposed leader cannot replicate a claim, so
+ * it cannot commit. If it replicated the claim earlier, the new leader finds the claim in its own log, and
+ * leaves those records alone until the transaction has ended.
+ */
+
+import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import { asError } from '../../platform/as-error.ts';
+import { assert, InvariantError } from '../../platform/assert.ts';
+import type { Timer } from '../../platform/ports.ts';
+import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
+import { sizeAsBatch } from '../../protocol/record-batch-builder.ts';
+import { targetOf, whyForbidden } from './admission.ts';
+import { loadCron } from './cron.ts';
+import { type DelayEntry, MOVE_BYTES_MAX, MOVE_ENTRIES_MAX } from './delay-index.ts';
+import type { DelayHost, DelayLog } from './delay-log.ts';
+import { CATCH_UP_MS, type DelayRecord, IMMEDIATE } from './delay-record.ts';
+import type { DuePosition } from './due-table.ts';
+import { SCHEDULER_METRICS } from './metrics.ts';
+import { withUnfinishedJobs } from './previous-jobs.ts';
+import { ReadAhead } from './read-ahead.ts';
+import { type OutgoingRecord, type RecordContent, route, transactionalBatches } from './routing.ts';
+import {
+  type NodeTransaction,
+  TransactionalWriter,
+  type TransactionProducer,
+  UndeliverableRecords,
+} from './transactional-writer.ts';
+
+/** The interval at which `tick` must be called. It bounds the lateness after a jump of the wall clock. */
+export const TICK_MS = 200;
+/** A transaction costs three metadata entries, so records that fall due in quick succession share one. */
+const MOVE_INTERVAL_MS = 20;
+/** Covers the time for which jobs are read ahead. */
+const IDLE_MS = 6_000;
+/** Bounds the time for which a steady stream of records without a delay is collected for one move. */
+const LINGER_MS_MAX = 50;
+const FAILURE_PAUSE_MS = 100;
+const CLAIM_TIMEOUT_MS = 5_000;
+/** The interval at which rejected records are retried if their target's metadata does not change. */
+const REJECTION_RETRY_MS = 30_000;
+/** A partition that goes offline during a move ties up the transactional id, so there are spare ids. */
+const WRITERS = 4;
+
+interface Move {
+  readonly entry: DelayEntry;
+  readonly record: DelayRecord;
+  readonly successor: RecordContent;
+  /** Undefined for an expired reservation, a skipped tick or a rewound schedule. */
+  readonly delivery: (OutgoingRecord & { readonly partition: number }) | undefined;
+  readonly isSkipped?: boolean;
+}
+
+export class Mover {
+  readonly #host: DelayHost;
+  readonly #log: DelayLog;
+  readonly #readAhead: ReadAhead;
+  readonly #writers: readonly TransactionalWriter[];
+  #timer: Timer | undefined;
+  /** Invariant: a move starts only while no other runs, and none has an open transaction in the log. */
+  #isMoving = false;
+  #turn = 0;
+  // These five times are monotonic.
+  #lingerUntilMs = Number.NEGATIVE_INFINITY;
+  #progressAtMs: number;
+  #startedAtMs = Number.NEGATIVE_INFINITY;
+  #pausedUntilMs = Number.NEGATIVE_INFINITY;
+  #unblockAtMs = Number.POSITIVE_INFINITY;
+  /** The metadata of the delay topic and its targets, under which the blocked records were set aside. */
+  #topics: readonly (TopicImage | undefined)[] = [];
+  /** The position of a running search for schedules that a clock has left in the future. */
+  #rewindAfter: DuePosition | undefined;
+
+  constructor(host: DelayHost, log: DelayLog) {
+    this.#host = host;
+    this.#log = log;
+    this.#readAhead = new ReadAhead(log);
+    this.#progressAtMs = host.clock.monotonicMs();
+    this.#writers = Array.from(
+      { length: WRITERS },
+      (_, i) => new TransactionalWriter(host, `delay.${log.topic.id}.${i}`),
+    );
+    log.onChange = () => this.#schedule();
+  }
+
+  /** The lateness of the next record. For one without a delay, it is the time since the last progress. */
+  get overdueMs(): number {
+    const { clock } = this.#host;
+    const { nextDueMs } = this.#log.index;
+    const stalledMs = this.#hasWork ? clock.monotonicMs() - this.#progressAtMs : 0;
+    return nextDueMs === IMMEDIATE ? stalledMs : Math.max(stalledMs, this.#nowMs - nextDueMs);
+  }
+
+  get #nowMs(): number {
+    return this.#host.jobClock.nowMs();
+  }
+
+  get #hasWork(): boolean {
+    const { index } = this.#log;
+    return this.#isMoving || index.hasOpenMove || index.nextDueMs <= this.#nowMs;
+  }
+
+  /** True if the topic has nothing to do before the next tick, so that a node with many queues can pass it over. */
+  isIdle(nowMs: number): boolean {
+    const { index, isLoaded } = this.#log;
+    if (!isLoaded || this.#isMoving || index.hasOpenMove || this.#rewindAfter) return false;
+    const { job, schedule } = index.tables;
+    return job.blocked + schedule.blocked === 0 && index.nextWorkMs > nowMs + IDLE_MS;
+  }
+
+  tick(): void {
+    if (!this.#hasWork) this.#progressAtMs = this.#host.clock.monotonicMs();
+    if (!this.#log.isLeading) return;
+    for (const writer of this.#writers) writer.recover();
+    this.#log.follow();
+    this.#schedule();
+    const { index, isLoaded } = this.#log;
+    if (isLoaded && !this.#isMoving) this.#readAhead.advance(index.tables.job.first(), this.#nowMs);
+  }
+
+  close(): void {
+    if (this.#timer) this.#host.timers.clear(this.#timer);
+    for (const writer of this.#writers) writer.close();
+  }
+
+  /** Starts a move if one is due, or sets a timer if one is due before the next tick. */
+  #schedule(): void {
+    const { clock, timers } = this.#host;
+    const { index, isLeading, isLoaded, leader } = this.#log;
+    if (this.#timer) timers.clear(this.#timer);
+    this.#timer = undefined;
+    index.pausesSchedules = this.#log.topic.config.pausesSchedules === true;
+    // Records of an aborted move must be retried before later records with the same key are moved.
+    if (this.#isMoving || index.hasOpenMove || !isLeading || !isLoaded || !leader.core.hasEnoughReplicas)
+      return;
+    const image = this.#host.image();
+    this.#unblockIfChanged(image);
+    const nowMs = this.#nowMs;
+    if (index.scheduleWrittenMs > nowMs + CATCH_UP_MS) {
+      index.scheduleWrittenMs = 0;
+      this.#rewindAfter = { dueMs: nowMs + CATCH_UP_MS, offset: -1 };
+    }
+    const nextWorkMs = Math.min(index.nextWorkMs, this.#rewindAfter ? nowMs : Number.POSITIVE_INFINITY);
+    const lingerUntilMs = this.#log.hasWaiters ? Number.NEGATIVE_INFINITY : this.#lingerUntilMs;
+    const pacedAtMs = nextWorkMs === IMMEDIATE ? lingerUntilMs : this.#startedAtMs + MOVE_INTERVAL_MS;
+    const allowedAtMs = Math.max(this.#pausedUntilMs, pacedAtMs);
+    const waitMs = Math.max(nextWorkMs - nowMs, allowedAtMs - clock.monotonicMs());
+    if (waitMs <= 0) void this.#move(image);
+    else if (waitMs <= TICK_MS) this.#timer = timers.set(Math.ceil(waitMs), () => this.#schedule());
+  }
+
+  #unblockIfChanged(image: MetadataImage): void {
+    const { topic, index } = this.#log;
+    const topics = [topic, ...(topic.config.delay?.targets ?? []).map((name) => image.topicByName(name))];
+    const isSame = topics.every((each, at) => each === this.#topics[at]);
+    if (isSame && this.#host.clock.monotonicMs() < this.#unblockAtMs) return;
+    this.#topics = topics;
+    this.#unblockAtMs = Number.POSITIVE_INFINITY;
+    index.unblock();
+  }
+
+  async #move(image: MetadataImage): Promise<void> {
+    const { clock, timers, logger, meter } = this.#host;
+    const log = this.#log;
+    assert(
+      !this.#isMoving && !log.index.hasOpenMove,
+      'one move runs at a time, so that records keep their order',
+    );
+    this.#isMoving = true;
+    this.#startedAtMs = clock.monotonicMs();
+    // Yield first, so that a backlog of blocked records cannot monopolize the event loop.
+    await new Promise<void>((resolve) => timers.soon(resolve));
+    const entries = log.index.take(this.#nowMs);
+    try {
+      if (entries[0]?.kind === 'schedule') await loadCron();
+      const records = await this.#readAhead.read(entries, this.#nowMs);
+      const busy =
+        entries[0]?.kind === 'schedule' ? await withUnfinishedJobs(this.#host, records.values()) : undefined;
+      const moves = await log.atEnd(() => this.#plan(entries, records, busy, image));
+      if (moves.length > 0) await this.#transact(moves);
+      if (this.#rewindAfter && (await log.until(() => !log.index.hasOpenMove, CLAIM_TIMEOUT_MS)))
+        await this.#rewind(this.#rewindAfter);
+      this.#progressAtMs = clock.monotonicMs();
+    } catch (err) {
+      if (err instanceof InvariantError) this.#host.crash(err);
+      this.#pausedUntilMs = clock.monotonicMs() + FAILURE_PAUSE_MS;
+      meter.counter(SCHEDULER_METRICS.failedMoves).add();
+      if (log.isLeading)
+        logger.warn({ topic: log.topic.name, err }, 'Moving delayed records failed; retrying');
+    }
+    // Index the claims before the entries are released. A failure here recurs, and is logged, at the next tick.
+    await log.atEnd(() => {}).catch(() => {});
+    for (const entry of entries) log.index.release(entry);
+    // Moves that ran back to back would take most of the node's time, and slow down the producers.
+    const isStream = log.index.nextDueMs === IMMEDIATE && entries.length < MOVE_ENTRIES_MAX.job;
+    const lingerMs = isStream ? Math.min(2 * (clock.monotonicMs() - this.#startedAtMs), LINGER_MS_MAX) : 0;
+    this.#lingerUntilMs = clock.monotonicMs() + lingerMs;
+    this.#isMoving = false;
+    log.changed();
+  }
+
+  /** Brings one page of schedules back to the present. */
+  async #rewind(after: DuePosition): Promise<void> {
+    const { index, topic } = this.#log;
+    const limits = { count: MOVE_ENTRIES_MAX.schedule, bytes: MOVE_BYTES_MAX };
+    const { offsets, more } = index.tables.schedule.page(after, limits);
+    await loadCron();
+    const moves: Move[] = [];
+    for (const record of (await this.#log.read(offsets)).values()) {
+      const entry = record.entry(index.digest(record.key));
+      try {
+        const successor = record.rewound(this.#nowMs);
+        if (entry && successor) moves.push({ entry, record, successor, delivery: undefined });
+      } catch {
+        // A schedule that this node cannot evaluate is reported when it is due.
+      }
+    }
+    if (moves.length > 0) {
+      await this.#transact(moves);
+      this.#host.logger.warn(
+        { topic: topic.name, schedules: moves.length },
+        'Reset schedules that a clock in the future had advanced; their ticks from that time will fire again',
+      );
+    }
+    this.#rewindAfter = more;
+  }
+
+  #plan(
+    entries: readonly DelayEntry[],
+    records: ReadonlyMap<number, DelayRecord>,
+    busy: ReadonlySet<DelayRecord> | undefined,
+    image: MetadataImage,
+  ): Move[] {
+    const { index, topic } = this.#log;
+    const nowMs = this.#nowMs;
+    const moves: Move[] = [];
+    const blocked: DelayEntry[] = [];
+    let reason = '';
+    for (const entry of entries) {
+      const record = records.get(entry.offset);
+      const move = record
+        ? planMove(entry, record, topic, image, nowMs, this.#turn++)
+        : `offset ${entry.offset} is not in the log`;
+      if (typeof move !== 'string')
+        moves.push(busy?.has(move.record) ? { ...move, delivery: undefined, isSkipped: true } : move);
+      else if (index.isCurrent(entry)) {
+        blocked.push(entry);
+        reason = move;
+      }
+    }
+    if (blocked.length > 0) this.#block(blocked, reason);
+    return moves;
+  }
+
+  async #transact(planned: readonly Move[]): Promise<void> {
+    const writer = this.#writers.find(({ isStuck }) => !isStuck);
+    if (!writer) throw new Error('earlier moves are waiting for partitions that are offline');
+    const partitions = new Map([[this.#log.topic.name, new Set([0])]]);
+    for (const { delivery } of planned)
+      if (delivery)
+        partitions.set(
+          delivery.topic,
+          (partitions.get(delivery.topic) ?? new Set<number>()).add(delivery.partition),
+        );
+    try {
+      const moved = await writer.transact(async (transaction) => {
+        await transaction.include(partitions);
+        const claimed = await this.#log.atEnd(() => this.#claim(planned, transaction.producer));
+        await this.#deliver(claimed, transaction);
+        return claimed;
+      });
+      const { meter } = this.#host;
+      meter.counter(SCHEDULER_METRICS.moved).add(moved.filter(({ delivery }) => delivery).length);
+      meter.counter(SCHEDULER_METRICS.skippedTicks).add(moved.filter(({ isSkipped }) => isSkipped).length);
+    } catch (error) {
+      // If the records are only unreachable, the next plan sets aside all records of their partition in order.
+      if (!(error instanceof UndeliverableRecords) || error.code === 'NOT_ENOUGH_REPLICAS') throw error;
+      const rejected = new Set<OutgoingRecord | undefined>(error.records);
+      const entries = planned.filter(({ delivery }) => rejected.has(delivery)).map(({ entry }) => entry);
+      this.#block(entries, error.message);
+      this.#unblockAtMs = Math.min(this.#unblockAtMs, this.#host.clock.monotonicMs() + REJECTION_RETRY_MS);
+    }
+  }
+
+  /**
+   * Claims the records that were not replaced or canceled since they were read. Nothing is awaited between that
+   * check and the append, so a successor never supersedes a producer's newer record.
+   */
+  async #claim(planned: readonly Move[], producer: TransactionProducer): Promise<Move[]> {
+    const moves = planned.filter(({ entry }) => this.#log.index.isCurrent(entry));
+    await this.#append(
+      moves.map(({ successor }) => successor),
+      producer,
+      0,
+    );
+    return moves;
+  }
+
+  /** Writes the targets. A schedule that skips ticks is then written again, with the position of its new job. */
+  async #deliver(claimed: readonly Move[], transaction: NodeTransaction): Promise<void> {
+    const deliveries = claimed.map(({ delivery }) => delivery).filter((each) => each !== undefined);
+    const watched = new Map<OutgoingRecord | undefined, Move>(
+      claimed.filter(({ record }) => record.skips).map((move) => [move.delivery, move]),
+    );
+    const schedules: RecordContent[] = [];
+    await transaction.send(deliveries, (written, topicId, baseOffset) => {
+      for (const [at, each] of watched.size > 0 ? written.entries() : []) {
+        const { record, delivery } = watched.get(each) ?? {};
+        if (!record || !delivery) continue;
+        const job = { topicId, partition: delivery.partition, offset: baseOffset + at };
+        schedules.push(record.successor(this.#nowMs, job));
+      }
+    });
+    if (schedules.length > 0)
+      await this.#log.atEnd(() => this.#append(schedules, transaction.producer, claimed.length));
+  }
+
+  /** Appends synchronously, and then waits for the replicas. */
+  async #append(
+    records: readonly RecordContent[],
+    producer: TransactionProducer,
+    baseSequence: number,
+  ): Promise<void> {
+    if (records.length === 0) return;
+    const { leader, topic } = this.#log;
+    const { clock, jobClock } = this.#host;
+    const appendTimeMs = Math.floor(clock.wallMs() - jobClock.unconfirmedMs);
+    const batches = transactionalBatches(records, topic, { ...producer, baseSequence }, appendTimeMs);
+    const verification = { entry: undefined, hasOwnEpoch: true };
+    const produced = await leader.produce(
+      Array.from(batches, ({ bytes }) => bytes),
+      -1,
+      CLAIM_TIMEOUT_MS,
+      { verification, appendTimeMs },
+    );
+    if (produced.errorCode !== ERROR_CODE.NONE) throw errorFor(produced.errorCode, produced.errorMessage);
+  }
+
+  #block(entries: readonly DelayEntry[], reason: string): void {
+    for (const entry of entries) this.#log.index.block(entry);
+    this.#host.logger.warn(
+      { topic: this.#log.topic.name, records: entries.length, offset: entries.at(-1)?.offset, reason },
+      'Due records cannot be written to their target; they stay in the delay topic',
+    );
+  }
+}
+
+/** Returns the move of a due record, or the reason why it is blocked. */
+function planMove(
+  entry: DelayEntry,
+  record: DelayRecord,
+  topic: TopicImage,
+  image: MetadataImage,
+  nowMs: number,
+  turn: number,
+): Move | string {
+  let successor: RecordContent;
+  try {
+    successor = record.successor(nowMs);
+  } catch (error) {
+    return asError(error).message;
+  }
+  if (sizeAsBatch(successor) > topic.config.maxMessageBytes)
+    return `the record exceeds max.message.bytes of ${topic.name}`;
+  if (entry.kind === 'reservation') return { entry, record, successor, delivery: undefined };
+  const delivery = record.delivery(targetOf(record, topic));
+  const forbidden = whyForbidden(delivery.topic, topic, image);
+  if (forbidden !== undefined) return forbidden;
+  const partition = route(image, delivery, turn);
+  return typeof partition === 'number'
+    ? { entry, record, successor, delivery: { ...delivery, partition } }
+    : partition.message;
+}

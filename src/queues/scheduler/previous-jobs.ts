@@ -1,0 +1,54 @@
+/** Decides whether the job of a schedule's previous tick is unfinished, for schedules that skip ticks. */
+
+import type { TopicImage } from '../../cluster/metadata/image.ts';
+import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
+import { isFinished } from '../../cluster/metadata/share-ranges.ts';
+import { ERROR_CODE } from '../../protocol/errors.ts';
+import type { JobPosition } from './delay-index.ts';
+import type { DelayRecord } from './delay-record.ts';
+import { isWritable } from './routing.ts';
+import type { WriterHost } from './transactional-writer.ts';
+
+const EARLIEST = -2;
+const LATEST = -1;
+const READ_UNCOMMITTED = 0;
+
+/** Returns the records whose tick must be skipped. A job counts as unfinished while that cannot be ruled out. */
+export async function withUnfinishedJobs(
+  host: WriterHost,
+  records: Iterable<DelayRecord>,
+): Promise<Set<DelayRecord>> {
+  const image = host.image();
+  const busy = new Set<DelayRecord>();
+  const bounds = new Map<string, Promise<Bounds>>();
+  const check = async (record: DelayRecord, { topicId, partition, offset }: JobPosition) => {
+    const topic = image.topics.get(topicId);
+    if (topic?.config.queueGroup === undefined) return;
+    const state = sharePartitionOf(image, topic.config.queueGroup, topicId, partition);
+    if (state && isFinished(state, offset)) return;
+    // A job that was deleted or truncated away is never finished, and would stop its schedule.
+    const key = `${topicId} ${partition}`;
+    if (!bounds.has(key)) bounds.set(key, boundsOf(host, topic, partition));
+    const [start, end] = await (bounds.get(key) as Promise<Bounds>);
+    if (offset >= start && offset < end) busy.add(record);
+  };
+  await Promise.all(
+    Array.from(records, (record) =>
+      record.skips && record.previous ? check(record, record.previous) : undefined,
+    ),
+  );
+  return busy;
+}
+
+type Bounds = readonly [start: number, end: number];
+
+async function boundsOf({ leaders }: WriterHost, topic: TopicImage, partition: number): Promise<Bounds> {
+  const lookUp = async (which: number, unknown: number) => {
+    if (!isWritable(topic, partition)) return unknown;
+    const listed = await leaders
+      .listOffset(topic.id, partition, which, READ_UNCOMMITTED)
+      .catch(() => undefined);
+    return listed?.errorCode === ERROR_CODE.NONE ? listed.offset : unknown;
+  };
+  return Promise.all([lookUp(EARLIEST, 0), lookUp(LATEST, Number.POSITIVE_INFINITY)]);
+}

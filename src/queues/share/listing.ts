@@ -1,0 +1,60 @@
+/** Lists the unfinished records of a share partition with their states, for the admin API. */
+
+import {
+  type ListedShareRange,
+  type ListShareRecordsRequest,
+  SHARE_RANGES_PER_REQUEST_MAX,
+  SHARE_RECORD_STATES,
+} from '../../protocol/messages/share-records.ts';
+import { readableEndOf } from './batch-cache.ts';
+import { indexAt, type Range } from './range-list.ts';
+import type { Backlog } from './statistics.ts';
+import type { Now } from './window.ts';
+
+const WAITING = SHARE_RECORD_STATES.indexOf('waiting');
+const RUNNING = SHARE_RECORD_STATES.indexOf('running');
+const RETRYING = SHARE_RECORD_STATES.indexOf('retrying');
+
+function stateOf({ holder, transaction, state, retryAtMs }: Range, now: Now): number {
+  if (holder || transaction) return RUNNING;
+  return state === 'archiving' || retryAtMs > now.jobTimeMs ? RETRYING : WAITING;
+}
+
+export function listRanges(
+  { log, rules, ranges }: Backlog,
+  request: Pick<ListShareRecordsRequest, 'fromOffset' | 'state' | 'rangesMax'>,
+  now: Now,
+): ListedShareRange[] {
+  const fromOffset = Math.max(request.fromOffset, log.logStartOffset);
+  const rangesMax = Math.min(request.rangesMax, SHARE_RANGES_PER_REQUEST_MAX);
+  const isWanted = (state: number) => request.state < 0 || request.state === state;
+  const items = ranges?.items ?? [];
+  const listed: ListedShareRange[] = [];
+  for (let index = indexAt(items, fromOffset); index < items.length && listed.length < rangesMax; index++) {
+    const range = items[index] as Range;
+    const state = stateOf(range, now);
+    if (range.state === 'finished' || !isWanted(state)) continue;
+    listed.push({
+      firstOffset: Math.max(range.firstOffset, fromOffset),
+      lastOffset: range.lastOffset,
+      state,
+      deliveryCount: range.deliveryCount,
+      memberId: range.holder?.memberId ?? null,
+      runningMs: range.holder ? Math.round(now.monotonicMs - range.lockedAtMs) : -1,
+      retryAtMs: state === RETRYING && range.retryAtMs > 0 ? range.retryAtMs : -1,
+    });
+  }
+  const firstOffset = Math.max(ranges?.endOffset ?? 0, fromOffset);
+  const lastOffset = readableEndOf(log, rules) - 1;
+  if (listed.length < rangesMax && firstOffset <= lastOffset && isWanted(WAITING))
+    listed.push({
+      firstOffset,
+      lastOffset,
+      state: WAITING,
+      deliveryCount: 0,
+      memberId: null,
+      runningMs: -1,
+      retryAtMs: -1,
+    });
+  return listed;
+}

@@ -1,0 +1,44 @@
+import type { Metric } from '../../platform/ports.ts';
+
+export const SHARE_METRICS = {
+  events: {
+    name: 'odradek_share_record_events_total',
+    type: 'counter',
+    labels: ['event'],
+    help: 'Records of share groups by event: delivered, accepted, released, rejected, unprocessed (released without an attempt), postponed, reclaimed (locked again for a worker that still runs them), expired, disconnected, exhausted (no attempts left), discarded (cancelled or drained), deleted (removed from the log while unfinished)',
+    worry: 'expired, disconnected, exhausted or deleted keeps growing',
+  },
+  records: {
+    name: 'odradek_share_records',
+    type: 'gauge',
+    labels: ['group', 'topic', 'state'],
+    help: 'Unfinished records in the partitions led by this node by state: waiting (may include transaction markers), running, retrying',
+  },
+  oldestAge: {
+    name: 'odradek_share_oldest_record_age_seconds',
+    type: 'gauge',
+    labels: ['group', 'topic'],
+    help: 'Age of the oldest unfinished record in the partitions led by this node, or 0 if there is none',
+    worry: 'it keeps growing',
+  },
+  sessions: {
+    name: 'odradek_share_sessions',
+    type: 'gauge',
+    help: 'Share sessions on this node',
+    worry: 'it approaches limits.shareSessionsMax',
+  },
+  limited: {
+    name: 'odradek_share_fetches_limited_total',
+    type: 'counter',
+    labels: ['limit'],
+    help: 'Times that a limit kept a share fetch from acquiring records: locks (share.partition.max.record.locks), window (limits.shareWindowRecordsMax), rate (share.rate.limit.records), concurrency (share.concurrency.limit)',
+    worry: 'window keeps growing',
+  },
+  writes: {
+    name: 'odradek_share_state_writes_total',
+    type: 'counter',
+    labels: ['result'],
+    help: 'Requests that store share state in the metadata log by result: stored, retried',
+    worry: 'retried grows while a controller is elected',
+  },
+} as const satisfies Record<string, Metric>;

@@ -1,0 +1,124 @@
+/** Matches plain JavaScript values to Avro types and union branches. */
+
+import { avroBranch } from '../../../values/branches.ts';
+import { Mismatch } from '../../../values/conform-scalar.ts';
+import { Decimal } from '../../../values/numbers.ts';
+import { Interval, TimeValue } from '../../../values/times.ts';
+import type { AvroType, RecordType, UnionType } from '../../registry/formats/avro/types.ts';
+import { logicalTypeOf } from './logical-types.ts';
+import { branchName } from './model.ts';
+import { storedValue } from './rich-values.ts';
+
+/** The index of a union branch, and the value to encode with that branch. */
+type Choice = readonly [number, unknown];
+
+/**
+ * Returns a function that lists the union branches to try for a value, best match first. Only the branches
+ * that drop the fewest fields are listed. As in Avro's JSON encoding, an object with one key may name its
+ * branch: `{ string: 'Ada' }`.
+ */
+export function branchesFor(
+  { branches }: UnionType,
+  logicalTypes: boolean,
+): (value: unknown) => readonly Choice[] {
+  const names = branches.map(branchName);
+  const logicals = branches.map((branch) => (logicalTypes ? logicalTypeOf(branch) : undefined));
+  const double = names.indexOf('double');
+
+  const forScalar = (value: unknown): readonly Choice[] => {
+    let index = branches.findIndex((branch) => fits(branch, value));
+    if (index < 0)
+      index = logicals.findIndex((each) => each && !(storedValue(each, value) instanceof Mismatch));
+    // If no union branch matches the value, try the first branch with a logical type. If its writer rejects
+    // the value, the error is more specific than a general union mismatch.
+    if (index < 0 && value !== null && value !== undefined) index = logicals.findIndex((each) => each);
+    if (names[index] === 'float' && double >= 0 && Math.fround(value as number) !== value) index = double;
+    return index < 0 ? [] : [[index, value]];
+  };
+
+  return (value) => {
+    if (!isObject(value) || (logicalTypes && isRich(value))) return forScalar(value);
+    const keys = Object.keys(value);
+    const remembered = avroBranch(value);
+    const tagged = keys.length === 1 && remembered === undefined ? names.indexOf(keys[0] as string) : -1;
+    const wrapped: readonly Choice[] = tagged < 0 ? [] : [[tagged, value[keys[0] as string]]];
+    if (tagged >= 0 && 'name' in (branches[tagged] as AvroType)) return wrapped;
+    const fitting = branches.flatMap((branch, index) => (fits(branch, value) ? index : []));
+    if (fitting.length === 1 && tagged < 0) return [[fitting[0] as number, value]];
+    const ranked = fitting.map((index) => ({ index, ...distance(branches[index] as AvroType, value) }));
+    const fewest = Math.min(...ranked.map(({ dropped }) => dropped));
+    if (tagged >= 0 && fewest > 0) return wrapped;
+    const rank = ({ index, absent }: (typeof ranked)[number]) => (names[index] === remembered ? -1 : absent);
+    const best = ranked.filter(({ dropped }) => dropped === fewest).sort((a, b) => rank(a) - rank(b));
+    return [...best.map(({ index }) => [index, value] as const), ...wrapped];
+  };
+}
+
+/**
+ * Scores how well a record or map type matches an object. A map ranks just below a record with exactly the
+ * object's fields.
+ */
+function distance(type: AvroType, value: Record<string, unknown>): { dropped: number; absent: number } {
+  if (type.type !== 'record') return { dropped: 0, absent: 0.5 };
+  const absent = type.fields.filter(({ name }) => value[name] === undefined).length;
+  return { dropped: unknownFields(type, value).length, absent };
+}
+
+export function unknownFields({ fields }: RecordType, value: Record<string, unknown>): string[] {
+  // Report every key of a `Map` as unknown. The Avro writer reads a record's fields as object properties, so
+  // it would see none of the `Map`'s entries.
+  if (value instanceof Map) return [...value.keys()].map(String);
+  const isKnown = (key: string, index: number) =>
+    fields[index]?.name === key || fields.some(({ name }) => name === key);
+  return Object.keys(value).filter((key, index) => value[key] !== undefined && !isKnown(key, index));
+}
+
+const isRich = (value: object): boolean =>
+  value instanceof Date ||
+  value instanceof Decimal ||
+  value instanceof TimeValue ||
+  value instanceof Interval;
+
+/** Checks a value against a type without descending into nested values. `undefined` counts as null. */
+export function fits(type: AvroType, value: unknown): boolean {
+  switch (type.type) {
+    case 'null':
+      return value === null || value === undefined;
+    case 'boolean':
+      return typeof value === 'boolean';
+    case 'int':
+      return typeof value === 'number' && (value | 0) === value;
+    case 'long':
+      return isLong(value);
+    case 'float':
+    case 'double':
+      return typeof value === 'number';
+    case 'string':
+      return typeof value === 'string';
+    case 'enum':
+      return typeof value === 'string' && type.symbols.includes(value);
+    case 'bytes':
+      return value instanceof Uint8Array;
+    case 'fixed':
+      return value instanceof Uint8Array && value.length === type.size;
+    case 'array':
+      return Array.isArray(value);
+    case 'map':
+      return isObject(value);
+    case 'record':
+      return (
+        isObject(value) &&
+        type.fields.every(
+          (field) => field.name in value || field.default !== undefined || fits(field.type, undefined),
+        )
+      );
+    case 'union':
+      return type.branches.some((branch) => fits(branch, value));
+  }
+}
+
+export const isLong = (value: unknown): value is number | bigint =>
+  typeof value === 'bigint' ? BigInt.asIntN(64, value) === value : Number.isSafeInteger(value);
+
+export const isObject = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null && !Array.isArray(value) && !ArrayBuffer.isView(value);

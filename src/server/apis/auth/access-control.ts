@@ -1,0 +1,375 @@
+/** Authorizes requests. `routes.ts` wraps every API handler with `authenticated` and `guarded`. */
+
+import type { MetadataImage } from '../../../cluster/metadata/image.ts';
+import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
+import { boundedLogger } from '../../../platform/logging/bounded-logger.ts';
+import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
+import type { Clock, Logger, Meter } from '../../../platform/ports.ts';
+import { canonicalAddress } from '../../../platform/text/address.ts';
+import {
+  NODE_TRANSACTION_PREFIX,
+  type Operation,
+  type Resource,
+  type Rule,
+} from '../../../protocol/access.ts';
+import type { AnyApi, Api } from '../../../protocol/api.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { rejectionFor } from '../../../protocol/rejection.ts';
+import type { Complete } from '../../../protocol/schema.ts';
+import {
+  type Admission,
+  type Authorizer,
+  admit,
+  DENIED,
+  type Fields,
+  withoutHidden,
+  withRejected,
+} from '../../../security/admission.ts';
+import { type KeyScope, NO_KEYS, type ScopeProblem } from '../../../security/key-scope.ts';
+import {
+  KEYS_PER_PATTERN_MAX,
+  type KeyPatternOptions,
+  type PermissionOptions,
+  Permissions,
+  type Sender,
+} from '../../../security/permissions.ts';
+import { ANONYMOUS, NODE, type Principal, principalText } from '../../../security/principal.ts';
+import type { Action, Audit } from '../logging/audit.ts';
+import { BROKER_METRICS } from '../metrics.ts';
+import { claimsToBePeer, type Handler, isPeer, type RequestContext } from '../request-context.ts';
+
+export interface AccessControlOptions extends PermissionOptions {
+  /** Whether ACLs are enforced. If false, clients may perform every operation. */
+  readonly acls: boolean;
+  /** Whether requests from unauthenticated clients are denied. */
+  readonly loginRequired: boolean;
+  /** Overrides `loginRequired` by listener name. */
+  readonly loginRequiredAt?: ReadonlyMap<string, boolean>;
+  /**
+   * True if nodes authenticate to each other with the cluster secret or certificates. If false, a node is
+   * recognized only by its client id, such as `node-3`.
+   */
+  readonly hasNodeCredentials: boolean;
+  /**
+   * If true, unauthenticated nodes are also accepted, so that credentials can be introduced in a rolling
+   * restart.
+   */
+  readonly acceptUnprovenNodes: boolean;
+}
+
+interface KeyPatternPorts {
+  readonly keysPerPatternMax: number;
+  readonly clock: Clock;
+  readonly meter?: Meter | undefined;
+}
+
+/** Makes a pattern that grants less than it seems to visible to the operator. */
+function problemReporter(logger: Logger, { clock, meter = silentMeter }: KeyPatternPorts) {
+  const bounded = boundedLogger(logger, clock);
+  return (principal: Principal, topic: string, { reason, message }: ScopeProblem) => {
+    meter.counter(BROKER_METRICS.keyPatternProblems, reason).add();
+    const fields = { principal: principalText(principal), topic, reason: message };
+    bounded.warn(fields, `A key pattern cannot use a claim (${reason})`);
+  };
+}
+
+type Client = Pick<RequestContext['caller'], 'principal' | 'remote'>;
+
+const DENY_ALL: Authorizer = {
+  may: () => false,
+  mayOnAnyTopic: () => false,
+  topicName: () => undefined,
+  topicsOfShareGroup: () => [],
+};
+
+/** Allows every operation except `clusterAction`, which is reserved for nodes. */
+const ALLOW_CLIENT_OPERATIONS: Authorizer = {
+  may: (operation) => operation !== 'clusterAction',
+  mayOnAnyTopic: () => true,
+  topicName: (topicId) => topicId,
+  topicsOfShareGroup: () => [],
+};
+
+/** Authorizes callers against the ACLs in the cluster metadata. */
+export class AccessControl {
+  readonly #options: AccessControlOptions;
+  readonly #image: () => MetadataImage;
+  readonly #logger: Logger;
+  /** Connections already logged for using a node's client id without authenticating as a node. */
+  readonly #impostors = new WeakSet<RequestContext['caller']>();
+  /** The last result of `endUserOf` for each caller, and what it was derived from. */
+  readonly #endUsers = new WeakMap<
+    Client,
+    { readonly permissions: Permissions; readonly principal: Principal; readonly user: string | undefined }
+  >();
+  readonly #keyPatterns: Omit<KeyPatternOptions, 'hasStructuredClaims'>;
+  /** The permissions, and the metadata from which they were built. */
+  #built: (Pick<MetadataImage, 'acls' | 'featureLevel'> & { readonly permissions: Permissions }) | undefined;
+
+  constructor(
+    options: AccessControlOptions,
+    image: () => MetadataImage,
+    logger: Logger,
+    ports?: KeyPatternPorts,
+  ) {
+    this.#logger = ports ? boundedLogger(logger, ports.clock) : logger;
+    this.#options = options;
+    this.#image = image;
+    this.#keyPatterns = ports
+      ? { keysPerPatternMax: ports.keysPerPatternMax, onProblem: problemReporter(logger, ports) }
+      : { keysPerPatternMax: KEYS_PER_PATTERN_MAX };
+  }
+
+  get isEnabled(): boolean {
+    return this.#options.acls;
+  }
+
+  /**
+   * Returns whether a proxy's statement of its client's identity is trusted. If ACLs or authentication are
+   * enabled, only authenticated nodes are trusted.
+   */
+  isTrustedProxy({ type }: Principal): boolean {
+    const { acls, loginRequired, loginRequiredAt } = this.#options;
+    const required = [loginRequired, ...(loginRequiredAt?.values() ?? [])];
+    return type === NODE || !(acls || required.includes(true));
+  }
+
+  /** Checks a single permission, for HTTP requests and for reporting a caller's authorized operations. */
+  may(from: RequestContext, operation: Operation, resource: Resource, name: string): boolean {
+    return this.authorizerFor(from)?.may(operation, resource, name) ?? true;
+  }
+
+  /** Returns the keys of a topic that the caller may read or write, or undefined if it may use all of them. */
+  keyScope(from: RequestContext, operation: 'read' | 'write', topic: string): KeyScope | undefined {
+    if (this.mustAuthenticate(from)) return NO_KEYS;
+    if (!this.#options.acls || this.#isNode(from)) return undefined;
+    return this.#current().keyScope(senderOf(from), operation, 'topic', topic);
+  }
+
+  /**
+   * Returns the name under which `EndUserLimiter` counts the caller if it is an end user, and undefined for a
+   * service or a node. Anonymous end users are told apart by address.
+   */
+  endUserOf(from: Pick<RequestContext, 'caller' | 'clientId'>): string | undefined {
+    return isPeer(from) ? undefined : this.endUserOfClient(from.caller);
+  }
+
+  /** Whether any ACL is for end users. */
+  get hasEndUsers(): boolean {
+    return this.#options.acls && this.#current().hasEndUsers;
+  }
+
+  /** Like `endUserOf`, for a caller whose client id does not count. */
+  endUserOfClient(caller: Client): string | undefined {
+    const { principal } = caller;
+    if (!this.#options.acls || principal.type === NODE) return undefined;
+    const permissions = this.#current();
+    const known = this.#endUsers.get(caller);
+    if (known?.permissions === permissions && known.principal === principal) return known.user;
+    const sender = senderOf({ caller });
+    const name = principalText(principal) + (principal === ANONYMOUS ? `@${sender.host}` : '');
+    const user = permissions.isEndUser(sender) ? name : undefined;
+    this.#endUsers.set(caller, { permissions, principal, user });
+    return user;
+  }
+
+  /** Returns whether the caller has no permission to write all keys of any topic. */
+  writesOnlyByKey(from: RequestContext): boolean {
+    if (!this.#options.acls || this.#isNode(from)) return false;
+    return !this.#current().mayOnAny(senderOf(from), 'write', 'topic', false);
+  }
+
+  /** Returns whether a stored principal, such as that of a group member, may describe a topic. */
+  canDescribeTopic(principal: string, host: string, topic: string): boolean {
+    const [type = '', name = ''] = principal.split(/:(.*)/s);
+    if (!this.#options.acls || type === NODE) return true;
+    return this.#current().may(
+      { principal: { type, name }, host: canonicalAddress(host) },
+      'describe',
+      'topic',
+      topic,
+    );
+  }
+
+  /** Returns whether the caller is anonymous on a listener that requires authentication. */
+  mustAuthenticate(from: RequestContext): boolean {
+    const { loginRequired, loginRequiredAt } = this.#options;
+    const { principal, listener } = from.caller;
+    return (
+      principal === ANONYMOUS && (loginRequiredAt?.get(listener) ?? loginRequired) && !this.#isNode(from)
+    );
+  }
+
+  /** Returns the authorizer for a caller, or undefined if the caller is unrestricted. */
+  authorizerFor(from: RequestContext): Authorizer | undefined {
+    if (this.#isNode(from)) return undefined;
+    const { acls, hasNodeCredentials } = this.#options;
+    if (this.mustAuthenticate(from)) return DENY_ALL;
+    if (!acls) return hasNodeCredentials ? ALLOW_CLIENT_OPERATIONS : undefined;
+    const permissions = this.#current();
+    const sender = senderOf(from);
+    if (permissions.isSuperUser(sender)) return undefined;
+    return {
+      may: (operation, resource, name, orByKey) =>
+        permissions.may(sender, operation, resource, name, orByKey),
+      mayOnAnyTopic: (operation) => permissions.mayOnAny(sender, operation, 'topic'),
+      topicName: (topicId) => {
+        const topic = resolveTopic(this.#image(), topicId, '');
+        // The ACLs of a topic do not match its name while it is being restored, so it must stay unknown.
+        return topic?.restoreId === undefined ? topic?.name : undefined;
+      },
+      topicsOfShareGroup: (groupId) => {
+        const { shareStates, topics } = this.#image();
+        return Array.from(shareStates.get(groupId)?.keys() ?? [], (id) => topics.get(id)?.name ?? '');
+      },
+    };
+  }
+
+  #isNode(from: Pick<RequestContext, 'caller' | 'clientId'>): boolean {
+    if (from.caller.principal.type === NODE) return true;
+    const { hasNodeCredentials, acceptUnprovenNodes } = this.#options;
+    if (!claimsToBePeer(from)) return false;
+    if (!hasNodeCredentials || acceptUnprovenNodes) return isPeer(from);
+    const { caller, clientId } = from;
+    if (!this.#impostors.has(caller)) {
+      this.#impostors.add(caller);
+      const fields = { clientId, remote: caller.remote, configKey: 'security.clusterSecret' };
+      this.#logger.warn(fields, 'A caller uses the client id of a node but has not authenticated as one');
+    }
+    return false;
+  }
+
+  #current(): Permissions {
+    const { acls, featureLevel } = this.#image();
+    if (this.#built?.acls !== acls || this.#built.featureLevel !== featureLevel) {
+      const hasStructuredClaims = featureLevel >= FEATURE_LEVEL.structuredClaims;
+      const permissions = new Permissions(acls.values(), this.#options, {
+        ...this.#keyPatterns,
+        hasStructuredClaims,
+      });
+      this.#built = { acls, featureLevel, permissions };
+    }
+    return this.#built.permissions;
+  }
+}
+
+/** Returns the caller's principal and its IP address without the port. */
+const senderOf = ({ caller }: { readonly caller: Client }): Sender => ({
+  principal: caller.principal,
+  host: canonicalAddress(caller.remote.replace(/:\d+$/, '')),
+});
+
+/** The part of the broker's context that the wrappers below use. */
+interface GuardContext {
+  readonly access: AccessControl;
+  readonly audit: Audit;
+}
+
+/**
+ * Wraps a handler with the access rules declared by its API. The handler receives only the authorized parts
+ * of a request, and the other parts are rejected.
+ */
+export function guarded<Context extends GuardContext, Request, Response>(
+  api: Api<Request, Response>,
+  unguarded: Handler<Context, Complete<Request>, Response>,
+): Handler<Context, Complete<Request>, Response> {
+  const { access } = api;
+  if (access === 'everybody') return unguarded;
+  const handler = reservingNodeTransactions(access, unguarded);
+  return (context, request, from) => {
+    const authorizer = context.access.authorizerFor(from);
+    return authorizer
+      ? handleAuthorized({ api, access, handler, authorizer }, context, request, from)
+      : handler(context, request, from);
+  };
+}
+
+/** Keeps clients out of the transactions of nodes. No ACL grants them, and they are reserved without ACLs too. */
+function reservingNodeTransactions<Context, Request, Response>(
+  rules: readonly Rule[],
+  handler: Handler<Context, Request, Response>,
+): Handler<Context, Request, Response> {
+  const field = rules.find(({ on, operation }) => on === 'transactionalId' && operation === 'write')?.named;
+  if (field === undefined) return handler;
+  return (context, request, from) => {
+    const id = (request as Fields)[field];
+    if (typeof id === 'string' && id.startsWith(NODE_TRANSACTION_PREFIX) && !isPeer(from))
+      throw new KafkaError(
+        DENIED.transactionalId,
+        `transactional ids that start with ${NODE_TRANSACTION_PREFIX} are reserved for nodes`,
+      );
+    return handler(context, request, from);
+  };
+}
+
+/**
+ * Returns the check of a permission on topics that only the handler can name, or undefined if the caller is
+ * unrestricted. The API must declare the permission, with `isDeferred` or `isAllIfEmpty`.
+ */
+export function deferredPermission(
+  { name, access }: AnyApi,
+  operation: Operation,
+  context: GuardContext,
+  from: RequestContext,
+): ((topic: string) => boolean) | undefined {
+  const isDeclared = (rule: Rule) =>
+    rule.on === 'topic' && rule.operation === operation && (rule.isDeferred || rule.isAllIfEmpty);
+  if (access === 'everybody' || !access.some(isDeclared))
+    throw new Error(`${name} does not declare that its handler checks ${operation} on topics`);
+  const authorizer = context.access.isEnabled ? context.access.authorizerFor(from) : undefined;
+  return authorizer && ((topic) => authorizer.may(operation, 'topic', topic));
+}
+
+/**
+ * Rejects unauthenticated callers on listeners that require authentication. Denying them every permission
+ * would not be enough: some APIs only filter their response, and a request that names no resource needs no
+ * permission.
+ */
+export function authenticated<Context extends GuardContext, Request, Response>(
+  { name, access }: Api<Request, Response>,
+  handler: Handler<Context, Complete<Request>, Response>,
+): Handler<Context, Complete<Request>, Response> {
+  if (access === 'everybody') return handler;
+  return (context, request, from) => {
+    if (!context.access.mustAuthenticate(from)) return handler(context, request, from);
+    const rule = access.find(({ when }) => when?.(request as never) ?? true);
+    const { operation, on } = rule ?? { operation: 'describe', on: 'cluster' };
+    const resourceType = on === 'config' ? 'cluster' : on;
+    context.audit.denied(name, from, [{ operation, resourceType, resource: '*' }]);
+    throw new KafkaError(
+      DENIED[resourceType],
+      'this listener requires authentication, by SASL or a client certificate',
+    );
+  };
+}
+
+interface Guarded<Context extends GuardContext, Request, Response> {
+  readonly api: Api<Request, Response>;
+  readonly access: readonly Rule[];
+  readonly handler: Handler<Context, Complete<Request>, Response>;
+  readonly authorizer: Authorizer;
+}
+
+async function handleAuthorized<Context extends GuardContext, Request, Response>(
+  { api, access, handler, authorizer }: Guarded<Context, Request, Response>,
+  context: Context,
+  request: Complete<Request>,
+  from: RequestContext,
+): Promise<Response | undefined> {
+  const denied: Action[] = [];
+  let admission: Admission;
+  try {
+    admission = admit(access, request as Fields, authorizer, (operation, resourceType, resource) => {
+      denied.push({ operation, resourceType, resource });
+    });
+  } finally {
+    context.audit.denied(api.name, from, denied);
+  }
+  const { request: admitted, rejected, isEmpty } = admission;
+  const response = isEmpty ? undefined : await handler(context, admitted as Complete<Request>, from);
+  const rejections = rejected.map((part) => rejectionFor(api, part.request as Request, part.error) as Fields);
+  if (isEmpty) return rejections.reduce(withRejected) as Response;
+  if (response === undefined) return undefined;
+  return rejections.reduce(withRejected, withoutHidden(access, response as Fields, authorizer)) as Response;
+}

@@ -1,0 +1,229 @@
+import type { MetadataImage } from '../../../cluster/metadata/image.ts';
+import type { Clock, HttpRequest, HttpResponse } from '../../../platform/ports.ts';
+import type { Operation, Resource } from '../../../protocol/access.ts';
+import { ANONYMOUS, type Principal } from '../../../security/principal.ts';
+import { BEARER, bearerMessage } from '../../../security/token-client.ts';
+import { TokenUncheckedError } from '../../../security/tokens.ts';
+import type { BrokerContext } from '../context.ts';
+import type { Action } from '../logging/audit.ts';
+import type { RequestContext } from '../request-context.ts';
+import { TooManyFailuresError } from './failure-limiter.ts';
+
+interface HttpCaller extends Pick<HttpRequest, 'remote' | 'isEncrypted' | 'headers'> {
+  /** The principal that applies without an Authorization header, such as that of a client certificate. */
+  readonly principal?: Principal | undefined;
+}
+
+export interface HttpSession {
+  readonly from: RequestContext;
+  /** The time until the credentials expire, or infinity. */
+  readonly lifetimeMs: number;
+}
+
+/** Stores the idempotency keys of the HTTP API. Nodes act on its records, so no client may write it. */
+export const IDEMPOTENCY_TOPIC = '__idempotency_keys';
+
+const API = 'HTTP';
+/**
+ * Verified credentials are cached per connection for this long, because password hashing is deliberately
+ * slow.
+ */
+const CACHE_TTL_MS = 60_000;
+const CACHE_ENTRIES_MAX = 1_000;
+
+const UNAUTHORIZED: HttpResponse = {
+  status: 401,
+  body: 'authenticate with a username and password\n',
+  headers: { 'www-authenticate': 'Basic realm="odradek", charset="UTF-8"' },
+};
+
+interface CachedCredentials {
+  readonly authorization: string;
+  /**
+   * The cluster's SCRAM credentials at the time the caller was authenticated. Any change to them invalidates
+   * this cache entry.
+   */
+  readonly credentials: MetadataImage['scramCredentials'];
+  readonly principal: Principal;
+  readonly untilMs: number;
+  /** The time at which the credentials themselves expire. */
+  readonly expiresAtMs: number;
+}
+
+type Context = Pick<BrokerContext, 'access' | 'audit' | 'authenticator' | 'image'>;
+
+/**
+ * Authenticates and authorizes HTTP requests, with Basic authentication (RFC 7617) or a bearer token (RFC
+ * 6750).
+ */
+export class HttpAccess {
+  readonly #context: Context;
+  readonly #clock: Clock;
+  /**
+   * Caches verified credentials per connection. If the cache were per IP address, other clients at that
+   * address could test passwords against it and bypass the limit on failed authentications.
+   */
+  readonly #known = new Map<string, CachedCredentials>();
+
+  constructor(context: Context, clock: Clock) {
+    this.#context = context;
+    this.#clock = clock;
+  }
+
+  /** Authenticates a request of the HTTP API, or returns an error response. Its client id for quotas is `http`. */
+  async open(request: HttpCaller, listener: string): Promise<HttpSession | HttpResponse> {
+    const from = { ...senderOf(request, listener), clientId: 'http' };
+    const result = await this.#authenticate(from, request.headers.authorization);
+    if (typeof result === 'number') return { from, lifetimeMs: result - this.#clock.monotonicMs() };
+    return result;
+  }
+
+  /** Returns an error response if the caller is unauthenticated or unauthorized, and undefined otherwise. */
+  rejection(
+    request: HttpCaller,
+    operation: Operation,
+    resourceType: Resource,
+    resource: string,
+  ): Promise<HttpResponse | undefined> {
+    return this.#authorize(senderOf(request), request, { operation, resourceType, resource });
+  }
+
+  /**
+   * Authorizes and executes a mutating request, and adds the change to the audit log. `reword` converts a
+   * rejection to the route's own error format.
+   */
+  async change(
+    request: HttpCaller & Pick<HttpRequest, 'method' | 'url'>,
+    action: Action,
+    execute: () => Promise<HttpResponse>,
+    reword: (rejection: HttpResponse) => HttpResponse,
+  ): Promise<HttpResponse> {
+    const from = senderOf(request);
+    const rejection = await this.#authorize(from, request, action);
+    if (rejection) return reword(rejection);
+    const response = await execute();
+    const { status, body } = response;
+    // Log 5xx responses as well as successes. After a server error, such as a timeout, the change may still
+    // have been made.
+    if (status < 300 || status >= 500) {
+      const detail = { method: request.method, path: request.url, status, response: body };
+      this.#context.audit.changed(API, from, {
+        ...action,
+        detail,
+        outcome: status < 300 ? 'done' : 'unknown',
+      });
+    }
+    return response;
+  }
+
+  async #authorize(
+    from: RequestContext,
+    { headers }: HttpCaller,
+    action: Action,
+  ): Promise<HttpResponse | undefined> {
+    const { access, audit } = this.#context;
+    const { operation, resourceType, resource } = action;
+    const result = await this.#authenticate(from, headers.authorization);
+    const failure = typeof result === 'number' ? undefined : result;
+    if (!failure && access.may(from, operation, resourceType, resource)) return undefined;
+    audit.denied(API, from, [action]);
+    if (failure) return { ...failure, headers: { ...failure.headers, connection: 'close' } };
+    if (from.caller.principal === ANONYMOUS) return UNAUTHORIZED;
+    return {
+      status: 403,
+      body: `the caller is not authorized to ${operation} ${resourceType} ${resource}\n`,
+    };
+  }
+
+  /** Authenticates the caller. Returns the time at which its credentials expire, or an error response. */
+  async #authenticate(
+    from: RequestContext,
+    authorization: string | undefined,
+  ): Promise<HttpResponse | number> {
+    if (authorization === undefined) return Number.POSITIVE_INFINITY;
+    const { caller } = from;
+    const { authenticator, image } = this.#context;
+    const { scramCredentials } = image();
+    const nowMs = this.#clock.monotonicMs();
+    const known = this.#known.get(caller.remote);
+    if (
+      known?.authorization === authorization &&
+      known.credentials === scramCredentials &&
+      nowMs < known.untilMs
+    ) {
+      caller.identify(known.principal);
+      return known.expiresAtMs;
+    }
+    let lifetimeMs: number;
+    try {
+      const isToken = /^Bearer /i.test(authorization);
+      authenticator.begin(from, isToken ? BEARER : 'PLAIN');
+      const message = isToken ? bearerMessage(authorization) : plainMessage(authorization);
+      lifetimeMs = (await authenticator.next(from, message)).sessionLifetimeMs || Number.POSITIVE_INFINITY;
+    } catch (error) {
+      const isUnchecked = error instanceof TokenUncheckedError;
+      if (!isUnchecked && !(error instanceof TooManyFailuresError)) return UNAUTHORIZED;
+      return { status: isUnchecked ? 503 : 429, body: `${error.message}\n`, headers: { 'retry-after': '1' } };
+    }
+    if (this.#known.size >= CACHE_ENTRIES_MAX) this.#known.clear();
+    const untilMs = nowMs + Math.min(lifetimeMs, CACHE_TTL_MS);
+    this.#known.set(caller.remote, {
+      authorization,
+      credentials: scramCredentials,
+      principal: caller.principal,
+      untilMs,
+      expiresAtMs: nowMs + lifetimeMs,
+    });
+    return nowMs + lifetimeMs;
+  }
+}
+
+/** Converts a Basic `Authorization` header to a SASL PLAIN message. @throws Error if the header is malformed */
+function plainMessage(authorization: string): Uint8Array {
+  const [, encoded = ''] = /^Basic +(\S+)$/i.exec(authorization) ?? [];
+  const [name, password] = split(atob(encoded));
+  return new TextEncoder().encode(`\0${name}\0${password}`);
+}
+
+/** Decodes the output of `atob` (one character per UTF-8 byte) and splits it into username and password. */
+function split(bytes: string): readonly [name: string, password: string] {
+  const credentials = new TextDecoder().decode(Uint8Array.from(bytes, (each) => each.charCodeAt(0)));
+  const at = credentials.indexOf(':');
+  return at < 0 ? [credentials, ''] : [credentials.slice(0, at), credentials.slice(at + 1)];
+}
+
+/** Adapts an HTTP request to the `RequestContext` that authentication and authorization expect. */
+function senderOf(request: HttpCaller, listener = 'http'): RequestContext {
+  const { remote, isEncrypted } = request;
+  let { principal = ANONYMOUS } = request;
+  let isClosed = false;
+  const closeListeners: (() => void)[] = [];
+  return {
+    clientId: null,
+    apiVersion: 0,
+    reserveResponse: (bytesMax) => bytesMax,
+    caller: {
+      connectionId: 0,
+      remote,
+      isEncrypted,
+      listener,
+      encoding: 'websocket',
+      isClient: true,
+      get closed() {
+        return isClosed;
+      },
+      get principal() {
+        return principal;
+      },
+      identify: (verified) => {
+        principal = verified;
+      },
+      handOver: () => {},
+      onClose: (fn) => (isClosed ? fn() : void closeListeners.push(fn)),
+      close: () => {
+        isClosed = true;
+        for (const fn of closeListeners.splice(0)) fn();
+      },
+    },
+  };
+}

@@ -1,0 +1,60 @@
+/** The brokers and partitions of the cluster as one caller sees them, which depends on its listener. */
+
+import type { BrokerImage, MetadataImage, PartitionImage } from '../../cluster/metadata/image.ts';
+import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
+import type { MetadataResponse } from '../../protocol/messages/metadata.ts';
+import { type BrokerContext, listenerOf } from './context.ts';
+import type { RequestContext } from './request-context.ts';
+
+type PartitionResponse = MetadataResponse['topics'][number]['partitions'][number];
+
+export interface ClusterView {
+  readonly image: MetadataImage;
+  /** The brokers to list. Each has a listener with the same name as the one that the caller connected to. */
+  readonly brokers: MetadataResponse['brokers'];
+  /** The ids of the listed brokers that are not fenced. */
+  readonly reachable: ReadonlySet<number>;
+}
+
+/**
+ * Builds the caller's view of the cluster. Fenced brokers are omitted, except that Kafka clients still see a
+ * broker that was recently the coordinator. librdkafka and `@platformatic/kafka` look for a new coordinator
+ * when they fail to connect to the old one, but wait forever if it is missing from the metadata.
+ */
+export function viewOf(context: BrokerContext, from: RequestContext): ClusterView {
+  const image = context.image();
+  const isListed = ({ id, fenced }: BrokerImage) =>
+    !fenced || (from.caller.encoding === 'kafka' && context.controller.isRecentCoordinator(id));
+  const brokers = image.sortedBrokers().flatMap((broker) => {
+    const listener = listenerOf(broker, from);
+    if (!isListed(broker) || !listener) return [];
+    return [{ nodeId: broker.id, host: listener.host, port: listener.port, rack: broker.rack }];
+  });
+  const live = brokers.map(({ nodeId }) => nodeId).filter((id) => !image.broker(id)?.fenced);
+  return { image, brokers, reachable: new Set(live) };
+}
+
+/**
+ * Describes a partition. Clients know only live brokers that they can reach, so any other leader is reported as
+ * missing (-1). `unreachable` is the error of a partition that has a leader which the caller cannot reach.
+ */
+export function describePartition(
+  { image, reachable }: ClusterView,
+  partition: PartitionImage,
+  unreachable: ErrorName,
+): PartitionResponse {
+  const { leader, replicas } = partition;
+  const isOffline = (id: number) => !image.serves(id, partition);
+  const isLed = leader >= 0 && !isOffline(leader);
+  const isReachable = isLed && reachable.has(leader);
+  return {
+    errorCode: ERROR_CODE[isReachable ? 'NONE' : isLed ? unreachable : 'LEADER_NOT_AVAILABLE'],
+    partitionIndex: partition.partition,
+    leaderId: isReachable ? leader : -1,
+    leaderEpoch: partition.leaderEpoch,
+    replicaNodes: replicas.slice(),
+    isrNodes: partition.isr.slice(),
+    offlineReplicas: replicas.filter(isOffline),
+    eligibleLeaderReplicas: partition.elr.slice(),
+  };
+}

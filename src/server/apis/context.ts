@@ -1,0 +1,177 @@
+/**
+ * The broker layer. `apis/` has one file per API, which validates the request, calls the layer below and
+ * builds the response. Start with `apis/index.ts`, which lists them, and `routes.ts`, which adds the checks
+ * common to all requests. The layer has no access to sockets. test/tidy/layers.test.ts lists the
+ * layers that it may import.
+ */
+
+import type { GroupCoordinator } from '../../cluster/coordinator/coordinator.ts';
+import type { TransactionCoordinator } from '../../cluster/coordinator/transactions/coordinator.ts';
+import type { BrokerImage, MetadataImage } from '../../cluster/metadata/image.ts';
+import type { Clock, Disk, Logger, Timers } from '../../platform/ports.ts';
+import type { Slabs } from '../../platform/slabs.ts';
+import type { Api } from '../../protocol/api.ts';
+import type { DescribeQuorumResponse } from '../../protocol/messages/describe-quorum.ts';
+import type { JobTracker } from '../../queues/jobs/tracker.ts';
+import type { Scheduler } from '../../queues/scheduler/scheduler.ts';
+import type { ShareService } from '../../queues/share/service.ts';
+import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
+import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
+import type { AccessControl } from './auth/access-control.ts';
+import type { Authenticator } from './auth/authenticator.ts';
+import type { FetchSessionCache } from './fetch-sessions/cache.ts';
+import type { KeyLookups } from './key-lookups.ts';
+import type { Audit } from './logging/audit.ts';
+import type { Rejections } from './logging/rejections.ts';
+import type { MetadataCatchUp } from './metadata-catch-up.ts';
+import type { RequestContext } from './request-context.ts';
+import type { Subscribers } from './subscribers.ts';
+import type { DecompressionLimiter } from './validation/decompression-limiter.ts';
+import type { SchemaValidator } from './validation/schema-validator.ts';
+import type { VirtualTopic } from './virtual-topics.ts';
+
+/** The dependencies of the API handlers. The server assembles them, and tests use fakes. */
+export interface BrokerContext {
+  readonly nodeId: number;
+  readonly config: BrokerConfig;
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly logger: Logger;
+  readonly rejections: Rejections;
+  readonly audit: Audit;
+  readonly access: AccessControl;
+  readonly endUsers: EndUserLimiter;
+  readonly authenticator: Authenticator;
+  readonly replicas: Replicas;
+  /** The disk that holds the partition logs. */
+  readonly disk: Pick<Disk, 'space'>;
+  readonly fetchSessions: FetchSessionCache;
+  readonly decompression: DecompressionLimiter;
+  readonly schemaValidator: SchemaValidator;
+  readonly shares: ShareService;
+  readonly jobs: Pick<JobTracker, 'update'>;
+  readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list'>;
+  readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find' | 'onAuthenticated'>;
+  readonly keyLookups: Pick<KeyLookups, 'serve'>;
+  readonly slabs: Slabs;
+  /** The topics that the broker generates instead of storing, by topic id. */
+  readonly virtualTopics: ReadonlyMap<string, VirtualTopic>;
+  readonly catchUp: Pick<MetadataCatchUp, 'until' | 'confirm'>;
+  /**
+   * The group coordinator. Like the transaction coordinator, it responds with NOT_COORDINATOR unless this
+   * node is the active controller.
+   */
+  readonly coordinator: GroupCoordinator;
+  readonly transactions: TransactionCoordinator;
+  readonly controller: ControllerAccess;
+  /** The committed metadata that this node has applied. */
+  image(): MetadataImage;
+  /** Returns the cluster id, or undefined until this node has bootstrapped or joined a cluster. */
+  clusterId(): string | undefined;
+  /** The epoch of this broker's registration, or -1 before it has registered. */
+  brokerEpoch(): number;
+  /** Describes the metadata quorum as this node sees it. The result is meaningful only on the quorum leader. */
+  describeQuorum(): DescribeQuorumResponse;
+}
+
+/** The part of the replica manager that the handlers use. */
+type Replicas = Pick<
+  ReplicaManager,
+  | 'partition'
+  | 'produce'
+  | 'fetch'
+  | 'listOffset'
+  | 'deleteRecords'
+  | 'offsetForLeaderEpoch'
+  | 'describeLogs'
+  | 'writeMarker'
+  | 'restore'
+  | 'describeProducers'
+  | 'countRecords'
+  | 'unverified'
+>;
+
+/** Access to the active controller, whether it is local or remote. */
+interface ControllerAccess {
+  /** The id of the active controller, as far as this node knows. */
+  controllerId(): number | undefined;
+  /** True if the node is the active controller, or was until a few seconds ago. */
+  isRecentCoordinator(nodeId: number): boolean;
+  /** Handles the request on this node; rejects with NOT_CONTROLLER when it is not the active controller. */
+  handle<Request, Response>(api: Api<Request, Response>, request: Request): Promise<Response>;
+  /**
+   * Sends a request to the active controller without retrying. Rejects if no response arrives within
+   * `timeoutMs`.
+   */
+  send<Request, Response>(
+    api: Api<Request, Response>,
+    request: Request,
+    timeoutMs: number,
+  ): Promise<Response>;
+}
+
+export interface BrokerConfig {
+  /** Whether a Metadata request that allows auto-creation creates missing topics. */
+  readonly autoCreateTopics: boolean;
+  /** Whether the missing topics in `topicsToUse` of a Metadata request are created. */
+  readonly createTopicsOnUse: boolean;
+  /** The maximum time that a request waits for the controller, regardless of the client's timeout. */
+  readonly controllerTimeoutMsMax: number;
+  readonly controllerRetryIntervalMs: number;
+  /** The directory of the partition logs, as reported by `DescribeLogDirs`. */
+  readonly logDir: string;
+  /** The configs that `DescribeConfigs` shows for this node. */
+  readonly shown: readonly ShownConfig[];
+}
+
+export interface ShownConfig {
+  readonly name: string;
+  readonly value: string;
+  readonly type: 'boolean' | 'enum' | 'string' | 'int' | 'long' | 'double' | 'list';
+  readonly isDefault: boolean;
+  readonly documentation: string | null;
+}
+
+export const BROKER_DEFAULTS: BrokerConfig = {
+  autoCreateTopics: false,
+  createTopicsOnUse: false,
+  controllerTimeoutMsMax: 60_000,
+  controllerRetryIntervalMs: 50,
+  logDir: '',
+  shown: [],
+};
+
+/** Returns the broker's listener with the same name as the one that the caller connected to, if it has one. */
+export function listenerOf(
+  broker: BrokerImage,
+  from: RequestContext,
+): { readonly host: string; readonly port: number } | undefined {
+  return broker.listeners.find(({ name }) => name === from.caller.listener);
+}
+
+/**
+ * Returns the current leader of a partition, as a hint for a client that contacted the wrong broker
+ * (KIP-951).
+ */
+export function currentLeaderOf(
+  context: BrokerContext,
+  topicId: string,
+  partition: number,
+): { leaderId: number; leaderEpoch: number } {
+  const known = context.image().partition(topicId, partition);
+  return { leaderId: known?.leader ?? -1, leaderEpoch: known?.leaderEpoch ?? -1 };
+}
+
+/** KIP-951: the addresses at which the caller reaches these leaders. Unknown leaders (-1) are left out. */
+export function leaderEndpoints(
+  context: BrokerContext,
+  leaderIds: ReadonlySet<number>,
+  from: RequestContext,
+): { nodeId: number; host: string; port: number; rack: string | null }[] {
+  const image = context.image();
+  return [...leaderIds].flatMap((nodeId) => {
+    const broker = image.brokers.get(nodeId);
+    const listener = broker && listenerOf(broker, from);
+    return listener ? [{ nodeId, host: listener.host, port: listener.port, rack: broker.rack }] : [];
+  });
+}

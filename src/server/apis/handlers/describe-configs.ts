@@ -1,0 +1,196 @@
+import { ALL_BROKERS, BROKER_CONFIGS } from '../../../cluster/metadata/broker-configs.ts';
+import { GROUP_CONFIGS } from '../../../cluster/metadata/group-config.ts';
+import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
+import { inOrder } from '../../../cluster/metadata/in-order.ts';
+import { persistentMap } from '../../../cluster/metadata/persistent-map.ts';
+import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
+import { CONFIG_SOURCE, effectiveTopicConfigs } from '../../../cluster/metadata/topic-config.ts';
+import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors.ts';
+import {
+  DescribeConfigs,
+  type DescribeConfigsRequest,
+  type DescribeConfigsResponse,
+} from '../../../protocol/messages/describe-configs.ts';
+import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import type { BrokerContext, ShownConfig } from '../context.ts';
+import { serves } from '../serves.ts';
+import {
+  BROKER_RESOURCE,
+  CLIENT_METRICS_RESOURCE,
+  GROUP_RESOURCE,
+  TOPIC_RESOURCE,
+} from './list-config-resources.ts';
+
+/**
+ * Error messages are truncated, because a quoted resource name can exceed the protocol's 32,767-byte string
+ * limit.
+ */
+const MESSAGE_LENGTH_MAX = 2_000;
+
+/** Every group id has configs, so the existing resources do not bound the size of a response. */
+const GROUPS_MAX = 1_000;
+
+/** The wire code of each config type, as in Kafka's ConfigType. */
+const CONFIG_TYPE = { boolean: 1, enum: 2, string: 2, int: 3, long: 5, double: 6, list: 7 } as const;
+
+type Resource = DescribeConfigsRequest['resources'][number];
+type Result = DescribeConfigsResponse['results'][number];
+type Entry = Result['configs'][number];
+
+/** Describes every config of topics, of groups and of this broker, each with the source of its value. */
+export const describeConfigs = serves(DescribeConfigs, (context, request) => {
+  if (request.resources.filter(({ resourceType }) => resourceType === GROUP_RESOURCE).length > GROUPS_MAX)
+    throw new KafkaError('INVALID_REQUEST', `one request may describe the configs of ${GROUPS_MAX} groups`);
+  const results = request.resources.map((resource) => describe(context, resource, request));
+  return { throttleTimeMs: 0, results };
+});
+
+function describe(context: BrokerContext, resource: Resource, request: DescribeConfigsRequest): Result {
+  const { resourceType, resourceName, configurationKeys } = resource;
+  const keys = new Set(configurationKeys);
+  const respond = (code: ErrorName, errorMessage: string | null, configs: Entry[] = []): Result => ({
+    errorCode: ERROR_CODE[code],
+    errorMessage: errorMessage?.slice(0, MESSAGE_LENGTH_MAX) ?? null,
+    resourceType,
+    resourceName,
+    configs: configs
+      .filter(({ name }) => keys.size === 0 || keys.has(name))
+      .map((entry) => ({
+        ...entry,
+        synonyms: request.includeSynonyms ? entry.synonyms : [],
+        documentation: request.includeDocumentation ? entry.documentation : null,
+      })),
+  });
+  switch (resourceType) {
+    case TOPIC_RESOURCE: {
+      const topic = resolveTopic(context.image(), ZERO_UUID, resourceName);
+      if (!topic)
+        return respond('UNKNOWN_TOPIC_OR_PARTITION', `topic ${JSON.stringify(resourceName)} does not exist`);
+      return respond('NONE', null, topicEntries(topic, context.image().topicDefaults));
+    }
+    case BROKER_RESOURCE:
+      // Each broker knows only its own configs. An empty name requests the cluster-wide defaults.
+      if (resourceName === '') return respond('NONE', null, commonEntries(context.image()));
+      if (resourceName !== String(context.nodeId))
+        return respond(
+          'INVALID_REQUEST',
+          `this is broker ${context.nodeId}; send the request to broker ${resourceName}`,
+        );
+      return respond('NONE', null, brokerEntries(context));
+    case GROUP_RESOURCE:
+      if (resourceName === '') return respond('INVALID_REQUEST', 'the group id is empty');
+      return respond('NONE', null, groupEntries(context.image(), resourceName));
+    case CLIENT_METRICS_RESOURCE:
+      // Kafka describes an unknown client metrics subscription as having no configs.
+      return respond('NONE', null);
+    default:
+      return respond(
+        'INVALID_REQUEST',
+        `resource type ${resourceType} has no configs; use 2 (topic), 4 (broker) or 32 (group)`,
+      );
+  }
+}
+
+function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults']): Entry[] {
+  return effectiveTopicConfigs(topic.configs, defaults).map(({ definition, value, source }) => {
+    const { name, default: fallback, brokerConfig = name } = definition;
+    const common = defaults.get(name);
+    return {
+      name,
+      value,
+      readOnly: false,
+      configSource: source,
+      isSensitive: false,
+      // Synonyms list the config's value from each source, highest precedence first. As in Kafka, a default
+      // is listed under the name of the broker config that sets it.
+      synonyms: [
+        ...(source === CONFIG_SOURCE.topic ? [{ name, value, source }] : []),
+        ...(common === undefined
+          ? []
+          : [{ name: brokerConfig, value: common, source: CONFIG_SOURCE.dynamicDefault }]),
+        { name: brokerConfig, value: fallback, source: CONFIG_SOURCE.default },
+      ],
+      configType: CONFIG_TYPE[definition.type],
+      documentation: definition.doc,
+    };
+  });
+}
+
+function groupEntries({ groupConfigs }: MetadataImage, groupId: string): Entry[] {
+  return Array.from(GROUP_CONFIGS.values(), ({ name, default: fallback, type, doc }) => {
+    const value = groupConfigs.get(groupId)?.overrides.get(name);
+    const own = value === undefined ? [] : [{ name, value, source: CONFIG_SOURCE.group }];
+    return {
+      name,
+      value: value ?? fallback,
+      readOnly: false,
+      configSource: own[0]?.source ?? CONFIG_SOURCE.default,
+      isSensitive: false,
+      synonyms: [...own, { name, value: fallback, source: CONFIG_SOURCE.default }],
+      configType: CONFIG_TYPE[type],
+      documentation: doc,
+    };
+  });
+}
+
+/** Returns the cluster-wide defaults of dynamic broker configs. */
+function commonEntries({ brokerConfigs }: MetadataImage): Entry[] {
+  return inOrder(brokerConfigs.get(ALL_BROKERS) ?? persistentMap<string, string>()).map(([name, value]) =>
+    dynamicEntry(name, [{ name, value, source: CONFIG_SOURCE.dynamicDefault }]),
+  );
+}
+
+/** Returns this broker's configs. Each lists its values from all sources, starting with the effective one. */
+function brokerEntries({ config, image, nodeId }: BrokerContext): Entry[] {
+  const { brokerConfigs } = image();
+  const [own, common] = [brokerConfigs.get(nodeId), brokerConfigs.get(ALL_BROKERS)];
+  const written = new Map(config.shown.map((shown) => [shown.name, shown]));
+  const dynamic = Array.from(BROKER_CONFIGS, ([name, { default: fallback }]) => {
+    const { value = fallback, isDefault = true } = written.get(name) ?? {};
+    const set: (Omit<Synonym, 'value'> & { readonly value: string | undefined })[] = [
+      { name, value: own?.get(name), source: CONFIG_SOURCE.dynamicBroker },
+      { name, value: common?.get(name), source: CONFIG_SOURCE.dynamicDefault },
+      { name, value, source: isDefault ? CONFIG_SOURCE.default : CONFIG_SOURCE.staticBroker },
+    ];
+    return dynamicEntry(
+      name,
+      set.flatMap((each) => (each.value === undefined ? [] : [{ ...each, value: each.value }])),
+    );
+  });
+  return [...config.shown.filter(({ name }) => !BROKER_CONFIGS.has(name)).map(staticEntry), ...dynamic];
+}
+
+interface Synonym {
+  readonly name: string;
+  readonly value: string;
+  readonly source: number;
+}
+
+/** Describes a dynamic config, which can be altered while the broker runs. */
+function dynamicEntry(name: string, synonyms: readonly Synonym[]): Entry {
+  const { type = 'string', doc = null } = BROKER_CONFIGS.get(name) ?? {};
+  return {
+    name,
+    value: synonyms[0]?.value ?? null,
+    configSource: synonyms[0]?.source ?? CONFIG_SOURCE.default,
+    readOnly: false,
+    isSensitive: false,
+    synonyms: [...synonyms],
+    configType: CONFIG_TYPE[type],
+    documentation: doc,
+  };
+}
+
+function staticEntry({ name, value, isDefault, type, documentation }: ShownConfig): Entry {
+  const source = isDefault ? CONFIG_SOURCE.default : CONFIG_SOURCE.staticBroker;
+  return {
+    name,
+    value,
+    readOnly: true,
+    configSource: source,
+    isSensitive: false,
+    synonyms: [{ name, value, source }],
+    configType: CONFIG_TYPE[type],
+    documentation,
+  };
+}

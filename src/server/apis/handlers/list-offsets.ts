@@ -1,0 +1,90 @@
+import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
+import { ERROR_CODE, type ErrorName } from '../../../protocol/errors.ts';
+import { ListOffsets, type ListOffsetsRequest } from '../../../protocol/messages/list-offsets.ts';
+import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import type { ListedOffset } from '../../../storage/replication/partition-reader.ts';
+import type { BrokerContext } from '../context.ts';
+import { hasPartition } from '../metadata-catch-up.ts';
+import { isAtLeast, type RequestContext } from '../request-context.ts';
+import { serves } from '../serves.ts';
+
+type Requested = ListOffsetsRequest['topics'][number]['partitions'][number];
+
+/**
+ * Maps each special ListOffsets timestamp, such as -1 (latest) and -2 (earliest), to the API version that
+ * introduced it.
+ */
+const POSITION_SINCE: ReadonlyMap<number, number> = new Map([
+  [-1, 0],
+  [-2, 0],
+  [-3, 7],
+  [-4, 8],
+  [-5, 9],
+  [-6, 11],
+]);
+const OFFSET_NOT_AVAILABLE_SINCE = 5;
+
+/** Finds offsets by timestamp in the partitions that this broker leads. */
+export const listOffsets = serves(ListOffsets, async (context, request, from) => {
+  await context.catchUp.until((image) =>
+    request.topics.every(({ name, partitions }) =>
+      partitions.every(({ partitionIndex }) => hasPartition(image, ZERO_UUID, name, partitionIndex)),
+    ),
+  );
+  const topics = await Promise.all(
+    request.topics.map(async ({ name, partitions }) => ({
+      name,
+      partitions: await Promise.all(
+        partitions.map(async (requested) =>
+          forVersion(from, await find(context, from, name, requested, request)),
+        ),
+      ),
+    })),
+  );
+  return { throttleTimeMs: 0, topics };
+});
+
+async function find(
+  context: BrokerContext,
+  from: RequestContext,
+  name: string,
+  requested: Requested,
+  { isolationLevel, timeoutMs }: ListOffsetsRequest,
+): Promise<ListedOffset> {
+  const { partitionIndex, currentLeaderEpoch, timestamp } = requested;
+  const rejected = (code: ErrorName): ListedOffset => ({
+    partitionIndex,
+    errorCode: ERROR_CODE[code],
+    timestamp: -1,
+    offset: -1,
+    leaderEpoch: -1,
+  });
+  const topic = resolveTopic(context.image(), ZERO_UUID, name);
+  if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
+    return rejected('UNKNOWN_TOPIC_OR_PARTITION');
+  if (timestamp < 0 && !isKnownPosition(from, timestamp)) return rejected('UNSUPPORTED_VERSION');
+  const virtual = context.virtualTopics.get(topic.id);
+  if (virtual) return virtual.listOffset(partitionIndex, timestamp);
+  const { replicas } = context;
+  return replicas.listOffset(
+    topic.id,
+    partitionIndex,
+    timestamp,
+    currentLeaderEpoch,
+    isolationLevel,
+    timeoutMs,
+  );
+}
+
+/** True if this special (negative) timestamp is defined in the request's version. */
+function isKnownPosition(from: RequestContext, timestamp: number): boolean {
+  const since = POSITION_SINCE.get(timestamp);
+  return since !== undefined && isAtLeast(from, since);
+}
+
+/** OFFSET_NOT_AVAILABLE came with version 5 (KIP-207). Older callers get another retriable error. */
+function forVersion(from: RequestContext, listed: ListedOffset): ListedOffset {
+  if (listed.errorCode !== ERROR_CODE.OFFSET_NOT_AVAILABLE || isAtLeast(from, OFFSET_NOT_AVAILABLE_SINCE))
+    return listed;
+  return { ...listed, errorCode: ERROR_CODE.LEADER_NOT_AVAILABLE };
+}

@@ -1,0 +1,83 @@
+/** The APIs of mirrors. Partition leaders receive the records, and the controller handles the rest. */
+
+import type { MetadataImage } from '../../../cluster/metadata/image.ts';
+import type { RequestOf } from '../../../protocol/api.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors.ts';
+import {
+  DescribeMirrors,
+  MIRROR_STATE,
+  MirrorHeartbeat,
+  MirrorPositions,
+  MirrorRecords,
+  MirrorTopics,
+  NO_LEASE,
+  PromoteMirror,
+} from '../../../protocol/messages/mirror.ts';
+import { isMirroredProducerId } from '../../../protocol/producer-id-ranges.ts';
+import { forwardedToController } from '../forward.ts';
+import { serves } from '../serves.ts';
+
+type Request = RequestOf<typeof MirrorRecords>;
+
+export const mirrorHeartbeat = forwardedToController(MirrorHeartbeat);
+export const mirrorTopics = forwardedToController(MirrorTopics);
+export const mirrorPositions = forwardedToController(MirrorPositions);
+export const promoteMirror = forwardedToController(PromoteMirror);
+export const describeMirrors = forwardedToController(DescribeMirrors);
+
+export const mirrorRecords = serves(MirrorRecords, async ({ image, replicas, catchUp }, request) => {
+  const { topicId, partition, records, startOffset, timeoutMs } = request;
+  await catchUp.until((current) => isKnown(current, request));
+  // No await separates this check from the append, so a promotion cannot come between them.
+  checkWriter(image(), request);
+  const { baseOffset: endOffset } = succeeded(await replicas.restore(topicId, partition, records, timeoutMs));
+  if (startOffset > 0) succeeded(await replicas.deleteRecords(topicId, partition, startOffset, timeoutMs));
+  const producers = replicas.describeProducers(topicId, partition);
+  if (typeof producers === 'string') throw new KafkaError(producers);
+  const open = producers.filter((each) => each.txnStartOffset >= 0 && isMirroredProducerId(each.producerId));
+  if (request.state === MIRROR_STATE.promoting)
+    await Promise.all(
+      open.map(async ({ producerId, epoch, coordinatorEpoch }) => {
+        const marker = {
+          producerId,
+          producerEpoch: epoch,
+          isCommit: false,
+          transactionVersion: 0,
+          coordinatorEpoch: Math.max(coordinatorEpoch, 0),
+        };
+        succeeded(await replicas.writeMarker(topicId, partition, marker, timeoutMs));
+      }),
+    );
+  return {
+    endOffset,
+    openTransactions: open.map(({ producerId, epoch, txnStartOffset }) => ({
+      producerId,
+      producerEpoch: epoch,
+      firstOffset: txnStartOffset,
+    })),
+  };
+});
+
+/** True if this broker has applied the metadata on which the request is based. */
+function isKnown(image: MetadataImage, { topicId, partition, epoch, state }: Request): boolean {
+  const topic = image.mirrorTopics.get(topicId);
+  if (!topic || !image.topics.get(topicId)?.partitions[partition]) return false;
+  return topic.state >= state && (image.mirrors.get(topic.mirror)?.epoch ?? 0) >= epoch;
+}
+
+function checkWriter(image: MetadataImage, request: Request): void {
+  const topic = image.mirrorTopics.get(request.topicId);
+  if (!topic || !isKnown(image, request)) throw new KafkaError('UNKNOWN_TOPIC_ID');
+  if (request.epoch === NO_LEASE && request.records.length === 0 && request.startOffset <= 0) return;
+  if (request.epoch !== image.mirrors.get(topic.mirror)?.epoch)
+    throw new KafkaError('PRODUCER_FENCED', `another process has taken over the mirror ${topic.mirror}`);
+  if (topic.state !== MIRROR_STATE.mirroring)
+    throw new KafkaError('PRODUCER_FENCED', 'the topic is no longer mirrored');
+}
+
+function succeeded<T extends { readonly errorCode: number; readonly errorMessage?: string | null }>(
+  result: T,
+): T {
+  if (result.errorCode !== ERROR_CODE.NONE) throw errorFor(result.errorCode, result.errorMessage);
+  return result;
+}

@@ -1,0 +1,57 @@
+/** The counts that `admin.describeQueue` collects from partition leaders. */
+
+import type { TopicImage } from '../../../cluster/metadata/image.ts';
+import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
+import { mirroredTopicMessage } from '../../../cluster/metadata/sections/topics.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { CountRecords } from '../../../protocol/messages/count-records.ts';
+import { DescribeDelayTopic } from '../../../protocol/messages/describe-delay-topic.ts';
+import { DescribeSharePartition } from '../../../protocol/messages/describe-share-partition.ts';
+import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import type { BrokerContext } from '../context.ts';
+import { serves } from '../serves.ts';
+
+export const describeSharePartition = serves(
+  DescribeSharePartition,
+  async (context, { groupId, topic, partition }) => {
+    const topicId = activeTopicOf(context, topic, partition).id;
+    const { waiting, running, retrying, oldestTimestamp } = await context.shares.stats(
+      groupId,
+      topicId,
+      partition,
+    );
+    const oldestAgeMs =
+      oldestTimestamp < 0 ? -1 : Math.max(0, Math.round(context.clock.wallMs() - oldestTimestamp));
+    return { waiting, running, retrying, oldestAgeMs };
+  },
+);
+
+export const countRecords = serves(CountRecords, (context, { topic, partition, fromOffset }) =>
+  context.replicas.countRecords(topicOf(context, topic, partition).id, partition, fromOffset),
+);
+
+export const describeDelayTopic = serves(DescribeDelayTopic, (context, { topic }) => {
+  const { id, config } = activeTopicOf(context, topic, 0);
+  if (!config.delay) throw new KafkaError('INVALID_REQUEST', `the topic ${topic} has no delay.targets`);
+  const stats = context.scheduler.stats(id);
+  if (stats === undefined)
+    throw new KafkaError(
+      'NOT_LEADER_OR_FOLLOWER',
+      `this node does not lead ${topic}, or is still loading it`,
+    );
+  const { delayed, schedules, blocked } = stats;
+  return { delayed, schedules, blocked };
+});
+
+/** The state of the jobs in a mirrored topic is not loaded until its promotion. */
+function activeTopicOf(context: BrokerContext, name: string, partition: number): TopicImage {
+  const topic = topicOf(context, name, partition);
+  if (topic.isMirrored) throw new KafkaError('POLICY_VIOLATION', mirroredTopicMessage(topic));
+  return topic;
+}
+
+function topicOf(context: BrokerContext, name: string, partition: number): TopicImage {
+  const topic = resolveTopic(context.image(), ZERO_UUID, name);
+  if (topic?.partitions[partition] === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
+  return topic;
+}

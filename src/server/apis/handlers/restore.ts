@@ -1,0 +1,43 @@
+/** The restore APIs. Partition leaders receive the records, and the controller handles the rest. */
+
+import { stagedById } from '../../../cluster/controller/restores.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors.ts';
+import {
+  BeginRestore,
+  DescribeRestores,
+  DescribeTopicOrigins,
+  EndRestore,
+  RestoreRecords,
+  RestoreState,
+} from '../../../protocol/messages/restore.ts';
+import { forwardedToController } from '../forward.ts';
+import { serves } from '../serves.ts';
+
+export const beginRestore = forwardedToController(BeginRestore);
+export const restoreState = forwardedToController(RestoreState);
+export const endRestore = forwardedToController(EndRestore);
+export const describeRestores = forwardedToController(DescribeRestores);
+
+export const describeTopicOrigins = serves(DescribeTopicOrigins, ({ image }, { topic, topicId }) => {
+  // A broker that knows the topic by its name has applied its origins, which precede its publication.
+  if (image().topicIds.get(topic) !== topicId) throw new KafkaError('UNKNOWN_TOPIC_ID');
+  const { restoredMs = 0, origins = [] } = image().topicOrigins.get(topicId) ?? {};
+  return {
+    restoredMs,
+    origins: origins.map((origin) => ({ ...origin, endOffsets: [...origin.endOffsets] })),
+  };
+});
+
+export const restoreRecords = serves(RestoreRecords, async ({ image, replicas }, request) => {
+  const { topicId, partition, records, startOffset, timeoutMs } = request;
+  // The error is retriable, because this broker may not have applied BeginRestore yet.
+  if (!image().topics.has(topicId)) throw new KafkaError('UNKNOWN_TOPIC_ID');
+  stagedById(image(), topicId);
+  const appended = await replicas.restore(topicId, partition, records, timeoutMs);
+  if (appended.errorCode !== ERROR_CODE.NONE) throw errorFor(appended.errorCode, appended.errorMessage);
+  if (startOffset > 0) {
+    const { errorCode } = await replicas.deleteRecords(topicId, partition, startOffset, timeoutMs);
+    if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode);
+  }
+  return { endOffset: appended.baseOffset };
+});

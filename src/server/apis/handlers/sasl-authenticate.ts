@@ -1,0 +1,12 @@
+import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { SaslAuthenticate } from '../../../protocol/messages/sasl-authenticate.ts';
+import { serves } from '../serves.ts';
+
+export const saslAuthenticate = serves(
+  SaslAuthenticate,
+  async ({ authenticator, subscribers }, { authBytes }, from) => {
+    const { response, sessionLifetimeMs } = await authenticator.next(from, authBytes);
+    subscribers.onAuthenticated(from);
+    return { errorCode: ERROR_CODE.NONE, errorMessage: null, authBytes: response, sessionLifetimeMs };
+  },
+);

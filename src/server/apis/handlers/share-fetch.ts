@@ -1,0 +1,162 @@
+/** ShareFetch and ShareAcknowledge (KIP-932), which use the same share session. */
+
+import type { MetadataImage } from '../../../cluster/metadata/image.ts';
+import { sharePartitionOf } from '../../../cluster/metadata/sections/share-state.ts';
+import { sleep } from '../../../platform/time/retry.ts';
+import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import {
+  ShareAcknowledge,
+  type ShareAcknowledgeResponse,
+} from '../../../protocol/messages/share-acknowledge.ts';
+import {
+  SHARE_ACQUIRE_MODE,
+  ShareFetch,
+  type ShareFetchRequest,
+} from '../../../protocol/messages/share-fetch.ts';
+import type { Complete } from '../../../protocol/schema.ts';
+import type { ShareCaller, ShareSession } from '../../../queues/share/sessions.ts';
+import { principalText } from '../../../security/principal.ts';
+import { guarded } from '../auth/access-control.ts';
+import { transactionHolderError } from '../auth/producer-access.ts';
+import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
+import { closeCallbacks, type RequestContext } from '../request-context.ts';
+import { serves } from '../serves.ts';
+
+type Request = Complete<ShareFetchRequest>;
+
+/** Kafka clients retry a rejected session at once, so the rejection is delayed by up to this long. */
+const SESSION_LIMIT_DELAY_MS_MAX = 500;
+
+/** The group is authorized before the session changes, and the topics afterwards, for the whole session. */
+const groupOnly: typeof ShareFetch = {
+  ...ShareFetch,
+  access: [{ operation: 'read', on: 'group', named: 'groupId' }],
+};
+
+/** Acquires records for a member of a share group. */
+export const shareFetch = serves(ShareFetch, guarded(groupOnly, fetchInSession), { authorizesItself: true });
+
+/** Applies a member's acknowledgements, and responds once they are durable. */
+export const shareAcknowledge = serves(ShareAcknowledge, async (context, request, from) => {
+  const { shares, clock } = context;
+  const level = request.isReport ? FEATURE_LEVEL.jobLeases : FEATURE_LEVEL.shareGroups;
+  // A node that is starting does not know the feature level yet.
+  if (context.image().featureLevel < level) await context.catchUp.confirm();
+  if (request.isReport) {
+    checkLevel(context, FEATURE_LEVEL.jobLeases, 'leases');
+    if (from.caller.closed) return undefined;
+  }
+  const caller = callerOf(context, from);
+  const session = request.isReport
+    ? shares.sessions.forReport(request, caller, clock.monotonicMs())
+    : shares.sessions.continued(request, caller, clock.monotonicMs());
+  const { transactionalId, producerId, producerEpoch } = request;
+  const error =
+    transactionalId && transactionHolderError(context, from, transactionalId, producerId, producerEpoch);
+  if (error) throw error;
+  return withLeaders(context, from, await shares.acknowledge(session, request));
+});
+
+async function fetchInSession(context: BrokerContext, request: Request, from: RequestContext) {
+  const { shares, clock, timers } = context;
+  checkLimits(request);
+  if (context.image().featureLevel < FEATURE_LEVEL.shareGroups) await context.catchUp.confirm();
+  // A request can be delayed by a quota. Its session would never end if the connection closed meanwhile.
+  if (from.caller.closed) return undefined;
+  let session: ShareSession;
+  try {
+    session = shares.sessions.forFetch(request, callerOf(context, from), clock.monotonicMs());
+  } catch (error) {
+    const delayMs = Math.min(request.maxWaitMs, SESSION_LIMIT_DELAY_MS_MAX);
+    if (error instanceof KafkaError && error.code === 'SHARE_SESSION_LIMIT_REACHED' && delayMs > 0)
+      await sleep(timers, delayMs);
+    throw error;
+  }
+  const { fetchNumber, groupId } = session;
+  // A member can learn of its assignment before this node learns of the partition's share state.
+  const isKnown = (image: MetadataImage) =>
+    request.topics.every(({ topicId, partitions }) =>
+      partitions.every(({ partitionIndex }) => sharePartitionOf(image, groupId, topicId, partitionIndex)),
+    );
+  const catchingUp = context.catchUp.until(isKnown);
+  if (catchingUp) await catchingUp;
+  const reserve = (bytesMax: number) => from.reserveResponse(bytesMax);
+  const fetchPermitted = guarded(ShareFetch, (_: BrokerContext, permitted) =>
+    shares.fetch({ session, fetchNumber, request: permitted, reserve }),
+  );
+  const response = await fetchPermitted(context, { ...request, topics: topicsOf(session, request) }, from);
+  return response && withLeaders(context, from, response);
+}
+
+function checkLimits({
+  isRenewAck,
+  maxBytes,
+  minBytes,
+  maxRecords,
+  maxWaitMs,
+  shareAcquireMode,
+}: Request): void {
+  if (isRenewAck && [maxBytes, minBytes, maxRecords, maxWaitMs].some((limit) => limit !== 0))
+    throw new KafkaError(
+      'INVALID_REQUEST',
+      'with IsRenewAck, MaxBytes, MinBytes, MaxRecords and MaxWaitMs must be 0',
+    );
+  if (shareAcquireMode < 0 || shareAcquireMode > SHARE_ACQUIRE_MODE.recordLimit)
+    throw new KafkaError('INVALID_REQUEST', `${shareAcquireMode} is not a share acquire mode`);
+}
+
+function checkLevel(context: BrokerContext, level: number, feature: string): void {
+  if (context.image().featureLevel < level)
+    throw new KafkaError(
+      'UNSUPPORTED_VERSION',
+      `${feature} require feature level ${level}; upgrade all nodes`,
+    );
+}
+
+function callerOf(context: BrokerContext, { caller }: RequestContext): ShareCaller {
+  checkLevel(context, FEATURE_LEVEL.shareGroups, 'share groups');
+  return {
+    principal: principalText(caller.principal),
+    isKafka: caller.encoding === 'kafka',
+    connectionId: caller.connectionId,
+    closeCallbacks: closeCallbacks(caller),
+    isTimedOut: () => caller.timedOut === true,
+  };
+}
+
+/** Lists each partition of the session or the request once, in the session's order. */
+function topicsOf(session: ShareSession, request: Request): Request['topics'] {
+  type Requested = Request['topics'][number]['partitions'][number];
+  const topics = new Map<string, Map<number, Requested>>();
+  const add = (topicId: string, partition: Requested) =>
+    topics.set(topicId, (topics.get(topicId) ?? new Map()).set(partition.partitionIndex, partition));
+  for (const [topicId, { partitions }] of session.topics)
+    for (const partitionIndex of partitions) add(topicId, { partitionIndex, acknowledgementBatches: [] });
+  for (const { topicId, partitions } of request.topics)
+    for (const partition of partitions) add(topicId, partition);
+  return Array.from(topics, ([topicId, partitions]) => ({
+    topicId,
+    partitions: [...partitions.values()],
+    priority: 0,
+  }));
+}
+
+/** Names the current leader of each partition that this node does not lead (KIP-951). */
+function withLeaders<Response extends ShareAcknowledgeResponse>(
+  context: BrokerContext,
+  from: RequestContext,
+  response: Response,
+): Response {
+  const leaders = new Set<number>();
+  for (const { topicId, partitions } of response.responses) {
+    for (const partition of partitions) {
+      if (partition.errorCode !== ERROR_CODE.NOT_LEADER_OR_FOLLOWER) continue;
+      const leader = currentLeaderOf(context, topicId, partition.partitionIndex);
+      if (leader.leaderId === context.nodeId) continue;
+      partition.currentLeader = leader;
+      leaders.add(leader.leaderId);
+    }
+  }
+  return { ...response, nodeEndpoints: leaderEndpoints(context, leaders, from) };
+}

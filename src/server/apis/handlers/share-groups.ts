@@ -1,0 +1,47 @@
+/** The share group APIs that the group coordinator serves (KIP-932). */
+
+import { KafkaError } from '../../../protocol/errors.ts';
+import { AlterShareGroupOffsets } from '../../../protocol/messages/alter-share-group-offsets.ts';
+import { DeleteShareGroupOffsets } from '../../../protocol/messages/delete-share-group-offsets.ts';
+import { DescribeShareGroupOffsets } from '../../../protocol/messages/describe-share-group-offsets.ts';
+import { ShareGroupDescribe } from '../../../protocol/messages/share-group-describe.ts';
+import { ShareGroupHeartbeat } from '../../../protocol/messages/share-group-heartbeat.ts';
+import { WriteShareState } from '../../../protocol/messages/write-share-state.ts';
+import { rejectionFor } from '../../../protocol/rejection.ts';
+import { withOperations } from '../auth/authorized-operations.ts';
+import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic } from '../auth/hidden-topics.ts';
+import { clientOf, ownerOf, watchMember } from '../group-clients.ts';
+import { serves } from '../serves.ts';
+
+export const shareGroupHeartbeat = serves(ShareGroupHeartbeat, (context, request, from) => {
+  watchMember(context, request, from);
+  return context.coordinator.shareHeartbeat(request, clientOf(context, from));
+});
+
+export const shareGroupDescribe = serves(ShareGroupDescribe, async (context, request, from) => {
+  const response = await context.coordinator.shares.describe(request);
+  const groups = response.groups.flatMap((group) => {
+    const topics = () => group.members.flatMap(({ subscribedTopicNames }) => subscribedTopicNames);
+    if (!hasHiddenTopic(ShareGroupDescribe, context, from, topics)) return [group];
+    const denied = new KafkaError('TOPIC_AUTHORIZATION_FAILED', HIDDEN_TOPICS_MESSAGE);
+    return rejectionFor(ShareGroupDescribe, { groupIds: [group.groupId] }, denied).groups;
+  });
+  if (!request.includeAuthorizedOperations) return { ...response, groups };
+  return { ...response, groups: withOperations(groups, context, from) };
+});
+
+export const describeShareGroupOffsets = serves(DescribeShareGroupOffsets, (context, request) =>
+  context.coordinator.shares.describeOffsets(request),
+);
+
+export const alterShareGroupOffsets = serves(AlterShareGroupOffsets, (context, request, from) =>
+  context.coordinator.shares.alterOffsets(request, ownerOf(context, from)),
+);
+
+export const deleteShareGroupOffsets = serves(DeleteShareGroupOffsets, (context, request) =>
+  context.coordinator.shares.deleteOffsets(request),
+);
+
+export const writeShareState = serves(WriteShareState, (context, request) =>
+  context.coordinator.shares.write(request),
+);

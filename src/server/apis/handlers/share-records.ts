@@ -1,0 +1,30 @@
+/** ListShareRecords and DiscardShareRecords, which the partition leader serves. */
+
+import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { DiscardShareRecords, ListShareRecords } from '../../../protocol/messages/share-records.ts';
+import type { BrokerContext } from '../context.ts';
+import { serves } from '../serves.ts';
+
+export const listShareRecords = serves(ListShareRecords, async (context, request) => ({
+  ranges: await context.shares.list(topicIdOf(context, request.topic), request),
+}));
+
+export const discardShareRecords = serves(
+  DiscardShareRecords,
+  async (context, { groupId, topic, partition, ranges }) => {
+    const level = FEATURE_LEVEL.jobLeases;
+    if (context.image().featureLevel < level)
+      throw new KafkaError(
+        'UNSUPPORTED_VERSION',
+        `discarding jobs requires feature level ${level}; upgrade all nodes`,
+      );
+    return { discarded: await context.shares.discard(groupId, topicIdOf(context, topic), partition, ranges) };
+  },
+);
+
+function topicIdOf(context: BrokerContext, name: string): string {
+  const topic = context.image().topicByName(name);
+  if (topic === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
+  return topic.id;
+}

@@ -1,0 +1,70 @@
+/** The group protocol of Kafka Streams (KIP-1071). The server creates the application's internal topics. */
+
+import { topologiesOf } from '../../../cluster/coordinator/streams/members.ts';
+import {
+  type InternalTopic,
+  resolveTopology,
+  statusDetailOf,
+  topicNamesOf,
+} from '../../../cluster/coordinator/streams/topology.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import {
+  STREAMS_STATUS,
+  StreamsGroupHeartbeat,
+  type StreamsGroupHeartbeatResponse,
+} from '../../../protocol/messages/streams-group-heartbeat.ts';
+import { hasHiddenTopic } from '../auth/hidden-topics.ts';
+import { autoCreateTopics, deniedForCreation } from '../auto-creation.ts';
+import type { BrokerContext } from '../context.ts';
+import { clientOf, watchMember } from '../group-clients.ts';
+import type { RequestContext } from '../request-context.ts';
+import { serves } from '../serves.ts';
+
+export const streamsGroupHeartbeat = serves(StreamsGroupHeartbeat, async (context, request, from) => {
+  // Authorize the topology's topics first, because the response reveals their existence and partition counts.
+  const group = context.image().groups.get(request.groupId);
+  const topologies = [request.topology, ...(group?.members.size ? topologiesOf(group) : [])];
+  const topics = () => topologies.flatMap((topology) => (topology ? topicNamesOf(topology) : []));
+  if (hasHiddenTopic(StreamsGroupHeartbeat, context, from, topics))
+    throw new KafkaError(
+      'TOPIC_AUTHORIZATION_FAILED',
+      'the topology has topics that the caller may not describe',
+    );
+  watchMember(context, request, from);
+  const response = await context.coordinator.streamsHeartbeat(request, clientOf(context, from));
+  const isMissing = ({ statusCode }: { statusCode: number }) =>
+    statusCode === STREAMS_STATUS.missingInternalTopics;
+  const topology = request.topology ?? context.image().groups.get(request.groupId)?.topology;
+  if (!topology || !response.status?.some(isMissing)) return response;
+  const { missing } = resolveTopology(topology, context.image());
+  const problems = await createTopics(context, missing, from);
+  return problems.length === 0 ? response : withDetail(response, isMissing, statusDetailOf(problems, '; '));
+});
+
+const withDetail = (
+  response: StreamsGroupHeartbeatResponse,
+  matches: (status: { statusCode: number }) => boolean,
+  statusDetail: string,
+): StreamsGroupHeartbeatResponse => ({
+  ...response,
+  status: response.status?.map((status) => (matches(status) ? { ...status, statusDetail } : status)) ?? null,
+});
+
+/** Creates internal topics, and returns a message for each failure. */
+async function createTopics(
+  context: BrokerContext,
+  internal: readonly InternalTopic[],
+  from: RequestContext,
+): Promise<string[]> {
+  const topics = internal.map(({ name, partitions, replicationFactor, topicConfigs }) => ({
+    name,
+    numPartitions: partitions,
+    replicationFactor: replicationFactor || -1,
+    assignments: [],
+    configs: topicConfigs.map(({ key, value }) => ({ name: key, value })),
+  }));
+  const [denied] = deniedForCreation(context, topics, from);
+  if (!denied) return (await autoCreateTopics(StreamsGroupHeartbeat, context, topics, from)).failures;
+  context.audit.denied(StreamsGroupHeartbeat.name, from, [denied]);
+  return [`not authorized to ${denied.operation} ${denied.resource}`];
+}

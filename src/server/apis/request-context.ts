@@ -1,0 +1,136 @@
+import type { PushChannel } from '../../platform/ports.ts';
+import type { AnyApi } from '../../protocol/api.ts';
+import type { Encoding } from '../../protocol/encoding.ts';
+import { ERROR_CODE } from '../../protocol/errors.ts';
+import type { OriginalCaller } from '../../protocol/messages/proxy-connection.ts';
+import type { Principal } from '../../security/principal.ts';
+
+/** The sender of a request, as the transport describes it. */
+export interface RequestContext {
+  readonly clientId: string | null;
+  /** The version of the API, numbered as in the protocol that the caller speaks (ours or Kafka's). */
+  readonly apiVersion: number;
+  /** Reserves buffer space for a response of up to `bytesMax` bytes. Returns the number of bytes granted. */
+  reserveResponse(bytesMax: number): number;
+  /** Calls `fn` after the response has been sent. It is not called if no response is sent. */
+  afterSent?(fn: () => void): void;
+  /**
+   * Charges auto-created topics to the caller's mutation quota, given their partition counts (-1 for the
+   * default). Returns how many topics, from the start of the list, may be created. Undefined if no quota
+   * applies.
+   */
+  admitTopics?(partitionCounts: readonly number[]): number;
+  readonly caller: {
+    /** Connection ids increase in the order in which connections were opened. */
+    readonly connectionId: number;
+    readonly remote: string;
+    /** The name of the listener that accepted the connection. Responses advertise addresses of this listener. */
+    readonly listener: string;
+    /** The wire encoding of the connection. */
+    readonly encoding: Encoding;
+    /** The negotiated protocol version of a WebSocket connection. */
+    readonly catalogueVersion?: number;
+    /** True if the connection uses TLS. */
+    readonly isEncrypted: boolean;
+    /** The authenticated principal, or `ANONYMOUS` before authentication. */
+    readonly principal: Principal;
+    /**
+     * True if the caller is treated as a client even if it sends a node's client id: it connected to a client
+     * listener, declared itself a client, or has not authenticated as a node although this cluster requires
+     * that.
+     */
+    readonly isClient?: boolean;
+    /** Sets the principal after successful authentication. */
+    identify(principal: Principal): void;
+    /**
+     * Called when another node proxies a client over this connection. All later requests are treated as
+     * coming from that client (`to`) instead of from the node.
+     */
+    handOver(to: OriginalCaller): void;
+    /** Sends the messages of subscriptions. Callers without an RPC connection lack it. */
+    readonly pushChannel?: PushChannel;
+    readonly closed: boolean;
+    readonly timedOut?: boolean;
+    /** Calls `fn` when the connection closes, or immediately if it is already closed. */
+    onClose(fn: () => void): void;
+    close(reason: string): void;
+  };
+}
+
+/** An API and its handler, in the form that the transport layer expects of a route. */
+export interface BrokerRoute {
+  readonly api: AnyApi;
+  readonly handler: (request: unknown, from: RequestContext) => unknown;
+}
+
+/** Matches the client id that a node uses when it calls another node, such as `node-3`. */
+const PEER_CLIENT_ID = /^node-\d+$/;
+
+/** True when this is the client id of another node. */
+export function isPeerId(clientId: string | null): boolean {
+  return clientId !== null && PEER_CLIENT_ID.test(clientId);
+}
+
+/** True when the request has the client id of a node, which anybody can send. */
+export function claimsToBePeer(from: Pick<RequestContext, 'caller' | 'clientId'>): boolean {
+  return from.caller.encoding === 'websocket' && isPeerId(from.clientId);
+}
+
+/**
+ * True if the request came from another node. Such a request is never forwarded again, which prevents
+ * forwarding loops.
+ */
+export function isPeer(from: Pick<RequestContext, 'caller' | 'clientId'>): boolean {
+  return !from.caller.isClient && claimsToBePeer(from);
+}
+
+/**
+ * Handles one request. Returning `undefined` sends no response; throwing a `KafkaError` rejects the whole
+ * request.
+ */
+export type Handler<Context, Request, Response> = (
+  context: Context,
+  request: Request,
+  from: RequestContext,
+) => Promise<Response | undefined> | Response | undefined;
+
+/**
+ * True if the request has at least the given API version. The two encodings number their versions separately. Every
+ * WebSocket version has the behavior of the newest Kafka version, so `websocketVersion` is rarely needed.
+ */
+export function isAtLeast(
+  { caller, apiVersion }: RequestContext,
+  kafkaVersion: number,
+  websocketVersion = 0,
+): boolean {
+  return apiVersion >= (caller.encoding === 'kafka' ? kafkaVersion : websocketVersion);
+}
+
+/** Replaces PRODUCER_FENCED with INVALID_PRODUCER_EPOCH for request versions below `fencedSince`. */
+export const compatibleFencingError = (
+  from: RequestContext,
+  fencedSince: number,
+  errorCode: number,
+): number =>
+  errorCode === ERROR_CODE.PRODUCER_FENCED && !isAtLeast(from, fencedSince)
+    ? ERROR_CODE.INVALID_PRODUCER_EPOCH
+    : errorCode;
+
+type Caller = RequestContext['caller'];
+
+const watched = new WeakMap<Caller, Map<unknown, () => void>>();
+
+/**
+ * Returns the callbacks to run when a connection closes. They are keyed so that they can be canceled, and
+ * share one close listener per connection.
+ */
+export function closeCallbacks(caller: Caller): Map<unknown, () => void> {
+  const known = watched.get(caller);
+  if (known) return known;
+  const actions = new Map<unknown, () => void>();
+  watched.set(caller, actions);
+  caller.onClose(() => {
+    for (const act of actions.values()) act();
+  });
+  return actions;
+}

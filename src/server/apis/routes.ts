@@ -1,0 +1,88 @@
+/** Builds the broker's routes by wrapping each API handler with the checks that all requests pass. */
+
+import type { AnyApi } from '../../protocol/api.ts';
+import { codeOf } from '../../protocol/errors.ts';
+import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
+import { SaslHandshake, type SaslHandshakeRequest } from '../../protocol/messages/sasl-handshake.ts';
+import type { Fields } from '../../security/admission.ts';
+import { CLUSTER_SECRET } from '../../security/principal.ts';
+import { authenticated, guarded } from './auth/access-control.ts';
+import type { BrokerContext } from './context.ts';
+import * as apis from './handlers/index.ts';
+import { administrativeRuleOf, changesIn } from './logging/administrative-changes.ts';
+import { deduplicated } from './repeated-names.ts';
+import { type BrokerRoute, isPeer } from './request-context.ts';
+import type { ServedApi } from './serves.ts';
+
+const SASL_APIS: ReadonlySet<number> = new Set([SaslHandshake.key, SaslAuthenticate.key]);
+
+export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
+  const isUpToDate = untilRegistered(context);
+  const served: readonly ServedApi[] = Object.values(apis);
+  return served.map(({ api, handler, isForwarded, authorizesItself }) => {
+    const checked = authorizesItself ? handler : guarded(api, handler);
+    const permitted = authenticated(api, deduplicated(api, audited(api, checked)));
+    return {
+      api,
+      handler: async (request, from) => {
+        if ((from.caller.encoding === 'kafka' || isUserHandshake(api, request)) && !isUpToDate()) {
+          from.caller.close('the node is starting');
+          return undefined;
+        }
+        if (!SASL_APIS.has(api.key) && context.authenticator.closeIfExpired(from)) return undefined;
+        // The forwarding node logs the rejections of a forwarded request, because only it knows the client.
+        const rejections = isForwarded && isPeer(from) ? undefined : context.rejections;
+        try {
+          const response = await permitted(context, request, from);
+          rejections?.inResponse(api.name, request, response, from);
+          return response;
+        } catch (error) {
+          rejections?.thrown(api.name, request, error, from);
+          throw error;
+        }
+      },
+    };
+  });
+}
+
+/** Adds an administrative API's changes to the audit log, on the node that the client is connected to. */
+function audited(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
+  const rule = administrativeRuleOf(api);
+  if (!rule) return handler;
+  return async (context, request, from) => {
+    const report = (response: unknown) => {
+      if (isPeer(from)) return;
+      for (const change of changesIn(rule, request as Fields, response as Fields))
+        context.audit.changed(api.name, from, change);
+    };
+    let response: unknown;
+    try {
+      response = await handler(context, request, from);
+    } catch (error) {
+      report({ errorCode: codeOf(error) });
+      throw error;
+    }
+    if (response !== undefined) report(response);
+    return response;
+  };
+}
+
+/**
+ * True for the SASL handshake of a user, as opposed to a node. A user cannot be authenticated until this node
+ * has loaded the credentials from the metadata, whereas a node needs only the cluster secret.
+ */
+const isUserHandshake = (api: AnyApi, request: unknown): boolean =>
+  api.key === SaslHandshake.key && (request as SaslHandshakeRequest).mechanism !== CLUSTER_SECRET;
+
+/**
+ * Returns a predicate that becomes true once this node has applied its own registration, and therefore all
+ * metadata committed before it started. Until then its topics, leaders and users may be stale or missing.
+ * Kafka clients would treat a missing topic as deleted, and a missing user would look like a wrong password.
+ */
+function untilRegistered({ nodeId, image, brokerEpoch }: BrokerContext): () => boolean {
+  let isRegistered = false;
+  return () => {
+    isRegistered ||= image().brokers.get(nodeId)?.epoch === brokerEpoch();
+    return isRegistered;
+  };
+}

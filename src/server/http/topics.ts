@@ -1,0 +1,100 @@
+/** Authorizes access to topics, and finds or creates them. */
+
+import type { TopicImage } from '../../cluster/metadata/image.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { CreateTopics } from '../../protocol/messages/create-topics.ts';
+import { Metadata } from '../../protocol/messages/metadata.ts';
+import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { hasKeys, type KeyScope, scopeAdvice } from '../../security/key-scope.ts';
+import { excerpt } from '../../values/json.ts';
+import { hasPartition } from '../apis/metadata-catch-up.ts';
+import type { RequestContext } from '../apis/request-context.ts';
+import { HttpError, unavailable } from './errors.ts';
+import type { Call, HttpApiHost } from './host.ts';
+
+const CREATE_TIMEOUT_MS = 10_000;
+
+/** Adds a denial to the audit log, and returns its error. */
+export function denial(
+  { host, from }: Call,
+  operation: 'read' | 'write',
+  topic: string,
+  detail = '',
+): KafkaError {
+  host.context.audit.denied('HTTP', from, [{ operation, resourceType: 'topic', resource: topic }]);
+  const message = `the caller is not authorized to ${operation} the topic ${excerpt(topic)}${detail}`;
+  return new KafkaError('TOPIC_AUTHORIZATION_FAILED', message);
+}
+
+/** Returns the keys that the caller may use, or undefined for all keys. @throws KafkaError if there are none */
+export function authorize(call: Call, operation: 'read' | 'write', topic: string): KeyScope | undefined {
+  const scope = call.host.context.access.keyScope(call.from, operation, topic);
+  if (scope && !hasKeys(scope)) throw denial(call, operation, topic, scopeAdvice(scope));
+  return scope;
+}
+
+/** Finds a topic, even if it or the given partition was just created through another node. */
+export async function findTopic(
+  { context }: HttpApiHost,
+  name: string,
+  partition = 0,
+): Promise<TopicImage | undefined> {
+  await context.catchUp.until((image) => hasPartition(image, ZERO_UUID, name, partition));
+  return context.image().topicByName(name);
+}
+
+export const noTopic = (name: string): KafkaError =>
+  new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `the topic ${excerpt(name)} does not exist`);
+
+export const noPartition = (name: string, partition: number): HttpError =>
+  new HttpError(404, 'UNKNOWN_PARTITION', `the topic ${name} has no partition ${partition}`);
+
+/** Finds the topic in the path. A missing topic is auto-created as for any other producer. */
+export async function openForWriting(call: Call): Promise<void> {
+  const { host, name, from } = call;
+  if (await findTopic(host, name)) return;
+  await host.handle(Metadata, { topics: [{ name, topicId: ZERO_UUID }], allowAutoTopicCreation: true }, from);
+  if (!host.context.image().topicByName(name)) throw noTopic(name);
+}
+
+interface WantedTopic {
+  readonly name: string;
+  readonly partitions: number;
+  /** -1 selects the cluster's default. */
+  readonly replicationFactor: number;
+  readonly configs: Readonly<Record<string, unknown>>;
+  /** While a node is down, the controller may find too few brokers. It then gets the replicas of this topic. */
+  readonly beside: TopicImage | undefined;
+}
+
+/** Returns a topic, and creates it with the permissions of `from` if it is missing. */
+export async function ensureTopic(
+  host: HttpApiHost,
+  from: RequestContext,
+  wanted: WantedTopic,
+): Promise<TopicImage> {
+  const { name, partitions, replicationFactor, beside } = wanted;
+  const existing = await findTopic(host, name);
+  if (existing) return existing;
+  const configs = Object.entries(wanted.configs).map(([key, value]) => ({ name: key, value: String(value) }));
+  const create = async (layout: object) => {
+    const topics = [{ name, configs, numPartitions: -1, replicationFactor: -1, assignments: [], ...layout }];
+    const request = { topics, timeoutMs: CREATE_TIMEOUT_MS, validateOnly: false };
+    return (await host.handle(CreateTopics, request, from)).topics[0];
+  };
+  let result = await create({ numPartitions: partitions, replicationFactor });
+  if (result?.errorCode === ERROR_CODE.INVALID_REPLICATION_FACTOR && beside) {
+    const assignments = beside.partitions
+      .slice(0, partitions)
+      .map(({ partition, replicas }) => ({ partitionIndex: partition, brokerIds: [...replicas] }));
+    result = await create({ assignments });
+  }
+  if (result?.errorCode && result.errorCode !== ERROR_CODE.TOPIC_ALREADY_EXISTS)
+    throw errorFor(
+      result.errorCode,
+      `the topic ${name} is missing and cannot be created: ${result.errorMessage}`,
+    );
+  const created = await findTopic(host, name);
+  if (!created) throw unavailable(`the topic ${name} is being created`);
+  return created;
+}

@@ -1,0 +1,158 @@
+/** The subscriptions of one topic and isolation level on this node, and the feeds of their partitions. */
+
+import type { TopicImage } from '../../cluster/metadata/image.ts';
+import type { Timers } from '../../platform/ports.ts';
+import { FROM, type SubscribeRequest } from '../../protocol/messages/subscribe.ts';
+import { CHUNK_BYTES } from './chunk.ts';
+import { Delivery, entryAt, type Position, UNRESOLVED } from './delivery.ts';
+import { Feed, type FeedTopic } from './feed.ts';
+import { type KeyFilter, KeyIndex } from './key-index.ts';
+import { LastRecords } from './last-records.ts';
+import type { Replay } from './replay.ts';
+import type { Slices } from './slices.ts';
+import { type Cursor, type Outlet, Subscription } from './subscription.ts';
+import type { Tails } from './tails.ts';
+
+/** The validated fields of a Subscribe request. */
+export type Start = Pick<
+  SubscribeRequest,
+  'partitions' | 'from' | 'isolationLevel' | 'creditBytes' | 'isTable' | 'last'
+>;
+
+/** The parts of the service that all topics share. */
+interface Shared {
+  readonly timers: Timers;
+  readonly slices: Slices;
+  readonly replay: Replay;
+  readonly tails: Tails;
+}
+
+const WIDE_FROM_PARTITIONS = 64;
+
+export class SubscribedTopic implements FeedTopic {
+  readonly id: string;
+  readonly name: string;
+  readonly isolationLevel: number;
+  readonly isWide: boolean;
+  readonly timers: Timers;
+  readonly slices: Slices;
+  /** One index serves all partitions, so a live filtered reader needs no memory per partition. */
+  readonly index: KeyIndex<Subscription> = new KeyIndex();
+  readonly subscriptions: Set<Subscription> = new Set();
+  readonly feeds: Map<number, Feed> = new Map();
+  chunkCount = 0;
+  readonly #replay: Replay;
+  readonly #tails: Tails;
+  #image: TopicImage;
+
+  constructor(image: TopicImage, isolationLevel: number, { timers, slices, replay, tails }: Shared) {
+    this.id = image.id;
+    this.name = image.name;
+    this.isolationLevel = isolationLevel;
+    this.isWide = image.partitions.length >= WIDE_FROM_PARTITIONS;
+    this.timers = timers;
+    this.slices = slices;
+    this.#image = image;
+    this.#replay = replay;
+    this.#tails = tails;
+  }
+
+  get hasKeyIndex(): boolean {
+    return this.#image.config.hasKeyIndex === true;
+  }
+
+  add(start: Start, filter: KeyFilter | undefined, outlet: Outlet): Subscription {
+    const { partitions, from, creditBytes, isTable = false, last = 0 } = start;
+    const positions = new Map(partitions.map((each) => [each.partition, each]));
+    const listed = from === FROM.listedOnly ? new Set(positions.keys()) : undefined;
+    const group = filter && this.index.groupOf(filter);
+    const subscription = new Subscription(this, group, { outlet, creditBytes, listed, isTable });
+    subscription.reportedAt = this.chunkCount;
+    if (last > 0) subscription.last = new LastRecords(last, this.#image.partitions.keys());
+    group?.readers.add(subscription);
+    this.subscriptions.add(subscription);
+    for (const partition of listed ?? this.#image.partitions.keys())
+      this.#start(subscription, partition, positions.get(partition), from);
+    return subscription;
+  }
+
+  remove(subscription: Subscription): void {
+    for (const feed of this.#liveFeeds(subscription)) feed.leave(subscription);
+    if (subscription.group) this.index.remove(subscription.group, subscription);
+    this.subscriptions.delete(subscription);
+  }
+
+  start(cursor: Cursor): void {
+    this.#replay.start(this.feed(cursor.partition), cursor);
+  }
+
+  replay(cursor: Cursor): void {
+    this.#replay.continue(this.feed(cursor.partition), cursor);
+  }
+
+  follow(feed: Feed): void {
+    this.#tails.follow(feed);
+  }
+
+  /** Follows new leaders, and adds new partitions to the subscriptions of the whole topic. */
+  update(image: TopicImage): void {
+    const before = this.#image.partitions;
+    if (image === this.#image) return;
+    this.#image = image;
+    for (const [partition, feed] of this.feeds) {
+      if (before[partition] === image.partitions[partition]) continue;
+      feed.revalidate();
+      this.follow(feed);
+    }
+    const count = image.partitions.length;
+    if (count === before.length) return;
+    for (const subscription of this.subscriptions) {
+      if (subscription.listed) continue;
+      for (let partition = before.length; partition < count; partition++)
+        this.#start(subscription, partition, undefined, FROM.earliest);
+      subscription.onResized(count);
+    }
+  }
+
+  /** Sends a filtered reader the positions that have advanced since the last report. */
+  reportProgress(subscription: Subscription): void {
+    if (subscription.reportedAt === this.chunkCount) return;
+    const advanced = this.#liveFeeds(subscription).filter(
+      ({ advancedAt }) => advancedAt > subscription.reportedAt,
+    );
+    // The reader may still be waiting for the records before the position of a feed that is publishing.
+    const entries = advanced
+      .filter(({ isPublishing }) => !isPublishing)
+      .map(({ partition, position, endOffset }) => entryAt(partition, position, endOffset));
+    const isSent = entries.length === 0 || subscription.offer(new Delivery(entries));
+    if (isSent && entries.length === advanced.length) subscription.reportedAt = this.chunkCount;
+  }
+
+  #liveFeeds(subscription: Subscription): Feed[] {
+    return [...(subscription.listed ?? this.feeds.keys())]
+      .filter((partition) => subscription.isLive(partition))
+      .map((partition) => this.feed(partition));
+  }
+
+  #start(subscription: Subscription, partition: number, position: Position | undefined, from: number): void {
+    const cursor = {
+      subscription,
+      partition,
+      timestamp: position ? undefined : from,
+      position: position ?? UNRESOLVED,
+      targetOffset: -1,
+      isNearEnd: false,
+      scanBytes: CHUNK_BYTES,
+      queue: undefined,
+    };
+    subscription.cursors.set(partition, cursor);
+    // A partition that is created during the search for the last records starts when that has ended.
+    if (subscription.last?.needs(partition) ?? true) this.start(cursor);
+  }
+
+  feed(partition: number): Feed {
+    const feed = this.feeds.get(partition) ?? new Feed(this, partition);
+    this.feeds.set(partition, feed);
+    return feed;
+  }
+}

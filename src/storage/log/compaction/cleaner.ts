@@ -1,0 +1,208 @@
+/**
+ * A node's log cleaner. It periodically looks for compacted logs with enough new records and cleans them one
+ * at a time, dirtiest first, with throttled I/O.
+ */
+
+import { asError } from '../../../platform/as-error.ts';
+import type { BackgroundThread, Counter, Disk, Logger, Random, Sample } from '../../../platform/ports.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { RecordBatchError } from '../../../protocol/record-batch.ts';
+import { isDiskFull } from '../file-helpers.ts';
+import type { LogEvents } from '../log-events.ts';
+import { LOG_METRICS as M } from '../metrics.ts';
+import type { PartitionLog } from '../partition-log.ts';
+import { CleanerThrottle, type CleanerThrottleOptions } from './cleaner-throttle.ts';
+import { bytesOf, type DirtyPart } from './dirty-part.ts';
+import type { CleanerHost } from './log-cleaner.ts';
+import { type CompactionRun, type CompactionWork, LocalWork } from './work.ts';
+import { beginOn, ThreadFailed } from './work-thread.ts';
+
+/** The delay before the cleaner retries a log whose compaction failed. */
+const RETRY_MS = 600_000;
+const SECRET_BYTES = 8;
+
+export interface CleanerOptions extends CleanerThrottleOptions {
+  readonly disk: Disk;
+  /** Starts the worker thread for compaction. If omitted, compaction runs on the main thread. */
+  readonly startCompactionThread?: (() => BackgroundThread) | undefined;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly events: LogEvents;
+  readonly isStopping: () => boolean;
+  /** Returns whether `bytes` more can be written without falling below the free space threshold. */
+  readonly hasRoom: (bytes: number) => boolean;
+  /** Resolves to false if a surveyed log must be skipped in this run. */
+  confirm(topicId: string): Promise<boolean>;
+  /** Returns the timestamp from which the next backup needs a topic's records uncompacted. */
+  uncompactedSinceMs(topicId: string, nowWallMs: number): number | undefined;
+}
+
+interface DirtyLog {
+  readonly log: PartitionLog;
+  readonly part: DirtyPart;
+}
+
+/**
+ * The extra disk space that compaction needs, at most, while a new segment coexists with the ones it
+ * replaces.
+ */
+function copyBytesOf({ log, part }: DirtyLog): number {
+  return Math.min(bytesOf(part.segments), log.config.segmentBytes);
+}
+
+export class Cleaner implements CleanerHost {
+  readonly #options: CleanerOptions;
+  readonly #throttle: CleanerThrottle;
+  readonly #bytesRead: Counter;
+  readonly #bytesKept: Counter;
+  /** The logs that failed to compact, each with the time of its next attempt. */
+  readonly #failed = new Map<PartitionLog, number>();
+  #dirtyRatioMax = 0;
+  #isPaused = false;
+  /** The worker thread. It exists only while there are logs to compact. */
+  #thread: BackgroundThread | undefined;
+  #hasThreadFailed = false;
+
+  constructor(options: CleanerOptions) {
+    this.#options = options;
+    this.#throttle = new CleanerThrottle(options);
+    const { meter } = options.events;
+    this.#bytesRead = meter.counter(M.compactionReadBytes);
+    this.#bytesKept = meter.counter(M.compactionKeptBytes);
+  }
+
+  sample(sample: Sample): void {
+    sample(M.dirtyRatio, this.#dirtyRatioMax);
+    sample(M.compactionFailed, this.#failed.size);
+    sample(M.compactionPaused, this.#isPaused ? 1 : 0);
+  }
+
+  /** Compacts every log that is due, dirtiest first. */
+  async run(nowWallMs: number): Promise<void> {
+    try {
+      await this.#run(nowWallMs);
+    } finally {
+      this.#endThread();
+      this.#hasThreadFailed = false;
+    }
+  }
+
+  async #run(nowWallMs: number): Promise<void> {
+    const cleaned = new Set<PartitionLog>();
+    const skippedTopics = new Set<string>();
+    for (;;) {
+      const next = await this.#firstConfirmed(await this.#due(nowWallMs, cleaned), skippedTopics);
+      if (this.isStopping()) return;
+      this.#pause(next && !this.#options.hasRoom(copyBytesOf(next)) ? next.log.name : undefined);
+      if (next === undefined || this.#isPaused) return;
+      if (await this.#clean(next.log, next.part, nowWallMs)) cleaned.add(next.log);
+    }
+  }
+
+  /** Skips logs without a new survey, because one survey for each skipped log would block the event loop. */
+  async #firstConfirmed(due: readonly DirtyLog[], skippedTopics: Set<string>): Promise<DirtyLog | undefined> {
+    for (const dirty of due) {
+      const { topicId } = dirty.log;
+      if (this.isStopping()) break;
+      if (!skippedTopics.has(topicId) && (await this.#options.confirm(topicId))) return dirty;
+      skippedTopics.add(topicId);
+    }
+    return undefined;
+  }
+
+  after(bytes: number): Promise<void> {
+    return this.#throttle.after(bytes);
+  }
+
+  isStopping(): boolean {
+    return this.#options.isStopping();
+  }
+
+  hasRoom(): boolean {
+    return this.#options.hasRoom(0);
+  }
+
+  async begin(run: CompactionRun): Promise<CompactionWork> {
+    const { disk, startCompactionThread } = this.#options;
+    if (startCompactionThread === undefined || this.#hasThreadFailed) return new LocalWork(disk, run);
+    this.#thread ??= startCompactionThread();
+    return beginOn(this.#thread, run);
+  }
+
+  #endThread(): void {
+    this.#thread?.end();
+    this.#thread = undefined;
+  }
+
+  /** Pauses compaction because the log `name` needs more disk space, or resumes it if `name` is undefined. */
+  #pause(name: string | undefined): void {
+    const isPaused = name !== undefined;
+    if (isPaused === this.#isPaused) return;
+    this.#isPaused = isPaused;
+    const { logger } = this.#options;
+    if (isPaused) logger.warn({ name }, 'Compaction paused: not enough disk space to rewrite a segment');
+    else logger.info({}, 'Compaction resumed');
+  }
+
+  secret(): Uint8Array {
+    return this.#options.random.bytes(SECRET_BYTES);
+  }
+
+  /** Returns the logs that are due, dirtiest first. */
+  async #due(nowWallMs: number, cleaned: ReadonlySet<PartitionLog>): Promise<DirtyLog[]> {
+    const due: DirtyLog[] = [];
+    this.#dirtyRatioMax = 0;
+    const logs = new Set(Array.from(this.#options.logs()).filter(({ config }) => config.isCompacted));
+    for (const log of this.#failed.keys()) if (!logs.has(log)) this.#failed.delete(log);
+    for (const log of logs) {
+      if (cleaned.has(log) || nowWallMs < (this.#failed.get(log) ?? 0)) continue;
+      const keptSinceMs = this.#options.uncompactedSinceMs(log.topicId, nowWallMs);
+      // The next run compacts a segment that is rolled here, because the writer must finish it first.
+      const part = await log
+        .rollIfIdle(nowWallMs)
+        .then(() => log.cleaner.survey(nowWallMs, log.hasRoom ? keptSinceMs : undefined))
+        .catch((error) => {
+          // A KafkaError means that the log is corrupt and has gone offline, so it is skipped.
+          if (!(error instanceof KafkaError)) throw error;
+        });
+      if (part === undefined) continue;
+      this.#dirtyRatioMax = Math.max(this.#dirtyRatioMax, part.dirtyRatio);
+      if (part.isDue) due.push({ log, part });
+    }
+    return due.sort((a, b) => b.part.dirtyRatio - a.part.dirtyRatio);
+  }
+
+  /**
+   * Compacts one log. Returns false if the worker thread failed and the log must be retried on the main
+   * thread.
+   */
+  async #clean(log: PartitionLog, part: DirtyPart, nowWallMs: number): Promise<boolean> {
+    const { logger } = this.#options;
+    const { name } = log;
+    this.#throttle.begin(part);
+    try {
+      const report = await log.cleaner.clean(part, nowWallMs, this);
+      this.#failed.delete(log);
+      if (report === undefined) return true;
+      this.#bytesRead.add(report.bytesRead);
+      this.#bytesKept.add(report.bytesKept);
+      logger.info({ name, ...report }, 'Compacted a log');
+    } catch (error) {
+      if (error instanceof ThreadFailed) {
+        this.#endThread();
+        this.#hasThreadFailed = true;
+        logger.warn({ name, reason: error.message }, 'Compacting on the main thread instead');
+        return false;
+      }
+      const isKnown = isDiskFull(error) || error instanceof KafkaError || error instanceof RecordBatchError;
+      if (!isKnown) throw error;
+      this.#failed.set(log, nowWallMs + RETRY_MS);
+      const reason = asError(error).message;
+      logger.warn(
+        { name, reason, retryMs: RETRY_MS },
+        'Could not compact a log; all its records are retained',
+      );
+    }
+    return true;
+  }
+}

@@ -1,0 +1,363 @@
+/**
+ * Compacts one log. It first builds a map of the newest offset of each key from the dirty records, then
+ * rewrites the closed segments with the retained records and swaps them in (`segment-swap.ts`). The work
+ * (`work.ts`) runs in small steps and is abandoned if the log is truncated, closed or removed.
+ */
+
+import { DiskError } from '../../../platform/ports.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { encodeProducers } from '../checkpoint-format.ts';
+import { isDiskFull } from '../file-helpers.ts';
+import type { KeyIndex } from '../keys/key-index.ts';
+import type { SegmentKeys } from '../keys/segment-keys.ts';
+import type { LogContext } from '../log-context.ts';
+import type { LogFiles } from '../log-files.ts';
+import type { LogReader } from '../log-reader.ts';
+import type { LogState } from '../log-state.ts';
+import type { LogWriter } from '../log-writer.ts';
+import { Segment } from '../segment.ts';
+import { Interrupted, STEP_BYTES, type Throttle, Walk } from '../segment-walk.ts';
+import { bytesOf, type DirtyPart, dirtyPartOf, groupsOf } from './dirty-part.ts';
+import type { WrittenSegment } from './segment-rewrite.ts';
+import { SegmentSwap } from './segment-swap.ts';
+import type { CompactionRun, CompactionWork } from './work.ts';
+
+/** The memory limit of the offset map. Keys that do not fit are left for the next compaction. */
+const MAP_BYTES_MAX = 16 * 2 ** 20;
+/**
+ * The bytes of offset map to allocate per byte of uncompacted log. Each key occupies 16 bytes in the map, and
+ * the factor allows for a log that is compressed to about one byte per key.
+ */
+const MAP_BYTES_PER_BYTE = 16;
+const PACKED_BYTES_MAX = 64 * 2 ** 10;
+/** Compaction stops waiting for a backup at this size, because a new leader of a queue must read all of it. */
+const POSTPONED_BYTES_MAX = 64 * 2 ** 20;
+
+/** The services that the node's cleaner provides while one log is compacted. */
+export interface CleanerHost extends Throttle {
+  isStopping(): boolean;
+  hasRoom(): boolean;
+  secret(): Uint8Array;
+  begin(run: CompactionRun): Promise<CompactionWork>;
+}
+
+export interface CleaningReport {
+  readonly fromOffset: number;
+  readonly endOffset: number;
+  readonly bytesRead: number;
+  readonly bytesKept: number;
+  readonly recordsRead: number;
+  readonly recordsKept: number;
+  /**
+   * The number of records without a key, written before compaction was enabled. They are removed, as in
+   * Kafka.
+   */
+  readonly keylessRecords: number;
+}
+
+export class LogCleaner {
+  readonly #state: LogState;
+  readonly #files: LogFiles;
+  readonly #reader: LogReader;
+  readonly #writer: LogWriter;
+  readonly #keys: KeyIndex;
+  readonly #context: LogContext;
+  readonly #isClosed: () => boolean;
+  #running: Promise<unknown> = Promise.resolve();
+  /** The log's generation at the last survey, whose result a truncation invalidates. */
+  #surveyedGeneration = 0;
+  /**
+   * The time from which all tombstones that the last compaction retained can be removed. It is -1 if there are
+   * none, and undefined before the first compaction since startup.
+   */
+  #deleteHorizonMs: number | undefined;
+
+  constructor(
+    state: LogState,
+    files: LogFiles,
+    reader: LogReader,
+    writer: LogWriter,
+    keys: KeyIndex,
+    context: LogContext,
+    isClosed: () => boolean,
+  ) {
+    this.#state = state;
+    this.#files = files;
+    this.#reader = reader;
+    this.#writer = writer;
+    this.#keys = keys;
+    this.#context = context;
+    this.#isClosed = isClosed;
+  }
+
+  /**
+   * Returns the range that can be compacted, or `undefined` if the log is not compacted or is closed, corrupt
+   * or being truncated. The range excludes the records from `keptSinceMs` on, unless they are too many.
+   */
+  async survey(
+    nowWallMs: number,
+    keptSinceMs?: number,
+  ): Promise<(DirtyPart & { readonly isDue: boolean }) | undefined> {
+    const state = this.#state;
+    const { config } = state;
+    if (!config.isCompacted || this.#isCancelled(state.generation)) return undefined;
+    this.#surveyedGeneration = state.generation;
+    const closed = state.segments.slice(0, -1);
+    for (const segment of closed) {
+      if (config.minCompactionLagMs === 0 && keptSinceMs === undefined) break;
+      if (segment.maxTimestamp !== undefined || segment.endOffset <= state.cleanedOffset) continue;
+      await this.#reader.within(segment, () => this.#reader.index(segment));
+    }
+    const unfinished = state.rolled[0]?.segment.baseOffset ?? Number.POSITIVE_INFINITY;
+    const settled = Math.min(state.lastStableOffset, state.durableOffset, unfinished);
+    const olderThan = (lagMs: number) => {
+      const minCompactionLagMs = Math.max(config.minCompactionLagMs, lagMs);
+      return dirtyPartOf(closed, { minCompactionLagMs }, state.cleanedOffset, settled, nowWallMs);
+    };
+    const backedUp = keptSinceMs === undefined ? undefined : olderThan(nowWallMs - keptSinceMs);
+    state.isCompactionPostponed =
+      backedUp !== undefined && this.#dirtyBytesAfter(backedUp) < POSTPONED_BYTES_MAX;
+    const part = backedUp && state.isCompactionPostponed ? backedUp : olderThan(0);
+    const isDue =
+      part.dirtyBytes > 0
+        ? part.dirtyRatio > config.minCleanableDirtyRatio || (await this.#isOverdue(part, nowWallMs))
+        : this.#hasExpiredTombstones(part, nowWallMs);
+    return { ...part, isDue };
+  }
+
+  /** Compacts `part` until the offset map is full. Returns `undefined` if compaction was interrupted. */
+  clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport | undefined> {
+    if (this.#isCancelled(this.#surveyedGeneration) || part.segments.some(({ removed }) => removed))
+      return Promise.resolve(undefined);
+    const { generation } = this.#state;
+    const run = this.#clean(part, nowWallMs, host).catch((error) => {
+      if (error instanceof Interrupted) return undefined;
+      // A reset replaces the log's directory without waiting for the compaction.
+      if (error instanceof DiskError && error.code === 'ENOENT' && this.#isCancelled(generation))
+        return undefined;
+      throw error;
+    });
+    this.#running = run.catch(() => {}); // The caller receives the error.
+    return run;
+  }
+
+  /** Resolves when the running compaction, if any, has stopped. Call it after closing the log. */
+  async idle(): Promise<void> {
+    await this.#running;
+  }
+
+  #dirtyBytesAfter(part: DirtyPart): number {
+    const { segments, cleanedOffset } = this.#state;
+    return bytesOf(segments.filter(({ endOffset }) => endOffset > Math.max(part.endOffset, cleanedOffset)));
+  }
+
+  #isCancelled(generation: number): boolean {
+    const { failed, truncation } = this.#state;
+    return (
+      this.#isClosed() ||
+      failed !== undefined ||
+      truncation !== undefined ||
+      generation !== this.#state.generation
+    );
+  }
+
+  /** Returns whether the oldest uncompacted record is older than `max.compaction.lag.ms`. */
+  async #isOverdue({ segments }: DirtyPart, nowWallMs: number): Promise<boolean> {
+    const { cleanedOffset, config } = this.#state;
+    const oldest = segments.find(({ endOffset }) => endOffset > cleanedOffset);
+    if (oldest === undefined || !Number.isSafeInteger(config.maxCompactionLagMs)) return false;
+    return nowWallMs - (await this.#reader.firstBatchMs(oldest)) > config.maxCompactionLagMs;
+  }
+
+  /** Returns whether a log without new records must be compacted again to remove its tombstones. */
+  #hasExpiredTombstones({ segments, endOffset }: DirtyPart, nowWallMs: number): boolean {
+    const { cleanedOffset, isOnAllReplicas, config } = this.#state;
+    if (segments.length === 0 || endOffset !== cleanedOffset || !isOnAllReplicas) return false;
+    if (config.keepsTombstones) return false;
+    // After a restart, only a pass over the whole log finds the tombstones. That is worth its cost only for a
+    // topic that sets a deadline for compaction.
+    if (this.#deleteHorizonMs === undefined) return Number.isSafeInteger(config.maxCompactionLagMs);
+    return this.#deleteHorizonMs >= 0 && nowWallMs >= this.#deleteHorizonMs;
+  }
+
+  async #clean(part: DirtyPart, nowWallMs: number, host: CleanerHost): Promise<CleaningReport> {
+    const { directory } = this.#files;
+    const startOffset = part.segments[0]?.baseOffset ?? 0;
+    // The worker thread reads only files, and a compacted segment takes the name of one that it replaces.
+    await this.#writer.releaseJournal();
+    const aborted = await this.#reader.abortedBetween(startOffset, part.endOffset);
+    // The map also holds the keys of the last compacted batch: see `#mapKeys`.
+    const mapped = part.segments.filter(({ endOffset }) => endOffset >= this.#state.cleanedOffset);
+    const mapBytesMax = Math.min(bytesOf(mapped) * MAP_BYTES_PER_BYTE, MAP_BYTES_MAX);
+    const work = await host.begin({ directory, aborted, mapBytesMax, secret: host.secret() });
+    try {
+      return await this.#cleanBy(work, part, nowWallMs, host);
+    } finally {
+      // `work.end()` only releases files and memory, so its failure can be ignored.
+      await work.end().catch(() => {});
+    }
+  }
+
+  async #cleanBy(
+    work: CompactionWork,
+    part: DirtyPart,
+    nowWallMs: number,
+    host: CleanerHost,
+  ): Promise<CleaningReport> {
+    const state = this.#state;
+    const { generation, config, cleanedOffset: fromOffset } = state;
+    const isCancelled = () => host.isStopping() || !host.hasRoom() || this.#isCancelled(generation);
+    const walk = new Walk(this.#reader, host, isCancelled);
+    const endOffset = await this.#mapKeys(part, work, walk);
+    if (endOffset < part.endOffset && endOffset <= fromOffset)
+      throw new KafkaError('RECORD_LIST_TOO_LARGE', `the batch at ${fromOffset} has too many keys`);
+    await work.decide({
+      endOffset,
+      nowWallMs,
+      deleteRetentionMs: config.deleteRetentionMs,
+      keepsTombstones: config.keepsTombstones,
+      isOnAllReplicas: state.isOnAllReplicas,
+      producers: state.producers.entriesBefore(endOffset),
+    });
+    // Checkpoint the high watermark first, so that even after a crash it covers all compacted records.
+    // `truncateTo` relies on it to detect a truncation into the compacted range. The whole log must then be
+    // refetched, because the older values of the truncated keys are gone.
+    await this.#context.persistOffsets();
+    state.cleaningOffset = endOffset;
+    const sum = { bytesRead: 0, bytesKept: 0, recordsRead: 0, recordsKept: 0, keylessRecords: 0 };
+    const cleaned = part.segments.filter(({ baseOffset }) => baseOffset < endOffset);
+    let deleteHorizonMs = -1;
+    for (const group of groupsOf(cleaned, config.segmentBytes)) {
+      const written = await this.#cleanGroup(group, work, walk, host);
+      sum.bytesRead += bytesOf(group);
+      sum.bytesKept += written.sizeBytes;
+      sum.recordsRead += written.recordsRead;
+      sum.recordsKept += written.recordsKept;
+      sum.keylessRecords += written.keylessRecords;
+      deleteHorizonMs = Math.max(deleteHorizonMs, written.deleteHorizonMs);
+    }
+    this.#deleteHorizonMs = deleteHorizonMs;
+    state.cleanedOffset = endOffset;
+    return { fromOffset, endOffset, ...sum };
+  }
+
+  /**
+   * Fills the offset map from the end of the last compaction until the map is full. Returns the offset
+   * reached.
+   */
+  async #mapKeys({ segments, endOffset }: DirtyPart, work: CompactionWork, walk: Walk): Promise<number> {
+    // Start one batch before the end of the previous compaction. That compaction may have copied its
+    // last batch unchanged, so the batch may still contain superseded records.
+    const fromOffset = Math.max(this.#state.cleanedOffset - 1, segments[0]?.baseOffset ?? 0);
+    for (const segment of segments) {
+      if (segment.endOffset <= fromOffset) continue;
+      for await (const _ of walk.steps(segment, (from) => work.read(segment.baseOffset, from))) {
+        const fullAt = await work.mapKeys(fromOffset);
+        if (fullAt !== undefined) return fullAt;
+      }
+    }
+    return endOffset;
+  }
+
+  /** Rewrites a group of segments as one and swaps it in. */
+  async #cleanGroup(
+    group: readonly Segment[],
+    work: CompactionWork,
+    walk: Walk,
+    host: CleanerHost,
+  ): Promise<WrittenSegment> {
+    const [from, to] = [(group[0] as Segment).baseOffset, (group.at(-1) as Segment).endOffset];
+    const { disk, pool } = this.#context;
+    const { indexIntervalBytes, maxMessageBytes } = this.#state.config;
+    const swap = new SegmentSwap(disk, pool, this.#files.directory, from, to);
+    let written: WrittenSegment;
+    let keys: SegmentKeys | undefined;
+    try {
+      const batchBytesMax = Math.min(PACKED_BYTES_MAX, maxMessageBytes);
+      await work.open({ path: swap.written, from, to, batchBytesMax, indexIntervalBytes });
+      for (const segment of group)
+        for await (const _ of walk.steps(segment, (at) => work.read(segment.baseOffset, at)))
+          await work.rewrite();
+      written = await work.close();
+      const isChanged = group.length > 1 || written.changes > 0;
+      if (isChanged && this.#keys.isEnabled)
+        keys = await this.#keys.prepare(swap.written, {
+          baseOffset: from,
+          endOffset: to,
+          sizeBytes: written.sizeBytes,
+        });
+      if (isChanged)
+        await this.#writer.exclusively(() => this.#replace(group, written, keys, swap, walk, host));
+      else await swap.abandon();
+    } catch (error) {
+      this.#keys.abandon(keys);
+      await swap.abandon();
+      throw error;
+    }
+    await host.after(written.sizeBytes);
+    return written;
+  }
+
+  async #replace(
+    group: readonly Segment[],
+    { sizeBytes, maxTimestamp, index, removedMarkers }: WrittenSegment,
+    keys: SegmentKeys | undefined,
+    swap: SegmentSwap,
+    walk: Walk,
+    host: CleanerHost,
+  ): Promise<void> {
+    const state = this.#state;
+    const [first, last] = [group[0] as Segment, group.at(-1) as Segment];
+    walk.check(group);
+    await this.#writer.checkpointer.beforeCompaction();
+    if (group.length > 1 || removedMarkers.size > 0)
+      await this.#keepTransactions(first, last, removedMarkers);
+    walk.check(group);
+    const cleaned = Segment.ofFile(first.baseOffset, last.endOffset, sizeBytes, last.appendedWallMs);
+    cleaned.maxTimestamp = maxTimestamp;
+    // The new segment is visible from here on. Reads from disk wait until its file is in place.
+    let done = (): void => {};
+    state.replace(group, cleaned, new Promise((resolve) => (done = resolve)));
+    for (const segment of group) this.#context.indexCache.forget(segment);
+    this.#keys.adopt(cleaned, keys);
+    try {
+      await this.#putInPlace(swap, host);
+      await this.#files.writeIndex(first.baseOffset, index).catch((error) => {
+        // A full disk can be ignored here, because a scan can rebuild the index.
+        if (!isDiskFull(error)) throw error;
+      });
+    } finally {
+      state.replacing = undefined;
+      done();
+    }
+  }
+
+  /** Completes the swap, retrying while the disk is full. If the process exits first, recovery completes it. */
+  async #putInPlace(swap: SegmentSwap, host: CleanerHost): Promise<void> {
+    for (;;) {
+      try {
+        await swap.commit();
+        await swap.finish();
+        return;
+      } catch (error) {
+        if (!isDiskFull(error) || host.isStopping() || this.#isClosed()) throw error;
+        await host.after(STEP_BYTES);
+      }
+    }
+  }
+
+  /**
+   * Writes the producer snapshot at the end of the new segment, with the aborted transactions of all replaced
+   * segments. Transactions whose marker was removed are omitted: without the marker, a consumer would treat
+   * the producer's later records as aborted.
+   */
+  async #keepTransactions(first: Segment, last: Segment, removedMarkers: ReadonlySet<number>): Promise<void> {
+    const [from, to] = [first.baseOffset, last.endOffset];
+    const aborted = (await this.#reader.abortedBetween(from, to)).filter(
+      ({ lastOffset }) => lastOffset >= from && lastOffset < to && !removedMarkers.has(lastOffset),
+    );
+    const snapshot = await this.#files.readSnapshot(to);
+    const producers = snapshot?.producers ?? (await this.#reader.statesAfter(last)).producers.entries();
+    await this.#files.writeSnapshot(to, encodeProducers({ producers, aborted }));
+  }
+}

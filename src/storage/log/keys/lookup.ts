@@ -1,0 +1,147 @@
+/** Reads one page of the records of a log that match keys or prefixes. See docs/internals/key-index.md. */
+
+import { KafkaError } from '../../../protocol/errors.ts';
+import { IndexSearch } from './index-search.ts';
+import type { KeyIndex } from './key-index.ts';
+import type { KeyQuery, LookupBudget } from './key-query.ts';
+import { KeyScan, type ScannedLog, type Search } from './key-scan.ts';
+import { Page } from './page.ts';
+import type { KeyRun } from './run.ts';
+
+/** These minimum costs keep a page short even if the index changes under every step. */
+const RETRY_COST_BYTES = 256 * 2 ** 10;
+const CATCH_UP_BYTES_MIN = 4096;
+
+export interface LookupLog extends ScannedLog {
+  readonly keys: KeyIndex;
+  readonly logStartOffset: number;
+  epochAt(offset: number): number;
+}
+
+export interface LookupResult {
+  /** One batch per record, in the direction of the lookup. */
+  readonly records: Uint8Array[];
+  /** The offset up to which, or down to which, the result is complete. */
+  readonly nextOffset: number;
+  readonly isComplete: boolean;
+  /** The first offset of each open transaction whose matching records were omitted, by producer id. */
+  readonly skipped: ReadonlyMap<number, number>;
+}
+
+/**
+ * Looks up the records from `fromOffset` on and below `toOffset`, which must be committed.
+ * @throws KafkaError if the log cannot be read
+ */
+export function lookUp(
+  log: LookupLog,
+  query: KeyQuery,
+  fromOffset: number,
+  toOffset: number,
+  budget: LookupBudget,
+): Promise<LookupResult> {
+  return new Lookup(log, query, fromOffset, toOffset, budget).run();
+}
+
+/** Works through a range from one end, and uses the index or a scan for each part of it. */
+class Lookup implements Search {
+  readonly query: KeyQuery;
+  readonly budget: LookupBudget;
+  readonly page: Page;
+  readonly skipped = new Map<number, number>();
+  readonly #log: LookupLog;
+  readonly #index: KeyIndex | undefined;
+  /** The range that is left. */
+  #from: number;
+  #to: number;
+  #scan: KeyScan | undefined;
+  /** A run that has too many matches to be of use. */
+  #dense: KeyRun | undefined;
+
+  constructor(log: LookupLog, query: KeyQuery, from: number, to: number, budget: LookupBudget) {
+    this.query = query;
+    this.budget = budget;
+    this.page = new Page(query, budget);
+    this.#log = log;
+    // Records without a key are not indexed, so a lookup of all records is a scan.
+    this.#index = query.filter && log.keys.isEnabled ? log.keys : undefined;
+    this.#from = from;
+    this.#to = to;
+  }
+
+  async run(): Promise<LookupResult> {
+    const { query, budget, page, skipped } = this;
+    const log = this.#log;
+    const start = this.#edge;
+    try {
+      while (this.#from < this.#to && page.room > 0 && budget.workBytes > 0 && !page.hasAllKeys) {
+        const run = this.#index?.runAt(query.isBackward ? this.#to - 1 : this.#from);
+        const reached = run && IndexSearch.canSkip(run, this) ? this.#endOf(run) : await this.#step(run);
+        if (reached === undefined) break;
+        if (query.isBackward) [this.#from, this.#to] = [Math.max(this.#from, log.logStartOffset), reached];
+        else this.#from = reached;
+      }
+    } catch (error) {
+      // Failing a page that has made progress would repeat its work, and a slow scan would never finish.
+      const isThrottled = error instanceof KafkaError && error.code === 'THROTTLING_QUOTA_EXCEEDED';
+      if (!isThrottled || this.#edge === start) throw error;
+    }
+    return {
+      records: page.encode(log),
+      nextOffset: this.#edge,
+      isComplete: this.#from >= this.#to || page.hasAllKeys,
+      skipped,
+    };
+  }
+
+  /** The offset that the lookup has reached. */
+  get #edge(): number {
+    return this.query.isBackward ? this.#to : this.#from;
+  }
+
+  #endOf({ footer }: KeyRun): number {
+    return this.query.isBackward
+      ? Math.max(this.#from, footer.fromOffset)
+      : Math.min(this.#to, footer.toOffset);
+  }
+
+  /** Returns the offset reached, or undefined to end the page. */
+  #step(run: KeyRun | undefined): Promise<number | undefined> {
+    if (!this.#index) return this.#scanWithin(this.#from, this.#to);
+    return run ? this.#searchRun(this.#index, run) : this.#crossGap(this.#index);
+  }
+
+  async #searchRun(index: KeyIndex, run: KeyRun): Promise<number> {
+    if (run !== this.#dense) {
+      const reached = await new IndexSearch(this.#log, index, this, run, this.#from, this.#to).step();
+      if (typeof reached === 'number') return reached;
+      if (reached === 'retry') {
+        this.budget.workBytes -= RETRY_COST_BYTES;
+        return this.#edge;
+      }
+    }
+    this.#dense = run;
+    return this.#scanWithin(run.footer.fromOffset, run.footer.toOffset);
+  }
+
+  /** Indexing costs little more than scanning, and is done only once, so it is preferred. */
+  async #crossGap(index: KeyIndex): Promise<number | undefined> {
+    const { budget } = this;
+    const offset = this.query.isBackward ? this.#to - 1 : this.#from;
+    const hasBudget = budget.catchUpBytes < budget.catchUpBytesMax;
+    const indexedBytes = hasBudget ? await index.catchUp(offset) : 0;
+    if (indexedBytes > 0) {
+      budget.catchUpBytes += Math.max(CATCH_UP_BYTES_MIN, indexedBytes);
+      return this.#edge;
+    }
+    // The next page continues to index.
+    if (!hasBudget && budget.catchUpBytes > 0 && index.isNear(offset)) return undefined;
+    index.hurry(offset);
+    const [from, to] = index.gapAround(offset);
+    return this.#scanWithin(from, Math.max(to, offset + 1));
+  }
+
+  #scanWithin(from: number, to: number): Promise<number> {
+    this.#scan ??= new KeyScan(this.#log, this);
+    return this.#scan.step(Math.max(this.#from, from), Math.min(this.#to, to));
+  }
+}

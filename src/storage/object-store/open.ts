@@ -1,0 +1,28 @@
+/** Opens an object store on Node.js. */
+
+import { nodeTimers } from '../../platform/time/timers.ts';
+import { DirectoryStore } from './directory-store.ts';
+import { bucketOf, invalidSetting, type StoreSettings } from './location.ts';
+import { type ObjectStore, ObjectStoreError } from './object-store.ts';
+
+/**
+ * Returns the store without contacting it, so that a node can start while its store is down.
+ * `onRetry` is called for each failed request that the store repeats by itself.
+ * @throws ObjectStoreError if a setting is invalid or the AWS SDK is not installed
+ */
+export async function openObjectStore(
+  settings: StoreSettings,
+  onRetry?: (reason: string) => void,
+): Promise<ObjectStore> {
+  const invalid = invalidSetting(settings);
+  if (invalid) throw new ObjectStoreError('denied', '', `the object store's ${invalid.join(' ')}`);
+  const bucket = bucketOf(settings.url);
+  if (!bucket) return new DirectoryStore(settings.url, nodeTimers);
+  const { S3Store } = await import('./s3-store.ts').catch((cause: NodeJS.ErrnoException) => {
+    // The code differs between `import` (the library) and `require` (the bundled CLI).
+    if (!cause.code?.endsWith('MODULE_NOT_FOUND')) throw cause;
+    const message = `${settings.url} requires the package @aws-sdk/client-s3: npm install @aws-sdk/client-s3`;
+    throw new ObjectStoreError('denied', '', message, { cause });
+  });
+  return new S3Store(bucket, settings, nodeTimers, onRetry);
+}

@@ -1,0 +1,77 @@
+/** Appends the batches of a backup or a mirror to a leader's log. They keep their offsets and timestamps. */
+
+import { COMPRESSION } from '../../protocol/compression.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import { RESTORE_OFFSETS_MAX } from '../../protocol/messages/restore.ts';
+import { isMirroredProducerId } from '../../protocol/producer-id-ranges.ts';
+import {
+  ATTRIBUTE,
+  lastOffsetOf,
+  RecordBatchError,
+  readBatchHeader,
+  stampBatch,
+  verifyBatch,
+} from '../../protocol/record-batch.ts';
+import { readMarker } from '../../protocol/transaction-marker.ts';
+import type { ReplicaLog } from './types.ts';
+
+/**
+ * Appends runs of batches that continue the log, and returns the new log end offset. Since every offset can be
+ * written only once, a delayed or repeated request cannot duplicate records.
+ * @throws KafkaError
+ */
+export function appendRestored(log: ReplicaLog, runs: readonly Uint8Array[], leaderEpoch: number): number {
+  if (runs.length > 0 && !log.hasRoom) throw new KafkaError('KAFKA_STORAGE_ERROR', 'the disk is almost full');
+  if (runs.length > 0 && log.isBehind)
+    throw new KafkaError('REQUEST_TIMED_OUT', 'the disk cannot keep up; retry later');
+  let endOffset = log.logEndOffset;
+  try {
+    for (const run of runs) endOffset = stampRun(run, endOffset, leaderEpoch);
+  } catch (error) {
+    throw error instanceof RecordBatchError ? new KafkaError('INVALID_RECORD', error.message) : error;
+  }
+  if (endOffset - log.logEndOffset > RESTORE_OFFSETS_MAX)
+    throw new KafkaError('INVALID_RECORD', `a request may span at most ${RESTORE_OFFSETS_MAX} offsets`);
+  // A follower's append verifies the checksums, and accepts the sparse batches that compaction leaves.
+  for (const run of runs) log.appendAsFollower(run);
+  return log.logEndOffset;
+}
+
+/** Validates the headers of a run, sets its leader epoch, and returns the offset at which it ends. */
+function stampRun(run: Uint8Array, startOffset: number, leaderEpoch: number): number {
+  let offset = startOffset;
+  for (let position = 0; position < run.length; ) {
+    const header = readBatchHeader(run, position);
+    const { baseOffset, attributes, producerId, sizeBytes } = header;
+    if (baseOffset !== offset)
+      throw new KafkaError(
+        'END_OFFSET_CHANGED',
+        `the next batch must start at offset ${offset}, not at ${baseOffset}`,
+      );
+    const isTransactionalData =
+      (attributes & (ATTRIBUTE.transactional | ATTRIBUTE.control)) === ATTRIBUTE.transactional;
+    if (isMirroredProducerId(producerId)) checkMarker(run.subarray(position), attributes);
+    else if (producerId !== -1 || isTransactionalData)
+      throw new KafkaError('INVALID_RECORD', 'a restored batch cannot belong to a producer or a transaction');
+    if (
+      position + sizeBytes > run.length ||
+      header.lastOffsetDelta < 0 ||
+      (attributes & ATTRIBUTE.compressionMask) > COMPRESSION.zstd
+    )
+      throw new KafkaError('INVALID_RECORD', `the batch at offset ${offset} is malformed`);
+    stampBatch(run, position, offset, leaderEpoch);
+    offset = lastOffsetOf(header) + 1;
+    position += sizeBytes;
+  }
+  return offset;
+}
+
+/** Every replica parses the markers of a producer, so a malformed one must not reach the log. */
+function checkMarker(batch: Uint8Array, attributes: number): void {
+  if ((attributes & ATTRIBUTE.control) === 0) return;
+  if (
+    (attributes & ATTRIBUTE.compressionMask) !== 0 ||
+    !readMarker(batch.subarray(0, verifyBatch(batch).sizeBytes))
+  )
+    throw new KafkaError('INVALID_RECORD', 'a mirrored control batch must be a transaction marker');
+}

@@ -1,0 +1,134 @@
+/** Decides when the leader of a tiered partition uploads, and applies the retention of both tiers together. */
+
+import { isHeldForBackup } from '../../cluster/metadata/sections/backups.ts';
+import type { RemoteContent } from '../../cluster/metadata/sections/remote-logs.ts';
+import { backoffMs } from '../../platform/time/retry.ts';
+import type { TieringContext } from './context.ts';
+import { startBySize, startByTime, summaryOf, trimmed, withoutDeleted } from './entry-tree.ts';
+import { type LedPartition, objectBytesOf, Upload, type UploadResources } from './upload.ts';
+
+const BACKOFF_MS_MIN = 500;
+const BACKOFF_MS_MAX = 30_000;
+
+/** The background work for one tiered partition during one term of leadership. */
+export class PartitionUploader {
+  readonly led: LedPartition;
+  readonly #context: TieringContext;
+  /** The records below `offset` have been waiting for their upload since `sinceMs`. */
+  #waiting: { readonly offset: number; readonly sinceMs: number } | undefined;
+  #failures = 0;
+  #retryAtMs = Number.NEGATIVE_INFINITY;
+
+  constructor(context: TieringContext, led: LedPartition) {
+    this.#context = context;
+    this.led = led;
+  }
+
+  /** True if the last upload failed. */
+  get isFailing(): boolean {
+    return this.#failures > 0;
+  }
+
+  /** The time for which committed records have been waiting for their upload. */
+  get lagMs(): number {
+    return this.#waiting ? this.#context.host.clock.monotonicMs() - this.#waiting.sinceMs : 0;
+  }
+
+  /** Notes which records wait for their upload, and returns whether `upload` may have work. */
+  poll(): boolean {
+    const { log, remote } = this.led;
+    const nowMs = this.#context.host.clock.monotonicMs();
+    const { endOffset } = remote;
+    if (log.highWatermark <= endOffset || (log.config.tiering?.isCopyDisabled && !this.#hasGap)) {
+      this.#waiting = undefined;
+      this.#failures = 0;
+      return false;
+    }
+    if (!this.#waiting || this.#waiting.offset <= endOffset)
+      this.#waiting = { offset: log.highWatermark, sinceMs: nowMs };
+    return nowMs >= this.#retryAtMs;
+  }
+
+  /** Uploads one segment if one is due, and returns whether it did. After a failure, it backs off. */
+  async upload(resources: UploadResources): Promise<boolean> {
+    const { log, remote, leaderEpoch } = this.led;
+    const { clock, random } = this.#context.host;
+    if (!remote.isLedIn(leaderEpoch) || !this.poll()) return false;
+    const fromOffset = remote.endOffset;
+    try {
+      const upload = new Upload(this.#context, this.led);
+      if (this.#hasGap) await upload.closeGap();
+      else {
+        const endOffset = await this.#dueOffset(fromOffset);
+        if (endOffset <= fromOffset) return false;
+        await upload.copy(endOffset, resources);
+      }
+      this.#failures = 0;
+      return true;
+    } catch (error) {
+      this.#context.crashOnBug(error);
+      // A new leader, or DeleteRecords overtaking the upload, is no failure.
+      if (!remote.isLedIn(leaderEpoch) || remote.startOffset > fromOffset) return false;
+      const delayMs = backoffMs(++this.#failures, BACKOFF_MS_MIN, BACKOFF_MS_MAX);
+      this.#retryAtMs = clock.monotonicMs() + delayMs * (0.5 + random.float() / 2);
+      this.#context.failed('upload', { topicId: log.topicId, partition: log.partition }, error);
+      return false;
+    }
+  }
+
+  /** Moves the log start past the remote segments that have expired. The sweeper deletes their objects later. */
+  async applyRetention(): Promise<void> {
+    const { log, remote, leaderEpoch } = this.led;
+    const { config, topicId, partition } = log;
+    const { host } = this.#context;
+    const { state } = remote;
+    if (state.entries.length === 0 || !remote.isLedIn(leaderEpoch) || !log.tiers.continuesRemote) return;
+    try {
+      const offset = await this.#retainedOffset(state);
+      const [first] = await withoutDeleted(state.entries, offset, remote.childrenOf);
+      await remote.commit(leaderEpoch, (current) => {
+        if (isHeldForBackup(host.image(), topicId) || log.config !== config) return undefined;
+        if (current.startOffset > offset) return undefined;
+        const next = trimmed(current, offset, current.lastEpoch);
+        const entries = next.entries.map((entry) => (entry.id === first?.id ? first : entry));
+        const isSameSize = summaryOf(entries).sizeBytes === summaryOf(current.entries).sizeBytes;
+        return offset === current.startOffset && isSameSize ? undefined : { ...next, entries };
+      });
+      if (offset > state.startOffset && remote.startOffset === offset)
+        host.logger.info({ topicId, partition, offset }, 'Deleting remote segments past retention');
+    } catch (error) {
+      this.#context.crashOnBug(error);
+      if (remote.isLedIn(leaderEpoch)) this.#context.failed('retention', { topicId, partition }, error);
+    }
+  }
+
+  get #hasGap(): boolean {
+    return this.led.log.localLogStartOffset > this.led.remote.endOffset;
+  }
+
+  /** Returns the offset up to which records should be uploaded now. */
+  async #dueOffset(fromOffset: number): Promise<number> {
+    const { log } = this.led;
+    // A footer lists the aborted transactions of its segment, so their outcomes must be known.
+    const stableOffset = log.lastStableOffset;
+    const { closedOffset, continuesRemote } = log.tiers;
+    if (!continuesRemote || stableOffset <= fromOffset) return fromOffset;
+    if (closedOffset > fromOffset && closedOffset <= stableOffset) return closedOffset;
+    if (this.lagMs >= this.#context.host.limits.tieredUploadIntervalMs) return stableOffset;
+    if (log.sizeBytes < objectBytesOf(log)) return fromOffset;
+    const stableBytes = (await log.tiers.bytesFrom(fromOffset)) - (await log.tiers.bytesFrom(stableOffset));
+    return stableBytes >= objectBytesOf(log) ? stableOffset : fromOffset;
+  }
+
+  async #retainedOffset(state: RemoteContent): Promise<number> {
+    const { log, remote } = this.led;
+    const { retentionMs, retentionBytes } = log.config;
+    const cutoffMs = this.#context.host.clock.wallMs() - retentionMs;
+    const byTime =
+      retentionMs < 0 ? state.startOffset : await startByTime(state, cutoffMs, remote.childrenOf);
+    if (retentionBytes < 0) return byTime;
+    // Records that are in both tiers must count once (KAFKA-20732).
+    const localOnlyBytes = await log.tiers.bytesFrom(state.endOffset);
+    return Math.max(byTime, await startBySize(state, retentionBytes - localOnlyBytes, remote.childrenOf));
+  }
+}

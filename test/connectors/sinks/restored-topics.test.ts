@@ -1,0 +1,115 @@
+/** Sinks continue after a restore, with every restored and every new record exactly once. */
+import { inspect } from 'node:util';
+import { expect, onTestFinished, test } from 'vitest';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import type { Odradek } from '../../../src/client/node.ts';
+import { createBackup } from '../../../src/connectors/backup/create.ts';
+import type { RestoreOptions } from '../../../src/connectors/backup/restore/options.ts';
+import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
+import { openSearch } from '../../../src/connectors/sinks/opensearch/index.ts';
+import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
+import { Sink } from '../../../src/connectors/sinks/sink.ts';
+import type { Store } from '../../../src/connectors/sinks/store.ts';
+import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
+import { startCluster } from '../../../src/testing/index.ts';
+import { MemoryObjectStore as BackupStore } from '../../storage/object-store/memory-store.ts';
+import { MemoryObjectStore, storeOn } from './files/support.ts';
+import { BulkServer } from './opensearch/bulk-server.ts';
+import { SharedData, SharedStore } from './shared-store.ts';
+
+const topic = 'orders';
+const UNTRACKED = { closed: true, close() {} };
+
+interface Destination {
+  readonly group: string;
+  open(): Promise<Store>;
+  numbers(): number[];
+}
+
+const numbersIn = (content: unknown) =>
+  (inspect(content, { depth: null }).match(/#\d+/g) ?? []).map((n) => Number(n.slice(1)));
+
+async function searchIndex(mode: 'append' | 'upsert'): Promise<Destination> {
+  const server = new BulkServer();
+  const url = `http://${await server.start()}`;
+  onTestFinished(() => server.stop());
+  const settings = checkedSettings(openSearch.keys, {
+    topics: topic,
+    group: mode,
+    url,
+    ...(mode === 'upsert' && { mode }),
+  });
+  return {
+    group: mode,
+    open: () => openSearch.open(settings, silentLogger, silentMeter),
+    numbers: () => numbersIn([...server.documents.values()]),
+  };
+}
+
+test('files, tables and indexes keep each record once across two restores', async () => {
+  const [files, table, backups] = [new MemoryObjectStore(), new SharedData(), new BackupStore()];
+  const appending: Destination[] = [
+    {
+      group: 'archive',
+      open: async () => storeOn(files, { fileMs: 1 }),
+      numbers: () => numbersIn(Object.values(files.texts)),
+    },
+    { group: 'table', open: async () => new SharedStore(table), numbers: () => numbersIn(table.values) },
+    await searchIndex('append'),
+  ];
+  const latest = await searchIndex('upsert');
+  const write = (client: Odradek, ...numbers: number[]) =>
+    client.producer().sendMany(numbers.map((n) => ({ topic, key: 'k', value: `{"id":"#${n}"}` })));
+  const drain = (client: Odradek, last: number) =>
+    Promise.all(
+      [...appending, latest].map(async ({ group, open, numbers }) => {
+        const store = await open();
+        const settings = checkedSettings({}, { topics: topic, group });
+        const sink = new Sink(settings, { client, store, logger: silentLogger, meter: silentMeter });
+        const done = sink.run();
+        await expect.poll(numbers, { message: group }).toContain(last);
+        sink.stop();
+        await done;
+      }),
+    );
+  const expectStored = (expected: number[]) => {
+    for (const { group, numbers } of appending)
+      expect(
+        numbers().sort((a, b) => a - b),
+        group,
+      ).toEqual(expected);
+    expect(latest.numbers()).toEqual(expected.slice(-1));
+  };
+  const backUp = (client: Odradek) => createBackup({ cluster: client.attach(UNTRACKED), store: backups });
+  const restore = async (client: Odradek, options: RestoreOptions) => {
+    const plan = await planRestore(client.attach(UNTRACKED), backups, options);
+    await runRestore(client.attach(UNTRACKED), plan);
+    return plan.groups.map(({ kind }) => kind);
+  };
+
+  await using original = await startCluster({ nodes: 1 });
+  const first = original.client();
+  await first.admin().createTopic({ name: topic, partitions: 1 });
+  await write(first, 1, 2);
+  await drain(first, 2);
+  await write(first, 3, 4);
+  await backUp(first);
+  // The destinations get ahead of the offsets in the backup, and of its records.
+  await write(first, 5, 6, 7);
+  await drain(first, 7);
+
+  await using restored = await startCluster({ nodes: 1 });
+  const second = restored.client();
+  expect(await restore(second, {})).toEqual(['sink', 'sink', 'sink', 'sink']);
+  await write(second, 8);
+  await drain(second, 8);
+  expectStored([1, 2, 3, 4, 5, 6, 7, 8]);
+
+  await write(second, 9);
+  const { id } = await backUp(second);
+  await restore(second, { backupId: id, topics: [topic], overwrite: true });
+  const third = restored.client();
+  await write(third, 10);
+  await drain(third, 10);
+  expectStored([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+});

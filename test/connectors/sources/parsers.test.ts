@@ -1,0 +1,104 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { outbox } from '../../../src/connectors/outbox/index.ts';
+import { parseMessage } from '../../../src/connectors/outbox/message.ts';
+import { decode, lsnOf, lsnText, statusUpdate } from '../../../src/connectors/sources/postgres/pgoutput.ts';
+import { type DataType, decoderOf } from '../../../src/connectors/sources/postgres/values.ts';
+import { settingsOf } from '../../../src/connectors/sources/settings.ts';
+import { ValueError } from '../../../src/values/errors.ts';
+
+function expectResultOr(kind: new (...args: never[]) => Error, parse: () => unknown): void {
+  try {
+    parse();
+  } catch (error) {
+    expect(error).toBeInstanceOf(kind);
+  }
+}
+
+test('an LSN survives its text form, and is confirmed exactly', () => {
+  expect(lsnText(0x1_0000_00abn)).toBe('1/AB');
+  fc.assert(
+    fc.property(
+      fc.bigInt(0n, 2n ** 64n - 1n),
+      (lsn) => statusUpdate(lsnOf(lsnText(lsn)), 0, false).readBigUInt64BE(9) === lsn,
+    ),
+  );
+});
+
+test('a truncated or random replication message fails with a RangeError', () => {
+  const message = (body: string) => Buffer.from(`w${'\0'.repeat(24)}${body}`, 'latin1');
+  const update = message('U\0\0\0\x07K\0\x02t\0\0\0\x011nN\0\x02un');
+  expect(decode(update)).toMatchObject({ oid: 7, before: ['1', undefined], after: [undefined, null] });
+  for (let length = 0; length < update.length; length++)
+    expect(() => decode(update.subarray(0, length))).toThrow(RangeError);
+  const bodies = fc.string({ unit: fc.constantFrom(...'BCIUDRTMKONtnu\0\0\0\0\x01\xff'), size: 'medium' });
+  fc.assert(
+    fc.property(bodies, (body) => expectResultOr(RangeError, () => decode(message(body)))),
+    { numRuns: 500 },
+  );
+});
+
+test('arrays and composite values keep every character, and other text fails with a ValueError', () => {
+  const text: DataType = { name: 'text', base: 0, modifier: -1, element: 0, delimiter: ',', attributes: [] };
+  const types = new Map(
+    [
+      text,
+      text,
+      { ...text, element: 1 },
+      { ...text, attributes: [{ name: 'a', type: 1, modifier: -1 }] },
+    ].entries(),
+  );
+  const read = (oid: number, given: string) =>
+    decoderOf(types, oid, -1, { format: 'rows', times: 'iso', jsonNull: 'reject' })(given);
+  const property = fc.property(fc.string({ unit: fc.constantFrom(...'{}(),"\\ a\n', 'NULL') }), (item) => {
+    expect(read(2, `{"${item.replace(/["\\]/g, '\\$&')}",NULL}`)).toEqual([item, null]);
+    expect(read(3, `("${item.replace(/["\\]/g, '$&$&')}")`)).toEqual(new Map([['a', item]]));
+    expectResultOr(ValueError, () => read(2, `{${item}`));
+    expectResultOr(ValueError, () => read(3, `(${item}`));
+  });
+  fc.assert(property, { numRuns: 300 });
+});
+
+test('a random outbox message is parsed, or fails with a ValueError', () => {
+  const names = fc.constantFrom(
+    ...'topic queue key value valueBase64 headers id jobId at delayMs priority replace'.split(' '),
+  );
+  const messages = fc
+    .dictionary(names, fc.jsonValue(), { maxKeys: 2 })
+    .map((fields) => Buffer.from(JSON.stringify({ queue: 'q', value: 1, ...fields })));
+  fc.assert(
+    fc.property(fc.oneof(messages, fc.uint8Array()), (bytes) =>
+      expectResultOr(ValueError, () => parseMessage(bytes)),
+    ),
+    { numRuns: 500 },
+  );
+});
+
+test.each([
+  [undefined, {}, 'requires either value'],
+  [{ a: Number.NaN }, {}, 'NaN'],
+  [1, { delay: 5 }, '"delay" is not one of'],
+  [1, { priority: 'urgent' }, 'priority'],
+  [1, { at: '2030-01-01' }, 'with a zone'],
+  [1, { headers: { 'odradek.delay.target': 'other' } }, 'reserved'],
+])('the outbox rejects the job %j with %j before it reaches the database', async (value, options, part) => {
+  const added = outbox({ query: () => expect.unreachable() }).add('q', value, options as never);
+  await expect(added).rejects.toMatchObject({
+    code: 'INVALID_RECORD',
+    message: expect.stringContaining(part),
+  });
+});
+
+test.each([
+  [{ tables: [] }, 'set tables'],
+  [{ name: "a'b" }, 'name: use'],
+  [{ tables: [{ table: 't', exlude: [] }] }, 'did you mean exclude?'],
+  [{ tables: ['t', 'public.t'] }, 'listed twice'],
+  [{ tables: [{ table: 't', key: '{a}{b}' }] }, 'separator'],
+  [{ outbox: { topics: ['s.source-state'] } }, 'used twice'],
+  [{ format: 'rows', tables: [{ table: 't', unchangedToast: 'placeholder' }] }, 'requires format: debezium'],
+])('the config %j is rejected', (changes, part) => {
+  expect(() =>
+    settingsOf({ kind: 'postgres', name: 's', url: 'postgres://', tables: ['t'], ...changes }),
+  ).toThrow(part);
+});

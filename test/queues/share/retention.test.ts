@@ -1,0 +1,136 @@
+import '../../../src/client/queue/engine.ts';
+import { expect, test, vi } from 'vitest';
+import { never, range } from '../../client/queue/simulated-queue.ts';
+import { simulated } from '../../client/support/simulated.ts';
+
+const CHECK_MS = 500;
+const JOB_BYTES = 1_000;
+
+async function setUp(nodes: 1 | 3 = 1) {
+  const sim = await simulated(nodes, 1, { limits: { retentionCheckMs: CHECK_MS } });
+  const { client } = sim.program('app');
+  const queue = client.queue<string>('jobs', { replicationFactor: nodes });
+  const configured = queue.configure();
+  await vi.dynamicImportSettled();
+  await sim.run(configured);
+  const topicId = sim.cluster.controller?.node?.store.image.topicIds.get('jobs') ?? '';
+  const segmentBytes = sim.cluster.nodes.map(({ machine }) => async () => {
+    const { disk } = machine.platform;
+    const directory = `data/log/${topicId}-0`;
+    let bytes = 0;
+    for (const name of await disk.readDir(directory)) {
+      if (!name.endsWith('.log')) continue;
+      const file = await disk.open(`${directory}/${name}`);
+      bytes += await file.size();
+      await file.close();
+    }
+    return bytes;
+  });
+  return {
+    ...sim,
+    client,
+    queue,
+    admin: client.admin(),
+    add: (count: number, options = {}) =>
+      sim.run(queue.addMany(range(count).map(() => ({ value: 'x'.repeat(JOB_BYTES), ...options })))),
+    settle: () => sim.wait(8 * CHECK_MS),
+    logStart: () => sim.cluster.member(1).node?.logs.get(topicId, 0)?.logStartOffset,
+    bytesOnDisk: () => sim.run(Promise.all(segmentBytes.map((measure) => measure()))),
+    warnings: () =>
+      sim.world.log.filter(({ message }) => message.startsWith('Retention will')).map(({ fields }) => fields),
+  };
+}
+
+test('every replica frees the active segment of a drained queue, which still works after a power failure', async () => {
+  const { cluster, queue, add, settle, bytesOnDisk, start } = await setUp(3);
+  await add(50);
+  // A delayed job ends the log with a transaction marker.
+  await add(1, { delayMs: 10 });
+  await settle();
+  expect(Math.min(...(await bytesOnDisk()))).toBeGreaterThan(50 * JOB_BYTES);
+  let handled = 0;
+  queue.work(() => void handled++, { concurrency: 10 });
+  await settle();
+  expect(await bytesOnDisk()).toEqual([0, 0, 0]);
+  for (const member of cluster.nodes) cluster.kill(member, 'power');
+  await start();
+  await add(1);
+  await settle();
+  expect(handled).toBe(52);
+});
+
+test('a queue that is never empty frees its space too', async () => {
+  const { queue, add, wait, bytesOnDisk } = await setUp();
+  // Each job finishes when the next one starts.
+  let finishPrevious = () => {};
+  queue.work(
+    () =>
+      new Promise<void>((resolve) => {
+        finishPrevious();
+        finishPrevious = resolve;
+      }),
+    { concurrency: 2 },
+  );
+  for (const _ of range(50)) {
+    await add(1);
+    await wait(CHECK_MS / 2);
+  }
+  expect((await bytesOnDisk())[0]).toBeLessThan(15 * JOB_BYTES);
+});
+
+test('small logs take turns, so that many quiet queues cause no burst of deletions', async () => {
+  const { cluster, client, run, wait } = await setUp();
+  const queue = client.queue('many', { partitions: 40, replicationFactor: 1 });
+  await run(queue.addMany(range(400).map((value) => ({ value, key: `${value}` }))));
+  await run(queue.work(() => {}, { concurrency: 400 }).ready());
+  const logs = [...(cluster.member(1).node?.logs.all() ?? [])];
+  const counts = new Set<number>();
+  for (const _ of range(30)) {
+    counts.add(logs.filter(({ logStartOffset }) => logStartOffset > 0).length);
+    await wait(CHECK_MS / 5);
+  }
+  expect([...counts]).toEqual([0, 32, 40]);
+});
+
+test('an unfinished job and another share group keep their records', async () => {
+  const { client, admin, queue, add, run, settle, logStart } = await setUp();
+  await add(10);
+  await run(admin.alterConfigs({ group: 'audit' }, { 'share.auto.offset.reset': 'earliest' }));
+  const audit = client.shareConsumer({ group: 'audit', topics: ['jobs'] });
+  const polled = audit.poll(5_000);
+  await vi.dynamicImportSettled();
+  for (const record of (await run(polled)).slice(0, 3)) await run(audit.accept(record));
+  await run(audit.close());
+  await settle();
+  expect(logStart()).toBe(0);
+  queue.work(({ offset }) => (offset === 7 ? never() : undefined), { concurrency: 10 });
+  await settle();
+  expect(logStart()).toBe(3);
+  await run(admin.deleteGroups(['audit']));
+  await settle();
+  expect(logStart()).toBe(7);
+});
+
+test('a topic that is not a queue keeps its finished records, and they cause no warning', async () => {
+  const { admin, queue, add, run, wait, logStart, warnings } = await setUp();
+  await run(queue.work(() => {}).ready());
+  await run(admin.alterConfigs('jobs', { 'queue.group': '', 'retention.ms': 10_000 }));
+  await add(5);
+  await wait(8_000);
+  expect([logStart(), warnings()]).toEqual([0, []]);
+});
+
+test.each([{ 'retention.ms': 12_000 }, { 'retention.bytes': 10 * JOB_BYTES }])(
+  'warns before %o deletes jobs',
+  async (limit) => {
+    const { admin, add, run, settle, logStart, warnings } = await setUp();
+    await run(admin.alterConfigs('jobs', { ...limit, 'segment.bytes': 1024 }));
+    await add(3);
+    await settle();
+    expect(warnings()).toEqual([]);
+    await add(6);
+    await settle();
+    expect(warnings()).toMatchObject([{ group: 'jobs', topic: 'jobs', records: 3 }]);
+    expect(logStart()).toBe(0);
+  },
+);

@@ -1,0 +1,22 @@
+import { expect, test } from 'vitest';
+import { endRestore } from '../../../src/cluster/controller/restores.ts';
+import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import { CreateAcls } from '../../../src/protocol/messages/create-acls.ts';
+import { EndRestore } from '../../../src/protocol/messages/restore.ts';
+import { UpdateFeatures } from '../../../src/protocol/messages/update-features.ts';
+import { administrativeRuleOf, changesIn } from '../../../src/server/apis/logging/administrative-changes.ts';
+
+test('UpdateFeatures changes nothing, so its entries get no audit lines although it requires ALTER', () => {
+  expect(administrativeRuleOf(CreateAcls)).toMatchObject({ operation: 'alter', on: 'cluster' });
+  expect(administrativeRuleOf(UpdateFeatures)).toBeUndefined();
+});
+
+test('cancelling a restore that does not exist gets no audit line', () => {
+  const topic = { name: 'orders', topicId: 'AAAAAAAAAAAAAAAAAAAAAg', publish: false };
+  const request = { topics: [topic] };
+  const rule = administrativeRuleOf(EndRestore) ?? expect.unreachable();
+  const response = endRestore(MetadataImage.EMPTY, request).reply(1);
+  expect(changesIn(rule, request, response)).toEqual([]);
+  const ended = { topics: [{ name: 'orders', ended: [{ topicId: topic.topicId }] }] };
+  expect(changesIn(rule, request, ended)).toMatchObject([{ detail: topic, outcome: 'done' }]);
+});

@@ -1,0 +1,193 @@
+/** Calls every API without permissions, with the required permissions, and with one of them denied. */
+import { beforeEach, describe, expect, test } from 'vitest';
+import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
+import {
+  CLUSTER_NAME,
+  OPERATION,
+  PATTERN,
+  PERMISSION,
+  RESOURCE,
+  type Rule,
+} from '../../../src/protocol/access.ts';
+import type { AnyApi } from '../../../src/protocol/api.ts';
+import { ERROR_CODE, KafkaError } from '../../../src/protocol/errors.ts';
+import { type OriginalCaller, ProxyConnection } from '../../../src/protocol/messages/proxy-connection.ts';
+import type { Schema } from '../../../src/protocol/schema.ts';
+import { ZERO_UUID } from '../../../src/protocol/uuid.ts';
+import { NODE } from '../../../src/security/principal.ts';
+import { AccessControl, deferredPermission } from '../../../src/server/apis/auth/access-control.ts';
+import * as apis from '../../../src/server/apis/handlers/index.ts';
+import { brokerRoutes } from '../../../src/server/apis/routes.ts';
+import { declaredApis } from '../../protocol/support/declared-apis.ts';
+import { sources } from '../../tidy/sources.ts';
+import { ask, CLIENT, OPEN_ACCESS, PEER, resetWorld, world } from './support/fake-broker.ts';
+
+const NAME = 'mine';
+const DENIALS = [
+  ERROR_CODE.TOPIC_AUTHORIZATION_FAILED,
+  ERROR_CODE.GROUP_AUTHORIZATION_FAILED,
+  ERROR_CODE.CLUSTER_AUTHORIZATION_FAILED,
+  ERROR_CODE.TRANSACTIONAL_ID_AUTHORIZATION_FAILED,
+];
+
+/** The APIs that require no permission, because clients need them to bootstrap and authenticate. */
+const OPEN = ['ApiVersions', 'DescribeCluster', 'SaslAuthenticate', 'SaslHandshake'];
+/** The messages of a subscription, which the same connection must have opened with Subscribe. */
+const SUBSCRIBED = ['GrantCredit', 'Push', 'Unsubscribe'];
+/** The APIs that filter their response instead of rejecting the request. */
+const LISTS = ['ListGroups', 'ListTransactions'];
+
+beforeEach(() => {
+  resetWorld();
+  world.onController = async () => ({ topics: [] });
+  const options = { ...OPEN_ACCESS, acls: true, superUsers: ['User:root'] };
+  world.context = { ...world.context, access: new AccessControl(options, () => world.image, world.logger) };
+});
+
+/** A request with one item in each list, where every name is the same. */
+function sampleOf({ shape, marks }: Schema<unknown>): unknown {
+  switch (shape.kind) {
+    case 'struct':
+      return Object.fromEntries(shape.fields.map(([name, field]) => [name, sampleOf(field)]));
+    case 'array':
+      return [sampleOf(shape.element)];
+    case 'string':
+      return NAME;
+    case 'uuid':
+      return ZERO_UUID;
+    case 'bytes':
+      return new Uint8Array(0);
+    case 'records':
+      return [];
+    case 'bool':
+      return marks.default ?? false;
+    default:
+      return marks.default ?? 0;
+  }
+}
+
+/** Request fields whose values determine the required permissions. */
+const SPECIAL: Readonly<Record<string, object>> = {
+  Produce: { acks: 1 },
+  DescribeConfigs: { resources: [{ resourceType: 2, resourceName: NAME, configurationKeys: null }] },
+  AlterConfigs: { resources: [{ resourceType: 2, resourceName: NAME, configs: [] }] },
+  IncrementalAlterConfigs: { resources: [{ resourceType: 2, resourceName: NAME, configs: [] }] },
+};
+
+async function isDenied(api: AnyApi, from = CLIENT): Promise<boolean> {
+  const route = brokerRoutes(world.context).find((each) => each.api.key === api.key);
+  const request = { ...(sampleOf(api.request) as object), ...SPECIAL[api.name] };
+  try {
+    return hasDenial(await route?.handler(request, from));
+  } catch (error) {
+    if (error instanceof KafkaError) return DENIALS.includes(error.errorCode);
+    throw error;
+  }
+}
+
+function hasDenial(response: unknown): boolean {
+  if (Array.isArray(response)) return response.some(hasDenial);
+  if (typeof response !== 'object' || response === null || response instanceof Uint8Array) return false;
+  return Object.entries(response).some(([key, value]) =>
+    /errorCode$/i.test(key) ? DENIALS.includes(value) : hasDenial(value),
+  );
+}
+
+const entry = ({ on, operation }: Rule, permissionType: number): MetadataRecord => ({
+  type: 'AccessControlEntry',
+  resourceType: RESOURCE[on === 'config' ? 'topic' : on],
+  resourceName: on === 'cluster' ? CLUSTER_NAME : NAME,
+  patternType: PATTERN.literal,
+  principal: 'User:ANONYMOUS',
+  host: '127.0.0.1',
+  operation: OPERATION[operation],
+  permissionType,
+});
+
+const give = (...records: MetadataRecord[]) => {
+  world.image = world.image.apply(records, world.image.index + 1);
+};
+
+describe('permissions', () => {
+  const served = Object.values(apis).map(({ api }) => api);
+  const ruled = served.filter(({ access }) => access !== 'everybody');
+
+  test('only the bootstrap APIs and the messages of a subscription require no permission', () => {
+    const open = [...declaredApis.values()].filter(
+      ({ access }) => access === 'everybody' || access.length === 0,
+    );
+    expect(open.map(({ name }) => name).sort()).toEqual([...OPEN, ...SUBSCRIBED].sort());
+  });
+
+  test.each(ruled.filter(({ name }) => !LISTS.includes(name)))('$name', async (api) => {
+    const rules = api.access as readonly Rule[];
+    expect(await isDenied(api)).toBe(true);
+    expect(await isDenied(api, PEER)).toBe(false);
+    const root = { ...CLIENT, caller: { ...CLIENT.caller, principal: { type: 'User', name: 'root' } } };
+    expect(await isDenied(api, root)).toBe(false);
+    give(...rules.map((rule) => entry(rule, PERMISSION.allow)));
+    expect(await isDenied(api)).toBe(false);
+    const elsewhere = { ...CLIENT, caller: { ...CLIENT.caller, remote: '10.0.0.1:5' } };
+    expect(await isDenied(api, elsewhere)).toBe(true);
+    for (const rule of rules) give(entry(rule, PERMISSION.deny));
+    expect(await isDenied(api)).toBe(true);
+  });
+});
+
+test('a proxy is trusted only after it has authenticated as a node', async () => {
+  const original = { remote: '10.0.0.1:5', listener: 'open', isEncrypted: true, subject: 'CN=root' };
+  const handedOver: OriginalCaller[] = [];
+  const handOver = (to: OriginalCaller) => void handedOver.push(to);
+  const { remote, listener } = PEER.caller;
+  const node = { type: NODE, name: 'node-2' };
+  await ask(ProxyConnection, original, { ...PEER, caller: { ...PEER.caller, handOver } });
+  await ask(ProxyConnection, original, { ...PEER, caller: { ...PEER.caller, handOver, principal: node } });
+  expect(handedOver).toEqual([{ remote, listener, isEncrypted: false, subject: null }, original]);
+});
+
+test('before authentication, only the handlers of open APIs run', async () => {
+  const access = new AccessControl({ ...OPEN_ACCESS, loginRequired: true }, () => world.image, world.logger);
+  // Any handler that runs must access another part of the context, which the proxy records.
+  const { audit, rejections, authenticator } = world.context;
+  const reached: (string | symbol)[] = [];
+  const allowed: Record<string | symbol, unknown> = { access, audit, rejections, authenticator };
+  const context = new Proxy(world.context, {
+    get(all, name) {
+      if (!(name in allowed)) reached.push(name);
+      return allowed[name] ?? Reflect.get(all, name);
+    },
+  });
+  const routes = brokerRoutes(context).filter(({ api }) => ![...OPEN, ...SUBSCRIBED].includes(api.name));
+  reached.length = 0;
+  for (const { api, handler } of routes)
+    await expect(handler(sampleOf(api.request), CLIENT), api.name).rejects.toThrow('requires authentication');
+  expect(reached).toEqual([]);
+});
+
+test('no client can add __consumer_offsets to a transaction', async () => {
+  resetWorld();
+  const route = brokerRoutes(world.context).find(({ api }) => api.name === 'AddPartitionsToTxn');
+  const request = {
+    transactions: [],
+    v3AndBelowTransactionalId: NAME,
+    v3AndBelowProducerId: 1,
+    v3AndBelowProducerEpoch: 0,
+    v3AndBelowTopics: ['t', '__consumer_offsets'].map((name) => ({ name, partitions: [0] })),
+  };
+  const from = { ...CLIENT, apiVersion: 3, caller: { ...CLIENT.caller, encoding: 'kafka' as const } };
+  expect(await route?.handler(request, from)).toMatchObject({
+    resultsByTopicV3AndBelow: [ERROR_CODE.OPERATION_NOT_ATTEMPTED, ERROR_CODE.TOPIC_AUTHORIZATION_FAILED].map(
+      (partitionErrorCode) => ({ resultsByPartition: [{ partitionErrorCode }] }),
+    ),
+  });
+});
+
+test('handlers check no permission that their API does not declare', () => {
+  const direct = sources('src/server/apis/handlers').filter(({ lines }) =>
+    lines.some((line) => /\.(may|authorizerFor)\(/.test(line)),
+  );
+  expect(direct.map(({ path }) => path)).toEqual([]);
+  expect(() => deferredPermission(ProxyConnection, 'describe', world.context, CLIENT)).toThrow(
+    'does not declare',
+  );
+});

@@ -1,0 +1,43 @@
+import { beforeEach, describe, expect, it, test } from 'vitest';
+import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
+import { RAFT_APIS } from '../../../src/cluster/raft/wire.ts';
+import type { AnyApi } from '../../../src/protocol/api.ts';
+import { ApiVersions } from '../../../src/protocol/messages/api-versions.ts';
+import { Metadata } from '../../../src/protocol/messages/metadata.ts';
+import { Push } from '../../../src/protocol/messages/subscribe.ts';
+import { brokerRoutes } from '../../../src/server/apis/routes.ts';
+import { declaredApis } from '../../protocol/support/declared-apis.ts';
+import { ask, CLIENT, resetWorld, world } from './support/fake-broker.ts';
+
+beforeEach(resetWorld);
+
+/** Served below the broker: by the RPC server itself and by the Raft node. Clients receive Push. */
+const ELSEWHERE: readonly AnyApi[] = [ApiVersions, ...RAFT_APIS, Push];
+
+test.each([...declaredApis.values()].filter((api) => !ELSEWHERE.includes(api)))('$name is served', (api) => {
+  const advice =
+    `src/protocol/messages/ declares ${api.name}, but no broker serves it: ` +
+    `write its handler as serves(${api.name}, ...) in src/server/apis/handlers/, and export it from index.ts there`;
+  const served = brokerRoutes(world.context).map((route) => route.api);
+  expect(served.includes(api), advice).toBe(true);
+});
+
+describe("Kafka's clients", () => {
+  it('are disconnected until a starting node has caught up on metadata', async () => {
+    const closed: string[] = [];
+    const close = (reason: string) => void closed.push(reason);
+    const from = {
+      ...CLIENT,
+      caller: { ...CLIENT.caller, listener: 'kafka', encoding: 'kafka' as const, close },
+    };
+    const request = { topics: null, allowAutoTopicCreation: false };
+    const { image } = world;
+    world.image = MetadataImage.EMPTY;
+    expect(await ask(Metadata, request, from)).toBeUndefined();
+    expect(closed).toHaveLength(1);
+    // WebSocket callers are served: Odradek clients retry, and nodes need to discover each other.
+    expect(await ask(Metadata, request)).toMatchObject({ topics: [] });
+    world.image = image;
+    expect((await ask(Metadata, request, from)).topics).toHaveLength(2);
+  });
+});

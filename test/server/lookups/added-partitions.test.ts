@@ -1,0 +1,64 @@
+/** A key that added partitions have moved stays deleted, although its older value remains in another partition. */
+
+import { expect, test } from 'vitest';
+import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
+import { SimWorld } from '../../../chaos/sim/world.ts';
+import { ClientMachine } from '../../../chaos/workloads/client-machine.ts';
+
+const KEYS = Array.from({ length: 10 }, (_, number) => `user${number}`);
+const COMPACTED = { 'cleanup.policy': 'compact', 'max.compaction.lag.ms': 1000, 'delete.retention.ms': 1000 };
+
+/** Writes the keys, adds a partition and deletes the keys. */
+async function deletedAfterGrowth(configs: Record<string, string>) {
+  const world = new SimWorld({ seed: 1 });
+  const warnings: string[] = [];
+  world.onLogLine.push(({ level, message }) => void (level === 'warn' && warnings.push(message)));
+  const cluster = new SimCluster(world, 3, { limits: { compactionCheckMs: 1000 } });
+  cluster.startAll();
+  await world.runUntil(() => cluster.isReady, 10_000);
+  const machine = new ClientMachine(world, 'client', cluster.bootstrap);
+  const admin = machine.client().admin();
+  const send = (records: readonly { key: string; value: string | null; partition?: number }[]) =>
+    world.settle(
+      machine
+        .client()
+        .producer()
+        .sendMany(records.map((record) => ({ topic: 't', ...record }))),
+    );
+  await world.settle(admin.createTopic({ name: 't', partitions: 1, configs: { ...COMPACTED, ...configs } }));
+  await send(KEYS.map((key) => ({ key, value: 'old' })));
+  await world.settle(admin.createPartitions('t', 2));
+  await world.run(world.nowMs + 500);
+  await send(KEYS.map((key) => ({ key, value: null })));
+  return {
+    warnings,
+    send,
+    keepTombstones: (value: string) => world.settle(admin.alterConfigs('t', { 'keep.tombstones': value })),
+    /** Lets the tombstones expire, and counts the keys that have a value. */
+    async visible() {
+      for (const value of ['1', '2']) {
+        await send([0, 1].map((partition) => ({ partition, key: 'other', value })));
+        await world.run(world.nowMs + 5000);
+      }
+      const client = machine.client();
+      return (await world.settle(Promise.all(KEYS.map((key) => client.get('t', key))))).filter(Boolean)
+        .length;
+    },
+  };
+}
+
+test('a topic with a key index keeps its tombstones, until the config is reset', async () => {
+  const { visible, keepTombstones, send } = await deletedAfterGrowth({ 'key.index.enable': 'true' });
+  expect(await visible()).toBe(0);
+  await keepTombstones('false');
+  expect(await visible()).toBe(6);
+  await send(KEYS.flatMap((key) => [0, 1].map((partition) => ({ key, partition, value: null }))));
+  expect(await visible()).toBe(0);
+});
+
+test('another compacted topic causes a warning, whose remedy works', async () => {
+  const { visible, keepTombstones, warnings } = await deletedAfterGrowth({});
+  expect(warnings).toContainEqual(expect.stringContaining('a deleted key can reappear'));
+  await keepTombstones('true');
+  expect(await visible()).toBe(0);
+});

@@ -1,0 +1,38 @@
+import { expect, test } from 'vitest';
+import { verifyBatch } from '../../../src/protocol/record-batch.ts';
+import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
+import { Chunk } from '../../../src/server/subscriptions/chunk.ts';
+import { KeyIndex } from '../../../src/server/subscriptions/key-index.ts';
+import type { FetchedPartition } from '../../../src/storage/replication/partition-follower-core.ts';
+
+const USERS = Array.from({ length: 100 }, (_, user) => `${user}`);
+
+/** Returns each user's delivery of a batch with one large public record and small records of `keys`. */
+function deliveriesOf(keys: readonly string[]) {
+  const index = new KeyIndex();
+  const groups = USERS.map((user) => index.groupOf({ keys: [user], prefixes: ['public'] }));
+  const builder = new RecordBatchBuilder({ sizeBytesMax: 2 ** 21, transactional: true });
+  for (const key of ['public', ...keys])
+    builder.tryAppend({
+      timestamp: 0,
+      key: Buffer.from(key),
+      value: new Uint8Array(key === 'public' ? 2 ** 20 : 1),
+    });
+  const fetched: Partial<FetchedPartition> = {
+    records: [builder.build({ producerId: 7, producerEpoch: 1, baseSequence: 0 })],
+  };
+  const chunk = new Chunk(fetched as FetchedPartition, { offset: 0, leaderEpoch: -1 }, 0, index);
+  return groups.flatMap((group) => chunk.deliveryFor(group, 0) ?? []);
+}
+
+test('filters that select the same records share one copy, which hides the producer', () => {
+  const deliveries = deliveriesOf([]);
+  expect([deliveries.length, new Set(deliveries).size]).toEqual([100, 1]);
+  expect(deliveries[0]?.partitions[0]?.records.map((batch) => verifyBatch(batch))).toMatchObject([
+    { producerId: -1, attributes: 0 },
+  ]);
+});
+
+test('the copies of one chunk are bounded', () => {
+  expect(deliveriesOf(USERS).length).toBe(16);
+});

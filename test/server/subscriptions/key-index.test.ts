@@ -1,0 +1,28 @@
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import { groupsIn, KeyIndex } from '../../../src/server/subscriptions/key-index.ts';
+
+test('the index finds the same readers as a comparison with every filter', () => {
+  const text = fc.string({ unit: fc.constantFrom('a', '\xff'), maxLength: 4 });
+  const texts = fc.array(text, { maxLength: 2 });
+  const reader = fc.record({ keys: texts, prefixes: texts, leaves: fc.boolean() });
+  fc.assert(
+    fc.property(fc.array(reader), text, (readers, key) => {
+      const index = new KeyIndex<object>();
+      for (const each of readers) index.groupOf(each).readers.add(each);
+      for (const each of readers) if (each.leaves) index.remove(index.groupOf(each), each);
+      const found = new Set<object>();
+      index.match(key, (groups) => {
+        for (const group of groupsIn(groups)) {
+          expect(group.readers.size).toBeGreaterThan(0);
+          for (const each of group.readers) found.add(each);
+        }
+      });
+      const matching = readers.filter(
+        ({ keys, prefixes, leaves }) =>
+          !leaves && (keys.includes(key) || prefixes.some((prefix) => key.startsWith(prefix))),
+      );
+      expect(found).toEqual(new Set(matching));
+    }),
+  );
+});
