@@ -6,6 +6,12 @@
 /** The original text of the rounded numbers in an object or array, by field. */
 export type Digits = Readonly<Record<string, string>>;
 
+/**
+ * Receives the description of something that a conversion loses, and may throw to reject the value. A loss is
+ * total if a collection, or the whole value, would become `{}`.
+ */
+export type OnLoss = (problem: string, isTotal?: boolean) => void;
+
 /** It is created on demand, so that a program without such numbers pays for no lookups. */
 let digits: WeakMap<object, Digits> | undefined;
 
@@ -25,6 +31,9 @@ const INTEGER = /^-?\d{1,10000}$/;
 const TINY = /e-0*[1-9]\d\d/i;
 const TOKENS = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.e+-]*/gi;
 const DEPTH_CHECKED = 100;
+const NAME_CHARS_MAX = 100;
+
+export const tagOf = (value: unknown): string => Object.prototype.toString.call(value);
 
 const isDigitOrPoint = (code: number): boolean => (code >= 48 && code <= 57) || code === 46;
 const isRounded = (number: string): boolean =>
@@ -72,14 +81,14 @@ function markerFor(text: string): string {
 /**
  * An integer that a number would round becomes a bigint. A longer fraction becomes the nearest number, and its
  * object remembers the digits for `stringifyExact`.
- * @throws TypeError for a fraction that would lose digits, because it is in no object or array
+ * A fraction that is in no object or array loses its digits.
  */
-export function parseExact(text: string): unknown {
+export function parseExact(text: string, onLoss?: OnLoss): unknown {
   const parsed: unknown = JSON.parse(text);
   if (!mayBeRounded(text)) return parsed;
   const whole = text.trim();
   if (typeof parsed === 'number' && !INTEGER.test(whole) && !fitsDouble(whole))
-    throw new TypeError('a number cannot hold all digits of this fraction; read it with the serde string');
+    onLoss?.('a number cannot hold all digits of this fraction; read it with the serde string');
   // The text may spell a string with escapes, which printing it again resolves.
   const marker = markerFor(JSON.stringify(parsed));
   const marked = text.replace(TOKENS, (token) =>
@@ -126,7 +135,7 @@ function problemOf(given: unknown, value: unknown): string | undefined {
     return `${value} would be serialized as null; convert it to null or a string`;
   if (given instanceof Date && value === null) return 'the Date is invalid';
   if (typeof value !== 'object' || value === null) return undefined;
-  const tag = Object.prototype.toString.call(value);
+  const tag = tagOf(value);
   if (ArrayBuffer.isView(value))
     return `${tag} has no JSON form; convert it to base64 or an array, or use the serde for bytes`;
   return tag !== '[object Object]' && Object.keys(value).length === 0 && JSON.stringify(value) === '{}'
@@ -135,22 +144,36 @@ function problemOf(given: unknown, value: unknown): string | undefined {
 }
 
 /**
- * Writes a bigint as a number with all its digits.
- * @throws TypeError for a value that JSON would lose, such as a `Set` or NaN, at any depth
+ * Like `JSON.stringify`, but writes a bigint as a number with all its digits, and reports each value that JSON
+ * loses, such as a `Set` or NaN, at any depth.
+ * @throws TypeError if the value has no JSON form at all
  */
-export function stringifyExact(value: unknown): string {
+export function stringifyExact(value: unknown, onLoss?: OnLoss): string {
   let hasLongNumbers = false;
-  const print = (marker: string): string =>
-    JSON.stringify(value, function (this: Record<string, unknown>, name, field: unknown) {
-      const text = typeof field === 'number' ? digits?.get(this)?.[name] : undefined;
+  const print = (marker: string): string => {
+    // An element is reported under the name of its array, which says more than an index.
+    const arrayNames = new Map<unknown, string>();
+    return JSON.stringify(value, function (this: Record<string, unknown>, key, field: unknown) {
+      const text = typeof field === 'number' ? digits?.get(this)?.[key] : undefined;
       if (typeof field === 'bigint' || (typeof text === 'string' && Number(text) === field)) {
         hasLongNumbers = true;
         return marker + (text ?? field);
       }
-      const problem = problemOf(this[name], field);
-      if (problem) throw new TypeError(name ? `the field ${JSON.stringify(name)}: ${problem}` : problem);
+      // The pass with a marker is the second, so its losses are already reported.
+      if (marker || !onLoss) return field;
+      const name = arrayNames.get(this) ?? key;
+      if (Array.isArray(field)) arrayNames.set(field, name);
+      const given = this[key];
+      const problem = problemOf(given, field);
+      if (problem)
+        onLoss(
+          name ? `the field ${JSON.stringify(name.slice(0, NAME_CHARS_MAX))}: ${problem}` : problem,
+          / (Set|Map)]/.test(tagOf(field)) ||
+            (given === value && tagOf(value) !== '[object Object]' && JSON.stringify(field) === '{}'),
+        );
       return field;
     });
+  };
   const text = isOrdinary(value, 0) ? JSON.stringify(value) : print('');
   // Despite its declared type, JSON.stringify returns undefined for a function or for undefined.
   if (typeof text !== 'string') throw new TypeError(`a ${typeof value} has no JSON form`);

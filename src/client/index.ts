@@ -24,6 +24,7 @@ import { silentLogger } from './cluster/rpc.ts';
 import { Consumer } from './consumer/consumer.ts';
 import type { ConsumerOptions, ConsumerRecord } from './consumer/options.ts';
 import { ClientError, closedError } from './errors.ts';
+import { jsonOptions } from './json-options.ts';
 import { addKafkaJsStubs } from './kafkajs-hints.ts';
 import { withLimits } from './limits.ts';
 import { LiveConnection, type LiveRuntime } from './live/connection.ts';
@@ -32,6 +33,7 @@ import type { SubscribeOptions, TableOptions } from './live/options.ts';
 import { Subscription } from './live/subscription.ts';
 import { Table } from './live/table.ts';
 import type { ClientMetrics } from './metrics.ts';
+import { check, knownOptions } from './option-rules.ts';
 import { addressesOf, type ClientOptions, type SaslOptions } from './options.ts';
 import type { ProducerOptions } from './producer/options.ts';
 import { Producer } from './producer/producer.ts';
@@ -81,6 +83,7 @@ export {
   OffsetResetError,
   UnrecoverableError,
 } from './errors.ts';
+export type { JsonOptions } from './json-options.ts';
 export type { KeyFilterOptions } from './key-filter.ts';
 export type { CurrentRecord, LookupOptions } from './live/lookups.ts';
 export type {
@@ -180,7 +183,8 @@ export class OdradekClient {
     const dialer = this.#runningTime ? withoutTimeout(ports.dialer) : ports.dialer;
     const warnings = ports.logger ?? consoleLogger;
     if (codecs !== undefined) setCodecLoader(codecs);
-    const { clientId = 'odradek-client', tracing } = options;
+    const { clientId = 'odradek-client', tracing, json } = options;
+    check('client', knownOptions({ json: jsonOptions }), options);
     if (tracing !== undefined && !tracing?.forClient)
       throw new ClientError('INVALID_CONFIG', 'client: tracing must be openTelemetry() from odradek/otel');
     const link = withLimits('client', LINK_DEFAULTS, options);
@@ -220,6 +224,7 @@ export class OdradekClient {
       random,
       logger,
       warnings,
+      json,
       tracer: tracing?.forClient(clientId),
     });
     this.#liveRuntime = {
@@ -230,6 +235,7 @@ export class OdradekClient {
       clientId,
       login,
       warnings,
+      json,
       requestTimeoutMs: limits.requestTimeoutMs,
     };
     for (const problem of problems) this.#cluster.warnOnce(problem);

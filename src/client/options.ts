@@ -1,6 +1,7 @@
 import type { Logger } from '../platform/ports.ts';
 import type { ClusterLimits } from './cluster/cluster.ts';
 import { ClientError } from './errors.ts';
+import type { JsonOptions } from './json-options.ts';
 import type { Tracing } from './tracing.ts';
 
 /** The credentials for SASL/SCRAM authentication. */
@@ -73,6 +74,11 @@ export interface ClientOptions extends Partial<ClusterLimits> {
    * default the client does not trace.
    */
   readonly tracing?: Tracing | undefined;
+  /**
+   * The defaults of every `json()` serde that this client uses, including those that queues, streams and NestJS use by
+   * default. The options of a serde take precedence.
+   */
+  readonly json?: JsonOptions | undefined;
 }
 
 /** The options of `new Odradek`, in Node.js and in browsers. */

@@ -3,6 +3,8 @@
 import type { RecordHeader } from '../protocol/record-batch-builder.ts';
 import { writeUtf8 } from '../protocol/utf8.ts';
 import { parseExact, stringifyExact } from './exact-json.ts';
+import { type JsonContext, type JsonOptions, jsonOptions, lossHandler } from './json-options.ts';
+import { check } from './option-rules.ts';
 
 /** Converts a value to bytes. If it throws, `send` rejects with `SERIALIZATION_FAILED`. */
 export interface Serializer<T> {
@@ -98,18 +100,44 @@ export const bytes: Serde<Uint8Array> = {
   deserialize: (value) => value,
 };
 
-export const tagOf = (value: unknown): string => Object.prototype.toString.call(value);
+export { tagOf } from './exact-json.ts';
+
+/** The options of the serdes that `json` made, by function, so that a serde with an overridden one does not match. */
+const optionsOfJson = new WeakMap<object, JsonOptions>();
 
 /**
- * Creates a JSON serde. Deserialized values are not validated against `T`. An integer that a number would round is
- * read as a bigint, and a bigint is written with all its digits. Serialization throws a `TypeError` for a value
- * that JSON would lose, such as a `Map`, a `Set`, a `Uint8Array` or NaN, at any depth.
+ * Creates a JSON serde. Deserialized values are not validated against `T`. By default, an integer that a number would
+ * round is read as a bigint. A bigint is written with all its digits. Serialization throws a `TypeError` for a `Set` or
+ * `Map` at any depth, and for a value that would become `{}` as a whole, such as a `Promise`. It warns of other values
+ * that JSON would lose, such as NaN.
+ *
+ * @param options Overrides the option `json` of the client that uses this serde.
+ * @throws ClientError `INVALID_CONFIG` for an invalid option
  */
-export function json<T = unknown>(): Serde<T> {
-  return {
-    serialize: (value) => encodeText(stringifyExact(value)),
-    deserialize: (value) => parseExact(decoder.decode(value)) as T,
+export function json<T = unknown>(options: JsonOptions = {}): Serde<T> {
+  check('json', jsonOptions, options);
+  return jsonSerde(options, {});
+}
+
+function jsonSerde<T>(own: JsonOptions, client: JsonContext): Serde<T> {
+  const { numbers = client.json?.numbers, onLoss = client.json?.onLoss } = own;
+  const context = { ...client, json: { onLoss } };
+  const serde: Serde<T> = {
+    serialize: (value, topic) => encodeText(stringifyExact(value, lossHandler(context, topic))),
+    deserialize: (value, topic) =>
+      numbers === 'rounded'
+        ? JSON.parse(decoder.decode(value))
+        : parseExact(decoder.decode(value), lossHandler(context, topic)),
   };
+  optionsOfJson.set(serde.serialize, own).set(serde.deserialize, own);
+  return serde;
+}
+
+/** Gives a `json()` serde the defaults and the logger of a client. Returns any other serde, or undefined, unchanged. */
+export function forClient<S>(serde: S, client: JsonContext): S {
+  const { serialize, deserialize } = Object(serde);
+  const own = optionsOfJson.get(serialize);
+  return own && own === optionsOfJson.get(deserialize) ? { ...serde, ...jsonSerde(own, client) } : serde;
 }
 
 /** The keys and values of a producer without serializers: text is sent as UTF-8, bytes as they are. */

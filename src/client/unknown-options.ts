@@ -26,6 +26,7 @@ const client: Names<OdradekOptions> = {
   sasl: 0,
   oneAddress: 0,
   tracing: 0,
+  json: 0,
 };
 const producer: Names<ProducerOptions> = {
   ...producerSettings({}).limits,

@@ -1,5 +1,7 @@
-import { describe, expect, expectTypeOf, test } from 'vitest';
-import { json, string, text } from '../../src/client/serde.ts';
+import { describe, expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
+import { silentLogger } from '../../src/client/cluster/rpc.ts';
+import type { JsonOptions } from '../../src/client/json-options.ts';
+import { forClient, json, string, text } from '../../src/client/serde.ts';
 
 describe('text', () => {
   test('decodes the bytes of a record', () => {
@@ -54,26 +56,121 @@ test('json reads a bigint only where a number would print other digits, and forg
   expect(text(serialize(value, 't'))).toContain('"third":0.5,"text":"#0#7"');
 });
 
-test.each([
-  new Set([1]),
-  new Map(),
-  new Map([[1, 2]]).keys(),
-  [1].values(),
-  new Error('gone'),
-  Uint8Array.of(1),
-  Number.NaN,
-  1 / 0,
-  new Date(Number.NaN),
-])('json rejects a nested %s and names its field', (lost) => {
-  class Order {
-    items = [{ extra: lost }];
+class Order {
+  readonly items: unknown[];
+  constructor(extra: unknown) {
+    this.items = [{ extra }];
   }
-  for (const value of [{ order: { extra: lost } }, new Order()])
+}
+
+class Outcome {
+  toJSON() {
+    return new Error('gone');
+  }
+}
+
+/** Returns a JSON serde as a client with these options uses it, and the warnings of that client. */
+function ofClient(defaults: JsonOptions = {}, serde = json()) {
+  const warned: string[] = [];
+  const warn = (fields: object, message: string) => void warned.push(`${JSON.stringify(fields)} ${message}`);
+  return { ...forClient(serde, { json: defaults, warnings: { ...silentLogger, warn } }), warned };
+}
+
+test.each([new Set([1]), new Map()])('json rejects a nested %s and names its field', (lost) => {
+  for (const value of [{ order: { extra: lost } }, new Order(lost), { extra: [[lost]] }])
     expect(() => json().serialize(value, 't')).toThrow(/^the field "extra": /);
 });
 
-test('json rejects a bare fraction that would lose digits, but not one that was printed from a double', () => {
-  const read = (given: string) => json().deserialize(string.serialize(given, ''), '');
+describe.each([
+  new Map([[1, 2]]).keys(),
+  [1].values(),
+  new Error('gone'),
+  /a/,
+  Promise.resolve(),
+  new ArrayBuffer(1),
+  Uint8Array.of(1),
+  Number.NaN,
+  1 / 0,
+  -1 / 0,
+  new Date(Number.NaN),
+])('a nested %s', (lost) => {
+  const values = [{ order: { extra: lost } }, new Order(lost), { extra: [0, lost] }];
+
+  test('is written as JSON.stringify writes it, with a warning that names the field', () => {
+    for (const value of values) {
+      const { serialize, warned } = ofClient();
+      expect(text(serialize(value, 't'))).toBe(JSON.stringify(value));
+      expect(warned).toEqual([expect.stringMatching(/^{"topic":"t","count":1} .* the field "extra": /)]);
+    }
+  });
+
+  test('is rejected with the option of the serde or of the client', () => {
+    for (const value of values)
+      for (const { serialize } of [json({ onLoss: 'throw' }), ofClient({ onLoss: 'throw' })])
+        expect(() => serialize(value, 't')).toThrow(/^the field "extra": /);
+  });
+});
+
+test.each([Number.NaN, 1 / 0, new Date(Number.NaN), Uint8Array.of(1), new Outcome()])(
+  'json writes a bare %s with a warning',
+  (value) => {
+    const { serialize, warned } = ofClient();
+    expect(text(serialize(value, 't'))).toBe(JSON.stringify(value));
+    expect(warned).toHaveLength(1);
+  },
+);
+
+test('json warns on the console if no client has given it a logger', () => {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  onTestFinished(() => warn.mockRestore());
+  expect(text(json().serialize({ ratio: 0 / 0, id: 2n ** 60n }, 't'))).toBe(
+    '{"ratio":null,"id":1152921504606846976}',
+  );
+  expect(warn.mock.calls).toEqual([
+    [expect.stringContaining('the field "ratio": NaN'), { topic: 't', count: 1 }],
+  ]);
+});
+
+test('the warnings are rate-limited, also if every value has a field of its own', () => {
+  const same = ofClient();
+  const distinct = ofClient();
+  for (let i = 0; i < 2_000; i++) {
+    same.serialize({ ratio: 0 / 0 }, 't');
+    distinct.serialize({ [`user ${i}`]: 0 / 0 }, 't');
+  }
+  expect(same.warned.map((line) => /"count":(\d+)/.exec(line)?.[1])).toEqual(['1', '10', '100', '1000']);
+  expect(distinct.warned).toHaveLength(32 + 4);
+});
+
+test('the option numbers reads as JSON.parse does, and that of a serde overrides that of its client', () => {
+  const given = '{"ns":1798540000123456789,"third":0.33333333333333333333}';
+  const bytes = string.serialize(given, '');
+  for (const { serialize, deserialize } of [json({ numbers: 'rounded' }), ofClient({ numbers: 'rounded' })]) {
+    expect(deserialize(bytes, 't')).toEqual(JSON.parse(given));
+    expect(text(serialize(deserialize(bytes, 't'), 't'))).toBe(JSON.stringify(JSON.parse(given)));
+  }
+  const { deserialize } = ofClient({ numbers: 'rounded' }, json({ numbers: 'exact' }));
+  expect(deserialize(bytes, 't')).toMatchObject({ ns: 1798540000123456789n });
+});
+
+test('a client leaves alone a serde that overrides a method of json()', () => {
+  const custom = { ...json(), deserialize: () => 'custom' };
+  expect(forClient(custom, { json: { numbers: 'rounded' } })).toBe(custom);
+});
+
+test('json rejects an invalid option', () => {
+  expect(() => json({ numbers: 'float' } as never)).toThrow('json: numbers must be "exact" or "rounded"');
+  expect(() => json({ onloss: 'throw' } as never)).toThrow('did you mean onLoss?');
+});
+
+test('json reads a bare fraction that loses digits as the nearest number, with a warning', () => {
+  const { deserialize, warned } = ofClient();
+  expect(deserialize(string.serialize('0.33333333333333333333', ''), 't')).toBe(1 / 3);
+  expect(warned).toEqual([expect.stringContaining('cannot hold all digits')]);
+});
+
+test('onLoss rejects a bare fraction that would lose digits, but not one that was printed from a double', () => {
+  const read = (given: string) => json({ onLoss: 'throw' }).deserialize(string.serialize(given, ''), '');
   for (const given of ['0.12345678901234567890123', ' -1e-400', '12345678901234567.89'])
     expect(() => read(given), given).toThrow(/cannot hold all digits/);
   for (const given of [

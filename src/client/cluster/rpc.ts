@@ -2,6 +2,7 @@
 
 import type { Clock, Logger, Random, Timers } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
+import type { JsonOptions } from '../json-options.ts';
 import type { ClientTracer } from '../tracing.ts';
 import type { PushListener, PushStream } from './push-streams.ts';
 
@@ -54,6 +55,8 @@ export interface ClientRuntime extends Time {
   /** The logger for important warnings. It writes to the console if the application configured no logger. */
   readonly warnings: Logger;
   readonly tracer?: ClientTracer | undefined;
+  /** The defaults of JSON serdes. Pass the runtime to `forClient` to apply them. */
+  readonly json?: JsonOptions | undefined;
 }
 
 /** The default logger, which discards everything. */

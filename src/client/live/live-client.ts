@@ -6,6 +6,7 @@ import { type RecordInput, sizeAsBatch } from '../../protocol/record-batch-build
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError } from '../errors.ts';
 import type { ClientPorts } from '../index.ts';
+import { jsonOptions } from '../json-options.ts';
 import { checkedLater, integer, ofType, type Rules } from '../option-rules.ts';
 import { addressesOf, type ClientOptions, type SaslTokenOptions } from '../options.ts';
 import type { ProducerRecord, RecordMetadata } from '../producer/record.ts';
@@ -22,6 +23,7 @@ import { TopicSender } from './topic-sender.ts';
 export { KafkaError } from '../../protocol/errors.ts';
 export type { ConsumerRecord } from '../consumer/options.ts';
 export { ClientError, DeliveryError } from '../errors.ts';
+export type { JsonOptions } from '../json-options.ts';
 export type { TokenResult } from '../options.ts';
 export type { RecordMetadata } from '../producer/record.ts';
 export type { JobState, JobStatus } from '../queue/job-status.ts';
@@ -39,7 +41,7 @@ export type { Subscription, SubscriptionEvents } from './subscription.ts';
 export type { Table, TableEvents } from './table.ts';
 
 /** The options of `new OdradekLive`. */
-export interface LiveOptions extends Pick<ClientOptions, 'bootstrap' | 'clientId'> {
+export interface LiveOptions extends Pick<ClientOptions, 'bootstrap' | 'clientId' | 'json'> {
   /** Opens all connections to the bootstrap address, such as a load balancer. Default false. */
   readonly oneAddress?: boolean;
   /** The token provider. Authentication with a password requires the full client. */
@@ -64,6 +66,7 @@ const CLIENT_RULES: Rules<LiveOptions> = {
   sasl: (value) => (typeof Object(value).token === 'function' ? undefined : 'sasl.token must be a function'),
   deliveryTimeoutMs: integer(0),
   bufferBytesMax: integer(0),
+  json: jsonOptions,
 };
 
 /** A client that subscribes, keeps tables, looks up keys and sends. */
@@ -95,6 +98,7 @@ export class LiveClient {
       connectTimeoutMs: 7_000,
       requestTimeoutMs: 15_000,
       warnings,
+      json: options.json,
       login: this.#tokens,
     });
     this.#lookups = new Lookups(this.#connection);

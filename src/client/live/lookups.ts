@@ -5,8 +5,9 @@ import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../pr
 import { LOOKUP_RECORDS_MAX, LookupKeys } from '../../protocol/messages/lookup-keys.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { ClientError, closedError, DeserializationError, isRetriable } from '../errors.ts';
+import type { JsonContext } from '../json-options.ts';
 import { check, integer, object, ofType, type Rules, rule, withMethods } from '../option-rules.ts';
-import { type Serializer, string, type TextOrBytes, tagOf } from '../serde.ts';
+import { forClient, type Serializer, string, type TextOrBytes, tagOf } from '../serde.ts';
 import { type Abortable, abortable } from '../waiting.ts';
 import type { LiveConnection } from './connection.ts';
 import { READ_RULES, type ReadOptions } from './options.ts';
@@ -78,12 +79,13 @@ export class Lookups {
     options: LookupOptions<K, V>,
   ): Promise<CurrentRecord<K, V> | undefined> {
     const query = queryOf('get', topic, options);
+    const { runtime } = this.#connection;
     const preparing = options.key?.prepare?.(topic);
     if (preparing) await abortable(preparing, options.signal);
-    const finding = this.#enqueue(query, keyBytes('get', topic, key, options));
+    const finding = this.#enqueue(query, keyBytes('get', topic, key, forClient(options.key, runtime)));
     const found = await (options.signal ? abortable(finding, options.signal) : finding);
     if (found === undefined || found.value === null) return undefined;
-    return (await recordOf(topic, key, found, options)) as CurrentRecord<K, V> | undefined;
+    return (await recordOf(topic, key, found, options, runtime)) as CurrentRecord<K, V> | undefined;
   }
 
   async getLast<K, V>(
@@ -93,14 +95,15 @@ export class Lookups {
     options: LookupOptions<K, V>,
   ): Promise<ConsumerRecord<K, V>[]> {
     const query = queryOf('getLast', topic, options);
+    const { runtime } = this.#connection;
     checkArgument('getLast', COUNT(count, 'count'));
     const preparing = options.key?.prepare?.(topic);
     if (preparing) await abortable(preparing, options.signal);
-    const bytes = keyBytes('getLast', topic, key, options);
+    const bytes = keyBytes('getLast', topic, key, forClient(options.key, runtime));
     const finding = this.#run(query, (lookup) => findLast(lookup, bytes, count));
     const records: ConsumerRecord<K, V>[] = [];
     for (const found of await abortable(finding, options.signal)) {
-      const record = await recordOf(topic, key, found, options);
+      const record = await recordOf(topic, key, found, options, runtime);
       if (record) records.push(record);
     }
     return records;
@@ -200,11 +203,11 @@ function queryOf<K, V>(what: string, topic: string, options: LookupOptions<K, V>
 }
 
 /** Returns bytes that the caller cannot change while the lookup runs. */
-function keyBytes<K, V>(what: string, topic: string, key: K, options: LookupOptions<K, V>): Uint8Array {
-  if (!options.key && typeof key === 'string') return string.serialize(key, topic);
+function keyBytes<K>(what: string, topic: string, key: K, serializer: Serializer<K> | undefined): Uint8Array {
+  if (!serializer && typeof key === 'string') return string.serialize(key, topic);
   let bytes: unknown = key;
   try {
-    if (options.key && key !== null && key !== undefined) bytes = options.key.serialize(key, topic);
+    if (serializer && key !== null && key !== undefined) bytes = serializer.serialize(key, topic);
   } catch (cause) {
     const message = `${what}: the key cannot be serialized: ${(cause as Error)?.message}`;
     throw new ClientError('SERIALIZATION_FAILED', message, { cause });
@@ -219,6 +222,7 @@ async function recordOf<K, V>(
   key: K,
   found: FoundRecord,
   { value: deserializer, onDeserializationError: policy = 'throw' }: LookupOptions<K, V>,
+  client: JsonContext,
 ): Promise<ConsumerRecord<K, V> | undefined> {
   const { partition, offset, timestamp, headers, leaderEpoch, value: bytes } = found;
   let retriable = false;
@@ -230,7 +234,8 @@ async function recordOf<K, V>(
         retriable = cause?.retriable !== false;
         throw cause;
       });
-    const value = bytes && ((deserializer ?? string).deserialize(bytes, topic, headers) as V);
+    const value =
+      bytes && (forClient(deserializer ?? string, client).deserialize(bytes, topic, headers) as V);
     return { topic, partition, offset, timestamp, key, value, headers, leaderEpoch };
   } catch (cause) {
     const unreadable = { ...found, topic, nextOffset: offset + 1, part: 'value', batch: null } as const;

@@ -22,7 +22,7 @@ import {
   OffsetResetError,
 } from '../errors.ts';
 import { type KeyFilter, keyFilterOf } from '../key-filter.ts';
-import { string } from '../serde.ts';
+import { type Deserializer, forClient, string } from '../serde.ts';
 import type { LiveConnection } from './connection.ts';
 import {
   checkOptions,
@@ -98,6 +98,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
   readonly #connection: LiveConnection;
   readonly #topic: string;
   readonly #options: SubscribeOptions<K, V>;
+  readonly #deserializers: Record<'key' | 'value', Deserializer<unknown>>;
   readonly #filter: KeyFilter;
   readonly #observer: Observer | undefined;
   readonly #events: Emitter<SubscriptionEvents>;
@@ -131,6 +132,11 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     this.#connection = connection;
     this.#topic = topic;
     this.#options = options;
+    const { key, value } = options;
+    this.#deserializers = {
+      key: forClient(key ?? string, connection.runtime),
+      value: forClient(value ?? string, connection.runtime),
+    };
     this.#filter = keyFilterOf(options);
     this.#observer = observer;
     this.#events = new Emitter(connection.runtime.warnings);
@@ -421,7 +427,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     for (const part of ['key', 'value'] as const) {
       const bytes = data[part];
       if (bytes === null) continue;
-      const deserializer = this.#options[part] ?? string;
+      const deserializer = this.#deserializers[part];
       let retriable = false;
       try {
         const preparing = deserializer.prepareFor?.(bytes, topic, headers)?.catch((cause) => {

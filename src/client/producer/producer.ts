@@ -70,7 +70,7 @@ export class Producer<K = TextOrBytes, V = TextOrBytes> {
     this.#cluster = cluster;
     this.#settings = producerSettings(options);
     this.#events = new Emitter(cluster.runtime.logger, cluster.events);
-    this.#serializer = new RecordSerializer(options);
+    this.#serializer = new RecordSerializer(options, cluster.runtime);
     const { limits } = this.#settings;
     const telemetry = { events: this.#events, stats: this.#stats };
     this.#buffer = new RecordBuffer(limits, cluster.runtime, {

@@ -2,8 +2,9 @@
 
 import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
 import { ClientError } from '../errors.ts';
+import type { JsonContext } from '../json-options.ts';
 import { check, knownOptions, shown, withMethods } from '../option-rules.ts';
-import { bufferReusingVariants, type Serializer, tagOf, textOrBytes } from '../serde.ts';
+import { bufferReusingVariants, forClient, type Serializer, tagOf, textOrBytes } from '../serde.ts';
 import type { ProducerOptions } from './options.ts';
 import type { HeadersInput, ProducerRecord } from './record.ts';
 
@@ -54,12 +55,12 @@ export class RecordSerializer<K, V> {
   readonly #value: Serializer<V>;
   readonly #valueWriter: Pick<Serializer<V>, 'serialize'>;
 
-  constructor({ key, value, partitioner }: ProducerOptions<K, V>) {
+  constructor({ key, value, partitioner }: ProducerOptions<K, V>, client: JsonContext) {
     const serializer = withMethods('a serializer, such as string or json()', 'serialize');
     check('producer', knownOptions({ key: serializer, value: serializer }), { key, value });
     // The casts are safe: the options may only lack a serializer where text or bytes are sent.
-    this.#key = key ?? (textOrBytes as Serializer<unknown> as Serializer<K>);
-    this.#value = value ?? (textOrBytes as Serializer<unknown> as Serializer<V>);
+    this.#key = forClient(key, client) ?? (textOrBytes as Serializer<unknown> as Serializer<K>);
+    this.#value = forClient(value, client) ?? (textOrBytes as Serializer<unknown> as Serializer<V>);
     // Some serializers can write every value into one reusable buffer. That is unsafe with a custom
     // partitioner, which could call `send` and overwrite the buffer before the current value is copied into a
     // batch.

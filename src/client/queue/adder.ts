@@ -93,7 +93,10 @@ export class JobAdder<V> {
   constructor(context: QueueContext<V, unknown>, tracked: TrackedJobs<unknown>) {
     this.#context = context;
     this.#tracked = tracked;
-    this.#serializer = new RecordSerializer<string, V>({ key: string, value: context.value } as never);
+    this.#serializer = new RecordSerializer<string, V>(
+      { key: string, value: context.value } as never,
+      context.cluster.runtime,
+    );
     this.#delayProducer = new Producer(context.cluster, { lingerMs: 0, batchBytes: DELAY_BATCH_BYTES });
   }
 

@@ -63,7 +63,10 @@ export class FlowAdder<V> {
       contexts.set(queue, context);
       const serializer =
         serializers.get(context) ??
-        new RecordSerializer<string, unknown>({ key: string, value: context.value } as never);
+        new RecordSerializer<string, unknown>(
+          { key: string, value: context.value } as never,
+          context.cluster.runtime,
+        );
       serializers.set(context, serializer);
       const { name, topics } = context;
       const { priority = 'normal' } = job;

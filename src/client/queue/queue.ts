@@ -6,7 +6,7 @@ import type { QueueDescription } from '../admin/queues/types.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError } from '../errors.ts';
 import { copied } from '../producer/record-serializer.ts';
-import { json } from '../serde.ts';
+import { forClient, json } from '../serde.ts';
 import type { Abortable } from '../waiting.ts';
 import type {
   AddedJob,
@@ -66,7 +66,8 @@ export class Queue<V = unknown, R = unknown> {
     checkOptions('queue', options);
     const admin = new Admin(cluster);
     this.name = name;
-    this.deadLetters = new DeadLetters({ admin, name, value: options.value ?? json() });
+    const value = forClient(options.value ?? json<V>(), cluster.runtime);
+    this.deadLetters = new DeadLetters({ admin, name, value });
     this.#cluster = cluster;
     this.#admin = admin;
     this.#options = options;

@@ -6,7 +6,7 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
 import { ENLIST, type TransactionParticipant } from '../producer/transactional-producer.ts';
-import { bytes, type Deserializer } from '../serde.ts';
+import { bytes, type Deserializer, forClient } from '../serde.ts';
 import { abortedError, ChangeSignal } from '../waiting.ts';
 import { type Delivery, errorText } from './delivery.ts';
 import { ShareMember } from './member.ts';
@@ -63,8 +63,10 @@ export class SharePoller<K, V> {
 
   constructor(cluster: Cluster, options: ShareConsumerOptions<K, V>, recordsMax: number) {
     this.#cluster = cluster;
-    this.#key = options.key ?? (bytes as Deserializer<unknown> as Deserializer<K>);
-    this.#value = options.value ?? (bytes as Deserializer<unknown> as Deserializer<V>);
+    this.#key =
+      forClient(options.key, cluster.runtime) ?? (bytes as Deserializer<unknown> as Deserializer<K>);
+    this.#value =
+      forClient(options.value, cluster.runtime) ?? (bytes as Deserializer<unknown> as Deserializer<V>);
     this.#recordsMax = recordsMax;
     this.#changed = new ChangeSignal(cluster.runtime);
     this.#member = new ShareMember(cluster, {

@@ -4,7 +4,9 @@
  */
 
 import { ClientError } from '../../client/errors.ts';
-import { stringifyExact } from '../../client/exact-json.ts';
+import { type OnLoss, stringifyExact } from '../../client/exact-json.ts';
+import { type JsonOptions, jsonOptions, lossHandler } from '../../client/json-options.ts';
+import { check, knownOptions } from '../../client/option-rules.ts';
 import type { HeadersInput } from '../../client/producer/record.ts';
 import { headersOf } from '../../client/producer/record-serializer.ts';
 import type { JobOptions } from '../../client/queue/add-types.ts';
@@ -23,6 +25,8 @@ export interface OutboxOptions {
   readonly prefix?: string;
   /** `openTelemetry()` from `odradek/otel`. Consumers and workers then continue the caller's trace. */
   readonly tracing?: Tracing;
+  /** What to do with a value that JSON would lose, as in `json()`. Warnings are printed to the console. */
+  readonly json?: Pick<JsonOptions, 'onLoss'>;
 }
 
 /** A record for `Outbox.send`. */
@@ -64,13 +68,14 @@ type Content = Pick<OutboxRecord, 'value' | 'headers'>;
  */
 export function outbox(
   transaction: OutboxTransaction,
-  { prefix = DEFAULT_PREFIX, tracing }: OutboxOptions = {},
+  { prefix = DEFAULT_PREFIX, tracing, json }: OutboxOptions = {},
 ): Outbox {
   if (!PREFIX_PATTERN.test(prefix))
     throw new ClientError(
       'INVALID_CONFIG',
       'outbox: prefix must consist of 1 to 100 letters, digits, dots, underscores and hyphens',
     );
+  check('outbox', knownOptions({ json: jsonOptions }), { json });
   const emit = emitterOf(transaction, prefix);
   const tracer = tracing?.forClient('odradek-outbox');
 
@@ -78,7 +83,8 @@ export function outbox(
     const record = { topic, value: message.value, headers: message.headers ?? [] };
     const traced = tracer?.send([record], { delivered() {}, failed() {} });
     try {
-      await emit(encode({ ...message, headers: (traced?.records[0] ?? record).headers }));
+      const { headers } = traced?.records[0] ?? record;
+      await emit(encode({ ...message, headers }, lossHandler({ json }, topic)));
       traced?.delivery.delivered(0, topic, -1, -1, -1);
     } catch (error) {
       traced?.delivery.failed(0, asError(error));
@@ -92,7 +98,7 @@ export function outbox(
   };
 }
 
-function encode({ value, headers: given = [], ...fields }: Content): string {
+function encode({ value, headers: given = [], ...fields }: Content, onLoss: OnLoss): string {
   try {
     const list = headersOf(given);
     const headers = Object.fromEntries(list.map((header) => [header.key, text(header.value)]));
@@ -100,6 +106,9 @@ function encode({ value, headers: given = [], ...fields }: Content): string {
       throw new TypeError('the names of headers must be distinct');
     const content =
       tagOf(value) === '[object Uint8Array]' ? { valueBase64: base64Of(value as Uint8Array) } : { value };
+    // An option such as `delayMs: NaN` must not become null, and a value is checked as a whole, as in `json()`.
+    stringifyExact(fields, lossHandler({ json: { onLoss: 'throw' } }, ''));
+    if ('value' in content && value !== undefined) stringifyExact(value, onLoss);
     const bytes = string.serialize(stringifyExact({ ...fields, ...content, headers }), '');
     // Fail while the caller can still roll back, instead of leaving a dead letter.
     parseMessage(bytes);

@@ -5,6 +5,7 @@ import {
   type ClientEvents,
   type Consumer,
   type ConsumerRecord,
+  type Deserializer,
   type Job,
   json,
   Odradek,
@@ -13,6 +14,7 @@ import {
   UnrecoverableError,
 } from '../../client/node.ts';
 import { headerText, lenientText } from '../../client/queue/replies.ts';
+import { forClient } from '../../client/serde.ts';
 import { errorText } from '../../client/share/delivery.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { backoffMs, sleep } from '../../platform/time/retry.ts';
@@ -40,7 +42,6 @@ const BACKOFF_MS_MAX = 30_000;
 /** All values of an Observable travel in one reply, so an endless one must be stopped. */
 const RESPONSES_MAX = 10_000;
 const ERROR_CHARS_MAX = 1_000;
-const JSON_VALUE = json();
 
 type EventRecord = ConsumerRecord<Uint8Array, Uint8Array>;
 
@@ -66,6 +67,7 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
   readonly #limits: typeof DEFAULTS;
   readonly #consumer: Consumer;
   readonly #deadLetters: Producer;
+  readonly #json: Deserializer<unknown>;
   readonly #closing = new AbortController();
 
   /** @throws ClientError `INVALID_CONFIG` if an option is invalid */
@@ -83,6 +85,7 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
       isolationLevel: 'read_committed',
     });
     this.#deadLetters = this.#client.producer();
+    this.#json = forClient(json(), { json: client.json, warnings: client.logger });
   }
 
   /** Registers a handler. Nest calls it. */
@@ -185,7 +188,7 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
     for (let attempt = 1; ; attempt++) {
       let data: unknown;
       try {
-        data = value && JSON_VALUE.deserialize(value, topic, headers);
+        data = value && this.#json.deserialize(value, topic, headers);
       } catch (error) {
         return this.#deadLetter(record, error);
       }

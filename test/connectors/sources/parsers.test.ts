@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { outbox } from '../../../src/connectors/outbox/index.ts';
 import { parseMessage } from '../../../src/connectors/outbox/message.ts';
 import { decode, lsnOf, lsnText, statusUpdate } from '../../../src/connectors/sources/postgres/pgoutput.ts';
@@ -74,9 +74,22 @@ test('a random outbox message is parsed, or fails with a ValueError', () => {
   );
 });
 
+test('the outbox writes NaN as null and warns, unless it is told to reject it', async () => {
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {});
+  const query = vi.fn(async (..._: unknown[]) => ({ rows: [] }));
+  const value = { ratio: Number.NaN };
+  await outbox({ query }).add('q', value);
+  await outbox({ query }).add('q', { ratio: null });
+  expect(query.mock.calls[0]).toEqual(query.mock.calls[1]);
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('"ratio"'), { topic: 'q', count: 1 }]]);
+  await expect(outbox({ query }, { json: { onLoss: 'throw' } }).add('q', value)).rejects.toThrow('"ratio"');
+});
+
 test.each([
   [undefined, {}, 'requires either value'],
-  [{ a: Number.NaN }, {}, 'NaN'],
+  [{ a: new Set([1]) }, {}, 'Set'],
+  [new Error('gone'), {}, 'Error'],
+  [1, { delayMs: Number.NaN }, 'NaN'],
   [1, { delay: 5 }, '"delay" is not one of'],
   [1, { priority: 'urgent' }, 'priority'],
   [1, { at: '2030-01-01' }, 'with a zone'],

@@ -1,0 +1,55 @@
+/** The options of JSON values, and what they do about a value that JSON would lose. */
+
+import { consoleLogger } from '../platform/logging/console-logger.ts';
+import type { Logger } from '../platform/ports.ts';
+import type { OnLoss } from './exact-json.ts';
+import { object, oneOf, type Rules } from './option-rules.ts';
+
+/** The options of `json()`. A client's option `json` sets their defaults for all its JSON serdes. */
+export interface JsonOptions {
+  /**
+   * How to read a number that has more digits than a JavaScript number holds. With `exact`, such an integer becomes a
+   * bigint, and such a fraction keeps its digits if its object is written again. With `rounded`, both become the
+   * nearest number, as in `JSON.parse`. Default `exact`.
+   */
+  readonly numbers?: 'exact' | 'rounded' | undefined;
+  /**
+   * What to do with a value that JSON would lose, such as NaN, `Infinity`, an invalid `Date`, an `Error` in a field or
+   * a `Uint8Array`. With `warn`, it is written as `JSON.stringify` writes it, and a rate-limited warning names the
+   * field. With `throw`, it is rejected. A `Set` or `Map` is always rejected. Default `warn`.
+   */
+  readonly onLoss?: 'warn' | 'throw' | undefined;
+}
+
+/** What a client contributes to its JSON serdes. */
+export interface JsonContext {
+  /** The client's option `json`. */
+  readonly json?: JsonOptions | undefined;
+  readonly warnings?: Logger | undefined;
+}
+
+const RULES: Rules<JsonOptions> = { numbers: oneOf('exact', 'rounded'), onLoss: oneOf('warn', 'throw') };
+export const jsonOptions = object(RULES);
+
+/** Field names can come from data, so further losses share one count. */
+const COUNTS_MAX = 32;
+const countsByLogger = new WeakMap<Logger, Map<string, number>>();
+
+/** Returns the handler for the losses in a value of `topic`. */
+export function lossHandler({ json, warnings = consoleLogger }: JsonContext, topic: string): OnLoss {
+  return (problem, isTotal) => {
+    if (isTotal || json?.onLoss === 'throw') throw new TypeError(problem);
+    const counts = countsByLogger.get(warnings) ?? new Map<string, number>();
+    countsByLogger.set(warnings, counts);
+    const loss = `${topic} ${problem}`;
+    const key = counts.has(loss) || counts.size < COUNTS_MAX ? loss : '';
+    const count = (counts.get(key) ?? 0) + 1;
+    counts.set(key, count);
+    // Warning at every power of ten requires no clock, which a serde does not have.
+    if (/^10*$/.test(`${count}`))
+      warnings.warn(
+        { topic, count },
+        `JSON loses data: ${problem}. To reject such values, set onLoss: 'throw'`,
+      );
+  };
+}
