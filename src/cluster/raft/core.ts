@@ -13,6 +13,7 @@
  * - Storage: `storage.ts` (group commit), `wal-format.ts`, `wal-recovery.ts`, `snapshot-file.ts`.
  */
 
+import { assert } from '../../platform/assert.ts';
 import { maybeCommit } from './commit.ts';
 import {
   awaitFirstElection,
@@ -173,7 +174,7 @@ export class RaftCore {
 
   #propose(payload: Uint8Array): void {
     const s = this.#s;
-    if (!this.canPropose) throw new Error(`proposed to a ${s.role} in epoch ${s.epoch}`);
+    assert(this.canPropose, 'only an active leader is given proposals', { role: s.role, epoch: s.epoch });
     s.log.append([{ index: s.log.lastIndex + 1, epoch: s.epoch, payload }]);
     s.needsFlush = true;
   }

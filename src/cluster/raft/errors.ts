@@ -1,7 +1,9 @@
-/** The reasons why a node does not start. An operator has to act on all of them but `STOPPED`. */
+/** The reasons why a node does not start, or exits. An operator has to act on all of them but `STOPPED`. */
 export type RaftErrorCode =
   /** The metadata log is corrupt in a way that a crash cannot explain. */
   | 'RAFT_LOG_CORRUPT'
+  /** A peer's message contradicts this node's state, for example because a disk has lost synced writes. */
+  | 'RAFT_DIVERGED'
   /** This node has a cluster id, but its metadata log is missing. */
   | 'RAFT_STATE_MISSING'
   /** The peers, or the files, belong to another cluster. */

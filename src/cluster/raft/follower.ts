@@ -1,3 +1,4 @@
+import { RaftError } from './errors.ts';
 import { adoptEpoch, followLeader } from './roles.ts';
 import type { RaftState } from './state.ts';
 import type { AppendRequest, AppendResponse, Entry, ReplicaKey } from './types.ts';
@@ -41,7 +42,8 @@ function checkCommitted(s: RaftState, entries: readonly Entry[]): void {
   for (const { index, epoch } of entries) {
     const own = index <= s.commitIndex ? s.log.epochAt(index) : undefined;
     if (own !== undefined && own !== epoch) {
-      throw new Error(
+      throw new RaftError(
+        'RAFT_DIVERGED',
         `the leader of epoch ${s.epoch} would replace committed entry ${index} of epoch ${own} by one of ${epoch}`,
       );
     }

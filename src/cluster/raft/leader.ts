@@ -1,6 +1,7 @@
 /** The leader's handling of responses and timeouts. */
 
 import { maybeCommit } from './commit.ts';
+import { RaftError } from './errors.ts';
 import {
   adapt,
   becomeProbe,
@@ -54,7 +55,7 @@ function onLostEntries(s: RaftState, progress: Progress, response: AppendRespons
 
 function onMatch(s: RaftState, progress: Progress, request: AppendRequest, matchIndex: number): void {
   if (matchIndex > s.log.lastIndex)
-    throw new Error(`${keyOf(progress.key)} matches ${matchIndex}, beyond the log`);
+    throw new RaftError('RAFT_DIVERGED', `${keyOf(progress.key)} matches ${matchIndex}, beyond the log`);
   progress.matchIndex = Math.max(progress.matchIndex, matchIndex);
   progress.nextIndex = Math.max(progress.nextIndex, progress.matchIndex + 1);
   // A successful append shows that the replica's log matches the leader's up to the request's last entry,

@@ -1,3 +1,4 @@
+import { assert } from '../../platform/assert.ts';
 import type { Entry, VoterSet } from './types.ts';
 import { VoterSets } from './voter-set.ts';
 
@@ -87,18 +88,20 @@ export class LogView {
 
   /** Entries from `first` to `last`, both inclusive; all of them must be in the log. */
   slice(first: number, last: number): Entry[] {
-    if (first <= this.#baseIndex || last > this.lastIndex) {
-      throw new Error(
-        `entries ${first}..${last} are not in the log ${this.#baseIndex + 1}..${this.lastIndex}`,
-      );
-    }
+    const { baseIndex, lastIndex } = this;
+    assert(first > baseIndex && last <= lastIndex, 'a slice is within the log', {
+      first,
+      last,
+      baseIndex,
+      lastIndex,
+    });
     return this.#entries.slice(first - this.#baseIndex - 1, last - this.#baseIndex);
   }
 
   /** Entries from `first` on, as many as fit in `bytesMax`, but at least one if there is any. */
   batch(first: number, bytesMax: number): Entry[] {
     const start = first - this.#baseIndex - 1;
-    if (start < 0) throw new Error(`entry ${first} was replaced by the snapshot at ${this.#baseIndex}`);
+    assert(start >= 0, 'a batch starts after the snapshot', { first, baseIndex: this.#baseIndex });
     let end = start;
     let bytes = 0;
     while (end < this.#entries.length) {
@@ -117,11 +120,14 @@ export class LogView {
   /** Appends entries to the end of the log. */
   append(entries: readonly Entry[]): void {
     for (const entry of entries) {
-      if (entry.index !== this.lastIndex + 1 || entry.epoch < this.lastEpoch) {
-        throw new Error(
-          `entry (${entry.index}, epoch ${entry.epoch}) does not follow (${this.lastIndex}, epoch ${this.lastEpoch})`,
-        );
-      }
+      const { index, epoch } = entry;
+      const { lastIndex, lastEpoch } = this;
+      assert(index === lastIndex + 1 && epoch >= lastEpoch, 'an entry follows the end of the log', {
+        index,
+        epoch,
+        lastIndex,
+        lastEpoch,
+      });
       this.#entries.push(entry);
       this.#voterSets.append(entry);
     }
@@ -129,8 +135,10 @@ export class LogView {
 
   /** Removes every entry above `index`. */
   truncateAfter(index: number): void {
-    if (index < this.#baseIndex)
-      throw new Error(`cannot truncate to ${index}, below the snapshot at ${this.#baseIndex}`);
+    assert(index >= this.#baseIndex, 'a truncation keeps the snapshot', {
+      index,
+      baseIndex: this.#baseIndex,
+    });
     if (index >= this.lastIndex) return;
     this.#entries.length = index - this.#baseIndex;
     this.#voterSets.truncateAfter(index);
@@ -155,7 +163,7 @@ export class LogView {
   /** Discards the entries up to `index`, which a durable snapshot must cover. */
   compactTo(index: number): void {
     const epoch = this.epochAt(index);
-    if (epoch === undefined) throw new Error(`cannot compact to ${index}: it is not in the log`);
+    assert(epoch !== undefined, 'the log is compacted to one of its entries', { index });
     this.#entries.splice(0, index - this.#baseIndex);
     this.#voterSets.compactTo(index);
     this.#baseIndex = index;
@@ -176,7 +184,7 @@ export class LogView {
    */
   markSynced(index: number, generation: number): void {
     if (generation !== this.#generation) return;
-    if (index > this.lastIndex) throw new Error(`synced ${index} of a log that ends at ${this.lastIndex}`);
+    assert(index <= this.lastIndex, 'a synced entry is in the log', { index, lastIndex: this.lastIndex });
     this.#syncedIndex = Math.max(this.#syncedIndex, index);
   }
 

@@ -1,3 +1,4 @@
+import { assert } from '../../platform/assert.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Platform } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
@@ -374,7 +375,7 @@ export class RaftNode {
   propose(payload: Uint8Array): number {
     const core = this.#core;
     if (!core || !this.canPropose) throw new KafkaError('NOT_CONTROLLER');
-    if (payload.length === 0) throw new Error('an empty payload is reserved for the no-op of an epoch');
+    assert(payload.length > 0, 'only the no-op of an epoch has an empty payload');
     if (payload.length > this.#limits.proposalBytesMax) {
       const limit = `proposalBytesMax is ${this.#limits.proposalBytesMax}`;
       throw new KafkaError(

@@ -1,5 +1,6 @@
 /** The transitions of a node between its roles (Raft figure 4), and the timers that belong to them. */
 
+import { RaftError } from './errors.ts';
 import { newProgress } from './progress.ts';
 import { broadcast } from './sending.ts';
 import type { RaftState } from './state.ts';
@@ -88,7 +89,10 @@ export function followReportedLeader(s: RaftState, leaderId: number, nowMs: numb
 
 function acceptLeader(s: RaftState, leaderId: number): void {
   if (s.role === 'leader' || (s.leaderId !== undefined && s.leaderId !== leaderId)) {
-    throw new Error(`two leaders in epoch ${s.epoch}: ${leaderId} and ${s.leaderId ?? s.self.id}`);
+    throw new RaftError(
+      'RAFT_DIVERGED',
+      `two leaders in epoch ${s.epoch}: ${leaderId} and ${s.leaderId ?? s.self.id}`,
+    );
   }
   if (s.leaderId !== leaderId) {
     s.leaderId = leaderId;

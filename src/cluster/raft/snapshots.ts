@@ -1,3 +1,4 @@
+import { assert } from '../../platform/assert.ts';
 import { crc32c } from '../../protocol/crc32c.ts';
 import type { Progress } from './progress.ts';
 import { becomeProbe } from './progress.ts';
@@ -9,8 +10,11 @@ import type { ReplicaKey, SnapshotMeta, SnapshotRequest, SnapshotResponse } from
 /** Discards the log entries that a durable snapshot covers, except for the last `trailingEntries` (Raft 7). */
 export function onSnapshotSaved(s: RaftState, snapshot: SnapshotMeta): void {
   if (snapshot.index <= s.snapshot.index) return;
-  if (snapshot.index > s.appliedIndex)
-    throw new Error(`the snapshot at ${snapshot.index} is ahead of the applied index ${s.appliedIndex}`);
+  const { appliedIndex } = s;
+  assert(snapshot.index <= appliedIndex, 'a snapshot covers only applied entries', {
+    index: snapshot.index,
+    appliedIndex,
+  });
   s.snapshot = snapshot;
   const keepFrom = snapshot.index - s.limits.trailingEntries;
   // Do not compact beyond the last entry that this node has fsynced. Other voters may have committed later

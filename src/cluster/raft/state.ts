@@ -1,5 +1,7 @@
+import { assert } from '../../platform/assert.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { PROTOCOL_VERSION } from '../../protocol/protocol-version.ts';
+import { RaftError } from './errors.ts';
 import { LogView } from './log-view.ts';
 import type { Progress } from './progress.ts';
 import type {
@@ -14,7 +16,7 @@ import type {
   SnapshotMeta,
   Voter,
 } from './types.ts';
-import { isSame, keyOf } from './types.ts';
+import { isSame } from './types.ts';
 import { isIn } from './voter-set.ts';
 
 /** The initial state of a `RaftCore`: the data recovered from disk, and the settings. */
@@ -120,7 +122,10 @@ export class RaftState {
     this.appliedIndex = start.snapshot.index;
     this.#random = start.randomSeed >>> 0;
     if (this.log.lastEpoch > this.epoch) {
-      throw new Error(`the log ends in epoch ${this.log.lastEpoch}, above the hard state's ${this.epoch}`);
+      throw new RaftError(
+        'RAFT_LOG_CORRUPT',
+        `the metadata log ends in epoch ${this.log.lastEpoch}, above the hard state's ${this.epoch}`,
+      );
     }
     // A node that voted for itself may have been this epoch's leader, and the restart may have lost entries
     // that it had replicated but not fsynced. Leading the same epoch again could put different entries at
@@ -206,19 +211,26 @@ export class RaftState {
   }
 
   setHardState(epoch: number, votedFor: ReplicaKey | undefined): void {
-    if (epoch < this.epoch) throw new Error(`the epoch cannot go back from ${this.epoch} to ${epoch}`);
-    if (epoch === this.epoch && this.votedFor !== undefined) {
-      throw new Error(`voted for ${keyOf(this.votedFor)} in epoch ${epoch} already`);
-    }
+    assert(epoch >= this.epoch, 'the epoch never decreases', { from: this.epoch, to: epoch });
+    assert(epoch > this.epoch || this.votedFor === undefined, 'a node votes once per epoch', {
+      epoch,
+      votedFor: this.votedFor,
+    });
     this.epoch = epoch;
     this.votedFor = votedFor;
     this.#hardStateChanged = true;
   }
 
   setCommitIndex(index: number): void {
-    if (index < this.commitIndex || index > this.log.lastIndex) {
-      throw new Error(`commit index ${index} outside ${this.commitIndex}..${this.log.lastIndex}`);
-    }
+    const {
+      commitIndex,
+      log: { lastIndex },
+    } = this;
+    assert(index >= commitIndex && index <= lastIndex, 'the commit index advances within the log', {
+      index,
+      commitIndex,
+      lastIndex,
+    });
     this.commitIndex = index;
   }
 

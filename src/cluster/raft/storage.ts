@@ -1,4 +1,5 @@
 import { asError } from '../../platform/as-error.ts';
+import { assert } from '../../platform/assert.ts';
 import type { Disk, DiskFile, Logger } from '../../platform/ports.ts';
 import { crc32c } from '../../protocol/crc32c.ts';
 import { RaftError } from './errors.ts';
@@ -121,7 +122,7 @@ export class RaftStorage {
    * that joins later, these voters come from a peer and are soon superseded by those in the log.
    */
   async initialize(clusterId: string, voters: readonly Voter[]): Promise<Recovered> {
-    if (this.#clusterId !== undefined) throw new Error('the metadata log is already initialized');
+    assert(this.#clusterId === undefined, 'the metadata log is initialized only once');
     const { disk, dir } = this.#options;
     const header: SnapshotHeader = {
       clusterId,
@@ -272,7 +273,7 @@ export class RaftStorage {
   }
 
   async #writeSnapshot(meta: SnapshotMeta, data: readonly Uint8Array[]): Promise<void> {
-    if (this.#clusterId === undefined) throw new Error('the metadata log is not initialized');
+    assert(this.#clusterId !== undefined, 'the metadata log is initialized before a snapshot is written');
     const { disk, dir } = this.#options;
     await writeSnapshot(disk, dir, { ...meta, clusterId: this.#clusterId }, data);
     // Keep the previous snapshot, which may still be in transfer to a follower.

@@ -1,3 +1,4 @@
+import { assert } from '../../platform/assert.ts';
 import type { Progress } from './progress.ts';
 import { newProgress } from './progress.ts';
 import { NO_OP } from './roles.ts';
@@ -71,7 +72,7 @@ function isManualReplacement(s: RaftState, removed: ReplicaKey): boolean {
 /** Applies a voter change that `nextVoterSet` has accepted. */
 export function changeVoters(s: RaftState, change: VoterChange, nowMs: number): void {
   const next = nextVoterSet(s, change, nowMs);
-  if (typeof next === 'string') throw new Error(`the voters cannot be changed: ${next}`);
+  assert(typeof next !== 'string', 'a voter change is checked before it is applied', { next });
   appendVoterSet(s, next, nowMs);
   s.note('Changing the voters', { change: change.kind, voter: keyOf(change.voter), index: s.log.lastIndex });
 }

@@ -1,3 +1,4 @@
+import { assert } from '../../platform/assert.ts';
 import type { Entry, ReplicaKey, Voter, VoterSet } from './types.ts';
 import { isSame } from './types.ts';
 
@@ -34,7 +35,7 @@ export class VoterSets {
   /** Returns the set in effect at `index`, which must not be below the snapshot. */
   at(index: number): VoterSet {
     const found = this.#sets.findLast((each) => each.index <= index) ?? this.#sets[0];
-    if (!found) throw new Error('unreachable: there is always a set');
+    assert(found, 'a log has a voter set');
     return found.set;
   }
 
@@ -59,7 +60,7 @@ export class VoterSets {
 
   get #last(): IndexedVoterSet {
     const last = this.#sets.at(-1);
-    if (!last) throw new Error('unreachable: there is always a set');
+    assert(last, 'a log has a voter set');
     return last;
   }
 }

@@ -1,3 +1,4 @@
+import { assert } from '../../platform/assert.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { AppendEntries } from '../../protocol/messages/append-entries.ts';
@@ -132,10 +133,11 @@ export function requestFromWire(
       return { from, request: appendFromWire(body as RequestOf<typeof AppendEntries>) };
     case InstallSnapshot.key:
       return { from, request: snapshotFromWire(body as RequestOf<typeof InstallSnapshot>, voterSet) };
-    case EndQuorumEpoch.key:
-      return { from, request: { type: 'endEpoch', epoch: leaderEpoch } };
     default:
-      throw new Error(`${api.name} is not an API of the quorum`);
+      assert(api.key === EndQuorumEpoch.key, 'only the APIs of the quorum are routed to Raft', {
+        api: api.name,
+      });
+      return { from, request: { type: 'endEpoch', epoch: leaderEpoch } };
   }
 }
 
@@ -193,6 +195,7 @@ function snapshotFromWire(body: RequestOf<typeof InstallSnapshot>, known: VoterS
 
 /** Converts a core response to a protocol message. */
 export function responseToWire(response: Response): unknown {
+  assert(response.type !== 'hello', 'RaftNode builds a hello response, which includes cluster details');
   switch (response.type) {
     case 'vote': {
       const { epoch, granted } = response;
@@ -220,8 +223,6 @@ export function responseToWire(response: Response): unknown {
       const body: ResponseOf<typeof EndQuorumEpoch> = { errorCode: 0, epoch: response.epoch };
       return body;
     }
-    case 'hello':
-      throw new Error('a hello response includes cluster details and must be built by RaftNode');
   }
 }
 
