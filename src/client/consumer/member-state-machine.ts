@@ -9,6 +9,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
+import { assert } from '../../platform/assert.ts';
 import type { KafkaError } from '../../protocol/errors.ts';
 import type {
   ConsumerGroupHeartbeatRequest,
@@ -343,6 +344,7 @@ export class MemberStateMachine {
 
   /** Starts and returns the next reconciliation step, if any. Call `completed` before starting another. */
   begin(): ReconciliationStep | undefined {
+    assert(!this.#stepping, 'reconciliation steps do not overlap');
     const step = this.#step();
     this.#maybeStep = step !== undefined;
     this.#stepping = step !== undefined;

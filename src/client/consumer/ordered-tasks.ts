@@ -1,5 +1,7 @@
 /** Decides which record `consumer.run` handles next. It does no I/O. */
 
+import { assert } from '../../platform/assert.ts';
+
 export interface OrderedTask {
   /** Increases with each added task. */
   readonly sequence: number;
@@ -39,7 +41,9 @@ export class OrderedTasks<Task extends OrderedTask> {
   /** Unblocks the next task with the same ordering key. */
   finish({ orderingKey }: Task): void {
     if (orderingKey === undefined) return;
-    const next = this.#blocked.get(orderingKey)?.shift();
+    const blocked = this.#blocked.get(orderingKey);
+    assert(blocked, 'a task holds its ordering key until it finishes');
+    const next = blocked.shift();
     if (next === undefined) {
       this.#blocked.delete(orderingKey);
       return;

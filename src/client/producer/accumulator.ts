@@ -3,6 +3,7 @@
  * and `sender-loop.ts` sends it.
  */
 
+import { assert } from '../../platform/assert.ts';
 import { COMPRESSION, DECOMPRESSED_BYTES_MAX } from '../../protocol/compression.ts';
 import { stampProducer } from '../../protocol/record-batch.ts';
 import {
@@ -194,8 +195,7 @@ export function halvesOf(batch: ProducerBatch, format?: BatchFormat): [ProducerB
     );
     for (let i = from; i < to; i++) {
       const [record, delivery, tag] = [records[i], deliveries[i], tags[i]];
-      if (record === undefined || delivery === undefined || tag === undefined)
-        throw new Error('a batch lost records');
+      assert(record && delivery && tag !== undefined, 'each record of a batch has a delivery');
       made.tryAppend(record, delivery, tag, Math.round(bufferBytes / records.length));
     }
     made.origins = batch.origins.slice(from, to);
@@ -313,8 +313,8 @@ export class Accumulator {
       this.#format,
       last?.uncompressedBytes ?? queue.lastUncompressedBytes,
     );
-    if (!batch.tryAppend(record, delivery, tag, bufferBytes))
-      throw new Error('an empty batch rejected a record');
+    const isAppended = batch.tryAppend(record, delivery, tag, bufferBytes);
+    assert(isAppended, 'an empty batch accepts any record');
     batch.expectedEndOffset = expectedEndOffset;
     batch.closed = expectedEndOffset >= 0;
     queue.waiting.push(batch);

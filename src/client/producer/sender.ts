@@ -26,6 +26,7 @@
  * instead, and aborting the transaction fences delayed requests.
  */
 
+import { assert } from '../../platform/assert.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { type ClientErrorCode, DeliveryError, isRetriable, isTokenUnavailable } from '../errors.ts';
 import { addTo } from '../grouping.ts';
@@ -342,6 +343,7 @@ export class SenderCore {
 
   #markSent(queue: PartitionQueue, batch: ProducerBatch, nodeId: number, nowMs: number): void {
     if (batch.state === 'waiting') {
+      assert(queue.waiting[0] === batch, 'batches are first sent in order');
       queue.waiting.shift();
       queue.inFlight.push(batch);
       if (this.#limits.idempotent) this.#sequences.number(queue, batch);
@@ -426,7 +428,9 @@ export class SenderCore {
   #split(queue: PartitionQueue, batch: ProducerBatch): void {
     const halves = halvesOf(batch, this.#limits.format);
     if (this.#limits.idempotent) this.#sequences.numberHalves(queue, batch, halves);
-    queue.inFlight.splice(queue.inFlight.indexOf(batch), 1, ...halves);
+    const index = queue.inFlight.indexOf(batch);
+    assert(index >= 0, 'a split batch is in flight');
+    queue.inFlight.splice(index, 1, ...halves);
     batch.state = 'split';
   }
 
@@ -491,7 +495,9 @@ export class SenderCore {
   ): void {
     const queue = this.accumulator.queue(batch.topic, batch.partition);
     const batches = batch.state === 'waiting' ? queue.waiting : queue.inFlight;
-    batches.splice(batches.indexOf(batch), 1);
+    const index = batches.indexOf(batch);
+    assert(index >= 0, 'a batch is settled only once');
+    batches.splice(index, 1);
     batch.state = 'done';
     batch.closed = true;
     if (queue.oldest === undefined) this.accumulator.active.delete(queue);

@@ -1,5 +1,6 @@
 /** The acquired records that the application has not taken yet, ordered by priority and then by arrival. */
 
+import { assert } from '../../platform/assert.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import { addTo } from '../grouping.ts';
 import type { Delivery } from './delivery.ts';
@@ -36,7 +37,8 @@ export class DeliveryBuffer {
   /** Removes and returns the next record whose lock is still valid. */
   take(nowMs: number): Delivery | undefined {
     for (let chunk = this.#chunks[0]; chunk !== undefined; chunk = this.#chunks[0]) {
-      const delivery = chunk.deliveries.pop() as Delivery;
+      const delivery = chunk.deliveries.pop();
+      assert(delivery && this.size > 0, 'the buffer counts its records, and keeps no empty group');
       if (chunk.deliveries.length === 0) this.#chunks.shift();
       this.#count(delivery, -1);
       delivery.expire(nowMs);

@@ -6,6 +6,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
+import { assert, InvariantError } from '../../platform/assert.ts';
 import type { Clock, Logger, Meter, Random, Timers } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
@@ -269,10 +270,7 @@ export class Controller {
   #append(term: Term, draft: Draft): number {
     const index = this.#proposeEntry(encodeRecords(draft.records, draft.image.featureLevel));
     if (!this.#leadership.isCurrent(term)) throw new UnknownOutcomeError();
-    if (index <= draft.base.index)
-      throw new Error(
-        `entry ${index} was proposed after entry ${draft.base.index}: the log index did not advance`,
-      );
+    assert(index > draft.base.index, 'a proposal advances the log', { index, baseIndex: draft.base.index });
     const isExpectedIndex = index === draft.image.index;
     term.speculative = isExpectedIndex ? draft.image : draft.base.at(index - 1).apply(draft.records, index);
     this.#events.onAppended(draft);
@@ -283,7 +281,7 @@ export class Controller {
     try {
       return this.#options.propose(payload);
     } catch (cause) {
-      if (cause instanceof KafkaError) throw cause;
+      if (cause instanceof KafkaError || cause instanceof InvariantError) throw cause;
       throw new KafkaError('NOT_CONTROLLER', undefined, { cause });
     }
   }

@@ -4,6 +4,7 @@
  * epochs.
  */
 
+import { assert } from '../../platform/assert.ts';
 import {
   type MetadataImage,
   NO_LEADER,
@@ -216,7 +217,7 @@ function assertValid(record: PartitionRecord): void {
     (reassignment &&
       !sameSet([...new Set([...reassignment.original, ...reassignment.target])], replicas) &&
       'the replicas are not the union of the original and target replicas');
-  if (broken) throw new Error(`${broken}: ${JSON.stringify(record)}`);
+  assert(!broken, 'a partition change is consistent', { broken, record });
 }
 
 function areDistinct(ids: readonly number[]): boolean {

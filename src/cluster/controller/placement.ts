@@ -4,6 +4,7 @@
  * partition go to different machines and racks whenever possible.
  */
 
+import { assert } from '../../platform/assert.ts';
 import { type MetadataImage, targetReplicasOf } from '../metadata/image.ts';
 
 /** A broker that can host new replicas. */
@@ -117,7 +118,7 @@ function least(candidates: readonly Candidate[], key: (candidate: Candidate) => 
     const own = key(candidate);
     if (!best || isLess(own, best.key)) best = { candidate, key: own };
   }
-  if (!best) throw new Error('no broker is left to place a replica on');
+  assert(best, 'a placement has enough brokers for its replicas');
   return best.candidate;
 }
 

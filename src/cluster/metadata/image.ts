@@ -11,6 +11,7 @@
  * The layer also holds `leadership.ts`, the lifecycle of the services that write the metadata log.
  */
 
+import { assert } from '../../platform/assert.ts';
 import { inOrder } from './in-order.ts';
 import type { MetadataRecord } from './records.ts';
 import { Entry } from './section.ts';
@@ -115,8 +116,7 @@ export class MetadataImage extends WithFields {
    * that the log has diverged.
    */
   apply(records: readonly MetadataRecord[], index: number): MetadataImage {
-    if (index <= this.index)
-      throw new Error(`metadata entry ${index} applied to an image that is at ${this.index}`);
+    assert(index > this.index, 'metadata entries are applied in order', { index, imageIndex: this.index });
     const entry = new Entry(index);
     const state = { ...this, index };
     for (const record of records)

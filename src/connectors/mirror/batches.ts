@@ -5,6 +5,7 @@
  * their producer. Empty batches cover the offsets that compaction has removed, because a log has no gaps.
  */
 
+import { assert } from '../../platform/assert.ts';
 import { readInt16, readInt32, readInt64, readUint32, writeInt16 } from '../../protocol/bytes.ts';
 import { crc32c } from '../../protocol/crc32c.ts';
 import type { CopiedLog } from '../../protocol/messages/mirror.ts';
@@ -90,6 +91,10 @@ export function chunkOf(runs: readonly Uint8Array[], fromOffset: number): Chunk 
       chunk.endOffset = endOffset;
     }
   }
+  assert(
+    chunk.records.length > 0 === chunk.endOffset > fromOffset,
+    'an append advances exactly if it has batches',
+  );
   return chunk;
 }
 
@@ -105,6 +110,7 @@ export function gapChunk({ endOffset, openTransactions }: CopiedLog, toOffset: n
   const chunk: Chunk = { records: [], endOffset, leaderEpoch: -1, isCompacted: false };
   for (const open of openTransactions) addMarker(chunk, { ...open, isCommit: false });
   cover(chunk, Math.min(toOffset, endOffset + SPAN_MAX));
+  assert(chunk.endOffset <= toOffset, 'a gap covers only deleted offsets', { endOffset, toOffset });
   return chunk;
 }
 

@@ -2,6 +2,7 @@
 
 import { isRetriable } from '../../client/errors.ts';
 import { asError } from '../../platform/as-error.ts';
+import { InvariantError } from '../../platform/assert.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { atMost, sleep } from '../../platform/time/retry.ts';
 import type { RequestOf } from '../../protocol/api.ts';
@@ -325,6 +326,7 @@ class Term {
       const [before, hadFailed] = [new Set(this.#notes.get(subject)), hasFailed];
       hasFailed = false;
       const notes = await task().catch((error: unknown) => {
+        if (error instanceof InvariantError) throw error;
         hasFailed = true;
         return [`${subject}: ${asError(error).message}`];
       });

@@ -4,6 +4,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
+import { assert, InvariantError } from '../../platform/assert.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import type { RequestOf } from '../../protocol/api.ts';
@@ -111,7 +112,7 @@ export class PartitionCopy {
     }
   }
 
-  /** Copies the result of a fetch that was sent at `sentMs`. It never rejects. */
+  /** Copies the result of a fetch that was sent at `sentMs`. It rejects only if an invariant is violated. */
   async accept(position: FetchPosition, fetched: Fetched, sentMs: number): Promise<void> {
     const log = this.#log;
     // After a leader change, the fetches from two brokers can overlap.
@@ -132,6 +133,8 @@ export class PartitionCopy {
 
   /** Stops the topic if it has diverged, and otherwise schedules a retry. */
   fail(error: unknown): void {
+    // Nothing catches this error, so the process exits.
+    if (error instanceof InvariantError) throw error;
     const { source, target, logger } = this.#context;
     const problem = `partition ${this.from.partition}: ${asError(error).message}`;
     if (this.topic.stopped !== undefined) return;
@@ -159,6 +162,7 @@ export class PartitionCopy {
   }
 
   async #step(work: () => Promise<void>): Promise<void> {
+    assert(!this.#isBusy, 'a partition has one step in progress', this.#fields);
     this.#isBusy = true;
     await work().catch((error: unknown) => this.fail(error));
     this.#isBusy = false;
@@ -274,6 +278,11 @@ export class PartitionCopy {
 
   async #write(records: Uint8Array[], startOffset: number): Promise<void> {
     const { target, epoch } = this.#context;
+    assert(
+      this.#isBusy && (records.length === 0 || this.#isEpochStored),
+      'a step stores the leader epoch before its records',
+      this.#fields,
+    );
     this.#log = undefined;
     this.#log = await sendToCopy(target, this.#to, {
       epoch,

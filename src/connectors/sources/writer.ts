@@ -5,6 +5,7 @@ import type { Delivery } from '../../client/producer/accumulator.ts';
 import type { ProducerRecord } from '../../client/producer/record.ts';
 import type { JobOptions } from '../../client/queue/add-types.ts';
 import { bytes, type Serializer, type TextOrBytes } from '../../client/serde.ts';
+import { assert } from '../../platform/assert.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { atMost } from '../../platform/time/retry.ts';
@@ -244,6 +245,7 @@ export class Writer {
     const { settings, meter } = this.#context;
     this.write({ topic: settings.stateTopic, partition: 0, key: STATE_KEY, value: JSON.stringify(state) });
     await this.flush();
+    assert(this.#jobs.length === 0, 'no job is added between the flush and the commit');
     await this.#producer.commit();
     for (const [topic, count] of this.#counts) {
       if (topic === settings.deadLetterTopic)

@@ -1,5 +1,6 @@
 /** Delays, exponential backoff and retries on the `Timers` port, so that they run in virtual time too. */
 
+import { InvariantError } from '../assert.ts';
 import type { Timer, Timers } from '../ports.ts';
 
 /** Resolves after `delayMs`, or as soon as `signal` is aborted. It never rejects. */
@@ -43,7 +44,7 @@ export function backoffMs(failures: number, minMs: number, maxMs: number): numbe
 }
 
 /**
- * Calls `attempt` until it succeeds.
+ * Calls `attempt` until it succeeds. An `InvariantError` is never retried.
  *
  * @param attempt receives the number of failures so far
  * @param onFailure returns the delay before the next attempt in milliseconds, or throws to give up. Its
@@ -60,6 +61,7 @@ export async function retry<T>(
     try {
       return await attempt(failures);
     } catch (error) {
+      if (error instanceof InvariantError) throw error;
       await sleep(timers, onFailure(error, failures + 1), signal);
     }
   }

@@ -1,5 +1,6 @@
 /** Fans the new records of one partition out to this node's live readers. It performs no I/O. */
 
+import { assert } from '../../platform/assert.ts';
 import type { FetchedPartition } from '../../storage/replication/partition-follower-core.ts';
 import { consumerWith } from '../../storage/replication/partition-reader.ts';
 import { CHUNK_BYTES, Chunk } from './chunk.ts';
@@ -92,7 +93,10 @@ export class Feed {
   /** Removes a live reader. */
   leave(subscription: Subscription): void {
     const wasLive = subscription.group ? this.#filteredCount-- > 0 : this.#unfiltered.delete(subscription);
-    if (!wasLive) throw new Error(`a reader left ${this.topic.name}-${this.partition} without being live`);
+    assert(wasLive, 'only a live reader leaves a feed', {
+      topic: this.topic.name,
+      partition: this.partition,
+    });
   }
 
   /** Delivers the records that were read at `position`. */

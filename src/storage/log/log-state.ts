@@ -4,6 +4,7 @@
  * its progress through `published`.
  */
 
+import { assert } from '../../platform/assert.ts';
 import type { RecordBatchHeader } from '../../protocol/record-batch.ts';
 import { encodeProducers } from './checkpoint-format.ts';
 import type { GapFiles } from './gaps.ts';
@@ -152,7 +153,7 @@ export class LogState {
 
   get active(): Segment {
     const active = this.segments.at(-1);
-    if (active === undefined) throw new Error('the log has no segment');
+    assert(active, 'a log has a segment');
     return active;
   }
 
@@ -330,8 +331,7 @@ export class LogState {
       (entry) => entry.segment !== segment && !toRemove.includes(entry.segment),
     );
     this.#shrinkTo(offset);
-    if (this.truncation === undefined)
-      throw new Error('cannot truncate segments without a pending truncation');
+    assert(this.truncation, 'segments are truncated only in a pending truncation');
     this.truncation = {
       ...this.truncation,
       offset,

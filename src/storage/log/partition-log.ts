@@ -4,6 +4,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
+import { assert } from '../../platform/assert.ts';
 import { CorruptRecords } from '../../protocol/corrupt-records.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { decodeProducers, encodeProducers, type OffsetsCheckpoint } from './checkpoint-format.ts';
@@ -655,6 +656,6 @@ export class PartitionLog {
     const { diskFullCode } = this.flusher;
     if (diskFullCode !== undefined)
       throw new KafkaError('KAFKA_STORAGE_ERROR', `the disk is full (${diskFullCode})`);
-    if (this.isTruncating) throw new Error(`append to ${this.name} before its truncation was durable`);
+    assert(!this.isTruncating, 'a log gets no append before its truncation is durable');
   }
 }

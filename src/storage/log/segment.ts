@@ -1,5 +1,6 @@
 /** The metadata of one log segment. Its data is in the segment file and in the tail cache. */
 
+import { assert } from '../../platform/assert.ts';
 import { type IndexedBatch, SegmentIndex } from './segment-index.ts';
 import { noTransactions, type SegmentTransactions } from './transactions.ts';
 
@@ -94,8 +95,7 @@ export class Segment {
       this.isAgeUnknown = false;
       this.index = new SegmentIndex(this.baseOffset, indexIntervalBytes);
     }
-    if (this.index === undefined)
-      throw new Error(`cannot append to segment ${this.baseOffset}: its index is not loaded`);
+    assert(this.index, 'the index of the active segment is loaded');
     this.index.add(batch);
     this.appendedWallMs = nowWallMs;
     this.sizeBytes = position + batch.sizeBytes;

@@ -4,6 +4,7 @@
  * or the size limit is reached. Unwritten batches are never evicted.
  */
 
+import { assert } from '../../platform/assert.ts';
 import { pooledBytes } from '../../platform/node-bytes.ts';
 import { Ring } from './ring.ts';
 import type { Segment } from './segment.ts';
@@ -58,6 +59,7 @@ export class Tail {
 
   push(batch: TailBatch): void {
     const { baseOffset, endOffset, bytes, segment, position } = batch;
+    assert(baseOffset >= (this.last?.endOffset ?? baseOffset), 'cached batches are in offset order');
     const { chargedBytes } = this.#budget;
     const costBytes = this.#budget.charge(this, bytes);
     this.#batches.push({ baseOffset, endOffset, bytes, segment, position, costBytes, chargedBytes });
@@ -207,6 +209,7 @@ export class TailBudget {
 
   release(costBytes: number): void {
     this.#bytes -= costBytes;
+    assert(this.#bytes >= 0, 'a cached batch is released only once');
   }
 
   /** Evicts the oldest written batches until the cache is within its target size. */

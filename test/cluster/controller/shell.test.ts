@@ -135,7 +135,7 @@ describe('leadership', () => {
     await h.startAll(1, 2, 3);
     h.log.length = 2;
     await expect(h.createTopic('t')).rejects.toThrow();
-    expect(h.crashed?.message).toContain('the log index did not advance');
+    expect(h.crashed?.message).toContain('a proposal advances the log');
   });
 
   test('the broker epoch is correct when the log has entries that the controller did not write', async () => {

@@ -1,5 +1,6 @@
 import { getEventListeners } from 'node:events';
 import { expect, test, vi } from 'vitest';
+import { InvariantError } from '../../../src/platform/assert.ts';
 import { atMost, backoffMs, retry, sleep } from '../../../src/platform/time/retry.ts';
 import { FakeTime } from '../../cluster/coordinator/support/fakes.ts';
 
@@ -74,4 +75,11 @@ test('retry gives up with the error that the callback throws, also after an abor
   );
   stopping.abort();
   await expect(result).rejects.toThrow('attempt 1');
+});
+
+test('retry never repeats an attempt that violated an invariant', async () => {
+  const error = new InvariantError('invariant violated');
+  const onFailure = vi.fn(() => 0);
+  await expect(retry(new FakeTime(), () => Promise.reject(error), onFailure)).rejects.toBe(error);
+  expect(onFailure).not.toHaveBeenCalled();
 });

@@ -1,5 +1,6 @@
 /** Writes the files of one partition. One file is filled while the previous one may still be uploading. */
 
+import { assert } from '../../../platform/assert.ts';
 import { nodeClock } from '../../../platform/time/clock.ts';
 import { ValueError } from '../../../values/errors.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Written } from '../store.ts';
@@ -153,6 +154,10 @@ export class PartitionFiles {
   }
 
   async #begin(record: SinkRecord): Promise<OpenFile> {
+    assert(record.offset >= this.#next, 'a file begins after the accepted records', {
+      offset: record.offset,
+      next: this.#next,
+    });
     const { folder, timeFolders, fileMs } = this.#settings;
     const name = this.#announced ?? nameOf(folder, timeFolders, record);
     this.#announced = undefined;
@@ -184,6 +189,7 @@ export class PartitionFiles {
       this.#stored = this.#next;
       return;
     }
+    assert(!this.#upload, 'the files of a partition are uploaded one at a time');
     const upload: Upload = { name, first, next: this.#next, content, attempt: undefined, isSettled: false };
     this.#upload = upload;
     upload.attempt = this.#send(upload);

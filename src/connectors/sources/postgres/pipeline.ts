@@ -1,5 +1,6 @@
 /** Writes the replication stream to the cluster, and decides when to commit and what to confirm. */
 
+import { assert } from '../../../platform/assert.ts';
 import { nodeClock } from '../../../platform/time/clock.ts';
 import { backoffMs, sleep } from '../../../platform/time/retry.ts';
 import { nodeTimers } from '../../../platform/time/timers.ts';
@@ -287,6 +288,7 @@ export class Pipeline {
   }
 
   async #writeChunk(chunk: Chunk, watermark: Begin): Promise<void> {
+    assert(!this.#transaction, 'snapshot rows are written between database transactions');
     const { encoder, rows, progress, isLast } = chunk;
     const { table } = encoder;
     this.#chunk = undefined;
@@ -345,6 +347,7 @@ export class Pipeline {
     const { state, stream } = this.#session;
     const { settings, logger, meter } = this.#context;
     const { position } = state;
+    assert(this.#lsn >= lsnOf(position.lsn), 'the stored position never decreases', position);
     position.lsn = lsnText(this.#lsn);
     if (position.partial && lsnOf(position.partial.commitLsn) < this.#lsn) position.partial = undefined;
     if (this.#transaction && this.#changes > this.#committedChanges) {

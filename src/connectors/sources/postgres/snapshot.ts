@@ -4,6 +4,7 @@
  * ones are current at that point of the stream. docs/internals/sources.md has the argument.
  */
 
+import { assert } from '../../../platform/assert.ts';
 import { nodeRandom } from '../../../platform/crypto/random.ts';
 import type { Logger } from '../../../platform/ports.ts';
 import { nodeClock } from '../../../platform/time/clock.ts';
@@ -102,6 +103,7 @@ export class Snapshots {
    * the first chunk of a table.
    */
   async readChunk(): Promise<void> {
+    assert(!this.#chunk, 'only one chunk waits for its watermark');
     const [[table, entry] = []] = this.#pending;
     if (!table || !entry?.snapshot) return;
     if (!(await this.#seesStream())) return this.#postpone(table, 'older transactions to end');

@@ -2,6 +2,7 @@
 
 import { abortable } from '../../../client/waiting.ts';
 import { asError } from '../../../platform/as-error.ts';
+import { InvariantError } from '../../../platform/assert.ts';
 import type { Sample } from '../../../platform/ports.ts';
 import { nodeClock } from '../../../platform/time/clock.ts';
 import { atMost, backoffMs, sleep } from '../../../platform/time/retry.ts';
@@ -83,6 +84,7 @@ export class PostgresSource {
     for (let failures = 0; !signal.aborted; ) {
       const startMs = nodeClock.monotonicMs();
       const error = await this.#runSession(onStarted).catch(asError);
+      if (error instanceof InvariantError) throw error;
       if (signal.aborted) return;
       const isOfMessage = this.#outbox.onFailure(error);
       const fatal = isOfMessage ? undefined : fatalOf(error);
