@@ -72,6 +72,10 @@ export class SimCluster {
     return this.nodes.map(({ machine }) => `ws://${machine.name}:${PORT}`);
   }
 
+  get hasLogins(): boolean {
+    return this.#overrides.security?.loginRequired === true;
+  }
+
   member(id: number): ClusterNode {
     const member = this.nodes.find((each) => each.id === id);
     if (!member) throw new Error(`there is no node ${id}`);

@@ -3,6 +3,7 @@
 import * as fc from 'fast-check';
 import type { Counts } from '../coverage.ts';
 import { WORKLOADS } from '../workloads/index.ts';
+import { TRACKED_JOB_SITUATIONS } from '../workloads/tracked-jobs.ts';
 import { PLAN_MS, type Plan, planArbitrary, type Step } from './plan.ts';
 import { aRecovery, aStep } from './scenario-parts.ts';
 import { storeFault } from './tiers.ts';
@@ -10,6 +11,7 @@ import { storeFault } from './tiers.ts';
 /** The workloads of each feature, of which a plan runs one, with their mean pauses. */
 const WORKLOADS_OF: Readonly<Record<string, readonly Plan['pausesMs'][]>> = {
   queues: [{ queue: 1000 }, { orderedQueue: 1000 }, { longBackoffQueue: 1000 }],
+  'tracked jobs': [{ trackedJobs: 1000 }],
   streams: [{ streams: 1500 }],
   subscriptions: [{ subscribers: 600, lookups: 600 }],
   tiers: [
@@ -19,6 +21,7 @@ const WORKLOADS_OF: Readonly<Record<string, readonly Plan['pausesMs'][]>> = {
     { tiers: 800, tiersToggled: 800 },
   ],
   backups: [{ backups: 1500 }],
+  mirrors: [{ mirrorSource: 1500 }, { mirrorTarget: 1500 }],
 };
 
 /** A feature costs about as much CPU time as all other workloads together, so plans with features are shorter. */
@@ -26,9 +29,9 @@ const FEATURE_PLAN_MS = 15_000;
 /** Their faults follow each other faster, so that each plan still has about half as many. */
 const TIME_SCALE = (2 * FEATURE_PLAN_MS) / PLAN_MS;
 
-/** Returns one of the values in a third of all cases. */
+/** Returns one of the values in two of seven cases. If it were rarer, 200 plans would often miss a pair of features. */
 const sometimes = <T>(value: fc.Arbitrary<T>, otherwise: T): fc.Arbitrary<T> =>
-  fc.oneof({ weight: 1, arbitrary: value }, { weight: 2, arbitrary: fc.constant(otherwise) });
+  fc.oneof({ weight: 2, arbitrary: value }, { weight: 5, arbitrary: fc.constant(otherwise) });
 
 /** In the additional steps, `afterMs` counts from the start of the run. */
 const recovery = aStep([1000, 8000], [8000, 8000], aRecovery);
@@ -37,14 +40,15 @@ const storeFaults = fc.array(
   { maxLength: 5 },
 );
 
-/** A plan with features drops half of these workloads. */
+/** A plan with features drops two thirds of these workloads. */
 const OPTIONAL = WORKLOADS.flatMap(({ name, pausesMs }) => (pausesMs.includes(0) ? name : []));
 
 const features = fc.record({
   workloads: fc.tuple(...Object.values(WORKLOADS_OF).map((each) => sometimes(fc.constantFrom(...each), {}))),
-  recoveries: sometimes<Step[]>(fc.tuple(recovery), []),
+  // A recovery is drawn more often, because it is held back if it would lose data.
+  recoveries: fc.oneof({ weight: 2, arbitrary: fc.tuple(recovery) }, { weight: 3, arbitrary: fc.constant<Step[]>([]) }),
   storeFaults,
-  dropped: fc.tuple(...OPTIONAL.map((name) => fc.constantFrom({}, { [name]: 0 }))),
+  dropped: fc.tuple(...OPTIONAL.map((name) => fc.constantFrom({}, { [name]: 0 }, { [name]: 0 }))),
 });
 
 /** Half of all plans draw features, independently of each other (swarm testing). */
@@ -100,5 +104,6 @@ export const FEATURE_COVERAGE: readonly string[] = [
   'fault: storeOutage',
   'fault: flakyStore',
   ...Object.values(EVIDENCE).flat(),
+  ...TRACKED_JOB_SITUATIONS.map((name) => `situation: ${name}`),
   ...combinations(Object.keys(EVIDENCE)).map((name) => `feature: ${name}`),
 ];

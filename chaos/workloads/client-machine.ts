@@ -40,8 +40,8 @@ export class ClientMachine {
     return `${this.machine.name}/${this.machine.incarnation.number}`;
   }
 
-  /** Creates a client that authenticates with `sasl`, which defaults to this machine's credentials. */
-  client(sasl = this.#sasl): OdradekClient {
+  /** Creates a client that authenticates with `sasl`, which defaults to this machine's credentials, or not at all with null. */
+  client(sasl: SaslOptions | null = this.#sasl ?? null): OdradekClient {
     const { network, clock, timers, random, logger } = this.machine.platform;
     const options = { bootstrap: this.#bootstrap, clientId: this.machine.name, ...(sasl && { sasl }) };
     const ports = { dialer: network, clock, timers, random, logger, digests: nodeDigests };

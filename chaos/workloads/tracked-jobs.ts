@@ -16,6 +16,7 @@ import { checkTrackedJobs, type JobHistory } from '../checker/tracked-jobs.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import { ActionLoop } from './action-loop.ts';
 import type { ClientMachine } from './client-machine.ts';
+import { NodeClocks } from './queues/node-clocks.ts';
 import { persist, tolerate } from './queues/queue-run.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from './workload.ts';
 
@@ -50,6 +51,7 @@ class TrackedJobs implements Workload {
   readonly #jobs = new Map<string, JobHistory>();
   readonly #loops: ActionLoop[] = [];
   readonly #backoffMs: number;
+  readonly #clocks: NodeClocks;
   #events = 0;
   #running = 0;
   #isStopped = false;
@@ -58,6 +60,10 @@ class TrackedJobs implements Workload {
     this.#context = context;
     this.#machine = context.machine('tracked-app');
     this.#queue = this.#open(this.#machine);
+    this.#clocks = new NodeClocks(context.cluster);
+    context.cluster.onRecovered.push(() => {
+      for (const job of this.#jobs.values()) if (!job.added && !job.isFollowUp) job.isResent = true;
+    });
     // The long backoff moves jobs through the delay topic.
     this.#backoffMs = context.random.pick([100, 100, 11_000]);
     const workers = [1, 2].map((number) => context.machine(`tracked-worker${number}`));
@@ -73,6 +79,7 @@ class TrackedJobs implements Workload {
 
   stop(): void {
     this.#isStopped = true;
+    this.#clocks.synchronize();
     for (const loop of this.#loops) loop.stop();
   }
 
@@ -246,6 +253,7 @@ class TrackedJobs implements Workload {
     { transaction }: JobContext,
   ): Promise<void> {
     const next = this.#newJob('own');
+    next.isFollowUp = true;
     job.followUps.push(next);
     await transaction(async (tx) => {
       await queue.add(next.name, { jobId: next.id, transaction: tx });

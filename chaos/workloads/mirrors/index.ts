@@ -6,6 +6,7 @@
 import { type OdradekClient, string } from '../../../src/client/index.ts';
 import { type Promotion, promote } from '../../../src/connectors/mirror/promote.ts';
 import { verify } from '../../../src/connectors/mirror/verify.ts';
+import { CLIENT } from '../../cluster/logins.ts';
 import { SimCluster } from '../../cluster/sim-cluster.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
 import { ActionLoop } from '../action-loop.ts';
@@ -65,9 +66,14 @@ class Mirrors implements Workload {
     this.#other.startAll();
     const [source, target] = isTarget ? [this.#other, cluster] : [cluster, this.#other];
     this.#targetCluster = target;
-    this.#writer = new ClientMachine(world, 'source-client', source.bootstrap);
+    const losses = { onTruncated: () => {}, recoveries: () => context.recorder.recoveries };
+    const clientsOf = (side: SimCluster, name: string) =>
+      side === cluster
+        ? new ClientMachine(world, name, side.bootstrap, losses, side.hasLogins ? CLIENT : undefined)
+        : new ClientMachine(world, name, side.bootstrap);
+    this.#writer = clientsOf(source, 'source-client');
     this.#source = this.#writer.client();
-    this.#target = new ClientMachine(world, 'target-client', target.bootstrap).client();
+    this.#target = clientsOf(target, 'target-client').client();
     const machineOf = (name: string) => new MirrorMachine(context.machine(name), source, target);
     this.#processes = [machineOf('mirror-a'), machineOf('mirror-b')];
     this.#operator = machineOf('mirror-operator');

@@ -20,10 +20,13 @@ export class MirrorMachine {
 
   /** Returns the options that all commands share, with new connections. */
   connect(): { source: RemoteCluster; target: RemoteCluster; name: string } {
-    const { runtime } = this.host.client().attach({ closed: true, close() {} });
+    const runtimeFor = ({ hasLogins }: SimCluster) =>
+      this.host.client(hasLogins ? undefined : null).attach({ closed: true, close() {} }).runtime;
+    const runtime = runtimeFor(this.#source);
+    const isAlike = this.#source.hasLogins === this.#target.hasLogins;
     return {
       source: new RemoteCluster(this.#source.bootstrap, runtime),
-      target: new RemoteCluster(this.#target.bootstrap, runtime),
+      target: new RemoteCluster(this.#target.bootstrap, isAlike ? runtime : runtimeFor(this.#target)),
       name: 'default',
     };
   }

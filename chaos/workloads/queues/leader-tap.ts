@@ -23,7 +23,7 @@ const KINDS = new Map(Object.entries<number>(ACKNOWLEDGE_TYPE).map(([kind, type]
 const includes = (ranges: readonly OffsetRange[], offset: number): boolean =>
   ranges.some(({ firstOffset, lastOffset }) => firstOffset <= offset && offset <= lastOffset);
 
-/** Observes the running nodes and those that start later. A run has only one queue. */
+/** Observes the running nodes and those that start later. Other queues of the run are ignored. */
 export function tapLeaders(run: QueueRun): void {
   const tap = (node: OdradekNode) => {
     tapFetches(run, node);
@@ -60,7 +60,8 @@ function tapFetches(run: QueueRun, node: OdradekNode): void {
   };
   node.shares.fetch = (request) => {
     const response = fetch(request);
-    run.watch(response.then((fetched) => record(request.session.memberId, fetched)));
+    if (request.session.groupId === run.name)
+      run.watch(response.then((fetched) => record(request.session.memberId, fetched)));
     return response;
   };
 }
@@ -86,6 +87,7 @@ function jobIn(record: RecordData) {
 function tapAcknowledgements(run: QueueRun, node: OdradekNode): void {
   const acknowledge = node.shares.acknowledge.bind(node.shares);
   node.shares.acknowledge = async (session, request) => {
+    if (session.groupId !== run.name) return acknowledge(session, request);
     const wallMs = node.platform.clock.wallMs();
     const byPartition = request.topics.flatMap(({ topicId, partitions }) =>
       partitions.map(({ partitionIndex, acknowledgementBatches }) => {
@@ -120,7 +122,8 @@ function offsetsIn({ firstOffset, lastOffset, acknowledgeTypes: types }: Acknowl
 function tapSessions(run: QueueRun, { shares: { sessions }, config }: OdradekNode): void {
   const end = sessions.end.bind(sessions);
   sessions.end = (session, cause) => {
-    run.record({ type: 'disconnect', member: session.memberId, node: config.nodeId });
+    if (session.groupId === run.name)
+      run.record({ type: 'disconnect', member: session.memberId, node: config.nodeId });
     end(session, cause);
   };
 }
