@@ -15,23 +15,32 @@ export interface ConsumerProgress {
   readonly tasks: number;
 }
 
+const STDERR_CHARS_MAX = 2000;
+
 /** One consumer of the demo's group, in a process of its own. */
 export class ConsumerProcess {
   readonly name: string;
   readonly #child: ChildProcess;
   readonly #ended: Promise<unknown>;
   #isStopping = false;
+  #stderr = '';
   #progress: ConsumerProgress = { consumed: 0, partitions: [], tasks: 0 };
 
   constructor(options: ConsumerArguments, onFailure: (error: Error) => void) {
     this.name = options.name;
-    this.#child = fork(new URL('./consumer.js', import.meta.url), [JSON.stringify(options)]);
-    this.#ended = once(this.#child, 'exit');
+    this.#child = fork(new URL('./consumer.js', import.meta.url), [JSON.stringify(options)], {
+      stdio: ['ignore', 'inherit', 'pipe', 'ipc'],
+    });
+    // The kills cause warnings, such as a job that is retried. They matter only if the demo fails.
+    this.#child.stderr?.setEncoding('utf8').on('data', (text: string) => {
+      this.#stderr = (this.#stderr + text).slice(-STDERR_CHARS_MAX);
+    });
+    this.#ended = once(this.#child, 'close');
     this.#child.on('message', (progress) => {
       this.#progress = progress as ConsumerProgress;
     });
     this.#child.on('error', onFailure);
-    this.#child.on('exit', (code, signal) => {
+    this.#child.on('close', (code, signal) => {
       if (!this.#isStopping)
         onFailure(new Error(`${this.name} exited unexpectedly (${signal ?? `exit status ${code}`})`));
     });
@@ -43,6 +52,11 @@ export class ConsumerProcess {
 
   get progress(): ConsumerProgress {
     return this.#progress;
+  }
+
+  /** The process's latest warnings and errors. */
+  get warnings(): string[] {
+    return this.#stderr.split('\n').filter((line) => line !== '');
   }
 
   get isStopping(): boolean {

@@ -51,7 +51,7 @@ try {
   await Promise.all([totals, refunds]);
   await client.close();
 } catch (error) {
-  process.stderr.write(`${name}: ${error instanceof Error ? error.message : error}\n`);
+  process.stderr.write(`${error instanceof Error ? error.message : error}\n`);
   process.exit(1);
 }
 process.disconnect?.();

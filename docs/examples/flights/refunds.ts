@@ -8,6 +8,8 @@ import type { FlightFacts } from './flight-facts.ts';
 import type { Flight } from './flights.ts';
 
 export const REFUND_DELAY_MINUTES = 240;
+/** The claims of a killed worker wait this long at most. The default of 30 s suits handlers that can block. */
+export const LOCK_MS = 5_000;
 const CLAIMS = 'claims';
 const REFUNDS = 'refunds';
 
@@ -28,7 +30,7 @@ export function runRefunds(
     .work(
       (job, { transaction }) =>
         transaction((tx) => tx.send({ topic: REFUNDS, value: JSON.stringify(job.value) })),
-      { concurrency: 8, attempts: 10, backoff: { type: 'fixed', delayMs: 100 } },
+      { concurrency: 8, attempts: 10, lockDurationMs: LOCK_MS, backoff: { type: 'fixed', delayMs: 100 } },
     );
 
   const app = streams(client, { applicationId: 'long-delays' });

@@ -5,7 +5,7 @@ import { Departures } from './departures.ts';
 import { FlightFacts } from './flight-facts.ts';
 import { type Flight, readFlights } from './flights.ts';
 import { LogCheck } from './log-check.ts';
-import { createRefundTopics, expectedRefunds, paidRefunds, REFUND_DELAY_MINUTES } from './refunds.ts';
+import { createRefundTopics, expectedRefunds, LOCK_MS, paidRefunds, REFUND_DELAY_MINUTES } from './refunds.ts';
 import { Replay } from './replay.ts';
 import type { Screen } from './screen.ts';
 import type { Stage } from './stage.ts';
@@ -21,6 +21,8 @@ const BUSIEST = 10;
  */
 const PRODUCER = { lingerMs: 10, batchBytes: 256 * 1024, bufferBytesMax: 32 * 1024 * 1024 };
 const WATCH_MS = 50;
+/** A longer wait is announced, so that it does not look like a hang. */
+const SILENT_MS = 1_500;
 /** Without any progress for this long the demo gives up. */
 const STUCK_MS = 60_000;
 const PARTITION_LIST = Array.from({ length: PARTITIONS }, (_, partition) => ({ topic: TOPIC, partition }));
@@ -116,9 +118,10 @@ class Demo {
     this.#screen.event('the group has consumed and committed all of them');
     const claims = expectedRefunds(this.#facts).length;
     await this.#until(
-      'the workers to pay all claims',
+      `the workers to pay all ${claims} claims; the killed consumer's locks (${LOCK_MS / 1000} s) and transactions (10 s) must expire first`,
       async () => (await paidRefunds(this.#client)).length >= claims,
     );
+    this.#screen.event('the workers have paid all claims; stopping the consumers');
     await Promise.all(this.#stage.consumers.map((consumer) => consumer.stop()));
   }
 
@@ -262,7 +265,12 @@ class Demo {
   async #until(what: string, condition: () => boolean | Promise<boolean>): Promise<void> {
     let last = '';
     let progressMs = performance.now();
+    let announceAtMs = progressMs + SILENT_MS;
     while (!(await this.#unlessConsumersFail(Promise.resolve(condition())))) {
+      if (performance.now() >= announceAtMs) {
+        this.#screen.event(`waiting for ${what}`);
+        announceAtMs = Number.POSITIVE_INFINITY;
+      }
       const now = this.#progressMark();
       if (now !== last) progressMs = performance.now();
       last = now;

@@ -34,13 +34,14 @@ export class Stage {
     this.consumers.push(new ConsumerProcess(options, onFailure));
   }
 
-  /** Returns each node's latest warnings and errors, for failure reports. */
+  /** Returns the latest warnings and errors of each node and consumer, for failure reports. */
   recentWarnings(): string[] {
-    return this.cluster.nodes.flatMap(({ id, logFile }) => {
+    const ofNodes = this.cluster.nodes.flatMap(({ id, logFile }) => {
       if (!existsSync(logFile)) return [];
       const lines = readFileSync(logFile, 'utf8').trimEnd().split('\n').filter(isWarning);
       return lines.slice(-LOG_LINES_MAX).map((line) => `node ${id}: ${line}`);
     });
+    return [...ofNodes, ...this.consumers.flatMap(({ name, warnings }) => warnings.map((line) => `${name}: ${line}`))];
   }
 
   /** Kills all processes and removes the data. It is synchronous so that it can run in an exit handler. */
