@@ -2,7 +2,7 @@
  * Creates a fixture for `stored-data.test.ts`: the data directories of a small cluster, and the results that
  * a client should read. Run it after `make build` in a clean checkout of the release that changes a format:
  *
- *     node test/stored-data/write.mjs test/stored-data/format-N.json.gz [BASE_PORT]
+ *     POSTGRES_URL=... node test/stored-data/write.mjs test/stored-data/format-N.json.gz [BASE_PORT]
  *
  * Real processes write the data, which covers:
  * - every codec, several segments, an advanced log start offset and a compacted topic
@@ -13,11 +13,12 @@
  * - a tiered topic with its objects, a segment checkpoint, a finished backup and the state of `odradek/streams`
  * - key indexes, producer ids that belong to principals, an idempotency key and the checkpoint of an event id
  * - tracked jobs and a flow in a paused queue, a restored topic, a corrupt range, and watermarks behind a repartition
- * - records that are only in the journal
+ * - records that are only in the journal, and the journal's durable size
+ * - the states of a PostgreSQL source with an excluded column, through a change of its key
  * - a metadata snapshot followed by more entries
  *
  * Two nodes are killed, which leaves padding in their follower segments, and one shuts down gracefully.
- * Requires Java and the jars that the tests in test/compat/ download.
+ * Requires Java and the jars that the tests in test/compat/ download, and an empty database with `wal_level=logical`.
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -26,9 +27,14 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { gzipSync } from 'node:zlib';
 import { Kafka } from 'kafkajs';
+import pg from 'pg';
 import { Odradek, UnrecoverableError } from '../../dist/client/node.js';
 import { SchemaRegistry } from '../../dist/schema/index.js';
+import { source } from '../../dist/sources/index.js';
 import * as dsl from '../../dist/streams/index.js';
+
+// Stored errors must not contain the paths of the machine that writes the fixture.
+Error.prepareStackTrace = (error) => `${error}\n    at handler (write.mjs:1:1)`;
 
 const [out, basePort = '7300'] = process.argv.slice(2);
 const dir = mkdtempSync(join(tmpdir(), 'odradek-'));
@@ -153,6 +159,25 @@ for await (const chunk of (await fetch(`${api}/${http.topic}/events?from=earlies
 }
 http.eventId = [...events.matchAll(/^id: ?(.*)$/gm)].at(-1)[1];
 await producer.send({ topic: http.topic, partition: 16, value: '"unseen"' });
+
+// The compacted state topic keeps every state, because its segment never rolls.
+const capture = { stateTopic: 'shop.source-state' };
+const database = new pg.Client(process.env.POSTGRES_URL);
+await database.connect();
+await database.query(`CREATE TABLE t (id int PRIMARY KEY, owner text NOT NULL, card text); ALTER TABLE t REPLICA IDENTITY FULL;
+  INSERT INTO t SELECT i, 'ada', 'secret' FROM generate_series(1, 5) i`);
+const sourceState = async () => JSON.parse((await client.get(capture.stateTopic, 'state'))?.value ?? '{}');
+for (const [round, key] of [{}, { key: '{owner}/{id}' }].entries()) {
+  const tables = [{ table: 't', exclude: ['card'], ...key }];
+  const running = await source(client, { kind: 'postgres', name: 'shop', url: process.env.POSTGRES_URL, format: 'rows', partitions: 1, snapshotRowsMax: 2, tables });
+  do await sleep(500);
+  while ((await sourceState()).tables?.some(({ snapshot }) => snapshot) ?? true);
+  await database.query(`INSERT INTO t VALUES (${10 + round}, 'bob', 'secret')`);
+  await sleep(1000);
+  await running.stop();
+}
+await database.end();
+capture.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.startsWith('shop.'));
 
 const table = {};
 for (let i = 0; i < 60; i++) {
@@ -339,6 +364,8 @@ const [journaled] = await admin.describeTopics(['journaled']);
 for (let i = 0; i < 4; i++)
   await producer.sendMany([0, 1, 2].map((partition) => ({ topic: 'journaled', partition, value: `journaled ${i}` })));
 await remember(journaled);
+// The journal's durable size is written 100 ms late.
+await sleep(300);
 // The group rebalances if the stopped node led its partition.
 const classics = await admin.describeGroups(['classics']);
 for (const { id, pid } of nodes) if (id !== 3) process.kill(pid, 'SIGKILL');
@@ -351,6 +378,6 @@ const filesIn = (root, prefix) =>
     .map((path) => [prefix + path.slice(root.length + 1), readFileSync(path, 'base64')]);
 const files = Object.fromEntries([1, 2, 3].flatMap((id) => filesIn(join(dir, `node-${id}/data`), `node-${id}/`)));
 const objects = Object.fromEntries(filesIn(join(dir, 'tier'), ''));
-writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, queue, visits, indexed, http, owners, tracked, restored, corrupt, clicks, objects, files }), { level: 9 }));
+writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, queue, visits, indexed, http, owners, tracked, restored, corrupt, clicks, capture, objects, files }), { level: 9 }));
 rmSync(dir, { recursive: true });
 process.exit(0);
