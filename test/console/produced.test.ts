@@ -37,7 +37,7 @@ test('any headers come back with the same bytes', () => {
     fc.property(fc.array(fc.record({ key: text, value })), (headers) => {
       expect(headersIn(headersText(headers))).toEqual(headers);
     }),
-    { seed: 1, numRuns: 500 },
+    { numRuns: 500 },
   );
 });
 

@@ -80,7 +80,7 @@ test('percent-encoded values round-trip, and no path or query throws', async () 
       expect(calls[0]?.params).toEqual({ subject, version });
       expect([...(calls[0]?.query ?? [])]).toEqual(pairs);
     }),
-    { seed: 7, numRuns: 200 },
+    { numRuns: 200 },
   );
   const piece = fc.constantFrom(
     '/',
@@ -102,6 +102,6 @@ test('percent-encoded values round-trip, and no path or query throws', async () 
     fc.asyncProperty(fc.array(fc.oneof(piece, fc.string()), { maxLength: 12 }), async (pieces) => {
       expect([200, 400, 404]).toContain((await ask('GET', pieces.join(''))).status);
     }),
-    { seed: 7, numRuns: 500 },
+    { numRuns: 500 },
   );
 });

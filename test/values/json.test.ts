@@ -4,7 +4,7 @@ import { ValueError } from '../../src/values/errors.ts';
 import { parseJson, printJson } from '../../src/values/json.ts';
 import { toPlain } from '../../src/values/plain.ts';
 
-const RUNS = { seed: 1, numRuns: 3_000 };
+const RUNS = { numRuns: 3_000 };
 
 test.each([
   '9007199254740993',

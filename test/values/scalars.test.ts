@@ -3,7 +3,7 @@ import { expect, test } from 'vitest';
 import { Decimal, floatOf, NumberLiteral, shortestFloat32 } from '../../src/values/numbers.ts';
 import { TimeValue } from '../../src/values/times.ts';
 
-const RUNS = { seed: 1, numRuns: 2_000 };
+const RUNS = { numRuns: 2_000 };
 
 test('a decimal survives its text and its bytes', () => {
   fc.assert(

@@ -45,5 +45,5 @@ test('events are popped by deadline, then in insertion order', () => {
       expect(queue.size).toBe(waiting.size);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  fc.assert(property, { numRuns: 500 });
 });

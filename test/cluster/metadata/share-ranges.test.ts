@@ -72,7 +72,7 @@ test('ranges agree with a model that stores each offset, and are as few as possi
         model.slice(from, to).filter((label) => label !== 'finished').length,
       );
     }),
-    { numRuns: 300, seed: 1 },
+    { numRuns: 300 },
   );
 });
 

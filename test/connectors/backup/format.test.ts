@@ -65,7 +65,7 @@ test('any changed or truncated object is reported by name', async () => {
     await store.put(object, bytes);
     expect(report).toEqual([expect.stringContaining(object)]);
   });
-  await fc.assert(property, { seed: 1, numRuns: 200 });
+  await fc.assert(property, { numRuns: 200 });
 });
 
 test('a quick verification reports all missing objects', async () => {

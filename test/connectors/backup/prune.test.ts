@@ -113,5 +113,5 @@ test('pruning its base at any point does not harm a running backup (cassandra-me
     expect((await listData(t.store)).size).toBe(objectsOf(backup).length);
     expect(t.warnings).toEqual([]);
   });
-  await fc.assert(race, { seed: 1, numRuns: 40, endOnFailure: true });
+  await fc.assert(race, { numRuns: 40, endOnFailure: true });
 });

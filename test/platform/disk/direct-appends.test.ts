@@ -51,6 +51,6 @@ test('direct appends mixed with other operations leave the written data, followe
       }
       await file.close();
     }),
-    { numRuns: 40, seed: 1 },
+    { numRuns: 40 },
   );
 });

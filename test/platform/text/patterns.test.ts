@@ -21,7 +21,7 @@ test.each([
 
 test('a small pattern whose automaton explodes is rejected while it matches', () => {
   const matches = whole('.*[a-m].{20}(.?){900}');
-  const names = fc.sample(fc.stringMatching(/^[a-z]{200}$/), { numRuns: 200, seed: 1 });
+  const names = fc.sample(fc.stringMatching(/^[a-z]{200}$/), { numRuns: 200 });
   expect(() => names.forEach(matches)).toThrow(/too much work .*limits\.regexSizeMax/);
 });
 

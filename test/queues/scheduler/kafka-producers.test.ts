@@ -88,7 +88,7 @@ test('random headers are accepted or rejected as invalid, and never stop the sch
     maxLength: 3,
   });
   const own = cluster.client().producer();
-  const outcomes = fc.sample(headers, { numRuns: 600, seed: 1 }).map((each, i) =>
+  const outcomes = fc.sample(headers, { numRuns: 600 }).map((each, i) =>
     own.send({ topic, key: `${i % 50}`, value: 'v', headers: each }).then(
       () => 'NONE',
       ({ cause }) => cause.code,

@@ -56,7 +56,7 @@ describe('Avro', () => {
           expect(String(error)).toMatch(/^ValueError: value|^RangeError: \d+ bytes follow/);
         }
       }),
-      { seed: 1, numRuns: 1_000 },
+      { numRuns: 1_000 },
     );
   });
 
@@ -193,7 +193,7 @@ describe('JSON Schema', () => {
         expect(Buffer.from(encoded(codec, text)).toString()).toBe(text);
         expect(printed(codec, Buffer.from(text))).toBe(text);
       }),
-      { seed: 1, numRuns: 500 },
+      { numRuns: 500 },
     );
   });
 

@@ -193,7 +193,7 @@ test('the search for the last records agrees with a merge of whole partitions, h
       expect(new Set(sent)).toEqual(new Set(newestFirst(places.flat(), count)));
     },
   );
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });
 
 test(

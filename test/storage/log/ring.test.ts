@@ -19,7 +19,7 @@ test('a ring behaves like an array, while it grows, wraps and shrinks', () => {
       expect(seen).toEqual([undefined, ...array, undefined]);
     }
   });
-  fc.assert(property, { seed: 1 });
+  fc.assert(property);
 });
 
 test('items removed from a ring can be garbage collected', async () => {

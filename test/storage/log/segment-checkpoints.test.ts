@@ -141,7 +141,7 @@ test('a corrupt checkpoint costs only a full scan', async () => {
     expect([undefined, 10]).toContain(decodeSegmentCheckpoint(bytes, 1)?.index.endOffset);
     expect(decodeSegmentCheckpoint(valid.subarray(0, position), 1)).toBeUndefined();
   });
-  fc.assert(resealed, { seed: 1, numRuns: 300 });
+  fc.assert(resealed, { numRuns: 300 });
   disk.rot(CHECKPOINT, 13);
   expect(await node.readAll(await node.reopenLog('process'))).toHaveLength(10);
 });

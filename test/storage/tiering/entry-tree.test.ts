@@ -89,7 +89,7 @@ test('lookups, sizes, retention and liveness agree with a flat list of segments'
       tier.content = adds % 2 === 0 ? content : { ...content, entries };
     }
   });
-  await fc.assert(property, { seed: 1, numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 test.each([
