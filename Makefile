@@ -76,13 +76,8 @@ tests = npx --no-install vitest run $(if $(ONLY),$(only),--exclude 'test/tidy/**
 test: $(if $(ONLY),layer build,build check) ## Run the checks and the test suite (ONLY=raft for one layer, SEED=7 for other random inputs)
 	@$(tests) --exclude '**/*.long.test.ts'
 
-test-all: $(if $(ONLY),layer build,build check) ## Also run all long tests, plans and planted bugs (over an hour; ONLY=cli for one layer)
-	@$(tests)
-ifndef ONLY
-	@$(MAKE) --no-print-directory sim SEED= SEEDS=200 SEED_BASE=$(or $(SEED),1001) SIM_FLAGS=--twice
-	@$(MAKE) --no-print-directory sim SEED= SEEDS=2 SEED_BASE=$(or $(SEED),1) SCENARIO=all
-	@$(MAKE) --no-print-directory planted QUICK=1
-endif
+test-all: $(if $(ONLY),layer build) ## Install the test tools, and run everything with new seeds and no skips (two hours; ONLY=cli for one layer)
+	@$(if $(ONLY),$(tests),.ci/run --all)
 
 dist/test/ci/main.js: build
 	@$(call bundle,test/ci/main)

@@ -1,8 +1,9 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
+import durations from './test/ci/durations.json' with { type: 'json' };
 import { PATIENCE, TEST_TIMEOUT_MS } from './test/patience.ts';
 import { Verdict } from './test/verdict.ts';
 
@@ -30,10 +31,10 @@ class LongestFirst extends BaseSequencer {
   override async sort(specifications: TestSpecification[]): Promise<TestSpecification[]> {
     const sorted = await super.sort(specifications);
     const rank = ({ moduleId, project }: TestSpecification) =>
-      (project.name === 'isolated' ? 0 : 4) +
-      (moduleId.endsWith('.long.test.ts') ? 0 : 2) +
-      (moduleId.includes('/test/chaos/') ? 0 : 1);
-    return sorted.sort((a, b) => rank(a) - rank(b));
+      (project.name === 'isolated' ? 0 : 2) + (moduleId.endsWith('.long.test.ts') ? 0 : 1);
+    const seconds = ({ moduleId }: TestSpecification) =>
+      (durations as Record<string, number>)[relative(import.meta.dirname, moduleId)] ?? 0;
+    return sorted.sort((a, b) => rank(a) - rank(b) || seconds(b) - seconds(a));
   }
 }
 

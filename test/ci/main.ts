@@ -1,63 +1,47 @@
-/** Runs the stages of `.ci/run`, which passes the seconds that the build and the installation took. */
+/** Runs the stages of `.ci/run`, which passes the seconds that the build and the installation took, and its own arguments. */
 import { spawnSync } from 'node:child_process';
+import { randomInt } from 'node:crypto';
 import { longTestFiles, readDurations, recordDurations } from './long-tests.ts';
-import {
-  type Commit,
-  commitSeed,
-  commitShard,
-  FUZZING,
-  plantedPart,
-  SHARDS,
-  selectLongTests,
-} from './selection.ts';
+import { type Commit, commitSeed, commitShard, SHARDS } from './selection.ts';
 import { runStage, type Stage, type StageResult } from './stage.ts';
+import { allStages, shardStages } from './stages.ts';
 
-const RANDOM_PLANS = 12;
 const MINUTES_GOAL = 25;
 const SEED_MAX = 2 ** 30;
+/** A clone does not show where a push began, so the commits of these hours before the last one count as one change. */
+const PUSH_HOURS = 4;
 
 // The make targets give these variables other meanings, so the stages must not inherit them.
-const { SHARD, SEED, BASE, RECORD, ...env } = process.env;
+const { SHARD, SEED, BASE, RECORD, MAKEFLAGS, ...env } = process.env;
+const [setupSeconds = '0', mode] = process.argv.slice(2);
+if (mode !== undefined && mode !== '--all') reject(`the only argument is --all, got ${mode}`);
+const isAll = mode === '--all';
 
 const commit = headCommit();
 const shard = SHARD ? wholeNumber('SHARD', SHARD, SHARDS) : commitShard(commit);
-const seed = SEED && SEED !== 'commit' ? wholeNumber('SEED', SEED, SEED_MAX) : commitSeed(commit);
-const base = BASE
-  ? git('rev-parse', '--verify', '--short', `${BASE}^{commit}`)
-  : git('rev-parse', '--short', 'HEAD^');
+const defaultSeed = isAll && SEED !== 'commit' ? randomInt(1, 2 ** 28) : commitSeed(commit);
+const seed = SEED && SEED !== 'commit' ? wholeNumber('SEED', SEED, SEED_MAX) : defaultSeed;
+const base = BASE ? git('rev-parse', '--verify', '--short', `${BASE}^{commit}`) : defaultBase();
 if (BASE && base === undefined) reject(`BASE must name a commit, got ${BASE}`);
-const changed = base === undefined ? [] : (git('diff', '--name-only', base)?.split('\n') ?? []);
-const baseArgument = base === undefined ? '' : ` BASE=${base}`;
-const repeat = `SHARD=${shard} SEED=${seed}${baseArgument} .ci/run`;
-const repeatLine = `Shard ${shard} of ${SHARDS}. To repeat this run on commit ${commit.hash.slice(0, 8)}: ${repeat}`;
+// A file that has moved has changed in both of its layers.
+const changed =
+  base === undefined ? [] : (git('diff', '--name-only', '--no-renames', base)?.split('\n') ?? []);
+const repeat = isAll
+  ? `make test-all SEED=${seed}`
+  : `SHARD=${shard} SEED=${seed}${base === undefined ? '' : ` BASE=${base}`} .ci/run`;
+const repeatLine = `${isAll ? 'All tests' : `Shard ${shard} of ${SHARDS}`}. To repeat this run on commit ${commit.hash.slice(0, 8)}: ${repeat}`;
 
-const longTests = selectLongTests(longTestFiles(), readDurations(), shard, changed);
-const files = longTests.filter((name) => name !== FUZZING);
+const files = longTestFiles();
+const { tests, simulations, deferred } = isAll
+  ? allStages(files, seed)
+  : shardStages(files, readDurations(), { shard, seed, base, changed });
 
 const results: StageResult[] = [];
 console.log(repeatLine);
 // Tests of real processes mostly wait, and the simulator uses virtual time, so it can use the idle CPU time.
 await Promise.all([
-  runInOrder([
-    { title: 'quick tests', command: 'make test' },
-    {
-      title: `${files.length} long test files`,
-      command: `SEED=${seed} npx --no-install vitest run ${files.join(' ')}`,
-    },
-    ...(longTests.includes(FUZZING)
-      ? [{ title: 'fuzzing', command: `make fuzz MINUTES=1 SEED=${seed}` }]
-      : []),
-  ]),
-  runInOrder(
-    [
-      { title: 'random plans', command: `make sim SEEDS=${RANDOM_PLANS} SEED_BASE=${seed} SIM_FLAGS=--all` },
-      { title: 'every scenario', command: `make sim SCENARIO=all SEEDS=1 SEED_BASE=${seed} SIM_FLAGS=--all` },
-      {
-        title: 'planted bugs',
-        command: `make planted QUICK=1 SEED_BASE=${seed} SHARD=${plantedPart(shard, seed)}${baseArgument}`,
-      },
-    ].map((stage) => ({ ...stage, isBackground: true })),
-  ),
+  runInOrder(tests),
+  runInOrder(simulations.map((stage) => ({ ...stage, isBackground: true }))),
 ]);
 
 if (RECORD) {
@@ -67,7 +51,7 @@ if (RECORD) {
 process.exitCode = report() ? 0 : 1;
 
 async function runInOrder(stages: readonly Stage[]): Promise<void> {
-  for (const stage of stages) results.push(await runStage(stage, env));
+  for (const stage of stages) results.push(await runStage(stage, env, !isAll));
 }
 
 /** Prints the summary, and returns true if nothing failed. */
@@ -80,10 +64,14 @@ function report(): boolean {
     for (const note of notes) console.log(`  ${note}`);
     if (failed > 0) console.log(`  repeat this stage with: ${command}`);
   }
-  const minutes = (Number(process.argv[2] ?? 0) + process.uptime()) / 60;
+  const minutes = (Number(setupSeconds) + process.uptime()) / 60;
   console.log(
-    `${minutes.toFixed(1).padStart(5)} min  in all, with the build; the goal is at most ${MINUTES_GOAL}`,
+    `${minutes.toFixed(1).padStart(5)} min  in all, with the build${isAll ? '' : `; the goal is at most ${MINUTES_GOAL}`}`,
   );
+  if (deferred.length > 0)
+    console.log(
+      `The changed layers left no time for ${deferred.length} more long tests, which make test-all runs: ${deferred.join(' ')}`,
+    );
   const durations = readDurations();
   const unrecorded = files.filter((file) => durations[file] === undefined);
   if (unrecorded.length > 0)
@@ -102,6 +90,12 @@ function report(): boolean {
 function git(...args: string[]): string | undefined {
   const { status, stdout } = spawnSync('git', args, { encoding: 'utf8' });
   return status === 0 ? stdout.trim() : undefined;
+}
+
+function defaultBase(): string | undefined {
+  const before = Number(git('log', '-1', '--format=%ct')) - PUSH_HOURS * 3600;
+  const earlier = git('rev-list', '-1', '--abbrev-commit', '--first-parent', `--min-age=${before}`, 'HEAD');
+  return earlier || git('rev-parse', '--short', 'HEAD^');
 }
 
 /** Outside a git repository, the run uses the same shard every time. */

@@ -1,12 +1,13 @@
 import { expect, test } from 'vitest';
 import { PLANTED_BUGS } from '../../chaos/planted/bugs/index.ts';
 import { selectBugs } from '../../chaos/planted/selection.ts';
-import { longTestFiles } from './long-tests.ts';
+import { longTestFiles, readDurations } from './long-tests.ts';
 import {
-  CLIENT_TESTS,
+  ALWAYS_RUN,
   commitSeed,
   commitShard,
   FUZZING,
+  LONG_SECONDS_MAX,
   plantedPart,
   SHARDS,
   selectLongTests,
@@ -14,16 +15,19 @@ import {
 } from './selection.ts';
 
 const files = longTestFiles();
-const durations = Object.fromEntries(files.map((file, index) => [file, 5 + ((index * 37) % 200)]));
+const durations = { ...Object.fromEntries(files.map((file) => [file, 1])), ...readDurations() };
+const select = (shard: number, changed: string[] = [], seed = 1, all = files) =>
+  selectLongTests(all, durations, { shard, seed, changed });
+const secondsOf = (names: readonly string[]) => names.reduce((sum, name) => sum + (durations[name] ?? 0), 0);
 const hash = '3e0675930a';
 
 test.each([1, 1706, 1707])(
   'four consecutive commits from number %i run every long test, and with three seeds every planted bug',
   (first) => {
     const shards = [0, 1, 2, 3].map((later) => commitShard({ hash, sourceHash: hash, depth: first + later }));
-    const runs = shards.map((shard) => selectLongTests(files, durations, shard, []));
+    const runs = shards.map((shard) => select(shard).selected);
     expect(new Set(runs.flat())).toEqual(new Set([...files, FUZZING]));
-    for (const run of runs) expect(run).toEqual(expect.arrayContaining([...CLIENT_TESTS]));
+    for (const run of runs) expect(run).toEqual(expect.arrayContaining([...ALWAYS_RUN]));
     const parts = shards.flatMap((shard) => [7, 8, 9].map((seed) => plantedPart(shard, seed).split('/')));
     const bugs = parts.flatMap(([number, count]) =>
       selectBugs(PLANTED_BUGS, { number: Number(number), count: Number(count) }, []),
@@ -40,10 +44,32 @@ test('the shards differ in duration by less than 5 %', () => {
 });
 
 test('a new or changed test runs with every shard, and moves no other test', () => {
-  const [changed] = splitIntoShards(durations)[0].filter((name) => files.includes(name));
-  const before = selectLongTests(files, durations, 2, []);
-  const after = selectLongTests([...files, 'test/new.long.test.ts'], durations, 2, [changed, 'README.md']);
-  expect(after.sort()).toEqual([...before, changed, 'test/new.long.test.ts'].sort());
+  const [changed] = splitIntoShards(durations)[0].slice(-1);
+  const before = select(2).selected;
+  const after = select(2, [changed, 'README.md'], 1, [...files, 'test/new.long.test.ts']).selected;
+  expect(after.toSorted()).toEqual([...before, changed, 'test/new.long.test.ts'].sort());
+});
+
+test.each([
+  ['src/connectors/sources/postgres/slot.ts', 'test/connectors/sources/'],
+  ['src/cli/commands/dev.ts', 'test/cli/'],
+  ['src/console/main.tsx', 'test/console/'],
+  ['src/cluster/raft/core.ts', 'test/properties.'],
+])('a change to %s runs %s in every shard, within the time limit', (source, tests) => {
+  const expected = files.filter((file) => file.startsWith(tests));
+  expect(expected).not.toEqual([]);
+  for (let shard = 1; shard <= SHARDS; shard++) {
+    const { selected } = select(shard, [source]);
+    expect(selected).toEqual(expect.arrayContaining(expected));
+    expect(secondsOf(selected)).toBeLessThanOrEqual(LONG_SECONDS_MAX);
+  }
+});
+
+test('tests for which a run has no time are reported, and depend on the seed', () => {
+  const [first, second] = [1, 40].map((seed) => select(1, files, seed));
+  expect(secondsOf(first.selected)).toBeLessThanOrEqual(LONG_SECONDS_MAX);
+  expect([...first.selected, ...first.deferred]).toEqual(expect.arrayContaining(files));
+  expect(second.selected).not.toEqual(first.selected);
 });
 
 test('all bugs in a changed file run with every shard', () => {

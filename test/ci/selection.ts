@@ -1,7 +1,8 @@
-/** Decides which long tests and seeds a CI run uses. */
+/** Decides which long tests, versions and seeds a CI run uses. */
+import { layerOf } from '../tidy/layers.ts';
 
 export const SHARDS = 4;
-/** Hunting a planted bug takes about 20 s, and there are about 200. */
+/** There are about 200 planted bugs, and each takes several seconds. */
 const PLANTED_PARTS_PER_SHARD = 3;
 
 /** The name under which one minute of `make fuzz` joins the shards. */
@@ -9,8 +10,24 @@ export const FUZZING = 'make fuzz';
 /** The fuzzers run alone, so their minute counts as one minute for each of three workers. */
 const FUZZING_SECONDS = 180;
 
-/** Short tests that together use every external client. `make test` covers Bun and Deno. */
-export const CLIENT_TESTS: readonly string[] = [
+/** Three workers share this sum of durations, which keeps a whole run within 25 minutes. */
+export const LONG_SECONDS_MAX = 2400;
+
+/** Long tests outside `test/X` that a change to `src/X` also selects. */
+const ALSO_SELECTED: Readonly<Record<string, readonly string[]>> = {
+  'test/properties.long.test.ts': ['src/cluster/', 'src/storage/'],
+  'test/releases/': ['src/client/', 'src/streams/'],
+};
+
+/** The major version of Node.js for the quick tests, by shard. The other shards use the installed one. */
+export const NODE_VERSIONS: Readonly<Record<number, number>> = { 2: 22, 4: 24 };
+
+/** These tests run on the newest PostgreSQL too. */
+export const SOURCE_TESTS = 'test/connectors/sources/';
+
+/** The stored data, and short tests that together use every external client. `make test` covers Bun and Deno. */
+export const ALWAYS_RUN: readonly string[] = [
+  'test/stored-data/older-formats.long.test.ts',
   // kafkajs, @platformatic/kafka, confluent-kafka, kafka-python and kcat
   'test/compat/groups.long.test.ts',
   // The Java producer, consumer and admin client
@@ -54,7 +71,7 @@ export function plantedPart(shard: number, seed: number): string {
 export function splitIntoShards(durations: Durations): string[][] {
   const shards = Array.from({ length: SHARDS }, () => ({ seconds: 0, names: [] as string[] }));
   const entries = Object.entries({ ...durations, [FUZZING]: FUZZING_SECONDS })
-    .filter(([name]) => !CLIENT_TESTS.includes(name))
+    .filter(([name]) => !ALWAYS_RUN.includes(name))
     .sort(
       ([name, seconds], [otherName, otherSeconds]) => otherSeconds - seconds || (name < otherName ? -1 : 1),
     );
@@ -66,17 +83,49 @@ export function splitIntoShards(durations: Durations): string[][] {
   return shards.map(({ names }) => names);
 }
 
+/** Returns the long tests of the layers in which a file of `src/` has changed. */
+export function testsOfChanges(files: readonly string[], changed: readonly string[]): string[] {
+  const sources = changed.filter((path) => path.startsWith('src/'));
+  const prefixes = [
+    ...new Set(sources.map((path) => `test/${layerOf(path)}/`)),
+    ...Object.keys(ALSO_SELECTED).filter((tests) =>
+      ALSO_SELECTED[tests].some((directory) => sources.some((path) => path.startsWith(directory))),
+    ),
+  ];
+  return files.filter((file) => prefixes.some((prefix) => file.startsWith(prefix)));
+}
+
+export interface Selection {
+  readonly selected: readonly string[];
+  /** Changed tests and tests of the shard for which the run has no time. */
+  readonly deferred: readonly string[];
+}
+
 /**
- * Selects the client tests, the shard's tests and the changed tests. A file without a recorded duration runs
- * every time, so adding a test does not move the others to different shards.
+ * Always selects the tests of changed layers, `ALWAYS_RUN`, and files without a recorded duration, so that adding a
+ * test does not move the others to different shards. Changed tests, and then the shard's, fill the remaining time.
+ * The seed rotates their order, so that large changes do not defer the same tests every time.
  */
 export function selectLongTests(
   files: readonly string[],
   durations: Durations,
-  shard: number,
-  changed: readonly string[],
-): string[] {
-  const due = new Set([...CLIENT_TESTS, ...splitIntoShards(durations)[shard - 1], ...changed]);
-  const isUnrecorded = (name: string): boolean => name !== FUZZING && durations[name] === undefined;
-  return [...files, FUZZING].filter((name) => due.has(name) || isUnrecorded(name));
+  { shard, seed, changed }: { shard: number; seed: number; changed: readonly string[] },
+): Selection {
+  const secondsOf = (name: string): number => (name === FUZZING ? FUZZING_SECONDS : (durations[name] ?? 0));
+  const rotated = (names: readonly string[]): string[] =>
+    names.map((_, index) => names[(index + seed) % names.length]);
+  const unrecorded = files.filter((name) => durations[name] === undefined);
+  const selected = new Set([...ALWAYS_RUN, ...unrecorded, ...testsOfChanges(files, changed)]);
+  let seconds = [...selected].reduce((sum, name) => sum + secondsOf(name), 0);
+  const deferred: string[] = [];
+  const changedTests = files.filter((name) => changed.includes(name));
+  for (const name of new Set([...rotated(changedTests), ...rotated(splitIntoShards(durations)[shard - 1])])) {
+    if (selected.has(name)) continue;
+    if (seconds + secondsOf(name) > LONG_SECONDS_MAX) deferred.push(name);
+    else {
+      selected.add(name);
+      seconds += secondsOf(name);
+    }
+  }
+  return { selected: [...files, FUZZING].filter((name) => selected.has(name)), deferred };
 }

@@ -15,6 +15,11 @@ test('a skipped test fails unless it is listed', () => {
   ]);
 });
 
+test('a run of everything allows no skip', () => {
+  const skipped = file('test/server/listener-security.test.ts', ['an address (needs ::1)']);
+  expect(countResults([skipped], '', true, false)).toMatchObject({ failed: 1, skipped: 0 });
+});
+
 test.each(ALLOWED_SKIPS)('the listed skip in $file still exists', ({ file, name }) => {
   expect(readFileSync(file, 'utf8')).toContain(name);
 });
@@ -22,9 +27,7 @@ test.each(ALLOWED_SKIPS)('the listed skip in $file still exists', ({ file, name 
 test('the summaries of the simulator and of the planted bugs are counted', () => {
   const plans = 'after 1 min: 20 plans, 0 failed\n40 plans, 2 failed, 9000 records acknowledged\n';
   expect(countResults([], plans, false)).toMatchObject({ passed: 38, failed: 2, skipped: 0 });
-  const skip = '2/9 lost vote (4 s): skipped, because no known seed catches it';
-  const bugs = countResults([], `${skip}\n9 planted bugs, 0 failed, 1 skipped\n`, true);
-  expect(bugs).toEqual({ passed: 8, failed: 0, skipped: 1, notes: [skip] });
+  expect(countResults([], '9 planted bugs, 1 failed\n', false)).toMatchObject({ passed: 8, failed: 1 });
 });
 
 test('a command that fails without a failed test, or runs no test, counts as one failure', () => {

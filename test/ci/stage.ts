@@ -28,25 +28,31 @@ export interface StageResult extends Stage, Counts {
 }
 
 /** Matches the last line of `make sim` and of `make planted`, which do not use vitest. */
-const SUMMARY = /^(\d+) (?:plans|planted bugs), (\d+) failed(?:, (\d+) skipped)?/m;
+const SUMMARY = /^(\d+) (?:plans|planted bugs), (\d+) failed/m;
 
 /** Counts the results of a command. A failed command without a failed test counts as one failure. */
-export function countResults(files: readonly FileResult[], output: string, isSuccess: boolean): Counts {
-  const summary = files.length === 0 ? SUMMARY.exec(output) : null;
-  const [runs = 0, failedRuns = 0, skippedRuns = 0] = (summary?.slice(1) ?? []).map((n) => Number(n ?? 0));
-  let [passed, failed, skipped] = [runs - failedRuns - skippedRuns, failedRuns, skippedRuns];
-  const notes =
-    skippedRuns > 0 ? output.split('\n').filter((line) => line.includes(': skipped, because')) : [];
-  for (const file of files) {
+export function countResults(
+  files: readonly FileResult[],
+  output: string,
+  isSuccess: boolean,
+  allowsSkips = true,
+): Counts {
+  const summary = SUMMARY.exec(output);
+  let [passed, failed, skipped] = summary
+    ? [Number(summary[1]) - Number(summary[2]), Number(summary[2]), 0]
+    : [0, 0, 0];
+  const notes: string[] = [];
+  // A planted bug's test is meant to fail, so only the summary counts.
+  for (const file of summary ? [] : files) {
     passed += file.passed;
     failed += file.failed;
     for (const name of file.skipped) {
-      const reason = skipReason(file.path, name);
+      const reason = allowsSkips ? skipReason(file.path, name) : undefined;
       if (reason === undefined) failed += 1;
       else skipped += 1;
       const verdict =
         reason === undefined
-          ? 'FAILED: skipped, but not listed in test/ci/skips.ts'
+          ? `FAILED: skipped${allowsSkips ? ', but not listed in test/ci/skips.ts' : ''}`
           : `skipped, because ${reason}`;
       notes.push(`${file.path} > ${name}: ${verdict}`);
     }
@@ -55,7 +61,11 @@ export function countResults(files: readonly FileResult[], output: string, isSuc
   return { passed, failed: failed === 0 && (!isSuccess || isEmpty) ? 1 : failed, skipped, notes };
 }
 
-export async function runStage(stage: Stage, env: NodeJS.ProcessEnv): Promise<StageResult> {
+export async function runStage(
+  stage: Stage,
+  env: NodeJS.ProcessEnv,
+  allowsSkips: boolean,
+): Promise<StageResult> {
   const { title, command, isBackground = false } = stage;
   const directory = mkdtempSync(join(tmpdir(), 'odradek-ci-'));
   const resultsFile = join(directory, 'results.jsonl');
@@ -80,5 +90,5 @@ export async function runStage(stage: Stage, env: NodeJS.ProcessEnv): Promise<St
   const lines = readFileSync(resultsFile, 'utf8').split('\n');
   const files = lines.filter((line) => line !== '').map((line) => JSON.parse(line) as FileResult);
   rmSync(directory, { recursive: true });
-  return { ...stage, ...countResults(files, output, exitCode === 0), seconds, files };
+  return { ...stage, ...countResults(files, output, exitCode === 0, allowsSkips), seconds, files };
 }

@@ -1,7 +1,16 @@
 /** A temporary PostgreSQL server on a free local port, without a password. */
 import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { appendFileSync, chownSync, existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from 'node:fs';
+import {
+  appendFileSync,
+  chownSync,
+  existsSync,
+  mkdtempSync,
+  readdirSync,
+  realpathSync,
+  renameSync,
+  rmSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
@@ -11,12 +20,13 @@ import { run } from '../compat/support.ts';
 /** Debian installs each version's programs in a directory that is not on the PATH. */
 const debian = '/usr/lib/postgresql';
 const directories = [
-  // POSTGRES_BIN selects another version.
-  ...(process.env.POSTGRES_BIN ? [process.env.POSTGRES_BIN] : []),
   ...(existsSync(debian) ? readdirSync(debian) : []).map((version) => join(debian, version, 'bin')),
   ...(process.env.PATH ?? '').split(':'),
 ];
-const programs = directories.find((directory) => existsSync(join(directory, 'initdb')));
+// POSTGRES_BIN selects another version. If that is missing, the tests fail instead of using the default.
+const programs = process.env.POSTGRES_BIN
+  ? realpathSync(process.env.POSTGRES_BIN)
+  : directories.find((directory) => existsSync(join(directory, 'initdb')));
 
 /** Whether PostgreSQL is installed. */
 export const hasPostgres = programs !== undefined;

@@ -5,7 +5,13 @@ import { Departures } from './departures.ts';
 import { FlightFacts } from './flight-facts.ts';
 import { type Flight, readFlights } from './flights.ts';
 import { LogCheck } from './log-check.ts';
-import { createRefundTopics, expectedRefunds, LOCK_MS, paidRefunds, REFUND_DELAY_MINUTES } from './refunds.ts';
+import {
+  createRefundTopics,
+  expectedRefunds,
+  LOCK_MS,
+  paidRefunds,
+  REFUND_DELAY_MINUTES,
+} from './refunds.ts';
 import { Replay } from './replay.ts';
 import type { Screen } from './screen.ts';
 import type { Stage } from './stage.ts';

@@ -41,7 +41,10 @@ export class Stage {
       const lines = readFileSync(logFile, 'utf8').trimEnd().split('\n').filter(isWarning);
       return lines.slice(-LOG_LINES_MAX).map((line) => `node ${id}: ${line}`);
     });
-    return [...ofNodes, ...this.consumers.flatMap(({ name, warnings }) => warnings.map((line) => `${name}: ${line}`))];
+    return [
+      ...ofNodes,
+      ...this.consumers.flatMap(({ name, warnings }) => warnings.map((line) => `${name}: ${line}`)),
+    ];
   }
 
   /** Kills all processes and removes the data. It is synchronous so that it can run in an exit handler. */
