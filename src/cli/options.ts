@@ -8,6 +8,12 @@ export const ONE_ADDRESS_ENV = 'ODRADEK_ONE_ADDRESS';
 /** The default value of --bootstrap. */
 export const DEFAULT_BOOTSTRAP = process.env[BOOTSTRAP_ENV] || 'ws://127.0.0.1:7001';
 
+/** The options that every command of `odradek` has. */
+export interface CommonOptions {
+  readonly bootstrap: string;
+  readonly json: boolean;
+}
+
 /** Expands a leading `~` to the home directory. Shells do not expand it in quotes or in --config=~/node.yaml. */
 export function expandHome(path: string): string {
   return /^~(?=$|[/\\])/.test(path) ? homedir() + path.slice(1) : path;

@@ -13,6 +13,7 @@ import { printable } from '../../platform/text/printable.ts';
 import { crc32cJs, setCrc32c } from '../../protocol/crc32c.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
+import type { CommonOptions } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { sizeText } from '../partition-table.ts';
 import { UsageError } from '../run.ts';
@@ -22,12 +23,9 @@ import { type StoreArguments, withBareStore, withStore } from './store-options.t
 const MIB = 2 ** 20;
 const DAY_MS = 86_400_000;
 
-interface Common extends StoreArguments {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
+type BackupArguments = CommonOptions & StoreArguments;
 
-interface CreateArguments extends Common {
+interface CreateArguments extends BackupArguments {
   readonly full: boolean;
   readonly excludeTopic: readonly string[] | undefined;
   readonly allowGaps: boolean;
@@ -36,13 +34,13 @@ interface CreateArguments extends Common {
   readonly concurrency: number | undefined;
 }
 
-interface VerifyArguments extends Common {
+interface VerifyArguments extends BackupArguments {
   readonly id: readonly string[] | undefined;
   readonly all: boolean | undefined;
   readonly quick: boolean;
 }
 
-interface PruneArguments extends Common {
+interface PruneArguments extends BackupArguments {
   readonly keepLast: number | undefined;
   readonly keepDays: number | undefined;
   readonly id: readonly string[] | undefined;
@@ -107,7 +105,7 @@ export async function create(options: CreateArguments): Promise<void> {
 }
 
 /** Runs `odradek backup list`. */
-export function list(options: Common): Promise<void> {
+export function list(options: BackupArguments): Promise<void> {
   return withStore(options, async (store) => {
     const backups = await listBackups(store);
     if (options.json) return sayJson(backups);

@@ -1,27 +1,22 @@
 import type { Argv } from 'yargs';
 import { acceptRecordLoss } from '../../client/admin/record-loss.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
-import { example, integer, NUMERIC } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface Options extends Common {
+interface Options extends CommonOptions {
   readonly name: string;
   readonly partition: number | undefined;
   readonly dryRun: boolean;
 }
 
 /** Defines the command `odradek topics accept-loss`. */
-export function acceptLossCommand(topics: Argv<Common>): Argv<Common> {
+export function acceptLossCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
   return topics.command(
     'accept-loss <name>',
     'Permanently give up the corrupt records that no replica can supply, so that readers skip them',
-    (command: Argv<Common>) =>
+    (command: Argv<CommonOptions>) =>
       command
         .positional('name', { type: 'string', demandOption: true, describe: 'Topic name' })
         .option('partition', {

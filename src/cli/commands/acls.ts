@@ -4,14 +4,9 @@ import { overlapWarning } from '../../cluster/metadata/acls.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { CLUSTER_NAME, OPERATION, PATTERN } from '../../protocol/access.ts';
 import { withConnection } from '../connection.ts';
-import { example, oneText } from '../options.ts';
+import { type CommonOptions, example, oneText } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
-
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
 
 interface Target {
   readonly topic: string | undefined;
@@ -23,7 +18,7 @@ interface Target {
   readonly keys: string | undefined;
 }
 
-interface EntryOptions extends Common, Target {
+interface EntryOptions extends CommonOptions, Target {
   readonly principal: string;
   readonly operations: string[];
 }
@@ -31,13 +26,13 @@ interface EntryOptions extends Common, Target {
 const OPERATIONS = Object.keys(OPERATION).filter((name) => name !== 'any');
 
 /** Defines the commands `odradek acls list|allow|deny|remove`. */
-export function aclsCommand(cli: Argv<Common>): Argv<Common> {
+export function aclsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('acls', 'Manage access control lists (ACLs)', (acls) =>
     acls
       .command(
         'list',
         'List ACL entries',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           command
             .option('principal', {
               type: 'string',
@@ -51,7 +46,7 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'allow <principal> <operations..>',
         'Allow operations on a resource',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           entry(command)
             .example(
               example(
@@ -76,7 +71,7 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'deny <principal> <operations..>',
         'Deny operations on a resource, overriding any allow entry',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           entry(command).example(
             example("$0 acls deny 'User:*' delete --topic orders", 'Deny all users the deletion of a topic'),
           ),
@@ -85,7 +80,7 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'remove <principal> [operations..]',
         'Remove matching allow and deny entries',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           entry(command).example(
             example('$0 acls remove User:alice --topic orders', "Remove all of a user's entries for a topic"),
           ),
@@ -95,7 +90,7 @@ export function aclsCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-const entry = (command: Argv<Common>) =>
+const entry = (command: Argv<CommonOptions>) =>
   command
     .positional('principal', {
       type: 'string',
@@ -126,7 +121,11 @@ const entry = (command: Argv<Common>) =>
 const named = (name: string, describe: string) =>
   ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
 
-function list({ bootstrap, json, principal }: Common & { principal: string | undefined }): Promise<void> {
+function list({
+  bootstrap,
+  json,
+  principal,
+}: CommonOptions & { principal: string | undefined }): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     const listed = await admin.listAcls(principal === undefined ? {} : { principal });
     if (json) sayJson(listed);

@@ -1,18 +1,13 @@
 import type { Argv } from 'yargs';
 import { encryptionOptions, storeOptions } from '../backup/store-options.ts';
-import { example, integer, NUMERIC, throttleRate } from '../options.ts';
-
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
+import { type CommonOptions, example, integer, NUMERIC, throttleRate } from '../options.ts';
 
 const CONCURRENCY_MAX = 64;
 
 const actions = () => import('../backup/actions.ts');
 
 /** Defines the commands `odradek backup create|list|verify|prune`. */
-export function backupCommand(cli: Argv<Common>): Argv<Common> {
+export function backupCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('backup', 'Create, list, verify and prune backups', (backup) =>
     backup
       .command(
@@ -24,7 +19,7 @@ export function backupCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'list <location>',
         'List the backups',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           storeOptions(command).example(
             example('$0 backup list /mnt/backups', 'List the backups in a directory'),
           ),
@@ -46,7 +41,7 @@ export function backupCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-const createOptions = (command: Argv<Common>) =>
+const createOptions = (command: Argv<CommonOptions>) =>
   encryptionOptions(storeOptions(command))
     .option('exclude-topic', {
       type: 'string',
@@ -84,7 +79,7 @@ const createOptions = (command: Argv<Common>) =>
     .example(example('$0 backup create /mnt/backups', 'Copy what has changed since the last backup'))
     .example(example('$0 backup create s3://backups/production --throttle 50', 'Back up to S3 at 50 MiB/s'));
 
-const verifyOptions = (command: Argv<Common>) =>
+const verifyOptions = (command: Argv<CommonOptions>) =>
   storeOptions(command)
     .option('id', {
       type: 'string',
@@ -100,7 +95,7 @@ const verifyOptions = (command: Argv<Common>) =>
     })
     .example(example('$0 backup verify /mnt/backups', 'Read every record of the newest backup'));
 
-const pruneOptions = (command: Argv<Common>) =>
+const pruneOptions = (command: Argv<CommonOptions>) =>
   storeOptions(command)
     .option('keep-last', {
       ...NUMERIC,

@@ -1,23 +1,18 @@
 import type { Argv } from 'yargs';
 import { showOrAlterConfigs } from '../dynamic-configs.ts';
-import { example, integer, NUMERIC } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface Options extends Common {
+interface Options extends CommonOptions {
   readonly configs: string[];
   readonly node: number | undefined;
 }
 
 /** Defines the command `odradek cluster configs`, which shows or sets dynamic broker configs. */
-export function brokerConfigsCommand(cluster: Argv<Common>): Argv<Common> {
+export function brokerConfigsCommand(cluster: Argv<CommonOptions>): Argv<CommonOptions> {
   return cluster.command(
     'configs [configs..]',
     'Show or set dynamic broker configs (an empty value resets a config)',
-    (command: Argv<Common>) =>
+    (command: Argv<CommonOptions>) =>
       command
         .positional('configs', {
           type: 'string',

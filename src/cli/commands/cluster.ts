@@ -2,7 +2,7 @@ import type { Argv } from 'yargs';
 import type { BrokerHealth, ClusterHealth, QuorumDescription } from '../../client/node.ts';
 import { addressText } from '../../platform/text/address.ts';
 import { type Connection, withConnection } from '../connection.ts';
-import { example } from '../options.ts';
+import { type CommonOptions, example } from '../options.ts';
 import { table } from '../output.ts';
 import { healthLine, partitionTable, sizeText } from '../partition-table.ts';
 import { quorumText } from '../quorum-text.ts';
@@ -11,16 +11,11 @@ import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
 import { brokerConfigsCommand } from './broker-configs.ts';
 import { reassignmentCommands } from './reassignments.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
 /** The maximum number of unhealthy partitions that `cluster describe` lists. */
 const UNHEALTHY_SHOWN_MAX = 20;
 
 /** Defines the command `odradek cluster` and its subcommands. */
-export function clusterCommand(cli: Argv<Common>): Argv<Common> {
+export function clusterCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command(
     'cluster',
     'Show cluster health, set broker configs and rebalance partitions',
@@ -29,7 +24,7 @@ export function clusterCommand(cli: Argv<Common>): Argv<Common> {
         .command(
           'describe',
           'Show brokers, the metadata quorum and unhealthy partitions',
-          (command: Argv<Common>) =>
+          (command: Argv<CommonOptions>) =>
             withWatch(command)
               .example(example('$0 cluster describe --watch', 'Monitor a rolling restart'))
               .example(example('$0 cluster describe --json', 'Print the full report as JSON')),
@@ -39,13 +34,13 @@ export function clusterCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-function describe(options: Common & WatchOptions): Promise<void> {
+function describe(options: CommonOptions & WatchOptions): Promise<void> {
   return withConnection(options.bootstrap, (connection) =>
     show(options, () => loadView(connection, options)),
   );
 }
 
-async function loadView({ admin }: Connection, { bootstrap }: Common): Promise<View> {
+async function loadView({ admin }: Connection, { bootstrap }: CommonOptions): Promise<View> {
   const health = await admin.describeHealth();
   const scheme = bootstrap.trim().startsWith('wss:') ? 'wss' : 'ws';
   return { json: asJson(health), text: asText(health, scheme) };

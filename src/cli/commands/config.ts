@@ -1,16 +1,13 @@
 import type { Argv } from 'yargs';
 import { type ConfigArguments, configOptions, loadConfig } from '../node-config.ts';
+import type { CommonOptions } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
-
-interface Common {
-  readonly json: boolean;
-}
 
 /**
  * Defines `odradek config show|check`. Both commands merge the config file, the environment and `--set`
  * exactly as `odradek start` does.
  */
-export function configCommand(cli: Argv<Common>): Argv<Common> {
+export function configCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('config', "Show or check a node's configuration", (config) =>
     config
       .command(
@@ -29,7 +26,7 @@ export function configCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-async function show(args: ConfigArguments & Common): Promise<void> {
+async function show(args: ConfigArguments & CommonOptions): Promise<void> {
   const [{ config, origins }, { configKeys }, { writtenConfig }] = await Promise.all([
     loadConfig(args),
     import('../../server/config-keys.ts'),
@@ -54,7 +51,7 @@ async function show(args: ConfigArguments & Common): Promise<void> {
     );
 }
 
-async function check(args: ConfigArguments & Common): Promise<void> {
+async function check(args: ConfigArguments & CommonOptions): Promise<void> {
   const { config } = await loadConfig(args);
   if (args.json) sayJson({ valid: true, nodeId: config.nodeId });
   else say(`The configuration of node ${config.nodeId} is valid.`);

@@ -13,18 +13,21 @@ import { parseFormat, type RecordFormatter } from '../consume/record-format.ts';
 import { RECORD_PARTS, type RecordPart, schemaDeserializer } from '../consume/schema-deserializer.ts';
 import { checkOffset, InitialSeek, parseEnd, parseStart, type Start } from '../consume/start-position.ts';
 import { interruption } from '../interrupt.ts';
-import { csvSeparatorOption, example, integer, NUMERIC, oneText, optional } from '../options.ts';
+import {
+  type CommonOptions,
+  csvSeparatorOption,
+  example,
+  integer,
+  NUMERIC,
+  oneText,
+  optional,
+} from '../options.ts';
 import { note, noteOnce } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 import { UsageError } from '../run.ts';
 import { typedSchemas } from '../schema-values.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface ConsumeOptions extends Common, CsvOutputOptions {
+interface ConsumeOptions extends CommonOptions, CsvOutputOptions {
   readonly topic: string;
   readonly group: string | undefined;
   readonly from: Start | undefined;
@@ -61,11 +64,11 @@ const POLL_RECORDS_MAX = 2000;
 const LEAVE_TIMEOUT_MS = 3000;
 
 /** Defines the command `odradek consume TOPIC`. */
-export function consumeCommand(cli: Argv<Common>): Argv<Common> {
+export function consumeCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command(
     'consume <topic>',
     'Print the records of a topic, one per line, until Ctrl-C',
-    (command: Argv<Common>) =>
+    (command: Argv<CommonOptions>) =>
       command
         .positional('topic', { type: 'string', demandOption: true, describe: 'The topic to read' })
         .option('group', {

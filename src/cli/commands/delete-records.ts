@@ -2,27 +2,22 @@ import type { Argv } from 'yargs';
 import { type LogPosition, offsetsOf } from '../../client/admin/log-position.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { parseBefore } from '../consume/start-position.ts';
-import { example, integer, NUMERIC, oneText } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface Options extends Common {
+interface Options extends CommonOptions {
   readonly name: string;
   readonly before: LogPosition;
   readonly partition: number | undefined;
 }
 
 /** Defines the command `odradek topics delete-records`. */
-export function deleteRecordsCommand(topics: Argv<Common>): Argv<Common> {
+export function deleteRecordsCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
   return topics.command(
     'delete-records <name>',
     'Permanently delete the oldest records of a topic',
-    (command: Argv<Common>) =>
+    (command: Argv<CommonOptions>) =>
       command
         .positional('name', { type: 'string', demandOption: true, describe: 'Topic name' })
         .option('before', {

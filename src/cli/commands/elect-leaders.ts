@@ -1,27 +1,22 @@
 import type { Argv } from 'yargs';
 import { partitionName } from '../../client/topic-partition.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
-import { example, integer, NUMERIC } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { partitionsOf } from '../partitions-of.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface Options extends Common {
+interface Options extends CommonOptions {
   readonly name: string;
   readonly partition: number | undefined;
   readonly unclean: boolean;
 }
 
 /** Defines the command `odradek topics elect-leaders`. */
-export function electLeadersCommand(topics: Argv<Common>): Argv<Common> {
+export function electLeadersCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
   return topics.command(
     'elect-leaders <name>',
     'Run a preferred or unclean leader election for a topic',
-    (command: Argv<Common>) =>
+    (command: Argv<CommonOptions>) =>
       command
         .positional('name', { type: 'string', demandOption: true, describe: 'Topic name' })
         .option('partition', {

@@ -6,18 +6,13 @@ import { explainingTopic, withConnection } from '../connection.ts';
 import type { BytesRecord } from '../consume/consume-records.ts';
 import { parseFormat } from '../consume/record-format.ts';
 import { schemaDeserializer } from '../consume/schema-deserializer.ts';
-import { example, integer, NUMERIC, oneText } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC, oneText } from '../options.ts';
 import { noteOnce } from '../output.ts';
 import { bytesFromJson } from '../record-json.ts';
 import { UsageError } from '../run.ts';
 import { typedSchemas } from '../schema-values.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface GetOptions extends Common {
+interface GetOptions extends CommonOptions {
   readonly topic: string;
   readonly key: string;
   readonly last: number | undefined;
@@ -33,11 +28,11 @@ const text = (name: string, describe: string) =>
   ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
 
 /** Defines the command `odradek get TOPIC KEY`. */
-export function getCommand(cli: Argv<Common>): Argv<Common> {
+export function getCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command(
     'get <topic> <key>',
     'Look up the newest record of a key, or its last records',
-    (command: Argv<Common>, isHelp?: boolean) =>
+    (command: Argv<CommonOptions>, isHelp?: boolean) =>
       // yargs takes a final argument `help` for `--help`, but here it is a key like any other.
       (isHelp && !process.argv.some((word) => /^(-h|--help)$/.test(word)) && process.argv.includes('help')
         ? command.help(false)

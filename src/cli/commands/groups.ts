@@ -6,23 +6,18 @@ import { printable } from '../../platform/text/printable.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { showOrAlterConfigs } from '../dynamic-configs.ts';
 import { parseShift, type ResetOptions, resetTarget } from '../groups/reset-target.ts';
-import { example, integer, NUMERIC, oneText, optional } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { bold } from '../style.ts';
 import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface GroupOptions extends Common {
+interface GroupOptions extends CommonOptions {
   readonly group: string;
 }
 
 /** Defines the commands `odradek groups list|describe|delete|reset-offsets|configs`. */
-export function groupsCommand(cli: Argv<Common>): Argv<Common> {
+export function groupsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('groups', 'Manage consumer groups and share groups, and show consumer lag', (groups) =>
     groups
       .command(
@@ -34,7 +29,7 @@ export function groupsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'describe <group>',
         "Show a group's members, committed offsets and lag",
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           withWatch(named(command)).example(
             example('$0 groups describe airports --watch', 'Monitor consumer lag'),
           ),
@@ -43,7 +38,7 @@ export function groupsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'delete <group>',
         'Delete an empty group and its offsets',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           named(command).example(
             example('$0 groups delete airports', 'Delete a group (there is no confirmation prompt)'),
           ),
@@ -60,10 +55,10 @@ export function groupsCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-const named = (command: Argv<Common>) =>
+const named = (command: Argv<CommonOptions>) =>
   command.positional('group', { type: 'string', demandOption: true, describe: 'Group id' });
 
-const withConfigs = (command: Argv<Common>) =>
+const withConfigs = (command: Argv<CommonOptions>) =>
   named(command)
     .positional('configs', {
       type: 'string',
@@ -75,7 +70,7 @@ const withConfigs = (command: Argv<Common>) =>
       example('$0 groups configs emails share.delivery.count.limit=8', 'Allow eight attempts per record'),
     );
 
-const withReset = (command: Argv<Common>) =>
+const withReset = (command: Argv<CommonOptions>) =>
   named(command)
     .option('topic', {
       type: 'string',
@@ -142,7 +137,7 @@ const withReset = (command: Argv<Common>) =>
       ),
     );
 
-function list({ bootstrap, json }: Common): Promise<void> {
+function list({ bootstrap, json }: CommonOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     const groups = await admin.listGroups();
     if (json) sayJson(groups);

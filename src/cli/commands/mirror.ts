@@ -1,17 +1,12 @@
 import type { Argv } from 'yargs';
-import { example, integer, NUMERIC, oneText, throttleRate } from '../options.ts';
-
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
+import { type CommonOptions, example, integer, NUMERIC, oneText, throttleRate } from '../options.ts';
 
 const REPLICAS_MAX = 32_767;
 
 const actions = () => import('../mirror/actions.ts');
 
 /** Defines the commands `odradek mirror run|status|verify|promote`. */
-export function mirrorCommand(cli: Argv<Common>): Argv<Common> {
+export function mirrorCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command(
     'mirror',
     'Copy topics from Apache Kafka or another cluster, with the same offsets',
@@ -26,7 +21,7 @@ export function mirrorCommand(cli: Argv<Common>): Argv<Common> {
         .command(
           'status',
           'Show the lag of each mirrored topic, and what is not copied',
-          (command: Argv<Common>) =>
+          (command: Argv<CommonOptions>) =>
             command
               .option('name', text('--name', 'Show only this mirror'))
               .example(example('$0 mirror status', 'Show all mirrors that write to this cluster')),
@@ -35,7 +30,7 @@ export function mirrorCommand(cli: Argv<Common>): Argv<Common> {
         .command(
           'verify',
           'Compare the records of the mirrored topics with the source',
-          (command: Argv<Common>) =>
+          (command: Argv<CommonOptions>) =>
             sourceOptions(command)
               .option('topic', patterns('Compare only these topics'))
               .example(
@@ -64,7 +59,7 @@ const patterns = (describe: string) =>
     describe: `${describe}; * matches any text; can be repeated`,
   }) as const;
 
-const sourceOptions = (command: Argv<Common>) =>
+const sourceOptions = (command: Argv<CommonOptions>) =>
   command
     .option(
       'from',
@@ -93,7 +88,7 @@ const sourceOptions = (command: Argv<Common>) =>
       describe: 'Reach all nodes of an Odradek source through --from, such as a proxy',
     });
 
-const runOptions = (command: Argv<Common>) =>
+const runOptions = (command: Argv<CommonOptions>) =>
   sourceOptions(command)
     .option('topic', patterns('Copy these topics (default: all)'))
     .option('exclude-topic', patterns('Leave out these topics'))
@@ -116,7 +111,7 @@ const runOptions = (command: Argv<Common>) =>
       example("$0 mirror run --from wss://primary:7001 --topic 'orders*'", 'Keep a standby of some topics'),
     );
 
-const promoteOptions = (command: Argv<Common>) =>
+const promoteOptions = (command: Argv<CommonOptions>) =>
   sourceOptions(command)
     .option('topic', patterns('Promote only these topics'))
     .option('timeout', {

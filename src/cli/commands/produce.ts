@@ -2,7 +2,7 @@ import type { Argv } from 'yargs';
 import type { Acks } from '../../client/node.ts';
 import { explainingTopic, withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
-import { csvSeparatorOption, example, integer, NUMERIC, oneText } from '../options.ts';
+import { type CommonOptions, csvSeparatorOption, example, integer, NUMERIC, oneText } from '../options.ts';
 import { note, noteOnce, sayJson } from '../output.ts';
 import { type InputOptions, InputReader, RECORD_BYTES_MAX } from '../produce/input-reader.ts';
 import { type InputSource, openInput } from '../produce/input-source.ts';
@@ -14,12 +14,7 @@ import { RetentionWatch } from '../produce/retention-watch.ts';
 import { topicCheck } from '../produce/topic-check.ts';
 import { typedSchemas } from '../schema-values.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface ProduceOptions extends Common, InputOptions, EncodingOptions {
+interface ProduceOptions extends CommonOptions, InputOptions, EncodingOptions {
   readonly compression: (typeof COMPRESSIONS)[number];
   readonly partition: number | undefined;
   readonly acks: string;
@@ -42,11 +37,11 @@ const text = (name: string, describe: string) =>
   ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
 
 /** Defines the command `odradek produce TOPIC [FILE]`. */
-export function produceCommand(cli: Argv<Common>): Argv<Common> {
+export function produceCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command(
     'produce <topic> [file]',
     'Send each line or row of a file or standard input as a record, then print a JSON summary',
-    (command: Argv<Common>) =>
+    (command: Argv<CommonOptions>) =>
       command
         .positional('topic', { type: 'string', demandOption: true, describe: 'The topic to write to' })
         .positional('file', { type: 'string', describe: 'Input file (default: standard input)' })

@@ -3,30 +3,30 @@ import type { JobPriority, QueueDescription } from '../../client/node.ts';
 import { PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
-import { example, integer, NUMERIC } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { deadLetterCommands } from '../queues/dead-letters.ts';
 import { delayCommands } from '../queues/delayed.ts';
 import { jobCommands } from '../queues/jobs.ts';
-import { ageText, type Common, named, type QueueArguments, withQueue } from '../queues/shared.ts';
+import { ageText, named, type QueueArguments, withQueue } from '../queues/shared.ts';
 import { yellow } from '../style.ts';
 import { show, type WatchOptions, withWatch } from '../watch.ts';
 
 /** Defines the `odradek queues` commands. */
-export function queuesCommand(cli: Argv<Common>): Argv<Common> {
+export function queuesCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('queues', 'Manage job queues, their jobs and their dead letters', (queues) => {
     queues
       .command(
         'list',
         'List queues with their job counts',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           withWatch(command).example(example('$0 queues list --watch', 'Monitor all queues')),
         list,
       )
       .command(
         'describe <queue>',
         "Show a queue's job counts per partition",
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           withWatch(named(command)).example(
             example('$0 queues describe emails --json', 'Print the counts as JSON'),
           ),
@@ -41,7 +41,7 @@ export function queuesCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'adopt <queue>',
         'Turn an existing topic into a queue, which deletes its records once they are finished as jobs',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           named(command)
             .option('priority', {
               choices: PRIORITIES,
@@ -54,7 +54,7 @@ export function queuesCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'delete <queue>',
         'Delete a queue that has no workers, with all of its jobs',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           named(command).example(
             example('$0 queues delete emails', 'Delete a queue (there is no confirmation prompt)'),
           ),
@@ -67,7 +67,7 @@ export function queuesCommand(cli: Argv<Common>): Argv<Common> {
   });
 }
 
-const withLayout = (command: Argv<Common>) =>
+const withLayout = (command: Argv<CommonOptions>) =>
   named(command)
     .option('partitions', {
       ...NUMERIC,
@@ -83,7 +83,7 @@ const withLayout = (command: Argv<Common>) =>
     })
     .example(example('$0 queues create emails --partitions 3', 'Prepare a queue for Java or Python workers'));
 
-function list(options: Common & WatchOptions): Promise<void> {
+function list(options: CommonOptions & WatchOptions): Promise<void> {
   return withConnection(options.bootstrap, ({ admin }) =>
     show(options, async () => {
       const queues = await admin.describeQueues();

@@ -1,35 +1,30 @@
 import type { Argv } from 'yargs';
 import { withConnection } from '../connection.ts';
-import { example, integer, NUMERIC, oneText, optional } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { quorumText } from '../quorum-text.ts';
 import { UsageError } from '../run.ts';
 import { show, type WatchOptions, withWatch } from '../watch.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface VoterOptions extends Common {
+interface VoterOptions extends CommonOptions {
   readonly id: number | undefined;
   readonly directory: string | undefined;
 }
 
 /** Defines the commands `odradek quorum describe|add-voter|remove-voter|recover`. */
-export function quorumCommand(cli: Argv<Common>): Argv<Common> {
+export function quorumCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('quorum', 'Describe the metadata quorum, change its voters or recover it', (quorum) =>
     quorum
       .command(
         'describe',
         'Show the leader, voters and observers with their lag',
-        (command: Argv<Common>) => withWatch(command),
+        (command: Argv<CommonOptions>) => withWatch(command),
         describe,
       )
       .command(
         'add-voter',
         'Promote an observer to a voter',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           withVoter(command).example(
             example('$0 quorum add-voter --id 4', 'Make the running node 4 a voter'),
           ),
@@ -38,7 +33,7 @@ export function quorumCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'remove-voter',
         'Remove a voter from the quorum; the node remains a broker',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           withVoter(command).example(
             example(
               '$0 quorum remove-voter --id 1',
@@ -57,7 +52,7 @@ export function quorumCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-const withVoter = (command: Argv<Common>) =>
+const withVoter = (command: Argv<CommonOptions>) =>
   command.option('id', { ...NUMERIC, coerce: integer('--id', 0), describe: 'Node id' }).option('directory', {
     type: 'string',
     coerce: optional('--directory', directoryId),
@@ -68,7 +63,7 @@ const text = (name: string, describe: string) =>
   ({ type: 'string', nargs: 1, coerce: oneText(name), describe }) as const;
 const flag = (describe: string) => ({ type: 'boolean', default: false, describe }) as const;
 
-const withRecovery = (command: Argv<Common>) =>
+const withRecovery = (command: Argv<CommonOptions>) =>
   command
     .option('data-dir', text('--data-dir', 'Data directory of a surviving node, which must be stopped'))
     .option('config', text('--config', 'Node config file from which to read the data directory'))
@@ -101,7 +96,7 @@ const nodeIds =
     throw new UsageError(`${option} must be a list of node ids such as 2,3, not "${list}"`);
   };
 
-function describe(options: Common & WatchOptions): Promise<void> {
+function describe(options: CommonOptions & WatchOptions): Promise<void> {
   return withConnection(options.bootstrap, ({ admin }) =>
     show(options, async () => {
       const quorum = await admin.describeQuorum();

@@ -1,16 +1,11 @@
 import type { Argv } from 'yargs';
 import type { QuotaDescription, QuotaEntity } from '../../client/node.ts';
 import { withConnection } from '../connection.ts';
-import { example, keyValues, oneText } from '../options.ts';
+import { type CommonOptions, example, keyValues, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface SetOptions extends Common {
+interface SetOptions extends CommonOptions {
   readonly quotas: string[];
   readonly user: string | undefined;
   readonly clientId: string | undefined;
@@ -21,14 +16,14 @@ interface SetOptions extends Common {
 }
 
 /** Defines the commands `odradek quotas list|set`. */
-export function quotasCommand(cli: Argv<Common>): Argv<Common> {
+export function quotasCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('quotas', 'Manage client quotas', (quotas) =>
     quotas
       .command('list', 'List the quotas', (command) => command, list)
       .command(
         'set <quotas..>',
         'Set quotas for a user, a client id, both, or an IP address (an empty value removes a quota)',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           command
             .positional('quotas', {
               type: 'string',
@@ -89,7 +84,7 @@ export function quotasCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-function list({ bootstrap, json }: Common): Promise<void> {
+function list({ bootstrap, json }: CommonOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     const described = await admin.describeQuotas();
     if (json) sayJson(described);
@@ -125,7 +120,7 @@ function limitOf(key: string, value: string): number | null {
   throw new UsageError(`${key} must be a positive number, or empty to remove the quota, not "${value}"`);
 }
 
-function entityOf(options: Omit<SetOptions, 'quotas' | keyof Common>): QuotaEntity {
+function entityOf(options: Omit<SetOptions, 'quotas' | keyof CommonOptions>): QuotaEntity {
   const { user, clientId, ip, defaultUser, defaultClientId, defaultIp } = options;
   if (defaultUser && user !== undefined) throw new UsageError('specify --user or --default-user, not both');
   if (defaultClientId && clientId !== undefined)

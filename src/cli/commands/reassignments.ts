@@ -5,16 +5,11 @@ import { readPlacement, toReassignment } from '../../client/admin/rebalance/plac
 import { assign, changeFactor } from '../../client/admin/rebalance/plan.ts';
 import { type Connection, withConnection } from '../connection.ts';
 import { cancelMoves, executePlan, type ReassignmentOptions } from '../execute-reassignments.ts';
-import { example, integer, NUMERIC, optional, throttleRate } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC, optional, throttleRate } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { UsageError } from '../run.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface Options extends Common, ReassignmentOptions {
+interface Options extends CommonOptions, ReassignmentOptions {
   readonly cancel: boolean;
 }
 
@@ -50,11 +45,11 @@ const withReassignmentOptions = <T>(command: Argv<T>) =>
     });
 
 /** Defines the command `odradek topics move`. */
-export function moveCommand(topics: Argv<Common>): Argv<Common> {
+export function moveCommand(topics: Argv<CommonOptions>): Argv<CommonOptions> {
   return topics.command(
     'move <names..>',
     'Reassign partitions or change their replication factor, without downtime',
-    (command: Argv<Common>) =>
+    (command: Argv<CommonOptions>) =>
       withReassignmentOptions(command)
         .positional('names', {
           type: 'string',
@@ -95,12 +90,12 @@ export function moveCommand(topics: Argv<Common>): Argv<Common> {
 const CORDONED = 'cordoned.log.dirs';
 
 /** Defines the commands `odradek cluster rebalance|drain|add`. */
-export function reassignmentCommands(cluster: Argv<Common>): Argv<Common> {
+export function reassignmentCommands(cluster: Argv<CommonOptions>): Argv<CommonOptions> {
   return cluster
     .command(
       'rebalance',
       'Spread partitions evenly over all nodes and racks, for example after adding a node',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         withReassignmentOptions(command)
           .example(example('$0 cluster rebalance --dry-run', 'Preview the plan'))
           .example(example('$0 cluster rebalance --throttle 50', 'Rebalance at up to 50 MiB/s per node')),
@@ -109,7 +104,7 @@ export function reassignmentCommands(cluster: Argv<Common>): Argv<Common> {
     .command(
       'drain <node>',
       'Move all replicas off a node and stop placing new replicas on it',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         withReassignmentOptions(command)
           .string('node')
           .positional('node', {
@@ -124,7 +119,7 @@ export function reassignmentCommands(cluster: Argv<Common>): Argv<Common> {
     .command(
       'add <node>',
       'Undo "cluster drain": allow new replicas on a drained node (not needed for new nodes)',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         command
           .string('node')
           .positional('node', {
@@ -144,7 +139,7 @@ export function reassignmentCommands(cluster: Argv<Common>): Argv<Common> {
     .command(
       'unregister <node>',
       'Remove a drained and stopped node from the cluster',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         command
           .string('node')
           .positional('node', { ...NUMERIC, demandOption: true, coerce: nodeId, describe: 'Node id' })
@@ -224,7 +219,7 @@ function drainNode(options: DrainOptions): Promise<void> {
   });
 }
 
-function undoDrain({ bootstrap, json, node }: Common & { readonly node: number }): Promise<void> {
+function undoDrain({ bootstrap, json, node }: CommonOptions & { readonly node: number }): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     const { brokers } = await admin.describeCluster();
     if (!brokers.some(({ id }) => id === node)) throw new UsageError(`there is no node ${node}`);
@@ -237,7 +232,7 @@ function undoDrain({ bootstrap, json, node }: Common & { readonly node: number }
   });
 }
 
-function unregister({ bootstrap, json, node }: Common & { readonly node: number }): Promise<void> {
+function unregister({ bootstrap, json, node }: CommonOptions & { readonly node: number }): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     await admin.unregisterBroker(node);
     if (json) sayJson({ unregistered: node });

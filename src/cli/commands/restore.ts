@@ -1,14 +1,9 @@
 import type { Argv } from 'yargs';
 import { RESTORE_PARTS } from '../../connectors/backup/restore/options.ts';
 import { storeOptions } from '../backup/store-options.ts';
-import { example, integer, NUMERIC, oneText, optional } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC, oneText, optional } from '../options.ts';
 import { UsageError } from '../run.ts';
 import { parseTimestamp } from '../timestamp.ts';
-
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
 
 /** A smaller number is a year or a time in seconds, and would restore an empty topic. */
 const TIME_MS_MIN = 1e11;
@@ -18,7 +13,7 @@ const RECORD_OPTIONS = ['as', 'until', 'config', 'replication-factor', 'allow-ga
 const COPY_OPTIONS = [...RECORD_OPTIONS, 'id', 'only', 'group', 'overwrite', 'accept-loss', 'dry-run'];
 
 /** Defines the command `odradek restore`. */
-export function restoreCommand(cli: Argv<Common>): Argv<Common> {
+export function restoreCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command(
     'restore [location]',
     'Restore a backup into a new cluster, or some of its topics into any cluster',
@@ -27,7 +22,7 @@ export function restoreCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-const restoreOptions = (command: Argv<Common>) =>
+const restoreOptions = (command: Argv<CommonOptions>) =>
   storeOptions(command)
     .option('id', {
       type: 'string',

@@ -3,20 +3,15 @@ import { asError } from '../../platform/as-error.ts';
 import { nearest } from '../../platform/text/nearest.ts';
 import { printable } from '../../platform/text/printable.ts';
 import type { SchemaRegistry } from '../../schemas/serdes/registry-client.ts';
-import { example, keyValues, oneText } from '../options.ts';
+import { type CommonOptions, example, keyValues, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface Scoped extends Common {
+interface Scoped extends CommonOptions {
   readonly subject: string | undefined;
 }
 
-type RegistryOf = (options: Common) => Promise<SchemaRegistry>;
+type RegistryOf = (options: CommonOptions) => Promise<SchemaRegistry>;
 
 const TEXT_FIELDS = ['compatibility', 'compatibilityGroup', 'alias'];
 const JSON_FIELDS = [
@@ -26,12 +21,15 @@ const JSON_FIELDS = [
 const MODES = ['READWRITE', 'READONLY', 'READONLY_OVERRIDE', 'IMPORT'];
 
 /** Defines the commands `odradek schemas config|mode`. */
-export function schemaSettingsCommands(cli: Argv<Common>, registryOf: RegistryOf): Argv<Common> {
+export function schemaSettingsCommands(
+  cli: Argv<CommonOptions>,
+  registryOf: RegistryOf,
+): Argv<CommonOptions> {
   return cli
     .command(
       'config [subject]',
       'Print or change the config of a subject, a context or the registry',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         scoped(command)
           .option('set', {
             type: 'string',
@@ -49,7 +47,7 @@ export function schemaSettingsCommands(cli: Argv<Common>, registryOf: RegistryOf
     .command(
       'mode [subject]',
       'Print or change the mode of a subject, a context or the registry',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         scoped(command)
           .option('set', { type: 'string', nargs: 1, choices: MODES, describe: 'The new mode' })
           .option('force', {
@@ -62,7 +60,7 @@ export function schemaSettingsCommands(cli: Argv<Common>, registryOf: RegistryOf
     );
 }
 
-const scoped = (command: Argv<Common>): Argv<Scoped> =>
+const scoped = (command: Argv<CommonOptions>): Argv<Scoped> =>
   command.positional('subject', {
     type: 'string',
     coerce: oneText('the subject'),

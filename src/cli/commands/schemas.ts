@@ -3,19 +3,14 @@ import { lineDiff } from '../../platform/text/line-diff.ts';
 import { printable } from '../../platform/text/printable.ts';
 import type { SchemaType } from '../../schemas/registry/formats/format.ts';
 import type { SchemaRegistry, SchemaText } from '../../schemas/serdes/registry-client.ts';
-import { example, expandHome, integer, keyValues, NUMERIC, oneText } from '../options.ts';
+import { type CommonOptions, example, expandHome, integer, keyValues, NUMERIC, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { indentedJson, readSchemaFile } from '../schema-file.ts';
 import { registryUrl } from '../schema-values.ts';
 import { schemaSettingsCommands } from './schema-settings.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface OfSubject extends Common {
+interface OfSubject extends CommonOptions {
   readonly subject: string;
 }
 
@@ -34,20 +29,21 @@ interface Compared extends OfSubject {
 const TYPES: Readonly<Record<string, SchemaType>> = { avsc: 'AVRO', proto: 'PROTOBUF', json: 'JSON' };
 
 /** Defines the command `odradek schemas` and its subcommands. */
-export function schemasCommand(cli: Argv<Common>): Argv<Common> {
+export function schemasCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('schemas', 'Manage schemas in the built-in schema registry', (schemas) =>
     schemaSettingsCommands(schemas, registryOf)
       .command('list [subject]', 'List all subjects, or the versions of a subject', ofSubject(false), list)
       .command(
         'show <subject> [number]',
         'Print a schema (default: the latest version)',
-        (command: Argv<Common>) => ofSubject(true)(command).string('number').positional('number', aVersion),
+        (command: Argv<CommonOptions>) =>
+          ofSubject(true)(command).string('number').positional('number', aVersion),
         show,
       )
       .command(
         'register <subject> <file>',
         'Register a schema if it is compatible',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           withFile(command).example(
             example(
               '$0 schemas register orders-value order.avsc',
@@ -65,7 +61,7 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'diff <subject> <from> [to]',
         'Show the differences between two versions',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           ofSubject(true)(command)
             .string('from')
             .positional('from', { ...aVersion, demandOption: true })
@@ -76,7 +72,7 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'compatibility [subject] [level]',
         'Print or set the compatibility level',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           ofSubject(false)(command)
             .positional('level', {
               type: 'string',
@@ -88,7 +84,7 @@ export function schemasCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'delete <subject> [number]',
         'Soft-delete a subject or version; schema ids stay valid until a permanent delete',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           ofSubject(true)(command).string('number').positional('number', aVersion).option('permanent', {
             type: 'boolean',
             default: false,
@@ -109,7 +105,7 @@ const aVersion = {
   describe: 'Version number',
 } as const;
 
-const ofSubject = (isNeeded: boolean) => (command: Argv<Common>) =>
+const ofSubject = (isNeeded: boolean) => (command: Argv<CommonOptions>) =>
   command.positional('subject', {
     type: 'string',
     demandOption: isNeeded,
@@ -117,7 +113,7 @@ const ofSubject = (isNeeded: boolean) => (command: Argv<Common>) =>
     describe: 'Subject name, such as orders-value for the values of the topic orders',
   }) as Argv<OfSubject>;
 
-const withFile = (command: Argv<Common>) =>
+const withFile = (command: Argv<CommonOptions>) =>
   ofSubject(true)(command)
     .positional('file', {
       type: 'string',
@@ -146,12 +142,12 @@ const withFile = (command: Argv<Common>) =>
     }) as unknown as Argv<WithFile>;
 
 /** Returns a client for the schema registry on the bootstrap nodes. */
-async function registryOf({ bootstrap }: Common): Promise<SchemaRegistry> {
+async function registryOf({ bootstrap }: CommonOptions): Promise<SchemaRegistry> {
   const { SchemaRegistry: Client } = await import('../../schemas/serdes/registry-client.ts');
   return new Client({ url: registryUrl(bootstrap) });
 }
 
-async function list(options: Common & { readonly subject: string | undefined }): Promise<void> {
+async function list(options: CommonOptions & { readonly subject: string | undefined }): Promise<void> {
   const registry = await registryOf(options);
   const { subject, json } = options;
   const subjects = subject === undefined ? await registry.subjects() : [subject];
@@ -216,7 +212,7 @@ async function diff(options: Compared): Promise<void> {
 }
 
 async function compatibility(
-  options: Common & { readonly subject: string | undefined; readonly level: string | undefined },
+  options: CommonOptions & { readonly subject: string | undefined; readonly level: string | undefined },
 ): Promise<void> {
   const registry = await registryOf(options);
   const { subject, level, json } = options;

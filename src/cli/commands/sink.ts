@@ -7,27 +7,22 @@ import { collectMoreOften } from '../../platform/process/v8-flags.ts';
 import { printableLines } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
-import { example, oneText } from '../options.ts';
+import { type CommonOptions, example, oneText } from '../options.ts';
 import { UsageError } from '../run.ts';
 import { registryUrl } from '../schema-values.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface SinkOptions extends Common {
+interface SinkOptions extends CommonOptions {
   readonly kind: string;
   readonly config: string;
   readonly dryRun: boolean;
 }
 
 /** Defines the command `odradek sink KIND --config FILE`. */
-export function sinkCommand(cli: Argv<Common>): Argv<Common> {
+export function sinkCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command(
     'sink <kind>',
     'Write the records of topics to an external store exactly once, until Ctrl-C',
-    (command: Argv<Common>) =>
+    (command: Argv<CommonOptions>) =>
       command
         .positional('kind', {
           type: 'string',

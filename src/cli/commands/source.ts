@@ -4,16 +4,13 @@ import { createLogger } from '../../platform/logging/logger.ts';
 import type { Logger } from '../../platform/ports.ts';
 import { withConnection } from '../connection.ts';
 import { interruption } from '../interrupt.ts';
-import { example, oneText } from '../options.ts';
+import { type CommonOptions, example, oneText } from '../options.ts';
 import { say, sayJson } from '../output.ts';
 import { MultilineError, UsageError } from '../run.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface SourceOptions extends Common, Readonly<Record<'check' | 'resync' | 'remove', boolean | undefined>> {
+interface SourceOptions
+  extends CommonOptions,
+    Readonly<Record<'check' | 'resync' | 'remove', boolean | undefined>> {
   readonly config: string;
 }
 
@@ -21,11 +18,11 @@ const CLOSE_TIMEOUT_MS = 1_000;
 const CONFIG_ADVICE = 'docs/reference/sources.md lists every key.';
 
 /** Defines the command `odradek source KIND --config FILE`. */
-export function sourceCommand(cli: Argv<Common>): Argv<Common> {
+export function sourceCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command(
     'source <kind>',
     'Copy table changes and outbox messages from a database exactly once, until Ctrl-C',
-    (command: Argv<Common>) =>
+    (command: Argv<CommonOptions>) =>
       command
         .positional('kind', {
           type: 'string',

@@ -2,21 +2,16 @@ import type { Argv } from 'yargs';
 import type { Admin, StreamsGroupDescription } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
-import { example } from '../options.ts';
+import { type CommonOptions, example } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { show, type WatchOptions, withWatch } from '../watch.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface ApplicationOptions extends Common {
+interface ApplicationOptions extends CommonOptions {
   readonly application: string;
 }
 
 /** Defines the commands `odradek streams list|describe|reset`. */
-export function streamsCommand(cli: Argv<Common>): Argv<Common> {
+export function streamsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('streams', 'Inspect and reset stream processing applications', (streams) =>
     streams
       .command(
@@ -28,7 +23,7 @@ export function streamsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'describe <application>',
         "Show an application's topology, instances, tasks and lag",
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           withWatch(named(command)).example(
             example('$0 streams describe delays --watch', 'Monitor tasks and their lag'),
           ),
@@ -37,7 +32,7 @@ export function streamsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'reset <application>',
         "Delete a stopped application's state and offsets",
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           named(command)
             .option('dry-run', {
               type: 'boolean',
@@ -51,10 +46,10 @@ export function streamsCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-const named = (command: Argv<Common>) =>
+const named = (command: Argv<CommonOptions>) =>
   command.positional('application', { type: 'string', demandOption: true, describe: 'Application id' });
 
-function list({ bootstrap, json }: Common): Promise<void> {
+function list({ bootstrap, json }: CommonOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     const groups = (await admin.listGroups()).filter(({ type }) => type === 'streams');
     const rows = groups.map(({ groupId, state }) => [groupId, state]);

@@ -12,7 +12,7 @@ import type { PartitionHealth } from '../../client/admin/operation-types.ts';
 import type { Admin, ConfigDescription, NewTopic, TopicDescription } from '../../client/node.ts';
 import { nearest } from '../../platform/text/nearest.ts';
 import { type Connection, explainingTopic, withConnection } from '../connection.ts';
-import { example, integer, keyValues, NUMERIC } from '../options.ts';
+import { type CommonOptions, example, integer, keyValues, NUMERIC } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { healthLine, partitionTable, sizeCells, sizeTitles } from '../partition-table.ts';
 import { UsageError } from '../run.ts';
@@ -22,12 +22,7 @@ import { deleteRecordsCommand } from './delete-records.ts';
 import { electLeadersCommand } from './elect-leaders.ts';
 import { moveCommand } from './reassignments.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface TopicOptions extends Common {
+interface TopicOptions extends CommonOptions {
   readonly name: string;
   readonly partitions: number | undefined;
   readonly replicationFactor?: number | undefined;
@@ -38,13 +33,13 @@ const PARTITIONS_MAX = 10_000;
 const REPLICAS_MAX = 100;
 
 /** Defines the command `odradek topics` and its subcommands. */
-export function topicsCommand(cli: Argv<Common>): Argv<Common> {
+export function topicsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('topics', 'Create, list, describe, alter, move and delete topics', (topics) =>
     acceptLossCommand(electLeadersCommand(deleteRecordsCommand(moveCommand(topics))))
       .command(
         'create <name>',
         'Create a topic',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           withConfig(withPartitions(named(command), 'Number of partitions'))
             .option('replication-factor', {
               ...NUMERIC,
@@ -78,7 +73,7 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'describe <name>',
         "Show a topic's configs, leaders, replicas, lag and offsets, unhealthy partitions first",
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           withWatch(named(command))
             .option('configs', {
               type: 'boolean',
@@ -91,7 +86,7 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'alter <name>',
         'Add partitions or set configs (an empty value resets a config)',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           withConfig(withPartitions(named(command), 'New total number of partitions'))
             .example(
               example('$0 topics alter flights --partitions 12', 'Increase the number of partitions to 12'),
@@ -104,7 +99,7 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'delete <name>',
         'Delete a topic and all of its records',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           named(command).example(
             example('$0 topics delete flights', 'Delete a topic (there is no confirmation prompt)'),
           ),
@@ -117,7 +112,7 @@ export function topicsCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-const named = (command: Argv<Common>) =>
+const named = (command: Argv<CommonOptions>) =>
   command.positional('name', { type: 'string', demandOption: true, describe: 'Topic name' });
 
 const withPartitions = <T>(command: Argv<T>, describe: string) =>
@@ -158,7 +153,7 @@ function create({ name, partitions, replicationFactor, config, ...common }: Topi
   });
 }
 
-function list({ bootstrap, json }: Common): Promise<void> {
+function list({ bootstrap, json }: CommonOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin, cluster }) => {
     const listed = await admin.listTopics();
     const [described, logs, moving] = await Promise.all([
@@ -205,7 +200,7 @@ function summary(topic: TopicDescription | undefined, logs: ReplicaLogs, moving:
   };
 }
 
-interface DescribeOptions extends Common, WatchOptions {
+interface DescribeOptions extends CommonOptions, WatchOptions {
   readonly name: string;
   readonly configs: boolean;
 }
@@ -369,7 +364,7 @@ async function checkResets(
     throw new UsageError(`topics have no config ${unknown}; did you mean ${nearest(unknown, known)}?`);
 }
 
-function remove({ bootstrap, json, name }: Common & { readonly name: string }): Promise<void> {
+function remove({ bootstrap, json, name }: CommonOptions & { readonly name: string }): Promise<void> {
   return withConnection(bootstrap, ({ admin }) =>
     explainingTopic(name, async () => {
       await admin.deleteTopics([name]);

@@ -2,26 +2,21 @@ import type { Argv } from 'yargs';
 import type { Admin, TransactionDescription } from '../../client/node.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
-import { example } from '../options.ts';
+import { type CommonOptions, example } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface TransactionOptions extends Common {
+interface TransactionOptions extends CommonOptions {
   readonly id: string;
 }
 
 /** Defines the commands `odradek transactions list|describe|abort`. */
-export function transactionsCommand(cli: Argv<Common>): Argv<Common> {
+export function transactionsCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('transactions', 'List, describe and abort transactions', (transactions) =>
     transactions
       .command(
         'list',
         'List the transactional ids, with the state of their last transaction',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           command
             .option('open', { type: 'boolean', default: false, describe: 'List only open transactions' })
             .example(
@@ -35,7 +30,7 @@ export function transactionsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'describe <id>',
         'Show the producer of a transactional id and the partitions of its open transaction',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           named(command).example(
             example('$0 transactions describe payments', 'Describe the transactional id payments'),
           ),
@@ -44,7 +39,7 @@ export function transactionsCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'abort <id>',
         'Abort an open transaction, and fence its producer',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           named(command).example(
             example('$0 transactions abort payments', 'Abort a transaction without waiting for its timeout'),
           ),
@@ -54,10 +49,10 @@ export function transactionsCommand(cli: Argv<Common>): Argv<Common> {
   );
 }
 
-const named = (command: Argv<Common>) =>
+const named = (command: Argv<CommonOptions>) =>
   command.positional('id', { type: 'string', demandOption: true, describe: 'Transactional id' });
 
-function list({ bootstrap, json, open }: Common & { readonly open: boolean }): Promise<void> {
+function list({ bootstrap, json, open }: CommonOptions & { readonly open: boolean }): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     const listed = await admin.listTransactions({ open });
     if (json) sayJson(listed);

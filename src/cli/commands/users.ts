@@ -3,30 +3,25 @@ import { createInterface } from 'node:readline';
 import type { Argv } from 'yargs';
 import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
-import { example } from '../options.ts';
+import { type CommonOptions, example } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 
-interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-interface UserOptions extends Common {
+interface UserOptions extends CommonOptions {
   readonly name: string;
 }
 
 const PASSWORD_BYTES = 18;
 
 /** Defines the commands `odradek users list|set|remove`. */
-export function usersCommand(cli: Argv<Common>): Argv<Common> {
+export function usersCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
   return cli.command('users', 'Manage users and passwords for SASL authentication', (users) =>
     users
-      .command('list', 'List the users', (command: Argv<Common>) => command, list)
+      .command('list', 'List the users', (command: Argv<CommonOptions>) => command, list)
       .command(
         'set <name>',
         'Create a user or change a password; by default, generates and prints a password',
-        (command: Argv<Common>) =>
+        (command: Argv<CommonOptions>) =>
           named(command)
             .option('password-stdin', {
               type: 'boolean',
@@ -39,17 +34,17 @@ export function usersCommand(cli: Argv<Common>): Argv<Common> {
       .command(
         'remove <name>',
         'Remove a user; authenticated connections stay open',
-        (command: Argv<Common>) => named(command),
+        (command: Argv<CommonOptions>) => named(command),
         remove,
       )
       .demandCommand(1, 'Specify a subcommand: list, set or remove'),
   );
 }
 
-const named = (command: Argv<Common>) =>
+const named = (command: Argv<CommonOptions>) =>
   command.positional('name', { type: 'string', demandOption: true, describe: 'User name, such as alice' });
 
-function list({ bootstrap, json }: Common): Promise<void> {
+function list({ bootstrap, json }: CommonOptions): Promise<void> {
   return withConnection(bootstrap, async ({ admin }) => {
     const users = await admin.listUsers();
     if (json) sayJson(users);

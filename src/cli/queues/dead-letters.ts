@@ -7,11 +7,10 @@ import type {
 } from '../../client/node.ts';
 import { printableJson } from '../../platform/text/printable.ts';
 import { interruption } from '../interrupt.ts';
-import { example, optional } from '../options.ts';
+import { type CommonOptions, example, optional } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import {
-  type Common,
   excerpt,
   jobJson,
   LIMIT,
@@ -35,13 +34,13 @@ interface FilterArguments extends QueueArguments {
 }
 
 /** Defines the commands `odradek queues dead-letters|redrive|purge`. */
-export function deadLetterCommands(queues: Argv<Common>): Argv<Common> {
+export function deadLetterCommands(queues: Argv<CommonOptions>): Argv<CommonOptions> {
   return queues
     .command('dead-letters <queue>', 'List dead letters with their errors, oldest first', withPaging, list)
     .command(
       'redrive <queue>',
       'Move dead letters back into their queue',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         withSelection(command)
           .example(
             example(
@@ -55,7 +54,7 @@ export function deadLetterCommands(queues: Argv<Common>): Argv<Common> {
     .command(
       'purge <queue>',
       'Permanently discard dead letters',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         withSelection(command).example(
           example(
             '$0 queues purge emails --all',
@@ -71,7 +70,7 @@ const position = (name: string) => (text: string) => {
   throw new UsageError(`${name} must be partition:offset, such as 0:17, not "${text}"`);
 };
 
-const withFilter = (command: Argv<Common>) =>
+const withFilter = (command: Argv<CommonOptions>) =>
   named(command)
     .option('position', {
       type: 'string',
@@ -91,7 +90,7 @@ const withFilter = (command: Argv<Common>) =>
       describe: 'Select the dead letters whose error contains this text',
     });
 
-const withPaging = (command: Argv<Common>) =>
+const withPaging = (command: Argv<CommonOptions>) =>
   withFilter(command)
     .option('limit', limitOption)
     .option('from', {
@@ -107,7 +106,7 @@ const withPaging = (command: Argv<Common>) =>
       ),
     );
 
-const withSelection = (command: Argv<Common>) =>
+const withSelection = (command: Argv<CommonOptions>) =>
   withFilter(command)
     .option('all', { type: 'boolean', default: false, describe: 'Select all dead letters' })
     .option('dry-run', {

@@ -2,10 +2,9 @@ import type { Argv } from 'yargs';
 import type { DelayedJob, JobSchedule } from '../../client/node.ts';
 import { bytes } from '../../client/serde.ts';
 import { printable, printableJson } from '../../platform/text/printable.ts';
-import { example } from '../options.ts';
+import { type CommonOptions, example } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import {
-  type Common,
   jobJson,
   LIMIT,
   limitOption,
@@ -19,12 +18,12 @@ import {
 type Entry = DelayedJob<Uint8Array> & Partial<JobSchedule<Uint8Array>>;
 
 /** Defines the commands `odradek queues delayed|cancel`. */
-export function delayCommands(queues: Argv<Common>): Argv<Common> {
+export function delayCommands(queues: Argv<CommonOptions>): Argv<CommonOptions> {
   return queues
     .command(
       'delayed <queue>',
       'List the delayed jobs or schedules that are due next',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         named(command)
           .option('schedules', {
             type: 'boolean',
@@ -38,7 +37,7 @@ export function delayCommands(queues: Argv<Common>): Argv<Common> {
     .command(
       'cancel <queue> <id>',
       'Cancel an unfinished job or remove a schedule',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         named(command)
           .positional('id', { type: 'string', demandOption: true, describe: 'Id of the job or schedule' })
           .option('schedule', {

@@ -1,12 +1,11 @@
 import type { Argv } from 'yargs';
 import type { FoundJob, ListedJobState } from '../../client/node.ts';
 import { printable, printableJson, printableLines } from '../../platform/text/printable.ts';
-import { example } from '../options.ts';
+import { type CommonOptions, example } from '../options.ts';
 import { type Cell, note, say, sayJson, table } from '../output.ts';
 import { utf8Text } from '../record-json.ts';
 import {
   ageText,
-  type Common,
   jobJson,
   LIMIT,
   limitOption,
@@ -21,13 +20,13 @@ const STATES = ['waiting', 'running', 'retrying'] as const;
 const NAME_WIDTH = 10;
 
 /** Defines the commands `odradek queues jobs|job|pause|resume|drain`. */
-export function jobCommands(queues: Argv<Common>): Argv<Common> {
+export function jobCommands(queues: Argv<CommonOptions>): Argv<CommonOptions> {
   return queues
     .command('jobs <queue>', 'List waiting, running and retrying jobs', withPaging, list)
     .command(
       'job <queue> <id>',
       'Show one job with its state, progress, result or error',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         named(command)
           .positional('id', { type: 'string', demandOption: true, describe: 'Id of the job' })
           .example(example('$0 queues job emails welcome-ada', 'Find out what became of a job')),
@@ -36,7 +35,7 @@ export function jobCommands(queues: Argv<Common>): Argv<Common> {
     .command(
       'pause <queue>',
       'Stop all workers from starting jobs',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         named(command).example(
           example('$0 queues pause emails', 'Let running jobs finish, and start no others'),
         ),
@@ -45,13 +44,14 @@ export function jobCommands(queues: Argv<Common>): Argv<Common> {
     .command(
       'resume <queue>',
       'Let the workers of a paused queue start jobs again',
-      (command: Argv<Common>) => named(command).example(example('$0 queues resume emails', 'End a pause')),
+      (command: Argv<CommonOptions>) =>
+        named(command).example(example('$0 queues resume emails', 'End a pause')),
       (options) => setPaused(options, false),
     )
     .command(
       'drain <queue>',
       'Permanently discard the jobs that wait for a worker or a retry',
-      (command: Argv<Common>) =>
+      (command: Argv<CommonOptions>) =>
         named(command)
           .option('delayed', { type: 'boolean', default: false, describe: 'Also discard delayed jobs' })
           .example(
@@ -61,7 +61,7 @@ export function jobCommands(queues: Argv<Common>): Argv<Common> {
     );
 }
 
-const withPaging = (command: Argv<Common>) =>
+const withPaging = (command: Argv<CommonOptions>) =>
   named(command)
     .option('state', { choices: STATES, describe: 'List only the jobs in this state' })
     .option('limit', limitOption)

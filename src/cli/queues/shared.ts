@@ -2,19 +2,14 @@
 
 import type { Argv } from 'yargs';
 import { type Connection, withConnection } from '../connection.ts';
-import { integer, NUMERIC } from '../options.ts';
+import { type CommonOptions, integer, NUMERIC } from '../options.ts';
 import { contentMembers, utf8Text } from '../record-json.ts';
 
-export interface Common {
-  readonly bootstrap: string;
-  readonly json: boolean;
-}
-
-export interface QueueArguments extends Common {
+export interface QueueArguments extends CommonOptions {
   readonly queue: string;
 }
 
-export const named = (command: Argv<Common>) =>
+export const named = (command: Argv<CommonOptions>) =>
   command.positional('queue', { type: 'string', demandOption: true, describe: 'Queue name' });
 
 /** Connects and checks that the queue exists, so that a misspelled name does not look like an empty queue. */
