@@ -359,10 +359,15 @@ export class OdradekClient {
     return this.#track(new ShareConsumer(this.#ready('shareConsumer', options), options));
   }
 
-  /** @internal Gives a library the client's connections. Closing the client also closes `user`. */
+  /** @internal Returns the connections and metadata, for code of this package that sends its own requests. */
+  internalCluster(): Cluster {
+    return this.#ready('admin', {});
+  }
+
+  /** @internal Like `internalCluster`, but closing the client also closes `user`. */
   attach(user: Closable): Cluster {
     this.#track(user);
-    return this.#ready('admin', {});
+    return this.internalCluster();
   }
 
   /** Creates an admin client, which retries each request for up to `timeoutMs` (default 30,000). */

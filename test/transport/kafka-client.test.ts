@@ -33,7 +33,7 @@ async function connect(versionMin: number) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;
   const owner = new Odradek({ bootstrap: `ws://127.0.0.1:${port}` });
-  const { realTime, logger } = owner.attach({ closed: true, close() {} }).runtime;
+  const { realTime, logger } = owner.internalCluster().runtime;
   const client = new KafkaClient({
     ...realTime,
     logger,

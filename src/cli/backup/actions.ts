@@ -66,7 +66,7 @@ export async function create(options: CreateArguments): Promise<void> {
   const manifest = await withBareStore(options, (store) =>
     withConnection(bootstrap, ({ client }) =>
       createBackup({
-        cluster: client.attach({ closed: true, close() {} }),
+        cluster: client.internalCluster(),
         store,
         signal,
         concurrency,

@@ -52,7 +52,7 @@ interface Arguments extends StoreArguments {
 export async function restore(options: Arguments): Promise<void> {
   const { bootstrap, json, dryRun = false } = options;
   const connected = (work: (cluster: Cluster) => Promise<void>) =>
-    withConnection(bootstrap, ({ client }) => work(client.attach({ closed: true, close() {} })));
+    withConnection(bootstrap, ({ client }) => work(client.internalCluster()));
   if (options.status) return connected((cluster) => showStatus(cluster, json));
   if (options.cancel) return connected((cluster) => cancel(cluster, options));
   if (!options.location)

@@ -36,7 +36,7 @@ function acceptLoss({ bootstrap, json, name, partition, dryRun }: Options): Prom
   return withConnection(bootstrap, ({ admin, client }) =>
     explainingTopic(name, async () => {
       const [topic] = await admin.describeTopics([name]);
-      const cluster = client.attach({ closed: true, close() {} });
+      const cluster = client.internalCluster();
       const rows: { partition: number; firstOffset: number; lastOffset: number }[] = [];
       try {
         for (const each of partitionsOf(topic, partition))

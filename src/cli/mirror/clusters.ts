@@ -32,7 +32,7 @@ const ADVICE: Readonly<Record<string, string>> = {
 };
 
 const remoteOf = (client: Odradek, bootstrap: string) =>
-  new RemoteCluster(addressesOf(bootstrap, []), client.attach({ closed: true, close() {} }).runtime);
+  new RemoteCluster(addressesOf(bootstrap, []), client.internalCluster().runtime);
 
 /** Runs `work` with the target. */
 export function withTarget<T>(bootstrap: string, work: (target: RemoteCluster) => Promise<T>): Promise<T> {

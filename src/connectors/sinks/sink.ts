@@ -179,7 +179,7 @@ export class Sink {
         commit: (...offset) => this.#commitFor(partition, ...offset),
       };
     });
-    const cluster = client.attach({ closed: true, close() {} });
+    const cluster = client.internalCluster();
     for (const [topic, topicId] of new Map(sinkPartitions.map(({ topic, topicId }) => [topic, topicId]))) {
       const lineage = await this.#retrying(() => lineageOf(cluster, topic, topicId));
       for (const [index, at] of sinkPartitions.entries())

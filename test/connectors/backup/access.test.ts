@@ -27,7 +27,7 @@ test('a backup requires alter on the cluster and read on its topics, and is audi
   const allow = (operation: 'alter' | 'read', resource: 'cluster' | 'topic', name: string) =>
     root.admin().createAcls([{ permission: 'allow', principal: 'User:*', operation, resource, name }]);
   const options = {
-    cluster: cluster.client().attach({ closed: true, close() {} }),
+    cluster: cluster.client().internalCluster(),
     store: new MemoryObjectStore(),
   };
 
@@ -80,11 +80,11 @@ test('a restore keeps key patterns that only an earlier release would create', a
   }));
   const store = new MemoryObjectStore();
   await using source = await startCluster({ config: { security } });
-  const from = source.client(owner).attach({ closed: true, close() {} });
+  const from = source.client(owner).internalCluster();
   await from.sendAny(CreateAcls, { creations, isRestored: true }, 0);
   await createBackup({ cluster: from, store });
   await using target = await startCluster({ config: { security } });
-  const to = target.client(owner).attach({ closed: true, close() {} });
+  const to = target.client(owner).internalCluster();
   await runRestore(to, await planRestore(to, store, {}));
   expect((await target.client(owner).admin().listAcls()).map(({ keys }) => keys).sort()).toEqual(patterns);
 });
@@ -92,7 +92,7 @@ test('a restore keeps key patterns that only an earlier release would create', a
 test('an unfinished restore is measured until it is cancelled', async () => {
   await using cluster = await startCluster({ topics: ['orders'] });
   await cluster.client().producer().send({ topic: 'orders', value: 'tea' });
-  const link = cluster.client().attach({ closed: true, close() {} });
+  const link = cluster.client().internalCluster();
   const store = new MemoryObjectStore();
   await createBackup({ cluster: link, store });
   const plan = await planRestore(link, store, { topics: ['orders'], newName: 'copy' });

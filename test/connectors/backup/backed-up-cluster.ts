@@ -37,7 +37,7 @@ export async function start(
   const warnings: string[] = [];
   const settle = <T>(work: Promise<T>) => world.settle(work, 200_000);
   await settle(admin.createTopic({ name: 't', partitions: 1, configs }));
-  const connect = () => operator.client().attach({ closed: true, close() {} });
+  const connect = () => operator.client().internalCluster();
   const begin = (options: Partial<CreateOptions> = {}) =>
     createBackup({
       cluster: connect(),

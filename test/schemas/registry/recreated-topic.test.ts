@@ -6,7 +6,7 @@ import { startCluster } from '../../../src/testing/index.ts';
 test('the registry forgets the schemas of a deleted topic, even if the new one is as long', async () => {
   await using cluster = await startCluster({ nodes: 1 });
   const client = cluster.client();
-  const { timers } = client.attach({ closed: true, close() {} }).runtime;
+  const { timers } = client.internalCluster().runtime;
   const topic = new SchemasTopic(client, { logger: silentLogger, timers }, { workMax: 1e6 });
   for (const subject of ['long', 'double']) {
     const schema = JSON.stringify(subject);

@@ -8,7 +8,7 @@ type Tiered = Awaited<ReturnType<typeof tieredTopic>>;
 const startAt = (t: Tiered, groupId: string, topicName: string, startOffset: number) =>
   t.run(
     t.client
-      .attach({ closed: true, close() {} })
+      .internalCluster()
       .sendAny(
         AlterShareGroupOffsets,
         { groupId, topics: [{ topicName, partitions: [{ partitionIndex: 0, startOffset }] }] },

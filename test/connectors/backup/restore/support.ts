@@ -35,7 +35,7 @@ async function start({ nodes = 1, store: given, config }: Options) {
   await world.runUntil(() => cluster.isReady, 10_000);
   const machine = new ClientMachine(world, 'client', cluster.bootstrap);
   const client = machine.client();
-  const link = client.attach({ closed: true, close() {} });
+  const link = client.internalCluster();
   const plan = (options?: RestoreOptions) => planRestore(link, readOnly(store), options);
   return {
     world,

@@ -235,9 +235,7 @@ test('with ACLs, a staged topic is replicated, but a wildcard permission does no
       await admin.createTopic({ name: 't', partitions: 1 });
       await producer.send({ topic: 't', value: 'a' });
       await backup();
-      const ada = machine
-        .client({ username: 'ada', password: 'a password' })
-        .attach({ closed: true, close() {} });
+      const ada = machine.client({ username: 'ada', password: 'a password' }).internalCluster();
       const codes = new Set<number | undefined>();
       store.before = async () => {
         const topicId = image().stagedTopicIds.get('copy');
