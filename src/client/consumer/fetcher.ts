@@ -7,12 +7,13 @@ import { AbortedBatches } from '../../protocol/aborted-batches.ts';
 import { hasCodec, loadCodec } from '../../protocol/compression.ts';
 import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
+import { fetchRequest } from '../../protocol/read-requests.ts';
 import { compressionsIn } from '../../protocol/record-batch.ts';
 import { totalBytes } from '../../transport/ws-fragments.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import { ResponseLimitError } from '../cluster/node-links.ts';
-import { addTo, topicsOf } from '../grouping.ts';
+import { addTo } from '../grouping.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import { type ConsumerLimits, type ConsumerSettings, ISOLATION } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
@@ -36,7 +37,6 @@ type PartitionResponse = FetchResponse['responses'][number]['partitions'][number
  * proceed while the first fetch is still long polling.
  */
 const FETCHES_PER_NODE_MAX = 2;
-const CONSUMER = { replicaId: -1, replicaEpoch: -1 };
 
 export class Fetcher {
   readonly push: PushReceiver;
@@ -254,27 +254,21 @@ export class Fetcher {
 
   #requestOf(states: readonly PartitionState[], maxBytes: number): FetchRequest {
     const { fetchWaitMs, fetchBytesMin, maxPartitionFetchBytes } = this.#limits;
-    const topics = new Map<string, FetchRequest['topics'][number]['partitions']>();
-    for (const { topicId, partition, fetch } of states) {
-      const metadata = this.#cluster.metadata.partitionById({ topicId, partition }) as PartitionMetadata;
-      addTo(topics, topicId, {
-        partition,
-        currentLeaderEpoch: metadata.leaderEpoch,
-        fetchOffset: fetch.offset,
-        lastFetchedEpoch: fetch.leaderEpoch,
-        logStartOffset: -1,
-        partitionMaxBytes: Math.min(maxPartitionFetchBytes, maxBytes),
-      });
-    }
-    return {
-      replicaState: CONSUMER,
+    const reads = states.map(({ topicId, partition, fetch }) => ({
+      topicId,
+      partition,
+      offset: fetch.offset,
+      lastFetchedEpoch: fetch.leaderEpoch,
+    }));
+    const { metadata } = this.#cluster;
+    return fetchRequest(reads, (read) => (metadata.partitionById(read) as PartitionMetadata).leaderEpoch, {
       maxWaitMs: fetchWaitMs,
       minBytes: fetchBytesMin,
       maxBytes,
+      partitionMaxBytes: Math.min(maxPartitionFetchBytes, maxBytes),
       isolationLevel: this.#isolationLevel,
-      topics: topicsOf(topics),
       rackId: this.#rackId,
-    };
+    });
   }
 }
 

@@ -7,6 +7,7 @@ import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { ListOffsets } from '../../protocol/messages/list-offsets.ts';
 import { OffsetFetch, type OffsetFetchResponse } from '../../protocol/messages/offset-fetch.ts';
 import { OffsetForLeaderEpoch } from '../../protocol/messages/offset-for-leader-epoch.ts';
+import { listOffsetsRequest } from '../../protocol/read-requests.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import { addTo } from '../grouping.ts';
@@ -175,16 +176,8 @@ export async function listOffset(
   isolationLevel: number = ISOLATION.read_uncommitted,
 ): Promise<OffsetAndEpoch & { readonly timestamp: number }> {
   if (leaderId === undefined) throw new KafkaError('LEADER_NOT_AVAILABLE');
-  const response = await cluster.send(leaderId, ListOffsets, {
-    replicaId: CONSUMER_REPLICA,
-    isolationLevel,
-    topics: [
-      {
-        name: topic,
-        partitions: [{ partitionIndex: partition, currentLeaderEpoch: leaderEpoch, timestamp }],
-      },
-    ],
-  });
+  const request = listOffsetsRequest(topic, [{ partition, leaderEpoch }], timestamp, isolationLevel);
+  const response = await cluster.send(leaderId, ListOffsets, request);
   const result = response.topics[0]?.partitions[0];
   if (result === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
   if (result.errorCode !== ERROR_CODE.NONE) throw errorFor(result.errorCode);

@@ -7,7 +7,7 @@ import type { Clock, Timers } from '../../platform/ports.ts';
 import { backoffMs, retry } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
-import { Fetch, type FetchRequest, type FetchResponse } from '../../protocol/messages/fetch.ts';
+import { Fetch, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { ListOffsets, type ListOffsetsResponse } from '../../protocol/messages/list-offsets.ts';
 import {
   LookupKeys,
@@ -15,10 +15,15 @@ import {
   type LookupKeysResponse,
 } from '../../protocol/messages/lookup-keys.ts';
 import { Produce, type ProduceResponse } from '../../protocol/messages/produce.ts';
+import {
+  type FetchOptions,
+  fetchRequest,
+  listOffsetsRequest,
+  type PartitionRead,
+} from '../../protocol/read-requests.ts';
 import type { MetadataImage } from './image.ts';
 
 export type Produced = ProduceResponse['responses'][number]['partitionResponses'][number];
-type FetchEntry = FetchRequest['topics'][number]['partitions'][number];
 type Listed = ListOffsetsResponse['topics'][number]['partitions'][number];
 
 /** Sends a request with the node's identity to any node, including this one, without retrying. */
@@ -38,21 +43,6 @@ export interface LeaderClientOptions {
   image(): MetadataImage;
   /** True if an error means that a request got no response. */
   isConnectionError(error: unknown): boolean;
-}
-
-export interface PartitionRead {
-  readonly topicId: string;
-  readonly partition: number;
-  readonly offset: number;
-  /** The leader epoch of the record before `offset`, or -1 to skip the check for truncation (KIP-320). */
-  readonly lastFetchedEpoch: number;
-}
-
-export interface FetchOptions {
-  readonly isolationLevel: number;
-  readonly maxWaitMs: number;
-  readonly maxBytes: number;
-  readonly partitionMaxBytes: number;
 }
 
 export interface RetryOptions {
@@ -108,37 +98,8 @@ export class LeaderClient {
     options: FetchOptions,
   ): Promise<FetchResponse> {
     if (leaderId < 0) throw new KafkaError('LEADER_NOT_AVAILABLE');
-    const { isolationLevel, maxWaitMs, maxBytes, partitionMaxBytes } = options;
-    const { send, timeoutMs } = this.#options;
-    const image = this.#options.image();
-    const byTopic = new Map<string, FetchEntry[]>();
-    for (const { topicId, partition, offset, lastFetchedEpoch } of reads) {
-      const partitions = byTopic.get(topicId) ?? [];
-      byTopic.set(topicId, partitions);
-      partitions.push({
-        partition,
-        currentLeaderEpoch: image.partition(topicId, partition)?.leaderEpoch ?? -1,
-        fetchOffset: offset,
-        lastFetchedEpoch,
-        logStartOffset: -1,
-        partitionMaxBytes,
-      });
-    }
-    const topics = Array.from(byTopic, ([topicId, partitions]) => ({ topic: '', topicId, partitions }));
-    const request = {
-      replicaId: -1,
-      replicaState: { replicaId: -1, replicaEpoch: -1 },
-      maxWaitMs,
-      minBytes: 1,
-      maxBytes,
-      isolationLevel,
-      sessionId: 0,
-      sessionEpoch: -1,
-      topics,
-      forgottenTopicsData: [],
-      rackId: '',
-    };
-    return await send(leaderId, Fetch, request, maxWaitMs + timeoutMs);
+    const request = fetchRequest(reads, (read) => this.#epochOf(read.topicId, read.partition), options);
+    return await this.#options.send(leaderId, Fetch, request, options.maxWaitMs + this.#options.timeoutMs);
   }
 
   /** Looks up a timestamp, or a special value of ListOffsets such as -1 (latest). */
@@ -158,14 +119,13 @@ export class LeaderClient {
     timestamp: number,
     isolationLevel: number,
   ): Promise<readonly Listed[]> {
-    const { send, timeoutMs, image } = this.#options;
+    const { send, timeoutMs } = this.#options;
     const { name, leader } = this.#locate(topicId, indexes[0] ?? 0);
-    const partitions = indexes.map((partitionIndex) => ({
-      partitionIndex,
-      currentLeaderEpoch: image().partition(topicId, partitionIndex)?.leaderEpoch ?? -1,
-      timestamp,
+    const partitions = indexes.map((partition) => ({
+      partition,
+      leaderEpoch: this.#epochOf(topicId, partition),
     }));
-    const request = { replicaId: -1, isolationLevel, topics: [{ name, partitions }] };
+    const request = listOffsetsRequest(name, partitions, timestamp, isolationLevel);
     const { topics } = await send(leader, ListOffsets, request, timeoutMs);
     return topics[0]?.partitions ?? [];
   }
@@ -198,6 +158,10 @@ export class LeaderClient {
     if (!(error instanceof KafkaError)) return this.#options.isConnectionError(error);
     // A node has no address until its registration is applied.
     return error.retriable || error.code === 'BROKER_NOT_AVAILABLE';
+  }
+
+  #epochOf(topicId: string, partition: number): number {
+    return this.#options.image().partition(topicId, partition)?.leaderEpoch ?? -1;
   }
 
   #locate(topicId: string, partition: number): { name: string; leader: number } {

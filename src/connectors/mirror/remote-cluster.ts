@@ -5,7 +5,6 @@
 
 import type { ClientRuntime, NodeLink } from '../../client/cluster/rpc.ts';
 import { isRetriable } from '../../client/errors.ts';
-import { addTo, topicsOf } from '../../client/grouping.ts';
 import { addressOfNode, addressText } from '../../platform/text/address.ts';
 import { backoffMs, retry } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
@@ -13,6 +12,7 @@ import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Fetch, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { ListOffsets } from '../../protocol/messages/list-offsets.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
+import { fetchRequest, listOffsetsRequest } from '../../protocol/read-requests.ts';
 
 /** A mirror cannot do what was asked. The message has the cause and the remedy. */
 export class MirrorError extends Error {
@@ -152,28 +152,13 @@ export class RemoteCluster {
     positions: readonly FetchPosition[],
     { waitMs = 0, bytesMax = PARTITION_BYTES, isCommitted = false, channel }: FetchOptions = {},
   ): Promise<(Fetched | undefined)[]> {
-    const byTopic = new Map<string, FetchPosition[]>();
-    for (const position of positions) addTo(byTopic, position.topicId, position);
-    const topics = topicsOf(byTopic).map(({ topicId, partitions }) => ({
-      topicId,
-      partitions: partitions.map((position) => ({
-        partition: position.partition,
-        currentLeaderEpoch: this.leaderOf(position).leaderEpoch,
-        fetchOffset: position.offset,
-        lastFetchedEpoch: position.lastEpoch,
-        logStartOffset: -1,
-        partitionMaxBytes: Math.min(bytesMax, PARTITION_BYTES),
-      })),
-    }));
-    const request = {
-      replicaState: { replicaId: -1, replicaEpoch: -1 },
+    const reads = positions.map((position) => ({ ...position, lastFetchedEpoch: position.lastEpoch }));
+    const request = fetchRequest(reads, (read) => this.leaderOf(read).leaderEpoch, {
       maxWaitMs: waitMs,
-      minBytes: 1,
       maxBytes: bytesMax,
+      partitionMaxBytes: Math.min(bytesMax, PARTITION_BYTES),
       isolationLevel: Number(isCommitted),
-      rackId: '',
-      topics,
-    };
+    });
     const { responses } = succeeded(await this.send(nodeId, Fetch, request, channel));
     const results = new Map(
       responses.flatMap(({ topicId, partitions }) =>
@@ -192,15 +177,11 @@ export class RemoteCluster {
 
   /** Returns the log start offset, the high watermark or the last stable offset of a partition. */
   async offsetOf(at: PartitionName, which: 'start' | 'end' | 'stable'): Promise<number> {
-    const { leaderId, leaderEpoch: currentLeaderEpoch } = this.leaderOf(at);
-    const partitions = [
-      { partitionIndex: at.partition, currentLeaderEpoch, timestamp: which === 'start' ? -2 : -1 },
-    ];
-    const { topics } = await this.send(leaderId, ListOffsets, {
-      replicaId: -1,
-      isolationLevel: Number(which === 'stable'),
-      topics: [{ name: at.topic, partitions }],
-    });
+    const { leaderId, leaderEpoch } = this.leaderOf(at);
+    const partitions = [{ partition: at.partition, leaderEpoch }];
+    const timestamp = which === 'start' ? -2 : -1;
+    const request = listOffsetsRequest(at.topic, partitions, timestamp, Number(which === 'stable'));
+    const { topics } = await this.send(leaderId, ListOffsets, request);
     const result = topics[0]?.partitions[0];
     if (result && succeeded(result).offset >= 0) return result.offset;
     throw new KafkaError(

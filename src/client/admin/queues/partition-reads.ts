@@ -7,6 +7,7 @@ import { AbortedBatches } from '../../../protocol/aborted-batches.ts';
 import { loadCodec } from '../../../protocol/compression.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
 import { Fetch } from '../../../protocol/messages/fetch.ts';
+import { fetchRequest } from '../../../protocol/read-requests.ts';
 import {
   ATTRIBUTE,
   compressionOf,
@@ -113,23 +114,15 @@ async function fetchAt(
   leaderId: number,
   currentLeaderEpoch: number,
 ) {
-  const wanted = {
-    partition,
-    currentLeaderEpoch,
-    fetchOffset,
-    lastFetchedEpoch: -1,
-    logStartOffset: -1,
-    partitionMaxBytes: FETCH_BYTES,
-  };
-  const response = await cluster.send(leaderId, Fetch, {
-    replicaState: { replicaId: -1, replicaEpoch: -1 },
+  const read = { topicId, partition, offset: fetchOffset, lastFetchedEpoch: -1 };
+  const request = fetchRequest([read], () => currentLeaderEpoch, {
     maxWaitMs: 0,
     minBytes: 0,
     maxBytes: FETCH_BYTES,
+    partitionMaxBytes: FETCH_BYTES,
     isolationLevel: ISOLATION.read_committed,
-    topics: [{ topicId, partitions: [wanted] }],
-    rackId: '',
   });
+  const response = await cluster.send(leaderId, Fetch, request);
   check(response);
   const result = only(only(response.responses).partitions);
   if (result.errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE && result.logStartOffset > fetchOffset)
