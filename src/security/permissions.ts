@@ -3,6 +3,7 @@
 import { type AclImage, EVERYBODY } from '../cluster/metadata/acls.ts';
 import { type KeyPattern, parseKeyPattern } from '../cluster/metadata/key-pattern.ts';
 import { canonicalAddress } from '../platform/text/address.ts';
+import { PrefixTree } from '../platform/text/prefix-tree.ts';
 import {
   OPERATION,
   type Operation,
@@ -13,7 +14,6 @@ import {
   WILDCARD,
 } from '../protocol/access.ts';
 import { hasKeys, type KeyScope, NO_KEYS, type ScopeProblem, type ScopeRules, scopeOf } from './key-scope.ts';
-import { PrefixIndex } from './prefix-index.ts';
 import { type Principal, principalText } from './principal.ts';
 import { escapedTwice, fromJavaSpelling } from './subject-names.ts';
 
@@ -75,7 +75,7 @@ const granteeOf = (principal: string, host: string): string => `${host.length} $
 /** An index of the ACLs of one resource type. A check costs the same with 10 ACLs as with 100,000. */
 class Entries {
   readonly #literal = new Map<string, Grants>();
-  readonly #prefixed: PrefixIndex<Grants>;
+  readonly #prefixed = new PrefixTree<Grants>();
   /**
    * For each grantee (principal and host), one resource name that matches each of its ALLOW patterns.
    * `mayOnAny` tests these names to find a permission that no DENY entry overrides.
@@ -108,13 +108,15 @@ class Entries {
         else grant.allowed |= 1 << operation;
       }
     }
-    this.#prefixed = new PrefixIndex(prefixed);
+    for (const [prefix, grants] of prefixed) this.#prefixed.update(prefix, () => grants);
   }
 
   /** Returns the grants of all literal, wildcard and prefixed ACL patterns that match a resource name. */
   covering(name: string): Grants[] {
     const literal = [this.#literal.get(WILDCARD), this.#literal.get(name)];
-    return [...literal.filter((grants) => grants !== undefined), ...this.#prefixed.covering(name)];
+    const prefixed: Grants[] = [];
+    this.#prefixed.match(name, (grants) => prefixed.push(grants));
+    return [...literal.filter((grants) => grants !== undefined), ...prefixed.reverse()];
   }
 }
 

@@ -4,7 +4,6 @@ import type { AclImage } from '../../src/cluster/metadata/acls.ts';
 import { canonicalAddress } from '../../src/platform/text/address.ts';
 import { OPERATION, type Operation, PATTERN, PERMISSION, RESOURCE } from '../../src/protocol/access.ts';
 import { Permissions, type Sender } from '../../src/security/permissions.ts';
-import { PrefixIndex } from '../../src/security/prefix-index.ts';
 
 const alice: Sender = { principal: { type: 'User', name: 'alice' }, host: '10.0.0.1' };
 
@@ -157,17 +156,6 @@ describe('a DENY rule matches in every spelling', () => {
       new Permissions([], { ...strict, superUsers: [`User:${written}`] }).isSuperUser(senderOf(name)),
     ).toBe(true);
   });
-});
-
-test('the index of prefixes finds what a scan finds', () => {
-  const text = fc.stringMatching(/^[ab]{0,6}$/);
-  fc.assert(
-    fc.property(fc.uniqueArray(text, { maxLength: 40, size: 'max' }), text, (prefixes, name) => {
-      const found = new PrefixIndex(new Map(prefixes.map((prefix) => [prefix, prefix]))).covering(name);
-      expect(found.sort()).toEqual(prefixes.filter((prefix) => name.startsWith(prefix)).sort());
-    }),
-    { numRuns: 1000 },
-  );
 });
 
 test('among many ACLs, the search for any permitted topic checks only those of the sender', () => {

@@ -18,7 +18,7 @@ import {
 import { RecordCursor } from '../../protocol/record-cursor.ts';
 import type { FetchedPartition } from '../../storage/replication/partition-follower-core.ts';
 import { Delivery, entryAt, type Position } from './delivery.ts';
-import { type FilterGroup, groupsIn, type KeyIndex, type Linked } from './key-index.ts';
+import { type FilterGroup, type FilterIndex, groupsIn, type Linked } from './key-index.ts';
 
 /** The size of one read, like Kafka's default `max.partition.fetch.bytes`. */
 export const CHUNK_BYTES = 2 ** 20;
@@ -67,7 +67,7 @@ export class Chunk<Reader> {
   readonly #hits = new Map<Linked<Reader>, Hit>();
 
   /** Without `index`, the records are not parsed, and the chunk serves only unfiltered readers. */
-  constructor(fetched: FetchedPartition, from: Position, endOffset: number, index?: KeyIndex<Reader>) {
+  constructor(fetched: FetchedPartition, from: Position, endOffset: number, index?: FilterIndex<Reader>) {
     this.#fetched = fetched;
     this.from = from;
     this.endOffset = endOffset;
@@ -147,7 +147,7 @@ export class Chunk<Reader> {
   }
 
   /** Looks up each key of a batch once, and returns the batch's decompressed size. */
-  #scan(bytes: Uint8Array, index: KeyIndex<Reader>): number {
+  #scan(bytes: Uint8Array, index: FilterIndex<Reader>): number {
     // Filtered batches get a new checksum, which must not hide corruption.
     const header = verifyBatch(bytes);
     const cursor = new RecordCursor(bytes, header);

@@ -5,7 +5,7 @@ import type { FetchedPartition } from '../../storage/replication/partition-follo
 import { consumerWith } from '../../storage/replication/partition-reader.ts';
 import { CHUNK_BYTES, Chunk } from './chunk.ts';
 import { type Delivery, type Position, positionAfter } from './delivery.ts';
-import type { KeyIndex } from './key-index.ts';
+import type { FilterIndex } from './key-index.ts';
 import type { Slices } from './slices.ts';
 import { type Cursor, moveTo, type Subscription } from './subscription.ts';
 
@@ -19,7 +19,7 @@ export interface FeedTopic {
   /** True if the topic had many partitions when its first reader came. */
   readonly isWide: boolean;
   readonly slices: Slices;
-  readonly index: KeyIndex<Subscription>;
+  readonly index: FilterIndex<Subscription>;
   readonly subscriptions: ReadonlySet<Subscription>;
   /** The number of chunks that the feeds have published. */
   chunkCount: number;

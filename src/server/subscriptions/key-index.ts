@@ -2,7 +2,7 @@
 
 import { nodeDigests } from '../../platform/crypto/digests.ts';
 import { latin1Reader } from '../../platform/node-bytes.ts';
-import { PrefixTree } from './prefix-tree.ts';
+import { PrefixTree } from '../../platform/text/prefix-tree.ts';
 
 /** Exact keys and key prefixes, as returned by `keyText`. */
 export interface KeyFilter {
@@ -40,7 +40,7 @@ export function filterId({ keys, prefixes }: KeyFilter): string {
   return keyText(nodeDigests.hash('sha256', keyBytes(text)));
 }
 
-export class KeyIndex<Reader> {
+export class FilterIndex<Reader> {
   readonly #groups = new Map<string, FilterGroup<Reader>>();
   readonly #byKey = new Map<string, Linked<Reader>>();
   readonly #byPrefix = new PrefixTree<Linked<Reader>>();

@@ -6,7 +6,7 @@ import { FROM, type SubscribeRequest } from '../../protocol/messages/subscribe.t
 import { CHUNK_BYTES } from './chunk.ts';
 import { Delivery, entryAt, type Position, UNRESOLVED } from './delivery.ts';
 import { Feed, type FeedTopic } from './feed.ts';
-import { type KeyFilter, KeyIndex } from './key-index.ts';
+import { FilterIndex, type KeyFilter } from './key-index.ts';
 import { LastRecords } from './last-records.ts';
 import type { Replay } from './replay.ts';
 import type { Slices } from './slices.ts';
@@ -37,7 +37,7 @@ export class SubscribedTopic implements FeedTopic {
   readonly timers: Timers;
   readonly slices: Slices;
   /** One index serves all partitions, so a live filtered reader needs no memory per partition. */
-  readonly index: KeyIndex<Subscription> = new KeyIndex();
+  readonly index: FilterIndex<Subscription> = new FilterIndex();
   readonly subscriptions: Set<Subscription> = new Set();
   readonly feeds: Map<number, Feed> = new Map();
   chunkCount = 0;

@@ -2,14 +2,14 @@ import { expect, test } from 'vitest';
 import { verifyBatch } from '../../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
 import { Chunk } from '../../../src/server/subscriptions/chunk.ts';
-import { KeyIndex } from '../../../src/server/subscriptions/key-index.ts';
+import { FilterIndex } from '../../../src/server/subscriptions/key-index.ts';
 import type { FetchedPartition } from '../../../src/storage/replication/partition-follower-core.ts';
 
 const USERS = Array.from({ length: 100 }, (_, user) => `${user}`);
 
 /** Returns each user's delivery of a batch with one large public record and small records of `keys`. */
 function deliveriesOf(keys: readonly string[]) {
-  const index = new KeyIndex();
+  const index = new FilterIndex();
   const groups = USERS.map((user) => index.groupOf({ keys: [user], prefixes: ['public'] }));
   const builder = new RecordBatchBuilder({ sizeBytesMax: 2 ** 21, transactional: true });
   for (const key of ['public', ...keys])

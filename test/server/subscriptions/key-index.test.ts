@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { groupsIn, KeyIndex } from '../../../src/server/subscriptions/key-index.ts';
+import { FilterIndex, groupsIn } from '../../../src/server/subscriptions/key-index.ts';
 
 test('the index finds the same readers as a comparison with every filter', () => {
   const text = fc.string({ unit: fc.constantFrom('a', '\xff'), maxLength: 4 });
@@ -8,7 +8,7 @@ test('the index finds the same readers as a comparison with every filter', () =>
   const reader = fc.record({ keys: texts, prefixes: texts, leaves: fc.boolean() });
   fc.assert(
     fc.property(fc.array(reader), text, (readers, key) => {
-      const index = new KeyIndex<object>();
+      const index = new FilterIndex<object>();
       for (const each of readers) index.groupOf(each).readers.add(each);
       for (const each of readers) if (each.leaves) index.remove(index.groupOf(each), each);
       const found = new Set<object>();

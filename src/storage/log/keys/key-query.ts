@@ -1,6 +1,7 @@
 /** The input of a lookup in one partition: what to find, and how much work it may do. */
 
 import { latin1Reader, pooledBytes } from '../../../platform/node-bytes.ts';
+import { PrefixTree } from '../../../platform/text/prefix-tree.ts';
 import { EXACT_KEY_BYTES_MAX, hashOf, indexKeyOf } from './block.ts';
 
 export interface KeyQuery {
@@ -58,7 +59,7 @@ interface IndexKey {
 export class KeySelection {
   readonly keys: ReadonlySet<string>;
   readonly prefixes: ReadonlySet<string>;
-  readonly #prefixLengths: number[] = [];
+  readonly #byPrefix = new PrefixTree<true>();
   #indexKeys: readonly IndexKey[] | undefined;
   #indexPrefixes: readonly Uint8Array[] | undefined;
 
@@ -69,11 +70,11 @@ export class KeySelection {
     const shortest = new Set<string>();
     this.prefixes = shortest;
     for (const prefix of prefixes.toSorted((a, b) => a.length - b.length)) {
-      if (this.#hasPrefix(prefix)) continue;
+      if (this.#byPrefix.hasPrefixOf(prefix)) continue;
       shortest.add(prefix);
-      if (this.#prefixLengths.at(-1) !== prefix.length) this.#prefixLengths.push(prefix.length);
+      this.#byPrefix.update(prefix, () => true);
     }
-    this.keys = new Set(shortest.size === 0 ? keys : keys.filter((key) => !this.#hasPrefix(key)));
+    this.keys = new Set(shortest.size === 0 ? keys : keys.filter((key) => !this.#byPrefix.hasPrefixOf(key)));
   }
 
   /** The exact keys in the order of the index, so that neighbors share the read of a leaf. */
@@ -95,14 +96,6 @@ export class KeySelection {
   }
 
   has(key: string): boolean {
-    return this.keys.has(key) || this.#hasPrefix(key);
-  }
-
-  #hasPrefix(key: string): boolean {
-    for (const length of this.#prefixLengths) {
-      if (length > key.length) break;
-      if (this.prefixes.has(key.slice(0, length))) return true;
-    }
-    return false;
+    return this.keys.has(key) || this.#byPrefix.hasPrefixOf(key);
   }
 }
