@@ -9,13 +9,13 @@
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
-import type { Meter, Sample, Timer } from '../../platform/ports.ts';
-import { onJobTimeAdvanced } from '../../platform/time/job-time.ts';
+import type { Meter, Sample } from '../../platform/ports.ts';
 import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { JobCommand } from '../../protocol/messages/update-jobs.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { PartitionId } from '../../storage/replication/types.ts';
+import { LedTopics } from '../scheduler/led-topics.ts';
 import { JOB_METRICS } from './metrics.ts';
 import { type StatusHost, StatusLog, type UpdatedJobs } from './status-log.ts';
 
@@ -35,11 +35,7 @@ interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom' | 'jo
 
 export class JobTracker {
   readonly #host: JobTrackerOptions & StatusHost;
-  /** The status topics that the metadata assigns to this node, by id. The value is set once it leads. */
-  readonly #logs = new Map<string, StatusLog | undefined>();
-  readonly #stopListening: () => void;
-  #timer: Timer | undefined;
-  #isClosed = false;
+  readonly #logs: LedTopics<StatusLog>;
 
   constructor(options: JobTrackerOptions) {
     const { clock, logger, meter = silentMeter } = options;
@@ -50,68 +46,47 @@ export class JobTracker {
       jobClock: new SteadyJobClock(clock),
       checkRoom: () => this.#checkRoom(),
     };
-    this.#stopListening = onJobTimeAdvanced(clock, () => this.#tick());
+    this.#logs = new LedTopics(this.#host, {
+      tickMs: TICK_MS,
+      includes: ({ config }) => Boolean(config.jobs),
+      open: (topic, partition) =>
+        partition.led && partition.log && new StatusLog(this.#host, topic, partition),
+      isCurrent: (log, leader) => !log.isClosed && log.leader === leader,
+      close: (log) => log.close(),
+      tick: () => {
+        for (const topicId of this.#logs.assigned.keys()) this.#logs.sync(topicId)?.tick();
+      },
+    });
     meter.onScrape((sample) => this.#sample(sample));
   }
 
   /** Starts and stops leading status topics. Call it after the replica manager has seen the same changes. */
   onAssignments(changed: readonly PartitionId[]): void {
-    for (const { topicId } of changed) this.#led(topicId);
+    for (const { topicId } of changed) this.#logs.sync(topicId);
   }
 
   /** @throws KafkaError if this node does not lead the topic, or the outcome is unknown */
   async update(topic: TopicImage, commands: readonly JobCommand[]): Promise<UpdatedJobs> {
     const partition = this.#host.replicas.partition(topic.id, 0);
     if (partition?.opening) await partition.opening;
-    const log = this.#led(topic.id);
+    const log = this.#logs.sync(topic.id);
     if (!log) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
     return await log.update(commands);
   }
 
   /** Returns the number of jobs that are unfinished or unsent, or undefined unless this node has loaded the topic. */
   unfinishedIn(topicId: string): number | undefined {
-    const log = this.#logs.get(topicId);
+    const log = this.#logs.assigned.get(topicId);
     return log?.isCurrent ? log.table.jobs.size + log.relay.size : undefined;
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#stopListening();
-    this.#tick();
-  }
-
-  /** Returns the log for the current leader epoch, and discards that of an earlier one. */
-  #led(topicId: string): StatusLog | undefined {
-    const host = this.#host;
-    const topic = host.image().topics.get(topicId);
-    const isAssigned = !this.#isClosed && topic?.config.jobs && topic.partitions[0]?.leader === host.nodeId;
-    const partition = isAssigned ? host.replicas.partition(topicId, 0) : undefined;
-    let log = this.#logs.get(topicId);
-    if (log && (log.isClosed || log.leader !== partition?.led)) {
-      log.close();
-      log = undefined;
-    }
-    if (!isAssigned) {
-      this.#logs.delete(topicId);
-      return undefined;
-    }
-    // Nothing has read the clock while this node led no status topic.
-    if (this.#logs.size === 0) host.jobClock.reset();
-    if (!log && partition?.led && partition.log) log = new StatusLog(host, topic, partition);
-    this.#logs.set(topicId, log);
-    this.#timer ??= host.timers.set(TICK_MS, () => this.#tick());
-    return log;
-  }
-
-  #tick(): void {
-    if (this.#timer) this.#host.timers.clear(this.#timer);
-    this.#timer = undefined;
-    for (const topicId of this.#logs.keys()) this.#led(topicId)?.tick();
+    this.#logs.close();
   }
 
   get #bytes(): number {
     let bytes = 0;
-    for (const log of this.#logs.values()) bytes += log?.table.bytes ?? 0;
+    for (const log of this.#logs.assigned.values()) bytes += log?.table.bytes ?? 0;
     return bytes;
   }
 
@@ -120,7 +95,7 @@ export class JobTracker {
     const configKey = 'limits.trackedJobsBytesMax';
     if (this.#bytes <= bytesMax * EVICTION_FRACTION) return undefined;
     let largest: StatusLog | undefined;
-    for (const log of this.#logs.values())
+    for (const log of this.#logs.assigned.values())
       if (log && log.table.finishedCount > (largest?.table.finishedCount ?? 0)) largest = log;
     const count = largest?.evict(Math.min(EVICTION_COUNT, Math.ceil(largest.table.finishedCount / 2))) ?? 0;
     if (count > 0) {
@@ -139,8 +114,8 @@ export class JobTracker {
   }
 
   #sample(sample: Sample): void {
-    if (this.#logs.size > 0) sample(JOB_METRICS.memory, this.#bytes);
-    for (const log of this.#logs.values()) {
+    if (this.#logs.assigned.size > 0) sample(JOB_METRICS.memory, this.#bytes);
+    for (const log of this.#logs.assigned.values()) {
       if (!log) continue;
       const { topic, table, relay } = log;
       sample(JOB_METRICS.tracked, table.jobs.size, topic.name, 'unfinished');

@@ -6,12 +6,13 @@
  * through `transactional-writer.ts`.
  */
 
+import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
-import type { Meter, Sample, Timer } from '../../platform/ports.ts';
-import { onJobTimeAdvanced } from '../../platform/time/job-time.ts';
+import type { Meter, Sample } from '../../platform/ports.ts';
 import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import type { Partition } from '../../storage/replication/partition.ts';
 import type { ProducedPartition } from '../../storage/replication/partition-leader.ts';
 import { produceRejection } from '../../storage/replication/rejections.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
@@ -21,6 +22,7 @@ import { type DelayHost, DelayLog } from './delay-log.ts';
 import { type DelayRecord, IMMEDIATE } from './delay-record.ts';
 import type { DuePosition } from './due-table.ts';
 import { type DelayedBatch, Intake } from './intake.ts';
+import { LedTopics } from './led-topics.ts';
 import { SCHEDULER_METRICS } from './metrics.ts';
 import { Mover, TICK_MS } from './mover.ts';
 import { TransactionalWriter } from './transactional-writer.ts';
@@ -55,13 +57,9 @@ interface LedTopic {
 
 export class Scheduler {
   readonly #host: SchedulerOptions & DelayHost;
-  /** The delay topics that the metadata assigns to this node, by id. The value is set once it leads. */
-  readonly #topics = new Map<string, LedTopic | undefined>();
-  readonly #stopListening: () => void;
-  #timer: Timer | undefined;
+  readonly #topics: LedTopics<LedTopic>;
   #fullTickAtMs = 0;
   #hasClockJumped = false;
-  #isClosed = false;
 
   constructor(options: SchedulerOptions) {
     const { clock, logger, meter = silentMeter } = options;
@@ -71,7 +69,17 @@ export class Scheduler {
       logger: boundedLogger(logger, clock),
       jobClock: new SteadyJobClock(clock),
     };
-    this.#stopListening = onJobTimeAdvanced(clock, () => this.#tick());
+    this.#topics = new LedTopics(this.#host, {
+      tickMs: TICK_MS,
+      includes: ({ config }) => Boolean(config.delay),
+      open: (topic, partition) => this.#open(topic, partition),
+      isCurrent: ({ log }, leader) => log.leader === leader,
+      close: ({ log, mover }) => {
+        log.close();
+        mover.close();
+      },
+      tick: () => this.#tick(),
+    });
     meter.onScrape((sample) => this.#sample(sample));
   }
 
@@ -82,7 +90,7 @@ export class Scheduler {
 
   /** Starts and stops leading delay topics. Call it after the replica manager has seen the same changes. */
   onAssignments(changed: readonly PartitionId[]): void {
-    for (const { topicId } of changed) this.#led(topicId)?.mover.tick();
+    for (const { topicId } of changed) this.#topics.sync(topicId)?.mover.tick();
   }
 
   /** Appends a batch to a delay topic. Errors are returned as error codes. */
@@ -90,13 +98,14 @@ export class Scheduler {
     const partition = this.#host.replicas.partition(topicId, 0);
     if (partition?.opening) await partition.opening;
     return (
-      this.#led(topicId)?.intake.produce(batch) ?? produceRejection(partition, 0, 'NOT_LEADER_OR_FOLLOWER')
+      this.#topics.sync(topicId)?.intake.produce(batch) ??
+      produceRejection(partition, 0, 'NOT_LEADER_OR_FOLLOWER')
     );
   }
 
   /** Returns the counts of a delay topic, or undefined unless this node leads it and has loaded its index. */
   stats(topicId: string): DelayStats | undefined {
-    const log = this.#led(topicId)?.log;
+    const log = this.#topics.sync(topicId)?.log;
     if (!log?.isLeading || !log.isLoaded) return undefined;
     const { job, schedule } = log.index.tables;
     const dueMs =
@@ -118,7 +127,7 @@ export class Scheduler {
     kind: 'job' | 'schedule',
     after: DuePosition,
   ): Promise<{ records: DelayRecord[]; next: DuePosition | undefined }> {
-    const log = this.#led(topicId)?.log;
+    const log = this.#topics.sync(topicId)?.log;
     if (!log) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
     const { offsets, more } = await log.atEnd(() => log.index.tables[kind].page(after, PAGE_LIMITS));
     const found = await log.read(offsets);
@@ -126,59 +135,34 @@ export class Scheduler {
   }
 
   close(): void {
-    this.#isClosed = true;
-    this.#stopListening();
-    this.#tick();
+    this.#topics.close();
   }
 
   #all(): LedTopic[] {
-    return [...this.#topics.values()].filter((led) => led !== undefined);
+    return [...this.#topics.assigned.values()].filter((led) => led !== undefined);
   }
 
-  /** Returns the state of a delay topic for the current leader epoch, and discards that of an earlier one. */
-  #led(topicId: string): LedTopic | undefined {
+  #open(topic: TopicImage, partition: Partition): LedTopic | undefined {
+    if (!partition.led || !partition.log) return undefined;
     const host = this.#host;
-    const topic = host.image().topics.get(topicId);
-    const isAssigned = !this.#isClosed && topic?.config.delay && topic.partitions[0]?.leader === host.nodeId;
-    const partition = isAssigned ? host.replicas.partition(topicId, 0) : undefined;
-    let led = this.#topics.get(topicId);
-    if (led && led.log.leader !== partition?.led) {
-      led.log.close();
-      led.mover.close();
-      led = undefined;
-    }
-    if (!isAssigned) {
-      this.#topics.delete(topicId);
-      return undefined;
-    }
-    // Nothing has read the clock while this node led no delay topic.
-    if (this.#topics.size === 0) host.jobClock.reset();
-    if (!led && partition?.led && partition.log) {
-      const log = new DelayLog(host, topic, partition, partition.led, partition.log);
-      led = { log, intake: new Intake(host, log, () => this.#roomIn(log)), mover: new Mover(host, log) };
-    }
-    this.#topics.set(topicId, led);
-    this.#timer ??= host.timers.set(TICK_MS, () => this.#tick());
-    return led;
+    const log = new DelayLog(host, topic, partition, partition.led, partition.log);
+    return { log, intake: new Intake(host, log, () => this.#roomIn(log)), mover: new Mover(host, log) };
   }
 
   #tick(): void {
-    if (this.#timer) this.#host.timers.clear(this.#timer);
-    this.#timer = undefined;
-    const { clock, timers, jobClock, logger } = this.#host;
+    const { clock, jobClock, logger } = this.#host;
     const stepMs = Math.round(jobClock.unconfirmedMs);
-    if (stepMs !== 0 && !this.#hasClockJumped && this.#topics.size > 0)
+    if (stepMs !== 0 && !this.#hasClockJumped && this.#topics.assigned.size > 0)
       logger.warn(
         { stepMs },
         'The wall clock has jumped; delayed records follow it if the change lasts 10 s',
       );
     this.#hasClockJumped = stepMs !== 0;
     const nowMs = jobClock.nowMs();
-    const isFull = this.#isClosed || clock.monotonicMs() >= this.#fullTickAtMs;
+    const isFull = clock.monotonicMs() >= this.#fullTickAtMs;
     if (isFull) this.#fullTickAtMs = clock.monotonicMs() + FULL_TICK_MS;
-    for (const [topicId, led] of this.#topics)
-      if (isFull || !led?.mover.isIdle(nowMs)) this.#led(topicId)?.mover.tick();
-    if (this.#topics.size > 0) this.#timer ??= timers.set(TICK_MS, () => this.#tick());
+    for (const [topicId, led] of this.#topics.assigned)
+      if (isFull || !led?.mover.isIdle(nowMs)) this.#topics.sync(topicId)?.mover.tick();
   }
 
   #roomIn({ topic, index }: DelayLog): AdmissionContext['room'] {
