@@ -1,3 +1,5 @@
+import { type ErrorName, KafkaError } from './errors.ts';
+
 /**
  * The features that nodes of an older release cannot handle, and the feature level that enables each. The cluster's
  * level is the highest protocol version that all of its nodes support, like Kafka's `metadata.version` (KIP-778).
@@ -97,3 +99,21 @@ export const FEATURE_LEVEL = {
   /** Mirrors copy topics from another cluster, with the same offsets. */
   mirrors: 16, // An older node would accept writes to a mirrored topic.
 };
+
+/** The start of a message, such as "backups require". */
+export type Requirement = `${string} require${'' | 's'}`;
+
+/** Returns the message for a feature that the cluster's level does not enable yet. */
+export const levelMessage = (level: number, what: Requirement): string =>
+  `${what} feature level ${level}; upgrade the nodes that "odradek cluster describe" names`;
+
+/** @throws KafkaError if the cluster is below `level`. `reason` states what an older node would do wrong. */
+export function requireLevel(
+  { featureLevel }: { readonly featureLevel: number },
+  level: number,
+  what: Requirement,
+  { code = 'UNSUPPORTED_VERSION', reason }: { readonly code?: ErrorName; readonly reason?: string } = {},
+): void {
+  if (featureLevel < level)
+    throw new KafkaError(code, levelMessage(level, what) + (reason ? `: ${reason}` : ''));
+}

@@ -3,6 +3,7 @@ import * as z from 'zod';
 import { GROUP_LIMITS } from '../cluster/coordinator/limits.ts';
 import { TRANSACTION_LIMITS } from '../cluster/coordinator/transactions/limits.ts';
 import { REGEX_SIZE_MAX } from '../platform/text/patterns.ts';
+import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
 import { END_USER_LIMITS } from '../security/end-user-limiter.ts';
 import { KEYS_PER_PATTERN_MAX } from '../security/permissions.ts';
@@ -73,7 +74,7 @@ export const limits = z.strictObject({
   idempotencyKeysMax: count(1, 10_000_000)
     .default(1_000_000)
     .describe(
-      'The maximum number of unexpired `Idempotency-Key` values that a node keeps in memory, which it does only below feature level 14. One principal, and all end users together, can use half of them. Requests with further keys get the status 429.',
+      `The maximum number of unexpired \`Idempotency-Key\` values that a node keeps in memory, which it does only below feature level ${FEATURE_LEVEL.indexedIdempotencyKeys}. One principal, and all end users together, can use half of them. Requests with further keys get the status 429.`,
     ),
   requestEntriesMax: count(1000, 100_000_000)
     .default(MESSAGE_LIMITS.requestEntriesMax)

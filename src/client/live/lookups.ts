@@ -1,6 +1,7 @@
 /** Reads records by key for `client.get` and `client.getLast`. Any node serves a lookup, so they use the home node. */
 
 import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
 import { type FoundRecord, findLast, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
 import { LOOKUP_RECORDS_MAX, LookupKeys } from '../../protocol/messages/lookup-keys.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
@@ -162,7 +163,7 @@ export class Lookups {
           // The node's metadata is current. Only the leader of a single partition may lag behind it.
           isOver ||= /^UNKNOWN_TOPIC/.test(error.code);
           if (error.code !== 'UNSUPPORTED_VERSION') throw error;
-          const message = `lookups by key require feature level 14 on all nodes: ${error.message}`;
+          const message = `${levelMessage(FEATURE_LEVEL.keyLookups, 'lookups by key require')}: ${error.message}`;
           throw new KafkaError(error.code, message, { cause: error });
         }),
       onFailure: async (error, failures) => {

@@ -2,6 +2,7 @@
 
 import type { Timer } from '../../platform/ports.ts';
 import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { trackingOf } from '../../protocol/job-tracking.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
@@ -201,7 +202,7 @@ export class Attempt<V, R> {
       const message = `postpone: the delay must be from 0 to ${POSTPONE_MS_MAX} ms, not ${shown(delayMs)}`;
       throw new ClientError('INVALID_CONFIG', message);
     }
-    if (!this.#delivery.canPostpone) throw unsupported('postponing a job');
+    if (!this.#delivery.canPostpone) throw unsupported(FEATURE_LEVEL.jobLeases, 'postponing a job requires');
     this.#delivery.checkUndecided();
     if (!this.#hasEnded) this.#postponeMs = Math.ceil(delayMs);
     throw new ClientError('ABORTED', `the job is postponed by ${delayMs} ms`);

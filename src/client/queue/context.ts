@@ -1,6 +1,7 @@
 /** The state that the parts of a queue share: its names, serdes and producer, and the creation of its topics. */
 
 import { KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { Admin } from '../admin/admin.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import { createTopic } from '../admin/topic-changes.ts';
@@ -101,7 +102,11 @@ export class QueueContext<V = unknown, R = unknown> {
         await this.admin
           .describeTopics([name])
           .catch(() =>
-            Promise.reject(role === 'status' ? explainUnknownConfig('tracking jobs', error) : error),
+            Promise.reject(
+              role === 'status'
+                ? explainUnknownConfig(FEATURE_LEVEL.trackedJobs, 'tracking jobs requires', error)
+                : error,
+            ),
           );
     }
     const known = await this.cluster.topic(name, runtime.clock.monotonicMs() + limits.requestTimeoutMs);

@@ -1,5 +1,6 @@
 /** Stores a queue's settings as the configs of its share group. */
 
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import type { ConfigDescription } from '../admin/types.ts';
 import type { QueueContext } from './context.ts';
@@ -42,7 +43,7 @@ export async function configureQueue(queue: QueueContext, settings: QueueSetting
   };
   const wanted = configsOf(settings);
   if (settings.globalConcurrency && !stored.some(({ name }) => name === CONCURRENCY))
-    throw unsupported('globalConcurrency');
+    throw unsupported(FEATURE_LEVEL.jobLeases, 'globalConcurrency requires');
   const changes: Record<string, string | number | null> = {};
   for (const { name, value, source } of stored) {
     const isSet = source === 'group';

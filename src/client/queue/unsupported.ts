@@ -1,12 +1,13 @@
 /** Errors for queue features that the cluster's nodes are too old for. */
 
 import { KafkaError } from '../../protocol/errors.ts';
+import { levelMessage, type Requirement } from '../../protocol/feature-levels.ts';
 
-export const unsupported = (feature: string): KafkaError =>
-  new KafkaError('UNSUPPORTED_VERSION', `${feature} requires feature level 15; upgrade all nodes`);
+export const unsupported = (level: number, what: Requirement): KafkaError =>
+  new KafkaError('UNSUPPORTED_VERSION', levelMessage(level, what));
 
 /** An older node does not know the feature's config, and would suggest one with a similar name. */
-export const explainUnknownConfig = (feature: string, error: unknown): unknown =>
+export const explainUnknownConfig = (level: number, what: Requirement, error: unknown): unknown =>
   error instanceof KafkaError && error.code === 'INVALID_CONFIG' && /\bunknown\b/.test(error.message)
-    ? unsupported(feature)
+    ? unsupported(level, what)
     : error;

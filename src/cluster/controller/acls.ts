@@ -2,7 +2,7 @@
 
 import { PATTERN } from '../../protocol/access.ts';
 import { KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { CreateAclsRequest, CreateAclsResponse } from '../../protocol/messages/create-acls.ts';
 import type { DeleteAclsRequest, DeleteAclsResponse } from '../../protocol/messages/delete-acls.ts';
 import {
@@ -36,11 +36,7 @@ export function createAcls(
       const acl = { ...rest, patternType };
       const problem = aclProblem(acl);
       if (problem) throw new KafkaError('INVALID_REQUEST', problem);
-      if (acl.keyPattern && image.featureLevel < FEATURE_LEVEL.keyAcls)
-        throw new KafkaError(
-          'UNSUPPORTED_VERSION',
-          `key patterns require feature level ${FEATURE_LEVEL.keyAcls}; upgrade all nodes first`,
-        );
+      if (acl.keyPattern) requireLevel(image, FEATURE_LEVEL.keyAcls, 'key patterns require');
       if (draft.image.acls.has(aclKey(acl))) return;
       const unusable = !isRestored && claimsProblem(acl.keyPattern ?? '');
       if (unusable) throw new KafkaError('INVALID_REQUEST', unusable);

@@ -1,7 +1,7 @@
 /** Alters dynamic broker configs. */
 
 import { KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { AlterConfigsRequest } from '../../protocol/messages/alter-configs.ts';
 import type { IncrementalAlterConfigsRequest } from '../../protocol/messages/incremental-alter-configs.ts';
 import { ALL_BROKERS, brokerConfigProblem } from '../metadata/broker-configs.ts';
@@ -32,11 +32,7 @@ export function alterBroker(draft: Draft, brokerName: string, changes: readonly 
     if (problem) throw new KafkaError('INVALID_CONFIG', problem);
     // An older node would ignore the default, so its metadata would differ from that of the others.
     const isTiering = after !== null && name.startsWith('log.local.retention.');
-    if (isTiering && draft.image.featureLevel < FEATURE_LEVEL.tieredStorage)
-      throw new KafkaError(
-        'UNSUPPORTED_VERSION',
-        `${name} requires feature level ${FEATURE_LEVEL.tieredStorage}`,
-      );
+    if (isTiering) requireLevel(draft.image, FEATURE_LEVEL.tieredStorage, `${name} requires`);
     return { type: 'BrokerConfig' as const, brokerId, name, value: after };
   });
   const changed = records.filter(({ name, value }) => (before?.get(name) ?? null) !== value);

@@ -1,7 +1,7 @@
 /** Alters group configs. */
 
 import { KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { AlterConfigsRequest } from '../../protocol/messages/alter-configs.ts';
 import type { IncrementalAlterConfigsRequest } from '../../protocol/messages/incremental-alter-configs.ts';
 import { groupConfigProblem, groupConfigsConflict, QUEUE_CONTROL_CONFIGS } from '../metadata/group-config.ts';
@@ -32,18 +32,10 @@ export function alterGroup(
     }))
     .filter(({ name, value }) => (overrides.get(name) ?? null) !== value);
   if (records.length === 0) return;
-  const level = FEATURE_LEVEL.streamsStandbys;
-  if (draft.image.featureLevel < level && records.some(({ name }) => name.startsWith('streams.')))
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `the configs of streams groups require feature level ${level}. Upgrade the nodes that "odradek cluster describe" names`,
-    );
+  if (records.some(({ name }) => name.startsWith('streams.')))
+    requireLevel(draft.image, FEATURE_LEVEL.streamsStandbys, 'the configs of streams groups require');
   const control = records.find(({ name }) => QUEUE_CONTROL_CONFIGS.includes(name));
-  if (control && draft.image.featureLevel < FEATURE_LEVEL.jobLeases)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `${control.name} requires feature level ${FEATURE_LEVEL.jobLeases}. Upgrade the nodes that "odradek cluster describe" names`,
-    );
+  if (control) requireLevel(draft.image, FEATURE_LEVEL.jobLeases, `${control.name} requires`);
   if (overrides.size === 0) checkNewGroup(draft, groupId, config);
   for (const { name, value } of records) {
     if (value === null) overrides.delete(name);
@@ -85,11 +77,7 @@ function checkNewGroup(
   groupId: string,
   { groupsMax, groupIdBytesMax }: ControllerConfig,
 ): void {
-  if (image.featureLevel < FEATURE_LEVEL.shareGroups)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `group configs require feature level ${FEATURE_LEVEL.shareGroups}. Upgrade the nodes that "odradek cluster describe" names`,
-    );
+  requireLevel(image, FEATURE_LEVEL.shareGroups, 'group configs require');
   if (groupId === '' || groupId.length > groupIdBytesMax)
     throw new KafkaError(
       'INVALID_REQUEST',

@@ -2,7 +2,7 @@
 
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import {
   isLeased,
   MIRROR_STATE,
@@ -41,11 +41,7 @@ export function mirrorHeartbeat(
   { mirror: name, epoch, holder, release, topics, ...report }: RequestOf<typeof MirrorHeartbeat>,
   wallMs: number,
 ): Decision<MirrorsDescription> {
-  if (image.featureLevel < FEATURE_LEVEL.mirrors)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `a mirror requires feature level ${FEATURE_LEVEL.mirrors}. Upgrade the nodes that "odradek cluster describe" names`,
-    );
+  requireLevel(image, FEATURE_LEVEL.mirrors, 'a mirror requires');
   if (!/^[\w.-]{1,100}$/.test(name) || holder === '')
     throw invalid(
       'the name of a mirror must consist of 1 to 100 letters, digits, dots, underscores and hyphens',

@@ -3,7 +3,7 @@
  */
 
 import { KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type {
   AlterPartitionReassignmentsRequest,
   AlterPartitionReassignmentsResponse,
@@ -33,12 +33,9 @@ export function alterReassignments(
   image: MetadataImage,
   request: AlterPartitionReassignmentsRequest,
 ): Decision<AlterPartitionReassignmentsResponse> {
-  if (image.featureLevel < FEATURE_LEVEL.reassignment)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `partition reassignment requires feature level ${FEATURE_LEVEL.reassignment}. Upgrade the nodes that ` +
-        '"odradek cluster describe" names: older ones would not delete removed replicas',
-    );
+  requireLevel(image, FEATURE_LEVEL.reassignment, 'partition reassignment requires', {
+    reason: 'older ones would not delete removed replicas',
+  });
   const { allowReplicationFactorChange, topics } = request;
   const nameOf = (topic: string, index: number) => `${topic}-${index}`;
   const named = countBy(

@@ -4,7 +4,7 @@
  */
 
 import { KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type {
   BeginRestoreRequest,
   EndRestoreRequest,
@@ -205,12 +205,8 @@ function checkPartition(image: MetadataImage, topicId: string, partition: number
   if (!topic.partitions[partition]) throw unknownPartition(publishedNameOf(topic), partition);
 }
 
-function checkLevel({ featureLevel }: MetadataImage, level = FEATURE_LEVEL.backups): void {
-  if (featureLevel < level)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `a restore requires feature level ${level}. Upgrade the nodes that "odradek cluster describe" names`,
-    );
+function checkLevel(image: MetadataImage, level = FEATURE_LEVEL.backups): void {
+  requireLevel(image, level, 'a restore requires');
 }
 
 const stagedByName = (image: MetadataImage, name: string): TopicImage | undefined =>

@@ -1,7 +1,7 @@
 /** Sets the configs of new topics, and handles AlterConfigs and IncrementalAlterConfigs. */
 
 import { KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { AlterConfigsRequest, AlterConfigsResponse } from '../../protocol/messages/alter-configs.ts';
 import type {
   IncrementalAlterConfigsRequest,
@@ -54,35 +54,23 @@ export function withDefaults(
  * @throws KafkaError if the value is invalid or requires a higher feature level
  */
 export function configRecord(
-  { featureLevel }: MetadataImage,
+  image: MetadataImage,
   topicId: string,
   { name, value }: NewConfig,
 ): RecordOf<'Config'> {
   const problem = topicConfigProblem(name, value);
   if (problem) throw new KafkaError('INVALID_CONFIG', problem);
   const isKept = name === 'cleanup.policy' && value !== 'delete';
-  if (isKept && featureLevel < FEATURE_LEVEL.cleanupPolicy)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `cleanup.policy=${value} requires feature level ${FEATURE_LEVEL.cleanupPolicy}. Upgrade the nodes ` +
-        'that "odradek cluster describe" names: older ones would delete records',
-    );
-  if (
-    name.endsWith('.schema.validation') &&
-    value === 'true' &&
-    featureLevel < FEATURE_LEVEL.schemaValidation
-  )
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `${name} requires feature level ${FEATURE_LEVEL.schemaValidation}. Upgrade the nodes that "odradek cluster describe" ` +
-        'names: older ones would not validate records',
-    );
+  if (isKept)
+    requireLevel(image, FEATURE_LEVEL.cleanupPolicy, `cleanup.policy=${value} requires`, {
+      reason: 'older ones would delete records',
+    });
+  if (name.endsWith('.schema.validation') && value === 'true')
+    requireLevel(image, FEATURE_LEVEL.schemaValidation, `${name} requires`, {
+      reason: 'older ones would not validate records',
+    });
   const { featureLevel: required = 0, default: fallback } = TOPIC_CONFIGS.get(name) ?? {};
-  if (value !== fallback && featureLevel < required)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `${name} requires feature level ${required}. Upgrade the nodes that "odradek cluster describe" names`,
-    );
+  if (value !== fallback) requireLevel(image, required, `${name} requires`);
   return { type: 'Config', topicId, name, value };
 }
 

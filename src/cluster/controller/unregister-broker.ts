@@ -2,7 +2,7 @@
 
 import type { ResponseOf } from '../../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { replaceBroker } from './broker-configs.ts';
@@ -33,11 +33,7 @@ export function unregisterBroker(
   const draft = new Draft(image);
   // The broker may itself be what holds the feature level below the one that its removal requires.
   featureLevels.raise(draft, brokerId);
-  if (draft.image.featureLevel < FEATURE_LEVEL.unregisterBroker)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `all other nodes must support feature level ${FEATURE_LEVEL.unregisterBroker}; upgrade the nodes listed by "odradek cluster describe"`,
-    );
+  requireLevel(draft.image, FEATURE_LEVEL.unregisterBroker, 'unregistering a broker requires');
   if (image.brokerConfigs.has(brokerId)) replaceBroker(draft, String(brokerId), []);
   draft.push({ type: 'UnregisterBroker', brokerId, brokerEpoch: broker.epoch });
   draft.note({ brokerId }, 'Unregistered a broker');

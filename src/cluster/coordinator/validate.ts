@@ -1,7 +1,7 @@
 /** Validates group requests against the protocol and the configured limits. */
 
 import { KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import type { JoinGroupRequest } from '../../protocol/messages/join-group.ts';
 import type { ShareGroupHeartbeatRequest } from '../../protocol/messages/share-group-heartbeat.ts';
@@ -23,10 +23,8 @@ export const STATIC_LEAVE_EPOCH = -2;
  * Throws a retriable error while the cluster's feature level is too low to store members of the client's
  * group protocol.
  */
-export function checkLevel({ featureLevel }: MetadataImage, since = FEATURE_LEVEL.classicGroups): void {
-  if (featureLevel >= since) return;
-  const message = `this group protocol requires feature level ${since}; upgrade all nodes`;
-  throw new KafkaError('COORDINATOR_NOT_AVAILABLE', message);
+export function checkLevel(image: MetadataImage, since = FEATURE_LEVEL.classicGroups): void {
+  requireLevel(image, since, 'this group protocol requires', { code: 'COORDINATOR_NOT_AVAILABLE' });
 }
 
 export function checkGroupId(groupId: string, limits: GroupLimits): void {

@@ -42,7 +42,7 @@ const validationOf = (part: string): TopicConfigRow => ({
   type: 'boolean',
   default: 'false',
   values: BOOLEANS,
-  doc: `Whether a record is rejected if its ${part} has no schema id that is registered under the topic's subject. A null ${part} passes. Requires feature level 11.`,
+  doc: `Whether a record is rejected if its ${part} has no schema id that is registered under the topic's subject. A null ${part} passes. Requires feature level ${FEATURE_LEVEL.schemaValidation}.`,
 });
 
 const strategyOf = (part: string): TopicConfigRow => ({
@@ -192,7 +192,7 @@ const TABLE = {
     default: 'false',
     values: BOOLEANS,
     featureLevel: FEATURE_LEVEL.tieredStorage,
-    doc: 'Whether records are uploaded to the object store. retention.ms and retention.bytes then apply to both tiers together. Not available for compacted topics. Requires feature level 13.',
+    doc: `Whether records are uploaded to the object store. retention.ms and retention.bytes then apply to both tiers together. Not available for compacted topics. Requires feature level ${FEATURE_LEVEL.tieredStorage}.`,
   },
   'local.retention.ms': {
     type: 'long',
@@ -231,21 +231,21 @@ const TABLE = {
     default: 'false',
     values: BOOLEANS,
     featureLevel: FEATURE_LEVEL.keyLookups,
-    doc: 'Whether each replica keeps an index from keys to offsets, so that lookups, tables and subscriptions by key do not scan the log. Existing records are indexed in the background. Requires feature level 14.',
+    doc: `Whether each replica keeps an index from keys to offsets, so that lookups, tables and subscriptions by key do not scan the log. Existing records are indexed in the background. Requires feature level ${FEATURE_LEVEL.keyLookups}.`,
   },
   'keep.tombstones': {
     type: 'boolean',
     default: 'false',
     values: BOOLEANS,
     featureLevel: FEATURE_LEVEL.keyLookups,
-    doc: 'Whether compaction keeps the last tombstone of every key, regardless of `delete.retention.ms`. The tombstone then continues to hide an older value of its key in another partition from lookups and tables. Adding partitions to a topic with `key.index.enable` sets it. Requires feature level 14.',
+    doc: `Whether compaction keeps the last tombstone of every key, regardless of \`delete.retention.ms\`. The tombstone then continues to hide an older value of its key in another partition from lookups and tables. Adding partitions to a topic with \`key.index.enable\` sets it. Requires feature level ${FEATURE_LEVEL.keyLookups}.`,
   },
   'queue.group': {
     type: 'string',
     default: '',
     lengthMax: 255,
     featureLevel: FEATURE_LEVEL.shareGroups,
-    doc: 'Makes the topic a job queue of this share group. Records are deleted once this group and every other share group that reads the topic have finished them. Requires feature level 12.',
+    doc: `Makes the topic a job queue of this share group. Records are deleted once this group and every other share group that reads the topic have finished them. Requires feature level ${FEATURE_LEVEL.shareGroups}.`,
   },
   'queue.finished.retention.ms': {
     type: 'long',
@@ -253,21 +253,21 @@ const TABLE = {
     min: -1,
     max: LONG_MAX,
     featureLevel: FEATURE_LEVEL.restorableQueues,
-    doc: 'A finished job of a queue is deleted only once it is older than this. With -1, it is kept until the next backup, if the last one is less than 48 hours old and the partition is smaller than 1 GiB. The queue can then be restored to a point in time. The topics of priorities follow the main topic unless they set a value, and the compaction of its delay and status topics waits as long, for up to 64 MiB. Requires feature level 15.',
+    doc: `A finished job of a queue is deleted only once it is older than this. With -1, it is kept until the next backup, if the last one is less than 48 hours old and the partition is smaller than 1 GiB. The queue can then be restored to a point in time. The topics of priorities follow the main topic unless they set a value, and the compaction of its delay and status topics waits as long, for up to 64 MiB. Requires feature level ${FEATURE_LEVEL.restorableQueues}.`,
   },
   'queue.name': {
     type: 'string',
     default: '',
     lengthMax: 255,
     featureLevel: FEATURE_LEVEL.queueOperations,
-    doc: 'Marks the topic as an auxiliary topic of this queue, such as the one for its replies. A queue does not use unmarked topics. Requires feature level 15.',
+    doc: `Marks the topic as an auxiliary topic of this queue, such as the one for its replies. A queue does not use unmarked topics. Requires feature level ${FEATURE_LEVEL.queueOperations}.`,
   },
   'errors.deadletterqueue.group.enable': {
     type: 'boolean',
     default: 'false',
     values: BOOLEANS,
     featureLevel: FEATURE_LEVEL.shareGroups,
-    doc: 'Whether share groups may write their dead letters to this topic. Requires feature level 12.',
+    doc: `Whether share groups may write their dead letters to this topic. Requires feature level ${FEATURE_LEVEL.shareGroups}.`,
   },
   'delay.targets': {
     type: 'list',
@@ -275,14 +275,14 @@ const TABLE = {
     item: /^[\w.-]{1,249}$/,
     form: 'topic names',
     featureLevel: FEATURE_LEVEL.shareGroups,
-    doc: 'Makes a new topic a delay topic, whose records are moved to one of these topics when they are due. The first is the default. Setting it requires the WRITE permission on each, and feature level 12.',
+    doc: `Makes a new topic a delay topic, whose records are moved to one of these topics when they are due. The first is the default. Setting it requires the WRITE permission on each, and feature level ${FEATURE_LEVEL.shareGroups}.`,
   },
   'delay.schedules.paused': {
     type: 'boolean',
     default: 'false',
     values: BOOLEANS,
     featureLevel: FEATURE_LEVEL.restorableQueues,
-    doc: 'Whether the schedules of a delay topic are paused. Delayed records are still delivered. Requires feature level 15.',
+    doc: `Whether the schedules of a delay topic are paused. Delayed records are still delivered. Requires feature level ${FEATURE_LEVEL.restorableQueues}.`,
   },
   'delay.records.max': {
     type: 'int',
@@ -290,7 +290,7 @@ const TABLE = {
     min: 0,
     max: INT_MAX,
     featureLevel: FEATURE_LEVEL.shareGroups,
-    doc: 'The maximum number of delayed records, schedules and ids within their deduplication window in a delay topic. Requires feature level 12.',
+    doc: `The maximum number of delayed records, schedules and ids within their deduplication window in a delay topic. Requires feature level ${FEATURE_LEVEL.shareGroups}.`,
   },
   'job.targets': {
     type: 'list',
@@ -298,7 +298,7 @@ const TABLE = {
     item: /^[\w.-]{1,249}$/,
     form: 'topic names',
     featureLevel: FEATURE_LEVEL.trackedJobs,
-    doc: 'Makes the topic the status topic of a queue, whose tracked jobs are written to these topics. Setting it requires the WRITE permission on each, and feature level 15.',
+    doc: `Makes the topic the status topic of a queue, whose tracked jobs are written to these topics. Setting it requires the WRITE permission on each, and feature level ${FEATURE_LEVEL.trackedJobs}.`,
   },
   'job.status.retention.ms': {
     type: 'long',
@@ -306,7 +306,7 @@ const TABLE = {
     min: 1000,
     max: Number.MAX_SAFE_INTEGER,
     featureLevel: FEATURE_LEVEL.trackedJobs,
-    doc: 'The time for which a status topic keeps the status of a finished job. Requires feature level 15.',
+    doc: `The time for which a status topic keeps the status of a finished job. Requires feature level ${FEATURE_LEVEL.trackedJobs}.`,
   },
 } as const satisfies Record<string, TopicConfigRow>;
 

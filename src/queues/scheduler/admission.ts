@@ -9,7 +9,7 @@
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { DELAY_HEADER, DELAY_ID_BYTES_MAX } from '../../protocol/delay-headers.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
 import { readUtf8 } from '../../protocol/utf8.ts';
 import type { DelayIndex } from './delay-index.ts';
 import { type DelayRecord, textHeader } from './delay-record.ts';
@@ -18,7 +18,10 @@ import type { RecordContent } from './routing.ts';
 
 /** The size of a batch header and of the record headers that a move adds, rounded up. */
 const MOVE_OVERHEAD_BYTES = 192;
-const TOO_NEW = `schedules by interval and skipped ticks require feature level ${FEATURE_LEVEL.queueOperations}; upgrade the nodes that "odradek cluster describe" names`;
+const TOO_NEW = levelMessage(
+  FEATURE_LEVEL.queueOperations,
+  'schedules by interval and skipped ticks require',
+);
 const NO_ID = new Uint8Array(0);
 
 export interface Candidate {

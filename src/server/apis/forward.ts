@@ -2,6 +2,7 @@ import { UnknownOutcomeError } from '../../cluster/controller/pending-replies.ts
 import { sleep } from '../../platform/time/retry.ts';
 import type { AnyApi, Api } from '../../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { levelMessage } from '../../protocol/feature-levels.ts';
 import type { Complete } from '../../protocol/schema.ts';
 import type { BrokerContext } from './context.ts';
 import { isPeer } from './request-context.ts';
@@ -97,9 +98,7 @@ export function controllerOnly<Request, Response>(api: Api<Request, Response>): 
  * protocol version is pinned. In both cases the cluster's feature level is too low.
  */
 function notServed({ name, since }: AnyApi): KafkaError {
-  const message =
-    `the active controller does not support ${name} yet; it requires feature level ${since}, ` +
-    'so upgrade the nodes that "odradek cluster describe" lists';
+  const message = levelMessage(since, `the active controller does not support ${name} yet; it requires`);
   return new KafkaError('UNSUPPORTED_VERSION', message);
 }
 

@@ -1,4 +1,5 @@
 import type { Metric } from '../../platform/ports.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 
 export const HTTP_API_METRICS = {
   requests: {
@@ -40,7 +41,7 @@ export const HTTP_API_METRICS = {
     name: 'odradek_http_idempotency_keys',
     type: 'gauge',
     labels: [],
-    help: "The cluster's idempotency keys that this node holds in memory. Those written at feature level 14 need none",
+    help: `The cluster's idempotency keys that this node holds in memory. Those written at feature level ${FEATURE_LEVEL.indexedIdempotencyKeys} need none`,
     worry: 'it nears half of `limits.idempotencyKeysMax`',
   },
 } as const satisfies Record<string, Metric>;

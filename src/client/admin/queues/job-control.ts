@@ -2,6 +2,7 @@
 
 import { JOB_ID_HEADER, REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../../../protocol/delay-headers.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { trackingOf } from '../../../protocol/job-tracking.ts';
 import { JOB_COMMAND, JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
 import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
@@ -34,7 +35,9 @@ export async function setQueuePaused(calls: AdminCalls, queue: string, isPaused:
     .change(undefined, (attempt) =>
       alterConfigs(calls.cluster, { group: queue }, { 'share.paused': isPaused || null }, attempt),
     )
-    .catch((error) => Promise.reject(explainUnknownConfig('pausing a queue', error)));
+    .catch((error) =>
+      Promise.reject(explainUnknownConfig(FEATURE_LEVEL.jobLeases, 'pausing a queue requires', error)),
+    );
 }
 
 export async function findJob(calls: AdminCalls, queue: string, id: string): Promise<FoundJob | undefined> {

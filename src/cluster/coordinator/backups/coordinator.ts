@@ -6,7 +6,7 @@
 import type { Logger, Meter, Metric, Timers } from '../../../platform/ports.ts';
 import type { AnyApi, RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import {
   BeginBackup,
   DescribeBackups,
@@ -220,12 +220,8 @@ export class BackupCoordinator {
   }
 }
 
-function checkRequest({ featureLevel }: MetadataImage, backupId: string): void {
-  if (featureLevel < FEATURE_LEVEL.backups)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `backups require feature level ${FEATURE_LEVEL.backups}; upgrade all nodes`,
-    );
+function checkRequest(image: MetadataImage, backupId: string): void {
+  requireLevel(image, FEATURE_LEVEL.backups, 'backups require');
   if (!BACKUP_ID.test(backupId))
     throw new KafkaError('INVALID_REQUEST', 'a backup id must consist of 1 to 64 letters, digits and "._-"');
 }

@@ -9,7 +9,7 @@ import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../../platform/ports.ts';
 import type { Api, RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { codeOf, ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { AddOffsetsToTxn } from '../../../protocol/messages/add-offsets-to-txn.ts';
 import { AddPartitionsToTxn } from '../../../protocol/messages/add-partitions-to-txn.ts';
 import { DescribeTransactions } from '../../../protocol/messages/describe-transactions.ts';
@@ -296,11 +296,9 @@ export class TransactionCoordinator {
     run: (term: Term) => Promise<Response>,
   ): Promise<Response> {
     const runIfSupported = (term: Term) => {
-      if (term.log.image().featureLevel < FEATURE_LEVEL.transactions)
-        throw new KafkaError(
-          'COORDINATOR_NOT_AVAILABLE',
-          `transactions require feature level ${FEATURE_LEVEL.transactions}; upgrade all nodes`,
-        );
+      requireLevel(term.log.image(), FEATURE_LEVEL.transactions, 'transactions require', {
+        code: 'COORDINATOR_NOT_AVAILABLE',
+      });
       return run(term);
     };
     return this.#leadership.respond(api, request, runIfSupported, (error) => {

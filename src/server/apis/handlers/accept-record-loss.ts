@@ -1,7 +1,7 @@
 /** Lists the corrupt ranges of a partition that this broker leads, and accepts their loss. */
 
 import { KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { AcceptRecordLoss } from '../../../protocol/messages/accept-record-loss.ts';
 import { serves } from '../serves.ts';
 
@@ -9,11 +9,7 @@ export const acceptRecordLoss = serves(
   AcceptRecordLoss,
   async (context, { topic, partition, validateOnly }) => {
     const image = context.image();
-    if (image.featureLevel < FEATURE_LEVEL.corruptRanges)
-      throw new KafkaError(
-        'UNSUPPORTED_VERSION',
-        `accepting a loss requires feature level ${FEATURE_LEVEL.corruptRanges}; upgrade all nodes`,
-      );
+    requireLevel(image, FEATURE_LEVEL.corruptRanges, 'accepting a loss requires');
     const found = image.topicByName(topic)?.partitions[partition];
     if (!found) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `${topic}-${partition} does not exist`);
     const replica = context.replicas.partition(found.topicId, partition);

@@ -4,7 +4,7 @@ import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../../cluster/metadata/sections/share-state.ts';
 import { sleep } from '../../../platform/time/retry.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import {
   ShareAcknowledge,
   type ShareAcknowledgeResponse,
@@ -44,7 +44,7 @@ export const shareAcknowledge = serves(ShareAcknowledge, async (context, request
   // A node that is starting does not know the feature level yet.
   if (context.image().featureLevel < level) await context.catchUp.confirm();
   if (request.isReport) {
-    checkLevel(context, FEATURE_LEVEL.jobLeases, 'leases');
+    requireLevel(context.image(), FEATURE_LEVEL.jobLeases, 'leases require');
     if (from.caller.closed) return undefined;
   }
   const caller = callerOf(context, from);
@@ -106,16 +106,8 @@ function checkLimits({
     throw new KafkaError('INVALID_REQUEST', `${shareAcquireMode} is not a share acquire mode`);
 }
 
-function checkLevel(context: BrokerContext, level: number, feature: string): void {
-  if (context.image().featureLevel < level)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `${feature} require feature level ${level}; upgrade all nodes`,
-    );
-}
-
 function callerOf(context: BrokerContext, { caller }: RequestContext): ShareCaller {
-  checkLevel(context, FEATURE_LEVEL.shareGroups, 'share groups');
+  requireLevel(context.image(), FEATURE_LEVEL.shareGroups, 'share groups require');
   return {
     principal: principalText(caller.principal),
     isKafka: caller.encoding === 'kafka',

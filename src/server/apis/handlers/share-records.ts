@@ -1,7 +1,7 @@
 /** ListShareRecords and DiscardShareRecords, which the partition leader serves. */
 
 import { KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { DiscardShareRecords, ListShareRecords } from '../../../protocol/messages/share-records.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
@@ -13,12 +13,7 @@ export const listShareRecords = serves(ListShareRecords, async (context, request
 export const discardShareRecords = serves(
   DiscardShareRecords,
   async (context, { groupId, topic, partition, ranges }) => {
-    const level = FEATURE_LEVEL.jobLeases;
-    if (context.image().featureLevel < level)
-      throw new KafkaError(
-        'UNSUPPORTED_VERSION',
-        `discarding jobs requires feature level ${level}; upgrade all nodes`,
-      );
+    requireLevel(context.image(), FEATURE_LEVEL.jobLeases, 'discarding jobs requires');
     return { discarded: await context.shares.discard(groupId, topicIdOf(context, topic), partition, ranges) };
   },
 );

@@ -1,7 +1,7 @@
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
-import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { ERROR_CODE } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { WriteTxnMarkers } from '../../../protocol/messages/write-txn-markers.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { BrokerContext } from '../context.ts';
@@ -23,8 +23,7 @@ async function writeMarkers(
 ): Promise<ResponseOf<typeof WriteTxnMarkers>> {
   // Reject markers until every node supports transactions. A replica that runs an older release could not
   // read the stored transaction state.
-  if (context.image().featureLevel < FEATURE_LEVEL.transactions)
-    throw new KafkaError('UNSUPPORTED_VERSION', 'transactions require all nodes to be upgraded');
+  requireLevel(context.image(), FEATURE_LEVEL.transactions, 'transactions require');
   const markers = request.markers.map(async ({ topics, transactionResult, ...ids }) => {
     const marker = { ...ids, isCommit: transactionResult };
     const write = async (name: string, partitionIndex: number) => {

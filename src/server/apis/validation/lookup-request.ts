@@ -2,7 +2,7 @@
 
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import {
   KEY_PREFIX_BYTES_MAX,
   LOOKUP_RECORDS_MAX,
@@ -28,11 +28,7 @@ export function checkLookup(request: LookupKeysRequest): void {
 
 /** Returns the topic of a lookup. @throws KafkaError */
 export function lookupTopic(image: MetadataImage, request: LookupKeysRequest): TopicImage {
-  if (image.featureLevel < FEATURE_LEVEL.keyLookups)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `lookups by key require feature level ${FEATURE_LEVEL.keyLookups}. Upgrade the nodes that "odradek cluster describe" names`,
-    );
+  requireLevel(image, FEATURE_LEVEL.keyLookups, 'lookups by key require');
   const topic = requestedTopic(image, request);
   if (topic instanceof KafkaError) throw topic;
   return topic;

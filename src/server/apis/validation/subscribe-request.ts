@@ -3,7 +3,7 @@
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_NAME } from '../../../cluster/metadata/offsets-topic.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { FROM, type SubscribeRequest } from '../../../protocol/messages/subscribe.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { hasKeys, type KeyScope } from '../../../security/key-scope.ts';
@@ -81,12 +81,8 @@ export function permittedFilter(
 }
 
 /** @throws KafkaError if a leader may be too old to look up the last records */
-export function checkFeatures({ featureLevel }: MetadataImage, { last = 0 }: OpenRequest): void {
-  if (last > 0 && featureLevel < FEATURE_LEVEL.keyLookups)
-    throw new KafkaError(
-      'UNSUPPORTED_VERSION',
-      `starting at the last records requires feature level ${FEATURE_LEVEL.keyLookups}. Upgrade the nodes that "odradek cluster describe" names`,
-    );
+export function checkFeatures(image: MetadataImage, { last = 0 }: OpenRequest): void {
+  if (last > 0) requireLevel(image, FEATURE_LEVEL.keyLookups, 'starting at the last records requires');
 }
 
 /** Returns the size of a subscription without its partitions. */
