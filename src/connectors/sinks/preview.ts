@@ -3,12 +3,16 @@
  * committing.
  */
 
-import type { Consumer, Odradek, TopicPartition } from '../../client/node.ts';
+import type { ConsumerRecord, Odradek, TopicPartition } from '../../client/node.ts';
 import { Decoder } from './decoding.ts';
 import type { SinkKind } from './kind.ts';
 import type { CommonSettings } from './settings.ts';
 import { topicsOf } from './sink.ts';
 import type { SinkRecord } from './store.ts';
+
+type RawRecord = ConsumerRecord<Uint8Array, Uint8Array>;
+
+const BATCH_BYTES_MAX = 16 * 2 ** 20;
 
 /** Yields the preview text, up to the current end of each partition. */
 export async function* previewOf(
@@ -24,13 +28,11 @@ export async function* previewOf(
     autoOffsetReset: from,
     autoCommit: false,
     isolationLevel: 'read_committed',
-    pollRecordsMax: batchRecords,
   });
   try {
     await consumer.assign(partitions);
-    const ends = new Map<TopicPartition, number>();
-    while (!(await isAtEnd(consumer, partitions, ends))) {
-      const read = await decoder.decode(await consumer.poll());
+    for await (const batch of batchesOf(consumer.untilEnd(), batchRecords)) {
+      const read = await decoder.decode(batch);
       const good = read.filter((record): record is SinkRecord => !('reason' in record));
       if (good.length > 0) yield await kind.preview(settings, good);
       for (const record of read) {
@@ -51,21 +53,17 @@ async function partitionsOf(client: Odradek, settings: CommonSettings): Promise<
   );
 }
 
-/**
- * Returns true once the consumer has reached the end of every partition. Each end offset is fixed at the
- * partition's first fetch, so that the preview finishes even while producers write.
- */
-async function isAtEnd(
-  consumer: Consumer,
-  partitions: readonly TopicPartition[],
-  ends: Map<TopicPartition, number>,
-): Promise<boolean> {
-  let left = 0;
-  for (const partition of partitions) {
-    const position = await consumer.position(partition);
-    const lag = consumer.lag(partition);
-    if (lag !== undefined && !ends.has(partition)) ends.set(partition, position + lag);
-    if (position < (ends.get(partition) ?? Number.POSITIVE_INFINITY)) left++;
+async function* batchesOf(
+  records: AsyncIterable<RawRecord>,
+  recordsMax: number,
+): AsyncGenerator<RawRecord[]> {
+  let batch: RawRecord[] = [];
+  let bytes = 0;
+  for await (const record of records) {
+    bytes += record.value?.length ?? 0;
+    if (batch.push(record) < recordsMax && bytes < BATCH_BYTES_MAX) continue;
+    yield batch;
+    [batch, bytes] = [[], 0];
   }
-  return left === 0;
+  if (batch.length > 0) yield batch;
 }

@@ -43,6 +43,7 @@ export async function* liveKeys(
     const consumer = client.consumer({ isolationLevel: 'read_committed', autoOffsetReset: 'earliest' });
     try {
       await consumer.assign([{ topic, partition }]);
+      // `untilEnd` would stop at the first open transaction, and could not call `onPoll` while it waits.
       while ((await consumer.position({ topic, partition })) < (ends[partition] ?? 0)) {
         for (const { key, value, offset } of await consumer.poll(POLL_MS)) {
           if (key === null) continue;

@@ -41,6 +41,21 @@ test('a preview reads from the committed offsets to the current end, and changes
   expect((await admin.describeGroups(['shops']))[0]?.members).toEqual([]);
 });
 
+test('a preview returns batches of batchRecords, and ends if there is nothing to read', async () => {
+  await client.admin().createTopic({ name: 'batched', partitions: 1 });
+  await client.producer().sendMany([1, 2, 3].map((id) => ({ topic: 'batched', value: `{"id":${id}}` })));
+  const sizes = async (more: { topics?: string; from?: 'latest' }) => {
+    const config = { kind: 'postgres', topics: 'batched', group: 'batched', url, table: 't' } as const;
+    const found: number[] = [];
+    for await (const text of preview(client, { ...config, batchRecords: 2, ...more }))
+      found.push(text.split('\n').filter(Boolean).length);
+    return found;
+  };
+  expect(await sizes({})).toEqual([2, 1]);
+  expect(await sizes({ from: 'latest' })).toEqual([]);
+  expect(await sizes({ topics: '/^none/' })).toEqual([]);
+});
+
 test('an invalid config and a metrics port in use are rejected', async () => {
   const config = { kind: 'postgres', topics: 'a', group: 'a', url, table: 'a' } as const;
   await expect(sink(client, { ...config, kind: 'oracle' as 'postgres' })).rejects.toThrow('not oracle');
