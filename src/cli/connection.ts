@@ -45,14 +45,27 @@ export async function withConnection<T>(
     const cluster = await reach(client, bootstrap);
     return await work({ client, admin: client.admin({ timeoutMs: ADMIN_TIMEOUT_MS }), cluster });
   } catch (error) {
-    // An anonymous client can connect. Its requests then fail with the same codes as those that ACLs deny.
-    if (error instanceof Error && error.message.includes('listener requires authentication'))
+    if (isDenial(error) && (await mustAuthenticate(client)))
       throw new Error(`${error.message}; ${credentialsAdvice(process.env)}`, { cause: error });
     throw error;
   } finally {
     await client.close();
   }
 }
+
+const isDenial = (error: unknown): error is Error =>
+  error instanceof Error &&
+  (('code' in error && String(error.code).endsWith('_AUTHORIZATION_FAILED')) || isDenial(error.cause));
+
+/**
+ * An anonymous client can connect to a listener that requires authentication. Its requests then fail with the same
+ * codes as those that ACLs deny. ACLs only filter the list of topics, so that request distinguishes the two.
+ */
+const mustAuthenticate = (client: Odradek): Promise<boolean> =>
+  client
+    .admin({ timeoutMs: CONNECT_TIMEOUT_MS })
+    .listTopics()
+    .then(() => false, isDenial);
 
 /**
  * Reads credentials from the environment: a user and password, or the cluster secret. They are not options,

@@ -5,6 +5,7 @@ import { createServer } from 'node:tls';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { connectionProblem, withConnection } from '../../src/cli/connection.ts';
 import { Odradek, type OdradekOptions } from '../../src/client/node.ts';
+import { KafkaError } from '../../src/protocol/errors.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { hasOpenssl, testCertificate } from '../transport/support/certificates.ts';
 import { recordingLogger } from '../transport/support/recording-logger.ts';
@@ -60,4 +61,11 @@ test('missing and wrong credentials give advice about credentials', async () => 
     vi.stubEnv('ODRADEK_SECURITY_CLUSTER_SECRET', secret);
     await expect(withConnection(bootstrap, ({ admin }) => admin.listTopics())).rejects.toThrow(problem);
   }
+});
+
+test('a denial gets no advice about credentials if the listener accepts anonymous clients', async () => {
+  await using cluster = await startCluster({ nodes: 1 });
+  // A mirror's source can fail like this while the command is connected to the target.
+  const denial = new KafkaError('TOPIC_AUTHORIZATION_FAILED', 'this listener requires authentication');
+  await expect(withConnection(cluster.node(1).url, () => Promise.reject(denial))).rejects.toBe(denial);
 });

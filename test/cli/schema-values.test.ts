@@ -142,6 +142,16 @@ test.each([
   );
 });
 
+test('only an unknown field gets the advice to drop it, whatever the message quotes', async () => {
+  const failure = (line: string, schema: string) => encoded(line, { schema }).catch(({ message }) => message);
+  const advice = '--ignore-unknown-fields';
+  const invalid = await failure(ORDER.replace('19.90', 'no such field'), 'order');
+  expect(invalid).toContain('no such field');
+  expect(invalid).not.toContain(advice);
+  expect(await failure(ORDER.replace('price', 'prize'), 'order')).toContain(advice);
+  expect(await failure('{"other":1}', 'proto')).toContain(advice);
+});
+
 test('a quoted empty cell is a string, and an unknown field is dropped only on request', async () => {
   const csv = await encoded('id,price,day,zip\n1,1,2024-02-29,""\n', { input: 'csv', schema: 'order' });
   expect(await printed(csv, 'value')).toContain('"zip":""');

@@ -89,11 +89,7 @@ export function withClusters<T>(
         const advice =
           ADVICE[code] ??
           `check --from, and whether the source requires TLS (--source-tls, --source-ca, --source-cert) or SASL (${CREDENTIALS})`;
-        // `withConnection` would add advice about the target's credentials to this phrase.
-        throw new Error(
-          `cannot read the source (${message.replace('listener requires', 'source requires')}); ${advice}`,
-          { cause },
-        );
+        throw new Error(`cannot read the source (${message}); ${advice}`, { cause });
       });
       return await work({ source, target });
     } finally {

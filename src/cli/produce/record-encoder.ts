@@ -190,18 +190,35 @@ export class RecordEncoder {
   }
 
   #withSchema(content: Uint8Array | Parsed, part: Part, encoder: Encoder): Uint8Array {
+    const { ignoreUnknownFields = false } = this.#options;
     try {
-      const parsed = content instanceof Uint8Array ? parsedJson(content) : content;
-      const { ignoreUnknownFields = false } = this.#options;
-      return encoder.encode(keyRecord(parsed, encoder.type) ?? parsed.value, {
-        isText: parsed.isText,
-        ignoreUnknownFields,
-      });
+      return encodeContent(content, encoder, ignoreUnknownFields);
     } catch (cause) {
       const { message } = asError(cause);
-      const advice = message.includes('no such field') ? ' (--ignore-unknown-fields drops it)' : '';
+      const isUnknownField = !ignoreUnknownFields && lenientFailure(content, encoder) !== message;
+      const advice = isUnknownField ? ' (--ignore-unknown-fields drops it)' : '';
       throw new Error(`${part === 'key' ? 'key: ' : ''}${message}${advice}`, { cause });
     }
+  }
+}
+
+function encodeContent(
+  content: Uint8Array | Parsed,
+  encoder: Encoder,
+  ignoreUnknownFields: boolean,
+): Uint8Array {
+  const parsed = content instanceof Uint8Array ? parsedJson(content) : content;
+  const options = { isText: parsed.isText, ignoreUnknownFields };
+  return encoder.encode(keyRecord(parsed, encoder.type) ?? parsed.value, options);
+}
+
+/** Returns the message of the error that remains with `--ignore-unknown-fields`, if any. */
+function lenientFailure(content: Uint8Array | Parsed, encoder: Encoder): string | undefined {
+  try {
+    encodeContent(content, encoder, true);
+    return undefined;
+  } catch (error) {
+    return asError(error).message;
   }
 }
 

@@ -6,8 +6,9 @@ import { levelMessage, type Requirement } from '../../protocol/feature-levels.ts
 export const unsupported = (level: number, what: Requirement): KafkaError =>
   new KafkaError('UNSUPPORTED_VERSION', levelMessage(level, what));
 
-/** An older node does not know the feature's config, and would suggest one with a similar name. */
+/**
+ * Use this only for a request whose configs are all chosen by the library. A node rejects those only if it is too
+ * old to know one of them, and would suggest another with a similar name.
+ */
 export const explainUnknownConfig = (level: number, what: Requirement, error: unknown): unknown =>
-  error instanceof KafkaError && error.code === 'INVALID_CONFIG' && /\bunknown\b/.test(error.message)
-    ? unsupported(level, what)
-    : error;
+  error instanceof KafkaError && error.code === 'INVALID_CONFIG' ? unsupported(level, what) : error;
