@@ -36,4 +36,5 @@ export const LOG_MESSAGE = {
   removalTransfer: 'Transferring leadership: this node is no longer a voter',
   replacingVoter: 'Adding a voter in place of one whose disk was wiped',
   isrChangeRetried: 'No response to ISR changes; retrying',
+  abortingHanging: 'Aborting a hanging transaction that its coordinator has already completed',
 } as const;

@@ -1,11 +1,11 @@
 import { string, type TopicPartition } from '../../src/client/index.ts';
-import { ATTRIBUTE, readBatchHeader, splitBatches } from '../../src/protocol/record-batch.ts';
+import { splitBatches } from '../../src/protocol/record-batch.ts';
 import { decodeRecords } from '../../src/protocol/record-decoder.ts';
-import { readMarker } from '../../src/protocol/transaction-marker.ts';
 import type { FetchedRecords } from '../../src/storage/log/log-state.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { TextRecord } from '../workloads/recorder.ts';
 import type { Workloads } from '../workloads/workloads.ts';
+import { type HangingTransaction, markerName } from './marker-names.ts';
 import type { SimCluster } from './sim-cluster.ts';
 
 const READ_BYTES = 1_000_000;
@@ -13,12 +13,12 @@ const POLL_MS = 1000;
 
 /**
  * Reads every written topic from start to end with new clients, then reads each replica's log directly.
- * `mayHang` is true if a quorum recovery may have left transactions for their leaders to abort.
+ * `hanging` lists the transactions that a quorum recovery has left for their leaders to abort.
  */
 export async function readFinalState(
   cluster: SimCluster,
   workloads: Workloads,
-  mayHang: boolean,
+  hanging: readonly HangingTransaction[],
 ): Promise<void> {
   const { written } = workloads.recorder;
   const client = workloads.machine('final').client();
@@ -32,7 +32,7 @@ export async function readFinalState(
     for (const { log, assignment, partition } of node?.replicas.partitions() ?? []) {
       const at = { topic: assignment.topicName, partition };
       if (log && written.has(at.topic))
-        await readLog(workloads, `${id}`, at, log as unknown as PartitionLog, mayHang);
+        await readLog(workloads, `${id}`, at, log as unknown as PartitionLog, hanging);
     }
   }
 }
@@ -64,17 +64,17 @@ async function readLog(
   node: string,
   at: TopicPartition,
   log: PartitionLog,
-  mayHang: boolean,
+  hanging: readonly HangingTransaction[],
 ): Promise<void> {
   const { recorder } = workloads;
   const { logStartOffset: startOffset, highWatermark } = log;
   const found: TextRecord[] = [];
   for (let offset = startOffset; offset < highWatermark; ) {
     const read = await readAt(log, offset, highWatermark);
-    if (!read) return readLog(workloads, node, at, log, mayHang);
+    if (!read) return readLog(workloads, node, at, log, hanging);
     const { records, nextOffset } = read;
     for (const batch of records.flatMap(splitBatches)) {
-      const marker = markerIn(batch, at, mayHang);
+      const marker = markerName(batch, log, hanging);
       for (const { offset, value } of decodeRecords(batch))
         found.push({ ...at, offset, value: marker ?? new TextDecoder().decode(value ?? undefined) });
     }
@@ -86,20 +86,6 @@ async function readLog(
     .map((record) => recorder.stored(record))
     .filter(({ offset }) => offset >= startOffset);
   recorder.add({ type: 'nodeLog', node, partition, startOffset, highWatermark, records });
-}
-
-/** Returns a unique value for a transaction marker, so that the checker detects duplicated markers. */
-function markerIn(
-  batch: Uint8Array,
-  { topic, partition }: TopicPartition,
-  mayHang: boolean,
-): string | undefined {
-  const { attributes, baseOffset, producerId, producerEpoch } = readBatchHeader(batch);
-  if ((attributes & ATTRIBUTE.control) === 0) return undefined;
-  // A leader aborts a hanging transaction without an epoch bump, so with the epoch of the previous marker.
-  if (mayHang && readMarker(batch)?.isCommit === false)
-    return `abort at ${baseOffset} in ${topic}-${partition}`;
-  return `end of producer ${producerId} before epoch ${producerEpoch} in ${topic}-${partition}`;
 }
 
 /** Returns undefined if retention has deleted the offset in the meantime. */

@@ -11,6 +11,7 @@ import { ClusterWatch } from '../invariants/index.ts';
 import { LogStarts } from '../invariants/log-starts.ts';
 import { TierWatch } from '../invariants/tier-watch.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
+import { LOG_MESSAGE } from '../log-messages.ts';
 import { featuresIn } from '../plans/features.ts';
 import type { Plan } from '../plans/plan.ts';
 import type { SimLogLine } from '../sim/timeline.ts';
@@ -24,6 +25,7 @@ import { Workloads } from '../workloads/workloads.ts';
 import { readFinalState } from './final-state.ts';
 import { waitingFor } from './liveness.ts';
 import { addClient, CLIENT, SECURITY } from './logins.ts';
+import type { HangingTransaction } from './marker-names.ts';
 import { SimCluster } from './sim-cluster.ts';
 
 const TOPIC = 'main';
@@ -153,6 +155,11 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
   ]);
   const image = () => watch.images.image;
   watchCrashes(world);
+  const hanging: HangingTransaction[] = [];
+  world.onLogLine.push(({ message, fields }) => {
+    if (message === LOG_MESSAGE.abortingHanging && recorder.recoveries > 0)
+      hanging.push(fields as HangingTransaction);
+  });
   const workloads = new Workloads({
     world,
     cluster,
@@ -192,8 +199,7 @@ async function run(world: SimWorld, plan: Plan): Promise<RunResult> {
 
   await untilConverged(world, () => [...waitingFor(cluster, image(), workloads), ...tiers.waitingFor()]);
   await world.settle(workloads.finalCheck());
-  const isRecovered = plan.steps.some(({ fault }) => fault.kind === 'recoverQuorum');
-  await world.settle(readFinalState(cluster, workloads, isRecovered));
+  await world.settle(readFinalState(cluster, workloads, hanging));
 
   const history = recorder.end();
   const [unexpected] = recorder.unexpected;
