@@ -7,7 +7,7 @@ import {
   reorderedKeys,
   repeatedRuns,
 } from './delivery-rules.ts';
-import { eventsOf, type QueueAnomaly, type QueueHistory } from './history.ts';
+import { eventsOf, positionOf, type QueueAnomaly, type QueueEvent, type QueueHistory } from './history.ts';
 import {
   jobsEnqueuedTwice,
   jobsFinishedTwice,
@@ -20,29 +20,62 @@ import {
 
 /** Returns all anomalies in the history of a drained queue. Likely causes come before their consequences. */
 export function checkQueueHistory(history: QueueHistory): QueueAnomaly[] {
-  const unique = withoutResentJobs(history);
+  const copied = copiedJobs(history);
+  const unique = without(history, copied);
+  const copies = byCopy(history, copied);
   return [
     ...jobsEnqueuedTwice(unique),
-    ...conflictingLocks(unique),
+    ...conflictingLocks(copies),
     ...deliveriesOfFinishedJobs(unique),
     ...repeatedRuns(unique),
-    ...earlyDeliveries(unique),
+    ...earlyDeliveries(copies),
     ...reorderedKeys(unique),
     ...jobsFinishedTwice(unique),
     ...missedDuplicates(history),
-    ...withdrawnJobsDelivered(unique),
+    // A cancellation removes only one copy of a resent job.
+    ...withdrawnJobsDelivered(without(history, new Set(resentJobs(history)))),
     ...prematureDeadLetters(history),
     ...lostJobs(history),
     ...skippedTicks(history),
   ];
 }
 
-/** A resent job, or a tick after a clock was set back, can be in the queue twice. The history cannot tell the copies apart. */
-function withoutResentJobs(history: QueueHistory): QueueHistory {
-  const resent = new Set(eventsOf(history, 'add').flatMap(({ job, isResent }) => (isResent ? job : [])));
-  if (history.hadClockJump)
-    for (const { job, tick } of eventsOf(history, 'deliver')) if (tick) resent.add(job);
+/**
+ * Returns the jobs that are in the queue twice for a valid reason. Either their add was resent after a quorum recovery,
+ * or they are ticks that fired early, and again after a slower clock had rewound the schedule.
+ */
+function copiedJobs(history: QueueHistory): Set<string> {
+  const resent = resentJobs(history);
+  const { fromMs = 0, toMs = -1 } = history.earlyTicks ?? {};
+  const positions = new Map<string, string>();
+  const copied = new Set<string>();
+  for (const delivery of eventsOf(history, 'deliver')) {
+    const { job, tick, priorAttempts } = delivery;
+    const isEarly = tick && fromMs <= tick.dueMs && tick.dueMs <= toMs;
+    if (priorAttempts > 0 || !(isEarly || resent.includes(job))) continue;
+    if ((positions.get(job) ?? positionOf(delivery)) !== positionOf(delivery)) copied.add(job);
+    positions.set(job, positionOf(delivery));
+  }
   // Each copy can commit its own follow-up job.
-  for (const { job, parent } of eventsOf(history, 'add')) if (parent && resent.has(parent)) resent.add(job);
-  return { ...history, events: history.events.filter((event) => !('job' in event && resent.has(event.job))) };
+  for (const { job, parent } of eventsOf(history, 'add')) if (parent && copied.has(parent)) copied.add(job);
+  return copied;
+}
+
+const resentJobs = (history: QueueHistory): string[] =>
+  eventsOf(history, 'add').flatMap(({ job, isResent }) => (isResent ? job : []));
+
+function without(history: QueueHistory, jobs: ReadonlySet<string>): QueueHistory {
+  return { ...history, events: history.events.filter((event) => !('job' in event && jobs.has(event.job))) };
+}
+
+/** Makes each copy a job of its own. That is possible only for the events at leaders, which include the offset. */
+function byCopy(history: QueueHistory, copied: ReadonlySet<string>): QueueHistory {
+  const adds = new Map(eventsOf(history, 'add').map((add) => [add.job, add]));
+  const events = history.events.flatMap((event): QueueEvent[] => {
+    if (event.type !== 'deliver' || !copied.has(event.job)) return [event];
+    const job = `${event.job} at ${positionOf(event)}`;
+    const add = adds.get(event.job);
+    return [...(add ? [{ ...add, job }] : []), { ...event, job }];
+  });
+  return { ...history, events };
 }

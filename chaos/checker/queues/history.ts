@@ -46,6 +46,8 @@ export interface Deliver extends AtLeader {
   readonly type: 'deliver';
   readonly job: string;
   readonly key: string | null;
+  /** The attempt at this offset. It does not count deliveries that were returned unprocessed. */
+  readonly deliveryCount: number;
   /** The attempts that the job had used before a long backoff moved it to this offset. */
   readonly priorAttempts: number;
   /** The time on the wall clock that is furthest ahead, since any node may have found the job due. */
@@ -106,8 +108,8 @@ export interface QueueHistory {
   readonly isOrdered: boolean;
   /** True if no fault keeps a living worker from the cluster for as long as a lock. */
   readonly isAlwaysReachable?: boolean;
-  /** True if the nodes' clocks have differed by enough to rewind a schedule. */
-  readonly hadClockJump?: boolean;
+  /** The due times of the ticks that can have fired while they were a minute or more in the future for some node. */
+  readonly earlyTicks?: { readonly fromMs: number; readonly toMs: number } | undefined;
   /** The interval of the cron schedule. */
   readonly tickMs: number;
   readonly events: readonly QueueEvent[];

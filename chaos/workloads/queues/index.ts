@@ -30,8 +30,6 @@ import { WorkerMachine } from './worker-machine.ts';
 const NAME = 'jobs';
 const TOPICS = queueTopicNames(NAME);
 const TICK_SECONDS = 2;
-/** A schedule repeats its ticks only after a clock was set back this far. */
-const REWIND_MS_MIN = 60_000;
 /** The mean interval at which a worker is killed, paused or restarted. */
 const DISTURB_MS = 2500;
 const POLL_MS = 500;
@@ -132,7 +130,7 @@ class QueueWorkload implements Workload {
       backoffMsMin: settings.backoff.delayMs,
       isOrdered: settings.orderBy === 'key',
       isAlwaysReachable: this.#run.checksLeases,
-      hadClockJump: this.#run.clocks.spreadMs >= REWIND_MS_MIN,
+      earlyTicks: this.#run.clocks.earlyTicks,
       tickMs: TICK_SECONDS * 1000,
       events,
     };

@@ -54,8 +54,17 @@ function tapFetches(run: QueueRun, node: OdradekNode): void {
       for (const { partitionIndex, records, acquiredRecords } of partitions) {
         const leader = leaderState(node, member, topicId, partitionIndex);
         const all = records.flatMap(splitBatches).flatMap((batch) => decodeRecords(batch));
-        for (const each of all.filter(({ offset }) => includes(acquiredRecords, offset)))
-          run.record({ type: 'deliver', ...jobIn(each), ...leader, latestWallMs: run.clocks.latestMs });
+        for (const each of all) {
+          const { deliveryCount } = acquiredRecords.find((range) => includes([range], each.offset)) ?? {};
+          if (deliveryCount === undefined) continue;
+          run.record({
+            type: 'deliver',
+            ...jobIn(each),
+            ...leader,
+            deliveryCount,
+            latestWallMs: run.clocks.latestMs,
+          });
+        }
       }
   };
   node.shares.fetch = (request) => {

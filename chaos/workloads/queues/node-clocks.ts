@@ -1,4 +1,10 @@
+import type { QueueHistory } from '../../checker/queues/history.ts';
 import type { SimCluster } from '../../cluster/sim-cluster.ts';
+
+/** A schedule repeats only the ticks that are this far in the future for its leader. */
+const REWIND_MS_MIN = 60_000;
+/** A scheduler follows a corrected clock only after this time. */
+const STEADY_MS = 10_000;
 
 /**
  * Tracks how far the nodes' wall clocks have ever been from the true time. A node judges due times by its own
@@ -8,6 +14,7 @@ export class NodeClocks {
   readonly #cluster: SimCluster;
   #aheadMs = 0;
   #behindMs = 0;
+  #earlyTicks: QueueHistory['earlyTicks'];
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster;
@@ -30,9 +37,9 @@ export class NodeClocks {
     return this.#behindMs;
   }
 
-  /** The distance between the clock that was furthest ahead and the one that was furthest behind. */
-  get spreadMs(): number {
-    return this.#aheadMs + this.#behindMs;
+  /** The due times that one node's clock has reached while another's could rewind a schedule to before them. */
+  get earlyTicks(): QueueHistory['earlyTicks'] {
+    return this.#earlyTicks;
   }
 
   /** Undoes clock jumps by setting all clocks forward. Otherwise a job could rightly wait for an hour. */
@@ -46,6 +53,11 @@ export class NodeClocks {
       const aheadMs = machine.platform.clock.wallMs() - this.trueMs;
       this.#aheadMs = Math.max(this.#aheadMs, aheadMs);
       this.#behindMs = Math.max(this.#behindMs, -aheadMs);
+      if (this.#aheadMs - aheadMs < REWIND_MS_MIN) continue;
+      this.#earlyTicks = {
+        fromMs: Math.min(this.#earlyTicks?.fromMs ?? Infinity, this.trueMs + aheadMs + REWIND_MS_MIN),
+        toMs: this.trueMs + this.#aheadMs + STEADY_MS,
+      };
     }
   }
 }

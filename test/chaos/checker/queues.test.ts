@@ -6,6 +6,7 @@ import type {
   Deliver,
   QueueAnomaly,
   QueueEvent,
+  QueueHistory,
   Withdraw,
 } from '../../../chaos/checker/queues/history.ts';
 
@@ -34,6 +35,7 @@ const deliver = (job: Job, fields?: Partial<Deliver>): Deliver => ({
   type: 'deliver',
   job,
   key: null,
+  deliveryCount: 1,
   priorAttempts: 0,
   latestWallMs: 0,
   ...atLeader(job),
@@ -88,8 +90,8 @@ const child = { parent: 'a', outcome: 'unknown' } as const;
 
 type Cases = Record<string, (QueueEvent | QueueEvent[])[]>;
 
-const rulesOf = (events: Cases[string], isOrdered = true) =>
-  checkQueueHistory({ ...SETTINGS, isOrdered, events: events.flat() }).map(({ rule }) => rule);
+const rulesOf = (events: Cases[string], settings?: Partial<QueueHistory>) =>
+  checkQueueHistory({ ...SETTINGS, ...settings, events: events.flat() }).map(({ rule }) => rule);
 
 const VIOLATIONS: Record<QueueAnomaly['rule'], Cases> = {
   'ran twice': {
@@ -219,5 +221,80 @@ describe.each(Object.entries(VIOLATIONS))('reports "%s"', (rule, cases) => {
 test.each(Object.entries(ALLOWED))('allows %s', (_, events) => expect(rulesOf(events)).toEqual([]));
 
 test('ignores keys in a queue without key order', () => {
-  for (const events of Object.values(VIOLATIONS['key order'])) expect(rulesOf(events, false)).toEqual([]);
+  for (const events of Object.values(VIOLATIONS['key order']))
+    expect(rulesOf(events, { isOrdered: false })).toEqual([]);
+});
+
+describe('after a clock jump', () => {
+  const jumped = { earlyTicks: { fromMs: 60_000, toMs: 90_000 } };
+  const firing = (dueMs: number) => ({ tick: { dueMs, enteredMs: dueMs }, latestWallMs: dueMs });
+  const early = firing(70_000);
+  const twice = (dueMs: number) => [run('a', firing(dueMs)), run('a', { ...firing(dueMs), offset: 7 })];
+
+  test('a tick that fired early may fire again', () => expect(rulesOf(twice(70_000), jumped)).toEqual([]));
+
+  test.each<[string, Cases[string], QueueAnomaly['rule']]>([
+    ['an earlier tick fires twice', twice(59_000), 'enqueued twice'],
+    ['a later tick fires twice', twice(91_000), 'enqueued twice'],
+    ['a copy is locked twice', [deliver('a', early), ...twice(70_000)], 'two locks'],
+    [
+      'a copy is early for every clock',
+      [run('a', { ...early, latestWallMs: 0 }), run('a', { ...early, offset: 7 })],
+      'delivered early',
+    ],
+    [
+      'a tick with one copy finishes twice',
+      [run('a', early), complete('a'), complete('a')],
+      'finished twice',
+    ],
+  ])('it is reported if %s', (_, events, rule) => expect(rulesOf(events, jumped)).toEqual([rule]));
+});
+
+describe('a job that was resent after a quorum recovery', () => {
+  const resent = add('a', { isResent: true, dueMs: 10 });
+  const [first, second] = [{ latestWallMs: 10 }, { latestWallMs: 10, offset: 7 }];
+
+  test('may finish once for each copy', () =>
+    expect(rulesOf([resent, run('a', first), complete('a'), run('a', second), complete('a')])).toEqual([]));
+
+  test.each<[string, Cases[string], QueueAnomaly['rule']]>([
+    [
+      'its only copy runs again',
+      [run('a', first), complete('a'), run('a', first)],
+      'delivered after acknowledgement',
+    ],
+    ['a copy is locked twice', [run('a', first), deliver('a', second), run('a', second)], 'two locks'],
+    ['a copy is early', [run('a', first), run('a', { offset: 7 })], 'delivered early'],
+  ])('is reported if %s', (_, events, rule) => expect(rulesOf([resent, ...events])).toEqual([rule]));
+});
+
+describe('a healthy worker whose renewal the next leader rejects', () => {
+  /** The member `m` had the job first. `n` gets it after the event `between`, and loses it to a third. */
+  const displaced = (between: QueueEvent[], second?: Partial<Deliver>, renewal?: Partial<Acknowledge>) =>
+    rulesOf([
+      held,
+      between,
+      deliver('a', { member: 'n', monotonicMs: 500, latestWallMs: 500, ...second }),
+      handler('start', 'w1'),
+      acknowledge('a', 'renew', { member: 'n', leaderEpoch: 1, wallMs: 900, isConfirmed: false, ...renewal }),
+      handler('start', 'w2'),
+      run('a', { leaderEpoch: 1, deliveryCount: 2, latestWallMs: 1000 }),
+    ]);
+  const returned = [acknowledge('a', 'unprocessed')];
+
+  test.each([
+    ['returned the job', returned],
+    ['closed its session', [disconnect('m', 1)]],
+  ])('is exempt if the holder of a stored lease has just %s', (_, between) =>
+    expect(displaced(between)).toEqual([]),
+  );
+
+  test.each([
+    ['the first attempt failed', displaced([acknowledge('a', 'release')], { deliveryCount: 2 })],
+    ['the first worker died', displaced([disconnect('m', 1)], { deliveryCount: 2 })],
+    ['the first worker did not return the job', displaced([])],
+    ['the first lease was too short to be stored', displaced(returned, { latestWallMs: 199 })],
+    ['its own lease had time to be stored', displaced(returned, {}, { wallMs: 4500 })],
+    ['the leader is the same', displaced(returned, {}, { leaderEpoch: 0 })],
+  ])('is reported if %s', (_, rules) => expect(rules).toEqual(['ran twice']));
 });
