@@ -60,6 +60,7 @@ export interface Deliver extends AtLeader {
 export interface Acknowledge extends AtLeader {
   readonly type: 'acknowledge';
   readonly kind: 'gap' | 'accept' | 'release' | 'reject' | 'renew' | 'unprocessed';
+  /** The leader's wall clock, without a jump that it may still ignore. */
   readonly wallMs: number;
   /** True if the leader responded that the acknowledgement took effect. */
   isConfirmed: boolean;

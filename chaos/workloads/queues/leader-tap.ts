@@ -97,7 +97,7 @@ function tapAcknowledgements(run: QueueRun, node: OdradekNode): void {
   const acknowledge = node.shares.acknowledge.bind(node.shares);
   node.shares.acknowledge = async (session, request) => {
     if (session.groupId !== run.name) return acknowledge(session, request);
-    const wallMs = node.platform.clock.wallMs();
+    const wallMs = node.platform.clock.wallMs() - run.clocks.ignoredMs(node.config.nodeId);
     const byPartition = request.topics.flatMap(({ topicId, partitions }) =>
       partitions.map(({ partitionIndex, acknowledgementBatches }) => {
         const leader = leaderState(node, session.memberId, topicId, partitionIndex);

@@ -3,8 +3,8 @@ import type { SimCluster } from '../../cluster/sim-cluster.ts';
 
 /** A schedule repeats only the ticks that are this far in the future for its leader. */
 const REWIND_MS_MIN = 60_000;
-/** A scheduler follows a corrected clock only after this time. */
-const STEADY_MS = 10_000;
+/** A node ignores a jump of its clock for 10 s from when it notices it, which a pause can delay. */
+const STEADY_MS = 25_000;
 
 /**
  * Tracks how far the nodes' wall clocks have ever been from the true time. A node judges due times by its own
@@ -14,10 +14,13 @@ export class NodeClocks {
   readonly #cluster: SimCluster;
   #aheadMs = 0;
   #behindMs = 0;
+  /** For each node, the offsets that its clock has had, with the last time at which it had them. */
+  readonly #offsets = new Map<number, Map<number, number>>();
   #earlyTicks: QueueHistory['earlyTicks'];
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster;
+    for (const { id } of cluster.nodes) this.#offsets.set(id, new Map());
     cluster.world.onAfterEvent.push(() => this.#measure());
   }
 
@@ -42,14 +45,24 @@ export class NodeClocks {
     return this.#earlyTicks;
   }
 
+  /** Returns the size of a recent jump ahead of a node's clock, which its backoffs may still ignore. */
+  ignoredMs(nodeId: number): number {
+    const { wallOffsetMs } = this.#cluster.member(nodeId).machine;
+    const recent = [...(this.#offsets.get(nodeId) ?? [])].filter(
+      ([, atMs]) => atMs > this.trueMs - STEADY_MS,
+    );
+    return Math.max(0, ...recent.map(([offsetMs]) => wallOffsetMs - offsetMs));
+  }
+
   /** Undoes clock jumps by setting all clocks forward. Otherwise a job could rightly wait for an hour. */
   synchronize(): void {
     for (const { machine } of this.#cluster.nodes) machine.wallOffsetMs = this.#aheadMs;
   }
 
   #measure(): void {
-    for (const { machine } of this.#cluster.nodes) {
+    for (const { id, machine } of this.#cluster.nodes) {
       if (!machine.running) continue;
+      this.#offsets.get(id)?.set(machine.wallOffsetMs, this.trueMs);
       const aheadMs = machine.platform.clock.wallMs() - this.trueMs;
       this.#aheadMs = Math.max(this.#aheadMs, aheadMs);
       this.#behindMs = Math.max(this.#behindMs, -aheadMs);
