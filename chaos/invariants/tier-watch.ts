@@ -93,7 +93,6 @@ export class TierWatch implements Invariant {
     const stored = [...this.#cluster.objectStore.objects.keys()].filter(parseName);
     if (stored.length === 0) return [];
     const image = this.#image();
-    if (this.#awaitsOperator(image)) return [];
     const partitions = image.sortedTopics().flatMap((topic) => topic.partitions);
     const live = new Set(
       partitions.flatMap(({ topicId, partition }) => this.#liveObjects(image, topicId, partition)),
@@ -102,19 +101,6 @@ export class TierWatch implements Invariant {
       .filter((name) => !live.has(name))
       .map((name) => `an orphan waits for the sweeper: ${name}`)
       .slice(0, 3);
-  }
-
-  /** A disk that was lost before its node had removed an earlier claim looks like a copy, which suspends deletion. */
-  #awaitsOperator({ brokers }: MetadataImage): boolean {
-    const registered = new Set(Array.from(brokers.values(), ({ directoryId }) => directoryId));
-    const runs = new Map<string, string>();
-    for (const name of this.#cluster.objectStore.objects.keys()) {
-      const [, directoryId, run = ''] = /\/owners\/([\w-]+)\.([\w-]+)\./.exec(name) ?? [];
-      if (!directoryId || registered.has(directoryId)) continue;
-      if ((runs.get(directoryId) ?? run) !== run) return true;
-      runs.set(directoryId, run);
-    }
-    return false;
   }
 
   /** Returns the objects that a partition needs, and checks them. */

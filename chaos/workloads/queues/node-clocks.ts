@@ -56,6 +56,7 @@ export class NodeClocks {
 
   /** Undoes clock jumps by setting all clocks forward. Otherwise a job could rightly wait for an hour. */
   synchronize(): void {
+    this.#measure();
     for (const { machine } of this.#cluster.nodes) machine.wallOffsetMs = this.#aheadMs;
   }
 

@@ -12,6 +12,7 @@ import { ProducerLoop } from '../producer-loop.ts';
 import { SideTopic } from '../side-topic.ts';
 import { type Part, together, type WorkloadContext, type WorkloadKind, type WorkTopic } from '../workload.ts';
 import { checkTieredLog } from './final-logs.ts';
+import { storeOwner } from './store-owner.ts';
 
 /** The node config of a tiered run. The cache is small enough to evict. */
 export const TIERED_NODE = {
@@ -163,7 +164,8 @@ export const TIER_WORKLOADS: readonly WorkloadKind[] = [
   {
     name: 'tiers',
     pausesMs: [],
-    start: (context) => together([tieredLogs(context), coldReader(context, context.topic)]),
+    start: (context) =>
+      together([tieredLogs(context), coldReader(context, context.topic), storeOwner(context)]),
   },
   { name: 'tiersSized', pausesMs: [], start: sized },
   { name: 'tiersFuture', pausesMs: [], start: future },
