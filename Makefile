@@ -87,9 +87,9 @@ layer:
 
 SEEDS ?= 200
 SEED_BASE ?= 1
-sim_args = $(if $(PLAN),--plan '$(PLAN)',$(if $(SEED),--seed $(SEED),--seeds $(SEEDS) --base $(SEED_BASE))$(if $(SCENARIO), --scenario $(SCENARIO)))$(if $(SHRINK), --shrink)$(if $(TRACE), --trace $(TRACE))
+sim_args = $(if $(KEPT),--kept )$(if $(PLAN),--plan '$(PLAN)',$(if $(SEED),--seed $(SEED),--seeds $(SEEDS) --base $(SEED_BASE))$(if $(SCENARIO), --scenario $(SCENARIO)))$(if $(SHRINK), --shrink)$(if $(TRACE), --trace $(TRACE))
 
-sim: node_modules/.installed ## Simulate clusters under random faults (SEEDS=200 SEED_BASE=1, or SEED=7 to replay one)
+sim: node_modules/.installed ## Simulate clusters under random faults (SEEDS=200 SEED_BASE=1; SEED=7 replays one, KEPT=1 all past failures)
 	@$(call bundle,chaos/sim/main,node_modules/.cache/odradek/sim.mjs)
 	@node --enable-source-maps node_modules/.cache/odradek/sim.mjs $(sim_args) $(SIM_FLAGS)
 

@@ -46,7 +46,10 @@ const OPTIONAL = WORKLOADS.flatMap(({ name, pausesMs }) => (pausesMs.includes(0)
 const features = fc.record({
   workloads: fc.tuple(...Object.values(WORKLOADS_OF).map((each) => sometimes(fc.constantFrom(...each), {}))),
   // A recovery is drawn more often, because it is held back if it would lose data.
-  recoveries: fc.oneof({ weight: 2, arbitrary: fc.tuple(recovery) }, { weight: 3, arbitrary: fc.constant<Step[]>([]) }),
+  recoveries: fc.oneof(
+    { weight: 2, arbitrary: fc.tuple(recovery) },
+    { weight: 3, arbitrary: fc.constant<Step[]>([]) },
+  ),
   storeFaults,
   dropped: fc.tuple(...OPTIONAL.map((name) => fc.constantFrom({}, { [name]: 0 }, { [name]: 0 }))),
 });

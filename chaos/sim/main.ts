@@ -1,7 +1,7 @@
 /**
  * The simulator's command line. `make sim SEEDS=1000` runs one fault plan per seed, and `make sim SEED=7`
- * replays one. Exit codes: 0 passed, 2 usage error, 3 node or harness crash, 4 safety, 5 liveness, 6 missing
- * coverage.
+ * replays one. A plan that fails is kept, and `make sim KEPT=1` replays all kept plans. Exit codes: 0 passed,
+ * 2 usage error, 3 node or harness crash, 4 safety, 5 liveness, 6 missing coverage.
  */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
@@ -11,6 +11,7 @@ import { RunFailure, type RunOptions, runPlan } from '../cluster/run.ts';
 import { RunsCovered } from '../coverage.ts';
 import { DRAWN_FAULTS } from '../faults/index.ts';
 import { FEATURE_COVERAGE } from '../plans/features.ts';
+import { KEPT_FILE, keepPlan, keptPlans } from '../plans/kept.ts';
 import type { Plan } from '../plans/plan.ts';
 import { planText } from '../plans/plan-text.ts';
 import { planOf, SCENARIOS, type ScenarioName } from '../plans/scenarios.ts';
@@ -29,6 +30,8 @@ const EXPECTED = [
   ...SITUATIONS.map((name) => `situation: ${name}`),
   ...FEATURE_COVERAGE,
 ];
+/** One bug can fail every plan, so a run keeps only its first failures. */
+const KEPT_PER_RUN_MAX = 3;
 const SHRINK_MS_MAX = 120_000;
 const PROGRESS_MS = 60_000;
 const LOG_LINES_SHOWN = Number(process.env.SIM_LOG_LINES ?? 60);
@@ -40,11 +43,13 @@ const { values } = parseArgs({
     seeds: { type: 'string', default: '100' },
     base: { type: 'string', default: '1' },
     plan: { type: 'string' },
+    /** Replays the plans that have failed in the past, and reports each one that fails. */
+    kept: { type: 'boolean', default: false },
     /** The plan generator, a key of `SCENARIOS`, or `all` for each generator in turn. */
     scenario: { type: 'string', default: 'any' },
     /** Continues after a failure and reports every failing seed. */
     all: { type: 'boolean', default: false },
-    /** Reports a failure on one machine-readable line. */
+    /** Reports a failure on one machine-readable line, and does not keep its plan, since a bug may be planted. */
     brief: { type: 'boolean', default: false },
     verbose: { type: 'boolean', default: false },
     /** Runs each seed twice and compares the traces, to detect use of the real clock or unseeded randomness. */
@@ -90,7 +95,11 @@ function onePlan(): Plan | undefined {
   return planOf(seed, scenario(seed));
 }
 
+const kept = values.kept ? keptPlans() : undefined;
+
+/** With `--kept`, the position of a plan in the file takes the place of its seed. */
 function* seeds(): Generator<number> {
+  if (kept) return yield* kept.keys();
   const base = wholeNumber('SEED_BASE', values.base);
   const minutes = values.minutes === undefined ? undefined : wholeNumber('MINUTES', values.minutes);
   const each = minutes === undefined ? wholeNumber('SEEDS', values.seeds) : Number.POSITIVE_INFINITY;
@@ -99,7 +108,7 @@ function* seeds(): Generator<number> {
   for (let seed = base; seed < base + count && performance.now() < endMs; seed += 1) yield seed;
 }
 
-const runSeed: RunSeed = (seed) => runOne(seed, planOf(seed, scenario(seed)));
+const runSeed: RunSeed = (seed) => runOne(seed, kept?.[seed].plan ?? planOf(seed, scenario(seed)));
 
 async function runOne(seed: number, plan: Plan): Promise<Outcome> {
   try {
@@ -168,8 +177,16 @@ function commit(): string {
 }
 
 function replayCommand(seed: number): string {
-  if (values.plan !== undefined) return `make sim PLAN='${values.plan}'`;
+  const plan = kept ? JSON.stringify(kept[seed].plan) : values.plan;
+  if (plan !== undefined) return `make sim PLAN='${plan}'`;
   return `make sim SEED=${seed}${scenario(seed) === 'any' ? '' : ` SCENARIO=${scenario(seed)}`}`;
+}
+
+/** Adds a generated plan to the kept ones, and prints the entry for those who have only the log of a CI run. */
+function keep(seed: number, reason: string): void {
+  if (kept || values.brief || values.plan !== undefined) return;
+  const entry = keepPlan({ scenario: scenario(seed), reason, plan: planOf(seed, scenario(seed)) });
+  if (entry) console.error(`added this line to ${KEPT_FILE}; commit it with the fix:\n${entry}`);
 }
 
 function report(failure: RunFailure): void {
@@ -189,7 +206,7 @@ if (values.worker) serveSeeds(runSeed);
 else process.exit(await runAll());
 
 async function runAll(): Promise<number> {
-  const plan = onePlan();
+  const plan = kept ? undefined : onePlan();
   // `make planted` uses --brief to find the first failing seed, so seeds must run in order.
   const isInOrder = plan !== undefined || values.brief;
   const jobs = isInOrder ? 1 : wholeNumber('--jobs', values.jobs ?? `${availableParallelism()}`);
@@ -203,7 +220,8 @@ async function runAll(): Promise<number> {
   if (plan) console.log(planText(plan));
   const startedMs = performance.now();
   let reportedMs = startedMs;
-  const worker = ['--worker', '--scenario', values.scenario, ...(values.twice ? ['--twice'] : [])];
+  const flags = (['twice', 'kept'] as const).flatMap((flag) => (values[flag] ? `--${flag}` : []));
+  const worker = ['--worker', '--scenario', values.scenario, ...flags];
   for await (const outcome of jobs === 1 ? runHere(plan) : runInJobs(seeds(), jobs, worker)) {
     runs += 1;
     if (!values.brief && performance.now() - reportedMs >= PROGRESS_MS) {
@@ -222,7 +240,9 @@ async function runAll(): Promise<number> {
     const { verdict, message } = outcome;
     failures += 1;
     exitCode ||= EXIT_CODES[verdict];
-    if (values.all) {
+    if (failures <= KEPT_PER_RUN_MAX) keep(outcome.seed, message);
+    if (kept) console.error(`a kept plan fails; it was kept for: ${kept[outcome.seed].reason}`);
+    if (values.all || kept) {
       console.error(`${verdict}: ${message}\nreproduce it with: ${replayCommand(outcome.seed)}`);
       continue;
     }
@@ -237,6 +257,7 @@ async function runAll(): Promise<number> {
       `${Math.round(virtualMs / 1000)} simulated seconds in ${seconds.toFixed(1)} s ` +
       `(${Math.round(speed)} per second, ${Math.round(speed / jobs)} per core)`,
   );
+  if (kept) return exitCode;
   if (covered.runs > 1 && values.scenario !== 'all') console.log(covered.table(EXPECTED));
   const missing = covered.missing(EXPECTED);
   if (exitCode === 0 && covered.runs >= COVERING_RUNS && values.scenario === 'any' && missing.length > 0) {

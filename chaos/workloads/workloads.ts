@@ -20,9 +20,27 @@ import { streamProcessing } from './streams/index.ts';
 import { SUBSCRIPTION_WORKLOADS } from './subscriptions/index.ts';
 import { TIER_WORKLOADS } from './tiers/index.ts';
 import { trackedJobs } from './tracked-jobs.ts';
-import type { Workload, WorkloadContext, WorkTopic } from './workload.ts';
+import type { Workload, WorkloadContext, WorkloadKind, WorkTopic } from './workload.ts';
 
 const DEFAULT_CONFIGS = { 'min.insync.replicas': '2', 'segment.bytes': '4096' };
+
+/** Every workload that a plan can name. */
+export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
+  ...WORKLOADS,
+  journalDrill,
+  backups,
+  restores,
+  ...MIRROR_WORKLOADS,
+  streamProcessing,
+  eventTime,
+  eventOrder,
+  ...QUEUE_WORKLOADS,
+  ...SUBSCRIPTION_WORKLOADS,
+  lookups,
+  trackedJobs,
+  staleMembers,
+  ...TIER_WORKLOADS,
+];
 
 export interface WorkloadsOptions {
   readonly world: SimWorld;
@@ -104,23 +122,7 @@ export class Workloads {
     const { world, cluster, image, mayHaveLost, sasl } = this.#o;
     const random = new Prng(`${workloadSeed}`);
     const [intrusionMs] = intruder.pausesMs;
-    const kinds = [
-      ...WORKLOADS,
-      journalDrill,
-      backups,
-      restores,
-      ...MIRROR_WORKLOADS,
-      streamProcessing,
-      eventTime,
-      eventOrder,
-      ...QUEUE_WORKLOADS,
-      ...SUBSCRIPTION_WORKLOADS,
-      lookups,
-      trackedJobs,
-      staleMembers,
-      ...TIER_WORKLOADS,
-      ...(sasl ? [intruder] : []),
-    ];
+    const kinds = [...WORKLOAD_KINDS, ...(sasl ? [intruder] : [])];
     for (const { name, start } of kinds) {
       const pauseMs = (name === intruder.name ? intrusionMs : pausesMs[name]) ?? 0;
       if (pauseMs === 0) continue;
