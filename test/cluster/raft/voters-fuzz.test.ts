@@ -5,6 +5,9 @@ import { isSame, keyOf } from '../../../src/cluster/raft/types.ts';
 import { runs } from '../../runs.ts';
 import { QuorumSim, type SimReplica } from './support/quorum-sim.ts';
 
+const ELECTION_MS_MAX = 3000;
+const SETTLE_MS = 400;
+
 /** One event, with its delay after the previous event. */
 const faultEvent = fc.record({
   afterMs: fc.integer({ min: 0, max: 900 }),
@@ -17,6 +20,9 @@ const faultEvent = fc.record({
     'removeLeader',
     'changeInVain',
     'changeInVain',
+    'changeAndLose',
+    'changeAndLose',
+    'changeAndLose',
     'crash',
     'crashLeader',
     'restart',
@@ -123,6 +129,30 @@ function injectFault(sim: QuorumSim, { kind, node, side }: FaultEvent): void {
       for (const each of ids) sim.cut(each, leader);
       injectors[side & 1 ? 'add' : 'remove']();
     },
+    // Independent events rarely revert a voter set. That requires a change that no other voter receives, a new
+    // leader, and a reunion before the old leader crashes.
+    changeAndLose: () => {
+      injectors.calm();
+      sim.run(SETTLE_MS);
+      // The others can elect a leader only if there are at least three voters.
+      for (let added = 0; added < 2 && (sim.leaders()[0]?.core?.state.voters.length ?? 0) < 3; added++) {
+        injectors.add();
+        sim.run(SETTLE_MS);
+      }
+      const [old] = sim.leaders();
+      if (!old) return;
+      const { epoch, voters } = sim.state(old.key.id);
+      // The old leader still receives messages, or it would fall behind and get a snapshot instead of truncating.
+      for (const each of ids) sim.cut(old.key.id, each);
+      // An entry in front makes the revert visible: the next epoch opens with a voter set at that index.
+      sim.propose(old.key.id);
+      sim.run(1);
+      if (side & 1) injectors.add();
+      remove(old.key.id, voters[node % voters.length]);
+      sim.run(ELECTION_MS_MAX, () => sim.leaders().some(({ key }) => sim.state(key.id).epoch > epoch));
+      injectors.healCuts();
+      sim.run(SETTLE_MS);
+    },
     crash: () => sim.crash(id),
     crashLeader: () => leader !== undefined && sim.crash(leader),
     restart: () => sim.start(id),
@@ -222,8 +252,8 @@ describe('the core under generated faults, while its voters change', () => {
       },
     );
     if (VOTER_PATH) return;
-    // Check that the generated cases cover every situation. A revert is so rare that some seeds have only a few.
+    // Check that the generated cases cover every situation.
     for (const [situation, count] of Object.entries(seen))
-      expect(count, JSON.stringify(seen)).toBeGreaterThan(situation === 'reverted' ? 0 : numRuns / 100);
+      expect(count, JSON.stringify(seen)).toBeGreaterThan(situation === 'reverted' ? 3 : numRuns / 100);
   });
 });
