@@ -427,7 +427,7 @@ export function testFeatures(name: string): void {
       expect(image()?.topicOrigins.get(topicId)?.origins).toMatchObject([{ topicId: restored.originId }]);
       await expect(readAll(cluster, corrupt.topic, 3)).rejects.toMatchObject({ code: 'CORRUPT_MESSAGE' });
       const request = { topic: corrupt.topic, partition: 0, validateOnly: false };
-      await world.settle(acceptRecordLoss(client.attach({ closed: true, close() {} }), request));
+      await world.settle(acceptRecordLoss(client.internalCluster(), request));
       const { records } = await readAll(cluster, corrupt.topic, 3);
       expect(records.map(({ offset }) => offset)).toEqual(corrupt.intact);
     });
