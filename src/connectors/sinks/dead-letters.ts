@@ -1,6 +1,8 @@
 /** Sends rejected records to the dead-letter topic, exactly once. */
 
-import type { Consumer, Odradek, TransactionalProducer } from '../../client/node.ts';
+import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
+import { hasCode, sendFitted} from '../../client/fitted-send.ts';
+import type { Consumer, Odradek, ProducerRecord, TransactionalProducer } from '../../client/node.ts';
 import { DEAD_LETTERS_PREFIX, SINK_COMMIT } from '../../client/sink-commits.ts';
 import { nodeRandom } from '../../platform/crypto/random.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
@@ -17,6 +19,7 @@ const CLOSE_MS = 5_000;
  * record value of any size, so longer ones are truncated.
  */
 const REASON_LENGTH_MAX = 1_000;
+export const REASON_HEADER = '__connect.errors.exception.message';
 /**
  * `max.message.bytes` of a new dead-letter topic. It equals the default request size limit, so records of any
  * topic fit.
@@ -32,7 +35,8 @@ const REJECTIONS: readonly unknown[] = [
 
 /**
  * The forms in which a record can be sent to the dead-letter topic: complete, without its original timestamp,
- * or as only a reference to the source record. If the topic rejects one form, the sink tries the next.
+ * or as only a reference to the source record. If the topic rejects one form even with a
+ * shortened reason, the sink tries the next.
  */
 const FORMS = ['whole', 'without-timestamp', 'reference'] as const;
 type Form = (typeof FORMS)[number];
@@ -91,11 +95,13 @@ export class DeadLetters {
   ): Promise<void> {
     for (const form of FORMS) {
       try {
-        await this.#transact(partition, rejected, form, next, mark);
+        const send = (bytesMax = Number.POSITIVE_INFINITY) =>
+          this.#transact(partition, rejected, (record) => this.#letter(record, form, bytesMax), next, mark);
+        await (rejected.length === 1 ? sendFitted(this.#ports.client.admin(), this.#topic, send) : send());
         if (form === 'reference') this.#reportOmitted(rejected);
         return;
       } catch (error) {
-        if (!isRejection(error) || form === 'reference') throw error;
+        if (!hasCode(error, REJECTIONS) || form === 'reference') throw error;
       }
       if (rejected.length === 1) continue;
       // The dead-letter topic rejected the batch, but the error does not identify the record. Send each half
@@ -119,7 +125,7 @@ export class DeadLetters {
   async #transact(
     partition: SinkPartition,
     rejected: readonly RejectedRecord[],
-    form: Form,
+    letterOf: (record: RejectedRecord) => ProducerRecord<TextOrBytes, TextOrBytes>,
     next: number,
     mark: string | null,
   ): Promise<void> {
@@ -134,7 +140,7 @@ export class DeadLetters {
         // A rejected batch is split in half, so an earlier attempt may have committed only part of it. Send
         // only the records from the committed offset onward.
         const unsent = rejected.filter(({ source }) => source.offset >= (committed?.offset ?? 0));
-        await tx.sendMany(unsent.map((record) => this.#letter(record, form)));
+        await tx.sendMany(unsent.map(letterOf));
         const consumed = this.#consumer.consumed();
         const commits = consumed.commits
           .filter(
@@ -163,7 +169,7 @@ export class DeadLetters {
   }
 
   /** Builds a dead letter with the same headers as Kafka Connect's, so that existing tools can read it. */
-  #letter({ source, reason }: RejectedRecord, form: Form) {
+  #letter({ source, reason }: RejectedRecord, form: Form, bytesMax: number) {
     const { key, value, timestamp, topic, partition, offset } = source;
     const context = {
       topic,
@@ -176,21 +182,19 @@ export class DeadLetters {
       value: Buffer.from(text),
     }));
     if (form === 'reference') {
-      const location = `${topic}-${partition} at offset ${offset}`;
+      const location = Buffer.from(`${topic}-${partition} at offset ${offset}`);
       const omitted = { key: '__connect.errors.omitted', value: Buffer.from('true') };
-      return { topic: this.#topic, key: location, value: location, headers: [...headers, omitted] };
+      const reference = { topic: this.#topic, key: location, value: location, headers: [...headers, omitted] };
+return withErrorFitted(reference, bytesMax, [REASON_HEADER]);
     }
-    const letter = { topic: this.#topic, key, value, headers: [...source.headers, ...headers] };
+    const copy = { topic: this.#topic, key, value, headers: [...source.headers, ...headers] };
+const letter = withErrorFitted(copy, bytesMax, [REASON_HEADER]);
     return form === 'whole' && timestamp >= 0 ? { ...letter, timestamp } : letter;
   }
 }
 
 export const shortened = (reason: string): string =>
   reason.length > REASON_LENGTH_MAX ? `${reason.slice(0, REASON_LENGTH_MAX)}...` : reason;
-
-const isRejection = (error: unknown): boolean =>
-  error instanceof Error &&
-  (('code' in error && REJECTIONS.includes(error.code)) || isRejection(error.cause));
 
 /**
  * Returns the offset metadata to commit with dead letters. Some destinations store their own resume offset

@@ -1,5 +1,7 @@
 /** The cluster's side of a source: its topics, and the transactions that hold its records and its state. */
 
+import { sizeAsBatch, type RecordHeader} from '../../protocol/record-batch-builder.ts';
+import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
 import type { Odradek, Queue, TransactionalProducer } from '../../client/node.ts';
 import type { Delivery } from '../../client/producer/accumulator.ts';
 import type { ProducerRecord } from '../../client/producer/record.ts';
@@ -11,7 +13,7 @@ import { nodeClock } from '../../platform/time/clock.ts';
 import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { ValueError } from '../../values/errors.ts';
-import { shortened } from '../sinks/dead-letters.ts';
+import { shortened, REASON_HEADER} from '../sinks/dead-letters.ts';
 import { SourceError } from './errors.ts';
 import { fatalOf } from './failures.ts';
 import { SOURCE_METRICS } from './metrics.ts';
@@ -34,7 +36,6 @@ const MESSAGE_BYTES_MAX = 32 * 2 ** 20;
 const HISTORY_MS = 7 * 86_400_000;
 /** An upper bound for the framing of a batch with one record. */
 const FRAMING_BYTES = 100;
-const DEAD_LETTER_HEADER_BYTES = 4_096;
 const UNACKNOWLEDGED_BYTES_MAX = 2 * 2 ** 20;
 const UNACKNOWLEDGED_JOBS_MAX = 1_000;
 const SLOW_FLUSH_MS = 3_000;
@@ -205,19 +206,20 @@ export class Writer {
     this.#jobs.push(added.catch((error: Error) => this.#delivery.failed(0, error)));
   }
 
-  /** Writes a dead letter with the same headers as those of a sink. */
+  /** Writes a dead letter with the same headers as those of a sink. It shortens the reason before it omits the content. */
   deadLetter(key: string, content: TextOrBytes, cause: string): void {
     const { settings, logger } = this.#context;
     const topic = settings.deadLetterTopic;
     const reason = shortened(cause);
-    const fits =
-      Buffer.byteLength(content) + DEAD_LETTER_HEADER_BYTES <= (this.#limits.get(topic)?.bytesMax ?? 0);
-    const headers = {
-      '__connect.errors.exception.message': reason,
-      ...(!fits && { '__connect.errors.omitted': 'true' }),
-    };
     if (!this.hasWritten(topic)) logger.warn({ topic, key, reason }, 'Writing dead letters');
-    this.write({ topic, key, value: fits ? content : key, headers });
+    const bytesMax = this.#limits.get(topic)?.bytesMax ?? 0;
+    const fitted = (value: TextOrBytes, ...others: RecordHeader[]) => {
+      const headers = [{ key: REASON_HEADER, value: Buffer.from(reason) }, ...others];
+      return withErrorFitted({ topic, key: Buffer.from(key), value: Buffer.from(value), headers }, bytesMax, [REASON_HEADER]);
+    };
+    const whole = fitted(content);
+    const omitted = { key: '__connect.errors.omitted', value: Buffer.from('true') };
+    this.write(sizeAsBatch(whole) <= bytesMax ? whole : fitted(key, omitted));
   }
 
   #count(topic: string): void {

@@ -1,3 +1,5 @@
+import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
+import { sendFitted } from '../../client/fitted-send.ts';
 import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices';
 import { withLimits } from '../../client/limits.ts';
 import {
@@ -219,10 +221,12 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
     // The header names are those of KIP-1191, as in the dead letters of queues.
     const added = Object.entries(source).map(([name, text]) => ({
       key: DEAD_LETTER_HEADER_PREFIX + name,
-      value: String(text),
+      value: Buffer.from(String(text)),
     }));
     await ensureTopic(this.#client, target, { 'max.message.bytes': DEAD_LETTER_BYTES_MAX });
-    await this.#deadLetters.send({ topic: target, key, value, headers: [...headers, ...added] });
+    const letter = { topic: target, key, value, headers: [...headers, ...added] };
+    await sendFitted(this.#client.admin(), target, (bytesMax) =>
+      this.#deadLetters.send(withErrorFitted(letter, bytesMax, [`${DEAD_LETTER_HEADER_PREFIX}message`])));
     this.logger.error(`The event ${topic}-${partition}@${offset} failed and was moved to ${target}`);
   }
 

@@ -21,13 +21,16 @@ beforeAll(async () => {
 });
 afterAll(() => cluster?.stop());
 
-/** Runs a sink of the topic `name`. `stored` has the values that its store got. */
-function start(name: string, config: object = {}) {
+/** Runs a sink of the topic `name`. `stored` has the values that its store got. With a `reason`, it rejects strings. */
+function start(name: string, config: object = {}, reason?: string) {
   const stored: unknown[] = [];
   const store: Store = {
     async write(_, records) {
       stored.push(...records.map(({ typedValue }) => typedValue?.value));
-      return { stored: (records.at(-1)?.offset ?? -1) + 1 };
+      const rejected = records.flatMap(({ source, typedValue }) =>
+        reason && typeof typedValue?.value === 'string' ? { source, reason } : [],
+      );
+      return { stored: (records.at(-1)?.offset ?? -1) + 1, rejected };
     },
     async close() {},
   };
@@ -92,6 +95,20 @@ test('a dead letter loses only what the dead-letter topic rejects', async () => 
       ['strict-0 at offset 3', true],
     ],
   );
+});
+
+test('a long reason is shortened, so that a dead letter keeps its content and a reference fits', async () => {
+  await client.admin().createTopic({ name: 'wordy' });
+  await client.admin().createTopic({ name: 'wordy-dead', configs: { 'max.message.bytes': 1000 } });
+  const [fitting, oversized] = [500, 2000].map((length) => JSON.stringify('x'.repeat(length)));
+  const records = [fitting, oversized, '1'].map((value = '') => ({ topic: 'wordy', value, timestamp: 5 }));
+  await client.producer().sendMany(records);
+  await start('wordy', {}, 'é'.repeat(900)).stopAt(1);
+  const letters = await lettersOf('wordy');
+  expect(letters.map(({ value }) => text(value))).toEqual([fitting, 'wordy-0 at offset 1']);
+  expect(letters[0]?.timestamp).toBe(5);
+  for (const { headers } of letters)
+    expect(text(headers.find(({ key }) => key.endsWith('message'))?.value ?? null)).toMatch(/^é{100,}…$/);
 });
 
 test('a sink never reads its own dead letters', async () => {

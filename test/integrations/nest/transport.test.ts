@@ -171,6 +171,28 @@ test('failing and undecodable events become dead letters, and do not block later
   ]);
 });
 
+test('a long error is shortened to fit an existing dead-event topic', async () => {
+  const dead = { name: 'mail.dead-events', configs: { 'max.message.bytes': '1000' } };
+  await using cluster = await startCluster({ topics: [dead, 'signup'] });
+  const event = JSON.stringify('x'.repeat(500));
+  const producer = cluster.client().producer();
+  for (const value of [event, '"good"']) await producer.send({ topic: 'signup', key: 'k', value });
+  let isUnblocked = false;
+  const mail = (name: string) => {
+    if (name !== 'good') throw new RpcException('é'.repeat(900));
+    isUnblocked = true;
+  };
+  await using _app = await service(cluster, 'mail', [EventPattern('signup'), mail]);
+  await expect.poll(() => isUnblocked).toBe(true);
+
+  const consumer = cluster.client().consumer({ value: string, autoOffsetReset: 'earliest' });
+  await consumer.assign(dead.name);
+  const letters = [];
+  for await (const { value, headers } of consumer.untilEnd())
+    letters.push([value, text(headers.at(-1)?.value ?? null)]);
+  expect(letters).toEqual([[event, expect.stringMatching(/é{50}…$/)]]);
+});
+
 test('the handlers of other transports are not served (nestjs/nest#4769, #9341)', async () => {
   await using cluster = await startCluster();
   await using app = await service(

@@ -1,0 +1,32 @@
+import { expect, test } from 'vitest';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { string, text } from '../../../src/client/node.ts';
+import { settingsOf } from '../../../src/connectors/sources/settings.ts';
+import type { State } from '../../../src/connectors/sources/state.ts';
+import { Writer } from '../../../src/connectors/sources/writer.ts';
+import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
+import { startCluster } from '../../../src/testing/index.ts';
+
+test('a long reason is shortened, so that a dead letter keeps its content and a reference fits', async () => {
+  const settings = settingsOf({ kind: 'postgres', name: 'shop', url: 'postgres://127.0.0.1/unused', tables: ['orders'] });
+  const dead = { name: settings.deadLetterTopic, configs: { 'max.message.bytes': '1000' } };
+  await using cluster = await startCluster({ topics: [dead] });
+  const client = cluster.client();
+  const writer = new Writer({ client, settings, logger: silentLogger, meter: silentMeter });
+  await writer.fence();
+  await writer.createTopics();
+  for (const length of [500, 2000]) writer.deadLetter('row', 'x'.repeat(length), 'é'.repeat(900));
+  await writer.commit({} as State);
+  await writer.close();
+
+  const consumer = client.consumer({ value: string, autoOffsetReset: 'earliest' });
+  await consumer.assign(dead.name);
+  const letters = [];
+  for await (const { value, headers } of consumer.untilEnd())
+    letters.push([value, ...headers.map((header) => text(header.value))]);
+  const reason = expect.stringMatching(/^é{100,}…$/);
+  expect(letters).toEqual([
+    ['x'.repeat(500), reason],
+    ['row', reason, 'true'],
+  ]);
+});
