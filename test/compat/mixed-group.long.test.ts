@@ -25,6 +25,7 @@ const PARTITIONS = 6;
 const SESSION = { 'session.timeout.ms': '6000', 'heartbeat.interval.ms': '500' };
 const SEND_INTERVAL_MS = 50;
 const FETCH_TIMEOUT_MS = 300_000;
+const POLL = { timeout: 60_000, interval: 100 };
 
 type Name = 'page' | 'java' | 'kcat';
 
@@ -32,7 +33,9 @@ describe.skipIf(!(hasJava && hasKcat && chromium))(
   'a group of different clients (needs java, maven, kcat, chromium)',
   () => {
     const history = new GroupHistory();
+    /** The values that the cluster has acknowledged. */
     const sent: string[] = [];
+    let nextValue = 0;
     let cluster: CompatCluster;
     let server: PageServer;
     let browser: Browser;
@@ -48,11 +51,10 @@ describe.skipIf(!(hasJava && hasKcat && chromium))(
       browser = await launch();
       await cluster.client.admin().createTopic({ name: TOPIC, partitions: PARTITIONS });
       const producer = cluster.client.producer();
-      let count = 0;
       sending = setInterval(() => {
-        const value = `${count++}`;
+        const value = `${nextValue++}`;
         void producer
-          .send({ topic: TOPIC, partition: count % PARTITIONS, value })
+          .send({ topic: TOPIC, partition: nextValue % PARTITIONS, value })
           .then(() => sent.push(value));
       }, SEND_INTERVAL_MS);
     }, FETCH_TIMEOUT_MS);
@@ -110,14 +112,13 @@ describe.skipIf(!(hasJava && hasKcat && chromium))(
     async function shared(count: number): Promise<void> {
       const before = [...sent];
       const admin = cluster.client.admin();
-      const options = { timeout: 60_000, interval: 100 };
       const loads = async () => {
         const [group] = await admin.describeGroups([GROUP]);
         return `${group?.state}: ${group?.members.map(({ assignment }) => assignment.length)}`;
       };
       const expected = `Stable: ${Array.from({ length: count }, () => PARTITIONS / count)}`;
-      await expect.poll(loads, options).toBe(expected);
-      await expect.poll(() => before.filter((value) => !history.read.has(value)), options).toEqual([]);
+      await expect.poll(loads, POLL).toBe(expected);
+      await expect.poll(() => before.filter((value) => !history.read.has(value)), POLL).toEqual([]);
       const committed = await admin.fetchOffsets(GROUP);
       // Members report reads before committing them, so those reports have arrived by now.
       await turn();
@@ -125,6 +126,13 @@ describe.skipIf(!(hasJava && hasKcat && chromium))(
         `cluster committed ${committed.map((each) => `${each.partition}:${each.offset}`).join(' ')}`,
       );
       expect(history.faults).toEqual([]);
+    }
+
+    /** Like `shared(3)`, but also requires a record of each partition that was sent after this call. */
+    async function sharedWithNewRecords(): Promise<void> {
+      const values = Array.from({ length: PARTITIONS }, (_, index) => `${nextValue + index}`);
+      await expect.poll(() => values.filter((value) => !sent.includes(value)), POLL).toEqual([]);
+      await shared(3);
     }
 
     const typeOfGroup = async () => {
@@ -160,9 +168,9 @@ describe.skipIf(!(hasJava && hasKcat && chromium))(
         const { controllerId = -1 } = await cluster.client.admin().describeCluster();
         const node = role === 'leader' ? await leaderOf(cluster, TOPIC) : cluster.local.node(controllerId);
         await node.end('kill');
-        await shared(3);
+        await sharedWithNewRecords();
         await cluster.local.start(node.id);
-        await shared(3);
+        await sharedWithNewRecords();
       },
       120_000,
     );

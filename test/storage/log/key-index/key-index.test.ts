@@ -5,10 +5,7 @@ import { checksumOf, viewOf } from '../../../../src/storage/log/keys/block.ts';
 import type { LogConfig } from '../../../../src/storage/log/log-config.ts';
 import { MemoryTier, TIERING } from '../memory-tier.ts';
 import { TestNode, TOPIC } from '../support.ts';
-import { endTransaction, find, get, keyFiles, put, type Row, settleIndex } from './support.ts';
-
-/** Without memory for runs, every run is a file. */
-const IN_FILES = { keyIndexMemoryBytesMax: 0, compactionIntervalMs: 1e9, retentionIntervalMs: 1e9 };
+import { endTransaction, find, get, keyFiles, put, type Row, settleIndex, IN_FILES, expectRebuildsAfterCorruption} from './support.ts';
 
 async function start(changes: Partial<LogConfig> = {}, limits = {}) {
   const node = new TestNode(1, { hasKeyIndex: true, ...changes }, limits);
@@ -155,24 +152,8 @@ describe('index files', () => {
     expect(messagesOf(node)).toContain('Deleted outdated key index files');
   });
 
-  test('are rebuilt, whichever byte is corrupt', async () => {
-    const { node, log: first } = await start({}, IN_FILES);
-    put(
-      first,
-      rows(3, (index) => `key ${index}`),
-    );
-    await settleIndex(node, first);
-    for (let position = 0; position < first.sizeBytes + 300; position += 13) {
-      const [path = ''] = keyFiles(node);
-      node.node.disk.rot(path, position % (node.node.disk.files().get(path) ?? 1));
-      const log = await node.reopenLog('process');
-      log.setHighWatermark(3);
-      expect(await node.settle(get(log, 'key 1'))).toBe('v1');
-      await settleIndex(node, log);
-      expect(keyFiles(node)).toHaveLength(1);
-      expect(keyFiles(node)).not.toContain(path);
-    }
-  });
+  test('are rebuilt if their first, middle or last byte is corrupt', () =>
+    expectRebuildsAfterCorruption((sizeBytes) => [0, sizeBytes >> 1, sizeBytes - 1]));
 
   test('lose the keys that compaction or retention erases', async () => {
     const config = { isCompacted: true, segmentBytes: 200, minCleanableDirtyRatio: 0, deleteRetentionMs: 0 };

@@ -1,5 +1,6 @@
 /** Writes keyed records to a log, and reads them both by lookups and by decoding every batch. */
 
+import { expect } from 'vitest';
 import { silentLogger } from '../../../../src/client/cluster/rpc.ts';
 import { nodeCodecs } from '../../../../src/protocol/codecs/native.ts';
 import {
@@ -15,7 +16,7 @@ import { readMarker } from '../../../../src/protocol/transaction-marker.ts';
 import { type KeyQuery, KeySelection } from '../../../../src/storage/log/keys/key-query.ts';
 import { lookUp } from '../../../../src/storage/log/keys/lookup.ts';
 import type { PartitionLog } from '../../../../src/storage/log/partition-log.ts';
-import { PARTITION_DIR, type TestNode } from '../support.ts';
+import { PARTITION_DIR, TestNode, TOPIC} from '../support.ts';
 
 setCodecLoader(nodeCodecs(silentLogger));
 await loadCompressor(COMPRESSION.gzip);
@@ -151,4 +152,29 @@ export async function settleIndex(node: TestNode, log: PartitionLog): Promise<vo
   log.setHighWatermark(log.logEndOffset);
   await node.world.runUntil(() => log.keys.lagBytes === 0, 60_000);
   await node.world.run(node.world.nowMs + 3000);
+}
+
+/** Without memory for runs, every run is a file. */
+export const IN_FILES = { keyIndexMemoryBytesMax: 0, compactionIntervalMs: 1e9, retentionIntervalMs: 1e9 };
+
+/** Corrupts one byte of an index file at a time, and checks that a restart finds the key and replaces the file. */
+export async function expectRebuildsAfterCorruption(positionsIn: (sizeBytes: number) => number[]): Promise<void> {
+  const node = new TestNode(1, { hasKeyIndex: true }, IN_FILES);
+  const first = await node.settle((await node.open()).create(TOPIC, 0, node.config));
+  put(first, [0, 1, 2].map((index): Row => [`key ${index}`, `v${index}`]));
+  await settleIndex(node, first);
+  const sizeOf = (path = '') => node.node.disk.files().get(path) ?? 0;
+  const sizeBytes = sizeOf(keyFiles(node)[0]);
+  expect(sizeBytes).toBeGreaterThan(0);
+  for (const position of positionsIn(sizeBytes)) {
+    const [path = ''] = keyFiles(node);
+    expect(sizeOf(path)).toBe(sizeBytes);
+    node.node.disk.rot(path, position);
+    const log = await node.reopenLog('process');
+    log.setHighWatermark(3);
+    expect(await node.settle(get(log, 'key 1')), `byte ${position}`).toBe('v1');
+    await settleIndex(node, log);
+    expect(keyFiles(node)).toHaveLength(1);
+    expect(keyFiles(node), `byte ${position}`).not.toContain(path);
+  }
 }
