@@ -66,7 +66,7 @@ export interface Delay {
   readonly limit: keyof EndUserLimits;
   readonly waitMs: number;
   /** True if the user has done little itself, and waits only because end users together have done too much. */
-  readonly isBlameless: boolean;
+  readonly isLightUser: boolean;
 }
 
 export interface EndUserLimiterOptions {
@@ -94,9 +94,9 @@ const RESERVE_PER_RANK = 0.16;
 const BUSY_SPAN_MS = 30_000;
 const BUSY_FROM_MS = 150;
 const BUSY_RANK = RANKS_MS.length + 1;
-/** A user with more than `from` violations in the last `spanMs` or so is an offender, however little work it causes. */
+/** A user with more than `from` violations in the last `spanMs` or so is penalized, however little work it causes. */
 const VIOLATIONS = { from: 20, spanMs: 60_000 };
-const OFFENDER_RANK = BUSY_RANK + 1;
+const PENALIZED_RANK = BUSY_RANK + 1;
 /** Reaching any other limit for a single user is a violation. A correct client may reach these, and then waits. */
 const RATES: readonly (keyof EndUserLimits)[] = [
   'endUserRequestRateMax',
@@ -104,21 +104,21 @@ const RATES: readonly (keyof EndUserLimits)[] = [
   'endUserWorkMsPerSecMax',
 ];
 /**
- * The three highest ranks each get a ration of the shared rate, because a node that is half occupied by them responds
- * more slowly to everybody. A ration follows the event loop's utilization, which includes the work that no
+ * The three highest ranks are each capped at a part of the shared rate, because a node that is half occupied by them responds
+ * more slowly to everybody. A cap follows the event loop's utilization, which includes the work that no
  * measurement attributes to a user: it shrinks above `loadedFrom`, down to `shareMin`. It grows back slowly, or users
  * who pause for a few seconds would get a full burst each time.
  */
-const RATIONS = [
+const WORK_CAPS = [
   { rank: BUSY_RANK - 1, shareMin: 0.3, loadedFrom: 0.4 },
   { rank: BUSY_RANK, shareMin: 0.1, loadedFrom: 0.4 },
-  { rank: OFFENDER_RANK, shareMin: 0.02, loadedFrom: 0.2 },
+  { rank: PENALIZED_RANK, shareMin: 0.02, loadedFrom: 0.2 },
 ] as const;
-const RATION_STEP = { intervalMs: 250, down: 0.5, up: 1.04 };
+const CAP_STEP = { intervalMs: 250, down: 0.5, up: 1.04 };
 const FULL_LOAD: ThreadLoad = { utilization: 1, cpuShare: 1 };
 /**
  * The work of a round trip on all nodes together. Concurrent ones share much of it, so it counts only for ranks and
- * rations, and only beyond a rate that an interactive page stays below.
+ * caps, and only beyond a rate that an interactive page stays below.
  */
 const ROUND_TRIP = { workMs: 0.5, freePerSec: 20, freeMax: 200 };
 const SHARED_BURST_MS = 200;
@@ -151,7 +151,7 @@ class Balance {
     return count - free;
   }
 
-  /** The count is capped, so that an offender is forgiven within `spanMs` of its last violation. */
+  /** The count is capped, so that a penalty ends within `spanMs` of the last violation. */
   addViolations(count: number, nowMs: number): void {
     this.addRecent(0, nowMs);
     this.#violations = Math.min(this.#violations + count, VIOLATIONS.from * Math.E);
@@ -169,7 +169,7 @@ class Balance {
 
   rank(nowMs: number): number {
     this.addRecent(0, nowMs);
-    if (this.#violations > VIOLATIONS.from) return OFFENDER_RANK;
+    if (this.#violations > VIOLATIONS.from) return PENALIZED_RANK;
     if (this.#sustainedMs > BUSY_FROM_MS) return BUSY_RANK;
     return RANKS_MS.findLastIndex((fromMs) => this.#recentMs > fromMs) + 1;
   }
@@ -188,9 +188,9 @@ export class EndUserLimiter {
   #balances = new Map<string, Balance>();
   #olderBalances = new Map<string, Balance>();
   readonly #sharedWork = new TokenBucket(SHARED_BURST_MS);
-  /** `share` is the part of the shared rate that the load allows. At 1, the rank is not rationed. */
-  readonly #rations = RATIONS.map((ration) => ({
-    ...ration,
+  /** `share` is the part of the shared rate that the load allows. At 1, the rank is not capped. */
+  readonly #caps = WORK_CAPS.map((cap) => ({
+    ...cap,
     share: 1,
     work: new TokenBucket(SHARED_BURST_MS),
   }));
@@ -218,19 +218,19 @@ export class EndUserLimiter {
     };
     consider('endUserBytesPerSecMax', bytes.take(0, limits.endUserBytesPerSecMax, nowMs));
     consider('endUserWorkMsPerSecMax', work.take(0, limits.endUserWorkMsPerSecMax, nowMs));
-    if (waitMs > 0) return { limit, waitMs: Math.ceil(waitMs), isBlameless: false };
-    this.#adjustRations(nowMs);
+    if (waitMs > 0) return { limit, waitMs: Math.ceil(waitMs), isLightUser: false };
+    this.#adjustCaps(nowMs);
     const rank = balance.rank(nowMs);
     const rate = limits.endUsersWorkMsPerSecMax;
     waitMs = Math.max(
       this.#sharedWork.msUntilFilled(rank * RESERVE_PER_RANK, rate, nowMs),
-      this.#takeRation(rank, 0, nowMs),
+      this.#takeFromCap(rank, 0, nowMs),
     );
     if (waitMs === 0) return undefined;
     return {
       limit: 'endUsersWorkMsPerSecMax',
       waitMs: Math.ceil(waitMs),
-      isBlameless: rank < RANKS_MS.length,
+      isLightUser: rank < RANKS_MS.length,
     };
   }
 
@@ -250,8 +250,8 @@ export class EndUserLimiter {
     const causedMs = sharedMs + (roundTrips && balance.takeRoundTrips(roundTrips, nowMs) * ROUND_TRIP.workMs);
     balance.addRecent(causedMs, nowMs);
     this.#sharedWork.take(sharedMs, limits.endUsersWorkMsPerSecMax, nowMs);
-    this.#adjustRations(nowMs);
-    this.#takeRation(balance.rank(nowMs), Math.min(causedMs, SHARED_WORK_MS_MAX), nowMs);
+    this.#adjustCaps(nowMs);
+    this.#takeFromCap(balance.rank(nowMs), Math.min(causedMs, SHARED_WORK_MS_MAX), nowMs);
   }
 
   /** Counts and logs that a limit has affected a user. Returns the limit's name and value, for an error message. */
@@ -270,26 +270,26 @@ export class EndUserLimiter {
     return `limits.${limit} (${value})`;
   }
 
-  /** Returns 0 for a user who has caused hardly any work lately, up to 5 for one who has caused much, and 6 for an offender. */
+  /** Returns 0 for a user who has caused hardly any work lately, up to 5 for one who has caused much, and 6 for a penalized user. */
   rankOf(user: string): number {
     return this.#balanceOf(user).rank(this.#clock.monotonicMs());
   }
 
-  /** Returns how long users of the rank must wait for their ration. */
-  #takeRation(rank: number, workMs: number, nowMs: number): number {
-    const ration = this.#rations[rank - RATIONS[0].rank];
-    if (ration === undefined || ration.share === 1) return 0;
-    return ration.work.take(workMs, ration.share * this.limits.endUsersWorkMsPerSecMax, nowMs);
+  /** Returns how long users of the rank must wait because of their cap. */
+  #takeFromCap(rank: number, workMs: number, nowMs: number): number {
+    const cap = this.#caps[rank - WORK_CAPS[0].rank];
+    if (cap === undefined || cap.share === 1) return 0;
+    return cap.work.take(workMs, cap.share * this.limits.endUsersWorkMsPerSecMax, nowMs);
   }
 
-  #adjustRations(nowMs: number): void {
-    const steps = (nowMs - this.#adjustedAtMs) / RATION_STEP.intervalMs;
+  #adjustCaps(nowMs: number): void {
+    const steps = (nowMs - this.#adjustedAtMs) / CAP_STEP.intervalMs;
     if (steps < 1) return;
     this.#adjustedAtMs = nowMs;
     const { utilization } = this.#threadLoad();
-    for (const ration of this.#rations) {
-      const factor = utilization > ration.loadedFrom ? RATION_STEP.down : RATION_STEP.up;
-      ration.share = Math.min(1, Math.max(ration.shareMin, ration.share * factor ** steps));
+    for (const cap of this.#caps) {
+      const factor = utilization > cap.loadedFrom ? CAP_STEP.down : CAP_STEP.up;
+      cap.share = Math.min(1, Math.max(cap.shareMin, cap.share * factor ** steps));
     }
   }
 

@@ -98,7 +98,7 @@ export class EndUserPool {
   /** Like `admit`, for reading from one of the user's connections. The shared limit stops only heavy users. */
   mayRead(user: string, resume: Resume): boolean {
     const delay = this.rules.limiter.delayOf(user);
-    if (delay === undefined || delay.isBlameless) return true;
+    if (delay === undefined || delay.isLightUser) return true;
     this.#wait(user, resume);
     return false;
   }

@@ -212,14 +212,14 @@ test.each([
   ['GROUP_AUTHORIZATION_FAILED', 10],
   ['COORDINATOR_NOT_AVAILABLE', 50],
   ['BROKER_NOT_AVAILABLE', 50],
-] as const)('users whose requests keep failing with %s share %i ms per second', async (error, ration) => {
+] as const)('users whose requests keep failing with %s share %i ms per second', async (error, cap) => {
   const { loop, flood } = await serve();
   const failing = await times(3, (index) => flood(`user-${index}`, 1));
   for (const peer of failing) peer.errorCode = ERROR_CODE[error];
   await loop.run(5000);
   const before = responsesOf(failing);
   await loop.run(4000);
-  expect((responsesOf(failing) - before) / 4 / ration).toBeCloseTo(1, 1);
+  expect((responsesOf(failing) - before) / 4 / cap).toBeCloseTo(1, 1);
 });
 
 test('many accounts that each do little share one limit in turn, and leave the rest to services', async () => {
@@ -269,7 +269,7 @@ test.each([
   ['endUserRecordBytesMax', 0.1, false],
   ['endUserRequestRateMax', 0.3, false],
   ['endUsersBufferBytesMax', 0.3, false],
-] as const)('a user who keeps reaching %s at a load of %d is rationed: %s', (limit, load, isRationed) => {
+] as const)('a user who keeps reaching %s at a load of %d is capped: %s', (limit, load, isCapped) => {
   const { limiter, repeat } = loadedLimiter(load);
   const waitsAfterWork = () => {
     repeat(1000, 'eve', { workMs: 2 });
@@ -277,7 +277,7 @@ test.each([
   };
   repeat(3000, 'eve');
   for (let count = 0; count < 1000; count++) limiter.report('eve', limit);
-  expect([waitsAfterWork(), limiter.delayOf('ada')]).toEqual([isRationed, undefined]);
+  expect([waitsAfterWork(), limiter.delayOf('ada')]).toEqual([isCapped, undefined]);
   repeat(60_000, 'eve');
   expect(waitsAfterWork()).toBe(false);
 });
@@ -299,7 +299,7 @@ test('round trips make a user busy only beyond the rate of an interactive page',
   repeat(30_000, 'ada', { roundTrips: 2 });
   expect(limiter.rankOf('ada')).toBe(0);
   repeat(30_000, 'eve', { roundTrips: 20 });
-  expect(limiter.delayOf('eve')).toMatchObject({ limit: 'endUsersWorkMsPerSecMax', isBlameless: false });
+  expect(limiter.delayOf('eve')).toMatchObject({ limit: 'endUsersWorkMsPerSecMax', isLightUser: false });
 });
 
 test('an idle user is not named as the cause of the shared limit', () => {

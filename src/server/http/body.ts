@@ -50,10 +50,10 @@ export async function readBody(call: Call): Promise<Uint8Array> {
   const { max } = budget.limit('body');
   const body = await request.readBody(max, host.limits.httpBodyTimeoutMs);
   // An oversized body is received all the same, and discarded.
-  if (body !== 408) budget.received(body === 413 ? max : body.length);
+  if (body !== 408) budget.chargeReceivedBytes(body === 413 ? max : body.length);
   if (body === 413) throw bodyTooLarge(call);
   if (body === 408) throw bodyTimedOut(call, 'the body');
-  budget.hold(body.length);
+  budget.setBufferedBytes(body.length);
   return body;
 }
 
@@ -69,7 +69,7 @@ export async function reserveForJson({ budget }: Call, json: Uint8Array, earlier
     throw tooLarge(
       `the JSON has so many values that parsing it needs about ${cost} bytes, more than ${exceeded()}; send smaller requests`,
     );
-  await budget.reserveForBody(cost + recordsCost(json, budget.limit('records').max));
+  await budget.reserveMemoryForBody(cost + recordsCost(json, budget.limit('records').max));
 }
 
 async function readJsonBytes(call: Call): Promise<Uint8Array> {

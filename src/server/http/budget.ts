@@ -15,7 +15,7 @@ import { MemoryPool } from './memory-pool.ts';
 import { HTTP_API_METRICS } from './metrics.ts';
 
 /** The minimum charge for a body. It limits the concurrent writes, each of which needs a producer id. */
-const HELD_BYTES_MIN = 2 ** 16;
+const COUNTED_BYTES_MIN = 2 ** 16;
 /** The time that a request waits for memory, or for the other end users, before it is rejected. */
 const WAIT_MS_MAX = 10_000;
 /** This many requests of an end user may wait for processing time. A pause of the node can inflate its own. */
@@ -100,7 +100,14 @@ export class Budgets {
   }
 }
 
-/** What one request may use, and what it holds. */
+/**
+ * One request's use of three resources:
+ * - Buffered bytes: the body or response page, counted by `setBufferedBytes`.
+ * - Memory for decoding: `reserveMemory` waits for it, and `resizeMemory` and `growMemoryTo` change it without waiting.
+ * - The rates of an end user, which the `charge` methods consume.
+ *
+ * `release` returns the first two.
+ */
 export class Budget {
   /** The caller's name in the limits for end users, or undefined for a service. */
   readonly endUser: string | undefined;
@@ -112,7 +119,7 @@ export class Budget {
   readonly #bodies: FairShare;
   readonly #pool: MemoryPool;
   readonly #waiting: Pools['waiting'];
-  #heldBytes = 0;
+  #bufferedBytes = 0;
   #reservedBytes = 0;
   /** The memory that the request needs for decoding, even if that is too little to reserve. */
   #decodedBytes = 0;
@@ -160,7 +167,7 @@ export class Budget {
   }
 
   /** Charges bytes of the body. */
-  received(bytes: number): void {
+  chargeReceivedBytes(bytes: number): void {
     this.charge({ bytes, workMs: bytes / RECEIVED_BYTES_PER_MS });
   }
 
@@ -169,7 +176,7 @@ export class Budget {
   }
 
   /** Charges the time that the request has spent on its body. */
-  worked(workMs: number): void {
+  chargeWork(workMs: number): void {
     this.busyMs += workMs;
     this.charge({ workMs: Math.min(workMs, 1 + this.#decodedBytes / DECODED_BYTES_PER_MS_MIN) });
   }
@@ -178,26 +185,26 @@ export class Budget {
   pace(): Promise<void> | undefined {
     const delay = this.#delay();
     // The live readers of a busy node would only fall behind, and then cost more.
-    if (!delay || delay.isBlameless || this.#caller.closed) return undefined;
+    if (!delay || delay.isLightUser || this.#caller.closed) return undefined;
     const { endUsers, timers } = this.#host.context;
     endUsers.report(this.#owner, delay.limit);
     return sleep(timers, waitMsOf(delay)).then(() => this.pace());
   }
 
   /** Counts the bytes of a body or a page, in place of the earlier count. @throws HttpError */
-  hold(bytes: number): void {
-    this.#bodies.add(this.#owner, -this.#heldBytes);
-    this.#heldBytes = 0;
+  setBufferedBytes(bytes: number): void {
+    this.#bodies.add(this.#owner, -this.#bufferedBytes);
+    this.#bufferedBytes = 0;
     if (!this.#bodies.hasRoomFor(this.#owner)) throw this.#exhausted('httpInFlightBytesMax');
-    this.#heldBytes = Math.max(bytes, HELD_BYTES_MIN);
-    this.#bodies.add(this.#owner, this.#heldBytes);
+    this.#bufferedBytes = Math.max(bytes, COUNTED_BYTES_MIN);
+    this.#bodies.add(this.#owner, this.#bufferedBytes);
   }
 
   /** Waits for the memory that decoding needs, in place of the earlier reservation. @throws HttpError */
-  async reserve(bytes: number): Promise<void> {
-    this.resize(0);
+  async reserveMemory(bytes: number): Promise<void> {
+    this.resizeMemory(0);
     this.#decodedBytes = bytes;
-    if (bytes <= HELD_BYTES_MIN) return;
+    if (bytes <= COUNTED_BYTES_MIN) return;
     if (!(await this.#pool.acquire(this.#owner, bytes, WAIT_MS_MAX)))
       throw this.#exhausted('httpDecodedBytesMax');
     this.#reservedBytes = bytes;
@@ -207,18 +214,18 @@ export class Budget {
    * Reserves memory for parsing a body. All the requests of an end user may have begun before the first was
    * charged, so its rates are checked again.
    */
-  async reserveForBody(bytes: number): Promise<void> {
-    await this.reserve(bytes);
-    while (this.endUser !== undefined && bytes > HELD_BYTES_MIN && this.#delay()) {
+  async reserveMemoryForBody(bytes: number): Promise<void> {
+    await this.reserveMemory(bytes);
+    while (this.endUser !== undefined && bytes > COUNTED_BYTES_MIN && this.#delay()) {
       // Other users must not wait for memory that a throttled request holds.
-      this.resize(0);
+      this.resizeMemory(0);
       await this.#admit(this.endUser, false);
-      await this.reserve(bytes);
+      await this.reserveMemory(bytes);
     }
   }
 
   /** Changes the reservation without waiting. @throws HttpError if it cannot grow */
-  resize(bytes: number): void {
+  resizeMemory(bytes: number): void {
     const added = bytes - this.#reservedBytes;
     if (added < 0) this.#pool.release(this.#owner, -added);
     if (added > 0 && !this.#pool.grow(this.#owner, this.#reservedBytes, added))
@@ -227,15 +234,15 @@ export class Budget {
   }
 
   /** Raises the reservation to at least this size. @throws HttpError */
-  growTo(bytes: number): void {
+  growMemoryTo(bytes: number): void {
     this.#decodedBytes = Math.max(this.#decodedBytes, bytes);
-    if (bytes > Math.max(this.#reservedBytes, HELD_BYTES_MIN)) this.resize(bytes);
+    if (bytes > Math.max(this.#reservedBytes, COUNTED_BYTES_MIN)) this.resizeMemory(bytes);
   }
 
   release(): void {
-    this.#bodies.add(this.#owner, -this.#heldBytes);
-    this.#heldBytes = 0;
-    this.resize(0);
+    this.#bodies.add(this.#owner, -this.#bufferedBytes);
+    this.#bufferedBytes = 0;
+    this.resizeMemory(0);
   }
 
   #delay(): Delay | undefined {
@@ -253,7 +260,7 @@ export class Budget {
       const isForWork =
         delay.limit === 'endUsersWorkMsPerSecMax' ||
         (waitsForOwnWork && delay.limit === 'endUserWorkMsPerSecMax');
-      const mayWait = delay.isBlameless || (isForWork && others < WAITING_PER_USER_MAX);
+      const mayWait = delay.isLightUser || (isForWork && others < WAITING_PER_USER_MAX);
       waitedMs += waitMsOf(delay);
       if (!mayWait || waitedMs > WAIT_MS_MAX)
         throw throttled(`${limit} is exhausted for the next ${delay.waitMs} ms`, delay.waitMs);
@@ -276,5 +283,5 @@ export class Budget {
   }
 }
 
-const waitMsOf = ({ waitMs, isBlameless }: Delay): number =>
-  isBlameless ? waitMs : Math.max(waitMs, HEAVY_WAIT_MS_MIN);
+const waitMsOf = ({ waitMs, isLightUser }: Delay): number =>
+  isLightUser ? waitMs : Math.max(waitMs, HEAVY_WAIT_MS_MIN);

@@ -41,7 +41,7 @@ export class Expansion {
     this.#bytes += bytes;
     if (this.#bytes > this.#limit.max)
       throw tooLarge(`the records expand beyond ${this.#limit.exceeded()}; send smaller requests`);
-    this.#budget.growTo(this.#bytes);
+    this.#budget.growMemoryTo(this.#bytes);
   }
 
   /** Runs an encoder. Default values count as they are filled in, because one value can have millions of them. */

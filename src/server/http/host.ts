@@ -68,7 +68,7 @@ export async function mapInSlices<T, R>(
   const { clock, timers } = call.host.context;
   const results: R[] = [];
   let startMs = clock.monotonicMs();
-  const charge = () => call.budget.worked(clock.monotonicMs() - startMs);
+  const charge = () => call.budget.chargeWork(clock.monotonicMs() - startMs);
   try {
     for (const item of items) {
       results.push(fn(item, results.length));

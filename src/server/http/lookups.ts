@@ -72,6 +72,6 @@ class Search {
     this.#bytes += bytes;
     if (this.#bytes > max)
       throw tooLarge(`the records need more memory than ${exceeded()}; lower last, or page through /records`);
-    budget.growTo(this.#bytes);
+    budget.growMemoryTo(this.#bytes);
   }
 }

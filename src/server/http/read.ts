@@ -46,7 +46,7 @@ export async function readRecords(call: Call, services: Services): Promise<HttpR
     const { isAtEnd } = reader;
     const leftMs = startMs + Math.max(waitMs, isAtEnd ? 0 : SCAN_MS_MAX) - clock.monotonicMs();
     if (isFull() || leftMs <= 0 || (isAtEnd && records.length > 0)) break;
-    if (chars > 0) call.budget.hold(chars);
+    if (chars > 0) call.budget.setBufferedBytes(chars);
     await reader.wait(leftMs);
   }
   const body = `{"records":[${records.join()}],"cursor":"${cursorText(reader.cursor)}","atEnd":${reader.isAtEnd}}\n`;

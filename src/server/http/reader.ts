@@ -155,7 +155,7 @@ export class Reader {
       this.#positions.set(partition, { offset: next.offset + 1, leaderEpoch });
       yield { partition, text };
     }
-    this.#call.budget.resize(0);
+    this.#call.budget.resizeMemory(0);
   }
 
   async #decompress(batch: Uint8Array): Promise<RecordDecoder> {
@@ -166,7 +166,7 @@ export class Reader {
         () =>
           new RecordDecoder(batch, DEFAULT_DECODE_LIMITS, (compression, body) => {
             const { records } = decompressWithin(compression, body, bytesMax);
-            if (bytesMax > UNRESERVED_BYTES_MAX) budget.resize(records.length);
+            if (bytesMax > UNRESERVED_BYTES_MAX) budget.resizeMemory(records.length);
             return records;
           }),
       );
@@ -175,7 +175,7 @@ export class Reader {
     } catch (error) {
       if (!(error instanceof DecompressionLimitError)) throw error;
     }
-    await budget.reserve(DECOMPRESSED_BYTES_MAX);
+    await budget.reserveMemory(DECOMPRESSED_BYTES_MAX);
     return await open(DECOMPRESSED_BYTES_MAX);
   }
 

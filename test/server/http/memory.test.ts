@@ -124,7 +124,7 @@ test('a request that waits for processing time holds no memory for decoding', as
   const samples: unknown[] = [];
   let scrape = () => {};
   const endUsers = new EndUserLimiter({ clock: nodeClock, logger: silentLogger });
-  const delay = { limit: 'endUsersWorkMsPerSecMax', waitMs: 1, isBlameless: true } as const;
+  const delay = { limit: 'endUsersWorkMsPerSecMax', waitMs: 1, isLightUser: true } as const;
   const delayOf = vi.spyOn(endUsers, 'delayOf').mockReturnValue(delay);
   const timers = {
     set(ms: number, fn: () => void) {
@@ -140,7 +140,7 @@ test('a request that waits for processing time holds no memory for decoding', as
   };
   const context = { access: { endUserOf: () => 'User:eve' }, endUsers, timers };
   const budgets = new Budgets({ context, meter, limits } as unknown as BudgetHost);
-  await budgets.open({ caller: {} } as RequestContext, true).reserveForBody(1_000_000);
+  await budgets.open({ caller: {} } as RequestContext, true).reserveMemoryForBody(1_000_000);
   scrape();
   expect(samples).toEqual([0, 1_000_000]);
 });

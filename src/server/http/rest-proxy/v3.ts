@@ -123,9 +123,9 @@ class RecordStream {
     this.#waitingSinceMs = undefined;
     if (isStreamed) {
       budget.charge({ requests: 1 });
-      budget.received(chunk.length);
+      budget.chargeReceivedBytes(chunk.length);
     }
-    budget.hold(this.#splitter.pending.length + chunk.length);
+    budget.setBufferedBytes(this.#splitter.pending.length + chunk.length);
     await reserveForJson(call, chunk, this.#pendingCost);
     let objects: Uint8Array[] = [];
     for (let at = 0; at < chunk.length; at += PIECE_BYTES) {
