@@ -166,18 +166,7 @@ export class OdradekNode {
       image,
       context: () => context,
     });
-    const send = sender.on('control');
-    this.#active = new ActiveController({
-      config,
-      platform,
-      raft: this.raft,
-      image,
-      access,
-      writeMarkers: (leaderId, request, timeoutMs) => send(leaderId, WriteTxnMarkers, request, timeoutMs),
-      listBackupOffsets: (leaderId, request, timeoutMs) =>
-        send(leaderId, ListBackupOffsets, request, timeoutMs),
-      listOffsets: (leaderId, request, timeoutMs) => send(leaderId, ListOffsets, request, timeoutMs),
-    });
+    this.#active = this.#createActiveController(sender, access);
     this.controller = this.#active.controller;
     this.coordinator = this.#active.coordinator;
     this.transactions = this.#active.transactions;
@@ -187,20 +176,7 @@ export class OdradekNode {
       controllerId: () => this.raft.leaderId,
       handle: (api, request) => this.#active.handle(api, request),
     });
-    this.#catchUp = new MetadataCatchUp({
-      clock: platform.clock,
-      timers: platform.timers,
-      image,
-      commitIndex: async (timeoutMs) =>
-        this.raft.role === 'leader'
-          ? this.raft.commitIndex
-          : (await this.#link.send(DescribeQuorum, {}, timeoutMs)).highWatermark,
-      // The barrier shares one read among all its callers, so the read need not wait for others.
-      readIndex: async (timeoutMs) =>
-        this.raft.role === 'leader'
-          ? (await this.controller.read(true)).index
-          : (await this.#link.send(DescribeQuorum, { isLinearizable: true }, timeoutMs)).highWatermark,
-    });
+    this.#catchUp = this.#createCatchUp();
     this.#lifecycle = this.#createLifecycle();
     this.replicas = this.#createReplicas();
     this.#tiering = createTiering(this, this.#link, () => this.#identity);
@@ -249,15 +225,7 @@ export class OdradekNode {
       server: this.#server,
       router: this.http,
     });
-    const voteReturns = config.replaceWipedVoters ? 'automatically' : 'from an operator';
-    const health = (): Health => ({
-      nodeId: config.nodeId,
-      waitingFor: this.waitingFor,
-      awaitsVote: this.raft.awaitsVote ? voteReturns : undefined,
-      image: this.store.image,
-    });
-    this.#probes.add(...healthRoutes(health));
-    this.http.add(...healthRoutes(health), ...metricsRoutes(platform.meter, this.httpAccess));
+    this.#addMonitoringRoutes();
     this.#listeners = new Listeners(this.#server, config, platform);
     // Each service may rely on those above it: they see new metadata before it, and they close after it.
     this.#services = [
@@ -467,6 +435,50 @@ export class OdradekNode {
         onNotLeader: () => this.#active.onNotLeader(),
       },
     });
+  }
+
+  #createActiveController(sender: NodeSender, access: AccessControl): ActiveController {
+    const send = sender.on('control');
+    return new ActiveController({
+      config: this.config,
+      platform: this.#platform,
+      raft: this.raft,
+      image: () => this.store.image,
+      access,
+      writeMarkers: (leaderId, request, timeoutMs) => send(leaderId, WriteTxnMarkers, request, timeoutMs),
+      listBackupOffsets: (leaderId, request, timeoutMs) =>
+        send(leaderId, ListBackupOffsets, request, timeoutMs),
+      listOffsets: (leaderId, request, timeoutMs) => send(leaderId, ListOffsets, request, timeoutMs),
+    });
+  }
+
+  #createCatchUp(): MetadataCatchUp {
+    return new MetadataCatchUp({
+      clock: this.#platform.clock,
+      timers: this.#platform.timers,
+      image: () => this.store.image,
+      commitIndex: async (timeoutMs) =>
+        this.raft.role === 'leader'
+          ? this.raft.commitIndex
+          : (await this.#link.send(DescribeQuorum, {}, timeoutMs)).highWatermark,
+      // The barrier shares one read among all its callers, so the read need not wait for others.
+      readIndex: async (timeoutMs) =>
+        this.raft.role === 'leader'
+          ? (await this.controller.read(true)).index
+          : (await this.#link.send(DescribeQuorum, { isLinearizable: true }, timeoutMs)).highWatermark,
+    });
+  }
+
+  #addMonitoringRoutes(): void {
+    const voteReturns = this.config.replaceWipedVoters ? 'automatically' : 'from an operator';
+    const health = (): Health => ({
+      nodeId: this.config.nodeId,
+      waitingFor: this.waitingFor,
+      awaitsVote: this.raft.awaitsVote ? voteReturns : undefined,
+      image: this.store.image,
+    });
+    this.#probes.add(...healthRoutes(health));
+    this.http.add(...healthRoutes(health), ...metricsRoutes(this.#platform.meter, this.httpAccess));
   }
 
   #createLifecycle(): BrokerLifecycle {

@@ -54,18 +54,32 @@ export function registryRoutes(
   context: string,
   clusterId: () => Promise<string>,
 ): RegistryRoute[] {
+  const shared = routeContext(topic, context);
+  return [
+    ...serverRoutes(shared, clusterId),
+    ...schemaRoutes(shared),
+    ...subjectReadRoutes(shared),
+    ...subjectWriteRoutes(shared),
+    ...compatibilityRoutes(shared),
+    ...settingsRoutes(shared, ''),
+    ...settingsRoutes(shared, '/:subject'),
+  ];
+}
+
+const route = (
+  method: HttpRoute['method'],
+  path: string,
+  handler: RegistryRoute['handler'],
+): RegistryRoute => ({ method, path, handler });
+
+const registerOptions = ({ query }: HttpCall) => ({ normalize: flag(query, 'normalize') });
+
+type RouteContext = ReturnType<typeof routeContext>;
+
+/** Returns the lookups that the routes of one schema context share. */
+function routeContext(topic: SchemasTopic, context: string) {
   const subjectOf = (state: RegistryState, { params }: HttpCall) =>
     state.resolve(context, params.subject ?? '');
-  const registerOptions = ({ query }: HttpCall) => ({ normalize: flag(query, 'normalize') });
-  const route = (
-    method: HttpRoute['method'],
-    path: string,
-    handler: RegistryRoute['handler'],
-  ): RegistryRoute => ({
-    method,
-    path,
-    handler,
-  });
   const get = (path: string, find: (state: RegistryState, call: HttpCall) => unknown): RegistryRoute =>
     route('GET', path, async (call) => {
       if (isSerialized(call.query)) await loadFormat('PROTOBUF');
@@ -108,67 +122,10 @@ export function registryRoutes(
       firstFound(candidateSubjects(state, context, name), (subject) => find(state, subject));
     return readVersion(call, name, findFirst, respond);
   };
-  const byVersion = (path: string, respond: Respond<RegisteredSchema>): RegistryRoute =>
-    route('GET', `/subjects/:subject/versions/:version${path}`, (call) => {
-      const [version, withDeleted] = [versionOf(call.params.version ?? ''), flag(call.query, 'deleted')];
-      return inAnyContext(call, (state, subject) => versionIn(state, subject, version, withDeleted), respond);
-    });
-  const byId = (path: string, respond: Respond<RegisteredSchema>): RegistryRoute =>
-    route('GET', `/schemas/ids/:id${path}`, (call) => {
-      const hint = call.query.get('subject') ?? '';
-      return readVersion(
-        call,
-        hint,
-        (state) => versionWithId(state, context, call.params.id ?? '', hint),
-        respond,
-      );
-    });
-  const check = (
-    path: string,
-    versionsOf: (state: RegistryState, subject: string, call: HttpCall) => readonly RegisteredSchema[],
-  ): RegistryRoute =>
-    route('POST', `/compatibility/subjects/:subject/versions${path}`, async (call) => {
-      const sent = await schemaIn(call);
-      return topic.read((state) => {
-        const subject = subjectOf(state, call);
-        const messages = compatibilityWith(
-          state,
-          subject,
-          sent,
-          versionsOf(state, subject, call),
-          registerOptions(call),
-        );
-        return { is_compatible: messages.length === 0, ...(flag(call.query, 'verbose') && { messages }) };
-      });
-    });
-  /**
-   * Returns the `/config` and `/mode` routes, either global or per subject depending on `path`. These routes
-   * do not follow subject aliases, because an alias has its own settings.
-   */
-  const settings = (path: string): RegistryRoute[] => {
-    const scope = (state: RegistryState, { params }: HttpCall) =>
-      state.qualify(context, params.subject ?? '') || null;
-    const inherits = ({ query }: HttpCall) => flag(query, 'defaultToGlobal');
-    return [
-      get(`/config${path}`, (state, call) => configFor(state, scope(state, call), inherits(call))),
-      route('PUT', `/config${path}`, (call) => {
-        const update = configUpdateOf(call.body);
-        return topic.change((state) => setConfig(state, scope(state, call), update));
-      }),
-      route('DELETE', `/config${path}`, (call) =>
-        topic.change((state) => deleteConfig(state, scope(state, call))),
-      ),
-      get(`/mode${path}`, (state, call) => modeFor(state, scope(state, call), inherits(call))),
-      route('PUT', `/mode${path}`, (call) => {
-        const { mode } = jsonOf(call.body);
-        return topic.change((state) => setMode(state, scope(state, call), mode, flag(call.query, 'force')));
-      }),
-      route('DELETE', `/mode${path}`, (call) =>
-        topic.change((state) => deleteMode(state, scope(state, call))),
-      ),
-    ];
-  };
+  return { topic, context, subjectOf, get, readVersion, inAnyContext };
+}
 
+function serverRoutes({ get }: RouteContext, clusterId: () => Promise<string>): RegistryRoute[] {
   return [
     route('GET', '/', () => ({})),
     route('GET', '/schemas/types', () => TYPES),
@@ -184,7 +141,21 @@ export function registryRoutes(
         query,
       );
     }),
+  ];
+}
 
+function schemaRoutes({ context, get, readVersion }: RouteContext): RegistryRoute[] {
+  const byId = (path: string, respond: Respond<RegisteredSchema>): RegistryRoute =>
+    route('GET', `/schemas/ids/:id${path}`, (call) => {
+      const hint = call.query.get('subject') ?? '';
+      return readVersion(
+        call,
+        hint,
+        (state) => versionWithId(state, context, call.params.id ?? '', hint),
+        respond,
+      );
+    });
+  return [
     get('/schemas', (state, call) => listSchemas(state, context, call)),
     byId('', (found, call, state) => {
       const toResponse = call.query.get('subject') ? hintedSchemaResponse : schemaResponse;
@@ -214,7 +185,16 @@ export function registryRoutes(
       );
       return [...ids].map(([of, id]) => ({ context: of, id }));
     }),
+  ];
+}
 
+function subjectReadRoutes({ context, subjectOf, get, inAnyContext }: RouteContext): RegistryRoute[] {
+  const byVersion = (path: string, respond: Respond<RegisteredSchema>): RegistryRoute =>
+    route('GET', `/subjects/:subject/versions/:version${path}`, (call) => {
+      const [version, withDeleted] = [versionOf(call.params.version ?? ''), flag(call.query, 'deleted')];
+      return inAnyContext(call, (state, subject) => versionIn(state, subject, version, withDeleted), respond);
+    });
+  return [
     get('/subjects', (state, { query }) => page(subjectsIn(state, query, context), query)),
     get('/subjects/:subject/versions', (state, call) => {
       const { query } = call;
@@ -263,6 +243,11 @@ export function registryRoutes(
       const options = { ...registerOptions(call), withDeleted: flag(call.query, 'deleted') };
       return inAnyContext(call, (state, subject) => lookUp(state, subject, sent, options), versionResponse);
     }),
+  ];
+}
+
+function subjectWriteRoutes({ topic, subjectOf }: RouteContext): RegistryRoute[] {
+  return [
     route('POST', '/subjects/:subject/versions', async (call) => {
       const sent = await schemaIn(call);
       const registered = await topic.change((state) =>
@@ -277,16 +262,61 @@ export function registryRoutes(
     route('DELETE', '/subjects/:subject', (call) =>
       topic.change((state) => deleteSubject(state, subjectOf(state, call), flag(call.query, 'permanent'))),
     ),
+  ];
+}
 
+function compatibilityRoutes({ topic, subjectOf }: RouteContext): RegistryRoute[] {
+  const check = (
+    path: string,
+    versionsOf: (state: RegistryState, subject: string, call: HttpCall) => readonly RegisteredSchema[],
+  ): RegistryRoute =>
+    route('POST', `/compatibility/subjects/:subject/versions${path}`, async (call) => {
+      const sent = await schemaIn(call);
+      return topic.read((state) => {
+        const subject = subjectOf(state, call);
+        const messages = compatibilityWith(
+          state,
+          subject,
+          sent,
+          versionsOf(state, subject, call),
+          registerOptions(call),
+        );
+        return { is_compatible: messages.length === 0, ...(flag(call.query, 'verbose') && { messages }) };
+      });
+    });
+  return [
     check('/:version', (state, subject, { params }) => {
       const version = versionOf(params.version ?? '');
       const isLatestOfNone = version === undefined && state.liveVersions(subject).length === 0;
       return isLatestOfNone ? [] : [versionIn(state, subject, version, false)];
     }),
     check('', (state, subject) => state.liveVersions(subject)),
+  ];
+}
 
-    ...settings(''),
-    ...settings('/:subject'),
+/**
+ * Returns the `/config` and `/mode` routes, either global or per subject depending on `path`. These routes
+ * do not follow subject aliases, because an alias has its own settings.
+ */
+function settingsRoutes({ topic, context, get }: RouteContext, path: string): RegistryRoute[] {
+  const scope = (state: RegistryState, { params }: HttpCall) =>
+    state.qualify(context, params.subject ?? '') || null;
+  const inherits = ({ query }: HttpCall) => flag(query, 'defaultToGlobal');
+  return [
+    get(`/config${path}`, (state, call) => configFor(state, scope(state, call), inherits(call))),
+    route('PUT', `/config${path}`, (call) => {
+      const update = configUpdateOf(call.body);
+      return topic.change((state) => setConfig(state, scope(state, call), update));
+    }),
+    route('DELETE', `/config${path}`, (call) =>
+      topic.change((state) => deleteConfig(state, scope(state, call))),
+    ),
+    get(`/mode${path}`, (state, call) => modeFor(state, scope(state, call), inherits(call))),
+    route('PUT', `/mode${path}`, (call) => {
+      const { mode } = jsonOf(call.body);
+      return topic.change((state) => setMode(state, scope(state, call), mode, flag(call.query, 'force')));
+    }),
+    route('DELETE', `/mode${path}`, (call) => topic.change((state) => deleteMode(state, scope(state, call)))),
   ];
 }
 
