@@ -7,7 +7,11 @@ import type { Admin } from './admin/admin.ts';
  * Calls `send` without a limit. If the record is too large, it calls `send` again with the topic's
  * `max.message.bytes`, or with 0 if the principal may not read that config.
  */
-export async function sendFitted(admin: Admin, topic: string, send: (bytesMax: number) => Promise<unknown>): Promise<void> {
+export async function sendFitted(
+  admin: Admin,
+  topic: string,
+  send: (bytesMax: number) => Promise<unknown>,
+): Promise<void> {
   try {
     await send(Number.POSITIVE_INFINITY);
   } catch (error) {

@@ -15,7 +15,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'backup aborts a committed transaction without a marker',
     row: 'a transaction is committed before its markers are written (KIP-98)',
-    file: 'src/connectors/backup/partition-copy.ts',
+    file: 'src/connectors/backup/partition-uploader.ts',
     replace: 'committingProducerIds.includes(producerId)',
     by: 'false',
     scenario: 'backupRaces',
@@ -24,7 +24,7 @@ export const BACKUP_BUGS: readonly PlantedBug[] = [
   {
     name: 'backup shares a segment with an open transaction',
     row: 'an abort marker can follow the segment of its records (Redpanda #7819)',
-    file: 'src/connectors/backup/partition-copy.ts',
+    file: 'src/connectors/backup/partition-uploader.ts',
     replace: 'Math.min(base.stableOffset, stableOffset)',
     by: 'stableOffset',
     scenario: 'backupRaces',

@@ -6,7 +6,7 @@ import { addTo } from '../grouping.ts';
 import type { Delivery } from './delivery.ts';
 
 /** The records of one priority from one fetch. */
-interface Chunk {
+interface PriorityGroup {
   readonly priority: number;
   readonly releaseAtMs: number;
   /** In reverse order, so that `pop` returns the next record. */
@@ -16,11 +16,11 @@ interface Chunk {
 export class DeliveryBuffer {
   size = 0;
   bytes = 0;
-  #chunks: Chunk[] = [];
+  #groups: PriorityGroup[] = [];
 
   /** The time at which a record has waited too long, or infinity if the buffer is empty. */
   get releaseAtMs(): number {
-    return Math.min(...this.#chunks.map(({ releaseAtMs }) => releaseAtMs));
+    return Math.min(...this.#groups.map(({ releaseAtMs }) => releaseAtMs));
   }
 
   add(deliveries: readonly Delivery[], releaseAtMs: number): void {
@@ -30,16 +30,16 @@ export class DeliveryBuffer {
       this.#count(delivery, 1);
     }
     for (const [priority, ofPriority] of byPriority)
-      this.#chunks.push({ priority, releaseAtMs, deliveries: ofPriority.reverse() });
-    this.#chunks.sort((a, b) => a.priority - b.priority);
+      this.#groups.push({ priority, releaseAtMs, deliveries: ofPriority.reverse() });
+    this.#groups.sort((a, b) => a.priority - b.priority);
   }
 
   /** Removes and returns the next record whose lock is still valid. */
   take(nowMs: number): Delivery | undefined {
-    for (let chunk = this.#chunks[0]; chunk !== undefined; chunk = this.#chunks[0]) {
-      const delivery = chunk.deliveries.pop();
+    for (let group = this.#groups[0]; group !== undefined; group = this.#groups[0]) {
+      const delivery = group.deliveries.pop();
       assert(delivery && this.size > 0, 'the buffer counts its records, and keeps no empty group');
-      if (chunk.deliveries.length === 0) this.#chunks.shift();
+      if (group.deliveries.length === 0) this.#groups.shift();
       this.#count(delivery, -1);
       delivery.expire(nowMs);
       if (delivery.state === 'held') return delivery;
@@ -49,9 +49,9 @@ export class DeliveryBuffer {
 
   /** Returns all records to their leaders, without counting an attempt. */
   release(): void {
-    for (const { deliveries } of this.#chunks)
+    for (const { deliveries } of this.#groups)
       for (const delivery of deliveries.reverse()) delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
-    this.#chunks = [];
+    this.#groups = [];
     this.size = 0;
     this.bytes = 0;
   }

@@ -39,7 +39,7 @@ import {
   segmentsOf,
   uncoveredPartition,
 } from './manifest.ts';
-import { type CopyContext, PartitionCopy } from './partition-copy.ts';
+import { type CopyContext, PartitionUploader } from './partition-uploader.ts';
 import { BackupSource } from './source.ts';
 
 const ATTEMPTS_MAX = 5;
@@ -142,7 +142,7 @@ class Attempt {
   readonly #source: BackupSource;
   readonly #periodic: Promise<void>[] = [];
   /** The copies of each topic's partitions, keyed by topic id. */
-  readonly #copies = new Map<string, PartitionCopy[]>();
+  readonly #copies = new Map<string, PartitionUploader[]>();
   /** The topics that the hold no longer covers. Invariant: all their partitions are copied. */
   readonly #released = new Set<string>();
   /** Set once a checkpoint may exist. Invariant: set before the first data object is written. */
@@ -286,7 +286,7 @@ class Attempt {
       const before = earlier.get(topic.topicId);
       // An excluded topic has no copies, so the first renewal ends its hold.
       const copies = (this.#isExcluded(topic.name) ? [] : topic.partitions).map(
-        (each) => new PartitionCopy(context, topic, each, before?.[each.partition]),
+        (each) => new PartitionUploader(context, topic, each, before?.[each.partition]),
       );
       this.#copies.set(topic.topicId, copies);
     }
@@ -427,5 +427,5 @@ class Attempt {
   }
 }
 
-const remainingIn = (copies: readonly PartitionCopy[]): number =>
+const remainingIn = (copies: readonly PartitionUploader[]): number =>
   copies.reduce((sum, { remainingBytes }) => sum + remainingBytes, 0);

@@ -9,6 +9,12 @@ import type { AbortedTransaction } from '../../storage/log/transactions.ts';
 import { corruptObject, isObjectName } from '../../storage/object-store/object-store.ts';
 import { BackupError } from './errors.ts';
 
+/** Consecutive offsets. `endOffset` is exclusive. */
+export interface OffsetRange {
+  readonly baseOffset: number;
+  readonly endOffset: number;
+}
+
 const FORMAT = 'odradek-backup';
 const VERSION = 1;
 

@@ -136,7 +136,7 @@ async function expiredIn(
       );
     }
     clusterIds.add(backup.clusterId);
-    return !(await retention.keeps(backup));
+    return (await retention.decideNext(backup)) === 'remove';
   };
   const expired: CatalogEntry[] = [];
   for (const entry of catalog.toReversed()) if (await isExpired(entry)) expired.push(entry);

@@ -1,10 +1,17 @@
-/** Decides which complete backups a prune keeps. A backup goes only if a later one can take its place. */
+/** Decides which complete backups a prune keeps. A backup is removed only if a later one can replace it. */
 
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
 import { verifySegmentObject } from '../../storage/log/segment-object/reader.ts';
 import type { ObjectInfo, ReadableObjectStore } from '../../storage/object-store/object-store.ts';
 import { isLost } from './inspect.ts';
-import { descendsFrom, type Manifest, objectsOf, segmentsOf } from './manifest.ts';
+import {
+  descendsFrom,
+  type Manifest,
+  type OffsetRange,
+  objectsOf,
+  type PartitionBackup,
+  segmentsOf,
+} from './manifest.ts';
 
 const CONCURRENCY = 4;
 
@@ -40,25 +47,41 @@ export class Retention {
     this.#policy = policy;
   }
 
-  /** Must be called for every complete backup, from the newest to the oldest. */
-  async keeps(backup: Manifest): Promise<boolean> {
-    const { nowMs, keepLast, keepMs } = this.#policy;
-    const countMax = Math.max(1, keepLast ?? (keepMs === undefined ? Number.POSITIVE_INFINITY : 1));
+  /**
+   * Decides the fate of the next older backup. Call it for every complete backup, from the newest to the oldest,
+   * because each decision depends on the backups that were kept before.
+   */
+  async decideNext(backup: Manifest): Promise<'keep' | 'remove'> {
+    const lineages = this.#lineagesOf(backup);
+    if (this.#isRequiredByPolicy(backup, lineages)) {
+      const lost = objectsOf(backup).find((object) => !this.#isReadable(object));
+      if (lost) {
+        this.warnings.push(
+          `the backup ${backup.id} does not count, because its object ${lost.name} is missing, truncated or archived`,
+        );
+        return 'keep';
+      }
+    } else {
+      const reason = await this.#reasonToKeep(backup, lineages);
+      if (reason === undefined) return 'remove';
+      this.warnings.push(`the backup ${backup.id} is kept, because ${reason}`);
+    }
+    for (const { kept } of lineages) kept.push(backup);
+    return 'keep';
+  }
+
+  /** Returns the lineages that include a backup. It starts a new one if there is none. */
+  #lineagesOf(backup: Manifest): Lineage[] {
     const isOwn = ({ newest }: Lineage) => descendsFrom(newest, backup);
     if (!this.#lineages.some(isOwn)) this.#lineages.push({ newest: backup, kept: [], isVerified: false });
-    const lineages = this.#lineages.filter(isOwn);
-    const isYoung = keepMs !== undefined && nowMs - backup.timeMs < keepMs;
-    const isWanted = isYoung || lineages.some(({ kept }) => kept.length < countMax);
-    const lost = objectsOf(backup).find((object) => !this.#isReadable(object));
-    const reason = isWanted ? undefined : await this.#reasonToKeep(backup, lineages);
-    if (!isWanted && reason === undefined) return false;
-    if (reason !== undefined) this.warnings.push(`the backup ${backup.id} is kept, because ${reason}`);
-    if (lost && isWanted)
-      this.warnings.push(
-        `the backup ${backup.id} does not count, because its object ${lost.name} is missing, truncated or archived`,
-      );
-    else for (const { kept } of lineages) kept.push(backup);
-    return true;
+    return this.#lineages.filter(isOwn);
+  }
+
+  #isRequiredByPolicy({ timeMs }: Manifest, lineages: readonly Lineage[]): boolean {
+    const { nowMs, keepLast, keepMs } = this.#policy;
+    const countMax = Math.max(1, keepLast ?? (keepMs === undefined ? Number.POSITIVE_INFINITY : 1));
+    const isYoung = keepMs !== undefined && nowMs - timeMs < keepMs;
+    return isYoung || lineages.some(({ kept }) => kept.length < countMax);
   }
 
   async #reasonToKeep(backup: Manifest, lineages: readonly Lineage[]): Promise<string | undefined> {
@@ -94,20 +117,19 @@ function missingFrom(later: Manifest, earlier: Manifest): string | undefined {
   const topics = new Map(later.topics.map(({ topicId, partitions }) => [topicId, partitions]));
   for (const { name, topicId, partitions } of earlier.topics) {
     if (excluded.has(name)) return `the topic ${name}`;
-    for (const { partition, startOffset, endOffset, gaps = [] } of partitions) {
-      const gap = topics
-        .get(topicId)
-        ?.[partition]?.gaps?.find(
-          (each) =>
-            each.baseOffset < endOffset &&
-            each.endOffset > startOffset &&
-            !gaps.some(
-              (own) =>
-                own.baseOffset <= each.baseOffset && own.endOffset >= Math.min(each.endOffset, endOffset),
-            ),
-        );
+    for (const backup of partitions) {
+      const { partition } = backup;
+      const laterGaps = topics.get(topicId)?.[partition]?.gaps ?? [];
+      const gap = laterGaps.find((each) => hasOffsetsIn(backup, each));
       if (gap) return `the offsets ${gap.baseOffset} to ${gap.endOffset - 1} of ${name}-${partition}`;
     }
   }
   return undefined;
+}
+
+/** True if the range overlaps a partition's backup, and is not within one of that backup's own gaps. */
+function hasOffsetsIn({ startOffset, endOffset, gaps = [] }: PartitionBackup, range: OffsetRange): boolean {
+  if (range.baseOffset >= endOffset || range.endOffset <= startOffset) return false;
+  const overlapEnd = Math.min(range.endOffset, endOffset);
+  return !gaps.some((gap) => gap.baseOffset <= range.baseOffset && gap.endOffset >= overlapEnd);
 }

@@ -24,7 +24,7 @@ export type CutTopic = Cut['topics'][number];
 /** A partition of a cut. */
 export type CutPartition = CutTopic['partitions'][number];
 /** Consecutive batches of a partition. */
-export type Chunk = ResponseOf<typeof ReadBackupRecords>;
+export type BackupChunk = ResponseOf<typeof ReadBackupRecords>;
 
 /** Its methods fail with the `BackupError` INVALIDATED if the cluster can no longer serve the cut. */
 export class BackupSource {
@@ -79,7 +79,7 @@ export class BackupSource {
   }
 
   /** Reads from the partition's leader, which was `leaderId` at the cut. */
-  readRecords(leaderId: number, request: RequestOf<typeof ReadBackupRecords>): Promise<Chunk> {
+  readRecords(leaderId: number, request: RequestOf<typeof ReadBackupRecords>): Promise<BackupChunk> {
     const cluster = this.#cluster;
     return this.#retry(async (attempt) => {
       const known = cluster.metadata.partition(request.topic, request.partition);

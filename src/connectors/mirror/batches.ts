@@ -25,7 +25,7 @@ import {
 import { RecordCursor } from '../../protocol/record-cursor.ts';
 import { encodeMarker } from '../../protocol/transaction-marker.ts';
 import { BatchPacker } from '../../storage/log/compaction/batch-packer.ts';
-import { addView } from '../backup/restore/partition-copy.ts';
+import { addView } from '../backup/restore/partition-restorer.ts';
 
 /** The source's log can no longer be continued in the copy, so the topic stops. */
 export class Diverged extends Error {
@@ -33,7 +33,7 @@ export class Diverged extends Error {
 }
 
 /** Consecutive batches for one append, all from the same leader epoch of the source. */
-export interface Chunk {
+export interface MirrorChunk {
   readonly records: Uint8Array[];
   endOffset: number;
   leaderEpoch: number;
@@ -71,8 +71,8 @@ export function* batchesOf(runs: readonly Uint8Array[]): Generator<Batch> {
  * Returns the next append of a copy that ends at `fromOffset`, and modifies the batches in place. If the first
  * batch starts before that offset, its compressor must be loaded.
  */
-export function chunkOf(runs: readonly Uint8Array[], fromOffset: number): Chunk {
-  const chunk: Chunk = { records: [], endOffset: fromOffset, leaderEpoch: -1, isCompacted: false };
+export function chunkOf(runs: readonly Uint8Array[], fromOffset: number): MirrorChunk {
+  const chunk: MirrorChunk = { records: [], endOffset: fromOffset, leaderEpoch: -1, isCompacted: false };
   for (const { batch, header } of batchesOf(runs)) {
     const { baseOffset, partitionLeaderEpoch, recordCount } = header;
     const endOffset = lastOffsetOf(header) + 1;
@@ -102,12 +102,12 @@ export function chunkOf(runs: readonly Uint8Array[], fromOffset: number): Chunk 
  * Returns an append that stands in for offsets which the source has deleted. They may include the markers of the
  * copy's open transactions, so it ends those. A transaction that continues after the gap begins again there.
  */
-export function gapChunk({ endOffset, openTransactions }: CopiedLog, toOffset: number): Chunk {
+export function gapChunk({ endOffset, openTransactions }: CopiedLog, toOffset: number): MirrorChunk {
   if (openTransactions.length > toOffset - endOffset)
     throw new Diverged(
       `the source deleted the offsets from ${endOffset} on before they were copied, and with them the outcome of a transaction`,
     );
-  const chunk: Chunk = { records: [], endOffset, leaderEpoch: -1, isCompacted: false };
+  const chunk: MirrorChunk = { records: [], endOffset, leaderEpoch: -1, isCompacted: false };
   for (const open of openTransactions) addMarker(chunk, { ...open, isCommit: false });
   cover(chunk, Math.min(toOffset, endOffset + SPAN_MAX));
   assert(chunk.endOffset <= toOffset, 'a gap covers only deleted offsets', { endOffset, toOffset });
@@ -122,7 +122,11 @@ export type Ended = CopiedLog['openTransactions'][number] & { readonly isCommit:
  * offset that has no record, or only a marker of that producer. The compressors of the batches must be loaded.
  * @throws Diverged
  */
-export function withMarker(chunk: Chunk, fromOffset: number, ended: readonly [Ended, ...Ended[]]): Chunk {
+export function withMarker(
+  chunk: MirrorChunk,
+  fromOffset: number,
+  ended: readonly [Ended, ...Ended[]],
+): MirrorChunk {
   const batches = [...batchesOf(chunk.records)];
   const ownerOf = ({ header }: Batch) => ended.find(({ producerId }) => producerId === header.producerId);
   const isMarker = ({ header }: Batch) => (header.attributes & ATTRIBUTE.control) !== 0;
@@ -132,7 +136,7 @@ export function withMarker(chunk: Chunk, fromOffset: number, ended: readonly [En
       .filter((each) => !isMarker(each))
       .map(ownerOf)
       .find(Boolean) ?? ended[0];
-  const head: Chunk = { ...chunk, records: [], endOffset: fromOffset };
+  const head: MirrorChunk = { ...chunk, records: [], endOffset: fromOffset };
   for (const each of batches) {
     const { batch, header } = each;
     const owner = ownerOf(each);
@@ -155,7 +159,7 @@ export function withMarker(chunk: Chunk, fromOffset: number, ended: readonly [En
   return head;
 }
 
-function addMarker(chunk: Chunk, { producerId, producerEpoch, isCommit }: Ended): void {
+function addMarker(chunk: MirrorChunk, { producerId, producerEpoch, isCommit }: Ended): void {
   const marker = encodeMarker({ producerId, producerEpoch, isCommit, coordinatorEpoch: 0 }, 0);
   stampBatch(marker, 0, chunk.endOffset++, -1);
   chunk.records.push(marker);
@@ -173,7 +177,7 @@ function unsupported(batch: Uint8Array): string | undefined {
   return 'a timestamp above 2^53, probably in nanoseconds, which Odradek cannot store; delete the records up to it on the source';
 }
 
-function cover(chunk: Chunk, endOffset: number): void {
+function cover(chunk: MirrorChunk, endOffset: number): void {
   if (endOffset <= chunk.endOffset) return;
   new BatchPacker(chunk.endOffset, RECORD_BATCH_HEADER_BYTES, (empty) => chunk.records.push(empty)).coverTo(
     endOffset,
@@ -182,7 +186,7 @@ function cover(chunk: Chunk, endOffset: number): void {
 }
 
 /** Adds a batch from the end of the chunk to `toOffset`. The log start, or the end of the copy, can be inside a batch. */
-function addPart(chunk: Chunk, batch: Uint8Array, header: RecordBatchHeader, toOffset: number): void {
+function addPart(chunk: MirrorChunk, batch: Uint8Array, header: RecordBatchHeader, toOffset: number): void {
   const packer = new BatchPacker(chunk.endOffset, 64 * 1024, (packed) => {
     if (readBatchHeader(packed).recordCount > 0) setProducer(packed, header);
     chunk.records.push(packed);

@@ -20,7 +20,15 @@ import {
   NO_LEASE,
 } from '../../protocol/messages/mirror.ts';
 import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts';
-import { batchesOf, type Chunk, chunkOf, Diverged, type Ended, gapChunk, withMarker } from './batches.ts';
+import {
+  batchesOf,
+  chunkOf,
+  Diverged,
+  type Ended,
+  gapChunk,
+  type MirrorChunk,
+  withMarker,
+} from './batches.ts';
 import { checkRecord, compactedOutcome, type Side } from './copied-range.ts';
 import {
   type Fetched,
@@ -207,7 +215,10 @@ export class PartitionCopy {
   }
 
   /** After `delete.retention.ms`, compaction removes tombstones and markers whose records the copy may have. */
-  async #afterCompaction(chunk: Chunk, { openTransactions, endOffset }: CopiedLog): Promise<Chunk> {
+  async #afterCompaction(
+    chunk: MirrorChunk,
+    { openTransactions, endOffset }: CopiedLog,
+  ): Promise<MirrorChunk> {
     const lagMs = this.#context.nowMs() - (this.syncedMs < 0 ? this.topic.stored.createdMs : this.syncedMs);
     if (
       !this.#config('cleanup.policy')?.includes('compact') ||
@@ -254,7 +265,7 @@ export class PartitionCopy {
   }
 
   /** A new leader epoch of the source is stored before its first record, so that it is known after a crash. */
-  async #append({ records, leaderEpoch }: Chunk, startOffset: number): Promise<void> {
+  async #append({ records, leaderEpoch }: MirrorChunk, startOffset: number): Promise<void> {
     const { target, mirror, epoch } = this.#context;
     const { topicId, partition } = this.#to;
     if (leaderEpoch !== this.#epoch?.leaderEpoch || !this.#isEpochStored) {

@@ -1,11 +1,11 @@
 /** Sends rejected records to the dead-letter topic, exactly once. */
 
-import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
-import { hasCode, sendFitted} from '../../client/fitted-send.ts';
+import { hasCode, sendFitted } from '../../client/fitted-send.ts';
 import type { Consumer, Odradek, ProducerRecord, TransactionalProducer } from '../../client/node.ts';
 import { DEAD_LETTERS_PREFIX, SINK_COMMIT } from '../../client/sink-commits.ts';
 import { nodeRandom } from '../../platform/crypto/random.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
+import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
 import { SINK_METRICS } from './metrics.ts';
 import type { RejectedRecord, SinkPartition } from './store.ts';
 
@@ -184,11 +184,16 @@ export class DeadLetters {
     if (form === 'reference') {
       const location = Buffer.from(`${topic}-${partition} at offset ${offset}`);
       const omitted = { key: '__connect.errors.omitted', value: Buffer.from('true') };
-      const reference = { topic: this.#topic, key: location, value: location, headers: [...headers, omitted] };
-return withErrorFitted(reference, bytesMax, [REASON_HEADER]);
+      const reference = {
+        topic: this.#topic,
+        key: location,
+        value: location,
+        headers: [...headers, omitted],
+      };
+      return withErrorFitted(reference, bytesMax, [REASON_HEADER]);
     }
     const copy = { topic: this.#topic, key, value, headers: [...source.headers, ...headers] };
-const letter = withErrorFitted(copy, bytesMax, [REASON_HEADER]);
+    const letter = withErrorFitted(copy, bytesMax, [REASON_HEADER]);
     return form === 'whole' && timestamp >= 0 ? { ...letter, timestamp } : letter;
   }
 }

@@ -1,7 +1,5 @@
 /** The cluster's side of a source: its topics, and the transactions that hold its records and its state. */
 
-import { sizeAsBatch, type RecordHeader} from '../../protocol/record-batch-builder.ts';
-import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
 import type { Odradek, Queue, TransactionalProducer } from '../../client/node.ts';
 import type { Delivery } from '../../client/producer/accumulator.ts';
 import type { ProducerRecord } from '../../client/producer/record.ts';
@@ -12,8 +10,10 @@ import type { Logger, Meter } from '../../platform/ports.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
+import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
+import { type RecordHeader, sizeAsBatch } from '../../protocol/record-batch-builder.ts';
 import { ValueError } from '../../values/errors.ts';
-import { shortened, REASON_HEADER} from '../sinks/dead-letters.ts';
+import { REASON_HEADER, shortened } from '../sinks/dead-letters.ts';
 import { SourceError } from './errors.ts';
 import { fatalOf } from './failures.ts';
 import { SOURCE_METRICS } from './metrics.ts';
@@ -215,7 +215,9 @@ export class Writer {
     const bytesMax = this.#limits.get(topic)?.bytesMax ?? 0;
     const fitted = (value: TextOrBytes, ...others: RecordHeader[]) => {
       const headers = [{ key: REASON_HEADER, value: Buffer.from(reason) }, ...others];
-      return withErrorFitted({ topic, key: Buffer.from(key), value: Buffer.from(value), headers }, bytesMax, [REASON_HEADER]);
+      return withErrorFitted({ topic, key: Buffer.from(key), value: Buffer.from(value), headers }, bytesMax, [
+        REASON_HEADER,
+      ]);
     };
     const whole = fitted(content);
     const omitted = { key: '__connect.errors.omitted', value: Buffer.from('true') };

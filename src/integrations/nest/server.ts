@@ -1,6 +1,5 @@
-import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
-import { sendFitted } from '../../client/fitted-send.ts';
 import { type CustomTransportStrategy, type MessageHandler, Server } from '@nestjs/microservices';
+import { sendFitted } from '../../client/fitted-send.ts';
 import { withLimits } from '../../client/limits.ts';
 import {
   ClientError,
@@ -22,6 +21,7 @@ import { nodeClock } from '../../platform/time/clock.ts';
 import { backoffMs, sleep } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { DEAD_LETTER_BYTES_MAX, DEAD_LETTER_HEADER_PREFIX } from '../../protocol/dead-letter-headers.ts';
+import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
 import { REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { ensureTopic, OdradekContext, queueOf, type Reply, type Request, topicOf } from './messages.ts';
 
@@ -226,7 +226,8 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
     await ensureTopic(this.#client, target, { 'max.message.bytes': DEAD_LETTER_BYTES_MAX });
     const letter = { topic: target, key, value, headers: [...headers, ...added] };
     await sendFitted(this.#client.admin(), target, (bytesMax) =>
-      this.#deadLetters.send(withErrorFitted(letter, bytesMax, [`${DEAD_LETTER_HEADER_PREFIX}message`])));
+      this.#deadLetters.send(withErrorFitted(letter, bytesMax, [`${DEAD_LETTER_HEADER_PREFIX}message`])),
+    );
     this.logger.error(`The event ${topic}-${partition}@${offset} failed and was moved to ${target}`);
   }
 

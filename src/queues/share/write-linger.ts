@@ -1,5 +1,5 @@
 /**
- * Lets a stream of acknowledgements share state writes, as a pure core. Each write syncs the metadata log, which
+ * Delays a state write, so that concurrent acknowledgements share it. Each write syncs the metadata log, which
  * competes with the producers' syncs. See docs/internals/tuning.md.
  */
 
@@ -10,15 +10,20 @@ export const LINGER_RECORDS_MAX = 500;
 
 export class WriteLinger {
   #writtenAtMs = Number.NEGATIVE_INFINITY;
-  /** The number of acknowledgements that wait for the next write, and that the last one stored. */
+  /** The number of acknowledgements that wait for the next write. */
   #waiting = 0;
+  /** The number of acknowledgements that the previous write stored. */
   #written = 0;
   #state: 'idle' | 'lingering' | 'stopped' = 'idle';
 
-  /** Adds an acknowledgement that may wait. It does so only in a stream, so a caller that awaits each one is not delayed. */
-  extend(overlaps: boolean): void {
+  /**
+   * Counts an acknowledgement whose write may be delayed. The delay starts only if acknowledgements are concurrent:
+   * another one is waiting now, or the previous write stored several. A worker that awaits each acknowledgement
+   * before it sends the next is therefore never delayed.
+   */
+  extend(isAnotherWaiting: boolean): void {
     this.#waiting++;
-    if (this.#state === 'idle' && (overlaps || this.#written > 1)) this.#state = 'lingering';
+    if (this.#state === 'idle' && (isAnotherWaiting || this.#written > 1)) this.#state = 'lingering';
   }
 
   /** Lets the next write start at once. */

@@ -47,7 +47,7 @@ interface Hit {
   readonly records: Selected[];
 }
 
-export class Chunk<Reader> {
+export class FeedChunk<Reader> {
   readonly from: Position;
   readonly next: Position;
   readonly endOffset: number;

@@ -3,7 +3,7 @@
 import { assert } from '../../platform/assert.ts';
 import type { FetchedPartition } from '../../storage/replication/partition-follower-core.ts';
 import { consumerWith } from '../../storage/replication/partition-reader.ts';
-import { CHUNK_BYTES, Chunk } from './chunk.ts';
+import { CHUNK_BYTES, FeedChunk } from './chunk.ts';
 import { type Delivery, type Position, positionAfter } from './delivery.ts';
 import type { FilterIndex } from './key-index.ts';
 import type { Slices } from './slices.ts';
@@ -105,7 +105,7 @@ export class Feed {
     const ahead = [...this.#ahead];
     const isFiltered = this.#filteredCount > 0 || ahead.some(({ subscription }) => subscription.group);
     this.endOffset = this.endIn(fetched);
-    const chunk = new Chunk(fetched, from, this.endOffset, isFiltered ? topic.index : undefined);
+    const chunk = new FeedChunk(fetched, from, this.endOffset, isFiltered ? topic.index : undefined);
     if (chunk.unreadable) {
       this.evictAll();
       return;
@@ -122,7 +122,7 @@ export class Feed {
   }
 
   *#fanOut(
-    chunk: Chunk<Subscription>,
+    chunk: FeedChunk<Subscription>,
     readers: readonly Subscription[],
     ahead: readonly Cursor[],
   ): Generator<void> {
@@ -146,7 +146,7 @@ export class Feed {
   }
 
   /** Delivers a chunk that covers a cursor's position, and places the cursor again. */
-  advance(cursor: Cursor, chunk: Chunk<Subscription>, onSent?: () => void): void {
+  advance(cursor: Cursor, chunk: FeedChunk<Subscription>, onSent?: () => void): void {
     const { subscription, position, targetOffset } = cursor;
     if (position.offset < chunk.next.offset) {
       const delivery =

@@ -11,7 +11,7 @@ import { TokenBucket } from '../../platform/time/token-bucket.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
 import { FROM } from '../../protocol/messages/subscribe.ts';
 import type { FetchedPartition } from '../../storage/replication/partition-follower-core.ts';
-import { CHUNK_BYTES, Chunk } from './chunk.ts';
+import { CHUNK_BYTES, FeedChunk } from './chunk.ts';
 import { CursorQueue } from './cursor-queue.ts';
 import { entryAt, type Position } from './delivery.ts';
 import type { Feed, FeedTopic } from './feed.ts';
@@ -179,7 +179,7 @@ export class Replay {
     if (isOutOfRange(fetched)) return this.#fail(feed, waiting, from, fetched, 'OFFSET_OUT_OF_RANGE');
     const index = first.subscription.group && feed.topic.index;
     feed.endOffset = feed.endIn(fetched);
-    const chunk = new Chunk(fetched, from, feed.endOffset, index);
+    const chunk = new FeedChunk(fetched, from, feed.endOffset, index);
     const isEmpty = chunk.next === from;
     this.#chargeOwner(first.subscription.owner, chunk.scannedBytes);
     if (index) this.#chargeScan(chunk.scannedBytes);

@@ -8,7 +8,12 @@ import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 
 test('a long reason is shortened, so that a dead letter keeps its content and a reference fits', async () => {
-  const settings = settingsOf({ kind: 'postgres', name: 'shop', url: 'postgres://127.0.0.1/unused', tables: ['orders'] });
+  const settings = settingsOf({
+    kind: 'postgres',
+    name: 'shop',
+    url: 'postgres://127.0.0.1/unused',
+    tables: ['orders'],
+  });
   const dead = { name: settings.deadLetterTopic, configs: { 'max.message.bytes': '1000' } };
   await using cluster = await startCluster({ topics: [dead] });
   const client = cluster.client();

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { verifyBatch } from '../../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
-import { Chunk } from '../../../src/server/subscriptions/chunk.ts';
+import { FeedChunk } from '../../../src/server/subscriptions/chunk.ts';
 import { FilterIndex } from '../../../src/server/subscriptions/key-index.ts';
 import type { FetchedPartition } from '../../../src/storage/replication/partition-follower-core.ts';
 
@@ -21,7 +21,7 @@ function deliveriesOf(keys: readonly string[]) {
   const fetched: Partial<FetchedPartition> = {
     records: [builder.build({ producerId: 7, producerEpoch: 1, baseSequence: 0 })],
   };
-  const chunk = new Chunk(fetched as FetchedPartition, { offset: 0, leaderEpoch: -1 }, 0, index);
+  const chunk = new FeedChunk(fetched as FetchedPartition, { offset: 0, leaderEpoch: -1 }, 0, index);
   return groups.flatMap((group) => chunk.deliveryFor(group, 0) ?? []);
 }
 

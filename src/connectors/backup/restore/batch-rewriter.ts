@@ -90,10 +90,10 @@ export class BatchRewriter {
   }
 
   /** Adds verified batches, and modifies them in place. Their compressors must be loaded. */
-  add(run: Uint8Array, aborted: TransactionRanges): void {
-    for (let position = 0; position < run.length; ) {
-      const header = readBatchHeader(run, position);
-      this.#addBatch(run.subarray(position, position + header.sizeBytes), header, aborted);
+  add(batches: Uint8Array, aborted: TransactionRanges): void {
+    for (let position = 0; position < batches.length; ) {
+      const header = readBatchHeader(batches, position);
+      this.#addBatch(batches.subarray(position, position + header.sizeBytes), header, aborted);
       this.#fromOffset = Math.max(this.#fromOffset, lastOffsetOf(header) + 1);
       position += header.sizeBytes;
     }
@@ -139,11 +139,11 @@ export class BatchRewriter {
 }
 
 /** Replaces ASCII text in the records of uncompressed batches, in place, by text of the same length. */
-export function replaceText(run: Uint8Array, text: string, replacement: string): void {
+export function replaceText(batches: Uint8Array, text: string, replacement: string): void {
   assert(text.length === replacement.length, 'a replacement does not change the size of a record');
   const encoder = new TextEncoder();
   const wanted = encoder.encode(text);
-  for (const batch of splitBatches(run)) {
+  for (const batch of splitBatches(batches)) {
     if (compressionOf(batch) !== 0) continue;
     for (let at = RECORD_BATCH_HEADER_BYTES; at < batch.length; at++)
       if (wanted.every((byte, i) => batch[at + i] === byte)) batch.set(encoder.encode(replacement), at);

@@ -47,7 +47,7 @@ const withEarlierState = (plan: PartitionPlan): PartitionPlan =>
 function wereRemovedBefore({ source: { config } }: TopicPlan, removals: TopicPlan | undefined): boolean {
   const [plan] = removals?.partitions ?? [];
   if (!plan || config.retentionMs >= 0 || config.retentionBytes >= 0) return false;
-  const [first, second] = plan.pieces;
+  const [first, second] = plan.ranges;
   const earlierEndOffset = first && second ? first.endOffset : 0;
   return plan.earliestOmittedMs === Number.POSITIVE_INFINITY && plan.selection.endOffset > earlierEndOffset;
 }
@@ -70,6 +70,6 @@ function runsJobsAgain(
 }
 
 /** A job whose move was under way during the earlier backup may be finished in that backup's state. */
-function beganAfterEarlierBackup({ pieces: [first, second] }: PartitionPlan): boolean {
+function beganAfterEarlierBackup({ ranges: [first, second] }: PartitionPlan): boolean {
   return !first || !second || first.backup.stableOffset === first.backup.endOffset;
 }

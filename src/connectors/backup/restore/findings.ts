@@ -92,7 +92,7 @@ function examinePointInTime(
         `If its producer's clock is wrong, choose a later time or restore without --until: ${listOf(hidden)}`,
     );
   const returns = partitions.some(
-    ({ pieces: [first, second] }) => first && second && first.baseOffset < second.backup.startOffset,
+    ({ ranges: [first, second] }) => first && second && first.baseOffset < second.backup.startOffset,
   );
   if (earlier && returns && queue === undefined)
     warnings.push(

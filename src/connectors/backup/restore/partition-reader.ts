@@ -1,4 +1,4 @@
-/** Reads the batches of one partition from one or two backups, and goes on past corrupt ones if it may. */
+/** Reads the batches of one partition from one or two backups, and skips corrupt ones if it may. */
 
 import { readInt64 } from '../../../protocol/bytes.ts';
 import { hasCompressor, loadCompressor } from '../../../protocol/compression.ts';
@@ -22,23 +22,17 @@ import {
   type ObjectStoreError,
   type ReadableObjectStore,
 } from '../../../storage/object-store/object-store.ts';
-import { abortedIn, type PartitionBackup, type SegmentBackup } from '../manifest.ts';
+import { abortedIn, type OffsetRange, type PartitionBackup, type SegmentBackup } from '../manifest.ts';
 import { TransactionRanges } from './batch-rewriter.ts';
 
-/** Consecutive offsets. `endOffset` is exclusive. */
-export interface OffsetSpan {
-  readonly baseOffset: number;
-  readonly endOffset: number;
-}
-
 /** The offsets of a partition that are read from one backup. Its end is a batch boundary of that backup. */
-export interface Piece extends OffsetSpan {
+export interface BackupRange extends OffsetRange {
   readonly backup: PartitionBackup;
 }
 
 /** Valid batches, which the caller may modify. */
-export interface Run {
-  readonly run: Uint8Array;
+export interface ReadBatches {
+  readonly batches: Uint8Array;
   readonly aborted: TransactionRanges;
 }
 
@@ -46,63 +40,66 @@ interface ReaderOptions {
   readonly store: ReadableObjectStore;
   readonly signal: AbortSignal | undefined;
   /** Receives the offsets that cannot be read. It throws the error to stop the read. */
-  onGap(gap: OffsetSpan, error: ObjectStoreError): void;
+  onGap(gap: OffsetRange, error: ObjectStoreError): void;
 }
 
-/** Returns the segments that hold the offsets of a piece. */
-export const segmentsIn = ({ backup, baseOffset, endOffset }: Piece): SegmentBackup[] =>
+/** Returns the segments that hold the offsets of a range. */
+export const segmentsIn = ({ backup, baseOffset, endOffset }: BackupRange): SegmentBackup[] =>
   backup.segments.filter((segment) => segment.endOffset > baseOffset && segment.baseOffset < endOffset);
 
-/** Yields the batches that overlap a piece, in order and with their codecs loaded. */
-export async function* readPiece(piece: Piece, options: ReaderOptions): AsyncGenerator<Run> {
+/** Yields the batches that overlap a range, in order and with their codecs loaded. */
+export async function* readBackupRange(
+  range: BackupRange,
+  options: ReaderOptions,
+): AsyncGenerator<ReadBatches> {
   const onGap: ReaderOptions['onGap'] = (gap, error) => {
-    const baseOffset = Math.max(gap.baseOffset, piece.baseOffset);
-    const endOffset = Math.min(gap.endOffset, piece.endOffset);
-    // Damage to a footer or a leader epoch loses no record, and so leaves no gap.
+    const baseOffset = Math.max(gap.baseOffset, range.baseOffset);
+    const endOffset = Math.min(gap.endOffset, range.endOffset);
+    // A corrupt footer or leader epoch loses no record, and so leaves no gap.
     if (baseOffset < endOffset) options.onGap({ baseOffset, endOffset }, error);
   };
-  for (const segment of segmentsIn(piece))
-    for await (const { run: whole, aborted } of readSegment(piece, segment, { ...options, onGap })) {
-      const isInside = segment.baseOffset >= piece.baseOffset && segment.endOffset <= piece.endOffset;
-      const run = isInside ? whole : overlapping(whole, piece);
-      for (const id of compressionsIn(run)) if (!hasCompressor(id)) await loadCompressor(id);
-      if (run.length > 0) yield { run, aborted };
+  for (const segment of segmentsIn(range))
+    for await (const { batches: whole, aborted } of readSegment(range, segment, { ...options, onGap })) {
+      const isInside = segment.baseOffset >= range.baseOffset && segment.endOffset <= range.endOffset;
+      const batches = isInside ? whole : overlapping(whole, range);
+      for (const id of compressionsIn(batches)) if (!hasCompressor(id)) await loadCompressor(id);
+      if (batches.length > 0) yield { batches, aborted };
     }
 }
 
-const isDamage = (error: unknown): error is ObjectStoreError =>
+const isMissingOrCorrupt = (error: unknown): error is ObjectStoreError =>
   isStoreError(error, 'corrupt') || isStoreError(error, 'not-found');
 
 async function* readSegment(
-  piece: Piece,
+  range: BackupRange,
   segment: SegmentBackup,
   options: ReaderOptions,
-): AsyncGenerator<Run> {
+): AsyncGenerator<ReadBatches> {
   const { store, signal, onGap } = options;
   let footer: SegmentFooter;
   try {
     footer = await readFooter(store, segment, { signal });
   } catch (error) {
-    if (!isDamage(error)) throw error;
-    return yield* readWithoutFooter(piece.backup, segment, error, options);
+    if (!isMissingOrCorrupt(error)) throw error;
+    return yield* readWithoutFooter(range.backup, segment, error, options);
   }
-  const aborted = new TransactionRanges(abortedIn(piece.backup, footer.aborted));
+  const aborted = new TransactionRanges(abortedIn(range.backup, footer.aborted));
   const blocks = footer.blocks.filter(
-    (block) => block.endOffset > piece.baseOffset && block.baseOffset < piece.endOffset,
+    (block) => block.endOffset > range.baseOffset && block.baseOffset < range.endOffset,
   );
   for (let next = 0; next < blocks.length; ) {
     try {
       const rest = { ...footer, blocks: blocks.slice(next) };
-      for await (const run of readSegmentObject(store, segment, { footer: rest, signal })) {
+      for await (const batches of readSegmentObject(store, segment, { footer: rest, signal })) {
         next++;
-        yield { run, aborted };
+        yield { batches, aborted };
       }
     } catch (error) {
       const block = blocks[next++];
       if (!block || !isStoreError(error, 'corrupt')) throw error;
-      const range = { position: block.position, length: block.sizeBytes };
-      for (const part of salvage(await store.get(segment.name, { range, signal }), block))
-        if (part instanceof Uint8Array) yield { run: part, aborted };
+      const bytes = { position: block.position, length: block.sizeBytes };
+      for (const part of salvage(await store.get(segment.name, { range: bytes, signal }), block))
+        if (part instanceof Uint8Array) yield { batches: part, aborted };
         else onGap(part, error);
     }
   }
@@ -117,18 +114,18 @@ async function* readWithoutFooter(
   segment: SegmentBackup,
   error: ObjectStoreError,
   { store, signal, onGap }: ReaderOptions,
-): AsyncGenerator<Run> {
+): AsyncGenerator<ReadBatches> {
   const bytes = await store.get(segment.name, { signal }).catch((cause: unknown) => {
-    if (!isDamage(cause)) throw cause;
+    if (!isMissingOrCorrupt(cause)) throw cause;
     return new Uint8Array(0);
   });
   // An object with a valid footer that the manifest does not describe was replaced, so its batches are foreign.
   if (hasValidFooter(segment.name, bytes)) return onGap(segment, error);
   const { consumedBytes, nextOffset } = scanBatches(bytes, segment.baseOffset, () => {});
-  const run = bytes.subarray(0, consumedBytes);
+  const batches = bytes.subarray(0, consumedBytes);
   const open = new Map<number, number>();
   const aborted: AbortedTransaction[] = [];
-  for (const batch of splitBatches(run)) {
+  for (const batch of splitBatches(batches)) {
     const { attributes, producerId, baseOffset } = readBatchHeader(batch);
     if ((attributes & ATTRIBUTE.transactional) === 0) continue;
     const firstOffset = open.get(producerId) ?? baseOffset;
@@ -139,7 +136,7 @@ async function* readWithoutFooter(
   const unknown = nextOffset === backup.endOffset ? [] : open.values();
   const endOffset = Math.min(nextOffset, segment.endOffset, ...unknown);
   yield {
-    run: overlapping(run, { baseOffset: segment.baseOffset, endOffset }),
+    batches: overlapping(batches, { baseOffset: segment.baseOffset, endOffset }),
     aborted: new TransactionRanges(abortedIn(backup, aborted)),
   };
   onGap({ baseOffset: endOffset, endOffset: segment.endOffset }, error);
@@ -154,7 +151,7 @@ function hasValidFooter(name: string, bytes: Uint8Array): boolean {
 }
 
 /** Splits a corrupt block into the valid batches at its start, a gap, and the valid batches at its end. */
-function* salvage(bytes: Uint8Array, block: OffsetSpan): Generator<Uint8Array | OffsetSpan> {
+function* salvage(bytes: Uint8Array, block: OffsetRange): Generator<Uint8Array | OffsetRange> {
   const head = scanBatches(bytes, block.baseOffset, () => {});
   yield bytes.subarray(0, head.consumedBytes);
   for (let at = head.consumedBytes + 1; at + RECORD_BATCH_HEADER_BYTES <= bytes.length; at++) {
@@ -170,14 +167,14 @@ function* salvage(bytes: Uint8Array, block: OffsetSpan): Generator<Uint8Array | 
   yield { baseOffset: head.nextOffset, endOffset: block.endOffset };
 }
 
-/** Returns the batches of a run that overlap the offsets. */
-function overlapping(run: Uint8Array, { baseOffset, endOffset }: OffsetSpan): Uint8Array {
+/** Returns the batches that overlap the offsets. */
+function overlapping(batches: Uint8Array, { baseOffset, endOffset }: OffsetRange): Uint8Array {
   let [start, end] = [0, 0];
-  while (end < run.length) {
-    const header = readBatchHeader(run, end);
+  while (end < batches.length) {
+    const header = readBatchHeader(batches, end);
     if (header.baseOffset >= endOffset) break;
     end += header.sizeBytes;
     if (lastOffsetOf(header) < baseOffset) start = end;
   }
-  return run.subarray(start, end);
+  return batches.subarray(start, end);
 }

@@ -100,8 +100,8 @@ export class PointInTime {
   }
 
   /** Adds batches, whose codecs must be loaded. */
-  add(run: Uint8Array, aborted: TransactionRanges): void {
-    for (const batch of splitBatches(run)) {
+  add(batches: Uint8Array, aborted: TransactionRanges): void {
+    for (const batch of splitBatches(batches)) {
       const header = readBatchHeader(batch);
       const { attributes, producerId, baseOffset, maxTimestamp, recordCount } = header;
       const endOffset = lastOffsetOf(header) + 1;

@@ -15,7 +15,7 @@ import { EndRestore, type StagedTopic } from '../../../protocol/messages/restore
 import { bytesOf } from '../manifest.ts';
 import { replaceText } from './batch-rewriter.ts';
 import { restoreOffsets } from './offsets.ts';
-import { PartitionCopy } from './partition-copy.ts';
+import { PartitionRestorer } from './partition-restorer.ts';
 import { type RestorePlan, stageTopics } from './plan.ts';
 import {
   restoreAccess,
@@ -114,7 +114,7 @@ async function run(
   const copies = plan.topics.flatMap((planned) => {
     const [topic, edit] = [stagedAs(planned.name), editOf(planned, image, staged)];
     return planned.partitions.map(
-      (each) => new PartitionCopy({ target, store, plan: each, topic, edit, onBytes }),
+      (each) => new PartitionRestorer({ target, store, plan: each, topic, edit, onBytes }),
     );
   });
   await copyAll(copies, stop);
@@ -137,8 +137,8 @@ async function run(
 }
 
 /** After one partition has failed, `stop` interrupts the others. */
-async function copyAll(copies: readonly PartitionCopy[], stop: () => void): Promise<void> {
-  const complete = (copy: PartitionCopy) => copy.complete();
+async function copyAll(copies: readonly PartitionRestorer[], stop: () => void): Promise<void> {
+  const complete = (copy: PartitionRestorer) => copy.complete();
   const small = copies.filter(({ sizeBytes }) => sizeBytes <= SMALL_BYTES_MAX);
   const large = copies.filter(({ sizeBytes }) => sizeBytes > SMALL_BYTES_MAX);
   await forEachConcurrently(small, SMALL_AT_ONCE, complete, stop);
@@ -155,7 +155,7 @@ function editOf(
   { name }: TopicPlan,
   image: MetadataImage,
   staged: ReadonlyMap<string, StagedTopic>,
-): ((run: Uint8Array) => void) | undefined {
+): ((batches: Uint8Array) => void) | undefined {
   const queue = name.slice(name.indexOf('.') + 1, name.lastIndexOf('.'));
   if (removalTopicOf(queue) !== name) return undefined;
   const { dead } = queueTopicNames(queue);

@@ -9,9 +9,9 @@ import {
   ObjectStoreError,
   type ReadableObjectStore,
 } from '../../../storage/object-store/object-store.ts';
-import { abortedIn, type PartitionBackup, type SegmentBackup } from '../manifest.ts';
+import { abortedIn, type OffsetRange, type PartitionBackup, type SegmentBackup } from '../manifest.ts';
 import type { Selection } from './batch-rewriter.ts';
-import { type OffsetSpan, type Piece, readPiece, segmentsIn } from './partition-reader.ts';
+import { type BackupRange, readBackupRange, segmentsIn } from './partition-reader.ts';
 import { PointInTime } from './point-in-time.ts';
 import type { Target } from './target.ts';
 
@@ -19,15 +19,15 @@ import type { Target } from './target.ts';
 const DEAD_LETTER_HEADER = '__connect.errors.topic';
 
 /** Offsets whose records are lost to corruption. */
-export interface Gap extends OffsetSpan {
+export interface Gap extends OffsetRange {
   readonly reason: string;
 }
 
 /** What one partition will contain. */
 export interface PartitionPlan {
   readonly partition: number;
-  /** In ascending order. The offsets between two pieces are `missing`. */
-  readonly pieces: readonly Piece[];
+  /** In ascending order. The offsets between two ranges are `missing`. */
+  readonly ranges: readonly BackupRange[];
   readonly selection: Selection;
   /** The segments that the copy reads. */
   readonly segments: readonly SegmentBackup[];
@@ -40,7 +40,7 @@ export interface PartitionPlan {
   /** The omitted records from before the point in time that follow one with a much later timestamp. */
   readonly hiddenRecords: number;
   /** Offsets that no backup has, because they were deleted, possibly after the point in time. */
-  readonly missing: OffsetSpan | undefined;
+  readonly missing: OffsetRange | undefined;
   /** True if no record after `missing` is restored, so that the point in time may lie among the missing ones. */
   readonly endsInMissing: boolean;
   /** True if compaction may have replaced records from before the point in time by later ones. */
@@ -72,7 +72,7 @@ interface SurveyRequest {
 /** Returns the plan of a partition that has never had a record. */
 export const emptyPartition = (partition: number): PartitionPlan => ({
   partition,
-  pieces: [],
+  ranges: [],
   selection: { startOffset: 0, endOffset: 0, plainEndOffset: 0, omitted: [] },
   segments: [],
   records: 0,
@@ -92,27 +92,27 @@ export async function surveyPartition(
 ): Promise<PartitionPlan> {
   const { target, store, allowGaps } = context;
   const { topic, backup, untilMs, earlier, expiresBeforeMs } = request;
-  const pieces = piecesOf(backup, earlier);
-  const startOffset = pieces[0]?.baseOffset ?? 0;
+  const ranges = rangesOf(backup, earlier);
+  const startOffset = ranges[0]?.baseOffset ?? 0;
   const scan = new PointInTime({
     untilMs: untilMs ?? Number.POSITIVE_INFINITY,
     startOffset,
     settled: earlier,
     expiresBeforeMs,
   });
-  const gaps = new Map(pieces.flatMap(recordedGaps).map((gap) => [gap.baseOffset, gap]));
-  const onGap = (gap: OffsetSpan, error: ObjectStoreError) => {
+  const gaps = new Map(ranges.flatMap(recordedGaps).map((gap) => [gap.baseOffset, gap]));
+  const onGap = (gap: OffsetRange, error: ObjectStoreError) => {
     const message = `${error.message} (${topic}-${backup.partition}); restore another backup, or add --allow-gaps to restore all other records`;
     if (!allowGaps) throw new ObjectStoreError(error.kind, error.objectName, message);
     gaps.set(gap.baseOffset, { ...gap, reason: error.message });
   };
   let hasDeadLetters: boolean | undefined;
-  for (const piece of pieces)
-    for (const segment of segmentsIn(piece))
+  for (const range of ranges)
+    for (const segment of segmentsIn(range))
       await target.retry(async (_, progressed) => {
         const signal = target.newSignal();
-        const baseOffset = Math.max(piece.baseOffset, segment.baseOffset, scan.nextOffset);
-        const endOffset = Math.min(piece.endOffset, segment.endOffset);
+        const baseOffset = Math.max(range.baseOffset, segment.baseOffset, scan.nextOffset);
+        const endOffset = Math.min(range.endOffset, segment.endOffset);
         const mayCount = untilMs === undefined && !context.isThorough && !scan.isOld;
         if (
           mayCount &&
@@ -120,11 +120,12 @@ export async function surveyPartition(
           (await isCounted(store, backup, segment, signal))
         )
           return scan.addCounted(endOffset, segment.recordCount ?? 0);
-        const rest = { backup: piece.backup, baseOffset, endOffset };
-        for await (const { run, aborted } of readPiece(rest, { store, signal, onGap })) {
+        const rest = { backup: range.backup, baseOffset, endOffset };
+        for await (const { batches, aborted } of readBackupRange(rest, { store, signal, onGap })) {
           target.checkRunning();
-          if (untilMs !== undefined && context.keepsDeadLetters) hasDeadLetters ??= startsWithDeadLetter(run);
-          scan.add(run, aborted);
+          if (untilMs !== undefined && context.keepsDeadLetters)
+            hasDeadLetters ??= startsWithDeadLetter(batches);
+          scan.add(batches, aborted);
           progressed();
         }
       });
@@ -138,9 +139,9 @@ export async function surveyPartition(
   const isMissing = untilMs !== undefined && backup.startOffset > knownEnd;
   return {
     partition: backup.partition,
-    pieces,
+    ranges,
     selection,
-    segments: pieces.flatMap(segmentsIn).filter(({ baseOffset }) => baseOffset < selection.endOffset),
+    segments: ranges.flatMap(segmentsIn).filter(({ baseOffset }) => baseOffset < selection.endOffset),
     records,
     oldRecords,
     gaps: [...gaps.values()]
@@ -158,7 +159,7 @@ export async function surveyPartition(
  * The earlier backup supplies what it can, because records may have been deleted or compacted since. Its footers
  * know the outcome of every transaction only up to its last stable offset.
  */
-function piecesOf(backup: PartitionBackup, earlier: PartitionBackup | undefined): Piece[] {
+function rangesOf(backup: PartitionBackup, earlier: PartitionBackup | undefined): BackupRange[] {
   const baseOffset = Math.max(backup.startOffset, earlier?.stableOffset ?? 0);
   const later = { backup, baseOffset, endOffset: backup.endOffset };
   if (!earlier) return [later];
@@ -169,7 +170,7 @@ function piecesOf(backup: PartitionBackup, earlier: PartitionBackup | undefined)
   ];
 }
 
-function recordedGaps({ backup, baseOffset, endOffset }: Piece): Gap[] {
+function recordedGaps({ backup, baseOffset, endOffset }: BackupRange): Gap[] {
   return (backup.gaps ?? [])
     .filter((gap) => gap.endOffset > baseOffset && gap.baseOffset < endOffset)
     .map((gap) => ({ ...gap, reason: 'they were corrupt in the cluster when the backup was created' }));
@@ -193,9 +194,9 @@ async function isCounted(
   }
 }
 
-/** Returns undefined if the run has no record. */
-function startsWithDeadLetter(run: Uint8Array): boolean | undefined {
-  for (const batch of splitBatches(run)) {
+/** Returns undefined if the batches have no record. */
+function startsWithDeadLetter(batches: Uint8Array): boolean | undefined {
+  for (const batch of splitBatches(batches)) {
     const header = readBatchHeader(batch);
     const cursor = new RecordCursor(batch, header);
     if ((header.attributes & ATTRIBUTE.control) !== 0 || !cursor.next()) continue;

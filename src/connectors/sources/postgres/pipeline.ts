@@ -28,7 +28,7 @@ import {
 } from './pgoutput.ts';
 import { Replay } from './replay.ts';
 import type { ReplicationStream } from './replication.ts';
-import { type Chunk, Snapshots } from './snapshot.ts';
+import { type SnapshotChunk, Snapshots } from './snapshot.ts';
 import { deleteHeadersOf, type RowEvent, type TableEncoder } from './table-encoder.ts';
 
 /** With a backlog, database transactions share one transaction of the cluster for this long. */
@@ -68,7 +68,7 @@ export class Pipeline {
   #changes = 0;
   #committedChanges = 0;
   /** The chunk whose watermark is in the current transaction. */
-  #chunk: Chunk | undefined;
+  #chunk: SnapshotChunk | undefined;
   #visible: Visibility | undefined;
   #committedAtMs = 0;
   #verifiedAtMs = nodeClock.monotonicMs();
@@ -287,7 +287,7 @@ export class Pipeline {
     for (const table of cleared) await this.#deleteKeys(table);
   }
 
-  async #writeChunk(chunk: Chunk, watermark: Begin): Promise<void> {
+  async #writeChunk(chunk: SnapshotChunk, watermark: Begin): Promise<void> {
     assert(!this.#transaction, 'snapshot rows are written between database transactions');
     const { encoder, rows, progress, isLast } = chunk;
     const { table } = encoder;

@@ -33,7 +33,7 @@ const REPORT_MS = 5_000;
 const LOCK_TIMEOUT_MS = 10;
 const LOCK_NOT_AVAILABLE = '55P03';
 
-export interface Chunk {
+export interface SnapshotChunk {
   readonly encoder: TableEncoder;
   readonly rows: Map<string, Tuple>;
   /** The rows that changes have written since the chunk was read. Only tables with placeholders need them. */
@@ -67,7 +67,7 @@ export class Snapshots {
   #barrier: bigint | undefined;
   /** Changes before this LSN may precede whatever made the snapshot necessary. */
   #backlogEnd: bigint | undefined;
-  #chunk: Chunk | undefined;
+  #chunk: SnapshotChunk | undefined;
   #limit = FIRST_CHUNK_ROWS;
   #retryAtMs = 0;
   #reportedAtMs = nodeClock.monotonicMs();
@@ -139,7 +139,7 @@ export class Snapshots {
     return false;
   }
 
-  async #select(table: Table, progress: SnapshotProgress): Promise<Chunk> {
+  async #select(table: Table, progress: SnapshotProgress): Promise<SnapshotChunk> {
     const columns = replicatedColumns(await this.#tables.verify(table));
     const encoder = await this.#tables.newEncoder(table, columns);
     const key = table.primaryKey.map(quoted);
@@ -193,12 +193,16 @@ export class Snapshots {
       written.add(idOf(encoder, after));
     const read = rows.get(idOf(encoder, before ?? after ?? []));
     for (const row of [before, after]) if (row) rows.delete(idOf(encoder, row));
-    // The key of such a change may be stale, so its record must precede `staleBelow`, which the next read moves.
+    // A change from before a repeated snapshot may have a key that the table no longer has. After the snapshot, the
+    // source deletes the keys whose last record is below `staleBelow`. Reading the first chunk again moves that
+    // offset past this change's record, so that its key is deleted too.
     const isBacklog = this.replacesAll(encoder.table) && BigInt(change.lsn) < (this.#backlogEnd ?? 0n);
-    // A change from before a migration does not replace the row as it is now.
+    // If the columns differ, a migration lies between the change and the chunk. The change's record then cannot
+    // replace the row that was just removed from the chunk, so the chunk is read again.
     if (isBacklog || encoder.layout !== this.#chunk.encoder.layout || written.size > TRACKED_MAX)
       this.#chunk = undefined;
-    // Nor does an update with placeholders, whose TOAST values only the chunk has.
+    // An update with placeholders lacks the unchanged TOAST values. The row therefore stays in the chunk, with the
+    // update's values merged into those that were read.
     else if (read && after && encoder.lacksValues(after))
       rows.set(
         idOf(encoder, after),
@@ -239,13 +243,13 @@ export class Snapshots {
   }
 
   /** Returns the chunk whose watermark this is. The caller must write it, and then call `advance`. */
-  chunkAt({ prefix, content }: LogicalMessage): Chunk | undefined {
+  chunkAt({ prefix, content }: LogicalMessage): SnapshotChunk | undefined {
     return prefix === WATERMARK_PREFIX && content.toString() === this.#chunk?.watermark
       ? this.#chunk
       : undefined;
   }
 
-  advance({ encoder: { table }, progress }: Chunk): void {
+  advance({ encoder: { table }, progress }: SnapshotChunk): void {
     const entry = this.#pending.get(table);
     if (entry) entry.snapshot = progress;
     this.#chunk = undefined;

@@ -5,7 +5,17 @@ import { checksumOf, viewOf } from '../../../../src/storage/log/keys/block.ts';
 import type { LogConfig } from '../../../../src/storage/log/log-config.ts';
 import { MemoryTier, TIERING } from '../memory-tier.ts';
 import { TestNode, TOPIC } from '../support.ts';
-import { endTransaction, find, get, keyFiles, put, type Row, settleIndex, IN_FILES, expectRebuildsAfterCorruption} from './support.ts';
+import {
+  endTransaction,
+  expectRebuildsAfterCorruption,
+  find,
+  get,
+  IN_FILES,
+  keyFiles,
+  put,
+  type Row,
+  settleIndex,
+} from './support.ts';
 
 async function start(changes: Partial<LogConfig> = {}, limits = {}) {
   const node = new TestNode(1, { hasKeyIndex: true, ...changes }, limits);

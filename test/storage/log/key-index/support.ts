@@ -16,7 +16,7 @@ import { readMarker } from '../../../../src/protocol/transaction-marker.ts';
 import { type KeyQuery, KeySelection } from '../../../../src/storage/log/keys/key-query.ts';
 import { lookUp } from '../../../../src/storage/log/keys/lookup.ts';
 import type { PartitionLog } from '../../../../src/storage/log/partition-log.ts';
-import { PARTITION_DIR, TestNode, TOPIC} from '../support.ts';
+import { PARTITION_DIR, TestNode, TOPIC } from '../support.ts';
 
 setCodecLoader(nodeCodecs(silentLogger));
 await loadCompressor(COMPRESSION.gzip);
@@ -158,10 +158,15 @@ export async function settleIndex(node: TestNode, log: PartitionLog): Promise<vo
 export const IN_FILES = { keyIndexMemoryBytesMax: 0, compactionIntervalMs: 1e9, retentionIntervalMs: 1e9 };
 
 /** Corrupts one byte of an index file at a time, and checks that a restart finds the key and replaces the file. */
-export async function expectRebuildsAfterCorruption(positionsIn: (sizeBytes: number) => number[]): Promise<void> {
+export async function expectRebuildsAfterCorruption(
+  positionsIn: (sizeBytes: number) => number[],
+): Promise<void> {
   const node = new TestNode(1, { hasKeyIndex: true }, IN_FILES);
   const first = await node.settle((await node.open()).create(TOPIC, 0, node.config));
-  put(first, [0, 1, 2].map((index): Row => [`key ${index}`, `v${index}`]));
+  put(
+    first,
+    [0, 1, 2].map((index): Row => [`key ${index}`, `v${index}`]),
+  );
   await settleIndex(node, first);
   const sizeOf = (path = '') => node.node.disk.files().get(path) ?? 0;
   const sizeBytes = sizeOf(keyFiles(node)[0]);

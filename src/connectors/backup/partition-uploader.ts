@@ -15,7 +15,7 @@ import type { AbortedTransaction } from '../../storage/log/transactions.ts';
 import type { ObjectStore } from '../../storage/object-store/object-store.ts';
 import { BackupError } from './errors.ts';
 import { bytesOf, type PartitionBackup, type SegmentBackup } from './manifest.ts';
-import type { Chunk, CutPartition, CutTopic } from './source.ts';
+import type { BackupChunk, CutPartition, CutTopic } from './source.ts';
 
 /** A last segment below this share of the full size is copied again, so that small objects do not accumulate. */
 const SMALL_SHARE = 1 / 128;
@@ -30,7 +30,7 @@ export interface CopyContext {
   readonly segmentBytes: number;
   readonly chunkBytes: number;
   readonly allowGaps: boolean;
-  read(topic: CutTopic, cut: CutPartition, offset: number, bytesMax: number): Promise<Chunk>;
+  read(topic: CutTopic, cut: CutPartition, offset: number, bytesMax: number): Promise<BackupChunk>;
   /** Returns an object name that has never been used. */
   nameFor(cut: CutPartition, offset: number): string;
   /** Repeats `upload` while the store is unavailable. */
@@ -51,7 +51,7 @@ interface Scanned {
   recordCount: number;
 }
 
-export class PartitionCopy {
+export class PartitionUploader {
   readonly topic: CutTopic;
   readonly cut: CutPartition;
   /** Invariant: once this is true, the segments end at `cut.endOffset`. */
@@ -192,7 +192,7 @@ export class PartitionCopy {
   }
 
   /** Reads a chunk. A batch without records stands in for a corrupt range, so that offsets stay contiguous. */
-  async #read(offset: number, bytesMax: number): Promise<Chunk> {
+  async #read(offset: number, bytesMax: number): Promise<BackupChunk> {
     const chunk = await this.#context.read(this.topic, this.cut, offset, bytesMax);
     const { gapEndOffset: endOffset = 0, previousEpoch } = chunk;
     if (endOffset === 0) return chunk;
@@ -247,9 +247,9 @@ export class PartitionCopy {
     const { stableOffset, endOffset } = this.cut;
     const read = (offset: number) => this.#read(offset, chunkBytes);
     this.#readOffset = this.#offset;
-    let next: Promise<Chunk> | undefined = read(this.#offset);
+    let next: Promise<BackupChunk> | undefined = read(this.#offset);
     for (let bytes = 0; next; ) {
-      const chunk: Chunk = await next;
+      const chunk: BackupChunk = await next;
       const { records, nextOffset, leaderEpoch } = chunk;
       const isFull = records.reduce((sum, { length }) => sum + length, bytes) >= segmentBytes;
       next = isFull || nextOffset >= endOffset ? undefined : read(nextOffset);

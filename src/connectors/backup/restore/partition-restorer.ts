@@ -6,9 +6,9 @@
 import { KafkaError } from '../../../protocol/errors.ts';
 import { RESTORE_OFFSETS_MAX, RestoreRecords, type StagedTopic } from '../../../protocol/messages/restore.ts';
 import type { ReadableObjectStore } from '../../../storage/object-store/object-store.ts';
-import { bytesOf } from '../manifest.ts';
+import { bytesOf, type OffsetRange } from '../manifest.ts';
 import { BatchRewriter } from './batch-rewriter.ts';
-import { type OffsetSpan, type Run, readPiece } from './partition-reader.ts';
+import { type ReadBatches, readBackupRange } from './partition-reader.ts';
 import type { PartitionPlan } from './survey.ts';
 import { RestoreError, type Target } from './target.ts';
 
@@ -17,7 +17,7 @@ const REQUESTS_IN_FLIGHT = 4;
 /** Shorter than the client's request timeout, so that the leader can explain a delay. */
 const REPLICATION_TIMEOUT_MS = 10_000;
 
-interface Chunk {
+interface RestoreChunk {
   readonly records: Uint8Array[];
   readonly baseOffset: number;
   endOffset: number;
@@ -30,13 +30,13 @@ interface CopyOptions {
   readonly plan: PartitionPlan;
   readonly topic: StagedTopic;
   /** Modifies the batches in place before they are rewritten. */
-  readonly edit: ((run: Uint8Array) => void) | undefined;
+  readonly edit: ((batches: Uint8Array) => void) | undefined;
   /** Called with the growth of the restored share of the partition's objects. */
   readonly onBytes: (bytes: number) => void;
 }
 
 /** The restore of one partition. */
-export class PartitionCopy {
+export class PartitionRestorer {
   readonly #options: CopyOptions;
   #leaderId: number;
   #reportedBytes = 0;
@@ -88,8 +88,8 @@ export class PartitionCopy {
   }
 
   /** Yields the records of each request. */
-  async *#chunks(fromOffset: number): AsyncGenerator<Chunk> {
-    const chunks: Chunk[] = [];
+  async *#chunks(fromOffset: number): AsyncGenerator<RestoreChunk> {
+    const chunks: RestoreChunk[] = [];
     const rewriter = new BatchRewriter(this.#options.plan.selection, fromOffset, (batch, endOffset) => {
       let chunk = chunks.at(-1);
       if (
@@ -104,34 +104,34 @@ export class PartitionCopy {
       chunk.sizeBytes += batch.length;
       chunk.endOffset = endOffset;
     });
-    for await (const { run, aborted } of this.#read(fromOffset)) {
-      this.#options.edit?.(run);
-      rewriter.add(run, aborted);
+    for await (const { batches, aborted } of this.#read(fromOffset)) {
+      this.#options.edit?.(batches);
+      rewriter.add(batches, aborted);
       yield* chunks.splice(0, chunks.length - 1);
     }
     rewriter.end();
     yield* chunks;
   }
 
-  async *#read(fromOffset: number): AsyncGenerator<Run> {
+  async *#read(fromOffset: number): AsyncGenerator<ReadBatches> {
     const { store, plan, target } = this.#options;
-    const onGap = ({ baseOffset, endOffset }: OffsetSpan, error: Error) => {
+    const onGap = ({ baseOffset, endOffset }: OffsetRange, error: Error) => {
       const end = Math.min(endOffset, plan.selection.endOffset);
       if (!plan.gaps.some((gap) => gap.baseOffset <= baseOffset && end <= gap.endOffset))
         throw new RestoreError(`${error.message}; add --allow-gaps to restore all other records`, {
           cause: error,
         });
     };
-    for (const { backup, ...whole } of plan.pieces) {
+    for (const { backup, ...whole } of plan.ranges) {
       const baseOffset = Math.max(whole.baseOffset, fromOffset);
       const endOffset = Math.min(whole.endOffset, plan.selection.endOffset);
       if (baseOffset >= endOffset) continue;
-      for await (const run of readPiece(
+      for await (const read of readBackupRange(
         { backup, baseOffset, endOffset },
         { store, signal: target.newSignal(), onGap },
       )) {
         target.checkRunning();
-        yield run;
+        yield read;
       }
     }
   }
