@@ -7,6 +7,7 @@
  * Automatic commits use `done`, and manual commits use `next`.
  */
 
+import { assert } from '../../platform/assert.ts';
 import { AbortedBatches } from '../../protocol/aborted-batches.ts';
 import { COMPRESSION, codecOf } from '../../protocol/compression.ts';
 import { KafkaError } from '../../protocol/errors.ts';
@@ -530,6 +531,7 @@ export class FetchPositions {
 
   #dropBuffer(state: PartitionState): void {
     this.#bufferedBytes -= state.bufferedBytes;
+    assert(this.#bufferedBytes >= 0, 'the buffered bytes are the sum of those of the partitions');
     state.bufferedBytes = 0;
     state.batches.length = 0;
     state.pushed = UNKNOWN;

@@ -4,6 +4,7 @@
  * and passes the result through `toResponse`.
  */
 
+import { assert } from '../../../platform/assert.ts';
 import type { Random, Sample } from '../../../platform/ports.ts';
 import { ERROR_CODE, type ErrorName } from '../../../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../../protocol/messages/fetch.ts';
@@ -120,8 +121,9 @@ export class FetchSessionCache {
   }
 
   #remove(session: FetchSession): void {
-    this.#sessions.delete(session.id);
+    const wasCached = this.#sessions.delete(session.id);
     this.#partitionCount -= session.size;
+    assert(wasCached && this.#partitionCount >= 0, 'a cached session is counted with its current size');
   }
 
   /** Adds a session if there is room, or if others can be evicted for it. */
