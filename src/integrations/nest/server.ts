@@ -221,7 +221,7 @@ export class ServerOdradek extends Server implements CustomTransportStrategy {
     // The header names are those of KIP-1191, as in the dead letters of queues.
     const added = Object.entries(source).map(([name, text]) => ({
       key: DEAD_LETTER_HEADER_PREFIX + name,
-      value: Buffer.from(String(text)),
+      value: new TextEncoder().encode(String(text)),
     }));
     await ensureTopic(this.#client, target, { 'max.message.bytes': DEAD_LETTER_BYTES_MAX });
     const letter = { topic: target, key, value, headers: [...headers, ...added] };
