@@ -5,6 +5,7 @@
  */
 import { mkdirSync } from 'node:fs';
 import { join, resolve } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
 import { NodeProcess } from '../../../src/cli/cluster/node-process.ts';
 import { KAFKA_PORT_OFFSET } from '../../../src/cli/cluster/ports.ts';
@@ -75,7 +76,7 @@ export class RealCluster {
     mkdirSync(o.dir, { recursive: true });
     const nodes = targets.map(({ id, host, port }) => {
       const control = join(resolve(o.dir), `node-${id}`, 'control.json');
-      const env = { NODE_OPTIONS: `--import=${SHIM}`, CHAOS_CONTROL: control };
+      const env = { NODE_OPTIONS: `--import=${pathToFileURL(SHIM)}`, CHAOS_CONTROL: control };
       const place = {
         port,
         kafkaPort: port + KAFKA_PORT_OFFSET,
