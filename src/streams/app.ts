@@ -7,6 +7,7 @@ import type { OdradekClient } from '../client/index.ts';
 import { StreamsBuilder, topologyOf } from './dsl/builder.ts';
 import { QueryRouter } from './queries/router.ts';
 import { StoreView } from './queries/store-view.ts';
+import type { Context } from './runtime/context.ts';
 import { StreamsError } from './runtime/failures.ts';
 import { Instance } from './runtime/instance.ts';
 import { checkOption, type Settings, type StreamsOptions, settingsOf } from './runtime/options.ts';
@@ -115,13 +116,14 @@ export class StreamsApp extends StreamsBuilder {
 
   async #run(): Promise<void> {
     const { applicationId, storage, queries } = this.#settings;
-    const context = {
+    const context: Context = {
       cluster: this.#cluster,
       admin: new Admin(this.#cluster),
       settings: this.#settings,
       topology: topologyOf(this),
       state: this.#state,
       telemetry: this.#telemetry,
+      semantics: 2,
     };
     this.#instance = new Instance(context, this.#stop);
     this.#router = new QueryRouter(context, this.#instance);

@@ -7,6 +7,7 @@ import type {
   ConfigDescription,
   ListedOffset,
   LogDirDescription,
+  NewTopic,
   OffsetSpec,
   OngoingReassignment,
   QuorumDescription,
@@ -27,6 +28,7 @@ export interface AdminRequests {
   listPartitionReassignments(): Promise<OngoingReassignment[]>;
   listOffsets(partitions: readonly TopicPartition[], spec: OffsetSpec): Promise<ListedOffset[]>;
   fetchShareOffsets(groupId: string): Promise<ShareGroupOffset[]>;
+  createTopic(topic: NewTopic): Promise<string>;
   deleteTopics(names: readonly string[]): Promise<void>;
   deleteGroups(groupIds: readonly string[]): Promise<void>;
   isShareGroup(groupId: string): Promise<boolean>;

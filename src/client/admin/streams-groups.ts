@@ -18,6 +18,7 @@ import type {
 } from './operation-types.ts';
 import type { AdminRequests } from './requests.ts';
 import { check, only } from './retry.ts';
+import { lastSemanticsOf, rememberSemantics1 } from './streams-semantics.ts';
 
 /** Adds the topology and tasks to a group's consumer lag. */
 export async function describeStreamsGroup(
@@ -71,6 +72,11 @@ export async function resetStreamsGroup(
     .filter((name) => name.startsWith(`${groupId}-`) && !inputs.has(name));
   const deletedTopics = prefixed.filter((name) => internal.has(name));
   if (!dryRun) {
+    // An application that has only run on an early release has nothing but its commits to show its semantics.
+    const commits = (await admin.bestEffort((each) => each.fetchOffsets(groupId))) ?? [];
+    const read = commits.filter(({ topic }) => inputs.has(topic) || internal.has(topic));
+    if (lastSemanticsOf(read.map(({ metadata }) => metadata)) === 1)
+      await rememberSemantics1(admin, groupId, calls.cluster.runtime.warnings);
     if (deletedTopics.length > 0) await admin.deleteTopics(deletedTopics);
     await admin.deleteGroups([groupId]);
   }

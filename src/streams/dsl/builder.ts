@@ -3,7 +3,7 @@
 import { checkedLater, ofType } from '../../client/option-rules.ts';
 import { string } from '../../client/serde.ts';
 import { checkingPartitions, globalTableOf, type SourceOptions, sourceOf } from '../operators/topics.ts';
-import type { Key } from '../state/keys.ts';
+import { type Key, keyFrom, textTokenOf } from '../state/keys.ts';
 import { describeGraph } from '../topology/describe.ts';
 import { Graph } from '../topology/graph.ts';
 import type { Node, Operator, Source } from '../topology/node.ts';
@@ -105,10 +105,12 @@ export class StreamsBuilder {
     const operator: Operator = (context, next) => {
       const emit =
         isText && this.#graph.isReadByKey(node) ? checkingPartitions(context, source.topic, next) : next;
+      // With semantics 1, a scalar key is a string whatever its serde returns.
+      const keepsType = isText || context.host.semantics === 2;
       return [
         (key, value, timestamp) =>
           value !== null || tombstones
-            ? emit(key, value, timestamp)
+            ? emit(keepsType ? key : textTokenOf(keyFrom(key)), value, timestamp)
             : context.host.dropped('null-value', source.topic),
       ];
     };

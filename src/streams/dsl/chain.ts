@@ -2,7 +2,7 @@
 
 import { checkedLater, integer, ofType, oneOf } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
-import { aggregatorOf, commutativeOf } from '../operators/aggregator.ts';
+import { aggregatorOf, commutativeOf, withNaNMeans } from '../operators/aggregator.ts';
 import { type AsyncMapper, coalesce, mapAsync, synchronous } from '../operators/buffers.ts';
 import { distinct, type Identified } from '../operators/distinct.ts';
 import {
@@ -35,7 +35,7 @@ import { idOf, idOfToken, type Key, KeyTypes, keyFrom, textTokenOf, tokenOf } fr
 import { keyValueReader, windowReader } from '../state/queries.ts';
 import type { Emit } from '../topology/context.ts';
 import { checkName, type Graph, HIDDEN } from '../topology/graph.ts';
-import type { Operator, Port } from '../topology/node.ts';
+import { bySemantics, type Operator, type Port } from '../topology/node.ts';
 import type { DistinctOptions, JoinWindow, RecordFunction, Stream, Table, TableJoinOptions } from './api.ts';
 import { labelOf } from './calendar.ts';
 import {
@@ -57,6 +57,8 @@ type JoinArguments = [
   options?: { on?: RowFunction<Key> },
 ];
 type Handlers = Processor<unknown, unknown, unknown>;
+/** The argument of `aggregate` for each semantics. Both forms have the same signature, and read each other's state. */
+type AggregateForms = readonly [first: object, second: object];
 
 /** What is known about the records of a stream. */
 interface Traits {
@@ -128,20 +130,24 @@ function aggregateTable(
   graph: Graph,
   input: Port,
   name: string,
-  given: object,
+  forms: AggregateForms,
   of: 'values' | 'changes',
   traits: TableTraits,
 ): TableChain {
-  const aggregator = aggregatorOf(given, of === 'changes' ? 'subtract' : undefined);
+  const [first, aggregator] = forms.map((form) =>
+    aggregatorOf(form, of === 'changes' ? 'subtract' : undefined),
+  );
   const store = graph.store(name, `${aggregator.signature} of ${of}`, keyValueReader('', aggregator.result));
   const port = graph.add({
     label: 'aggregate',
     inputs: [input],
     store,
     subtracts: of === 'changes',
-    operator: aggregate(name, aggregator, of),
+    operator: bySemantics(aggregate(name, first, of), aggregate(name, aggregator, of)),
   });
-  return new TableChain(graph, port, storeLookup(name, aggregator.result), traits);
+  const lookup: Lookup = (context) =>
+    storeLookup(name, (context.host.semantics === 1 ? first : aggregator).result)(context);
+  return new TableChain(graph, port, lookup, traits);
 }
 
 export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
@@ -277,7 +283,10 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
   }
 
   coalesce(): StreamChain {
-    return this.#append('coalesce', coalesce(this.#rowOrder() === 'timestamps'));
+    return this.#append(
+      'coalesce',
+      bySemantics(coalesce(false), coalesce(this.#rowOrder() === 'timestamps')),
+    );
   }
 
   ordered(name: string, options: ClosingOptions = {}): StreamChain {
@@ -399,9 +408,8 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
     const traits = this.#tableTraits(this.#rowOrder());
     const keepsNewest = traits.order === 'timestamps';
     if (this.#traits.isShuffled && !keepsNewest) this.#graph.unordered.push(name);
-    const operator: Operator = keepsNewest
-      ? newestRows(name)
-      : (context, emit) => [tableWriter(context, name, emit)];
+    const lastRows: Operator = (context, emit) => [tableWriter(context, name, emit)];
+    const operator = keepsNewest ? bySemantics(lastRows, newestRows(name)) : lastRows;
     const port = this.#graph.add({
       label: 'table',
       inputs: [this.#defined().#byKey(name, traits.types, name)],
@@ -421,9 +429,8 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       throw new TopologyError(
         'window requires the result of tumbling(), hopping(), sliding(), session() or calendar()',
       );
-    const aggregator = aggregatorOf(
-      this.#aggregates(name, given),
-      window.kind === 'session' ? 'merge' : undefined,
+    const [first, aggregator] = this.#aggregates(name, given).map((form) =>
+      aggregatorOf(form, window.kind === 'session' ? 'merge' : undefined),
     );
     const label = labelOf(window);
     const store = this.#graph.store(
@@ -431,7 +438,10 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       `${aggregator.signature} over ${label}`,
       windowReader(WINDOW_PREFIX, aggregator.result),
     );
-    const operator = windowAggregate(name, window, aggregator);
+    const operator = bySemantics(
+      windowAggregate(name, window, first),
+      windowAggregate(name, window, aggregator),
+    );
     const types = this.#types();
     const port = this.#graph.add({
       label,
@@ -551,10 +561,10 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
   }
 
   /** Returns the aggregates in the form that suits the order of this stream. */
-  #aggregates(name: string, given: object): object {
+  #aggregates(name: string, given: object): AggregateForms {
     const [aggregates, isCommutative] = commutativeOf(given);
     this.#noteUnordered(name, isCommutative);
-    return this.#traits.isShuffled ? aggregates : given;
+    return [given, this.#traits.isShuffled ? aggregates : given];
   }
 
   #noteUnordered(name: string, acceptsAnyOrder: boolean): void {
@@ -656,7 +666,7 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
     this.isUnstable = traits.isUnstable;
     this.untimedTombstones = traits.untimedTombstones;
     this.versions = port;
-    this.port = traits.order === 'timestamps' ? step(graph, port, keptChanges) : port;
+    this.port = traits.order === 'timestamps' ? step(graph, port, bySemantics(forward, keptChanges)) : port;
     this.lookup = lookup;
   }
 
@@ -689,7 +699,7 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
       aggregate(name: string, given: object) {
         const types = new KeyTypes();
         const input = step(graph, repartition(graph, changes, name), toIds(types, name));
-        return aggregateTable(graph, input, name, given, 'changes', {
+        return aggregateTable(graph, input, name, [withNaNMeans(given), given], 'changes', {
           types,
           hasWindows: false,
           order: 'timing',

@@ -1,5 +1,6 @@
 /** The public names of the DSL. */
 
+export type { Semantics } from '../../client/admin/streams-semantics.ts';
 export { ProcessingError, StateLimitError, TopologyError } from '../errors.ts';
 export type { AggregateResult, Aggregates, Aggregator, Fold } from '../operators/aggregator.ts';
 export {

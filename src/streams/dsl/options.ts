@@ -50,6 +50,7 @@ const WINDOWS_PER_RECORD_MAX = 100_000;
 
 const UNIT_RULES: Rules = Object.fromEntries(UNITS.map((unit) => [unit, checkedLater]));
 export const CLOSING_RULES: Rules<ClosingOptions> = { grace: checkedLater, idle: checkedLater };
+export const SEMANTICS_RULE = rule('1 or 2', (value) => value === 1 || value === 2);
 
 export function checkOptions(what: string, given: object, rules: Rules): void {
   const unknown = (name: string) =>

@@ -1,5 +1,6 @@
 /** Runs a topology without a cluster, with the same operators, stores and encodings as in production. */
 
+import type { Semantics } from '../../client/admin/streams-semantics.ts';
 import { checkedLater, integer } from '../../client/option-rules.ts';
 import { type Deserializer, json, type Serializer, string } from '../../client/serde.ts';
 import { murmur2 } from '../../protocol/murmur2.ts';
@@ -15,7 +16,7 @@ import { UNKNOWN } from '../topology/clocks.ts';
 import { savedClocksOf } from '../topology/time.ts';
 import type { RawRecord, Subtopology, Task, TaskHost, Topology } from '../topology/types.ts';
 import { StreamsBuilder, topologyOf } from './builder.ts';
-import { checkOptions, type Duration, msOf } from './options.ts';
+import { checkOptions, type Duration, msOf, SEMANTICS_RULE } from './options.ts';
 
 /** The options of a `TestDriver`. */
 export interface TestDriverOptions {
@@ -29,6 +30,8 @@ export interface TestDriverOptions {
   readonly stateBytesMax?: number;
   /** How far an event time may be ahead of the driver's wall clock. By default there is no limit. */
   readonly timestampAheadMsMax?: number;
+  /** The rules for table joins, `toTable` and the partitions of windows, as in `streams()`. The default is 2. */
+  readonly semantics?: Semantics;
 }
 
 /** A record for `TestDriver.send`. */
@@ -69,6 +72,7 @@ export class TestDriver extends StreamsBuilder {
   readonly errors: ProcessingError[] = [];
   readonly #partitions: number;
   readonly #skips: boolean;
+  readonly #semantics: Semantics;
   readonly #budget: MemoryBudget;
   readonly #timestampAheadMsMax: number;
   readonly #counts = noRecordCounts();
@@ -95,7 +99,9 @@ export class TestDriver extends StreamsBuilder {
       onError: checkedLater,
       stateBytesMax: checkedLater,
       timestampAheadMsMax: integer(0),
+      semantics: SEMANTICS_RULE,
     });
+    this.#semantics = options.semantics ?? 2;
     this.#partitions = options.partitions ?? 1;
     this.#now = options.now ?? 0;
     this.#timestampAheadMsMax = options.timestampAheadMsMax ?? Number.POSITIVE_INFINITY;
@@ -240,6 +246,7 @@ export class TestDriver extends StreamsBuilder {
     return {
       partition,
       inputs,
+      semantics: this.#semantics,
       isMigrated: false,
       timestampAheadMsMax: this.#timestampAheadMsMax,
       partitionCount: () => this.#partitions,

@@ -263,6 +263,16 @@ export function commutativeOf(given: object): [aggregates: object, isCommutative
   ];
 }
 
+/** Returns the argument of `aggregate` as semantics 1 reads it: the mean of an empty group is NaN instead of null. */
+export function withNaNMeans(given: object): object {
+  const convert = (part: unknown) =>
+    isAggregator(part) && part.signature === 'mean'
+      ? { ...part, result: (state: unknown) => part.result(state) ?? Number.NaN }
+      : part;
+  if (isAggregator(given)) return convert(given) as object;
+  return Object.fromEntries(Object.entries(given ?? {}).map(([name, part]) => [name, convert(part)]));
+}
+
 /** Checks the argument of `aggregate`, and combines named aggregates into one. */
 export function aggregatorOf(given: object, needs?: 'merge' | 'subtract'): AnyAggregator {
   if (isAggregator(given)) {

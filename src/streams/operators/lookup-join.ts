@@ -2,7 +2,7 @@
 
 import { lowestTime, NEVER } from '../topology/clocks.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
-import { DISCARD, type Operator } from '../topology/node.ts';
+import { bySemantics, DISCARD, type Operator } from '../topology/node.ts';
 import { EventClock, type Timing, timed } from './event-clock.ts';
 import { OrderedBuffer } from './ordered-buffer.ts';
 import type { Joiner, JoinKind } from './stream-join.ts';
@@ -79,13 +79,14 @@ export function tableLookupJoin(
   grace: number | undefined,
 ): Operator {
   const graceMs = grace ?? 0;
-  const use = { kind: 'lookup', graceMs, waitMs: grace ?? DEFAULT_WAIT_MS } as const;
+  const isDefault = mode === undefined && grace === undefined;
+  const use = { kind: 'lookup', isDefault, graceMs, waitMs: grace ?? DEFAULT_WAIT_MS } as const;
   if (mode === 'loaded') return timed(currentRowJoin(join), { ...use, isAsOf: false });
   const operator: Operator = (context, emit) => {
     const { host, time } = context;
     // An earlier release joined a record with a newer row, and a running application may depend on that.
     const acceptsNewer = host.isMigrated && mode === undefined;
-    const isShuffled = order === 'timestamps';
+    const isShuffled = order === 'timestamps' && host.semantics === 2;
     const disorderMs = isShuffled ? NEVER : graceMs;
     const history = new TableHistory(context, time.storeOf(1), join.name, join.table(context), disorderMs);
     if (order === 'timing' && mode === undefined) host.dropped('unrepeatable-table', join.name);
@@ -114,7 +115,7 @@ export function tableLookupJoin(
         history.record(key as string, value, timestamp, old, oldTimestamp),
     ];
   };
-  return timed(operator, { ...use, isAsOf: true });
+  return timed(isDefault ? bySemantics(currentRowJoin(join), operator) : operator, { ...use, isAsOf: true });
 }
 
 /**

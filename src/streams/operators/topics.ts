@@ -103,9 +103,10 @@ function serialized(
   serializer: Serializer<unknown>,
   given: unknown,
   topic: string,
+  replacesSurrogates = false,
 ): Uint8Array {
   if (serializer === string) {
-    if (typeof given === 'string') return utf8(wellFormed(what, given));
+    if (typeof given === 'string') return utf8(replacesSurrogates ? given : wellFormed(what, given));
     throw new TypeError(
       `the serde string cannot write a ${what} of type ${typeof given}; convert it, or use json()`,
     );
@@ -123,7 +124,7 @@ function groupOf(key: string): Uint8Array | undefined {
   return end < 0 ? undefined : utf8(key.slice(0, end));
 }
 
-/** @param hasWindows True if keys may be those of windows, which are partitioned by the key of their group */
+/** @param hasWindows True if keys may be those of windows, which semantics 2 partitions by the key of their group */
 export function sinkNode(
   input: Port,
   topic: string,
@@ -145,18 +146,22 @@ export function sinkNode(
     sink: {
       topic,
       internal: false,
+      hasWindows,
       prepare: () => Promise.all([keys?.prepare?.(topic), values.prepare?.(topic)]),
     },
     operator: (context) => [
       (key, value, timestamp) => {
+        const { semantics } = context.host;
         const keyBytes = key === null ? null : keyBytesFrom(key);
         const valueBytes =
-          value === null || value === undefined ? null : serialized('value', values, value, topic);
+          value === null || value === undefined
+            ? null
+            : serialized('value', values, value, topic, semantics === 1);
         let { headers } = context;
         if (headers.length > 0) headers = headers.filter(stillApplies);
         if (keyBytes && keys?.headersFor) headers = keys.headersFor(topic, headers);
         if (valueBytes && values.headersFor) headers = values.headersFor(topic, headers);
-        const group = hasWindows && key !== null ? groupOf(key) : undefined;
+        const group = hasWindows && key !== null && semantics === 2 ? groupOf(key) : undefined;
         try {
           const partition = group && partitionOfKey(group, context.host.partitionCount(topic));
           context.host.send(topic, keyBytes, valueBytes, timestamp, headers, partition);

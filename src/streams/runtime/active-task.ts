@@ -6,7 +6,7 @@ import { headersOf } from '../../client/producer/record-serializer.ts';
 import type { ConsumerTracer, ProcessSpan } from '../../client/tracing.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { ProcessingError } from '../errors.ts';
-import { isWatermark, lowestTime, type Progress } from '../topology/clocks.ts';
+import { isWatermark, lowestTime, NEVER, type Progress } from '../topology/clocks.ts';
 import type { InputTime, Route } from '../topology/time.ts';
 import type { RawRecord, Task, TaskHost } from '../topology/types.ts';
 import { CatchUp } from './catch-up.ts';
@@ -144,7 +144,12 @@ export class ActiveTask {
 
   /** Returns the offsets to commit. The writer must be flushed. */
   commits(owner: string): Commit[] {
-    const metadata = encodeMetadata(owner, this.#parts.subtopology, this.#changelogOffsets);
+    const metadata = encodeMetadata(
+      owner,
+      this.#parts.subtopology,
+      this.#changelogOffsets,
+      this.#context.semantics,
+    );
     return this.inputs.map((input) => {
       const { topic, topicId, partition, offset, leaderEpoch } = input;
       // A clock may move while the commit is in flight. A commit that fails ends the task.
@@ -215,7 +220,9 @@ export class ActiveTask {
       if (headTimestamp === undefined) isLagging ||= input.unpolled !== 0;
       if (headTimestamp === undefined || this.#mustWait(input, headTimestamp, floors[i])) continue;
       // A repartition topic is not in order, so only its watermark says how far it has been read.
-      const position = Math.min(headTimestamp, time?.repartition?.time ?? headTimestamp);
+      // With semantics 1, the order of the inputs decides which row a join sees, so it must not depend on watermarks.
+      const watermark = this.#context.semantics === 1 ? undefined : time?.repartition?.time;
+      const position = Math.min(headTimestamp, watermark ?? headTimestamp);
       if (next !== undefined && position >= lowest) continue;
       next = input;
       lowest = position;
@@ -306,15 +313,17 @@ export class ActiveTask {
   }
 
   #host(): TaskHost {
-    const { cluster, settings, state, telemetry } = this.#context;
+    const { cluster, settings, state, telemetry, semantics } = this.#context;
     return {
+      semantics,
       partition: this.#parts.partition,
       budget: state.budget,
       inputs: new Map(
         this.inputs.map(({ topic, startMetadata }) => [topic, savedTimeOf(startMetadata)?.clocks]),
       ),
       isMigrated: this.#isMigrated,
-      timestampAheadMsMax: settings.timestampAheadMsMax,
+      timestampAheadMsMax:
+        semantics === 2 || settings.limitsTimestamps ? settings.timestampAheadMsMax : NEVER,
       partitionCount: (topic) => this.#group.partitionCount(topic),
       shouldYield: () => this.#shouldYield(),
       isCaughtUp: (route, sinceMs) => this.#catchUp(route).coversTime(sinceMs),

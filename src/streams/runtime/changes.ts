@@ -14,6 +14,8 @@ export interface Committed extends TopicPartition {
   readonly offset: number;
   /** Undefined if something else committed the offset, such as `odradek groups`. */
   readonly metadata: CommitMetadata | undefined;
+  /** The metadata as it was committed. */
+  readonly text: string | null;
 }
 
 interface Problem {
@@ -171,13 +173,16 @@ function conflictOf(context: Context, commit: Committed): string | undefined {
 export async function checkRunningInstances(
   context: Context,
   all: readonly Committed[],
+  changesSemantics: boolean,
   signal: AbortSignal,
 ): Promise<boolean> {
   const { admin, cluster, settings } = context;
   const conflicts = new Map<string, string>();
   for (const commit of all) {
     const owner = commit.metadata?.owner;
-    const conflict = owner && conflictOf(context, commit);
+    const conflict =
+      owner &&
+      (changesSemantics ? 'has other semantics. Stop all instances first' : conflictOf(context, commit));
     if (conflict) conflicts.set(owner, conflict);
   }
   if (conflicts.size === 0) return false;

@@ -3,6 +3,7 @@
  * and describes the state that belongs to these offsets.
  */
 
+import { SEMANTICS_1_WORD, type Semantics } from '../../client/admin/streams-semantics.ts';
 import { string } from '../../client/serde.ts';
 import { murmur2 } from '../../protocol/murmur2.ts';
 import type { StoreSpec, Subtopology } from '../topology/types.ts';
@@ -25,12 +26,23 @@ export interface CommitMetadata {
 export const hashOf = (text: string): string => (murmur2(string.serialize(text, '')) >>> 0).toString(36);
 
 /** `offsets` has the changelog position of each store. */
-export function encodeMetadata(owner: string, subtopology: Subtopology, offsets: readonly number[]): string {
+export function encodeMetadata(
+  owner: string,
+  subtopology: Subtopology,
+  offsets: readonly number[],
+  semantics: Semantics,
+): string {
   const entries = subtopology.stores.map(
     ({ name, signature }, i) => `${hashOf(name)}:${hashOf(signature)}:${offsets[i]}`,
   );
   const feeds = subtopology.feeds.map(({ store, inputs }) => `${hashOf(store)}=${hashOf(inputs)}`);
-  return [FORMAT, owner, ...entries, FEEDS + feeds.join()].join(' ');
+  return [
+    FORMAT,
+    owner,
+    ...entries,
+    FEEDS + feeds.join(),
+    ...(semantics === 1 ? [SEMANTICS_1_WORD] : []),
+  ].join(' ');
 }
 
 /** Returns undefined for an offset that something else committed, such as `odradek groups`. */

@@ -1,6 +1,7 @@
 /** What the parts of an instance share, and their common handling of failed records. */
 
 import type { Admin } from '../../client/admin/admin.ts';
+import type { Semantics } from '../../client/admin/streams-semantics.ts';
 import type { Cluster } from '../../client/cluster/cluster.ts';
 import { asError } from '../../platform/as-error.ts';
 import { ProcessingError } from '../errors.ts';
@@ -17,6 +18,8 @@ export interface Context {
   readonly topology: Topology;
   readonly state: LocalState;
   readonly telemetry: Telemetry;
+  /** The checks at start set it, before any task exists. */
+  semantics: Semantics;
 }
 
 const LOOKUP_MS = 30_000;

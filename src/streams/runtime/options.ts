@@ -1,5 +1,6 @@
 /** The options of a stream processing application, and their defaults. */
 
+import type { Semantics } from '../../client/admin/streams-semantics.ts';
 import { ClientError } from '../../client/errors.ts';
 import { withLimits } from '../../client/limits.ts';
 import {
@@ -14,6 +15,7 @@ import {
   withMethods,
 } from '../../client/option-rules.ts';
 import { COMPRESSION, type CompressionName } from '../../protocol/compression.ts';
+import { SEMANTICS_RULE } from '../dsl/options.ts';
 import type { QueryTransport } from '../queries/transport.ts';
 import type { StateStorage } from './storage.ts';
 
@@ -35,7 +37,7 @@ export type StreamsLimits = {
   idleTimeoutMs: number;
   /**
    * How far an event time may be ahead of the wall clock and of its record's timestamp, in milliseconds. A record
-   * beyond that follows `onError` and moves no clock. Default one hour.
+   * beyond that follows `onError` and moves no clock. Default one hour, and no limit with `semantics` 1.
    */
   timestampAheadMsMax: number;
   /** The number of other instances that keep a copy of each task's state (Kafka: `num.standby.replicas`). Default 0. */
@@ -64,9 +66,15 @@ export interface StreamsOptions extends Partial<StreamsLimits> {
       };
   /**
    * The stores that may continue from the committed offsets although they are new or their inputs have changed, and the
-   * removed repartition topics whose records may be discarded. Set it for one deployment only.
+   * removed repartition topics whose records may be discarded, and the output topics in which a change of `semantics`
+   * may move the keys of windows. Set it for one deployment only.
    */
   readonly acceptChanges?: readonly string[];
+  /**
+   * The rules for table joins, `toTable` and the partitions of windows. By default, an application keeps those that
+   * it has, also after a reset, and a new one gets 2. Stop all instances to change them.
+   */
+  readonly semantics?: Semantics | undefined;
   /** The compression of output, repartition and changelog records. Default `none`. */
   readonly compression?: CompressionName;
   /** Keeps state on disk, as in `lmdb({ directory })`. By default, state is in memory. */
@@ -75,7 +83,10 @@ export interface StreamsOptions extends Partial<StreamsLimits> {
   readonly queries?: QueryTransport | undefined;
 }
 
-export type Settings = Required<StreamsOptions>;
+export type Settings = Required<StreamsOptions> & {
+  /** False if `timestampAheadMsMax` is the default, which does not apply with semantics 1. */
+  readonly limitsTimestamps: boolean;
+};
 
 const LIMITS: StreamsLimits = {
   version: 0,
@@ -109,6 +120,7 @@ const RULES: Rules<Omit<StreamsOptions, keyof StreamsLimits>> = {
     (value) => value === 'stop' || value === 'skip' || isName(Object(value).deadLetterTopic),
   ),
   acceptChanges: rule('a list of names', (value) => Array.isArray(value) && value.every(isName)),
+  semantics: SEMANTICS_RULE,
   compression: keyOf(COMPRESSION),
   storage: unlessAbsent(withMethods('lmdb({ directory })', 'open')),
   queries: unlessAbsent(withMethods('httpQueries({ host, secret })', 'listen')),
@@ -127,6 +139,7 @@ export function settingsOf(options: StreamsOptions): Settings {
     onError = 'stop',
     acceptChanges = [],
     compression = 'none',
+    semantics,
     storage,
     queries,
   } = options;
@@ -139,5 +152,16 @@ export function settingsOf(options: StreamsOptions): Settings {
     timestampAheadMsMax: { min: 0 },
     transactionTimeoutMs: { min: timeoutMsMin, max: 0x7fff_ffff },
   });
-  return { ...limits, applicationId, from, onError, acceptChanges, compression, storage, queries };
+  return {
+    ...limits,
+    applicationId,
+    from,
+    onError,
+    acceptChanges,
+    semantics,
+    compression,
+    storage,
+    queries,
+    limitsTimestamps: options.timestampAheadMsMax !== undefined,
+  };
 }

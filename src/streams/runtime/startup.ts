@@ -11,6 +11,7 @@ import { checkSignature, decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { StreamsError } from './failures.ts';
 import { checkOption } from './options.ts';
+import { adoptSemantics, checkWindowTopics, decideSemantics } from './semantics.ts';
 
 /** A topic that was just created takes a moment to reach all brokers. */
 const TOPIC_WAIT_MS = 5_000;
@@ -49,11 +50,21 @@ export async function checkStartup(context: Context, signal: AbortSignal): Promi
     const [topicId, partition] = key.split(':');
     const topic = await cluster.retry(lookupDeadline(cluster), () => topicName(cluster, topicId));
     if (topic !== undefined)
-      offsets.push({ topic, partition: Number(partition), offset, metadata: decodeMetadata(metadata) });
+      offsets.push({
+        topic,
+        partition: Number(partition),
+        offset,
+        metadata: decodeMetadata(metadata),
+        text: metadata,
+      });
   }
   checkLineages(context, offsets);
-  if (await checkRunningInstances(context, offsets, signal)) return checkStartup(context, signal);
+  const decision = await decideSemantics(context, offsets);
+  if (await checkRunningInstances(context, offsets, decision.isChange, signal))
+    return checkStartup(context, signal);
   await checkRemovedTopics(context, offsets);
+  if (decision.isChange) await checkWindowTopics(context, decision.semantics);
+  await adoptSemantics(context, decision);
   if (topology.unordered.length > 0)
     context.telemetry.warn(
       { operators: topology.unordered },

@@ -116,6 +116,7 @@ export class Graph {
       hasWatermarks: plan.hasWatermarks,
       globalTables: this.globalTables,
       unordered: this.unordered,
+      windowTopics: distinct(nodes.flatMap(({ sink }) => (sink?.hasWindows ? sink.topic : []))),
       async prepare() {
         await Promise.all(nodes.map((node) => node.sink?.prepare?.()));
       },

@@ -31,8 +31,14 @@ export type TimeUse =
   | { readonly kind: 'clock'; readonly lateOutput?: number }
   /** It delays records, and holds the time back for them. */
   | { readonly kind: 'buffer' }
-  /** It joins its first input with the table that is its second. */
-  | { readonly kind: 'lookup'; readonly isAsOf: boolean; readonly graceMs: number; readonly waitMs: number };
+  /** It joins its first input with the table that is its second. With semantics 1, a default join does not wait. */
+  | {
+      readonly kind: 'lookup';
+      readonly isAsOf: boolean;
+      readonly isDefault: boolean;
+      readonly graceMs: number;
+      readonly waitMs: number;
+    };
 
 /** Creates an operator and returns a handler for each input. An output without readers is `DISCARD`. */
 export type Operator = ((context: TaskContext, ...outputs: Emit[]) => Emit[]) & { readonly time?: TimeUse };
@@ -43,7 +49,12 @@ export interface Node {
   /** The number of outputs. The default is 1. */
   readonly outputs?: number;
   readonly source?: Source;
-  readonly sink?: { readonly topic: string; readonly internal: boolean; prepare?(): Promise<unknown> };
+  readonly sink?: {
+    readonly topic: string;
+    readonly internal: boolean;
+    readonly hasWindows?: boolean;
+    prepare?(): Promise<unknown>;
+  };
   readonly store?: StoreSpec;
   /** True if the node reads the store of another node by key, and therefore needs co-partitioned inputs. */
   readonly keyed?: boolean;
@@ -56,3 +67,13 @@ export interface Node {
 }
 
 export const DISCARD: Emit = () => {};
+
+/**
+ * Chooses an operator by the semantics of the application, which are known only once it has started. Both must have the
+ * same store, and `second` says how they use event time.
+ */
+export const bySemantics = (first: Operator, second: Operator): Operator =>
+  Object.assign<Operator, object>(
+    (context, ...outputs) => (context.host.semantics === 1 ? first : second)(context, ...outputs),
+    second.time ? { time: second.time } : {},
+  );

@@ -52,7 +52,7 @@ export class TaskTime {
           sent: { time: UNKNOWN, held: NEVER },
         });
       const use = node.operator.time;
-      if (use?.kind !== 'lookup') continue;
+      if (use?.kind !== 'lookup' || (use.isDefault && host.semantics === 1)) continue;
       const wait: TableWait = {
         route: time.routeTo(1),
         waitMs: use.waitMs,

@@ -40,6 +40,12 @@ const ofExistingRows =
     if (value !== null || old !== null) operator(key, value, timestamp, old, oldTimestamp);
   };
 
+/** With semantics 1, no operator sees undefined: a function that returns it has returned null. */
+const withoutUndefined =
+  (operator: Emit): Emit =>
+  (key, value, timestamp, old, oldTimestamp) =>
+    operator(key, value ?? null, timestamp, old, oldTimestamp);
+
 export class OperatorTask implements Task {
   readonly #context: TaskContext;
   readonly #time: TaskTime;
@@ -68,9 +74,10 @@ export class OperatorTask implements Task {
       const handlers = node.operator(context, ...(targets.get(node) ?? []).map(fanOut));
       for (const [i, port] of [...node.inputs.entries()].reverse()) {
         const skipsAbsent = port.node.derivesTable && !needsAbsentRows(node, i);
+        const handler = this.#guard(node, skipsAbsent ? ofExistingRows(handlers[i]) : handlers[i]);
         targets
           .get(port.node)
-          ?.[port.index].unshift(this.#guard(node, skipsAbsent ? ofExistingRows(handlers[i]) : handlers[i]));
+          ?.[port.index].unshift(host.semantics === 1 ? withoutUndefined(handler) : handler);
       }
       const { source } = node;
       if (source === undefined) continue;
@@ -127,9 +134,11 @@ export class OperatorTask implements Task {
     for (const reader of readers) {
       try {
         const { value, timestamp } = this.#decode(reader, record);
-        if (reader.rejection || (value === null && reader.source.extractsTime)) continue;
-        reader.clock?.observe(timestamp, record);
-        newest = Math.max(newest, timestamp);
+        if (reader.rejection) continue;
+        const hasEventTime = value !== null || !reader.source.extractsTime;
+        if (hasEventTime) reader.clock?.observe(timestamp, record);
+        // With semantics 1, a tombstone takes its turn among the inputs by the timestamp of its record.
+        if (hasEventTime || this.#context.host.semantics === 1) newest = Math.max(newest, timestamp);
       } catch {
         // `process` reports the error.
       }

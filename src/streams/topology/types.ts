@@ -1,5 +1,6 @@
 /** The contract between a topology, which is synchronous, and the runtime or test driver that runs it. */
 
+import type { Semantics } from '../../client/admin/streams-semantics.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { ProcessingError } from '../errors.ts';
 import type { MemoryBudget, StoreBackend } from '../state/backend.ts';
@@ -99,6 +100,8 @@ export interface Topology {
   readonly hasWatermarks: boolean;
   /** The names of the operators whose results depend on an order of arrival that differs between runs. */
   readonly unordered: readonly string[];
+  /** The output topics that may receive the keys of windows. */
+  readonly windowTopics: readonly string[];
   /** Lets the serializers of the output topics load their schemas. */
   prepare(): Promise<void>;
 }
@@ -106,6 +109,7 @@ export interface Topology {
 /** What a task needs from its surroundings. An exception from any method is fatal to the task. */
 export interface TaskHost {
   readonly partition: number;
+  readonly semantics: Semantics;
   readonly budget: MemoryBudget;
   /** The topics of which the task has a partition, with the clocks that were saved with their offsets. */
   readonly inputs: ReadonlyMap<string, string | undefined>;

@@ -26,8 +26,12 @@ test('state, open windows, subscriptions and unprocessed records of an earlier r
       message: expect.stringMatching(/counted twice|would lack/),
     });
 
-  const { app, processed } = t.launch((each) => define(each, library));
+  const { app, processed, warnings } = t.launch((each) => define(each, library));
   await processed(5);
+  expect(warnings).toContainEqual({
+    message: expect.stringMatching(/keeps semantics 1/),
+    fields: { applicationId: 'app', semantics: 1 },
+  });
   expect(await t.run(app.store('kept').get('all'))).toStrictEqual({
     big: 100n << 64n,
     at: new Date(100),

@@ -1,22 +1,25 @@
-/** Runs instances of the last release without watermarks, taken from the git history, beside current ones. */
+/** Runs instances of earlier releases, taken from the git history, before and beside current ones. */
 
 import { spawnSync } from 'node:child_process';
 import { mkdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { buildSync } from 'esbuild';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import * as currentClient from '../../../src/client/index.ts';
 import * as currentStreams from '../../../src/streams/index.ts';
 import { setUp } from '../runtime/support.ts';
+import { examplesIn, RESULTS } from './examples.ts';
+import { CASES, resultOf } from './operators.ts';
 
-const OLDER_COMMIT = 'afac17b0';
 const KEYS = [...'abcdefghijkl'];
 
 type Release = typeof currentStreams & Pick<typeof currentClient, 'OdradekClient'>;
 
 const current: Release = { ...currentClient, ...currentStreams };
-const older = (await importRelease(OLDER_COMMIT)) as Release;
+/** The last release without watermarks, and the first one with them. */
+const older = (await importRelease('3e067593')) as Release;
+const previous = (await importRelease('b49bbf1d')) as Release;
 
 /** Returns undefined if the commit is not available, as in a shallow clone. */
 async function importRelease(commit: string): Promise<Release | undefined> {
@@ -39,19 +42,27 @@ async function importRelease(commit: string): Promise<Release | undefined> {
   return await import(outfile);
 }
 
-function appOf(t: Awaited<ReturnType<typeof setUp>>, name: string, { OdradekClient, streams }: Release) {
+function appOf(
+  t: Awaited<ReturnType<typeof setUp>>,
+  name: string,
+  { OdradekClient, streams }: Release,
+  options = {},
+) {
   const { network, clock, timers, random } = t.world.node(name).platform;
   const runtime = { dialer: network, clock, timers, random, logger: silentLogger };
-  return streams(new OdradekClient({ bootstrap: t.cluster.bootstrap }, runtime), { applicationId: 'app' });
+  return streams(new OdradekClient({ bootstrap: t.cluster.bootstrap }, runtime), {
+    applicationId: 'app',
+    ...options,
+  });
 }
 
 test.runIf(older)(
-  'a watermark that the older release has stored for the year 2100 is discarded',
+  'with semantics 2, a watermark that the older release has stored for the year 2100 is discarded',
   async () => {
     const t = await setUp({ in: 1, out: 1 });
     const now = Math.floor(t.world.node('test').platform.clock.wallMs());
     for (const [i, release] of [older, current].entries()) {
-      const app = appOf(t, `instance-${i}`, release);
+      const app = appOf(t, `instance-${i}`, release, release === current ? { semantics: 2 } : {});
       app
         .stream('in', { value: release.json<number>(), timestamp: (ms) => ms })
         .groupByKey()
@@ -123,4 +134,79 @@ test.runIf(older)('instances are upgraded one by one, and then replay a backlog 
     Array.from({ length: 12 * 311 }, () => '2'),
   );
   for (const app of apps) expect(app.metrics().recordsLate).toBe(0);
+});
+
+describe.runIf(older && previous)('an unchanged program', () => {
+  const releases = { '3e067593': older, b49bbf1d: previous, current };
+  type Name = keyof typeof releases;
+
+  async function deployments() {
+    const t = await examplesIn();
+    let instances = 0;
+    const launch = async (name: Name) => {
+      const app = appOf(t, `instance-${instances++}`, releases[name]);
+      t.define(app, releases[name]);
+      const ended = app.run();
+      await t.wait(8_000);
+      return () => t.run(app.close().then(() => ended));
+    };
+    return { ...t, launch };
+  }
+
+  test.each<[Name, Name, 1 | 2]>([
+    ['3e067593', '3e067593', 1],
+    ['3e067593', 'current', 1],
+    ['b49bbf1d', 'b49bbf1d', 2],
+    ['b49bbf1d', 'current', 2],
+  ])('created by %s and rolled over to %s has the results of semantics %i', async (from, to, semantics) => {
+    const t = await deployments();
+    const stops = [await t.launch(from), await t.launch(from)];
+    await t.click(6);
+    for (const [i, stop] of stops.entries()) {
+      await stop();
+      await t.launch(to);
+      await t.click(2 + i);
+    }
+    await t.sendTheRest();
+    expect(await t.results()).toEqual(RESULTS[semantics]);
+  });
+
+  test('that b49bbf1d has already changed does not change again', async () => {
+    const outcomes = [];
+    for (const last of ['b49bbf1d', 'current'] as const) {
+      const t = await deployments();
+      for (const [name, clicks] of [
+        ['3e067593', 10],
+        ['b49bbf1d', 1],
+      ] as const) {
+        const stop = await t.launch(name);
+        await t.click(clicks);
+        await stop();
+      }
+      expect((await t.results()).clicks).toBe(170);
+      await t.launch(last);
+      await t.click(1);
+      await t.sendTheRest();
+      outcomes.push(await t.results());
+    }
+    expect(outcomes[0]).toMatchObject({ clicks: 180, names: ['Ada', 'Bob, mistyped'] });
+    expect(outcomes[1]).toEqual(outcomes[0]);
+  });
+
+  test('keeps semantics 1 if it is reset between its last run on 3e067593 and the upgrade', async () => {
+    const t = await deployments();
+    const stop = await t.launch('3e067593');
+    await t.click(6);
+    await stop();
+    await t.run(t.admin.resetStreamsGroup('app'));
+    await t.launch('current');
+    await t.click(5);
+    await t.sendTheRest();
+    expect(await t.results()).toEqual(RESULTS[1]);
+  });
+});
+
+test.runIf(older && previous).each(Object.entries(CASES))('%s has the result of each release', (_, each) => {
+  expect(resultOf(each, older)).toEqual(each[1]);
+  expect(resultOf(each, previous)).toEqual(each[2]);
 });
