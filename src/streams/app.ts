@@ -4,7 +4,7 @@ import { Admin } from '../client/admin/admin.ts';
 import type { Cluster } from '../client/cluster/cluster.ts';
 import { ClientError, closedError } from '../client/errors.ts';
 import type { OdradekClient } from '../client/index.ts';
-import { StreamsBuilder, topologyOf } from './dsl/builder.ts';
+import { StreamsBuilder, topologyOf, useClient } from './dsl/builder.ts';
 import { QueryRouter } from './queries/router.ts';
 import { StoreView } from './queries/store-view.ts';
 import type { Context } from './runtime/context.ts';
@@ -41,6 +41,7 @@ export class StreamsApp extends StreamsBuilder {
     super(settings.applicationId);
     this.#settings = settings;
     this.#cluster = client.attach(this);
+    useClient(this, this.#cluster.runtime);
     this.#telemetry = new Telemetry(this.#cluster.runtime, settings.applicationId);
     this.#state = new LocalState(settings.stateBytesMax);
   }

@@ -1,5 +1,6 @@
 /** The start of every topology: the topics that an application reads. */
 
+import type { JsonContext } from '../../client/json-options.ts';
 import { checkedLater, ofType } from '../../client/option-rules.ts';
 import { string } from '../../client/serde.ts';
 import { checkingPartitions, globalTableOf, type SourceOptions, sourceOf } from '../operators/topics.ts';
@@ -25,7 +26,13 @@ export function topologyOf(builder: StreamsBuilder): Topology {
   return (graphs.get(builder) as Graph).build();
 }
 
+/** Makes the JSON serdes of a builder follow the option `json` of a client. */
+export function useClient(builder: StreamsBuilder, client: JsonContext): void {
+  (graphs.get(builder) as Graph).client = client;
+}
+
 function checkedSource<V>(
+  { client }: Graph,
   what: string,
   topic: string,
   options: SourceOptions<V, unknown>,
@@ -36,7 +43,7 @@ function checkedSource<V>(
     timestamp: ofType('function'),
     [extra]: checkedLater,
   });
-  return sourceOf(topic, options);
+  return sourceOf(topic, options, client);
 }
 
 /** Defines a topology. Both an application and a `TestDriver` are builders, so one function can serve both. */
@@ -68,7 +75,7 @@ export class StreamsBuilder {
   ): Stream<V | null, unknown>;
   stream<V>(topic: string, options: SourceOptions<V, unknown> & { tombstones?: boolean } = {}): unknown {
     return this.#read(
-      checkedSource('stream', topic, options, 'tombstones'),
+      checkedSource(this.#graph, 'stream', topic, options, 'tombstones'),
       options,
       options.tombstones ?? false,
     );
@@ -79,13 +86,16 @@ export class StreamsBuilder {
   /** Reads a table whose value type is given, but not its key type. */
   table<V>(topic: string, options: TableSourceOptions<V, unknown>): Table<V, unknown>;
   table<V>(topic: string, options: TableSourceOptions<V, unknown> = {}): unknown {
-    const source = { ...checkedSource('table', topic, options, 'name'), isTable: true };
+    const source = { ...checkedSource(this.#graph, 'table', topic, options, 'name'), isTable: true };
     return this.#read(source, options, true).toTable(options.name ?? topic);
   }
 
   /** Reads a topic as a table that every instance loads in full before it starts processing. */
   globalTable<V = unknown>(topic: string, options: TableSourceOptions<V, unknown> = {}): GlobalTable<V> {
-    const table = globalTableOf(options.name ?? topic, checkedSource('globalTable', topic, options, 'name'));
+    const table = globalTableOf(
+      options.name ?? topic,
+      checkedSource(this.#graph, 'globalTable', topic, options, 'name'),
+    );
     this.#graph.addGlobalTable(table);
     return table;
   }

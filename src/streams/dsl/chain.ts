@@ -421,7 +421,9 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
 
   to(topic: string, options: SinkOptions<unknown, unknown> = {}): void {
     checkOptions('to', options, serdeRules('serialize'));
-    this.#graph.add(sinkNode(this.#defined().#port, topic, options, this.#traits.windows));
+    this.#graph.add(
+      sinkNode(this.#defined().#port, topic, options, this.#traits.windows, this.#graph.client),
+    );
   }
 
   #windowed(window: Window, name: string, given: object): object {

@@ -2,7 +2,13 @@
 
 export type { Semantics } from '../../client/admin/streams-semantics.ts';
 export { ProcessingError, StateLimitError, TopologyError } from '../errors.ts';
-export type { AggregateResult, Aggregates, Aggregator, Fold } from '../operators/aggregator.ts';
+export type {
+  AggregateResult,
+  Aggregates,
+  Aggregator,
+  Fold,
+  NumericResult,
+} from '../operators/aggregator.ts';
 export {
   collect,
   count,

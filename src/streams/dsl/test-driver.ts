@@ -1,8 +1,9 @@
 /** Runs a topology without a cluster, with the same operators, stores and encodings as in production. */
 
 import type { Semantics } from '../../client/admin/streams-semantics.ts';
+import { type JsonContext, type JsonOptions, jsonOptions } from '../../client/json-options.ts';
 import { checkedLater, integer } from '../../client/option-rules.ts';
-import { type Deserializer, json, type Serializer, string } from '../../client/serde.ts';
+import { type Deserializer, forClient, json, type Serializer, string } from '../../client/serde.ts';
 import { murmur2 } from '../../protocol/murmur2.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { ProcessingError, TopologyError } from '../errors.ts';
@@ -15,7 +16,7 @@ import { ANOMALIES, noRecordCounts, type RecordCounts } from '../topology/anomal
 import { UNKNOWN } from '../topology/clocks.ts';
 import { savedClocksOf } from '../topology/time.ts';
 import type { RawRecord, Subtopology, Task, TaskHost, Topology } from '../topology/types.ts';
-import { StreamsBuilder, topologyOf } from './builder.ts';
+import { StreamsBuilder, topologyOf, useClient } from './builder.ts';
 import { checkOptions, type Duration, msOf, SEMANTICS_RULE } from './options.ts';
 
 /** The options of a `TestDriver`. */
@@ -32,6 +33,8 @@ export interface TestDriverOptions {
   readonly timestampAheadMsMax?: number;
   /** The rules for table joins, `toTable` and the partitions of windows, as in `streams()`. The default is 2. */
   readonly semantics?: Semantics;
+  /** The defaults of all JSON serdes, as the option `json` of a client sets them. */
+  readonly json?: JsonOptions;
 }
 
 /** A record for `TestDriver.send`. */
@@ -73,6 +76,7 @@ export class TestDriver extends StreamsBuilder {
   readonly #partitions: number;
   readonly #skips: boolean;
   readonly #semantics: Semantics;
+  readonly #client: JsonContext;
   readonly #budget: MemoryBudget;
   readonly #timestampAheadMsMax: number;
   readonly #counts = noRecordCounts();
@@ -100,7 +104,10 @@ export class TestDriver extends StreamsBuilder {
       stateBytesMax: checkedLater,
       timestampAheadMsMax: integer(0),
       semantics: SEMANTICS_RULE,
+      json: jsonOptions,
     });
+    this.#client = { json: options.json };
+    useClient(this, this.#client);
     this.#semantics = options.semantics ?? 2;
     this.#partitions = options.partitions ?? 1;
     this.#now = options.now ?? 0;
@@ -121,11 +128,14 @@ export class TestDriver extends StreamsBuilder {
     const { globalTables } = this.#start();
     if (!this.#readers.has(`${topic}/0`) && !globalTables.some((table) => table.topic === topic))
       throw new TopologyError(`the topology does not read the topic ${JSON.stringify(topic)}`);
+    const defaults = forClient(json(), this.#client);
+    const keys = forClient(serdes.key, this.#client);
+    const values = forClient(serdes.value, this.#client) ?? defaults;
     for (const { key, value, timestamp = this.#now, headers = [] } of [records].flat()) {
       const token = tokenOf(key);
       const keyBytes =
-        token === null ? null : (serdes.key?.serialize(key as never, topic) ?? keyBytesOf(token));
-      const bytes = value === null ? null : (serdes.value ?? json()).serialize(value, topic);
+        token === null ? null : (keys?.serialize(key as never, topic) ?? keyBytesOf(token, topic, defaults));
+      const bytes = value === null ? null : values.serialize(value, topic);
       this.#append(topic, keyBytes, bytes, timestamp, headers);
     }
     this.#run();
@@ -148,9 +158,11 @@ export class TestDriver extends StreamsBuilder {
     this.#start();
     const records = this.#outputs.get(topic);
     if (!records) throw new TopologyError(`the topology does not write the topic ${JSON.stringify(topic)}`);
+    const keys = forClient(serdes.key ?? string, this.#client);
+    const values = forClient(serdes.value ?? json<V>(), this.#client);
     return records.splice(0).map(({ key, value, timestamp, headers }) => ({
-      key: key && (serdes.key ?? string).deserialize(key, topic, headers),
-      value: value && (serdes.value ?? json<V>()).deserialize(value, topic, headers),
+      key: key && keys.deserialize(key, topic, headers),
+      value: value && values.deserialize(value, topic, headers),
       timestamp,
       ...(headers.length > 0 && { headers }),
     }));

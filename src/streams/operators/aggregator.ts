@@ -2,6 +2,7 @@
 
 import { TopologyError } from '../errors.ts';
 import { copy, encodeState } from '../state/codec.ts';
+import { compare, type Numeric, plus, quotient } from './mixed-numbers.ts';
 
 /**
  * Reduces values of type `V` to a result of type `R`. Create one with `count`, `sum`, `fold` and so on. The
@@ -30,6 +31,9 @@ export type AggregateResult<R, A> = [R] extends [never]
   ? { [Name in keyof A]: A[Name] extends Aggregator<never, infer Field> ? Field : never }
   : R;
 
+/** The result of `sum`, `min` or `max` over values of type `N`. It can be a bigint only if a value can. */
+export type NumericResult<N> = [N] extends [number] ? number : number | bigint;
+
 export type AnyAggregator = Aggregator<unknown, unknown>;
 
 /** Maps an aggregator to one with compatible state whose result does not depend on the order of the values. */
@@ -53,11 +57,11 @@ function define<V, S, R>(parts: {
 const same = <T>(value: T): T => value;
 
 /** One NaN, or one string, would spoil an aggregate permanently. */
-function finite(name: string, number: number): number {
-  if (Number.isFinite(number)) return number;
+function finite(name: string, number: Numeric): Numeric {
+  if (Number.isFinite(number) || typeof number === 'bigint') return number;
   const given = typeof number === 'number' || number == null ? number : `a value of type ${typeof number}`;
   throw new TypeError(
-    `${name}() requires a finite number, but got ${given}; make its function return one for every record`,
+    `${name}() requires a finite number or a bigint, but got ${given}; make its function return one for every record`,
   );
 }
 
@@ -74,65 +78,82 @@ export function count(): Aggregator<unknown, number> {
   });
 }
 
-/** Adds up numbers. */
-export function sum<V>(select: (value: V) => number): Aggregator<V, number> {
-  return define<V, number, number>({
+/**
+ * Adds up numbers. From the first bigint on, a total of integers is an exact bigint. A record fails with a `RangeError`
+ * if it would combine a fraction with a bigint beyond 2^53.
+ */
+export function sum<V, N extends number | bigint = number>(
+  select: (value: V) => N,
+): Aggregator<V, NumericResult<N>> {
+  return define<V, Numeric, NumericResult<N>>({
     signature: 'sum',
     isCommutative: true,
     initial: 0,
-    add: (total, value) => total + finite('sum', select(value)),
-    subtract: (total, value) => total - finite('sum', select(value)),
-    merge: (a, b) => a + b,
-    result: same,
+    add: (total, value) => plus(total, finite('sum', select(value))),
+    subtract: (total, value) => plus(total, -finite('sum', select(value))),
+    merge: plus,
+    result: (total) => total as NumericResult<N>,
   });
 }
 
 /** Computes the arithmetic mean. As in SQL, it is null for a group of a table that has lost all its rows. */
-export function mean<V>(select: (value: V) => number): Aggregator<V, number> {
-  return define<V, [total: number, count: number], number>({
+export function mean<V>(select: (value: V) => number | bigint): Aggregator<V, number> {
+  const termOf = (value: V): Numeric => {
+    const term = finite('mean', select(value));
+    if (Number.isFinite(Number(term))) return term;
+    throw new RangeError('mean() returns a number, but got a bigint beyond the range of numbers');
+  };
+  return define<V, [total: Numeric, count: number], number>({
     signature: 'mean',
     isCommutative: true,
     initial: [0, 0],
-    add: (state, value) => [state[0] + finite('mean', select(value)), state[1] + 1],
+    add: (state, value) => [plus(state[0], termOf(value)), state[1] + 1],
     subtract: ([total, n], value) => {
-      const rest = total - finite('mean', select(value));
+      const rest = plus(total, -termOf(value));
       return [n === 1 ? 0 : rest, n - 1];
     },
-    merge: (a, b) => [a[0] + b[0], a[1] + b[1]],
-    result: (state) => (state[1] === 0 ? (null as never) : state[0] / state[1]),
+    merge: (a, b) => [plus(a[0], b[0]), a[1] + b[1]],
+    result: (state) => (state[1] === 0 ? (null as never) : quotient(state[0], state[1])),
   });
 }
 
-function extreme<V>(name: 'min' | 'max', select: (value: V) => number): Aggregator<V, number> {
-  const choose = Math[name];
-  return define<V, number, number>({
+function extreme<V, R>(name: 'min' | 'max', select: (value: V) => Numeric): Aggregator<V, R> {
+  const choose = (a: Numeric, b: Numeric): Numeric => {
+    if (typeof a === 'number' && typeof b === 'number') return Math[name](a, b);
+    return compare(a, b) < 0 === (name === 'min') ? a : b;
+  };
+  return define<V, Numeric, R>({
     signature: name,
     isCommutative: true,
-    initial: choose(),
+    initial: Math[name](),
     add: (best, value) => choose(best, finite(name, select(value))),
     merge: choose,
-    result: same,
+    result: (best) => best as R,
   });
 }
 
-/** Finds the smallest number. */
-export function min<V>(select: (value: V) => number): Aggregator<V, number> {
+/** Finds the smallest number or bigint. */
+export function min<V, N extends number | bigint = number>(
+  select: (value: V) => N,
+): Aggregator<V, NumericResult<N>> {
   return extreme('min', select);
 }
 
-/** Finds the largest number. */
-export function max<V>(select: (value: V) => number): Aggregator<V, number> {
+/** Finds the largest number or bigint. */
+export function max<V, N extends number | bigint = number>(
+  select: (value: V) => N,
+): Aggregator<V, NumericResult<N>> {
   return extreme('max', select);
 }
 
 /** Keeps one value, and replaces it when the rank of another one `beats` its rank. */
 function ranked<V, R>(
   signature: string,
-  rankOf: (value: V, timestamp: number) => number,
-  beats: (rank: number, held: number) => boolean,
+  rankOf: (value: V, timestamp: number) => Numeric,
+  beats: (rank: Numeric, held: Numeric) => boolean,
   select: (value: V) => R = same as never,
 ): Aggregator<V, R> {
-  return define<V, [rank: number, value: R] | null, R>({
+  return define<V, [rank: Numeric, value: R] | null, R>({
     signature,
     initial: null,
     add(held, value, timestamp) {
@@ -147,12 +168,12 @@ function ranked<V, R>(
 /** Its commutative form also stores the timestamp. A state without one wins every tie, as it always did. */
 function extremeBy<V>(
   signature: string,
-  select: (value: V) => number,
-  beats: (rank: number, held: number) => boolean,
+  select: (value: V) => Numeric,
+  beats: (rank: Numeric, held: Numeric) => boolean,
 ): Aggregator<V, V> {
-  type Held = [rank: number, value: V, timestamp?: number];
+  type Held = [rank: Numeric, value: V, timestamp?: number];
   const wins = (a: Held, b: Held): boolean => {
-    if (a[0] !== b[0]) return beats(a[0], b[0]);
+    if (compare(a[0], b[0]) !== 0) return beats(a[0], b[0]);
     return a[2] === b[2] ? encodeState(a[1]) < encodeState(b[1]) : (a[2] ?? -1) < (b[2] ?? -1);
   };
   const aggregator = ranked<V, V>(signature, select, beats);
@@ -171,13 +192,13 @@ function extremeBy<V>(
 }
 
 /** Keeps the value with the smallest number. The first one wins a tie, or after a change of key the earliest. */
-export function minBy<V>(select: (value: V) => number): Aggregator<V, NoInfer<V>> {
-  return extremeBy('minBy', select, (rank, held) => rank < held);
+export function minBy<V>(select: (value: V) => number | bigint): Aggregator<V, NoInfer<V>> {
+  return extremeBy('minBy', select, (rank, held) => compare(rank, held) < 0);
 }
 
 /** Keeps the value with the largest number. The first one wins a tie, or after a change of key the earliest. */
-export function maxBy<V>(select: (value: V) => number): Aggregator<V, NoInfer<V>> {
-  return extremeBy('maxBy', select, (rank, held) => rank > held);
+export function maxBy<V>(select: (value: V) => number | bigint): Aggregator<V, NoInfer<V>> {
+  return extremeBy('maxBy', select, (rank, held) => compare(rank, held) > 0);
 }
 
 /** Keeps the value with the earliest event time, or the selected part of it. */

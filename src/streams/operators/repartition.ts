@@ -9,6 +9,7 @@ import { NO_HEADERS, utf8 } from '../topology/context.ts';
 import type { Graph } from '../topology/graph.ts';
 import type { Operator, Port, Source } from '../topology/node.ts';
 import type { RawRecord } from '../topology/types.ts';
+import { wasRounded } from './rounded-keys.ts';
 
 /** Names the input record, for errors. Nearly every record has it, so the name is short. */
 const ORIGIN_HEADER = '__in';
@@ -43,6 +44,8 @@ function writer(topic: string, { partitionOf }: RepartitionOptions): Operator {
   return (context) => [
     (token, value, timestamp) => {
       const id = token === null ? null : idOfToken(token);
+      if (context.host.isMigrated && id !== null && !context.detached && wasRounded(id, context.record))
+        context.host.dropped('rounded-key', topic);
       const bytes = value === null ? null : packState(encodeState(value));
       const origin = context.detached ? null : originOf(context.record);
       let { headers } = context;

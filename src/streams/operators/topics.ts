@@ -1,6 +1,14 @@
 /** Reads records from topics and writes them to topics. */
 
-import { type Deserializer, json, bytes as rawBytes, type Serializer, string } from '../../client/serde.ts';
+import type { JsonContext } from '../../client/json-options.ts';
+import {
+  type Deserializer,
+  forClient,
+  json,
+  bytes as rawBytes,
+  type Serializer,
+  string,
+} from '../../client/serde.ts';
 import { partitionOfKey } from '../../protocol/murmur2.ts';
 import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
@@ -57,8 +65,10 @@ const textKeys: Deserializer<string> = {
   },
 };
 
-export function sourceOf<V>(topic: string, options: SourceOptions<V, unknown>): Source {
-  const { key: keys = textKeys, value: values = json<V>(), timestamp: extract } = options;
+export function sourceOf<V>(topic: string, options: SourceOptions<V, unknown>, client: JsonContext): Source {
+  const keys = forClient(options.key ?? textKeys, client);
+  const values = forClient(options.value ?? json<V>(), client);
+  const extract = options.timestamp;
   return {
     topic: checkName('a topic name', topic),
     extractsTime: extract !== undefined,
@@ -87,14 +97,12 @@ export function checkingPartitions(context: TaskContext, topic: string, emit: Em
   };
 }
 
-const jsonKeys = json();
-
 /** Writes a key without a serializer. */
-export function keyBytesOf(token: string): Uint8Array {
+export function keyBytesOf(token: string, topic: string, objects: Serializer<unknown>): Uint8Array {
   if (!isEncoded(token)) return utf8(token);
   const key = keyFrom(token);
   if (key instanceof Uint8Array) return key;
-  return typeof key === 'object' ? jsonKeys.serialize(key, '') : utf8(`${key}`);
+  return typeof key === 'object' ? objects.serialize(key, topic) : utf8(`${key}`);
 }
 
 /** Checks what the producer checks for its own records, because a task writes past it. */
@@ -130,16 +138,18 @@ export function sinkNode(
   topic: string,
   options: SinkOptions<unknown, unknown>,
   hasWindows: boolean,
+  client: JsonContext,
 ): Node {
-  const { value: values = json() } = options;
-  const keys = options.key === string ? undefined : options.key;
+  const defaults = forClient(json(), client);
+  const values = forClient(options.value, client) ?? defaults;
+  const keys = options.key === string ? undefined : forClient(options.key, client);
   checkName('a topic name', topic);
   // The schema ID of the input would make consumers decode the newly encoded bytes with the wrong schema.
   const stillApplies = ({ key }: { key: string }) =>
     (key !== '__key_schema_id' || (keys as object) === rawBytes) &&
     (key !== '__value_schema_id' || (values as object) === rawBytes);
   const keyBytesFrom = (token: string) =>
-    keys ? serialized('key', keys, keyFrom(token), topic) : keyBytesOf(token);
+    keys ? serialized('key', keys, keyFrom(token), topic) : keyBytesOf(token, topic, defaults);
   return {
     label: 'to',
     inputs: [input],

@@ -10,6 +10,8 @@ export interface RecordCounts {
   joinMisses: number;
   /** The records that were not in the partition of their key, so that a join could miss them. */
   keysMisplaced: number;
+  /** The records whose key an earlier release rounded, so that they miss any state which that release stored for them. */
+  keysRounded: number;
 }
 
 export const noRecordCounts = (): RecordCounts => ({
@@ -17,6 +19,7 @@ export const noRecordCounts = (): RecordCounts => ({
   recordsDropped: 0,
   joinMisses: 0,
   keysMisplaced: 0,
+  keysRounded: 0,
 });
 
 const IGNORED = { counter: 'recordsDropped', warning: 'An operator ignored a record' } as const;
@@ -35,6 +38,13 @@ const KINDS = {
     warning:
       'A record is not in the partition that the default partitioner (murmur2) gives its key, so joins can miss it. ' +
       'Call repartition() on the stream',
+  },
+  'rounded-key': {
+    warning:
+      'A key contains an integer that an earlier release rounded when it read JSON. Any state from that release stays ' +
+      "under the rounded key, and this key starts without it. To continue that state, set json: { numbers: 'rounded' } " +
+      'on the client. To rebuild it under exact keys, stop all instances and run "odradek streams reset"',
+    counter: 'keysRounded',
   },
   'no-row': {
     counter: 'joinMisses',

@@ -1,5 +1,6 @@
 /** Collects the nodes that the DSL creates, and divides them into subtopologies. */
 
+import type { JsonContext } from '../../client/json-options.ts';
 import { TopologyError } from '../errors.ts';
 import { lineagesOf } from './lineage.ts';
 import type { Node, Port } from './node.ts';
@@ -35,6 +36,8 @@ function disjoint(sets: readonly (readonly string[])[]): string[][] {
 export class Graph {
   readonly applicationId: string;
   readonly globalTables: GlobalTableSpec[] = [];
+  /** The defaults and the logger of the JSON serdes in the topology. It is set before any node is added. */
+  client: JsonContext = {};
   /** See `Topology.unordered`. */
   readonly unordered: string[] = [];
   /** Every node in order of creation, with the topics that feed it within its subtopology. */

@@ -47,10 +47,11 @@ function appOf(
   name: string,
   { OdradekClient, streams }: Release,
   options = {},
+  client = {},
 ) {
   const { network, clock, timers, random } = t.world.node(name).platform;
   const runtime = { dialer: network, clock, timers, random, logger: silentLogger };
-  return streams(new OdradekClient({ bootstrap: t.cluster.bootstrap }, runtime), {
+  return streams(new OdradekClient({ bootstrap: t.cluster.bootstrap, ...client }, runtime), {
     applicationId: 'app',
     ...options,
   });
@@ -209,4 +210,27 @@ describe.runIf(older && previous)('an unchanged program', () => {
 test.runIf(older && previous).each(Object.entries(CASES))('%s has the result of each release', (_, each) => {
   expect(resultOf(each, older)).toEqual(each[1]);
   expect(resultOf(each, previous)).toEqual(each[2]);
+});
+
+test.runIf(older).each([
+  [{}, { '1798540000123456800': 2, '1798540000123456789': 1 }, 1],
+  [{ json: { numbers: 'rounded' } }, { '1798540000123456800': 3 }, 0],
+])('with the client options %j, counts under a rounded id become %j', async (client, counts, keysRounded) => {
+  const t = await setUp({ in: 3, out: 1 });
+  for (const [i, release] of [older, older, current].entries()) {
+    const app = appOf(t, `instance-${i}`, release, {}, release === current ? client : {});
+    const idOf = ({ id }: { id: number }) => id;
+    app
+      .stream<{ id: number }>('in')
+      .groupBy(idOf)
+      .aggregate('counts', { count: release.count(), largest: release.max(idOf), total: release.sum(idOf) })
+      .map(({ count }) => count)
+      .to('out');
+    const ended = app.run();
+    await t.run(t.producer.send({ topic: 'in', value: '{"id":1798540000123456789}' }));
+    await t.wait(3_000);
+    await t.run(app.close().then(() => ended));
+    if (release === current) expect(app.metrics().keysRounded).toBe(keysRounded);
+  }
+  expect(await t.table()).toEqual(counts);
 });
