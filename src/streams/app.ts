@@ -8,6 +8,7 @@ import { StreamsBuilder, topologyOf, useClient } from './dsl/builder.ts';
 import { QueryRouter } from './queries/router.ts';
 import { StoreView } from './queries/store-view.ts';
 import type { Context } from './runtime/context.ts';
+import { DeadLetters } from './runtime/dead-letters.ts';
 import { StreamsError } from './runtime/failures.ts';
 import { Instance } from './runtime/instance.ts';
 import { checkOption, type Settings, type StreamsOptions, settingsOf } from './runtime/options.ts';
@@ -116,14 +117,16 @@ export class StreamsApp extends StreamsBuilder {
   }
 
   async #run(): Promise<void> {
-    const { applicationId, storage, queries } = this.#settings;
+    const { applicationId, storage, queries, onError } = this.#settings;
+    const admin = new Admin(this.#cluster);
     const context: Context = {
       cluster: this.#cluster,
-      admin: new Admin(this.#cluster),
+      admin,
       settings: this.#settings,
       topology: topologyOf(this),
       state: this.#state,
       telemetry: this.#telemetry,
+      deadLetters: typeof onError === 'object' ? new DeadLetters(admin, onError.deadLetterTopic) : undefined,
       semantics: 2,
     };
     this.#instance = new Instance(context, this.#stop);

@@ -2,16 +2,14 @@
 
 import type { Commit } from '../../client/consumer/offset-committer.ts';
 import type { Delivery } from '../../client/producer/accumulator.ts';
-import { headersOf } from '../../client/producer/record-serializer.ts';
 import type { ConsumerTracer, ProcessSpan } from '../../client/tracing.ts';
-import { asError } from '../../platform/as-error.ts';
 import type { ProcessingError } from '../errors.ts';
 import { isWatermark, lowestTime, NEVER, type Progress } from '../topology/clocks.ts';
 import type { InputTime, Route } from '../topology/time.ts';
 import type { RawRecord, Task, TaskHost } from '../topology/types.ts';
 import { CatchUp } from './catch-up.ts';
 import { decodeMetadata, encodeMetadata } from './commit-metadata.ts';
-import { awaitSchema, type Context, reasonOf, reportOrStop } from './context.ts';
+import { awaitSchema, type Context, reportOrStop } from './context.ts';
 import type { GroupProgress, Signals } from './group-progress.ts';
 import { type Input, savedTimeOf } from './input.ts';
 import type { TaskParts } from './takeover.ts';
@@ -351,27 +349,19 @@ export class ActiveTask {
   }
 
   #fail(error: ProcessingError, record: RawRecord): void {
-    const { key, value, headers } = record;
-    const { settings, cluster } = this.#context;
+    const { cluster, deadLetters } = this.#context;
     this.#traceFailure(error, record);
     reportOrStop(this.#context, error);
-    if (typeof settings.onError === 'string') return;
-    // These are the header names of Kafka Streams (KIP-1034).
-    const origin = headersOf({
-      '__streams.errors.exception': asError(error.cause).name,
-      '__streams.errors.message': reasonOf(error.cause).replace(/\p{Surrogate}/gu, '?'),
-      '__streams.errors.topic': error.topic,
-      '__streams.errors.partition': String(error.partition),
-      '__streams.errors.offset': String(error.offset),
-    });
-    const letter = {
-      topic: settings.onError.deadLetterTopic,
-      key,
-      value,
-      serializedHeaders: [...headers, ...origin],
-    };
+    if (!deadLetters) return;
+    const delivery = this.#writer.delivery(
+      () => {},
+      (cause) => {
+        const restart = deadLetters.retryAfter(cause);
+        if (restart) this.#signals.fail(restart);
+      },
+    );
     this.#hasWritten = true;
     // The record's own timestamp may be the reason for the failure, or be past the topic's retention.
-    this.#writer.write(letter, cluster.runtime.clock.wallMs());
+    this.#writer.write(deadLetters.letterOf(error, record), cluster.runtime.clock.wallMs(), delivery);
   }
 }

@@ -6,8 +6,8 @@
 import type { TopicPartition } from '../../client/topic-partition.ts';
 import { UNKNOWN } from '../topology/clocks.ts';
 import type { Route } from '../topology/time.ts';
-import { type Context, reasonOf } from './context.ts';
-import { isRecoverable } from './failures.ts';
+import type { Context } from './context.ts';
+import { isRecoverable, reasonOf } from './failures.ts';
 import type { GroupProgress, Signals } from './group-progress.ts';
 import type { Input } from './input.ts';
 

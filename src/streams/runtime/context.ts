@@ -3,10 +3,10 @@
 import type { Admin } from '../../client/admin/admin.ts';
 import type { Semantics } from '../../client/admin/streams-semantics.ts';
 import type { Cluster } from '../../client/cluster/cluster.ts';
-import { asError } from '../../platform/as-error.ts';
 import { ProcessingError } from '../errors.ts';
 import type { RawRecord, Topology } from '../topology/types.ts';
-import { RestartError } from './failures.ts';
+import type { DeadLetters } from './dead-letters.ts';
+import { RestartError, reasonOf } from './failures.ts';
 import type { Settings } from './options.ts';
 import type { LocalState } from './storage.ts';
 import type { Telemetry } from './telemetry.ts';
@@ -18,13 +18,13 @@ export interface Context {
   readonly topology: Topology;
   readonly state: LocalState;
   readonly telemetry: Telemetry;
+  /** Undefined unless `onError` names a topic. */
+  readonly deadLetters: DeadLetters | undefined;
   /** The checks at start set it, before any task exists. */
   semantics: Semantics;
 }
 
 const LOOKUP_MS = 30_000;
-/** A message may quote a record of any size, so it is truncated for logs and headers. */
-const REASON_LENGTH_MAX = 1_000;
 
 /** The options of all consumers. The runtime seeks every partition, and never lets a position be reset silently. */
 export const READER_OPTIONS = {
@@ -37,8 +37,6 @@ export const READER_OPTIONS = {
 } as const;
 
 export const lookupDeadline = ({ runtime }: Cluster): number => runtime.clock.monotonicMs() + LOOKUP_MS;
-
-export const reasonOf = (error: unknown): string => asError(error).message.slice(0, REASON_LENGTH_MAX);
 
 /** Throws the error of a failed record if the policy is `stop`, and otherwise reports it. */
 export function reportOrStop({ settings, telemetry }: Context, error: ProcessingError): void {

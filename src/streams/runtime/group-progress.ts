@@ -9,8 +9,8 @@ import { type ClockReport, NEVER, SourceClock, UNKNOWN } from '../topology/clock
 import { type Peer, savedClockOf } from '../topology/time.ts';
 import type { Subtopology } from '../topology/types.ts';
 import { decodeMetadata } from './commit-metadata.ts';
-import { type Context, lookupDeadline, reasonOf } from './context.ts';
-import { isRecoverable } from './failures.ts';
+import { type Context, lookupDeadline } from './context.ts';
+import { isRecoverable, reasonOf } from './failures.ts';
 import { type Input, savedTimeOf } from './input.ts';
 import { inputTopicsOf } from './takeover.ts';
 

@@ -10,8 +10,8 @@ import {
   type StreamsGroupHeartbeatResponse,
 } from '../../protocol/messages/streams-group-heartbeat.ts';
 import type { QueryEndpoint } from '../queries/transport.ts';
-import { type Context, reasonOf } from './context.ts';
-import { isRecoverable, RestartError, resetAdvice, StreamsError } from './failures.ts';
+import type { Context } from './context.ts';
+import { isRecoverable, RestartError, reasonOf, resetAdvice, StreamsError } from './failures.ts';
 import { Member } from './member.ts';
 import { Session } from './session.ts';
 import { checkStartup, wireTopologyOf } from './startup.ts';

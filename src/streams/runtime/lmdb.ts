@@ -1,8 +1,7 @@
 /** State on disk. Only committed changes reach it, so it stays valid after a crash (compare KIP-892 and KIP-1035). */
 
 import { LmdbTables } from '../../platform/disk/lmdb-tables.ts';
-import { reasonOf } from './context.ts';
-import { StreamsError } from './failures.ts';
+import { reasonOf, StreamsError } from './failures.ts';
 import { checkOption } from './options.ts';
 import type { Checkpoint, LocalStore, StateStorage } from './storage.ts';
 

@@ -8,8 +8,8 @@ import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import { abortable, ChangeSignal } from '../../client/waiting.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
 import { ActiveTask } from './active-task.ts';
-import { type Context, lookupDeadline, READER_OPTIONS, reasonOf } from './context.ts';
-import { RestartError, StreamsError } from './failures.ts';
+import { type Context, lookupDeadline, READER_OPTIONS } from './context.ts';
+import { RestartError, reasonOf, StreamsError } from './failures.ts';
 import { GroupProgress } from './group-progress.ts';
 import { IdleInputs } from './idle-inputs.ts';
 import type { Input } from './input.ts';
@@ -84,8 +84,12 @@ export class Session {
     const { signal } = this.#ended;
     try {
       this.#startReader(this.#restorer);
+      const { deadLetters } = this.#context;
       const tables = this.#context.topology.globalTables.map((table) => this.#loadGlobalTable(table));
-      await abortable(abortable(Promise.all([this.#writer.begin(), ...tables]), signal), stop);
+      await abortable(
+        abortable(Promise.all([this.#writer.begin(), deadLetters?.adjust(), ...tables]), signal),
+        stop,
+      );
       this.hasGlobalTables = true;
       await this.#consumer.assign([]);
       // Joining only now keeps tasks with their current owners while the global tables load.

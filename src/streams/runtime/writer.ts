@@ -54,12 +54,13 @@ export class Writer {
     return fencing;
   }
 
-  /** Returns a receiver for `write` that reports the offsets of acknowledged records. */
-  delivery(onOffset: (offset: number) => void): Delivery {
+  /** Returns a receiver for `write` that reports the offsets of acknowledged records, and their errors. */
+  delivery(onOffset: (offset: number) => void, onError?: (error: Error) => void): Delivery {
     return {
       delivered: (_tag, _topic, _partition, offset) => onOffset(offset),
       failed: (_tag, error) => {
         this.#failure ??= error;
+        onError?.(error);
       },
     };
   }

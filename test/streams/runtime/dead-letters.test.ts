@@ -1,0 +1,56 @@
+import { expect, test } from 'vitest';
+import { text } from '../../../src/client/index.ts';
+import { KafkaError } from '../../../src/protocol/errors.ts';
+import { ProcessingError, type StreamsApp } from '../../../src/streams/index.ts';
+import { DeadLetters } from '../../../src/streams/runtime/dead-letters.ts';
+import { setUp } from './support.ts';
+
+const failing = (app: StreamsApp) =>
+  app.stream('in').forEach(() => {
+    throw new Error('é'.repeat(5_000));
+  });
+
+async function withLimit(bytesMax: number) {
+  const t = await setUp();
+  await t.run(
+    t.admin.createTopic({ name: 'dead', partitions: 1, configs: { 'max.message.bytes': bytesMax } }),
+  );
+  const messages = async () =>
+    (await t.read('dead')).map(({ headers }) =>
+      text(headers.find(({ key }) => key === '__streams.errors.message')?.value),
+    );
+  return { ...t, messages, instance: t.launch(failing, { onError: { deadLetterTopic: 'dead' } }) };
+}
+
+test('the error text of a dead letter is shortened to fit its topic, also after the limit is lowered', async () => {
+  const t = await withLimit(1_000);
+  await t.send(['a', 'b', 'c']);
+  await t.instance.processed(3);
+  await t.run(t.admin.alterConfigs({ topic: 'dead' }, { 'max.message.bytes': 500 }));
+  await t.send(['d']);
+  await t.instance.processed(4);
+  const [long, short] = [/^é{300,400}…$/, /^é{50,150}…$/].map((pattern) => expect.stringMatching(pattern));
+  expect((await t.messages()).sort()).toEqual([long, long, long, short]);
+  expect(t.instance.app.metrics().recoveries).toBe(2);
+});
+
+test('a record that is too large without any error text stops the application', async () => {
+  const t = await withLimit(1_000);
+  await t.send(['a'], 'x'.repeat(1_000));
+  expect(await t.instance.failure()).toMatchObject({ cause: { code: 'MESSAGE_TOO_LARGE' } });
+  expect(await t.messages()).toEqual([]);
+});
+
+test('a dead letter has no error text if the limit of its topic cannot be read', async () => {
+  const admin = { describeConfigs: () => Promise.reject(new KafkaError('TOPIC_AUTHORIZATION_FAILED')) };
+  const letters = new DeadLetters(admin, 'dead');
+  const record = { topic: 'in', partition: 0, offset: 7, timestamp: 0, key: null, value: null, headers: [] };
+  expect(letters.retryAfter(new KafkaError('MESSAGE_TOO_LARGE'))).toBeDefined();
+  await letters.adjust();
+  const letter = letters.letterOf(new ProcessingError('OPERATOR_FAILED', record, new Error('text')), record);
+  expect(letter.serializedHeaders?.map(({ key }) => key.split('.').at(-1))).toEqual([
+    'topic',
+    'partition',
+    'offset',
+  ]);
+});
