@@ -96,7 +96,7 @@ const step = (graph: Graph, input: Port, operator: Operator): Port =>
 
 /** Returns the key that application code sees inside a stateful operator. */
 const keyIn = (types: KeyTypes | undefined, id: string | null): unknown =>
-  types ? types.keyOf(id) : keyFrom(id);
+  types ? types.restoreKey(id) : keyFrom(id);
 
 function checkJoin(kind: JoinKind, ...[name, , joiner, options]: JoinArguments): void {
   checkName(`the name of a ${kind}`, name);
@@ -690,7 +690,7 @@ class TableChain implements Record<keyof Table<unknown>, unknown> {
     const selected = new KeyTypes();
     const operator = regroup((value, id) => {
       const token = textTokenOf(selectKey(value, id));
-      return token && (keyFrom(selected.idOf(token)) as Key);
+      return token && (keyFrom(selected.learnId(token)) as Key);
     });
     const changes = step(
       graph,

@@ -4,10 +4,10 @@
  * that the request came from, because the left topic may have any partitioner.
  */
 
+import { idOf } from '../state/keys.ts';
 import type { Operator } from '../topology/node.ts';
 import type { Joiner, JoinKind } from './stream-join.ts';
 import { computeRow, type KeySelector, type Lookup, reapply, resultWriter, selectedKeys } from './tables.ts';
-import { keyOf } from './topics.ts';
 
 /** `move` and `delete` both end a subscription. Only `delete` gets a response. */
 type Request = [action: 'subscribe' | 'move' | 'delete', leftKey: string, partition?: number];
@@ -94,7 +94,7 @@ export function resolveResponses(
       const [foreignKey, right] = response as Response;
       const row = getLeft(key as string);
       // The row has changed its foreign key since the request, so another response is on its way or has arrived.
-      if (foreignKey !== (row && reapply(() => keyOf(on(row[1], key))))) return;
+      if (foreignKey !== (row && reapply(() => idOf(on(row[1], key))))) return;
       const exists = row !== null && (right !== null || kind === 'leftJoin');
       write(
         key,

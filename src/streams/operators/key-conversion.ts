@@ -15,7 +15,7 @@ export function toIds(types: KeyTypes | undefined, storeName?: string): Operator
     if (storeName !== undefined) {
       const store = context.store(storeName);
       let saved = store.get(SHAPE_ID)?.[1] ?? null;
-      types.restore(saved);
+      types.loadShape(saved);
       context.on({
         save() {
           if (!hasRecords || encodeState(types.shape) === encodeState(saved)) return;
@@ -27,7 +27,7 @@ export function toIds(types: KeyTypes | undefined, storeName?: string): Operator
     return [
       (key, value, timestamp) => {
         hasRecords = true;
-        emit(key === null ? null : types.idOf(key), value ?? null, timestamp);
+        emit(key === null ? null : types.learnId(key), value ?? null, timestamp);
       },
     ];
   };
@@ -35,7 +35,7 @@ export function toIds(types: KeyTypes | undefined, storeName?: string): Operator
 
 export const toTokens =
   (types: KeyTypes): Operator =>
-  (_, emit) => [(id, value, timestamp) => emit(types.tokenOf(id), value, timestamp)];
+  (_, emit) => [(id, value, timestamp) => emit(types.restoreToken(id), value, timestamp)];
 
 /** Restores the key in the value of a window. The key of its record stays text. */
 export const toWindowTokens =
@@ -43,7 +43,7 @@ export const toWindowTokens =
   (_, emit) => [
     (id, value, timestamp) => {
       const result = value as { key: string } | null;
-      const key = result && types.keyOf(result.key);
+      const key = result && types.restoreKey(result.key);
       emit(textOfId(id as string), result && key !== result.key ? { ...result, key } : result, timestamp);
     },
   ];

@@ -1,5 +1,6 @@
 /** Joins each record of a stream with a row of a table. The table's changes emit nothing. */
 
+import { idOf } from '../state/keys.ts';
 import { lowestTime, NEVER } from '../topology/clocks.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
 import { bySemantics, DISCARD, type Operator } from '../topology/node.ts';
@@ -8,7 +9,6 @@ import { OrderedBuffer } from './ordered-buffer.ts';
 import type { Joiner, JoinKind } from './stream-join.ts';
 import { TableHistory } from './table-history.ts';
 import type { KeySelector, Lookup } from './tables.ts';
-import { keyOf } from './topics.ts';
 
 /** The history that a join keeps for a stream that has nothing to read: about 50,000 versions. */
 const IDLE_HISTORY_BYTES_MAX = 10_000_000;
@@ -45,7 +45,7 @@ function streamInput(
 ): Emit {
   return (key, value, timestamp) => {
     if (value === null) return host.dropped('null-value', name);
-    const wanted = on ? keyOf(on(value, key)) : key;
+    const wanted = on ? idOf(on(value, key)) : key;
     if (wanted === null && kind === 'join') return host.dropped('null-key', name);
     const row = wanted === null ? null : find(wanted, timestamp);
     if (row === null) host.dropped(kind === 'join' ? 'no-row' : 'joined-null', name);

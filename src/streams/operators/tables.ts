@@ -1,12 +1,12 @@
 /** Operators that maintain or read tables. A table emits each change with the old value; null is a missing row. */
 
 import { copy } from '../state/codec.ts';
+import { idOf, type Key } from '../state/keys.ts';
 import type { Row } from '../state/store.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
 import { DISCARD, type Operator } from '../topology/node.ts';
 import type { AnyAggregator } from './aggregator.ts';
 import type { Joiner, JoinKind } from './stream-join.ts';
-import { type Key, keyOf } from './topics.ts';
 
 /** Gives a task access to the current rows of a table. The caller owns the values that it gets. */
 export type Lookup = (context: TaskContext) => (key: string) => Row | null;
@@ -190,9 +190,9 @@ export function selectedKeys(
   select: KeySelector,
   ...[key, value, timestamp, old]: Parameters<Emit>
 ): [to: string | null, from: string | null] {
-  const from = old === null ? null : reapply(() => keyOf(select(old, key)));
+  const from = old === null ? null : reapply(() => idOf(select(old, key)));
   return [
-    value === null ? null : computeRow(context, key, value, timestamp, () => keyOf(select(value, key))),
+    value === null ? null : computeRow(context, key, value, timestamp, () => idOf(select(value, key))),
     from,
   ];
 }

@@ -20,8 +20,6 @@ import { checkName } from '../topology/graph.ts';
 import type { Node, Port, Source } from '../topology/node.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
 
-export { idOf as keyOf, type Key } from '../state/keys.ts';
-
 /** How to read a topic. */
 export interface SourceOptions<V, K = Key> {
   /** Decodes values. The default is `json()`. */

@@ -1,9 +1,13 @@
 /**
- * Operators see every key as a string, in one of two forms. A key that is a string is its own token and ID.
+ * Converts between the forms of a key. Application code sees the *key* itself, which can have any type. Operators see
+ * one of two strings, and a key that is a string is both of them:
  *
  * - A *token* preserves a key exactly. Streams carry tokens.
  * - An *ID* is the same for equal keys: 42, 42n and '42' are equal, and so are objects with equal fields in any
  *   order. Stores, tables and the keys of repartition topics hold IDs. Every ID is also a valid token.
+ *
+ * A *shape* is what an ID omits, such as the order of fields. `KeyTypes` learns it from the keys that enter a
+ * stateful operator, to turn the IDs of its results back into keys.
  */
 
 import { isNodeBytes, nodeBytesOf } from '../../platform/node-bytes.ts';
@@ -32,6 +36,7 @@ export const SHAPE_ID = `${MARK}shape`;
 
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
+/** False if the token is a string key as it is. */
 export const isEncoded = (token: string): boolean => token.charCodeAt(0) === MARK_CODE;
 
 /** UTF-8 cannot represent half a character, so such text would change in a topic. */
@@ -40,6 +45,7 @@ export function wellFormed(what: string, text: string): string {
   throw new TypeError(`the ${what} contains a lone surrogate; call toWellFormed() on it`);
 }
 
+/** Converts a key to its token. A string that starts with a reserved character is encoded too. */
 export function tokenOf(key: unknown): string | null {
   if (key === null || key === undefined) return null;
   if (typeof key === 'string' && (wellFormed('key', key).charCodeAt(0) & ~1) !== MARK_CODE) return key;
@@ -49,10 +55,12 @@ export function tokenOf(key: unknown): string | null {
 /** Like `tokenOf`, but a scalar becomes a string. */
 export const textTokenOf = (key: unknown): string | null => (isScalar(key) ? `${key}` : tokenOf(key));
 
+/** Converts a token back to its key. For an ID, it returns the canonical key. */
 export function keyFrom(token: string | null): unknown {
   return token !== null && isEncoded(token) ? decodeState(token.slice(1)) : token;
 }
 
+/** Converts a key to its ID. */
 export const idOf = (key: unknown): string | null =>
   textTokenOf(typeof key === 'object' ? canonical(key, 0) : key);
 
@@ -72,6 +80,7 @@ const hasFields = (key: unknown): key is Fields =>
 
 const isSafe = (integer: bigint): boolean => Number.isSafeInteger(Number(integer));
 
+/** Builds an object that belongs to the same branch of an Avro union as `original`. */
 function withBranchOf(original: object, entries: [string, unknown][]): Fields {
   const branch = avroBranch(original);
   return branch ? rememberBranch(Object.fromEntries(entries), branch) : Object.fromEntries(entries);
@@ -80,6 +89,7 @@ function withBranchOf(original: object, entries: [string, unknown][]): Fields {
 /** Leaves what is nested more deeply to `encodeState`, which rejects a cycle. */
 const DEPTH_MAX = 32;
 
+/** Returns the one form that equal keys share: sorted fields, plain bytes, no -0, and numbers for small bigints. */
 function canonical(key: unknown, depth: number): unknown {
   if (typeof key === 'bigint') return isSafe(key) ? Number(key) : key;
   if (key === 0) return 0;
@@ -103,6 +113,7 @@ type Shape =
   | 'buffer'
   | { readonly fields: readonly (readonly [string, Shape])[]; readonly typeName?: unknown };
 
+/** Returns the shape of a key. `known` is that of earlier keys, and fills in what this key does not show. */
 function shapeOf(key: unknown, known: Shape): Shape {
   if (key === null || key === undefined) return known;
   // Avro and JSON return a bigint only where a number would not do, which says nothing about smaller keys.
@@ -117,25 +128,28 @@ function shapeOf(key: unknown, known: Shape): Shape {
   };
 }
 
-/** Returns the scalar that has this ID, or else the ID. */
-function scalarOf(id: string, shape: Shape): unknown {
+/** Parses an ID as the scalar type of a shape. An ID that is no such scalar stays a string. */
+function parseScalar(id: string, shape: Shape): unknown {
   if (shape === 'boolean') return id === 'true' || id === 'false' ? id === 'true' : id;
   if (shape !== 'number' && shape !== 'bigint') return id;
   if (/^(0|-?[1-9]\d*)$/.test(id)) return shape === 'number' && isSafe(BigInt(id)) ? Number(id) : BigInt(id);
   return `${Number(id)}` === id ? Number(id) : id;
 }
 
-function shaped(key: unknown, shape: Shape): unknown {
+/** Reverses `canonical`: it gives a key the types and the field order of a shape. */
+function applyShape(key: unknown, shape: Shape): unknown {
   if (shape === 'bigint' && Number.isInteger(key)) return BigInt(key as number);
   if (shape === 'buffer' && key instanceof Uint8Array) return nodeBytesOf(key);
   if (shape === null || typeof shape !== 'object') return key;
-  if (Array.isArray(key)) return key.map((item, i) => shaped(item, shape.fields[i]?.[1] ?? null));
+  if (Array.isArray(key)) return key.map((item, i) => applyShape(item, shape.fields[i]?.[1] ?? null));
   if (!hasFields(key)) return key;
-  const known = shape.fields.flatMap(([name, field]): [string, unknown][] => {
+  const inShape = shape.fields.flatMap(([name, field]): [string, unknown][] => {
     if (name === '$typeName') return [[name, shape.typeName]];
-    return Object.hasOwn(key, name) ? [[name, shaped(key[name], field)]] : [];
+    return Object.hasOwn(key, name) ? [[name, applyShape(key[name], field)]] : [];
   });
-  return withBranchOf(key, [...new Map([...known, ...Object.entries(key), ...known])]);
+  // Fields that the shape does not know come last, unchanged.
+  const others = Object.entries(key).filter(([name]) => !inShape.some(([known]) => known === name));
+  return withBranchOf(key, [...inShape, ...others]);
 }
 
 /**
@@ -152,13 +166,16 @@ export class KeyTypes {
     return this.#shape;
   }
 
-  restore(shape: unknown): void {
+  /** Continues from a stored shape, unless a key has already shown one. */
+  loadShape(shape: unknown): void {
     this.#shape ??= shape as Shape;
   }
 
-  idOf(token: string): string {
+  /** Returns the ID of a record's key, and learns the shape of that key. */
+  learnId(token: string): string {
     if (!isEncoded(token)) {
-      if (this.#shape !== null && scalarOf(token, this.#shape) !== token) this.#shape = null;
+      // A string that the shape would turn into a number or boolean shows that the shape is outdated.
+      if (this.#shape !== null && parseScalar(token, this.#shape) !== token) this.#shape = null;
       this.#lastId = undefined;
       return token;
     }
@@ -170,14 +187,16 @@ export class KeyTypes {
     return this.#lastId;
   }
 
-  tokenOf(id: string | null): string | null {
+  /** Returns the token for a result that has this ID. */
+  restoreToken(id: string | null): string | null {
     if (id === this.#lastId) return this.#lastToken;
-    return id === null || this.#shape === null ? id : tokenOf(this.keyOf(id));
+    return id === null || this.#shape === null ? id : tokenOf(this.restoreKey(id));
   }
 
-  keyOf(id: string | null): unknown {
+  /** Returns the key that application code sees for this ID. */
+  restoreKey(id: string | null): unknown {
     if (id === this.#lastId) return keyFrom(this.#lastToken);
     if (id === null) return null;
-    return isEncoded(id) ? shaped(keyFrom(id), this.#shape) : scalarOf(id, this.#shape);
+    return isEncoded(id) ? applyShape(keyFrom(id), this.#shape) : parseScalar(id, this.#shape);
   }
 }

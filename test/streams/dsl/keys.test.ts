@@ -122,9 +122,9 @@ test.each<[unknown, unknown]>([
   ],
 ])('after the key %o and a restart, an ID is restored as %o', (seen, wanted) => {
   const [before, after] = [new KeyTypes(), new KeyTypes()];
-  before.idOf(tokenOf(seen) as string);
-  after.restore(decodeState(encodeState(before.shape)));
-  expect(encodeState(after.keyOf(idOf(wanted)))).toBe(encodeState(wanted));
+  before.learnId(tokenOf(seen) as string);
+  after.loadShape(decodeState(encodeState(before.shape)));
+  expect(encodeState(after.restoreKey(idOf(wanted)))).toBe(encodeState(wanted));
 });
 
 test('keys match across types and field orders', () => {

@@ -5,7 +5,7 @@ import fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
 import { lmdb } from '../../../src/streams/index.ts';
 import { MemoryBackend, MemoryBudget } from '../../../src/streams/state/backend.ts';
-import { counting, each, setUp } from './support.ts';
+import { counting, each, KEYS, setUp } from './support.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'odradek-lmdb-'));
 const storage = lmdb({ directory });
@@ -55,35 +55,57 @@ test('rows and their checkpoint survive a crash together, and instances do not s
   await third.close();
 });
 
-test('an instance restarts from its saved offset (streamiz#175), unless it may have missed tombstones or was reset', async () => {
+/** Makes the saved state older than a shortened `delete.retention.ms`, but not than the default of one day. */
+const PAUSE_MS = 11_000;
+
+/** Sets up an application that has counted each key once, and has saved that state on disk. */
+async function savedOnce(name: string) {
   const t = await setUp();
-  const runOnce = async (isOnDisk: boolean, records = 8) => {
+  /** Counts each key once more, and returns the number of records that the instance has read from the changelog. */
+  const countAgain = async (state: 'on disk' | 'in memory', backlog = 0) => {
     // Virtual time does not wait for real files, so they are opened and closed outside the application.
-    const opened = await storage.open('app', 0);
+    const opened = await storage.open(name, 0);
+    const onDisk = { storage: { open: async () => ({ ...opened, close: async () => {} }) } };
     await t.send();
-    const instance = t.launch(
-      counting,
-      isOnDisk ? { storage: { open: async () => ({ ...opened, close: async () => {} }) } } : {},
-    );
-    await instance.processed(records);
+    const instance = t.launch(counting, state === 'on disk' ? onDisk : {});
+    await instance.processed(backlog + KEYS.length);
     await instance.stop();
     await opened.close();
     return instance.app.metrics().recordsRestored;
   };
-  await runOnce(true);
-  expect(await runOnce(true)).toBe(0);
-  const perRun = (await runOnce(false)) / 2;
-  await t.wait(11_000);
-  expect(await runOnce(true)).toBe(perRun);
+  await countAgain('on disk');
+  return { ...t, countAgain };
+}
 
-  await runOnce(false);
+// Each run writes one changelog record for each key.
+
+test('an instance restarts from its saved offset without reading the changelog (streamiz#175)', async () => {
+  const t = await savedOnce('restart');
+  expect(await t.countAgain('on disk')).toBe(0);
+  expect(await t.table()).toEqual(each(2));
+});
+
+test('an instance reads only what another has written since its saved offset', async () => {
+  const t = await savedOnce('behind');
+  await t.countAgain('in memory');
+  await t.wait(PAUSE_MS);
+  expect(await t.countAgain('on disk')).toBe(KEYS.length);
+  expect(await t.table()).toEqual(each(3));
+});
+
+test('an instance that may have missed tombstones reads the whole changelog', async () => {
+  const t = await savedOnce('tombstones');
+  await t.countAgain('in memory');
   await t.run(t.admin.alterConfigs({ topic: 'app-counts-changelog' }, { 'delete.retention.ms': 1_000 }));
-  await t.wait(11_000);
-  expect(await runOnce(true)).toBe(5 * perRun);
-  expect(await t.table()).toEqual(each(6));
+  await t.wait(PAUSE_MS);
+  expect(await t.countAgain('on disk')).toBe(2 * KEYS.length);
+  expect(await t.table()).toEqual(each(3));
+});
 
-  await t.run(t.admin.deleteGroups(['app']));
-  await t.run(t.admin.deleteTopics(['app-counts-changelog']));
-  await runOnce(true, 56);
-  expect(await t.table()).toEqual(each(7));
+test('an instance discards its saved state after a reset', async () => {
+  const t = await savedOnce('reset');
+  await t.run(t.admin.resetStreamsGroup('app'));
+  await t.countAgain('on disk', KEYS.length);
+  // The saved counts would make this 3.
+  expect(await t.table()).toEqual(each(2));
 });
