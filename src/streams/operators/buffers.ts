@@ -1,5 +1,6 @@
 /** Operators that hold records in memory. They are empty at every commit, so they need no store. */
 
+import { assert } from '../../platform/assert.ts';
 import { NEVER, type Progress } from '../topology/clocks.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
 import type { Operator } from '../topology/node.ts';
@@ -84,6 +85,7 @@ export function mapAsync(map: AsyncMapper, concurrency: number): Operator {
       context.fullOperators += Number(length + by >= concurrency) - Number(length >= concurrency);
       context.pending += by;
       length += by;
+      assert(length >= 0 && context.fullOperators >= 0, 'mapAsync releases each record once');
     };
     const run = async (call: Call): Promise<void> => {
       const controller = new AbortController();

@@ -3,6 +3,7 @@
 import type { Commit } from '../../client/consumer/offset-committer.ts';
 import type { PolledRecord } from '../../client/task-loop.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
+import { assert } from '../../platform/assert.ts';
 import { type InputTime, savedClocksOf } from '../topology/time.ts';
 
 /** A partition is paused while its queue exceeds this size. */
@@ -90,8 +91,7 @@ export class Input implements TopicPartition {
   /** Removes `head` and moves the position past it. */
   take(): PolledRecord {
     const record = this.#queue[this.#next++];
-    if (record.offset < this.offset)
-      throw new Error(`offset ${record.offset} of ${this.topic} was read twice`);
+    assert(record.offset >= this.offset, 'an input record is processed only once');
     this.offset = record.offset + 1;
     this.leaderEpoch = record.leaderEpoch;
     this.headTimestamp = undefined;

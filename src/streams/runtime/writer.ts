@@ -4,6 +4,7 @@ import type { Commit } from '../../client/consumer/offset-committer.ts';
 import type { Delivery } from '../../client/producer/accumulator.ts';
 import type { SerializedRecord } from '../../client/producer/record-serializer.ts';
 import { TransactionalProducer } from '../../client/producer/transactional-producer.ts';
+import { assert } from '../../platform/assert.ts';
 import type { Context } from './context.ts';
 import type { Member } from './member.ts';
 
@@ -77,8 +78,7 @@ export class Writer {
 
   /** Commits the flushed records. The offsets are what lets the coordinator reject a removed member. */
   async commit(commits: readonly Commit[]): Promise<void> {
-    if (commits.length === 0 || this.#failure)
-      throw new Error('a transaction must have offsets and no failed record');
+    assert(commits.length > 0 && !this.#failure, 'a transaction commits with offsets and no failed record');
     const consumed = {
       groupId: this.#context.settings.applicationId,
       identity: this.#member.identity,

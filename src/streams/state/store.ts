@@ -1,5 +1,6 @@
 /** The uncommitted changes of a store, held as decoded values above its backend. */
 
+import { assert } from '../../platform/assert.ts';
 import type { StoreBackend } from './backend.ts';
 import { decodeState, encodeState } from './codec.ts';
 
@@ -67,8 +68,7 @@ export class Store<V = unknown> {
 
   /** Encodes each changed key once. */
   flush(write: (key: string, text: string | undefined) => void): void {
-    if (this.#flushed.length > 0)
-      throw new Error(`the store "${this.name}" was flushed twice without a commit`);
+    assert(this.#flushed.length === 0, 'a store commits between two flushes', { store: this.name });
     for (const [key, row] of this.#dirty) {
       // A key that came and went between two commits needs no tombstone.
       if (row === null && this.#backend.get(key) === undefined) continue;

@@ -1,5 +1,6 @@
 /** An index of the rows of a store by record key and by time, for windows, join buffers and timers. */
 
+import { assert } from '../../platform/assert.ts';
 import { firstIndex } from '../../platform/binary-search.ts';
 import type { Row, Store } from './store.ts';
 
@@ -105,7 +106,7 @@ export class Timeline<V = unknown> {
 
   remove(slot: Slot): void {
     const slots = this.#byKey.get(slot.key);
-    if (!slots || this.#heap[slot.heapIndex] !== slot) throw new Error('a slot was removed twice');
+    assert(slots && this.#heap[slot.heapIndex] === slot, 'a slot is removed only once');
     if (slots[0] === slot) slots.shift();
     else slots.splice(positionIn(slots, slot.start, slot.end), 1);
     if (slots.length === 0) this.#deleteLater(slot.key);

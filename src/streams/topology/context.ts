@@ -1,6 +1,7 @@
 /** What the operators of one task share: stores, hooks, the current record and error handling. */
 
 import { string } from '../../client/serde.ts';
+import { InvariantError } from '../../platform/assert.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
@@ -177,6 +178,8 @@ export class TaskContext {
   /** Reports a failure. A record that fails in several branches in a row is reported once. */
   fail(code: ProcessingError['code'], cause: unknown, record: RawRecord): void {
     this.throwIfAborted();
+    // The record is not to blame for a bug, so no error policy may skip it.
+    if (cause instanceof InvariantError) this.abort(cause);
     if (this.#reported === record) return;
     this.#reported = record;
     try {

@@ -1,5 +1,6 @@
 /** Runs the operators of one subtopology for one partition. */
 
+import { assert } from '../../platform/assert.ts';
 import { packState } from '../state/packing.ts';
 import { isWatermark, type SourceClock } from './clocks.ts';
 import { type Emit, type Hooks, NO_HEADERS, TaskContext, utf8 } from './context.ts';
@@ -201,6 +202,7 @@ export class OperatorTask implements Task {
     context.mayFire = false;
     this.advance();
     context.mayFire = true;
+    assert(this.pending === 0, 'no record is inside mapAsync when watermarks and state are written');
     if (withWatermarks) this.#time.sendWatermarks();
     for (const hooks of context.hooks) hooks.save?.();
     for (const entry of context.indexes) {
@@ -285,7 +287,7 @@ export class OperatorTask implements Task {
   #readersOf({ topic }: RawRecord): readonly Reader[] {
     if (topic === this.#lastTopic) return this.#lastReaders;
     const readers = this.#readers.get(topic);
-    if (readers === undefined) throw new Error(`the task does not read the topic ${topic}`);
+    assert(readers, 'a task receives only records of its input topics', { topic });
     this.#lastTopic = topic;
     this.#lastReaders = readers;
     return readers;

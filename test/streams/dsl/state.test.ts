@@ -1,5 +1,6 @@
 import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
+import { InvariantError } from '../../../src/platform/assert.ts';
 import {
   collect,
   count,
@@ -187,4 +188,13 @@ test('unusual keys keep their own windows across a restart', () => {
   expect(app.rows('s').map(({ key }) => key)).toEqual(keys);
   for (const key of keys)
     expect(app.rows('s', { key })).toEqual([{ key, start: 0, end: 9, value: 2, timestamp: 0 }]);
+});
+
+test('a violated invariant stops a task under every error policy', () => {
+  const driver = new TestDriver({ onError: 'skip' });
+  driver.stream('in').forEach(() => {
+    throw new InvariantError('a bug');
+  });
+  expect(() => driver.send('in', { value: 1 })).toThrow(InvariantError);
+  expect(driver.errors).toEqual([]);
 });
