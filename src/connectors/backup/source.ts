@@ -4,6 +4,7 @@ import type { Cluster } from '../../client/cluster/cluster.ts';
 import { verifyFetched } from '../../client/cluster/verify-fetched.ts';
 import type { Api, RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { levelMessage } from '../../protocol/feature-levels.ts';
 import {
   BeginBackup,
   type Cut,
@@ -45,11 +46,7 @@ export class BackupSource {
       excludedTopics: [...excludedTopics],
     }).catch((cause: unknown) => {
       if (!(cause instanceof KafkaError && cause.code === 'UNSUPPORTED_VERSION')) throw cause;
-      throw new KafkaError(
-        cause.code,
-        `backups require feature level ${BeginBackup.since}; upgrade all nodes`,
-        { cause },
-      );
+      throw new KafkaError(cause.code, levelMessage(BeginBackup.since, 'backups require'), { cause });
     });
   }
 

@@ -7,7 +7,7 @@ import type { Logger } from '../../platform/ports.ts';
 import { atMost, sleep } from '../../platform/time/retry.ts';
 import type { RequestOf } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
 import {
   DescribeMirrors,
   isTopicNote,
@@ -61,10 +61,9 @@ export async function describeMirrors(
     return await target.retry(() => target.sendAny(DescribeMirrors, { mirror }));
   } catch (cause) {
     if (!(cause instanceof KafkaError && cause.code === 'UNSUPPORTED_VERSION')) throw cause;
-    throw new MirrorError(
-      `a mirror requires feature level ${FEATURE_LEVEL.mirrors}; upgrade all nodes of the target first`,
-      { cause },
-    );
+    throw new MirrorError(`${levelMessage(FEATURE_LEVEL.mirrors, 'a mirror requires')} in the target`, {
+      cause,
+    });
   }
 }
 

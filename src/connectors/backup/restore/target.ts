@@ -9,7 +9,7 @@ import { asError } from '../../../platform/as-error.ts';
 import { retry } from '../../../platform/time/retry.ts';
 import type { Api } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
-import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { FEATURE_LEVEL, levelMessage } from '../../../protocol/feature-levels.ts';
 import { DescribeRestores, type StagedTopic } from '../../../protocol/messages/restore.ts';
 import { isStoreError } from '../../../storage/object-store/object-store.ts';
 
@@ -83,10 +83,7 @@ export class Target {
   send<Request, Response>(api: Api<Request, Response>, request: NoInfer<Request>): Promise<Response> {
     return this.retry((attempt) => this.cluster.sendAny(api, request, attempt)).catch((cause: unknown) => {
       if (!(cause instanceof KafkaError && cause.code === 'UNSUPPORTED_VERSION')) throw cause;
-      throw new RestoreError(
-        `a restore requires feature level ${FEATURE_LEVEL.backups}; upgrade all nodes first`,
-        { cause },
-      );
+      throw new RestoreError(levelMessage(FEATURE_LEVEL.backups, 'a restore requires'), { cause });
     });
   }
 
