@@ -62,3 +62,21 @@ test('state, open windows, subscriptions and unprocessed records of an earlier r
     o7: 'Bob',
   });
 });
+
+const stored = JSON.parse(readFileSync(new URL('semantics.json', import.meta.url), 'utf8'));
+
+test.each(['commit', 'topic'])(
+  'the %s that stands for semantics 1 is written and read as in the fixture',
+  async (form) => {
+    const t = await setUp({ in: 1, out: 1, ...(form === 'topic' && { [stored.topic]: 1 }) });
+    if (form === 'commit')
+      await t.run(
+        t.admin.alterOffsets('app', [{ topic: 'in', partition: 0, offset: 0, metadata: stored.commit }]),
+      );
+    const instance = t.launch((app) => app.stream('in').to('out'));
+    await instance.runs(1);
+    await instance.stop();
+    expect(await t.run(t.admin.fetchOffsets('app'))).toMatchObject([{ metadata: stored.commit }]);
+    expect((await t.run(t.admin.listTopics())).map(({ name }) => name)).toContain(stored.topic);
+  },
+);
