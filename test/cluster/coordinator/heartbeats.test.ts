@@ -50,8 +50,8 @@ describe('a heartbeat', () => {
     const kept = assigned(revocation) ?? [];
     expect(kept).toHaveLength(2);
     // Neither an unchanged report nor a partial release completes the revocation.
-    beat('a', 1);
-    beat('a', 1, owning(0, 1, 2));
+    expect(beat('a', 1).memberEpoch).toBe(1);
+    expect(beat('a', 1, owning(0, 1, 2)).memberEpoch).toBe(1);
     expect(assigned(beat('b', 2, owning()))).toBeNull();
     expect(beat('a', 1, owning(...kept)).memberEpoch).toBe(2);
     const granted = assigned(beat('b', 2, owning())) ?? [];

@@ -3,7 +3,7 @@ import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
 import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
-import { writeSubscription } from '../../../src/protocol/consumer-protocol.ts';
+import { writeAssignment, writeSubscription } from '../../../src/protocol/consumer-protocol.ts';
 import type { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import type { JoinGroupResponse } from '../../../src/protocol/messages/join-group.ts';
 import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
@@ -11,6 +11,13 @@ import { topicRecords } from './support/fakes.ts';
 
 const TOPIC = 'AQEBAQEBAQEBAQEBAQEBAQ';
 const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, usesServerTimeouts: false };
+const SUBSCRIPTION = writeSubscription({
+  topics: ['t'],
+  userData: null,
+  ownedPartitions: [],
+  generationId: -1,
+  rackId: null,
+});
 const code = (name: keyof typeof ERROR_CODE) => expect.objectContaining({ code: name });
 
 let image: MetadataImage;
@@ -62,8 +69,6 @@ function join(
   protocols: readonly string[],
   { memberId = '', groupInstanceId = null }: Ids = {},
 ) {
-  const subscription = { topics: ['t'], userData: null, ownedPartitions: [], generationId: -1, rackId: null };
-  const metadata = writeSubscription(subscription);
   const request = {
     groupId: 'g',
     memberId,
@@ -71,7 +76,7 @@ function join(
     protocolType: 'consumer',
     sessionTimeoutMs: 10_000,
     rebalanceTimeoutMs: 60_000,
-    protocols: protocols.map((name) => ({ name, metadata })),
+    protocols: protocols.map((name) => ({ name, metadata: SUBSCRIPTION })),
   };
   const joining = {
     request,
@@ -106,6 +111,17 @@ describe('when the last member of the consumer protocol leaves', () => {
 });
 
 describe('when the first member of the consumer protocol joins', () => {
+  it('the new member gets no partition that a classic member still owns', () => {
+    join('old', ['range']);
+    for (const endMs = nowMs + 3 * GROUP_LIMITS.groupInitialRebalanceDelayMs; nowMs < endMs; nowMs += 100)
+      for (const { records } of core.tick(image, now())) apply(records);
+    const assignedPartitions = [{ topic: 't', partitions: [0, 1, 2, 3] }];
+    const assignment = writeAssignment({ assignedPartitions, userData: null }, SUBSCRIPTION);
+    const request = { ...named('old', 1), protocolType: 'consumer', protocolName: 'range' };
+    apply(core.sync(image, { ...request, assignments: [{ memberId: 'old', assignment }] }, now()).records);
+    expect(beat('new', 0).assignment).toEqual({ topicPartitions: [] });
+  });
+
   it('a member that is about to fetch its assignment rejoins, whatever protocol was elected', () => {
     join('a', ['range', 'cooperative-sticky']);
     join('b', ['cooperative-sticky']);

@@ -169,6 +169,35 @@ describe('leaving', () => {
 });
 
 describe('the driver', () => {
+  it('restores the state machine from an installed snapshot', async () => {
+    const cluster = await startedCluster(1, 3, { snapshotEntries: 5, trailingEntries: 0 });
+    const { raft } = await cluster.untilLeader();
+    const late = ((raft.leaderId ?? 0) % 3) + 1;
+    cluster.kill(late);
+    const lines = Array.from({ length: 12 }, (_, at) => `line ${at}`);
+    for (const line of lines) {
+      raft.propose(text(line));
+      await cluster.world.run(cluster.world.nowMs + 20);
+    }
+    const { log } = cluster.start(late);
+    await cluster.world.run(cluster.world.nowMs + 5_000);
+    expect(log.lines).toEqual(lines);
+  });
+
+  it('keeps a committed entry if a power loss discards everything that no voter has synced', async () => {
+    const cluster = await startedCluster(1);
+    const { raft } = await cluster.untilLeader();
+    const index = raft.propose(text('committed'));
+    expect(await cluster.world.runUntil(() => raft.appliedIndex >= index, 500)).toBe(true);
+    for (const id of cluster.voters) {
+      cluster.machine(id).disk.survival = { kept: 0, torn: 0 };
+      cluster.kill(id, 'power');
+    }
+    cluster.startAll();
+    await cluster.world.run(cluster.world.nowMs + 5_000);
+    for (const id of cluster.voters) expect(cluster.get(id).log.lines).toEqual(['committed']);
+  });
+
   it('takes a new snapshot if the one that a replica needs is corrupt', async () => {
     // This must also work if nothing was applied since the snapshot.
     for (const lastIndex of [20, 50]) {

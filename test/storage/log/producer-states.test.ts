@@ -96,6 +96,16 @@ describe('retries of an idempotent producer', () => {
     maxLength: 40,
   });
 
+  test('are deduplicated after a crash, when only the log has the producer state', async () => {
+    const node = new TestNode(1);
+    const sent = () => batch(['once'], { producerId: 9, producerEpoch: 0, baseSequence: 0 });
+    const log = await node.openLog();
+    log.appendAsLeader(sent(), 1, 0);
+    await node.sync(log);
+    const recovered = await node.reopenLog('process');
+    expect(recovered.appendAsLeader(sent(), 2, 0)).toEqual({ baseOffset: 0, lastOffset: 0, duplicate: true });
+  });
+
   test('are deduplicated for the last five batches after restarts, truncations and retention, and on a follower', async () => {
     await fc.assert(
       fc.asyncProperty(fc.integer(), steps, async (seed, list) => {

@@ -3,7 +3,7 @@ import { type Disk, DiskError } from '../../../src/platform/ports.ts';
 import { splitBatches } from '../../../src/protocol/record-batch.ts';
 import { LogDirectory } from '../../../src/storage/log/log-directory.ts';
 import type { PartitionLog } from '../../../src/storage/log/partition-log.ts';
-import { batch, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
+import { batch, NO_JOURNAL, PARTITION_DIR, TestNode, TOPIC } from './support.ts';
 
 const SEGMENT = `${PARTITION_DIR}/00000000000000000000.log`;
 
@@ -302,4 +302,16 @@ test('a segment created just before a crash has a durable directory entry before
   node.crash('power');
   const again = (await node.open()).get(TOPIC, 0) ?? expect.fail('no log');
   expect([again.failed, again.logEndOffset]).toEqual([undefined, 1]);
+});
+
+test('the first acknowledged records of a new segment survive a power loss', async () => {
+  const node = new TestNode(1, { segmentBytes: 100 }, NO_JOURNAL);
+  node.node.disk.survival = { kept: 0, torn: 0 };
+  let log = await node.openLog();
+  for (let count = 1; count <= 3; count++) {
+    log.appendAsLeader(batch(['x'.repeat(100)]), 1, 0);
+    await node.sync(log);
+    log = await node.reopenLog('power');
+    expect([log.failed, log.logEndOffset]).toEqual([undefined, count]);
+  }
 });

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { valuesIn } from '../log/support.ts';
 import { batch, errorOf, fetchRequest, partitionIn, SimCluster, TOPIC } from './support/sim-cluster.ts';
 
 describe('fetch', () => {
@@ -13,6 +14,15 @@ describe('fetch', () => {
     expect(partitionIn(await cluster.world.settle(fetched)).records).toHaveLength(1);
     expect(cluster.world.nowMs - start).toBeGreaterThan(1_000);
     expect(cluster.partition(1).waiters.consumerFetches.size).toBe(0);
+  });
+
+  test('a consumer gets only the records below the high watermark', async () => {
+    const cluster = await SimCluster.start();
+    await cluster.world.settle(cluster.produce(1));
+    cluster.cut.add('1>2');
+    await cluster.world.settle(cluster.produce(1, { acks: 1 }));
+    const { records } = partitionIn(await cluster.world.settle(cluster.fetch(1, { offset: 0 })));
+    expect(valuesIn(records ?? [])).toEqual([[0, '0']]);
   });
 
   test('returns an empty response after maxWaitMs, or immediately if no wait is needed', async () => {

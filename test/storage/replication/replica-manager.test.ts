@@ -63,6 +63,44 @@ describe('roles', () => {
     expect(cluster.world.nowMs - start).toBeLessThan(50);
   });
 
+  test('a deposed leader does not count toward a commit before its own records are on disk', async () => {
+    const cluster = await SimCluster.start();
+    cluster.world.node('n1').disk.latency.syncMs = 1e9;
+    void cluster.produce(1);
+    await cluster.run(100);
+    cluster.elect(2);
+    await cluster.run(1_000);
+    const [deposed, leader] = [1, 2].map((id) => cluster.partition(id).log);
+    expect([deposed?.logEndOffset, deposed?.syncedOffset]).toEqual([1, 0]);
+    expect([leader?.logEndOffset, leader?.highWatermark]).toEqual([1, 0]);
+  });
+
+  test('a follower that needs two truncations commits nothing after the first (KAFKA-14704)', async () => {
+    const cluster = await SimCluster.start();
+    await cluster.world.settle(cluster.produce(1));
+    for (const link of ['1>2', '1>3', '2>1', '3>1']) cluster.cut.add(link);
+    // Broker 1 writes offset 1 in epoch 1 and offset 2 in epoch 3. The others have both from epoch 2.
+    for (const leaderId of [1, 2, 2, 1]) {
+      cluster.elect(leaderId);
+      await cluster.run(100);
+      void cluster.produce(leaderId);
+      await cluster.run(100);
+    }
+    cluster.elect(2);
+    cluster.controllers[0]?.fence(1);
+    cluster.publish();
+    await cluster.run(3_000);
+    expect(cluster.partition(2).log?.highWatermark).toBe(3);
+
+    const { log } = cluster.partition(1);
+    cluster.cut.clear();
+    await cluster.world.runUntil(() => log?.logEndOffset === 2, 5_000);
+    cluster.cut.add('1>2');
+    await cluster.run(100);
+    expect([log?.logEndOffset, log?.latestEpoch]).toEqual([2, 1]);
+    expect(log?.highWatermark).toBe(1);
+  });
+
   test('an unassigned replica keeps its log until it is explicitly removed', async () => {
     const cluster = await SimCluster.start();
     await cluster.world.settle(cluster.produce(1));
