@@ -117,7 +117,7 @@ jobs: build
 fuzz: node_modules/.installed ## Check that the cost of every request is bounded (MINUTES=5 SEED=1 CASE=http:large:7)
 	@FUZZ_MINUTES=$(or $(MINUTES),5) SEED=$(or $(SEED),1) npx --no-install vitest run test/fuzz/
 
-planted: node_modules/.installed ## Check that the simulator detects known bugs (ONLY=text; RECORD=1 stores the seeds)
+planted: node_modules/.installed ## Check that known bugs are detected (ONLY=text; QUICK=1 as in CI; RECORD=1 stores the seeds)
 	@$(call bundle,chaos/planted/main,dist/chaos/planted.js)
 	@node dist/chaos/planted.js --only "$(ONLY)" $(if $(filter command line,$(origin SEEDS)),--seeds $(SEEDS)) $(if $(DOCS),--docs $(DOCS)) $(if $(JOBS),--jobs $(JOBS)) \
 		--seed-base $(SEED_BASE) $(if $(QUICK),--quick) $(if $(RECORD),--record) $(if $(SHARD),--shard $(SHARD)) $(if $(BASE),--base $(BASE))

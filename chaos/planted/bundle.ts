@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { basename, relative, resolve } from 'node:path';
 import { build } from 'esbuild';
-import type { PlantedBug } from './planted-bug.ts';
+import { type PlantedBug, plant } from './planted-bug.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 
@@ -32,10 +32,4 @@ export async function bundleWith(bug: PlantedBug | undefined, outfile: string): 
   });
   if (bug !== undefined && !isPlanted)
     throw new Error(`${bug.name}: ${bug.file} is not part of the simulator`);
-}
-
-function plant(text: string, { name, file, replace, by }: PlantedBug): string {
-  const count = text.split(replace).length - 1;
-  if (count !== 1) throw new Error(`${name}: found ${count} times in ${file}, not once: ${replace}`);
-  return text.replace(replace, () => by);
 }

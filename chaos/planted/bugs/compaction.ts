@@ -19,6 +19,10 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     by: 'return hasHorizon(header)',
     scenario: 'compaction',
     seedsMax: 200,
+    test: {
+      file: 'test/storage/log/compaction.test.ts',
+      title: 'a tombstone is removed only after its retention time and when all replicas have it',
+    },
   },
   {
     name: 'sequence numbers of a producer compacted away',
@@ -28,5 +32,9 @@ export const COMPACTION_BUGS: readonly PlantedBug[] = [
     by: 'if (!isRemembered || header.producerId >= 0) {',
     scenario: 'compaction',
     seedsMax: 200,
+    test: {
+      file: 'test/storage/log/compaction.test.ts',
+      title: 'retained transactional records need no marker',
+    },
   },
 ];

@@ -10,6 +10,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     by: 'return this.image();',
     scenario: 'contended',
     seedsMax: 300,
+    test: { file: 'test/cluster/coordinator/coordinator.test.ts', title: 'fetches only committed offsets' },
   },
   {
     name: 'topic answered before it is committed',
@@ -19,6 +20,7 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     by: 'if (index >= 0) return Promise.resolve(reply(index));',
     scenario: 'contended',
     seedsMax: 300,
+    test: { file: 'test/cluster/controller/shell.test.ts', title: 'a response waits for its commit' },
   },
   {
     name: 'refusal before what it rests on is committed',
@@ -28,6 +30,10 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     by: 'if (index <= term.applied.index || draft.records.length === 0) return Promise.resolve(reply(index));',
     scenario: 'contended',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/controller/shell.test.ts',
+      title: 'a deposed controller does not reject requests based on its stale image',
+    },
   },
   {
     name: "successor's entries applied before the controller is deposed",
@@ -38,5 +44,10 @@ export const CONTENDED_BUGS: readonly PlantedBug[] = [
     by: "if (leadershipChanged && this.#reportedLeading !== undefined) this.emit({ kind: 'notLeading' });",
     scenario: 'frozen',
     seedsMax: 300,
+    test: {
+      file: 'test/cluster/raft/replication.test.ts',
+      title: 'notifies a deposed leader before applying the entries of its successor',
+      trips: 'and believes to lead',
+    },
   },
 ];

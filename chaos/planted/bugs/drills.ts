@@ -11,6 +11,10 @@ export const DRILL_BUGS: readonly PlantedBug[] = [
     scenario: 'corruptionDrills',
     seedsMax: 60,
     trips: 'records lost outside the named gaps',
+    test: {
+      file: 'test/connectors/backup/corruption.test.ts',
+      title: 'a replica that returns with the records fills the gap',
+    },
   },
   {
     name: 'drills: salvage drops the rest of the segment',

@@ -38,6 +38,10 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     by: 'if (connectionId < -1)',
     scenario: 'lateMembers',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/coordinator/late-requests.test.ts',
+      title: 'a delayed commit does not overwrite a newer one',
+    },
   },
   {
     name: 'stale member obeyed',
@@ -57,6 +61,10 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'membership',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/coordinator/heartbeats.test.ts',
+      title: 'reassigns partitions only after the previous owner has acknowledged their revocation',
+    },
   },
   {
     name: 'new coordinator has no patience',
@@ -77,6 +85,10 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     scenario: 'contended',
     trips: 'offsets not linearizable',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/coordinator/coordinator.test.ts',
+      title: 'batches the commits that arrive while an append is in flight',
+    },
   },
   {
     name: 'twin of a living static member let in',
@@ -86,6 +98,11 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     by: '&& !isInUse',
     scenario: 'staticMembers',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/coordinator/membership.test.ts',
+      title: 'keeps its instance id while it is alive',
+      trips: 'is consumed by',
+    },
   },
   {
     name: 'partitions of classic members granted before they are released',
@@ -95,6 +112,10 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     by: '{ ...record, classic },',
     scenario: 'mixedMembers',
     seedsMax: 300,
+    test: {
+      file: 'test/cluster/coordinator/migration.test.ts',
+      title: 'the new member gets no partition that a classic member still owns',
+    },
   },
   {
     name: 'twin of a static member let in beside it',
@@ -104,6 +125,10 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     by: 'if (!holder || holder) return undefined;',
     scenario: 'staticMembers',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/coordinator/membership.test.ts',
+      title: 'keeps its instance id while it is alive',
+    },
   },
   {
     name: 'partitions of a static member given away with its connection',
@@ -113,6 +138,10 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     by: 'usesServerTimeouts;',
     scenario: 'staticMembers',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/coordinator/membership.test.ts',
+      title: 'gets its partitions back after a crash',
+    },
   },
   {
     name: 'commit of an old generation accepted',
@@ -122,6 +151,10 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'lateGenerations',
     seedsMax: 300,
+    test: {
+      file: 'test/cluster/coordinator/classic/classic-group.test.ts',
+      title: 'members can commit in the old generation until all have rejoined',
+    },
   },
   {
     name: "old generation's assignment applied to the next",
@@ -131,5 +164,9 @@ export const GROUP_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'lateGenerations',
     seedsMax: 300,
+    test: {
+      file: 'test/cluster/coordinator/classic/classic-group.test.ts',
+      title: 'an assignment is not applied to the next generation',
+    },
   },
 ];

@@ -21,6 +21,10 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     scenario: 'mirrorFailovers',
     seedsMax: 60,
     trips: 'unnoticed',
+    test: {
+      file: 'test/connectors/mirror/hazards.test.ts',
+      title: 'rewrote its last records in the same leader epoch',
+    },
   },
   {
     name: 'mirror merges the producers of transactions',
@@ -61,6 +65,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     scenario: 'mirrorFailovers',
     seedsMax: 60,
     trips: 'stays open',
+    test: { file: 'test/connectors/mirror/hazards.test.ts', title: 'are aborted by a forced promotion' },
   },
   {
     name: 'mirror target aborts a transaction of the source as hanging',
@@ -70,5 +75,9 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     by: 'true',
     scenario: 'mirrorFailovers',
     seedsMax: 60,
+    test: {
+      file: 'test/connectors/mirror/hazards.test.ts',
+      title: 'stay open in the copy, and hold up a promotion',
+    },
   },
 ];

@@ -31,6 +31,7 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     scenario: 'queueFailovers',
     seedsMax: 50,
     trips: 'delivered after acknowledgement',
+    test: { file: 'test/queues/share/service.test.ts', title: 'an isolated leader confirms nothing' },
   },
   {
     name: 'job lease ends with its connection',

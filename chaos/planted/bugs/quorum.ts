@@ -10,6 +10,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: "s.reply(token, { type: 'vote', epoch: s.epoch, granted }, { afterSync: false });",
     scenario: 'votes',
     seedsMax: 2000,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'vote-synced-first.txt' },
   },
   {
     name: 'old epoch committed by counting',
@@ -19,6 +20,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'elections',
     seedsMax: 50,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'figure-8.txt' },
   },
   {
     name: 'quorum leader counts what it has not synced',
@@ -37,6 +39,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 's.reply(token, response, { afterSync: false });',
     scenario: 'votes',
     seedsMax: 50,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'acknowledgements.txt' },
   },
   {
     name: 'quorum log not written again after a failed sync',
@@ -55,6 +58,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'armRetryTimer(s, nowMs);',
     scenario: 'short',
     seedsMax: 50,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'observer.txt' },
   },
   {
     name: 'leader stands again in its old epoch',
@@ -64,6 +68,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'if (s.votedFor === undefined || keyOf(s.votedFor) !== keyOf(s.self)) s.setHardState(s.epoch + 1, s.self);',
     scenario: 'votes',
     seedsMax: 50,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'restarted-leader.txt' },
   },
   {
     name: 'completion of a truncated append',
@@ -73,6 +78,10 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'slowWriters',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/raft/replication.test.ts',
+      title: 'does not mark rewritten entries as synced after two truncations',
+    },
   },
   {
     name: 'vote without a look at the log',
@@ -83,6 +92,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'return lastEpoch >= 0 && lastIndex >= 0;',
     scenario: 'lagging',
     seedsMax: 50,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'pre-vote-outdated-log.txt' },
   },
   {
     name: 'truncated tail resurrected',
@@ -92,6 +102,10 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'this.#entries[entry.index - this.#base.index - 1] = entry;',
     scenario: 'overwrites',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/raft/storage.test.ts',
+      title: 'does not resurrect entries truncated at or below the snapshot',
+    },
   },
   {
     name: 'snapshot labelled one entry too low',
@@ -101,6 +115,10 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'const { epoch } = this.#applied;\n    const index = this.#applied.index - 1;\n    if',
     scenario: 'short',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/raft/node.test.ts',
+      title: 'restores the state machine from an installed snapshot',
+    },
   },
   {
     name: 'controller answers before the commit',
@@ -119,6 +137,10 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'lagging',
     seedsMax: 300,
+    test: {
+      file: 'test/cluster/raft/node.test.ts',
+      title: 'restores the state machine from an installed snapshot',
+    },
   },
   {
     name: 'log deleted past the snapshot',
@@ -128,6 +150,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'const base = s.log.syncedIndex;',
     scenario: 'short',
     seedsMax: 2000,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'snapshot-keeps-tail.txt' },
   },
   {
     name: 'leader without its majority stays',
@@ -137,6 +160,11 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'return reachedByMajority(contacts) + Number.POSITIVE_INFINITY;',
     scenario: 'cutOff',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/raft/scenarios.test.ts',
+      title: 'check-quorum.txt',
+      trips: 'node 1 never becomes resigned',
+    },
   },
   {
     name: 'pre-vote without a look at the log',
@@ -146,6 +174,7 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: '!hasLiveLeader(s, from, nowMs);',
     scenario: 'lagging',
     seedsMax: 2000,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'pre-vote-outdated-log.txt' },
   },
   {
     name: 'inherited brokers are never fenced',
@@ -156,6 +185,10 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'for (const broker of options.image.brokers.values()) {\n      this.#sessions.touch(broker.id, broker.epoch);\n      this.#sessions.hold(broker.id);\n    }',
     scenario: 'silence',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/controller/brokers.test.ts',
+      title: 'a broker that died with the old controller is fenced within one session',
+    },
   },
   {
     name: 'stall of the controller taken for silence',
@@ -165,6 +198,10 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: 'Math.max(0, nowMs - this.#tickedAtMs)',
     scenario: 'silence',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/controller/brokers.test.ts',
+      title: 'a controller stall does not cause brokers to be fenced',
+    },
   },
   {
     name: 'handover refused while the leader is heard',
@@ -174,5 +211,6 @@ export const QUORUM_BUGS: readonly PlantedBug[] = [
     by: "s.role === 'follower' && !hasLiveLeader(s, s.self, nowMs)) {",
     scenario: 'stops',
     seedsMax: 2000,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'leadership-transfer.txt' },
   },
 ];

@@ -37,6 +37,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'let offset = this.#log.logEndOffset;',
     scenario: 'short',
     seedsMax: 50,
+    test: {
+      file: 'test/storage/replication/partition-leader.test.ts',
+      title: 'is the lowest synced offset in the ISR, including the leader',
+    },
   },
   {
     name: 'follower fetches before it synced',
@@ -55,6 +59,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'const synced = undefined as Promise<void> | undefined;',
     scenario: 'failovers',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/replication/replica-manager.test.ts',
+      title: 'a deposed leader does not count toward a commit before its own records are on disk',
+    },
   },
   {
     name: 'fenced replica joins the ISR',
@@ -64,6 +72,11 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'if (image.isCorrupt(',
     scenario: 'joining',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/controller/partitions.test.ts',
+      title: 'a replica may join only if its broker is unfenced and has not restarted',
+      trips: 'a fenced broker is in the ISR',
+    },
   },
   {
     name: 'repeated batch appended again',
@@ -73,6 +86,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'if (repeated !== undefined) return undefined;',
     scenario: 'failovers',
     seedsMax: 50,
+    test: { file: 'test/storage/log/producer-states.test.ts', title: 'are deduplicated after a crash' },
   },
   {
     name: 'consumers read beyond the high watermark',
@@ -82,6 +96,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'return this.#log.logEndOffset;',
     scenario: 'failovers',
     seedsMax: 300,
+    test: {
+      file: 'test/storage/replication/fetch.test.ts',
+      title: 'a consumer gets only the records below the high watermark',
+    },
   },
   {
     name: 'agreement by offset alone',
@@ -100,6 +118,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'if (response.divergingEpoch.epoch >= 1000) {',
     scenario: 'failovers',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/replication/divergence.test.ts',
+      title: 'ignores the records and high watermark of a diverging response',
+    },
   },
   {
     name: 'metadata of the same epoch clears the pending ISR',
@@ -109,6 +131,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'if (partitionEpoch < this.#partitionEpoch) return false;',
     scenario: 'overtaken',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/replication/partition-leader.test.ts',
+      title: 'a metadata update that arrives after the response is ignored',
+    },
   },
   {
     name: 'unanswered expansion given up',
@@ -118,6 +144,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'if (pending.attempts < 0) {',
     scenario: 'lateExpansions',
     seedsMax: 50,
+    test: {
+      file: 'test/storage/replication/partition-leader.test.ts',
+      title: 'a rejection after a lost response bumps the partition epoch',
+    },
   },
   {
     name: 'expansion given up is not fenced',
@@ -128,6 +158,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: ';\n  if (change) changes.set(partition, change);\n  return successResponse(change ?? partition);',
     scenario: 'lateExpansions',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/controller/partitions.test.ts',
+      title: 'an unchanged ISR still bumps the partition epoch',
+    },
   },
   {
     name: 'committed below min.insync.replicas',
@@ -137,6 +171,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'joining',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/replication/partition-leader.test.ts',
+      title: 'does not advance below min.insync.replicas',
+    },
   },
   {
     name: 'restarted replica stays in the ISR',
@@ -146,6 +184,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'late',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/controller/partitions.test.ts',
+      title: 'the last ISR member loses its eligibility after an unclean shutdown',
+    },
   },
   {
     name: 'fetch of an earlier incarnation counts',
@@ -156,6 +198,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'return true;',
     scenario: 'rejoins',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/controller/partitions.test.ts',
+      title: 'a replica may join only if its broker is unfenced and has not restarted',
+    },
   },
   {
     name: 'members of the ISR trusted before they fetch',
@@ -165,6 +211,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'fetchOffset: lastCaughtUpMs === NEVER ? -1 : Number.MAX_SAFE_INTEGER,\n    lastFetchMs: NEVER,',
     scenario: 'failovers',
     seedsMax: 50,
+    test: {
+      file: 'test/storage/replication/partition-leader.test.ts',
+      title: 'waits for every member to fetch in this leader epoch',
+    },
   },
   {
     name: 'producers forgotten in a restart',
@@ -174,6 +224,7 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'failovers',
     seedsMax: 2000,
+    test: { file: 'test/storage/log/producer-states.test.ts', title: 'are deduplicated after a crash' },
   },
   {
     name: 'sequence gap accepted',
@@ -183,6 +234,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'if (baseSequence < expected) {',
     scenario: 'gaps',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/log/producer-states.test.ts',
+      title: 'an unknown producer must start at sequence 0 and continue without gaps',
+    },
   },
   {
     name: 'high watermark of a diverging answer',
@@ -192,6 +247,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'else {\n        await this.#log.truncateTo(action.offset);\n        this.#log.setHighWatermark(Math.max(this.#log.highWatermark, Math.min(response.highWatermark, this.#log.logEndOffset)));\n      }',
     scenario: 'alternating',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/replication/replica-manager.test.ts',
+      title: 'a follower that needs two truncations commits nothing after the first',
+    },
   },
   {
     name: 'latest offset of a new leader not awaited',
@@ -210,6 +269,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'segment.sizeBytes > 0',
     scenario: 'retention',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/log/retention.test.ts',
+      title: 'removes whole old segments, never above the high watermark',
+    },
   },
   {
     name: 'truncated log read on',
@@ -219,6 +282,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'void error;',
     scenario: 'unsynced',
     seedsMax: 2000,
+    test: {
+      file: 'test/client/consumer.test.ts',
+      title: 'a consumer reports truncation and resumes at the diverging offset',
+    },
   },
   {
     name: 'unsynced copies trusted after a loss of power',
@@ -228,6 +295,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: "return loss === 'all';",
     scenario: 'unsynced',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/controller/partitions.test.ts',
+      title: 'an unclean restart removes a replica from the ELR',
+    },
   },
   {
     name: 'moved to a replica that lags',
@@ -237,6 +308,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'if (!target.some((id) => isr.includes(id))) return partition;',
     scenario: 'moves',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/controller/reassignments.test.ts',
+      title: 'removes replicas only when the remaining ones are in sync',
+    },
   },
   {
     name: 'drained node still leads',
@@ -255,6 +330,10 @@ export const REPLICATION_BUGS: readonly PlantedBug[] = [
     by: 'this.waiters.commits.reach(Number.MAX_SAFE_INTEGER);',
     scenario: 'deposed',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/replication/produce.test.ts',
+      title: 'a deposed leader returns the new leader to both waiting and new requests',
+    },
   },
   {
     name: 'roles taken by the registration of the process before',

@@ -20,6 +20,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'this.#padding = undefined;',
     scenario: 'short',
     seedsMax: 500,
+    test: {
+      file: 'test/storage/log/direct-writes.test.ts',
+      title: 'when a segment is rolled by age and no append follows',
+    },
   },
   {
     name: 'slab given back before its records are sent',
@@ -57,6 +61,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'await file.write(meta.sizeBytes, [frame]);',
     scenario: 'votes',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/raft/node.test.ts',
+      title: 'keeps a committed entry if a power loss discards everything',
+    },
   },
   {
     name: 'name of a quorum file not synced',
@@ -66,6 +74,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'votes',
     seedsMax: 2000,
+    test: {
+      file: 'test/cluster/raft/node.test.ts',
+      title: 'keeps a committed entry if a power loss discards everything',
+    },
   },
   {
     name: 'name of a segment not synced',
@@ -75,6 +87,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: '      segment.created = true;',
     scenario: 'short',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/log/recovery.test.ts',
+      title: 'the first acknowledged records of a new segment survive a power loss',
+    },
   },
   {
     name: 'mark of a clean stop stays',
@@ -84,6 +100,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'if (marks.isClean && disk === undefined) {',
     scenario: 'marks',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/log/recovery.test.ts',
+      title: 'a clean shutdown marker from before a crash is not trusted',
+    },
   },
   {
     name: 'sync that failed at a start forgotten',
@@ -93,6 +113,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'failingStarts',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/log/failing-disk.test.ts',
+      title: 'data is also rewritten after an fsync fails during recovery',
+    },
   },
   {
     name: 'torn tail taken for whole',
@@ -126,6 +150,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: "return { verdict: 'torn', reason };\n}",
     scenario: 'rot',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/log/recovery.test.ts',
+      title: 'a changed byte is corruption even in the last batch',
+    },
   },
   {
     name: 'damage below the checkpoint taken for a torn tail',
@@ -135,6 +163,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'if (corruption.offset < 0) {',
     scenario: 'rottenTails',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/log/recovery.test.ts',
+      title: 'an invalid batch below the recovery point is never treated as a torn tail',
+    },
   },
   {
     name: 'damage of the quorum log taken for a torn tail',
@@ -145,6 +177,7 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: 'const isTorn = true;',
     scenario: 'rot',
     seedsMax: 2000,
+    test: { file: 'test/cluster/raft/storage.test.ts', title: 'distinguishes corruption from a torn tail' },
   },
   {
     name: 'damaged replica is never rebuilt',
@@ -154,6 +187,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: '  #goOffline(): void {\n    if (this.#log) return;\n',
     scenario: 'rot',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/replication/corruption.test.ts',
+      title: 'is rebuilt from its leader once it is out of the ISR',
+    },
   },
   {
     name: 'segment checkpoint without its leader epochs',
@@ -172,6 +209,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'oldRot',
     seedsMax: 50,
+    test: {
+      file: 'test/storage/log/scrub.test.ts',
+      title: 'when the segment is due, and takes the log offline',
+    },
   },
   {
     name: 'write on a full disk taken for whole',
@@ -181,6 +222,10 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: "await file.writeDurably(position, parts).catch((error: { code?: string }) => {\n        if (error.code !== 'ENOSPC') throw error;\n      });",
     scenario: 'fullDisks',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/log/full-disk.test.ts',
+      title: 'in the middle of a batch rejects appends until space is freed',
+    },
   },
   {
     name: 'loss of power not noted before it is told',
@@ -191,5 +236,9 @@ export const STORAGE_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'untold',
     seedsMax: 2000,
+    test: {
+      file: 'test/storage/log/recovery.test.ts',
+      title: 'an unreported loss is reported by the next process',
+    },
   },
 ];

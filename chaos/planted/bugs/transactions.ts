@@ -84,6 +84,10 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     by: 'return Math.max(producers.size < 0 ? 0 : highWatermark, logStartOffset);',
     scenario,
     seedsMax: 50,
+    test: {
+      file: 'test/storage/log/transactions.test.ts',
+      title: 'stays at the oldest open transaction until its marker is replicated',
+    },
   },
   {
     name: 'epoch not raised by a timeout',
@@ -95,6 +99,10 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
   const changes = { ...marker, marker, previous, transactionVersion: 0 };`,
     scenario,
     seedsMax: 300,
+    test: {
+      file: 'test/cluster/coordinator/transactions/rules.test.ts',
+      title: 'fences the previous producer after aborting its transaction',
+    },
   },
   {
     name: 'aborted transactions forgotten in a restart',
@@ -113,5 +121,9 @@ export const TRANSACTION_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'lateTransactions',
     seedsMax: 20,
+    test: {
+      file: 'test/storage/log/transactions.test.ts',
+      title: 'unless its transaction is open on the partition or verified by the coordinator',
+    },
   },
 ];

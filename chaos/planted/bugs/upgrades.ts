@@ -10,6 +10,11 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     by: 'this.#versions.get(id) ?? Number.POSITIVE_INFINITY));',
     scenario: 'upgrades',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/controller/feature-levels.test.ts',
+      title: 'rises only when all brokers and voters support a newer version',
+      trips: 'broker 4 supports protocol version 2 at most',
+    },
   },
   {
     name: 'new controller never asks what nodes read',
@@ -19,6 +24,10 @@ export const UPGRADE_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'upgrades',
     seedsMax: 50,
+    test: {
+      file: 'test/cluster/controller/feature-levels.test.ts',
+      title: 'is raised by a new controller from the versions in heartbeats',
+    },
   },
   {
     name: 'voters named to older releases',

@@ -12,6 +12,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     by: '',
     scenario: 'voters',
     seedsMax: 500,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'voter-rejections.txt' },
   },
   {
     name: 'removed leader counts itself',
@@ -28,6 +29,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'if (isRemovalCommitted(s)) startResigning(s, nowMs);',
     by: 'void isRemovalCommitted;',
     ...planted,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'leader-removes-itself.txt' },
   },
   {
     name: 'acknowledgements counted by node, not by disk',
@@ -44,6 +46,10 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'target.voterId === this.#self.id && target.voterDirectoryId === this.#self.directoryId;',
     by: 'target.voterId === this.#self.id;',
     ...planted,
+    test: {
+      file: 'test/cluster/raft/node.test.ts',
+      title: 'rejects requests for another cluster id or its previous directory id',
+    },
   },
   {
     name: 'wiped disk taken for a voter',
@@ -52,6 +58,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'set.voters.some((voter) => isSame(voter, replica));',
     by: 'set.voters.some((voter) => voter.id === replica.id);',
     ...planted,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'wiped-disk.txt' },
   },
   {
     name: 'wiped voter never takes its seat',
@@ -60,6 +67,7 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     replace: 'maybeReplaceWiped(s, nowMs);',
     by: 'void maybeReplaceWiped;',
     ...planted,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'wiped-disk.txt' },
   },
   {
     name: 'in sync before the vote is back',
@@ -79,5 +87,6 @@ export const VOTER_BUGS: readonly PlantedBug[] = [
     by: 'if (!s.noOpCommitted && s.log.lastIndex === s.epochStartIndex) return apply(s, change, nowMs);',
     scenario: 'openEpochs',
     seedsMax: 50,
+    test: { file: 'test/cluster/raft/scenarios.test.ts', title: 'voter-change-own-epoch.txt' },
   },
 ];
