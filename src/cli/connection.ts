@@ -35,6 +35,7 @@ export async function withConnection<T>(
       bootstrap,
       oneAddress,
       clientId: CLIENT_ID,
+      json: { numbers: 'exact' },
       ...credentialsOf(process.env),
     });
   } catch (error) {

@@ -10,7 +10,8 @@ export interface JsonOptions {
   /**
    * How to read a number that has more digits than a JavaScript number holds. With `exact`, such an integer becomes a
    * bigint, and such a fraction keeps its digits if its object is written again. With `rounded`, both become the
-   * nearest number, as in `JSON.parse`. Default `exact`.
+   * nearest number, as in `JSON.parse`. Default `exact`. The progress and the result in a job's status are exact only
+   * if the client sets this option, or for the result, if the queue has the option `result`.
    */
   readonly numbers?: 'exact' | 'rounded' | undefined;
   /**

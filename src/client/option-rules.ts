@@ -2,6 +2,7 @@
 
 import { nearest } from '../platform/text/nearest.ts';
 import { ClientError } from './errors.ts';
+import { stringifyExact } from './exact-json.ts';
 
 /** Returns the problem with the option at `path`, or undefined if it is valid. */
 export type Rule = (value: unknown, path: string) => string | undefined;
@@ -19,7 +20,7 @@ export interface TableStyle {
 
 /** Formats a value for an error message. Text is quoted, since `"5"` is not 5. */
 export const shown = (value: unknown): string =>
-  typeof value === 'string' || !('toString' in Object(value)) ? JSON.stringify(value) : String(value);
+  typeof value === 'string' || !('toString' in Object(value)) ? stringifyExact(value) : String(value);
 
 /** Creates a rule from a predicate. `expected` is worded to follow "must be". */
 export const rule =

@@ -24,7 +24,13 @@ let client = connect();
  */
 function connect(sasl?: Credentials): Odradek {
   const bootstrap = origin.replace(/^http/, 'ws');
-  return new Odradek({ bootstrap, oneAddress: true, clientId: CLIENT_ID, ...(sasl && { sasl }) });
+  return new Odradek({
+    bootstrap,
+    oneAddress: true,
+    clientId: CLIENT_ID,
+    json: { numbers: 'exact' },
+    ...(sasl && { sasl }),
+  });
 }
 
 export const theClient = (): Odradek => client;

@@ -73,7 +73,7 @@ test('a topic is adopted, and its jobs are listed, shown, cancelled, paused and 
   await queue.add('slow', { jobId: 'slow', priority: 'high' });
   const { id } = await queue.add('second');
   const worker = queue.work(async (_, { progress, signal }) => {
-    await progress({ percent: 40 });
+    await progress({ percent: 40, ns: 1798540000123456789n });
     await once(signal, 'abort');
   });
   await expect.poll(() => queue.getJob('slow'), { timeout: 30_000 }).toHaveProperty('progress');
@@ -81,8 +81,9 @@ test('a topic is adopted, and its jobs are listed, shown, cancelled, paused and 
   expect(await json('queues list')).toMatchObject([{ paused: true, running: 1, waiting: 2, problems: [] }]);
   expect((await odradek('queues jobs videos')).stdout).toMatch(/slow +running.*\n.*waiting.*"first"/);
   expect((await odradek('queues job videos slow')).stdout).toMatch(
-    /state +running.*progress +{"percent":40}/s,
+    /state +running.*progress +{"percent":40,"ns":1798540000123456789}/s,
   );
+  expect((await odradek('queues job videos slow --json')).stdout).toContain('"ns":1798540000123456789');
   expect(await json(`queues job videos ${id}`)).toMatchObject({
     state: 'waiting',
     job: { value: '"second"' },

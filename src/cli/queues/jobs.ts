@@ -1,4 +1,5 @@
 import type { Argv } from 'yargs';
+import { stringifyExact } from '../../client/exact-json.ts';
 import type { FoundJob, ListedJobState } from '../../client/node.ts';
 import { printable, printableJson, printableLines } from '../../platform/text/printable.ts';
 import { type CommonOptions, example } from '../options.ts';
@@ -113,13 +114,14 @@ function show(options: QueueArguments & { readonly id: string }): Promise<void> 
 
 function foundJson({ job, deadLetter, ...others }: FoundJob): string {
   const records = [job && `,"job":${jobJson(job)}`, deadLetter && `,"deadLetter":${jobJson(deadLetter)}`];
-  return `${JSON.stringify(others).slice(0, -1)}${records.join('')}}`;
+  return `${stringifyExact(others).slice(0, -1)}${records.join('')}}`;
 }
 
 function foundText({ id, state, status, job, delayedUntil, deadLetter }: FoundJob): string {
   const record = job ?? deadLetter;
   const whole = (bytes: Uint8Array | null | undefined) =>
     bytes && (utf8Text(bytes) ?? `(${bytes.length} bytes)`);
+  const json = (value: unknown) => (value === undefined ? undefined : stringifyExact(value));
   const facts: Record<string, Cell> = {
     id,
     state,
@@ -134,8 +136,8 @@ function foundText({ id, state, status, job, delayedUntil, deadLetter }: FoundJo
     children: status?.children,
     key: whole(record?.key),
     value: whole(record?.value),
-    progress: JSON.stringify(status?.progress),
-    result: JSON.stringify(status?.result),
+    progress: json(status?.progress),
+    result: json(status?.result),
   };
   const lines = Object.entries(facts).flatMap(([name, fact]) =>
     fact === undefined || fact === null ? [] : `${name.padEnd(NAME_WIDTH)}${printable(String(fact))}`,

@@ -4,6 +4,7 @@ import { parseDuration } from '../../platform/time/duration.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { DEFAULT_DECODE_LIMITS } from '../../protocol/record-decoder.ts';
 import { ClientError, type DeserializationError } from '../errors.ts';
+import { stringifyExact } from '../exact-json.ts';
 import { type KeyFilter, type KeyFilterOptions, keyFilterOf } from '../key-filter.ts';
 import { withLimits } from '../limits.ts';
 import { check, deserializationPolicy, keyOf, knownOptions, oneOf, orNull } from '../option-rules.ts';
@@ -394,7 +395,7 @@ function resetPolicy(reset: OffsetReset): ResetPolicy {
   if (durationMs !== undefined && Number.isSafeInteger(durationMs) && durationMs >= 0)
     return { strategy: 'duration', durationMs };
   const choices = 'earliest, latest, none, { durationMs: 3600000 } or by_duration:PT1H';
-  const given = typeof reset === 'string' ? reset : JSON.stringify(reset);
+  const given = typeof reset === 'object' ? stringifyExact(reset) : String(reset);
   throw new ClientError('INVALID_CONFIG', `consumer: autoOffsetReset must be ${choices}, not ${given}`);
 }
 

@@ -9,6 +9,7 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { Time } from '../cluster/rpc.ts';
 import type { Emitter } from '../emitter.ts';
 import { ClientError, UnrecoverableError } from '../errors.ts';
+import type { OnLoss } from '../exact-json.ts';
 import { shown } from '../option-rules.ts';
 import { ENLIST, type Transaction, type TransactionParticipant } from '../producer/transactional-producer.ts';
 import { type Delivery, errorText } from '../share/delivery.ts';
@@ -28,6 +29,7 @@ export interface AttemptHost<V, R> {
   readonly transactions: TransactionPool;
   readonly attemptsMax: number;
   readonly tracer: ConsumerTracer | undefined;
+  readonly onProgressLoss: OnLoss;
   /** Sends the reply to a request. Calls `onSent` even if that fails. */
   reply(id: string, reply: Reply<R>, onSent: () => void, span: ProcessSpan | undefined): void;
   /** Keeps the worker from closing until a promise that never rejects is resolved. */
@@ -189,7 +191,7 @@ export class Attempt<V, R> {
   }
 
   progress(value: unknown): Promise<void> {
-    const text = progressText(value);
+    const text = progressText(value, this.#host.onProgressLoss);
     if (this.#tracked) return this.#tracked.progress(text);
     this.#host.warn(
       'The progress of a job is stored only if it has a jobId, or its queue has the option track',

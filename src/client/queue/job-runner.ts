@@ -8,6 +8,8 @@ import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
 import type { Time } from '../cluster/rpc.ts';
 import type { Emitter } from '../emitter.ts';
 import { closedError, isRetriable } from '../errors.ts';
+import type { OnLoss } from '../exact-json.ts';
+import { lossHandler } from '../json-options.ts';
 import type { Delivery } from '../share/delivery.ts';
 import { ShareMember } from '../share/member.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
@@ -50,6 +52,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
   readonly events: Emitter<WorkerEvents<V, R>>;
   readonly transactions: TransactionPool;
   readonly tracer: ConsumerTracer | undefined;
+  readonly onProgressLoss: OnLoss;
   readonly tracked: TrackedJobs<R>;
   readonly queueName: string;
   attemptsMax = Number.POSITIVE_INFINITY;
@@ -80,6 +83,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     this.events = spec.events;
     this.transactions = new TransactionPool(cluster, name);
     this.tracer = cluster.runtime.tracer?.consumer(name);
+    this.onProgressLoss = lossHandler(cluster.runtime, name);
     this.tracked = tracked;
     this.queueName = name;
     this.#queue = queue;

@@ -17,6 +17,8 @@ import { readUtf8 } from '../../protocol/utf8.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { AdminCalls } from '../admin/calls.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
+import { parseExact } from '../exact-json.ts';
+import type { JsonContext } from '../json-options.ts';
 import type { JobStatus } from './job-status.ts';
 
 const REQUEST_BYTES = 2 ** 20;
@@ -63,10 +65,14 @@ export const isFinal = ({ state }: JobStatus): boolean =>
 export const childIdsOf = (token: string, count: number): string[] =>
   Array.from({ length: count }, (_, index) => childIdOf(token, index));
 
-/** Returns undefined for a tombstone, or for a record that is not a status. */
-export function parseStatus(value: Uint8Array | null): StoredStatus | undefined {
+/**
+ * Returns undefined for a tombstone, or for a record that is not a status. Programs rely on statuses without bigints,
+ * so numbers are exact only on request.
+ */
+export function parseStatus(value: Uint8Array | null, { json }: JsonContext): StoredStatus | undefined {
+  const parse: typeof JSON.parse = json?.numbers === 'exact' ? (text) => parseExact(text) : JSON.parse;
   try {
-    const status = value && JSON.parse(readUtf8(value));
+    const status = value && parse(readUtf8(value));
     return typeof status?.tracking?.token === 'string' ? status : undefined;
   } catch {
     return undefined;
@@ -136,7 +142,7 @@ export class StatusTopic {
         ),
       );
       for (const record of records) {
-        const status = record && parseStatus(record.value);
+        const status = record && parseStatus(record.value, this.#calls.cluster.runtime);
         found.push(status && record && { status, offset: record.offset });
       }
     }

@@ -265,7 +265,7 @@ export class TrackedJobs<R> {
     signal?.addEventListener('abort', close);
     try {
       for await (const { value } of subscription) {
-        const status = parseStatus(value);
+        const status = parseStatus(value, this.#queue.cluster.runtime);
         if (status?.tracking.token !== token) continue;
         yield status;
         if (isFinal(status)) return;

@@ -16,6 +16,7 @@ import { utf8Bytes } from '../../protocol/utf8.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
 import type { Time } from '../cluster/rpc.ts';
 import { ClientError, isRetriable } from '../errors.ts';
+import { type OnLoss, stringifyExact } from '../exact-json.ts';
 import { type Delivery, errorText } from '../share/delivery.ts';
 import type { JobStatus } from './job-status.ts';
 import { headerText } from './replies.ts';
@@ -192,11 +193,12 @@ export class TrackedRun<R> {
 }
 
 /** Returns a progress value as JSON. @throws ClientError if it has no JSON form or is too large */
-export function progressText(value: unknown): string {
+export function progressText(value: unknown, onLoss: OnLoss): string {
   let text: string | undefined;
   let cause: unknown;
   try {
-    text = JSON.stringify(value);
+    // Progress has always accepted a Set or Map, so no loss counts as total.
+    text = stringifyExact(value, (problem) => onLoss(problem));
   } catch (error) {
     cause = error;
   }

@@ -3,6 +3,7 @@
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
 import type { RecordData } from '../../protocol/record-decoder.ts';
 import { ClientError, DeserializationError } from '../errors.ts';
+import { stringifyExact } from '../exact-json.ts';
 import type { OpenTransaction, TransactionParticipant } from '../producer/transactional-producer.ts';
 import type { Deserializer } from '../serde.ts';
 
@@ -192,7 +193,7 @@ export class Delivery {
 export function errorText(thrown: unknown): string {
   try {
     if (typeof thrown !== 'object' || thrown === null) return String(thrown);
-    if (!('message' in thrown)) return String(JSON.stringify(thrown));
+    if (!('message' in thrown)) return stringifyExact(thrown);
     // Node.js reports a refused connection as an AggregateError that has a code but no message.
     return String(thrown.message || ('code' in thrown ? thrown.code : thrown));
   } catch {

@@ -1,4 +1,5 @@
 import { useMemo, useState } from 'preact/hooks';
+import { stringifyExact } from '../../client/exact-json.ts';
 import type { FoundJob, JobState } from '../../client/index.ts';
 import { printable, printableLines } from '../../platform/text/printable.ts';
 import { Feed, useFeeds } from '../feed.ts';
@@ -94,8 +95,8 @@ function factsOf({ state, status, job, delayedUntil, deadLetter }: FoundJob): (r
     Children: status?.children,
     Key: text(record?.key),
     Value: text(record?.value),
-    Progress: JSON.stringify(status?.progress),
-    Result: JSON.stringify(status?.result),
+    Progress: status?.progress === undefined ? undefined : stringifyExact(status.progress),
+    Result: status?.result === undefined ? undefined : stringifyExact(status.result),
     Error: deadLetter?.error ?? status?.error,
     Stack: deadLetter?.stack,
   };

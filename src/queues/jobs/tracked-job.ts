@@ -112,7 +112,8 @@ export class TrackedJob {
 
   /** Reads a status record, without its result. Returns undefined if a producer has written something else. */
   static from({ value, headers }: Pick<RecordData, 'value' | 'headers'>): TrackedJob | undefined {
-    const stored = value && parseJson(readUtf8(value));
+    const json = value ? readUtf8(value) : '';
+    const stored = parseJson(json);
     const { id, queue, state, tracking } = Object(stored);
     const { token, topic, partition, offset, cancelledBy } = Object(tracking);
     const isValid =
@@ -129,7 +130,7 @@ export class TrackedJob {
     job.startedAt = number('startedAt');
     job.finishedAt = number('finishedAt');
     job.error = text('error');
-    job.progress = JSON.stringify(stored.progress);
+    job.progress = stored.progress === undefined ? undefined : memberText(json, 'progress');
     job.name = text('name');
     job.parent = text('parent');
     job.children = Math.min(number('children') ?? 0, 99_999);
@@ -151,6 +152,23 @@ export function copyOf({ key, value, headers }: JobContent): JobContent {
     value: copy(value),
     headers: headers.map((header) => ({ key: header.key, value: copy(header.value) })),
   };
+}
+
+/** Returns a member of a valid JSON object as it is written, because parsing it would round long numbers. */
+function memberText(json: string, name: string): string | undefined {
+  let depth = 0;
+  let start: number | undefined;
+  let previous = '';
+  for (const { 0: token, index } of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[{}[\]:,]/g)) {
+    if (depth === 1 && token === ':' && previous === `"${name}"`) start = index + 1;
+    if (depth === 1 && start !== undefined && (token === ',' || token === '}'))
+      // The copy keeps the slice from holding the whole status, with its result, in memory.
+      return readUtf8(textBytes(json.slice(start, index)));
+    if (token === '{' || token === '[') depth++;
+    if (token === '}' || token === ']') depth--;
+    previous = token;
+  }
+  return undefined;
 }
 
 /** Returns undefined if the text is not JSON. */

@@ -13,21 +13,25 @@ import {
 } from '@nestjs/microservices';
 import { lastValueFrom, of, range, toArray } from 'rxjs';
 import { expect, test, vi } from 'vitest';
-import { string, text } from '../../../src/client/node.ts';
+import { type JsonOptions, type OdradekOptions, string, text } from '../../../src/client/node.ts';
 import {
   ClientOdradek,
   type OdradekContext,
   OdradekRecord,
   ServerOdradek,
 } from '../../../src/integrations/nest/index.ts';
-import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
+import { startCluster } from '../../../src/testing/index.ts';
 
 vi.setConfig({ testTimeout: 60_000 });
 
 type Route = [decorator: CallableFunction, handler: (data: never, context: OdradekContext) => unknown];
 
 /** Starts a Nest application. The decorators are applied by hand, since this project does not compile them. */
-async function service({ bootstrap }: TestCluster, group: string, ...routes: Route[]) {
+async function service(
+  { bootstrap, json }: Pick<OdradekOptions, 'bootstrap' | 'json'>,
+  group: string,
+  ...routes: Route[]
+) {
   class Handlers {}
   for (const [index, [decorate, value]] of routes.entries()) {
     Object.defineProperty(Handlers.prototype, `route${index}`, { value });
@@ -37,7 +41,7 @@ async function service({ bootstrap }: TestCluster, group: string, ...routes: Rou
   }
   Controller()(Handlers);
   class App {}
-  const client = { bootstrap };
+  const client = { bootstrap, json };
   const imports = [
     ClientsModule.register([{ name: 'BUS', customClass: ClientOdradek, options: { client } }]),
   ];
@@ -85,6 +89,28 @@ test('events and requests continue while the controller is killed', async () => 
     await emitted;
   }
   await expect.poll(() => [billed, shipped].map((each) => [...new Set(each)])).toEqual([orders, orders]);
+});
+
+test('the option json of the client applies to events and requests', async () => {
+  await using cluster = await startCluster();
+  const seen: unknown[] = [];
+  const listen = (json: JsonOptions, name: string) =>
+    service(
+      { bootstrap: cluster.bootstrap, json },
+      name,
+      [EventPattern(`${name}.event`), (data: unknown) => seen.push(data)],
+      [MessagePattern(`${name}.echo`), (data: unknown) => data],
+    );
+  const id = 1798540000123456789n;
+  for (const [name, options, expected] of [
+    ['exact', {}, id],
+    ['rounded', { numbers: 'rounded' }, Number(id)],
+  ] as const) {
+    await using app = await listen(options, name);
+    expect(await app.send(`${name}.echo`, { id })).toEqual([{ id: expected }]);
+    await lastValueFrom(app.bus.emit(`${name}.event`, { id }));
+    await expect.poll(() => seen.at(-1)).toEqual({ id: expected });
+  }
 });
 
 test('a reply holds falsy values, all values of an Observable, or the error', async () => {
