@@ -43,6 +43,11 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     name: '',
     reason: 'a shallow clone lacks the earlier release',
   },
+  ...['examples', 'surface', 'tests'].map((name) => ({
+    file: `test/releases/${name}.long.test.ts`,
+    name: '',
+    reason: 'a shallow clone lacks the earlier releases',
+  })),
 ];
 
 /** Returns why a test may be skipped, or undefined if it must run. */

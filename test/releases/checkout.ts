@@ -1,0 +1,92 @@
+/** Takes a release from the git history, builds it, and turns it into a project that depends on today's package. */
+
+import { execFile, execFileSync, spawnSync } from 'node:child_process';
+import {
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { onTestFinished } from 'vitest';
+import { RELEASES } from './releases.ts';
+
+export const ROOT = join(import.meta.dirname, '../..');
+
+/** False in a shallow clone, or outside git. */
+export const hasCommit = (commit: string): boolean =>
+  spawnSync('git', ['cat-file', '-e', `${commit}^{commit}`], { cwd: ROOT }).status === 0;
+
+/** Returns a directory with the files of a release and today's dependencies. It is removed after the test. */
+export function checkOut(commit: string): string {
+  const dir = realpathSync(mkdtempSync(join(tmpdir(), `odradek ${commit} é-`)));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  const input = execFileSync('git', ['archive', commit], { cwd: ROOT, maxBuffer: 2 ** 30 });
+  execFileSync('tar', ['-x'], { cwd: dir, input });
+  mkdirSync(join(dir, 'node_modules'));
+  for (const name of readdirSync(join(ROOT, 'node_modules')))
+    if (name === '.bin' || !name.startsWith('.'))
+      symlinkSync(join(ROOT, 'node_modules', name), join(dir, 'node_modules', name));
+  return dir;
+}
+
+/** Runs Node.js without the environment variables that would tie it to this test run, and returns its output. */
+export async function node(cwd: string, ...args: string[]): Promise<string> {
+  const own = Object.entries(process.env).filter(
+    ([name]) => !/^(VITEST|TEST$|TINYPOOL|NODE_ENV|NODE_OPTIONS|JEST)/.test(name),
+  );
+  const finished = new AbortController();
+  onTestFinished(() => finished.abort());
+  const env = { ...Object.fromEntries(own), NO_COLOR: '1' };
+  const options = { cwd, env, signal: finished.signal, maxBuffer: 2 ** 26 };
+  const { stdout, stderr } = await promisify(execFile)(process.execPath, args, options);
+  return stdout + stderr;
+}
+
+export const buildForNode = (dir: string): Promise<string> => node(dir, 'esbuild.config.mjs', 'node');
+
+const manifestOf = (dir: string) => JSON.parse(readFileSync(join(dir, 'package.json'), 'utf8'));
+
+/** Maps each specifier of a package, such as `odradek/streams`, to its files by condition. */
+export function entryPointsOf(dir: string): Map<string, Record<'types' | 'default', string>> {
+  const entries = Object.entries<Record<'types' | 'default', string>>(manifestOf(dir).exports);
+  return new Map(entries.map(([path, files]) => [path.replace('.', 'odradek'), files]));
+}
+
+/** Returns the names that each entry point of a built package exports at run time. */
+export async function exportedValues(dir: string): Promise<Record<string, string[]>> {
+  const program = `
+    const names = {};
+    for (const entry of process.argv.slice(1)) names[entry] = Object.keys(await import(entry));
+    console.log(JSON.stringify(names));`;
+  const args = ['--no-warnings', '--input-type=module', '--eval', program];
+  return JSON.parse(await node(dir, ...args, ...entryPointsOf(dir).keys()));
+}
+
+/** Removes the release's own code, so that `odradek`, `dist/` and `bin/` are those of today. */
+export function installToday(dir: string): void {
+  for (const name of ['src', 'dist', 'bin']) rmSync(join(dir, name), { recursive: true, force: true });
+  for (const name of ['dist', 'bin']) symlinkSync(join(ROOT, name), join(dir, name));
+  symlinkSync(ROOT, join(dir, 'node_modules/odradek'));
+  writeFileSync(join(dir, 'package.json'), JSON.stringify({ name: 'application', type: 'module' }));
+}
+
+/** Returns the ids of the contents of a release's files, by path. */
+function blobsOf(commit: string): Map<string, string> {
+  const format = '--format=%(objectname) %(path)';
+  const lines = execFileSync('git', ['ls-tree', '-r', format, commit], { cwd: ROOT, maxBuffer: 2 ** 26 });
+  return new Map(Array.from(`${lines}`.matchAll(/^(\w+) (.*)$/gm), ([, id = '', path = '']) => [path, id]));
+}
+
+/** Returns a test of whether a newer release has the same files, so that running them again would show nothing. */
+export function sameAsNewer(commit: string): (files: readonly string[]) => boolean {
+  const own = blobsOf(commit);
+  const newer = RELEASES.slice(0, RELEASES.indexOf(commit)).map(blobsOf);
+  return (files) => newer.some((blobs) => files.every((file) => blobs.get(file) === own.get(file)));
+}

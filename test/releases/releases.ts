@@ -1,0 +1,26 @@
+/** The commits of the releases whose programs must keep working, newest first. */
+export const RELEASES = ['b49bbf1d', '3e067593'];
+
+/** A test of a release that expects a wrong result. It must fail today. */
+interface Correction {
+  readonly release: string;
+  readonly file: string;
+  /** Matches the test's name. */
+  readonly name: RegExp;
+  readonly reason: string;
+}
+
+export const CORRECTIONS: readonly Correction[] = [
+  {
+    release: 'b49bbf1d',
+    file: 'test/client/serde.test.ts',
+    name: /^json rejects a nested ({}|Error|1|NaN|Infinity|Invalid Date)/,
+    reason: 'earlier programs send these values, so they are written with a warning unless onLoss is throw',
+  },
+  {
+    release: 'b49bbf1d',
+    file: 'test/client/serde.test.ts',
+    name: /^json rejects a bare fraction/,
+    reason: 'earlier programs read such fractions, so they are rounded with a warning unless onLoss is throw',
+  },
+];
