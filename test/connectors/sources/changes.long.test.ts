@@ -193,6 +193,8 @@ describe.skipIf(!hasPostgres)('the PostgreSQL source (needs PostgreSQL)', () => 
     const f = await fixture(PLAIN + rows(3000));
     await f.start({ snapshotRowsMax: 1 });
     await expect.poll(async () => (await f.meter.scrape()).body).toMatch(/snapshot_rows\{.*\} [1-9]/);
+    // The metric counts a chunk before its transaction commits.
+    await expect.poll(async () => (await f.state()).tables[0]?.snapshot?.rows).toBeGreaterThan(0);
     await f.stop();
     await f.start({ snapshotRowsMax: 1000 });
     expect((await f.records()).map(({ key }) => Number(key))).toEqual(
