@@ -119,7 +119,8 @@ test.each(['JSON', 'pretty'])('the %s log escapes fields and errors', async (kin
   const fields = { name: HOSTILE, groupId: HOSTILE, configs: { [HOSTILE]: 1 }, err: new Error(HOSTILE) };
   createLogger({ level: 'info', stream }).info(fields, 'Rejected');
   closeSync(fd);
-  const text = readFileSync(join(dir, 'log'), 'utf8');
+  // The stack trace has the path of the checkout, which need not be ASCII.
+  const text = readFileSync(join(dir, 'log'), 'utf8').replaceAll(process.cwd(), '');
   rmSync(dir, { recursive: true });
   expect(text).toContain('forged');
   // The pretty log has colours of its own.

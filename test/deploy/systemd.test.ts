@@ -14,7 +14,7 @@ const EXPOSURE_MAX = 20;
 
 /** Points the unit's ExecStart at this checkout. */
 const installed = (text: string): string =>
-  plant('ExecStart=/usr/bin/odradek', `ExecStart=${join(root, 'bin/odradek')}`)(text);
+  plant('ExecStart=/usr/bin/odradek', `ExecStart="${join(root, 'bin/odradek')}"`)(text);
 
 test.skipIf(noSystemd)('the unit passes verification (needs systemd-analyze)', async () => {
   expect(await lint(verify, FILE, installed)).toEqual({ status: 0, output: '' });
@@ -23,7 +23,7 @@ test.skipIf(noSystemd)('the unit passes verification (needs systemd-analyze)', a
 test.skipIf(noSystemd).each([
   ['an unknown key', plant('TimeoutStopSec=60', 'TimeoutStopSecs=60')],
   ['a bad value', plant('Restart=on-failure', 'Restart=sometimes')],
-  ['a command that is not there', plant('/bin/odradek start', '/bin/odradeck start')],
+  ['a command that is not there', plant('/bin/odradek" start', '/bin/odradeck" start')],
 ])('systemd detects %s (needs systemd-analyze)', async (_, error) => {
   expect((await lint(verify, FILE, (text) => error(installed(text)))).output).not.toBe('');
 });
