@@ -3,6 +3,7 @@
  * I/O; `transactional-producer.ts` executes its steps.
  */
 
+import { assert } from '../../platform/assert.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { ClientError, isRetriable } from '../errors.ts';
 
@@ -115,6 +116,7 @@ export class TransactionCore {
         // If the cluster was restored or replaced, the producer id is no longer valid for EndTxn. Send
         // InitProducerId instead, which obtains a new one and aborts any open transaction.
         if (this.#isStale) return 'initialize';
+        assert(this.#producer !== undefined, 'an open transaction has a producer id');
         if (this.#hasContent) return this.#phase === 'committing' ? 'commit' : 'abort';
         this.#phase = 'idle';
         return undefined;

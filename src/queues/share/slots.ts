@@ -6,6 +6,8 @@
  * slots forever, even from a higher priority.
  */
 
+import { assert } from '../../platform/assert.ts';
+
 /** A slot that no fetch has used after this long is returned. */
 const SPARE_MS_MAX = 100;
 
@@ -51,6 +53,7 @@ export class Slots {
 
   /** Returns the fields of the next write. */
   prepare(held: number): SlotRequest {
+    assert(held >= 0, 'no slot is released twice');
     return { slotsUsed: held + this.spare, slotsWanted: this.#wanted };
   }
 

@@ -6,6 +6,7 @@
 import type { GroupMemberImage } from '../../cluster/metadata/image.ts';
 import { hasLeases } from '../../cluster/metadata/sections/share-state.ts';
 import type { ShareRange } from '../../cluster/metadata/share-ranges.ts';
+import { assert } from '../../platform/assert.ts';
 import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';
 import type { Holder } from './range-list.ts';
 import type { Now, ShareWindow } from './window.ts';
@@ -103,6 +104,7 @@ export class Takeover {
         ? Number.POSITIVE_INFINITY
         : Math.min(absentee.lostAtMs, Math.max(this.#graceEndMs, awakeMs + REJOIN_MS));
       if (awakeMs >= absentee.lostAtMs) this.#window.disconnect(absentee, absentee.heldRecords);
+      assert(absentee.heldRecords >= 0, 'no inherited lock is released twice');
       if (absentee.heldRecords === 0) this.#absentees.delete(absentee.leaseId);
       else nextMs = Math.min(nextMs, absentee.lostAtMs);
     }

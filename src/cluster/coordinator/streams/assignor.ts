@@ -3,6 +3,7 @@
  * balance: a task runs where its state is, and moves only after its destination has caught up.
  */
 
+import { assert } from '../../../platform/assert.ts';
 import type { TaskId } from './tasks.ts';
 
 /** The number of members without a task's state that are compared for it, which bounds the cost in large groups. */
@@ -72,6 +73,12 @@ export function assignTasks(
   assignor.placeActive();
   assignor.balance();
   assignor.placeStandbys();
+  const active = workers.flatMap(({ next }) => [...next.active]);
+  assert(new Set(active).size === active.length, 'no task is active on two members');
+  assert(
+    workers.every(({ next }) => [...next.standby].every((id) => !next.active.has(id))),
+    'no member is the standby of its own task',
+  );
   return new Map(workers.map(({ memberId, next }) => [memberId, next]));
 }
 
