@@ -25,7 +25,7 @@ export const SUBSCRIPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'subscriber key matched as a prefix',
     row: 'user-1 never matches user-12',
-    file: 'src/server/subscriptions/key-index.ts',
+    file: 'src/server/subscriptions/filter-index.ts',
     replace: 'prefixes: filter.prefixes,',
     by: 'prefixes: [...filter.prefixes, ...filter.keys],',
     scenario: 'subscriberFailovers',

@@ -12,7 +12,7 @@ import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import { scopeAdvice } from '../../security/key-scope.ts';
 import { ANONYMOUS, type Principal, principalText } from '../../security/principal.ts';
 import type { Delivery } from '../subscriptions/delivery.ts';
-import { filterId, isEmptyFilter, type KeyFilter } from '../subscriptions/key-index.ts';
+import { filterId, isEmptyFilter, type KeyFilter } from '../subscriptions/filter-index.ts';
 import { SUBSCRIPTION_METRICS } from '../subscriptions/metrics.ts';
 import type { SubscriptionService } from '../subscriptions/service.ts';
 import type { Outlet, Subscription } from '../subscriptions/subscription.ts';

@@ -18,7 +18,7 @@ import {
 import { RecordCursor } from '../../protocol/record-cursor.ts';
 import type { FetchedPartition } from '../../storage/replication/partition-follower-core.ts';
 import { Delivery, entryAt, type Position } from './delivery.ts';
-import { type FilterGroup, type FilterIndex, groupsIn, type Linked } from './key-index.ts';
+import { type FilterGroup, type FilterIndex, groupsIn, type Linked } from './filter-index.ts';
 
 /** The size of one read, like Kafka's default `max.partition.fetch.bytes`. */
 export const CHUNK_BYTES = 2 ** 20;

@@ -5,7 +5,7 @@ import type { FetchedPartition } from '../../storage/replication/partition-follo
 import { consumerWith } from '../../storage/replication/partition-reader.ts';
 import { CHUNK_BYTES, FeedChunk } from './chunk.ts';
 import { type Delivery, type Position, positionAfter } from './delivery.ts';
-import type { FilterIndex } from './key-index.ts';
+import type { FilterIndex } from './filter-index.ts';
 import type { Slices } from './slices.ts';
 import { type Cursor, moveTo, type Subscription } from './subscription.ts';
 

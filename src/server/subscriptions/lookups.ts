@@ -11,7 +11,7 @@ import { splitBatches } from '../../protocol/record-batch.ts';
 import { CHUNK_BYTES } from './chunk.ts';
 import { Delivery, entryAt, positionAfter, UNRESOLVED } from './delivery.ts';
 import type { Feed, FeedTopic } from './feed.ts';
-import { isEmptyFilter, keyBytes } from './key-index.ts';
+import { isEmptyFilter, keyBytes } from './filter-index.ts';
 import type { LastRecords } from './last-records.ts';
 import { type Leaders, RETRY_MS, type SubscriptionHost } from './leaders.ts';
 import { announce, type Cursor, moveTo, type Owner, type Subscription } from './subscription.ts';

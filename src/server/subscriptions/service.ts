@@ -9,7 +9,7 @@ import type { Sample, Timer } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { PUSH_KEEPALIVE_MS } from '../../protocol/messages/subscribe.ts';
 import { Delivery } from './delivery.ts';
-import type { KeyFilter } from './key-index.ts';
+import type { KeyFilter } from './filter-index.ts';
 import { Leaders, type SubscriptionHost } from './leaders.ts';
 import { SUBSCRIPTION_METRICS } from './metrics.ts';
 import { Replay } from './replay.ts';

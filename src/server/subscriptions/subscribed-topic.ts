@@ -6,7 +6,7 @@ import { FROM, type SubscribeRequest } from '../../protocol/messages/subscribe.t
 import { CHUNK_BYTES } from './chunk.ts';
 import { Delivery, entryAt, type Position, UNRESOLVED } from './delivery.ts';
 import { Feed, type FeedTopic } from './feed.ts';
-import { FilterIndex, type KeyFilter } from './key-index.ts';
+import { FilterIndex, type KeyFilter } from './filter-index.ts';
 import { LastRecords } from './last-records.ts';
 import type { Replay } from './replay.ts';
 import type { Slices } from './slices.ts';

@@ -4,7 +4,7 @@ import type { Timers } from '../../platform/ports.ts';
 import type { KafkaError } from '../../protocol/errors.ts';
 import type { PushedPartition } from '../../protocol/messages/subscribe.ts';
 import { Delivery, entryAt, type Position } from './delivery.ts';
-import type { FilterGroup } from './key-index.ts';
+import type { FilterGroup } from './filter-index.ts';
 import type { LastRecords } from './last-records.ts';
 
 /** The user behind any number of subscriptions. Users take turns at reading the log. */

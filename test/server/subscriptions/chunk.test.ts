@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { verifyBatch } from '../../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
 import { FeedChunk } from '../../../src/server/subscriptions/chunk.ts';
-import { FilterIndex } from '../../../src/server/subscriptions/key-index.ts';
+import { FilterIndex } from '../../../src/server/subscriptions/filter-index.ts';
 import type { FetchedPartition } from '../../../src/storage/replication/partition-follower-core.ts';
 
 const USERS = Array.from({ length: 100 }, (_, user) => `${user}`);

@@ -1,7 +1,7 @@
 import { KafkaError } from '../../../protocol/errors.ts';
 import { LookupKeys, type LookupKeysRequest } from '../../../protocol/messages/lookup-keys.ts';
 import { type KeyScope, scopeAdvice } from '../../../security/key-scope.ts';
-import { keyText } from '../../subscriptions/key-index.ts';
+import { keyText } from '../../subscriptions/filter-index.ts';
 import { isPeer } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { checkLookup } from '../validation/lookup-request.ts';

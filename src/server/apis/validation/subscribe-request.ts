@@ -7,7 +7,7 @@ import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts
 import { FROM, type SubscribeRequest } from '../../../protocol/messages/subscribe.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { hasKeys, type KeyScope } from '../../../security/key-scope.ts';
-import { type KeyFilter, keyText } from '../../subscriptions/key-index.ts';
+import { type KeyFilter, keyText } from '../../subscriptions/filter-index.ts';
 import type { Size } from '../subscriber-accounts.ts';
 
 export type OpenRequest = Omit<SubscribeRequest, 'subscriptionId'>;
