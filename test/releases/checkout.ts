@@ -15,9 +15,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { onTestFinished } from 'vitest';
+import { TEST_TIMEOUT_MS } from '../patience.ts';
 import { RELEASES } from './releases.ts';
 
 export const ROOT = join(import.meta.dirname, '../..');
+
+/** Each of these tests runs several programs or builds. */
+export const SLOW = { timeout: 3 * TEST_TIMEOUT_MS };
 
 /** False in a shallow clone, or outside git. */
 export const hasCommit = (commit: string): boolean =>

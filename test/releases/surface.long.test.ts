@@ -6,7 +6,16 @@ import { join } from 'node:path';
 import ts from 'typescript';
 import { expect, test } from 'vitest';
 import { commandHelp } from '../../docs/generate/command-help.ts';
-import { buildForNode, checkOut, entryPointsOf, exportedValues, hasCommit, node, ROOT } from './checkout.ts';
+import {
+  buildForNode,
+  checkOut,
+  entryPointsOf,
+  exportedValues,
+  hasCommit,
+  node,
+  ROOT,
+  SLOW,
+} from './checkout.ts';
 import { RELEASES } from './releases.ts';
 
 const isPublic = (symbol: ts.Symbol): boolean =>
@@ -74,6 +83,7 @@ const missing = (before: readonly string[], today: readonly string[]) =>
 for (const release of RELEASES) {
   test.runIf(hasCommit(release))(
     `the exports of ${release} exist, and json() writes what it wrote`,
+    SLOW,
     async () => {
       const dir = checkOut(release);
       execFileSync('node_modules/.bin/tsc', ['-p', 'tsconfig.build.json'], { cwd: dir });

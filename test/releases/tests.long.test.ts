@@ -12,6 +12,7 @@ import {
   hasCommit,
   installToday,
   node,
+  SLOW,
   sameAsNewer,
 } from './checkout.ts';
 import { publicTests, redirectSources } from './public-tests.ts';
@@ -54,7 +55,7 @@ async function run(dir: string, include: readonly string[]) {
 for (const release of RELEASES)
   test.runIf(hasCommit(release))(
     `the public-API tests of ${release} pass, except for corrected results`,
-    { timeout: 3 * TEST_TIMEOUT_MS },
+    SLOW,
     async () => {
       const dir = checkOut(release);
       await buildForNode(dir);
