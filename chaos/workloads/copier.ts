@@ -8,6 +8,7 @@ import {
   string,
   type TransactionalProducer,
 } from '../../src/client/index.ts';
+import { clusterResetError } from '../../src/client/producer/transaction-requests.ts';
 import type { Outcome, Send } from '../checker/history.ts';
 import { InvariantViolation } from '../invariants/violation.ts';
 import type { ClientMachine } from './client-machine.ts';
@@ -134,7 +135,9 @@ export class Copier extends MemberProcess {
     const end = async () => {
       const unfilled = await this.#fill(producer, records, sends).then(() => undefined, clientErrorOf);
       const error = unfilled ?? (await commit(producer));
-      isAborted = unfilled !== undefined || error?.code === 'TRANSACTION_FAILED';
+      // A commit that a quorum recovery interrupts fails, although the old coordinator may have completed it.
+      const isInterrupted = error?.message.endsWith(clusterResetError().message);
+      isAborted = unfilled !== undefined || (error?.code === 'TRANSACTION_FAILED' && !isInterrupted);
       return error;
     };
     const ended = end();
