@@ -4,9 +4,11 @@ import { forEachSighting, type Versions } from './versions.ts';
 /** Finds offsets with two values, and values at two offsets. */
 export function conflictingOffsets(history: History, { orders, sightings }: Versions): Anomaly[] {
   const anomalies: Anomaly[] = [];
-  /** The position of the second copy of each resent value, once it has been seen. */
-  const resent = new Map<string, string | undefined>();
-  for (const operation of history) if (operation.type === 'resend') resent.set(operation.value, undefined);
+  /** For each resent value, one slot per resend. A slot holds the offset of a copy once that has been seen. */
+  const resent = new Map<string, (number | undefined)[]>();
+  for (const operation of history)
+    if (operation.type === 'resend')
+      resent.set(operation.value, [...(resent.get(operation.value) ?? []), undefined]);
   forEachSighting(history, (partition, offset, value) => {
     const first = orders.get(partition)?.valueAt(offset);
     if (first !== value) {
@@ -15,8 +17,12 @@ export function conflictingOffsets(history: History, { orders, sightings }: Vers
     }
     const position = sightings.get(value);
     if (position && (position.offset !== offset || position.partition !== partition)) {
-      if (resent.has(value)) resent.set(value, resent.get(value) ?? `${partition}@${offset}`);
-      if (resent.get(value) === `${position.partition}@${offset}`) return;
+      const copies = position.partition === partition ? (resent.get(value) ?? []) : [];
+      if (copies.includes(offset)) return;
+      if (copies.includes(undefined)) {
+        copies[copies.indexOf(undefined)] = offset;
+        return;
+      }
       const message = `${value} at ${position.partition} offset ${position.offset} and at ${partition} offset ${offset}`;
       anomalies.push({ rule: 'duplicate', message });
     }

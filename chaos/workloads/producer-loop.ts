@@ -108,7 +108,8 @@ export class ProducerLoop {
     const { recoveries } = recorder;
     const settle = (outcome: Outcome, offset?: number) => {
       this.#pending.delete(sequence);
-      if (recorder.recoveries > recoveries) recorder.resent({ topic, partition, offset: -1, value });
+      for (let count = recoveries; count < recorder.recoveries; count++)
+        recorder.resent({ topic, partition, offset: -1, value });
       this.#record({ ...send, outcome, ...(offset === undefined ? {} : { offset }) });
     };
     this.#producer.send({ topic, partition, value }).then(

@@ -120,7 +120,8 @@ export class Recorder {
 
   /** Records that a send was pending during a quorum recovery. */
   resent(record: TextRecord): void {
-    for (const { value } of [this.seen(record), this.stored(record)]) this.add({ type: 'resend', value });
+    for (const value of new Set([this.seen(record).value, this.stored(record).value]))
+      this.add({ type: 'resend', value });
   }
 
   add(operation: Operation): void {

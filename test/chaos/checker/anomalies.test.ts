@@ -26,6 +26,18 @@ const BAD: readonly { readonly rule: Anomaly['rule']; readonly name?: string; re
   [
     {
       rule: 'duplicate',
+      name: 'a fourth copy of a record that was resent twice',
+      history: [
+        { type: 'resend', value: 'a' },
+        { type: 'resend', value: 'a' },
+        poll(
+          'r',
+          [0, 1, 2, 3].map((offset) => [offset, 'a'] as const),
+        ),
+      ],
+    },
+    {
+      rule: 'duplicate',
       name: 'a third copy of a resent record',
       history: [
         { type: 'resend', value: 'a' },
