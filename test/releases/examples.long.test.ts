@@ -31,8 +31,9 @@ for (const release of RELEASES) {
       expect(files).toContain(`${TESTING}/totals.js`);
       if (sameAsNewer(release)(files)) return;
       const timeout = `--testTimeout=${TEST_TIMEOUT_MS}`;
+      const hooks = `--hookTimeout=${TEST_TIMEOUT_MS}`;
       const jest = ['node_modules/jest/bin/jest.js', '--config', `${TESTING}/jest/jest.config.js`, timeout];
-      const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--root', `${TESTING}/vitest`, timeout];
+      const vitest = ['node_modules/vitest/vitest.mjs', 'run', '--root', `${TESTING}/vitest`, timeout, hooks];
       expect(await node(dir, '--test', `${TESTING}/node-test/totals.test.js`)).toMatch(/pass [1-9]/);
       expect(await node(dir, ...vitest)).toMatch(/Tests +(\d+) passed \(\1\)/);
       expect(await node(dir, '--experimental-vm-modules', ...jest)).toMatch(/Tests: +(\d+) passed, \1 total/);
