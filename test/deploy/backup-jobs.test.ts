@@ -6,7 +6,7 @@ import { hasTool, lint, readConfigFile, root } from './support.ts';
 test.skipIf(!hasTool('systemd-analyze')).each([SERVICE, 'systemd/odradek-backup.timer'])(
   '%s is valid (needs systemd-analyze)',
   async (file) => {
-    const installed = (text: string) => text.replaceAll('/usr/bin/odradek', join(root, 'bin/odradek'));
+    const installed = (text: string) => text.replaceAll('/usr/bin/odradek', `"${join(root, 'bin/odradek')}"`);
     expect(await lint(['systemd-analyze', 'verify', '--man=no'], file, installed)).toEqual({
       status: 0,
       output: '',
