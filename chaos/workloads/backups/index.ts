@@ -29,7 +29,6 @@ const FAULTS = { failure: 0.02, lostResponse: 0.02, late: 0.01, slow: 0.02 };
 const PAUSE_MS_MIN = 700;
 const INTERRUPT_CHANCE = 0.2;
 const SEGMENT_BYTES = 4096;
-const UNTRACKED = { closed: true, close() {} };
 
 export const backups: WorkloadKind = {
   name: 'backups',
@@ -128,7 +127,7 @@ class Backups implements Workload {
     const store = this.#store.portFor(this.#machine.machine.incarnation);
     try {
       const { id } = await createBackup({
-        cluster: client.attach(UNTRACKED),
+        cluster: client.internalCluster(),
         store,
         signal,
         segmentBytes: SEGMENT_BYTES,
@@ -172,7 +171,7 @@ class Backups implements Workload {
   /** Restores a backup into a new cluster of one node. */
   async #restore({ manifest, store }: Completed): Promise<BankCopy> {
     const client = (await startNewCluster(this.#context.world, 'restored')).client();
-    const cluster = client.attach(UNTRACKED);
+    const cluster = client.internalCluster();
     await runRestore(cluster, await planRestore(cluster, store, { backupId: manifest.id }));
     return {
       name: `the restore of ${manifest.id}`,

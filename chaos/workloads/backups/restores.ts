@@ -24,7 +24,6 @@ const BACKUP_PAUSE_MS = 4000;
 const WORK_MS = 800;
 const ACCOUNTS = ['a', 'b', 'c'];
 const CATCH_UP_MS_MAX = 40_000;
-const UNTRACKED = { closed: true, close() {} };
 
 export const restores: WorkloadKind = {
   name: 'restores',
@@ -155,7 +154,7 @@ class Restores implements Workload {
   async #backUp(): Promise<void> {
     const client = this.#machine.client();
     try {
-      await createBackup({ cluster: client.attach(UNTRACKED), store: this.#store, segmentBytes: 4096 });
+      await createBackup({ cluster: client.internalCluster(), store: this.#store, segmentBytes: 4096 });
     } finally {
       await client.close();
     }
@@ -165,7 +164,7 @@ class Restores implements Workload {
     const { world, coverage } = this.#context;
     const machine = await startNewCluster(world, host);
     const client = machine.client();
-    const cluster = client.attach(UNTRACKED);
+    const cluster = client.internalCluster();
     const plan = await planRestore(cluster, this.#store, { untilMs });
     await runRestore(cluster, plan);
     coverage.note(

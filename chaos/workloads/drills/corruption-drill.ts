@@ -28,7 +28,6 @@ const BATCH_RECORDS_MAX = 4;
 const SEGMENT_BYTES = 2048;
 /** An object ends with the first batch that exceeds `SEGMENT_BYTES`. */
 const OBJECT_OFFSETS_MAX = 40;
-const UNTRACKED = { closed: true, close() {} };
 const CONFIG = {
   tieredStorage: { url: 's3://tier', ownershipDelayMs: OWNERSHIP_DELAY_MS },
   limits: { tailCacheBytesMax: 0, retentionCheckMs: 300, tieredUploadIntervalMs: 1000 },
@@ -188,7 +187,7 @@ export class CorruptionDrill {
   }
 
   #backUp(): Promise<Manifest> {
-    const cluster = this.#source.clients.client().attach(UNTRACKED);
+    const cluster = this.#source.clients.client().internalCluster();
     return this.#throughOutage((store) =>
       createBackup({ cluster, store, segmentBytes: SEGMENT_BYTES, allowGaps: true }),
     );
@@ -197,7 +196,7 @@ export class CorruptionDrill {
   async #restore({ id }: Manifest): Promise<readonly BackupGap[]> {
     const target = new LoneNode(this.#world, 'drilled-target', CONFIG);
     await target.start();
-    const cluster = target.clients.client().attach(UNTRACKED);
+    const cluster = target.clients.client().internalCluster();
     const plan = await this.#throughOutage((store) =>
       planRestore(cluster, store, { backupId: id, allowGaps: true }),
     );
@@ -209,7 +208,7 @@ export class CorruptionDrill {
   /** Returns the ranges that the original has given up. */
   async #acceptLosses(named: readonly BackupGap[]): Promise<BackupGap[]> {
     const { clients } = this.#source;
-    const cluster = clients.client().attach(UNTRACKED);
+    const cluster = clients.client().internalCluster();
     // A backup does not read what it shares with an earlier one, so this one may find further corruption.
     const store = new SimObjectStore(this.#world, 'drilled-full').portFor(clients.machine.incarnation);
     await createBackup({ cluster, store, allowGaps: true });

@@ -18,7 +18,6 @@ import { BulkServer } from './opensearch/bulk-server.ts';
 import { SharedData, SharedStore } from './shared-store.ts';
 
 const topic = 'orders';
-const UNTRACKED = { closed: true, close() {} };
 
 interface Destination {
   readonly group: string;
@@ -80,10 +79,10 @@ test('files, tables and indexes keep each record once across two restores', asyn
       ).toEqual(expected);
     expect(latest.numbers()).toEqual(expected.slice(-1));
   };
-  const backUp = (client: Odradek) => createBackup({ cluster: client.attach(UNTRACKED), store: backups });
+  const backUp = (client: Odradek) => createBackup({ cluster: client.internalCluster(), store: backups });
   const restore = async (client: Odradek, options: RestoreOptions) => {
-    const plan = await planRestore(client.attach(UNTRACKED), backups, options);
-    await runRestore(client.attach(UNTRACKED), plan);
+    const plan = await planRestore(client.internalCluster(), backups, options);
+    await runRestore(client.internalCluster(), plan);
     return plan.groups.map(({ kind }) => kind);
   };
 
