@@ -60,7 +60,7 @@ export function shardStages(files: readonly string[], durations: Durations, run:
 export function allStages(files: readonly string[], seed: number): Stages {
   return {
     tests: [
-      ...[...Object.values(NODE_VERSIONS), undefined].map((node, index) => quickTests(node, seed + index)),
+      ...Object.values(NODE_VERSIONS).map((node, index) => quickTests(node, seed + index)),
       longTests(files, seed),
       sourceTests(files, seed),
       fuzzing(seed),
