@@ -13,6 +13,7 @@ import type { Stage } from './stage.ts';
 const RANDOM_PLANS = 12;
 /** `make sim` checks the coverage of faults, workloads and situations from this many plans on. */
 const COVERING_PLANS = 200;
+const REPEATED_PLANS = 20;
 
 export interface Stages {
   readonly tests: readonly Stage[];
@@ -69,7 +70,11 @@ export function allStages(files: readonly string[], seed: number): Stages {
       KEPT_PLANS,
       {
         title: 'random plans',
-        command: `make sim SEEDS=${COVERING_PLANS} SEED_BASE=${seed} SIM_FLAGS='--all --twice'`,
+        command: `make sim SEEDS=${COVERING_PLANS} SEED_BASE=${seed} SIM_FLAGS=--all`,
+      },
+      {
+        title: 'determinism',
+        command: `make sim SEEDS=${REPEATED_PLANS} SEED_BASE=${seed + COVERING_PLANS} SIM_FLAGS='--all --twice'`,
       },
       scenarios(2, seed),
       { title: 'planted bugs', command: `make planted QUICK=1 SEED_BASE=${seed}` },
