@@ -16,11 +16,13 @@ export interface FilterGroup<Reader = unknown> extends KeyFilter {
   readonly readers: Set<Reader>;
 }
 
-/** The groups of one key or prefix. Most have only one, and a set would triple their memory. */
-export type Linked<Reader> = FilterGroup<Reader> | Set<FilterGroup<Reader>>;
+/** The groups of one key or prefix. Most have one or a few, and a set would double or triple their memory. */
+export type Linked<Reader> = FilterGroup<Reader> | FilterGroup<Reader>[] | Set<FilterGroup<Reader>>;
+
+const ARRAY_GROUPS_MAX = 4;
 
 export const groupsIn = <Reader>(linked: Linked<Reader>): Iterable<FilterGroup<Reader>> =>
-  linked instanceof Set ? linked : [linked];
+  linked instanceof Set || Array.isArray(linked) ? linked : [linked];
 
 /** Returns a string with one character per byte, so that binary keys are compared exactly. */
 export const keyText = (key: Uint8Array): string => latin1Reader(key)(0, key.length);
@@ -78,15 +80,23 @@ export class FilterIndex<Reader> {
 }
 
 function link<Reader>(linked: Linked<Reader> | undefined, group: FilterGroup<Reader>): Linked<Reader> {
-  if (linked === undefined || linked === group) return group;
-  return linked instanceof Set ? linked.add(group) : new Set([linked, group]);
+  if (linked === undefined) return group;
+  return linked instanceof Set ? linked.add(group) : compact(new Set(groupsIn(linked)).add(group));
 }
 
 function unlink<Reader>(
   linked: Linked<Reader> | undefined,
   group: FilterGroup<Reader>,
 ): Linked<Reader> | undefined {
-  if (!(linked instanceof Set)) return linked === group ? undefined : linked;
-  linked.delete(group);
-  return linked.size > 1 ? linked : linked.values().next().value;
+  if (linked === undefined || linked === group) return undefined;
+  const groups = linked instanceof Set ? linked : new Set(groupsIn(linked));
+  groups.delete(group);
+  return compact(groups);
+}
+
+/** Returns the smallest form of at least one group. */
+function compact<Reader>(groups: Set<FilterGroup<Reader>>): Linked<Reader> {
+  if (groups.size > ARRAY_GROUPS_MAX) return groups;
+  const few = Array.from(groups);
+  return few.length === 1 ? few[0] : few;
 }
