@@ -437,7 +437,11 @@ export class Admin {
     }));
     if (offsets.length === 0) return changes;
     if (await this.isShareGroup(groupId)) await this.alterShareOffsets(groupId, offsets);
-    else await this.alterOffsets(groupId, offsets);
+    else {
+      const commits = await this.fetchOffsets(groupId);
+      const metadata = (await operations()).metadataOfMovedOffset(commits.map((commit) => commit.metadata));
+      await this.alterOffsets(groupId, metadata ? offsets.map((each) => ({ ...each, metadata })) : offsets);
+    }
     return changes;
   }
 

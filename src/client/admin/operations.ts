@@ -11,4 +11,5 @@ export { planOffsetReset } from './offset-reset.ts';
 export { planDrain, planRebalance } from './rebalance/placement.ts';
 export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGroup } from './share-groups.ts';
 export { describeStreamsGroup, resetStreamsGroup } from './streams-groups.ts';
+export { metadataOfMovedOffset } from './streams-semantics.ts';
 export { addVoter, removeVoter, unregisterBroker } from './voters.ts';

@@ -1,6 +1,6 @@
 /**
  * How a cluster remembers the semantics of a streams application. Each commit shows those with which it was made. An
- * application with semantics 1 also has an empty topic, because a reset, an expiry or `odradek groups` erases commits.
+ * application with semantics 1 also has an empty topic, because a reset or an expiry erases commits.
  */
 
 import type { Logger } from '../../platform/ports.ts';
@@ -24,8 +24,9 @@ export const semanticsTopicOf = (applicationId: string): string => `${applicatio
 const hasEventTime = (metadata: string): boolean => / @[mn]\S*$/.test(metadata);
 const namesSemantics1 = (metadata: string): boolean => metadata.split(' ').includes(SEMANTICS_1_WORD);
 
-/** Returns undefined for an offset that something else committed, such as `odradek groups`. */
+/** Returns undefined for an offset that says nothing about semantics, such as one that a Kafka tool committed. */
 export function semanticsOfCommit(metadata: string | null): Semantics | undefined {
+  if (metadata === SEMANTICS_1_WORD) return 1;
   if (!metadata?.startsWith('streams/1 ')) return undefined;
   return hasEventTime(metadata) && !namesSemantics1(metadata) ? 2 : 1;
 }
@@ -39,6 +40,10 @@ export function lastSemanticsOf(commits: readonly (string | null)[]): Semantics 
   if (made.length === 0) return undefined;
   return made.some(hasEventTime) && !made.some(namesSemantics1) ? 2 : 1;
 }
+
+/** Returns the metadata for an offset that a reset or a restore moves, given that of the commits which it replaces. */
+export const metadataOfMovedOffset = (commits: readonly (string | null)[]): string =>
+  lastSemanticsOf(commits) === 1 ? SEMANTICS_1_WORD : '';
 
 /** Creates the topic that stands for semantics 1. A principal that may not do so gets a warning. */
 export async function rememberSemantics1(

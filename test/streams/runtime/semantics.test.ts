@@ -126,3 +126,17 @@ test('an event time far in the future is rejected with semantics 1 only if the l
     expect(await instance.failure()).toMatchObject({ message: expect.stringMatching(/timestampAheadMsMax/) });
   }
 });
+
+test.each([
+  ['early', 1],
+  ['unmarked', 2],
+] as const)(
+  'offsets that were committed as %s and then reset still mean semantics %i',
+  async (name, semantics) => {
+    const t = await deployments();
+    const [{ name: topic }] = await t.run(t.admin.listTopics());
+    await t.run(t.admin.alterOffsets('app', [{ topic, partition: 0, offset: 0, metadata: COMMITS[name] }]));
+    for (const to of ['latest', 'earliest'] as const) await t.run(t.admin.resetOffsets('app', { to }));
+    expect(await t.kept()).toBe(semantics);
+  },
+);

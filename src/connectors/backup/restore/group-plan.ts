@@ -5,6 +5,7 @@
  * whenever the point in time leaves out a record that it may have written.
  */
 
+import { metadataOfMovedOffset } from '../../../client/admin/streams-semantics.ts';
 import { addTo } from '../../../client/grouping.ts';
 import { isSinkCommit, SINK_COMMIT } from '../../../client/sink-commits.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
@@ -201,7 +202,9 @@ class GroupPlanner {
     const offset = Math.min(chosen?.offset ?? selection.startOffset, selection.endOffset);
     // The file that a sink has announced at the end of the log consists of lost records.
     const isSinkMoved = this.#kind === 'sink' && (!chosen?.metadata || offset === selection.endOffset);
-    const metadata = isSinkMoved ? SINK_COMMIT : (chosen?.metadata ?? '');
+    const metadata = isSinkMoved
+      ? SINK_COMMIT
+      : (chosen?.metadata ?? metadataOfMovedOffset([stored?.metadata ?? null]));
     this.#positions.push({ topic: topic.name, partition, offset, metadata, ranges: [] });
     const from = Math.max(offset, selection.startOffset);
     this.#noteGaps(plan, from);

@@ -1,5 +1,6 @@
 /** Restores the offsets of groups into topics that the cluster already has. */
 
+import { metadataOfMovedOffset } from '../../../client/admin/streams-semantics.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
@@ -77,7 +78,13 @@ export async function planOffsets(
         }
         if (!log?.sharedEnds) foreign.add(topic);
         const offset = Math.min(wanted, end, log?.sharedEnds?.[partition] ?? end);
-        positions.push({ topic, partition, offset, metadata: offset === wanted ? metadata : '', ranges: [] });
+        positions.push({
+          topic,
+          partition,
+          offset,
+          metadata: offset === wanted ? metadata : metadataOfMovedOffset([metadata]),
+          ranges: [],
+        });
         pending += end - offset;
         repeated += Math.max(0, (current ?? 0) - offset);
       }

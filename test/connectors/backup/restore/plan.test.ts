@@ -1,5 +1,6 @@
 /** The plan of a restore: what it predicts, what it rejects, and where consumers continue. */
 import { describe, expect, test } from 'vitest';
+import { lastSemanticsOf } from '../../../../src/client/admin/streams-semantics.ts';
 import { string } from '../../../../src/client/index.ts';
 import { entryName, spareName } from '../../../../src/connectors/backup/catalog.ts';
 import { createBackup } from '../../../../src/connectors/backup/create.ts';
@@ -283,6 +284,22 @@ test('the input of a streams application is restored only with its state', async
       { pending: 2, notes: ['rebuilds its state from the start of its inputs'] },
     ]),
   );
+});
+
+test('a streams application that starts over after a restore keeps semantics 1', async () => {
+  const store = await inCluster({}, async (scene) => {
+    await write(scene, 'clicks', numbers(0, 2));
+    await write(scene, 'app-counts-changelog', ['2']);
+    await scene.admin.alterOffsets('app', [{ ...at('clicks', 2), metadata: 'streams/1 owner k2:9x:1' }]);
+    await scene.backup();
+    return scene.store;
+  });
+  await inCluster({ store }, async ({ admin, restore }) => {
+    await restore({ topics: ['clicks'] });
+    const commits = await admin.fetchOffsets('app');
+    expect(commits).toMatchObject([{ offset: 0 }]);
+    expect(lastSemanticsOf(commits.map(({ metadata }) => metadata))).toBe(1);
+  });
 });
 
 test('the records that retention will delete are counted, and a config can apply to one topic', () =>
