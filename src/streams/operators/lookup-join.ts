@@ -6,6 +6,7 @@ import type { Emit, TaskContext } from '../topology/context.ts';
 import { bySemantics, DISCARD, type Operator } from '../topology/node.ts';
 import { EventClock, type Timing, timed } from './event-clock.ts';
 import { OrderedBuffer } from './ordered-buffer.ts';
+import { wasRounded } from './rounded-keys.ts';
 import type { Joiner, JoinKind } from './stream-join.ts';
 import { TableHistory } from './table-history.ts';
 import type { KeySelector, Lookup } from './tables.ts';
@@ -37,17 +38,28 @@ interface Join {
 type Find = (key: string, timestamp: number) => unknown;
 
 function streamInput(
-  { host }: TaskContext,
+  context: TaskContext,
   { name, kind, joiner }: Join,
   emit: Emit,
   find: Find,
   on?: KeySelector,
 ): Emit {
+  const { host } = context;
   return (key, value, timestamp) => {
     if (value === null) return host.dropped('null-value', name);
     const wanted = on ? idOf(on(value, key)) : key;
     if (wanted === null && kind === 'join') return host.dropped('null-key', name);
     const row = wanted === null ? null : find(wanted, timestamp);
+    // A global table is joined without a repartition, which reports the rounded keys of other joins.
+    if (
+      row === null &&
+      on &&
+      wanted !== null &&
+      host.isMigrated &&
+      !context.detached &&
+      wasRounded(wanted, context.record)
+    )
+      host.dropped('rounded-key', name);
     if (row === null) host.dropped(kind === 'join' ? 'no-row' : 'joined-null', name);
     if (row !== null || kind !== 'join') emit(key, joiner(value, row, key), timestamp);
   };

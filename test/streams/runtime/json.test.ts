@@ -40,3 +40,20 @@ test('a query returns a bigint, and a new application reports no rounded key', a
   expect(await t.run(app.store('largest').get(id))).toBe(id);
   expect(app.metrics().keysRounded).toBe(0);
 });
+
+test('a join that misses the row of a global table under its rounded key is reported', async () => {
+  const t = await setUp({ in: 1, names: 1, out: 1 });
+  await t.run(
+    t.admin.alterOffsets('app', [{ topic: 'in', partition: 0, offset: 0, metadata: 'streams/1 ' }]),
+  );
+  await t.send(['1798540000123456800'], 'Ada', 'names');
+  await t.run(t.producer.send({ topic: 'in', value: '{"id":1798540000123456789}' }));
+  const { app, processed } = t.launch((each) =>
+    each
+      .stream<{ id: bigint }>('in')
+      .leftJoin('named', each.globalTable('names'), (_, name) => name ?? 'none', { on: ({ id }) => `${id}` })
+      .to('out'),
+  );
+  await processed(1);
+  expect(app.metrics().keysRounded).toBe(1);
+});
