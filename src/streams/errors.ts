@@ -1,7 +1,7 @@
 /** The errors of topologies, operators and state stores. */
 
 import { string } from '../client/serde.ts';
-import { asError } from '../platform/as-error.ts';
+import { asError, asText } from '../platform/as-error.ts';
 
 /** A topology cannot be built as written. The message gives the cause and the remedy. */
 export class TopologyError extends Error {
@@ -55,7 +55,7 @@ type Failed = Position & Repartitioned & { readonly key?: Uint8Array | null; rea
 
 function messageOf(code: ProcessingError['code'], at: Failed, cause: unknown): string {
   const what = code === 'OPERATOR_FAILED' ? 'an operator failed' : 'cannot decode the record';
-  const reason = asError(cause).message;
+  const reason = asText(asError(cause).message);
   if (at.origin === undefined && !at.isResult) return `${what} at ${describe(at)}: ${reason}`;
   const remedy = `so a filter on the input cannot remove it. Make the failing function handle it, or ${POLICY}`;
   if (at.origin)

@@ -353,15 +353,16 @@ export class ActiveTask {
     this.#traceFailure(error, record);
     reportOrStop(this.#context, error);
     if (!deadLetters) return;
+    const letter = deadLetters.letterOf(error, record);
     const delivery = this.#writer.delivery(
       () => {},
       (cause) => {
-        const restart = deadLetters.retryAfter(cause);
+        const restart = deadLetters.retryAfter(cause, letter);
         if (restart) this.#signals.fail(restart);
       },
     );
     this.#hasWritten = true;
     // The record's own timestamp may be the reason for the failure, or be past the topic's retention.
-    this.#writer.write(deadLetters.letterOf(error, record), cluster.runtime.clock.wallMs(), delivery);
+    this.#writer.write(letter, cluster.runtime.clock.wallMs(), delivery);
   }
 }

@@ -1,7 +1,7 @@
 /** The errors of the runtime, and the rule that decides which failures an instance recovers from. */
 
 import { ClientError, isRetriable, mustRejoin } from '../../client/errors.ts';
-import { asError } from '../../platform/as-error.ts';
+import { asError, asText } from '../../platform/as-error.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 
 /** An application cannot run, or a query has failed. The message gives the cause and the remedy. */
@@ -32,7 +32,8 @@ export class RestartError extends Error {}
 /** A message may quote a record of any size, so it is truncated for logs and headers. */
 const REASON_LENGTH_MAX = 1_000;
 
-export const reasonOf = (error: unknown): string => asError(error).message.slice(0, REASON_LENGTH_MAX);
+export const reasonOf = (error: unknown): string =>
+  asText(asError(error).message).slice(0, REASON_LENGTH_MAX);
 
 export const resetAdvice = (applicationId: string): string =>
   `stop all instances and start over with "odradek streams reset ${applicationId}"`;

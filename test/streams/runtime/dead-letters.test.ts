@@ -41,16 +41,39 @@ test('a record that is too large without any error text stops the application', 
   expect(await t.messages()).toEqual([]);
 });
 
-test('a dead letter has no error text if the limit of its topic cannot be read', async () => {
+test('if the limit of the topic cannot be read, only letters as large as a rejected one lose their text', async () => {
   const admin = { describeConfigs: () => Promise.reject(new KafkaError('TOPIC_AUTHORIZATION_FAILED')) };
   const letters = new DeadLetters(admin, 'dead');
-  const record = { topic: 'in', partition: 0, offset: 7, timestamp: 0, key: null, value: null, headers: [] };
-  expect(letters.retryAfter(new KafkaError('MESSAGE_TOO_LARGE'))).toBeDefined();
+  const letterOf = (bytes: number) => {
+    const value = new Uint8Array(bytes);
+    const record = { topic: 'in', partition: 0, offset: 7, timestamp: 0, key: null, value, headers: [] };
+    return letters.letterOf(new ProcessingError('OPERATOR_FAILED', record, new Error('text')), record);
+  };
+  const namesOf = (bytes: number) =>
+    letterOf(bytes).serializedHeaders?.map(({ key }) => key.split('.').at(-1));
+  const tooLarge = new KafkaError('MESSAGE_TOO_LARGE');
+  expect(letters.retryAfter(tooLarge, letterOf(1000))).toBeDefined();
   await letters.adjust();
-  const letter = letters.letterOf(new ProcessingError('OPERATOR_FAILED', record, new Error('text')), record);
-  expect(letter.serializedHeaders?.map(({ key }) => key.split('.').at(-1))).toEqual([
-    'topic',
-    'partition',
-    'offset',
-  ]);
+  expect(namesOf(1000)).toEqual(['topic', 'partition', 'offset']);
+  expect(namesOf(999)).toContain('message');
+  expect(letters.retryAfter(tooLarge, letterOf(1000))).toBeUndefined();
+});
+
+test('whatever is thrown becomes a dead letter', async () => {
+  const thrown = [
+    ...[{ a: 1 }, ['a'], undefined, Symbol('a'), Object.create(null)].map((message) =>
+      Object.assign(new Error(), { message }),
+    ),
+    Object.assign(new Error('named'), { name: 7 }),
+    Object.create(null),
+    null,
+  ];
+  const t = await setUp();
+  await t.send(thrown.map((_, index) => `${index}`));
+  const throwing = (app: StreamsApp) =>
+    app.stream('in').forEach((_, key) => {
+      throw thrown[Number(key)];
+    });
+  await t.launch(throwing, { onError: { deadLetterTopic: 'dead' } }).processed(thrown.length);
+  expect(await t.read('dead')).toHaveLength(thrown.length);
 });
