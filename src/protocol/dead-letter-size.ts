@@ -1,6 +1,7 @@
 /** Shortens the description of a failure, so that it never keeps a dead letter out of its topic. */
 
-import { type RecordInput, sizeAsBatch } from './record-batch-builder.ts';
+import { type RecordHeader, type RecordInput, sizeAsBatch } from './record-batch-builder.ts';
+import { utf8Bytes } from './utf8.ts';
 
 type Content = Omit<RecordInput, 'timestamp'>;
 
@@ -9,21 +10,23 @@ const NEWLINE = 0x0a;
 
 /**
  * Shortens the named text headers, in their order, until a batch with the record has at most `bytesMax` bytes.
- * A header that has no room is removed. Returns the same object if the record fits already.
+ * A record that has failed before repeats a name, and its newest header comes first. A header that has no room is removed.
+ * Returns the same object if the record fits already.
  */
 export function withErrorFitted<R extends Content>(record: R, bytesMax: number, names: readonly string[]): R {
-  let fitted = record;
-  for (const name of names) {
-    const excess = sizeAsBatch(fitted) - bytesMax;
-    if (excess <= 0) break;
-    const { headers = [] } = fitted;
-    const at = headers.findLastIndex(({ key }) => key === name);
-    const text = headers[at]?.value;
-    if (!text) continue;
-    const value = shortenedText(text, text.length - excess);
-    fitted = { ...fitted, headers: headers.toSpliced(at, 1, ...(value ? [{ key: name, value }] : [])) };
-  }
-  return fitted;
+  let excess = sizeAsBatch(record) - bytesMax;
+  if (excess <= 0) return record;
+  const headers: (RecordHeader | undefined)[] = [...(record.headers ?? [])];
+  for (const key of names)
+    for (let at = headers.length - 1; at >= 0 && excess > 0; at--) {
+      const text = headers[at]?.key === key ? headers[at]?.value : undefined;
+      if (!text) continue;
+      const value = shortenedText(text, text.length - excess);
+      headers[at] = value && { key, value };
+      // A header also has two lengths of at least one byte each.
+      excess -= value ? text.length - value.length : text.length + utf8Bytes(key) + 2;
+    }
+  return { ...record, headers: headers.filter((header) => header !== undefined) };
 }
 
 /**

@@ -48,7 +48,7 @@ export class DeadLetters {
     const bytesMax = sizeAsBatch(whole) >= this.#bareBytesMin ? 0 : this.#bytesMax;
     const fitted = withErrorFitted(whole, bytesMax, ERROR_TEXTS);
     const letter = { topic: this.#topic, key, value, serializedHeaders: fitted.headers };
-    if (whole.headers.length - fitted.headers.length === ERROR_TEXTS.length) this.#bare.add(letter);
+    if (!fitted.headers.some(({ key, value }) => value && ERROR_TEXTS.includes(key))) this.#bare.add(letter);
     return letter;
   }
 

@@ -77,3 +77,11 @@ test('whatever is thrown becomes a dead letter', async () => {
   await t.launch(throwing, { onError: { deadLetterTopic: 'dead' } }).processed(thrown.length);
   expect(await t.read('dead')).toHaveLength(thrown.length);
 });
+
+test('the error text of an earlier dead letter is shortened too, if the record fails again', async () => {
+  const t = await withLimit(1_000);
+  const headers = { '__streams.errors.message': 'x'.repeat(880) };
+  await t.run(t.producer.send({ topic: 'in', value: '1', headers }));
+  await t.instance.processed(1);
+  expect(await t.messages()).toEqual([expect.stringMatching(/^x{700,}…$/)]);
+});
