@@ -78,7 +78,9 @@ export function installToday(dir: string): void {
   for (const name of ['src', 'dist', 'bin']) rmSync(join(dir, name), { recursive: true, force: true });
   for (const name of ['dist', 'bin']) symlinkSync(join(ROOT, name), join(dir, name));
   symlinkSync(ROOT, join(dir, 'node_modules/odradek'));
-  writeFileSync(join(dir, 'package.json'), JSON.stringify({ name: 'application', type: 'module' }));
+  // The tests of Bun and Deno link this directory as the package.
+  const { exports } = manifestOf(ROOT);
+  writeFileSync(join(dir, 'package.json'), JSON.stringify({ name: 'application', type: 'module', exports }));
 }
 
 /** Returns the ids of the contents of a release's files, by path. */
