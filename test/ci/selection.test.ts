@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { PLANTED_BUGS } from '../../chaos/planted/bugs/index.ts';
 import { selectBugs } from '../../chaos/planted/selection.ts';
+import { MAY_IMPORT } from '../tidy/layers.ts';
 import { longTestFiles, readDurations } from './long-tests.ts';
 import {
   ALWAYS_RUN,
@@ -22,9 +23,11 @@ const secondsOf = (names: readonly string[]) => names.reduce((sum, name) => sum 
 const hash = '3e0675930a';
 
 test.each([1, 1706, 1707])(
-  'four consecutive commits from number %i run every long test, and with three seeds every planted bug',
+  'six consecutive commits from number %i run every long test, and with three seeds every planted bug',
   (first) => {
-    const shards = [0, 1, 2, 3].map((later) => commitShard({ hash, sourceHash: hash, depth: first + later }));
+    const shards = [0, 1, 2, 3, 4, 5].map((later) =>
+      commitShard({ hash, sourceHash: hash, depth: first + later }),
+    );
     const runs = shards.map((shard) => select(shard).selected);
     expect(new Set(runs.flat())).toEqual(new Set([...files, FUZZING]));
     for (const run of runs) expect(run).toEqual(expect.arrayContaining([...ALWAYS_RUN]));
@@ -65,6 +68,22 @@ test.each([
   }
 });
 
+test('a change to any one layer runs all of its long tests', () => {
+  for (const layer of Object.keys(MAY_IMPORT)) {
+    const own = files.filter((file) => file.startsWith(`test/${layer}/`));
+    expect(select(1, [`src/${layer}/file.ts`]).selected).toEqual(expect.arrayContaining(own));
+  }
+});
+
+test('a change to every layer stays within the time limit, and the most changed layer comes first', () => {
+  const everywhere = Object.keys(MAY_IMPORT).map((layer) => `src/${layer}/file.ts`);
+  const { selected } = select(1, [...everywhere, 'src/storage/log/other.ts']);
+  expect(secondsOf(selected)).toBeLessThanOrEqual(LONG_SECONDS_MAX);
+  expect(selected).toEqual(
+    expect.arrayContaining(files.filter((file) => file.startsWith('test/storage/log/'))),
+  );
+});
+
 test('tests for which a run has no time are reported, and depend on the seed', () => {
   const [first, second] = [1, 40].map((seed) => select(1, files, seed));
   expect(secondsOf(first.selected)).toBeLessThanOrEqual(LONG_SECONDS_MAX);
@@ -86,5 +105,5 @@ test('seeds follow the source, and the shards of a shallow clone follow the comm
   const commit = { hash: 'abcdef0', sourceHash: 'abcdef0', depth: undefined };
   const hashes = ['0000000', '0000001', '0000002', 'fffffff'];
   expect(hashes.map((sourceHash) => commitSeed({ ...commit, sourceHash }))).toEqual([1, 2, 3, 2 ** 28]);
-  expect(hashes.map((hash) => commitShard({ ...commit, hash }))).toEqual([2, 3, 4, 1]);
+  expect(hashes.map((hash) => commitShard({ ...commit, hash }))).toEqual([2, 3, 4, 5]);
 });

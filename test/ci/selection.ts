@@ -1,7 +1,7 @@
 /** Decides which long tests, versions and seeds a CI run uses. */
 import { layerOf } from '../tidy/layers.ts';
 
-export const SHARDS = 4;
+export const SHARDS = 6;
 /** There are about 200 planted bugs, and each takes several seconds. */
 const PLANTED_PARTS_PER_SHARD = 3;
 
@@ -11,7 +11,7 @@ export const FUZZING = 'make fuzz';
 const FUZZING_SECONDS = 180;
 
 /** Three workers share this sum of durations, which keeps a whole run within 25 minutes. */
-export const LONG_SECONDS_MAX = 2400;
+export const LONG_SECONDS_MAX = 1600;
 
 /** Long tests outside `test/X` that a change to `src/X` also selects. */
 const ALSO_SELECTED: Readonly<Record<string, readonly string[]>> = {
@@ -22,7 +22,8 @@ const ALSO_SELECTED: Readonly<Record<string, readonly string[]>> = {
 /** The major version of Node.js for the quick tests, by shard. The other shards use the installed one. */
 export const NODE_VERSIONS: Readonly<Record<number, number>> = { 2: 22, 4: 24 };
 
-/** These tests run on the newest PostgreSQL too. */
+/** In these shards, and whenever the sources have changed, their tests also run on PostgreSQL 18. */
+export const POSTGRES_18_SHARDS: readonly number[] = [1, 3, 5];
 export const SOURCE_TESTS = 'test/connectors/sources/';
 
 /** The stored data, and short tests that together use every external client. `make test` covers Bun and Deno. */
@@ -62,7 +63,7 @@ export function commitShard(commit: Commit): number {
   return 1 + ((commit.depth ?? numberOf(commit.hash)) % SHARDS);
 }
 
-/** Returns the part of the planted bugs that a run hunts, such as `7/12`: a third of its shard's, chosen by the seed. */
+/** Returns the part of the planted bugs that a run hunts, such as `7/18`: a third of its shard's, chosen by the seed. */
 export function plantedPart(shard: number, seed: number): string {
   return `${shard + SHARDS * (seed % PLANTED_PARTS_PER_SHARD)}/${SHARDS * PLANTED_PARTS_PER_SHARD}`;
 }
@@ -83,28 +84,30 @@ export function splitIntoShards(durations: Durations): string[][] {
   return shards.map(({ names }) => names);
 }
 
-/** Returns the long tests of the layers in which a file of `src/` has changed. */
+/** Returns the long tests of the layers in which a file of `src/` has changed, those with the most changes first. */
 export function testsOfChanges(files: readonly string[], changed: readonly string[]): string[] {
   const sources = changed.filter((path) => path.startsWith('src/'));
+  const layers = sources.map(layerOf);
+  const changesIn = (layer: string): number => layers.filter((each) => each === layer).length;
   const prefixes = [
-    ...new Set(sources.map((path) => `test/${layerOf(path)}/`)),
+    ...[...new Set(layers)].sort((a, b) => changesIn(b) - changesIn(a)).map((layer) => `test/${layer}/`),
     ...Object.keys(ALSO_SELECTED).filter((tests) =>
       ALSO_SELECTED[tests].some((directory) => sources.some((path) => path.startsWith(directory))),
     ),
   ];
-  return files.filter((file) => prefixes.some((prefix) => file.startsWith(prefix)));
+  return prefixes.flatMap((prefix) => files.filter((file) => file.startsWith(prefix)));
 }
 
 export interface Selection {
   readonly selected: readonly string[];
-  /** Changed tests and tests of the shard for which the run has no time. */
+  /** The tests that were due, but for which the run has no time. */
   readonly deferred: readonly string[];
 }
 
 /**
- * Always selects the tests of changed layers, `ALWAYS_RUN`, and files without a recorded duration, so that adding a
- * test does not move the others to different shards. Changed tests, and then the shard's, fill the remaining time.
- * The seed rotates their order, so that large changes do not defer the same tests every time.
+ * Always selects `ALWAYS_RUN`, and files without a recorded duration, so that adding a test does not move the others
+ * to different shards. The tests of changed layers, changed tests, and then the shard's fill the remaining time. The
+ * seed rotates the last two, so that large changes do not defer the same tests every time.
  */
 export function selectLongTests(
   files: readonly string[],
@@ -115,11 +118,15 @@ export function selectLongTests(
   const rotated = (names: readonly string[]): string[] =>
     names.map((_, index) => names[(index + seed) % names.length]);
   const unrecorded = files.filter((name) => durations[name] === undefined);
-  const selected = new Set([...ALWAYS_RUN, ...unrecorded, ...testsOfChanges(files, changed)]);
+  const selected = new Set([...ALWAYS_RUN, ...unrecorded]);
   let seconds = [...selected].reduce((sum, name) => sum + secondsOf(name), 0);
   const deferred: string[] = [];
   const changedTests = files.filter((name) => changed.includes(name));
-  for (const name of new Set([...rotated(changedTests), ...rotated(splitIntoShards(durations)[shard - 1])])) {
+  for (const name of new Set([
+    ...testsOfChanges(files, changed),
+    ...rotated(changedTests),
+    ...rotated(splitIntoShards(durations)[shard - 1]),
+  ])) {
     if (selected.has(name)) continue;
     if (seconds + secondsOf(name) > LONG_SECONDS_MAX) deferred.push(name);
     else {

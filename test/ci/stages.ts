@@ -3,6 +3,7 @@ import {
   type Durations,
   FUZZING,
   NODE_VERSIONS,
+  POSTGRES_18_SHARDS,
   plantedPart,
   SOURCE_TESTS,
   selectLongTests,
@@ -34,7 +35,8 @@ export function shardStages(files: readonly string[], durations: Durations, run:
   const { selected, deferred } = selectLongTests(files, durations, run);
   const node = NODE_VERSIONS[shard];
   const hasNewPostgres =
-    node === undefined || testsOfChanges(files, changed).some((file) => file.startsWith(SOURCE_TESTS));
+    POSTGRES_18_SHARDS.includes(shard) ||
+    testsOfChanges(files, changed).some((file) => file.startsWith(SOURCE_TESTS));
   return {
     tests: [
       quickTests(node),
