@@ -23,7 +23,7 @@ const secondsOf = (names: readonly string[]) => names.reduce((sum, name) => sum 
 const hash = '3e0675930a';
 
 test.each([1, 1706, 1707])(
-  'six consecutive commits from number %i run every long test, and with three seeds every planted bug',
+  'six consecutive commits from number %i run every long test, and with two seeds every planted bug',
   (first) => {
     const shards = [0, 1, 2, 3, 4, 5].map((later) =>
       commitShard({ hash, sourceHash: hash, depth: first + later }),
@@ -31,7 +31,7 @@ test.each([1, 1706, 1707])(
     const runs = shards.map((shard) => select(shard).selected);
     expect(new Set(runs.flat())).toEqual(new Set([...files, FUZZING]));
     for (const run of runs) expect(run).toEqual(expect.arrayContaining([...ALWAYS_RUN]));
-    const parts = shards.flatMap((shard) => [7, 8, 9].map((seed) => plantedPart(shard, seed).split('/')));
+    const parts = shards.flatMap((shard) => [7, 8].map((seed) => plantedPart(shard, seed).split('/')));
     const bugs = parts.flatMap(([number, count]) =>
       selectBugs(PLANTED_BUGS, { number: Number(number), count: Number(count) }, []),
     );

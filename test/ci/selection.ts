@@ -3,7 +3,7 @@ import { layerOf } from '../tidy/layers.ts';
 
 export const SHARDS = 6;
 /** There are about 200 planted bugs, and each takes several seconds. */
-const PLANTED_PARTS_PER_SHARD = 3;
+const PLANTED_PARTS_PER_SHARD = 2;
 
 /** The name under which one minute of `make fuzz` joins the shards. */
 export const FUZZING = 'make fuzz';
@@ -63,7 +63,7 @@ export function commitShard(commit: Commit): number {
   return 1 + ((commit.depth ?? numberOf(commit.hash)) % SHARDS);
 }
 
-/** Returns the part of the planted bugs that a run hunts, such as `7/18`: a third of its shard's, chosen by the seed. */
+/** Returns the part of the planted bugs that a run hunts, such as `7/12`: half of its shard's, chosen by the seed. */
 export function plantedPart(shard: number, seed: number): string {
   return `${shard + SHARDS * (seed % PLANTED_PARTS_PER_SHARD)}/${SHARDS * PLANTED_PARTS_PER_SHARD}`;
 }

@@ -14,7 +14,6 @@ import type { Stage } from './stage.ts';
 const RANDOM_PLANS = 12;
 /** `make sim` checks the coverage of faults, workloads and situations from this many plans on. */
 const COVERING_PLANS = 200;
-const REPEATED_PLANS = 20;
 
 export interface Stages {
   readonly tests: readonly Stage[];
@@ -63,7 +62,7 @@ export function shardStages(files: readonly string[], durations: Durations, run:
 export function allStages(files: readonly string[], seed: number): Stages {
   return {
     tests: [
-      ...Object.values(NODE_VERSIONS).map((node, index) => quickTests(node, seed + index)),
+      ...[...Object.values(NODE_VERSIONS), undefined].map((node, index) => quickTests(node, seed + index)),
       longTests(files, seed),
       sourceTests(files, seed),
       fuzzing(seed),
@@ -72,11 +71,7 @@ export function allStages(files: readonly string[], seed: number): Stages {
       KEPT_PLANS,
       {
         title: 'random plans',
-        command: `make sim SEEDS=${COVERING_PLANS} SEED_BASE=${seed} SIM_FLAGS=--all`,
-      },
-      {
-        title: 'determinism',
-        command: `make sim SEEDS=${REPEATED_PLANS} SEED_BASE=${seed + COVERING_PLANS} SIM_FLAGS='--all --twice'`,
+        command: `make sim SEEDS=${COVERING_PLANS} SEED_BASE=${seed} SIM_FLAGS='--all --twice'`,
       },
       scenarios(2, seed),
       { title: 'planted bugs', command: `make planted QUICK=1 SEED_BASE=${seed}` },

@@ -20,8 +20,7 @@ const RATES = {
   cpuMs: { constant: 750, entries: 0.04, bytes: 0.0002, created: 1.5 },
   allocatedBytes: { constant: 40e6, entries: 8000, bytes: 40, created: 200_000 },
   responseBytes: { constant: 0.2e6, entries: 300, bytes: 8, created: 3000 },
-  // The audit log and the controller each name a created object, and an escaped character takes up to six bytes.
-  loggedBytes: { constant: 0.1e6, entries: 0, bytes: 1, created: 4000 },
+  loggedBytes: { constant: 0.1e6, entries: 0, bytes: 1, created: 1500 },
 };
 
 const builder = new RecordBatchBuilder({ sizeBytesMax: 1000 });

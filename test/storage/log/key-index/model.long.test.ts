@@ -28,6 +28,8 @@ class History {
   #epoch = 0;
   #values = 0;
   #isEnabled = true;
+  /** The committed records that were only in the remote tier at the last truncation. They outlast their markers. */
+  #offloaded = { records: [] as Stored[], endOffset: 0 };
   readonly #keyCount: number;
   readonly #remote: MemoryTier | undefined;
 
@@ -108,7 +110,7 @@ class History {
       to: this.below(2) === 0 ? end : from + this.below(end - from),
     };
     const { records } = await node.settle(find(log, lookup));
-    const expected = matching(await node.settle(everyRecord(log, lookup.isReadCommitted === true)), lookup);
+    const expected = matching(await this.#everyRecord(lookup.isReadCommitted === true), lookup);
     if (lookup.isBackward) records.reverse();
     const offsets = new Set(records.map(({ offset }) => offset));
     // `newestOnly` permits omitting a replaced record, and nothing else.
@@ -116,6 +118,16 @@ class History {
     const isNeeded = ({ key, offset }: Stored) =>
       !lookup.newestOnly || key === null || newest.get(key) === offset || offsets.has(offset);
     expect(records, JSON.stringify(lookup)).toEqual(expected.filter(isNeeded));
+  }
+
+  async #everyRecord(isReadCommitted: boolean): Promise<Stored[]> {
+    const { node, log } = this;
+    const read = await node.settle(everyRecord(log, isReadCommitted));
+    if (!isReadCommitted) return read;
+    return [
+      ...this.#offloaded.records.filter(({ offset }) => offset >= log.logStartOffset),
+      ...read.filter(({ offset }) => offset >= this.#offloaded.endOffset),
+    ];
   }
 
   #append(): void {
@@ -139,6 +151,11 @@ class History {
   /** Truncates committed records too, as after an unclean election. */
   async #truncate(): Promise<void> {
     const { log } = this;
+    if (this.#remote) {
+      const endOffset = Math.min(log.localLogStartOffset, log.highWatermark);
+      const records = (await this.#everyRecord(true)).filter(({ offset }) => offset < endOffset);
+      this.#offloaded = { records, endOffset };
+    }
     await this.node.settle(
       log.truncateTo(
         Math.max(log.localLogStartOffset, this.#remote?.endOffset ?? 0, log.logEndOffset - this.below(150)),
@@ -163,7 +180,7 @@ class History {
       new Map(
         [...new Map(records.map(({ key, value }) => [key, value]))].filter(([, value]) => value !== null),
       );
-    const expected = valuesOf(await node.settle(everyRecord(log, true)));
+    const expected = valuesOf(await this.#everyRecord(true));
     let isRunning = true;
     const compaction = this.directory.compact(Math.floor(node.world.nowMs)).finally(() => {
       isRunning = false;
