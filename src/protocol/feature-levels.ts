@@ -100,6 +100,8 @@ export const FEATURE_LEVEL = {
   mirrors: 16, // An older node would accept writes to a mirrored topic.
   /** Nodes probe each other, and the controller moves work away from one with a faulty network or a slow disk. */
   degradedBrokers: 17,
+  /** The record of a tracked job keeps its value and options: lists, updates, per-job attempts and larger flows. */
+  jobRecords: 18,
 };
 
 /** The start of a message, such as "backups require". */
