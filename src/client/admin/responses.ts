@@ -39,7 +39,7 @@ export function topicListing({ name, topicId, partitions, isInternal }: WireTopi
 
 export function topicDescription(
   name: string,
-  { topicId, isInternal, partitions, topicAuthorizedOperations: operations }: WireTopic,
+  { topicId, isInternal, partitions, queue, topicAuthorizedOperations: operations }: WireTopic,
 ): TopicDescription {
   const described = partitions.map((wire) => ({
     partition: wire.partitionIndex,
@@ -51,7 +51,14 @@ export function topicDescription(
     eligibleLeaderReplicas: wire.eligibleLeaderReplicas,
   }));
   described.sort((a, b) => a.partition - b.partition);
-  return { name, topicId, isInternal, partitions: described, ...authorized(operations) };
+  return {
+    name,
+    topicId,
+    isInternal,
+    partitions: described,
+    ...(queue && { queue }),
+    ...authorized(operations),
+  };
 }
 
 /** Decodes the bit field of authorized operations (KIP-430), which is negative if it was not requested. */

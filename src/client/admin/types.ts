@@ -118,6 +118,8 @@ export interface TopicDescription {
   readonly isInternal: boolean;
   /** The partitions, sorted by number. */
   readonly partitions: readonly PartitionDescription[];
+  /** The name of the job queue that owns the topic, if there is one. */
+  readonly queue?: string | undefined;
   /** The operations that the caller may perform on the topic. Requires `includeAuthorizedOperations`. */
   readonly authorizedOperations?: readonly Operation[] | undefined;
 }

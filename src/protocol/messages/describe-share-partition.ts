@@ -1,5 +1,9 @@
 import { api } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
 import { int32, int64, string, struct } from '../schema.ts';
+
+/** A rate is -1 if the leader is too new or too old to know it. */
+const rate = () => int64().default(-1).sinceProtocol(FEATURE_LEVEL.jobRecords, { ignorable: true });
 
 /** Counts a share group's unfinished records in one partition. Only the partition leader knows their states. */
 export const DescribeSharePartition = api({
@@ -19,5 +23,7 @@ export const DescribeSharePartition = api({
     retrying: int64(),
     /** The age of the oldest unfinished record by the leader's clock, or -1 if there is none. */
     oldestAgeMs: int64(),
+    completedPerMinute: rate(),
+    failedPerMinute: rate(),
   }),
 });

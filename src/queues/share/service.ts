@@ -46,6 +46,7 @@ import { parseAcknowledgements } from './acknowledgements.ts';
 import { LedPartitions } from './led-partitions.ts';
 import { listRanges } from './listing.ts';
 import { SHARE_METRICS } from './metrics.ts';
+import type { OutcomesPerMinute } from './outcome-rates.ts';
 import { type ShareSession, ShareSessions } from './sessions.ts';
 import { readRulesOf, type ShareHost, TICK_MS } from './share-partition.ts';
 import { StateWriter } from './state-writer.ts';
@@ -201,10 +202,17 @@ export class ShareService {
    * Counts a group's unfinished records in a partition. Before the group's first fetch, all records are waiting.
    * @throws KafkaError if this node does not lead the partition
    */
-  async stats(groupId: string, topicId: string, partition: number): Promise<ShareStatistics> {
-    const backlog = this.#backlog(groupId, await this.#led(topicId, partition));
+  async stats(
+    groupId: string,
+    topicId: string,
+    partition: number,
+  ): Promise<ShareStatistics & OutcomesPerMinute> {
+    const replica = await this.#led(topicId, partition);
+    const backlog = this.#backlog(groupId, replica);
+    const rates = this.#partitions.open(groupId, replica)?.rates.perMinute();
     const countUnread = async (from: number, to: number) => (await countRecords(backlog.log, from, to)).count;
-    return statisticsOf(backlog, this.#host.jobClock.nowMs(), countUnread);
+    const counts = await statisticsOf(backlog, this.#host.jobClock.nowMs(), countUnread);
+    return { ...counts, completedPerMinute: 0, failedPerMinute: 0, ...rates };
   }
 
   /**

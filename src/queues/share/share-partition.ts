@@ -24,6 +24,7 @@ import { BatchCache, type CacheBudget, ResponseBatches, readableEndOf } from './
 import type { ReadRules } from './cached-batch.ts';
 import { SHARE_METRICS } from './metrics.ts';
 import type { MovableRecord, MoveKind, MoveSource, RecordMover, TransactionProducer } from './move-source.ts';
+import { OutcomeRates } from './outcome-rates.ts';
 import { PendingWrites, type TransactionalRecords } from './pending-writes.ts';
 import { type Holder, type Range, sizeOf } from './range-list.ts';
 import { type Selection, select } from './selection.ts';
@@ -102,6 +103,7 @@ export class SharePartition implements MoveSource {
   readonly partition: number;
   readonly log: ReplicaLog;
   readonly window: ShareWindow;
+  readonly rates: OutcomeRates;
   /** The callbacks of the waiting fetches, the longest waiting first. */
   readonly waiters = new Set<() => void>();
   isClosed = false;
@@ -146,6 +148,7 @@ export class SharePartition implements MoveSource {
     this.#led = replica.led;
     this.#stored = stored;
     this.#hasTransactions = stored.pending.length > 0;
+    this.rates = new OutcomeRates(() => host.clock.monotonicMs(), stored.startOffset >= 0);
     const truncateAt = truncationOf(stored, this.log);
     const state = truncated({ ...stored, startOffset }, truncateAt);
     this.window = new ShareWindow(state, shareConfigOf(host.image(), groupId), {
@@ -579,6 +582,7 @@ export class SharePartition implements MoveSource {
   #onEvent(event: RecordEvent, records: OffsetRange & { readonly lockedAtMs?: number }): void {
     const { logger } = this.#host;
     this.#host.countEvent(event, sizeOf(records));
+    this.rates.count(event, sizeOf(records));
     if (event === 'unprocessed')
       this.#host.permitsOf(this.groupId)?.refund(sizeOf(records), records.lockedAtMs ?? 0);
     if (event === 'disconnected' && this.#mayWarn(event))

@@ -244,7 +244,7 @@ export class ShareWindow {
       if (type === ACKNOWLEDGE_TYPE.renew)
         range.lockedUntilMs = now.monotonicMs + this.#config.lockDurationMs;
       else if (type === ACKNOWLEDGE_TYPE.unprocessed) this.#giveBack(range);
-      else if (type === ACKNOWLEDGE_TYPE.postpone) this.#postpone(range, acknowledgement.delayMs ?? 0, now);
+      else if (type === ACKNOWLEDGE_TYPE.postpone) this.#postpone(range, acknowledgement, now);
       else if (type === ACKNOWLEDGE_TYPE.release) this.#release(range, error, now);
       else if (type === ACKNOWLEDGE_TYPE.reject) {
         this.#unlock(range);
@@ -491,7 +491,7 @@ export class ShareWindow {
     this.#options.onEvent('unprocessed', range);
   }
 
-  #postpone(range: Range, delayMs: number, now: Now): void {
+  #postpone(range: Range, { delayMs = 0, error }: Acknowledgement, now: Now): void {
     this.#unlock(range);
     range.deliveryCount--;
     range.suspicion = 0;
@@ -499,7 +499,8 @@ export class ShareWindow {
     range.retryAtMs = Math.ceil(now.jobTimeMs + delayMs);
     range.isPostponed = true;
     this.ranges.transition(range, 'available');
-    this.#options.onEvent('postponed', range);
+    // A tracked job with its own backoff is postponed after a failed attempt.
+    this.#options.onEvent(error === null ? 'postponed' : 'released', range);
   }
 
   #release(range: Range, error: string | null, now: Now): void {

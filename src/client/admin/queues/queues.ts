@@ -33,6 +33,8 @@ const TARGETS = 'delay.targets';
 const DEAD_LETTERS = 'errors.deadletterqueue.group.enable';
 const QUEUES_AT_ONCE = 10;
 const TOPICS_PER_REQUEST = 500;
+const PARTITIONS_NAMED_MAX = 3;
+const JOB_COUNTS = ['waiting', 'running', 'retrying', 'oldestAgeMs'] as const;
 
 const unknownQueue = (name: string) =>
   new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no queue "${name}"`);
@@ -83,27 +85,34 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
     signal: calls.signal,
   });
   const problems: string[] = [];
-  const noting = (part: string) => (error: unknown) => {
-    problems.push(`${part} could not be counted: ${asError(error).message}`);
-    return ignoreFailure(error);
-  };
+  const uncounted = new Set<keyof QueueDescription>();
+  const noting =
+    (part: string, ...fields: (keyof QueueDescription)[]) =>
+    (error: unknown) => {
+      for (const field of fields) uncounted.add(field);
+      problems.push(`${part} could not be counted: ${asError(error).message}`);
+      return ignoreFailure(error);
+    };
   const foreign = await foreignTopics(calls, name);
   problems.push(...foreign.map(({ message }) => `T${message.slice(1)}`));
   const isOwn = (role: keyof QueueTopicNames) => !foreign.some((each) => each.role === role);
   const optional = (role: 'high' | 'low') =>
-    isOwn(role) ? findTopic(calls, topics[role]).catch(noting(`The jobs in ${topics[role]}`)) : undefined;
+    isOwn(role)
+      ? findTopic(calls, topics[role]).catch(noting(`The jobs in ${topics[role]}`, ...JOB_COUNTS))
+      : undefined;
   const all = (await Promise.all([optional('high'), main, optional('low')])).flatMap(partitionsOf);
   const [paused = false, group, delays, dead = 0, described] = await Promise.all([
     isPaused(quick, name).catch(ignoreFailure),
-    findShareGroup(quick, name).catch(noting('The workers')),
-    isOwn('delayed') ? describeDelays(quick, topics.delayed).catch(noting('The delayed jobs')) : undefined,
-    isOwn('dead') ? countDeadLetters(quick, name).catch(noting('The dead letters')) : 0,
-    Promise.all(
-      all.map((of) =>
-        describePartition(quick, name, of).catch(noting(`The jobs in ${of.topic}-${of.partition}`)),
-      ),
-    ),
+    findShareGroup(quick, name).catch(noting('The workers', 'workers')),
+    isOwn('delayed')
+      ? describeDelays(quick, topics.delayed).catch(noting('The delayed jobs', 'delayed', 'schedules'))
+      : undefined,
+    isOwn('dead') ? countDeadLetters(quick, name).catch(noting('The dead letters', 'dead')) : 0,
+    Promise.allSettled(all.map((of) => describePartition(quick, name, of))),
   ]);
+  const failure = described.find((each) => each.status === 'rejected');
+  const failed = all.filter((_, at) => described[at]?.status === 'rejected');
+  if (failure) noting(`The jobs in ${partitionsText(failed)}`, ...JOB_COUNTS)(failure.reason);
   if (delays?.blocked)
     problems.push(
       `Due jobs cannot enter the queue (${delays.blocked} blocked); see the log of the leader of ${topics.delayed}`,
@@ -112,7 +121,12 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
     problems.push(
       `The schedules are paused; set delay.schedules.paused=false on the topic ${topics.delayed}`,
     );
-  const partitions = described.filter((each) => each !== undefined);
+  const counted = described.flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
+  const partitions = counted.map(({ counts }) => counts);
+  const rate = (field: 'completedPerMinute' | 'failedPerMinute') =>
+    uncounted.has('waiting') || counted.some((each) => each[field] < 0)
+      ? null
+      : counted.reduce((sum, each) => sum + each[field], 0);
   const total = (state: 'waiting' | 'running' | 'retrying') =>
     partitions.reduce((sum, each) => sum + each[state], 0);
   const ages = partitions.flatMap(({ oldestAgeMs }) => oldestAgeMs ?? []);
@@ -127,9 +141,18 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
     dead,
     oldestAgeMs: ages.length === 0 ? null : Math.max(...ages),
     workers: group?.members.length ?? 0,
+    completedPerMinute: rate('completedPerMinute'),
+    failedPerMinute: rate('failedPerMinute'),
+    uncounted: [...uncounted],
     partitions,
     problems: problems.sort(),
   };
+}
+
+function partitionsText(partitions: readonly PartitionRef[]): string {
+  const names = partitions.map(({ topic, partition }) => `${topic}-${partition}`);
+  const others = names.splice(PARTITIONS_NAMED_MAX).length;
+  return names.join(', ') + (others > 0 ? ` and ${others} more` : '');
 }
 
 async function isPaused(calls: AdminCalls, group: string): Promise<boolean> {
@@ -147,16 +170,20 @@ async function describeDelays(calls: AdminCalls, topic: string) {
   return of && atLeader(calls, of, (leaderId) => calls.cluster.send(leaderId, DescribeDelayTopic, { topic }));
 }
 
-async function describePartition(
-  calls: AdminCalls,
-  groupId: string,
-  of: PartitionRef,
-): Promise<QueuePartition> {
+async function describePartition(calls: AdminCalls, groupId: string, of: PartitionRef) {
   const { topic, partition } = of;
-  const { oldestAgeMs, ...counts } = await atLeader(calls, of, (leaderId) =>
-    calls.cluster.send(leaderId, DescribeSharePartition, { groupId, topic, partition }),
+  const { oldestAgeMs, completedPerMinute, failedPerMinute, ...jobs } = await atLeader(
+    calls,
+    of,
+    (leaderId) => calls.cluster.send(leaderId, DescribeSharePartition, { groupId, topic, partition }),
   );
-  return { topic, partition, ...counts, oldestAgeMs: oldestAgeMs < 0 ? null : oldestAgeMs };
+  const counts: QueuePartition = {
+    topic,
+    partition,
+    ...jobs,
+    oldestAgeMs: oldestAgeMs < 0 ? null : oldestAgeMs,
+  };
+  return { counts, completedPerMinute, failedPerMinute };
 }
 
 /** Deletes the main topic last, so that an interrupted deletion can be repeated. */

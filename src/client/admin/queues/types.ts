@@ -32,6 +32,12 @@ export interface QueueDescription extends JobCounts {
   readonly dead: number;
   /** The number of members of the queue's share group. */
   readonly workers: number;
+  /** The number of jobs completed in the last minute. It is null for 10 s after a leader change, and below feature level 18. */
+  readonly completedPerMinute: number | null;
+  /** The number of attempts that failed or lost their worker in the last minute, or null like `completedPerMinute`. */
+  readonly failedPerMinute: number | null;
+  /** The fields that are too low, because a part of the queue could not be counted. `problems` has the reason. */
+  readonly uncounted: readonly (keyof QueueDescription)[];
   /** The counts per partition, highest priority first. */
   readonly partitions: readonly QueuePartition[];
   /** The parts that are stuck or could not be counted, such as an offline partition. Normally empty. */

@@ -15,14 +15,11 @@ export const describeSharePartition = serves(
   DescribeSharePartition,
   async (context, { groupId, topic, partition }) => {
     const topicId = activeTopicOf(context, topic, partition).id;
-    const { waiting, running, retrying, oldestTimestamp } = await context.shares.stats(
-      groupId,
-      topicId,
-      partition,
-    );
+    const { waiting, running, retrying, oldestTimestamp, completedPerMinute, failedPerMinute } =
+      await context.shares.stats(groupId, topicId, partition);
     const oldestAgeMs =
       oldestTimestamp < 0 ? -1 : Math.max(0, Math.round(context.clock.wallMs() - oldestTimestamp));
-    return { waiting, running, retrying, oldestAgeMs };
+    return { waiting, running, retrying, oldestAgeMs, completedPerMinute, failedPerMinute };
   },
 );
 

@@ -1,0 +1,53 @@
+/** The rates and the incomplete counts of `describe`, on the simulated cluster. */
+
+import { expect, test } from 'vitest';
+import { UnrecoverableError } from '../../../src/client/index.ts';
+import { NO_BACKOFF, range, simulatedQueue } from './simulated-queue.ts';
+
+test('the completions and failed attempts of the last minute are counted', async () => {
+  const { queue, add, work, run, wait, until } = await simulatedQueue(1, { partitions: 2 });
+  await add('ok', 'ok', 'retried', 'dead', 'postponed');
+  expect(await run(queue.describe())).toMatchObject({ completedPerMinute: 0, failedPerMinute: 0 });
+  const { completed } = work(({ value, attempt }, { postpone }) => {
+    if (value === 'postponed') postpone(3_600_000);
+    if (value === 'dead') throw new UnrecoverableError('no');
+    if (value === 'retried' && attempt === 1) throw new Error('not yet');
+  }, NO_BACKOFF);
+  await until(() => completed.length === 3);
+  await wait(50_000);
+  expect(await run(queue.describe())).toMatchObject({ completedPerMinute: 3, failedPerMinute: 2 });
+  await wait(11_000);
+  expect(await run(queue.describe())).toMatchObject({ completedPerMinute: 0, failedPerMinute: 0 });
+});
+
+test('after a leader change, the rates are first unknown and then estimated', async () => {
+  const { queue, cluster, add, work, run, wait, leader } = await simulatedQueue(3);
+  await add(...range(1_000));
+  work(() => {}, { rateLimit: { jobs: 5, intervalMs: 500 } });
+  await wait(5_000);
+  cluster.kill(await leader(), 'power');
+  await wait(8_000);
+  expect(await run(queue.describe())).toMatchObject({ completedPerMinute: null, uncounted: [] });
+  await wait(15_000);
+  const { completedPerMinute } = await run(queue.describe());
+  expect(completedPerMinute).toBeGreaterThan(450);
+  expect(completedPerMinute).toBeLessThan(700);
+});
+
+test('partitions that cannot be counted are one problem, and their counts are marked', async () => {
+  const { queue, cluster, add, run, wait, leader } = await simulatedQueue(3, {
+    partitions: 15,
+    replicationFactor: 1,
+  });
+  await add(...range(26));
+  expect(await run(queue.describe())).toMatchObject({ waiting: 26, uncounted: [], problems: [] });
+  cluster.kill(await leader(), 'power');
+  await wait(10_000);
+  expect(await run(queue.describe())).toMatchObject({
+    completedPerMinute: null,
+    uncounted: ['waiting', 'running', 'retrying', 'oldestAgeMs'],
+    problems: [
+      expect.stringMatching(/^The jobs in jobs-0, jobs-\d+, jobs-\d+ and 2 more could not be counted: /),
+    ],
+  });
+});
