@@ -49,13 +49,20 @@ const plainStringWidth = {
   },
 };
 
-/** Uses `NAME.browser.ts` instead of `NAME.ts` if it exists: a page may forbid what Node.js allows. */
+/**
+ * Uses `NAME.browser.ts` instead of `NAME.ts` if it exists: a page may forbid what Node.js allows. It also replaces
+ * `FEATURE_LEVEL.name` with its number, because esbuild would keep the whole table for the few that a page needs.
+ */
 const browserFiles = {
   name: 'browser-files',
   setup({ onLoad }) {
+    const rows = readFileSync('src/protocol/feature-levels.ts', 'utf8').matchAll(/^ {2}(\w+): (\d+),/gm);
+    const levels = new Map(Array.from(rows, ([, name, level]) => [name, level]));
     onLoad({ filter: /[\\/]src[\\/].*\.ts$/ }, async ({ path }) => {
       const own = path.replace(/(\.browser)?\.ts$/, '.browser.ts');
-      return own !== path && existsSync(own) ? { contents: readFileSync(own), loader: 'ts' } : undefined;
+      const source = readFileSync(existsSync(own) ? own : path, 'utf8');
+      const contents = source.replace(/\bFEATURE_LEVEL\.(\w+)/g, (text, name) => levels.get(name) ?? text);
+      return { contents, loader: 'ts' };
     });
   },
 };

@@ -3,6 +3,8 @@
  * and restarts the nodes, and `run.ts` drives a whole run.
  */
 
+// A module that loads on demand would race virtual time.
+import '../../src/client/admin/operations.ts';
 import type { MetadataImage } from '../../src/cluster/metadata/image.ts';
 import { RaftError } from '../../src/cluster/raft/errors.ts';
 import { DiskError } from '../../src/platform/ports.ts';

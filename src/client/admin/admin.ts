@@ -16,7 +16,6 @@ import { ClientError } from '../errors.ts';
 import { abortable } from '../waiting.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from './calls.ts';
 import { alterConfigs, describeConfigs } from './configs.ts';
-import { electLeaders } from './elections.ts';
 import { alterGroupOffsets, committedOffsets, deleteGroup, describeGroup, listGroups } from './groups.ts';
 import { deleteRecords, describeLogDirs } from './logs.ts';
 import type {
@@ -41,13 +40,10 @@ import type {
   RemoveDeadLettersOptions,
   RemovedDeadLetters,
 } from './queues/types.ts';
-import { alterQuotas, describeQuotas } from './quotas.ts';
-import { alterReassignments, listReassignments } from './reassignments.ts';
 import { clusterDescription } from './responses.ts';
 import { check } from './retry.ts';
 import { createPartitions, createTopic, deleteTopic } from './topic-changes.ts';
 import { describeTopics, listTopics } from './topics.ts';
-import { abortTransaction, describeTransaction, listTransactions } from './transactions.ts';
 import type {
   AclEntry,
   AdminOptions,
@@ -204,11 +200,13 @@ export class Admin {
     of: QuotaEntity,
     quotas: { readonly [K in keyof ClientQuotas]: number | null },
   ): Promise<void> {
+    const { alterQuotas } = await operations();
     await this.#calls.change(undefined, (attempt) => alterQuotas(this.#cluster, of, quotas, attempt));
   }
 
   /** Lists all configured client quotas. */
-  describeQuotas(): Promise<QuotaDescription[]> {
+  async describeQuotas(): Promise<QuotaDescription[]> {
+    const { describeQuotas } = await operations();
     return this.#calls.retry(() => describeQuotas(this.#cluster));
   }
 
@@ -548,7 +546,8 @@ export class Admin {
   }
 
   /** Lists transactional ids with the state of their latest transaction. */
-  listTransactions({ open = false }: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
+  async listTransactions({ open = false }: ListTransactionsOptions = {}): Promise<TransactionListing[]> {
+    const { listTransactions } = await operations();
     return this.#calls.retry(() => listTransactions(this.#cluster, open));
   }
 
@@ -556,12 +555,14 @@ export class Admin {
    * Returns the producer and latest transaction of an id. An unknown id fails with
    * `TRANSACTIONAL_ID_NOT_FOUND`.
    */
-  describeTransaction(transactionalId: string): Promise<TransactionDescription> {
+  async describeTransaction(transactionalId: string): Promise<TransactionDescription> {
+    const { describeTransaction } = await operations();
     return this.#calls.retry(() => describeTransaction(this.#cluster, transactionalId));
   }
 
   /** Aborts the open transaction of a transactional id, if there is one, and fences its producer. */
-  abortTransaction(transactionalId: string): Promise<void> {
+  async abortTransaction(transactionalId: string): Promise<void> {
+    const { abortTransaction } = await operations();
     return this.#calls.retry(() => abortTransaction(this.#cluster, transactionalId));
   }
 
@@ -578,10 +579,11 @@ export class Admin {
    * election with an unknown outcome is not retried, so check the current leader before you call this again.
    * @param partitions The partitions to elect leaders for. Defaults to all.
    */
-  electLeaders(
+  async electLeaders(
     partitions: readonly TopicPartition[] | null = null,
     { unclean = false }: ElectLeadersOptions = {},
   ): Promise<ElectionResult[]> {
+    const { electLeaders } = await operations();
     const attempt = (number: number) =>
       electLeaders(this.#cluster, partitions, { unclean, timeoutMs: this.#calls.timeoutMs }, number);
     // Do not retry an unclean election that may already have succeeded. If the leader that it elected is
@@ -597,8 +599,10 @@ export class Admin {
    */
   alterPartitionReassignments(reassignments: readonly NewReassignment[]): Promise<ReassignmentResult[]> {
     const wanted = listOf(reassignments, '{ topic, partition, replicas }');
-    return this.#calls.retry((attempt) =>
-      alterReassignments(this.#cluster, wanted, this.#calls.timeoutMs, attempt),
+    return operations().then(({ alterReassignments }) =>
+      this.#calls.retry((attempt) =>
+        alterReassignments(this.#cluster, wanted, this.#calls.timeoutMs, attempt),
+      ),
     );
   }
 
@@ -621,7 +625,8 @@ export class Admin {
   }
 
   /** Lists the partition reassignments in progress. */
-  listPartitionReassignments(): Promise<OngoingReassignment[]> {
+  async listPartitionReassignments(): Promise<OngoingReassignment[]> {
+    const { listReassignments } = await operations();
     return this.#calls.retry((attempt) => listReassignments(this.#cluster, this.#calls.timeoutMs, attempt));
   }
 
