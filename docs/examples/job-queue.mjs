@@ -8,15 +8,15 @@ const cluster = await startCluster();
 const emails = cluster.client().queue('emails');
 
 // Ada submits the form twice, but the id lets only one job through.
-await emails.add({ to: 'ada', subject: 'Welcome' }, { id: 'welcome-ada' });
-await emails.add({ to: 'ada', subject: 'Welcome' }, { id: 'welcome-ada' });
+await emails.add({ to: 'ada', subject: 'Welcome' }, { deduplication: { id: 'welcome-ada' } });
+await emails.add({ to: 'ada', subject: 'Welcome' }, { deduplication: { id: 'welcome-ada' } });
 await emails.add({ to: 'bob', subject: 'Reset your password' }, { priority: 'high' });
 await emails.add({ to: 'eve', subject: 'Your invoice' });
 
 // Both leave a full cart, but Bob pays before his reminder is due.
 const DAY_MS = 86_400_000;
 for (const to of ['ada', 'bob'])
-  await emails.add({ to, subject: 'Your cart' }, { id: `cart-${to}`, delayMs: DAY_MS });
+  await emails.add({ to, subject: 'Your cart' }, { deduplication: { id: `cart-${to}` }, delayMs: DAY_MS });
 await emails.cancel('cart-bob');
 
 const mailboxes = { ada: [], bob: [] };

@@ -1,6 +1,6 @@
 /** A typed event emitter that works in both Node.js and browsers. */
 
-import type { Logger } from '../platform/ports.ts';
+import type { Isolate, Logger } from '../platform/ports.ts';
 
 /** Maps the name of each event to the object that its listeners get. */
 type Events = { readonly [name: string]: object };
@@ -9,9 +9,11 @@ export class Emitter<E extends Events> {
   readonly #listeners = new Map<keyof E, Set<(event: never) => void>>();
   readonly #parent: Emitter<E> | undefined;
   readonly #logger: Logger;
+  readonly #isolate: Isolate;
 
-  /** Every event also goes to the listeners of `parent`. */
-  constructor(logger: Logger, parent?: Emitter<E>) {
+  /** Every event also goes to the listeners of `parent`. Each listener is called through `isolate`. */
+  constructor(logger: Logger, parent?: Emitter<E>, isolate: Isolate = (action) => action()) {
+    this.#isolate = isolate;
     this.#logger = logger;
     this.#parent = parent;
   }
@@ -37,7 +39,7 @@ export class Emitter<E extends Events> {
     const listeners = [...registered];
     for (const listener of listeners) {
       try {
-        (listener as (event: E[N]) => void)(event);
+        this.#isolate(() => (listener as (event: E[N]) => void)(event));
       } catch (err) {
         // A listener only observes, so its error must not stop the client's work.
         this.#logger.error({ event: name, err }, 'A listener failed');

@@ -11,7 +11,7 @@
  */
 
 import { consoleLogger } from '../platform/logging/console-logger.ts';
-import type { Clock, Dialer, Digests, Logger, Random, Timers } from '../platform/ports.ts';
+import type { Clock, Dialer, Digests, Isolate, Logger, Random, Timers } from '../platform/ports.ts';
 import { nodeIn } from '../platform/text/address.ts';
 import { type CodecLoader, setCodecLoader } from '../protocol/compression.ts';
 import { type ClientAuthenticator, saslAuthenticator } from '../transport/sasl-client.ts';
@@ -149,6 +149,8 @@ export interface ClientPorts {
   readonly codecs?: CodecLoader;
   /** Calls a listener whenever the device regains a network, until the returned function is called. */
   readonly onOnline?: (listener: () => void) => () => void;
+  /** Captures the async context of `queue.work()`, in a copy of which each job and each listener starts. */
+  readonly captureContext?: () => Isolate;
 }
 
 interface Closable {
@@ -226,6 +228,7 @@ export class OdradekClient {
       logger,
       warnings,
       json,
+      captureContext: ports.captureContext,
       tracer: tracing?.forClient(clientId),
     });
     this.#liveRuntime = {

@@ -3,6 +3,7 @@
 import { installNativeCrc32c } from '../platform/crypto/crc32c.ts';
 import { nodeDigests } from '../platform/crypto/digests.ts';
 import { nodeRandom } from '../platform/crypto/random.ts';
+import { captureContext } from '../platform/process/async-context.ts';
 import { nodeClock } from '../platform/time/clock.ts';
 import { nodeTimers } from '../platform/time/timers.ts';
 import { nodeCodecs } from '../protocol/codecs/native.ts';
@@ -52,6 +53,7 @@ export class Odradek extends OdradekClient {
       hasPunctualTimers: true,
       random: nodeRandom,
       digests: nodeDigests,
+      captureContext,
       codecs: nodeCodecs(options?.logger ?? silentLogger),
       ...(options?.logger && { logger: options.logger }),
       ...ports,

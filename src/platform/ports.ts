@@ -500,3 +500,6 @@ export interface Platform {
   /** Logs an invariant violation or a fatal disk error, and exits immediately without a graceful shutdown. */
   crash(error: Error): never;
 }
+
+/** Calls `action` in a fresh copy of an async context, so that a change to the copy reaches no other call. */
+export type Isolate = <T>(action: () => T) => T;

@@ -1,6 +1,6 @@
 /** The interfaces through which the client uses connections, clocks and timers. */
 
-import type { Clock, ConnectionStep, Dialer, Logger, Random, Timers } from '../../platform/ports.ts';
+import type { Clock, ConnectionStep, Dialer, Isolate, Logger, Random, Timers } from '../../platform/ports.ts';
 import type { Api } from '../../protocol/api.ts';
 import type { JsonOptions } from '../json-options.ts';
 import type { ClientTracer } from '../tracing.ts';
@@ -59,6 +59,7 @@ export interface ClientRuntime extends Time {
   readonly logger: Logger;
   /** The logger for important warnings. It writes to the console if the application configured no logger. */
   readonly warnings: Logger;
+  readonly captureContext?: (() => Isolate) | undefined;
   readonly tracer?: ClientTracer | undefined;
   /** The defaults of JSON serdes. Pass the runtime to `forClient` to apply them. */
   readonly json?: JsonOptions | undefined;

@@ -7,16 +7,21 @@ import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Abortable } from '../waiting.ts';
 import type { JobPriority } from './types.ts';
 
+/** The option `deduplication` of a job. */
+export interface Deduplication {
+  /** The job's id, which `cancel` accepts too. Adding it again has no effect while the job is delayed, and within `ms`. */
+  readonly id: string;
+  /** The time from this call during which the id stays in use, in milliseconds. Default 300,000. */
+  readonly ms?: number | undefined;
+}
+
 /** The options of one job. */
 export interface JobOptions {
-  /**
-   * The job's id, for deduplication and for `cancel`. Adding it again has no effect while the job is delayed,
-   * and within `deduplicationMs`. By default every job gets a unique id.
-   */
-  readonly id?: string | undefined;
+  /** Ignores further jobs with the same id for a time. It does not track the job, so `getJob` requires `jobId` instead. */
+  readonly deduplication?: Deduplication | undefined;
   /**
    * Tracks the job under this id, which is unique while the job is unfinished and free afterwards. A tracked job
-   * can be looked up, followed, and cancelled or replaced in every state. It excludes `id`.
+   * can be looked up, followed, and cancelled or replaced in every state. It excludes `deduplication`.
    */
   readonly jobId?: string | undefined;
   /** The key that selects the partition. With `orderBy: 'key'`, jobs with the same key run in order. */
@@ -29,9 +34,17 @@ export interface JobOptions {
   readonly delayMs?: number | undefined;
   /** The time at which the job enters the queue, as a date or in milliseconds since the epoch. */
   readonly at?: Date | number | undefined;
-  /** Adds the job even if its id is in use. It cancels an unfinished job with the `jobId`, or a delayed one with the `id`. */
+  /** Adds the job even if its id is in use. It cancels an unfinished job with the `jobId`, or a delayed one with the `deduplication.id`. */
   readonly replace?: boolean | undefined;
-  /** The time from this call during which the `id` stays in use, in milliseconds. Default 300,000. */
+  /**
+   * The former name of `deduplication.id`.
+   * @deprecated Use `deduplication: { id }`, or `jobId` to track the job.
+   */
+  readonly id?: string | undefined;
+  /**
+   * The former name of `deduplication.ms`.
+   * @deprecated Use `deduplication: { id, ms }`.
+   */
   readonly deduplicationMs?: number | undefined;
 }
 

@@ -33,6 +33,7 @@ import {
   checkHeaders,
   checkOptions,
   checkValue,
+  deduplicationOf,
   delayedContent,
   delayKey,
   type Instructions,
@@ -145,8 +146,8 @@ export class JobAdder<V> {
 
   /** Adds a tracked job, and returns the job that has its id afterwards. */
   addTracked(value: V, job: JobOptions, options: QueueWriteOptions): Promise<Holder> {
-    if (job.id !== undefined || job.deduplicationMs !== undefined)
-      throw invalidJob('id and deduplicationMs cannot be combined with jobId or with the queue option track');
+    if (deduplicationOf(job))
+      throw invalidJob('deduplication and id cannot be combined with jobId or with the queue option track');
     if (job.replace && job.jobId === undefined) throw invalidJob('replace requires a jobId');
     const token = this.#tracked.newToken();
     const id = job.jobId === undefined ? token : trackedId(job.jobId);
@@ -195,7 +196,7 @@ export class JobAdder<V> {
         return this.addTracked(value, job, options).then(({ id, duplicate }) => ({ id, duplicate }));
       const instructions = jobInstructions(job);
       if (!instructions) return this.#produce({ value, job, options, delay: undefined }).then(addedDirectly);
-      const id = job.id ?? this.#tracked.newToken();
+      const id = job.deduplication?.id ?? job.id ?? this.#tracked.newToken();
       const written = this.#produce({ value, job, options, delay: { key: id, instructions } });
       return written.then(({ ignored = false }) => ({ id, duplicate: ignored }));
     } catch (error) {

@@ -1,6 +1,6 @@
 /** One attempt at a job: the call of its handler, and the acknowledgement and event that follow. */
 
-import type { Timer } from '../../platform/ports.ts';
+import type { Isolate, Timer } from '../../platform/ports.ts';
 import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { trackingOf } from '../../protocol/job-tracking.ts';
@@ -26,6 +26,8 @@ import { unsupported } from './unsupported.ts';
 export interface AttemptHost<V, R> {
   readonly time: Time;
   readonly events: Emitter<WorkerEvents<V, R>>;
+  /** A job starts when another one ends, and must not inherit its async context. */
+  readonly isolate: Isolate;
   readonly transactions: TransactionPool;
   readonly attemptsMax: number;
   readonly tracer: ConsumerTracer | undefined;
@@ -156,7 +158,8 @@ export class Attempt<V, R> {
     let returned: Promise<R>;
     try {
       const call = () => Promise.resolve(handler(this.#job, new LazyContext(this)));
-      returned = this.#span ? this.#span.run(call) : call();
+      const span = this.#span;
+      returned = this.#host.isolate(span ? () => span.run(call) : call);
     } catch (thrown) {
       returned = Promise.reject(thrown);
     }

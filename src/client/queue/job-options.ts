@@ -25,7 +25,7 @@ import {
   type TableStyle,
 } from '../option-rules.ts';
 import { string } from '../serde.ts';
-import type { JobOptions, QueueWriteOptions, ScheduleOptions } from './add-types.ts';
+import type { Deduplication, JobOptions, QueueWriteOptions, ScheduleOptions } from './add-types.ts';
 import { bullMqHint } from './bullmq-options.ts';
 import type { FlowChild } from './flow-types.ts';
 import { PRIORITIES } from './names.ts';
@@ -41,6 +41,7 @@ const DEDUPLICATION_MS = 300_000;
 const CONTENT = { key: ofType('string'), priority: oneOf(...PRIORITIES), headers: checkedLater };
 const JOB: Rules<JobOptions> = {
   ...CONTENT,
+  deduplication: checkedLater,
   id: checkedLater,
   jobId: checkedLater,
   delayMs: checkedLater,
@@ -91,6 +92,8 @@ const CALLS = {
   write: object(WRITE, STYLE),
 };
 
+const DEDUPLICATION = object({ id: ofType('string'), ms: checkedLater }, { ...STYLE, required: ['id'] });
+
 export const invalidJob = (message: string): ClientError =>
   new ClientError('INVALID_RECORD', `queue: ${message}`);
 
@@ -137,16 +140,33 @@ export function timingOf({ delayMs, at }: JobOptions): { delayMs: number; dueAt:
   };
 }
 
-/** Returns the instructions for the scheduler, or undefined if the job can go directly to its queue. */
-export function jobInstructions({
+/** Returns the deduplication of a job, whether it has the option or its deprecated form. */
+export function deduplicationOf({
+  deduplication,
   id,
-  delayMs,
-  at,
-  replace,
   deduplicationMs,
-}: JobOptions): Instructions | undefined {
-  if (id === undefined && (replace || deduplicationMs !== undefined))
-    throw invalidJob('replace and deduplicationMs require an id; replace also accepts a jobId');
+}: JobOptions): Deduplication | undefined {
+  if (deduplication === undefined) {
+    if (id !== undefined) return { id, ms: deduplicationMs };
+    if (deduplicationMs === undefined) return undefined;
+    throw invalidJob('deduplicationMs requires an id; use deduplication: { id, ms }');
+  }
+  if (id !== undefined || deduplicationMs !== undefined)
+    throw invalidJob(
+      'deduplication cannot be combined with id or deduplicationMs, which are its deprecated form',
+    );
+  const problem = DEDUPLICATION(deduplication, 'deduplication');
+  if (problem) throw invalidJob(problem);
+  if (deduplication.ms !== undefined) millis('deduplication.ms', deduplication.ms);
+  return deduplication;
+}
+
+/** Returns the instructions for the scheduler, or undefined if the job can go directly to its queue. */
+export function jobInstructions(job: JobOptions): Instructions | undefined {
+  const { delayMs, at, replace } = job;
+  const deduplication = deduplicationOf(job);
+  const id = deduplication?.id;
+  if (id === undefined && replace) throw invalidJob('replace requires an id, in jobId or in deduplication');
   if (id === undefined && at === undefined && (delayMs === undefined || delayMs === 0)) return undefined;
   if (at !== undefined && delayMs !== undefined) throw invalidJob('set either delayMs or at, not both');
   const instructions: Instructions = {};
@@ -155,7 +175,7 @@ export function jobInstructions({
   if (id === undefined) return instructions;
   if (delayKey(id).startsWith(RESERVED_PREFIX))
     throw invalidJob(`ids that start with "${RESERVED_PREFIX}" are reserved`);
-  instructions[DELAY_HEADER.dedupMs] = millis('deduplicationMs', deduplicationMs ?? DEDUPLICATION_MS);
+  instructions[DELAY_HEADER.dedupMs] = millis('deduplicationMs', deduplication?.ms ?? DEDUPLICATION_MS);
   if (replace) instructions[DELAY_HEADER.replace] = 'true';
   return instructions;
 }

@@ -1,6 +1,7 @@
 /** The implementation of `Worker`. It prepares the queue, and starts an attempt whenever a slot and a job are available. */
 
 import { asError } from '../../platform/as-error.ts';
+import type { Isolate } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { REPLY_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
@@ -30,7 +31,10 @@ import type { JobHandler, WorkerEvents, WorkerOptions } from './types.ts';
 export interface WorkerSpec<V, R> {
   readonly handler: JobHandler<V, R>;
   readonly options: WorkerOptions;
+  /** Overrides that of `options`, because it may have been changed since `work`. */
+  readonly concurrency: number;
   readonly events: Emitter<WorkerEvents<V, R>>;
+  readonly isolate: Isolate;
   isPaused(): boolean;
   /** Called when the worker has joined its group, or with the error that prevents it. */
   onReady(error?: Error): void;
@@ -50,6 +54,7 @@ const LEAVE_MS = { max: 10_000, min: 1_000 };
 export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
   readonly time: Time;
   readonly events: Emitter<WorkerEvents<V, R>>;
+  readonly isolate: Isolate;
   readonly transactions: TransactionPool;
   readonly tracer: ConsumerTracer | undefined;
   readonly onProgressLoss: OnLoss;
@@ -58,7 +63,6 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
   attemptsMax = Number.POSITIVE_INFINITY;
   readonly #queue: QueueContext<V, R>;
   readonly #spec: WorkerSpec<V, R>;
-  readonly #concurrency: number;
   readonly #member: ShareMember;
   readonly #prefetch: Prefetch;
   readonly #running = new Set<Attempt<V, R>>();
@@ -81,6 +85,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     const { cluster, name, topics } = queue;
     this.time = cluster.runtime.realTime;
     this.events = spec.events;
+    this.isolate = spec.isolate;
     this.transactions = new TransactionPool(cluster, name);
     this.tracer = cluster.runtime.tracer?.consumer(name);
     this.onProgressLoss = lossHandler(cluster.runtime, name);
@@ -88,8 +93,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     this.queueName = name;
     this.#queue = queue;
     this.#spec = spec;
-    this.#concurrency = spec.options.concurrency ?? 1;
-    this.#prefetch = new Prefetch(this.#concurrency);
+    this.#prefetch = new Prefetch(spec.concurrency);
     this.#progress = new ChangeSignal(this.time);
     this.#settingsAlarm = new Alarm(this.time, () => void this.#syncSettings());
     this.#member = new ShareMember(cluster, {
@@ -118,6 +122,14 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     if (this.#isActive) this.#startJobs(this.time.clock.monotonicMs());
     else this.#member.buffer.release();
     this.#member.wake();
+  }
+
+  setConcurrency(concurrency: number): void {
+    const isLower = concurrency < this.#prefetch.concurrency;
+    this.#prefetch.concurrency = concurrency;
+    const { buffer } = this.#member;
+    if (isLower && this.#busy + buffer.size > concurrency + this.#prefetch.target) buffer.release();
+    this.wake();
   }
 
   /** Waits for running jobs and leaves the group. A later call can shorten the wait. */
@@ -214,7 +226,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     const { buffer } = this.#member;
     for (
       let isFirst = true;
-      this.#busy < this.#concurrency && buffer.size > 0 && this.#isActive;
+      this.#busy < this.#prefetch.concurrency && buffer.size > 0 && this.#isActive;
       isFirst = false
     ) {
       const nowMs = isFirst ? firstMs : this.time.clock.monotonicMs();

@@ -78,6 +78,10 @@ const CALLS = {
   close: { timeoutMs: between(0, Number.POSITIVE_INFINITY, '0 or more') },
 };
 
+export function checkConcurrency(concurrency: unknown): void {
+  check('worker', (value) => WORKER.concurrency(value, 'concurrency'), concurrency);
+}
+
 /** Throws `INVALID_CONFIG` for an unknown or invalid option. */
 export function checkOptions(call: keyof typeof CALLS, options: unknown): void {
   check(call, table(CALLS[call]), options);

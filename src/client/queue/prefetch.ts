@@ -9,12 +9,12 @@ const PREFETCH_MAX = 2_000;
 const WEIGHT = 0.05;
 
 export class Prefetch {
-  readonly #concurrency: number;
+  concurrency: number;
   #meanMs = 0;
   #samples = 0;
 
   constructor(concurrency: number) {
-    this.#concurrency = concurrency;
+    this.concurrency = concurrency;
   }
 
   observe(durationMs: number): void {
@@ -27,15 +27,16 @@ export class Prefetch {
     this.#samples = 0;
   }
 
+  /** The number of jobs to hold beyond the slots. */
+  get target(): number {
+    // A few fast jobs say little about the next ones, so the target grows with the number of samples.
+    return Math.min(PREFETCH_MAX, this.#samples, Math.floor((this.concurrency * HORIZON_MS) / this.#meanMs));
+  }
+
   /** Returns the number of jobs to fetch, given the number that are running or buffered. */
   demand(held: number): number {
-    // A few fast jobs say little about the next ones, so the target grows with the number of samples.
-    const target = Math.min(
-      PREFETCH_MAX,
-      this.#samples,
-      Math.floor((this.#concurrency * HORIZON_MS) / this.#meanMs),
-    );
-    const room = this.#concurrency + target - held;
+    const { target } = this;
+    const room = this.concurrency + target - held;
     return room >= target / 2 ? room : 0;
   }
 }

@@ -121,7 +121,7 @@ export class Queue<V = unknown, R = unknown> {
 
   /**
    * Cancels a job, and returns false if it is unknown or too late. A tracked job can be cancelled until it has
-   * finished, a plain job unless it is running, and a job with an `id` or a delay until it enters the queue.
+   * finished, a plain job unless it is running, and a deduplicated or delayed job until it enters the queue.
    */
   cancel(id: string, options: QueueWriteOptions = {}): Promise<boolean> {
     return this.#call(id, ({ adder }) => adder.cancel(id, options));
@@ -169,7 +169,7 @@ export class Queue<V = unknown, R = unknown> {
     if (typeof handler !== 'function')
       throw new ClientError('INVALID_CONFIG', 'work: the first argument must be the handler function');
     checkOptions('work', options);
-    const worker = new Worker(this.#load(), handler, copied(options), this.#cluster.runtime.warnings);
+    const worker = new Worker(this.#load(), handler, copied(options), this.#cluster.runtime);
     this.#workers = [...this.#workers.filter(({ closed }) => !closed), worker];
     return worker;
   }

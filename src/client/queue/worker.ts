@@ -1,12 +1,12 @@
 /** The public face of a worker. `job-runner.ts` implements it. */
 
 import { asError } from '../../platform/as-error.ts';
-import type { Logger } from '../../platform/ports.ts';
+import type { ClientRuntime } from '../cluster/rpc.ts';
 import { Emitter } from '../emitter.ts';
 import { closedError } from '../errors.ts';
 import type { QueueEngine } from './engine.ts';
 import type { JobRunner } from './job-runner.ts';
-import { checkOptions } from './options.ts';
+import { checkConcurrency, checkOptions } from './options.ts';
 import type { JobHandler, WorkerCloseOptions, WorkerEvents, WorkerOptions } from './types.ts';
 
 /** Runs the jobs of a queue until it is closed. Create one with `queue.work()`. */
@@ -15,6 +15,7 @@ export class Worker<V = unknown, R = unknown> {
   #ready: Promise<void>;
   #settleReady: (error?: Error) => void = () => {};
   #runner: JobRunner<V, R> | undefined;
+  #concurrency: number;
   #isPaused = false;
   #state: 'open' | 'closing' | 'closed' = 'open';
 
@@ -23,9 +24,11 @@ export class Worker<V = unknown, R = unknown> {
     engine: Promise<QueueEngine<V, R>>,
     handler: JobHandler<V, R>,
     options: WorkerOptions,
-    warnings: Logger,
+    { warnings, captureContext }: ClientRuntime,
   ) {
-    const events = new Emitter<WorkerEvents<V, R>>(warnings);
+    const isolate = captureContext?.() ?? ((action) => action());
+    const events = new Emitter<WorkerEvents<V, R>>(warnings, undefined, isolate);
+    this.#concurrency = options.concurrency ?? 1;
     this.#events = events;
     this.#ready = new Promise((resolve, reject) => {
       this.#settleReady = (error) => (error === undefined ? resolve() : reject(error));
@@ -38,7 +41,15 @@ export class Worker<V = unknown, R = unknown> {
     engine.then(
       (loaded) => {
         if (this.#state === 'open')
-          this.#runner = loaded.run({ handler, options, events, onReady, isPaused: () => this.#isPaused });
+          this.#runner = loaded.run({
+            handler,
+            options,
+            concurrency: this.#concurrency,
+            events,
+            isolate,
+            onReady,
+            isPaused: () => this.#isPaused,
+          });
       },
       (err: unknown) => {
         onReady(asError(err));
@@ -59,6 +70,22 @@ export class Worker<V = unknown, R = unknown> {
    */
   ready(): Promise<void> {
     return this.#ready;
+  }
+
+  /**
+   * The number of jobs that this worker runs at the same time. It can be changed at any time. Lowering it interrupts
+   * no job: the worker starts the next one once fewer are running.
+   *
+   * @throws ClientError `INVALID_CONFIG` if it is set to anything but an integer from 1 to 10,000
+   */
+  get concurrency(): number {
+    return this.#concurrency;
+  }
+
+  set concurrency(concurrency: number) {
+    checkConcurrency(concurrency);
+    this.#concurrency = concurrency;
+    this.#runner?.setConcurrency(concurrency);
   }
 
   /** Stops starting jobs in this worker. Running jobs continue. */

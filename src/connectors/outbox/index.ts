@@ -10,6 +10,7 @@ import { check, knownOptions, ofType } from '../../client/option-rules.ts';
 import type { HeadersInput } from '../../client/producer/record.ts';
 import { headersOf } from '../../client/producer/record-serializer.ts';
 import type { JobOptions } from '../../client/queue/add-types.ts';
+import { deduplicationOf } from '../../client/queue/job-options.ts';
 import { string, tagOf, text } from '../../client/serde.ts';
 import type { Tracing } from '../../client/tracing.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -101,7 +102,12 @@ export function outbox(transaction: OutboxTransaction, options: OutboxOptions = 
 
   return {
     send: (record) => write(record?.topic, { ...record }),
-    add: (queue, value, options) => write(queue, { ...options, queue, value }),
+    async add(queue, value, options) {
+      // The message keeps the flat fields, which the sources of all releases read.
+      const flat = options?.deduplication === undefined ? undefined : deduplicationOf(options);
+      const fields = flat && { deduplication: undefined, id: flat.id, deduplicationMs: flat.ms };
+      await write(queue, { ...options, ...fields, queue, value });
+    },
   };
 }
 

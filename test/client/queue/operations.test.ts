@@ -74,6 +74,37 @@ test.each([
   expect(() => queue.work(() => {}, options as never)).toThrow(hint);
 });
 
+test('deduplication shares its ids and its window with the deprecated id and deduplicationMs', async () => {
+  const { queue, run, wait, work, until } = await simulatedQueue();
+  const deduplication = { id: 'a', ms: 5_000 };
+  expect(await run(queue.add(1, { deduplication }))).toEqual({ id: 'a', duplicate: false });
+  const again = [
+    { value: 2, deduplication },
+    { value: 3, id: 'a', deduplicationMs: 5_000 },
+  ];
+  expect(await run(queue.addMany(again))).toEqual(again.map(() => ({ id: 'a', duplicate: true })));
+  await wait(6_000);
+  await run(queue.add(4, { deduplication: { id: 'a' } }));
+  await wait(290_000);
+  expect(await run(queue.add(5, { deduplication }))).toEqual({ id: 'a', duplicate: true });
+  const w = work();
+  await until(() => w.completed.join() === '1#1,4#1');
+  for (const [options, message] of [
+    [{ deduplication, id: 'a' }, 'cannot be combined with id or deduplicationMs'],
+    [{ deduplication, deduplicationMs: 1 }, 'cannot be combined with id or deduplicationMs'],
+    [{ deduplication, jobId: 'a' }, 'cannot be combined with jobId'],
+    [
+      { deduplication: { id: 'a', ttl: 1 } },
+      'deduplication.ttl is unknown here; use deduplication: { id, ms }',
+    ],
+    [{ deduplication: { ms: 1 } }, 'deduplication.id must be a string'],
+    [{ deduplication: { id: 'a', ms: -1 } }, 'deduplication.ms must be a number'],
+    [{ deduplication: 'a' }, 'deduplication must be { id, ms }'],
+    [{ deduplicationMs: 1 }, 'deduplicationMs requires an id'],
+  ] as const)
+    await expect(run(queue.add(6, options as never))).rejects.toThrow(message);
+});
+
 test('a job that is added just as the code of the queue has loaded does not overtake earlier ones', async () => {
   const { queue, run } = await simulatedQueue();
   const added: Promise<{ id: string }>[] = [];

@@ -50,6 +50,47 @@ describe('running jobs', () => {
     expect(idle.started).toEqual(firstAttempts(120).slice(102));
   });
 
+  test('concurrency can be raised and lowered while jobs run', async () => {
+    const { add, work, until, wait } = await simulatedQueue();
+    await add(...range(20));
+    const finishers: (() => void)[] = [];
+    const w = work(() => new Promise<void>((resolve) => finishers.push(resolve)));
+    expect(w.worker.concurrency).toBe(1);
+    w.worker.concurrency = 2;
+    await until(() => w.started.length === 2);
+    w.worker.concurrency = 4;
+    await until(() => w.started.length === 4, 100);
+    w.worker.concurrency = 2;
+    for (const started of [4, 4, 5, 6]) {
+      finishers.shift()?.();
+      await wait(1_000);
+      expect(w.started).toEqual(firstAttempts(started));
+    }
+    expect([w.completed, w.failed, w.lost]).toEqual([firstAttempts(4), [], []]);
+    for (const invalid of [0, 1.5, 10_001, '3', undefined])
+      expect(() => Object.assign(w.worker, { concurrency: invalid })).toThrow(
+        'worker: concurrency must be an integer from 1 to 10000',
+      );
+    expect(w.worker.concurrency).toBe(2);
+  });
+
+  test('lowering the concurrency returns the prefetched jobs at once, and fetches fewer', async () => {
+    const { queue, add, run, work, until, wait, sleep } = await simulatedQueue();
+    await add(...range(2_000));
+    const w = work(() => sleep(20), { concurrency: 20 });
+    const fetched = async () => (await run(queue.describe())).running;
+    await until(() => w.completed.length > 300);
+    expect(await fetched()).toBeGreaterThan(40);
+    w.worker.concurrency = 1;
+    for (const _ of range(3)) {
+      await wait(60);
+      expect(await fetched()).toBeLessThan(6);
+    }
+    w.worker.concurrency = 100;
+    await until(() => w.completed.length === 2_000);
+    expect(w.started.toSorted()).toEqual(firstAttempts(2_000).sort());
+  });
+
   test("concurrency can exceed Kafka's default of 2,000 record locks", async () => {
     const { add, work, until } = await simulatedQueue();
     await add(...range(2_600));

@@ -115,3 +115,12 @@ test.each([
     settingsOf({ kind: 'postgres', name: 's', url: 'postgres://', tables: ['t'], ...changes }),
   ).toThrow(part);
 });
+
+test('outbox().add writes deduplication as the fields that the sources of all releases read', async () => {
+  const query = vi.fn(async (..._: unknown[]) => ({ rows: [] }));
+  const jobs = outbox({ query });
+  await jobs.add('q', 1, { deduplication: { id: 'a', ms: 5 } });
+  await jobs.add('q', 1, { id: 'a', deduplicationMs: 5 });
+  expect(query.mock.calls.slice(0, 2)).toEqual(query.mock.calls.slice(2));
+  await expect(jobs.add('q', 1, { deduplication: { id: 'a' }, id: 'b' })).rejects.toThrow('combined');
+});

@@ -226,7 +226,7 @@ describe('bad input', () => {
         [queue.add('x', { delay: 1 } as never), /use delayMs/],
         [queue.add('x', { id: '' }), /non-empty/],
         [queue.add('x', { id: 'odradek.schedule:a' }), /reserved/],
-        [queue.add('x', { replace: true }), /require an id/],
+        [queue.add('x', { replace: true }), /requires an id/],
         [queue.add('x', { headers: { [H.ms]: '5' } }), /reserved/],
         [queue.add(undefined as never), /requires a value/],
         [queue.schedule('s', 'x', { cron: '61 * * * *' }), /cron expression .* is invalid.*minute/],
