@@ -3,6 +3,7 @@
 import { DELAY_HEADER, DELAY_HEADER_PREFIX } from '../../protocol/delay-headers.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import {
+  contentOf,
   type DelayEntry,
   delayEntries,
   delayedIdOf,
@@ -39,10 +40,10 @@ async function jobOf<V>(
 ): Promise<DelayedJob<V>> {
   const headers = entry.headers.filter(({ key }) => !key.startsWith(DELAY_HEADER_PREFIX));
   const decode = async () => {
-    if (entry.value === null || (textOf(entry, DELAY_HEADER.nullValue) ?? 'false') !== 'false')
-      return null as V;
-    await serde.prepareFor?.(entry.value, name, headers);
-    return serde.deserialize(entry.value, name, headers);
+    const { value } = contentOf(entry);
+    if (value === null) return null as V;
+    await serde.prepareFor?.(value, name, headers);
+    return serde.deserialize(value, name, headers);
   };
   const target = targetOf(entry);
   return {

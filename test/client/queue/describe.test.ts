@@ -1,4 +1,4 @@
-/** The rates and the incomplete counts of `describe`, on the simulated cluster. */
+/** What an operator learns about a queue and its jobs, on the simulated cluster. */
 
 import { expect, test } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
@@ -50,4 +50,11 @@ test('partitions that cannot be counted are one problem, and their counts are ma
       expect.stringMatching(/^The jobs in jobs-0, jobs-\d+, jobs-\d+ and 2 more could not be counted: /),
     ],
   });
+});
+
+test('a delayed job is found with its key and value', async () => {
+  const { client, queue, run } = await simulatedQueue();
+  await run(queue.add('text', { id: 'later', key: 'k', delayMs: 60_000 }));
+  const { key, value } = (await run(client.admin().findJob('jobs', 'later')))?.delayedJob ?? {};
+  expect(`${Buffer.from(key ?? [])} ${Buffer.from(value ?? [])}`).toBe('k "text"');
 });

@@ -19,6 +19,12 @@ export const delayedIdOf = (entry: DelayEntry): string =>
 
 export const targetOf = (entry: DelayEntry): string | undefined => textOf(entry, DELAY_HEADER.target);
 
+/** Returns the key and the value that the job will have in its queue. */
+export const contentOf = (entry: DelayEntry): Record<'key' | 'value', Uint8Array | null> => ({
+  key: entry.headers.findLast(({ key }) => key === DELAY_HEADER.key)?.value ?? null,
+  value: (textOf(entry, DELAY_HEADER.nullValue) ?? 'false') === 'false' ? entry.value : null,
+});
+
 export async function* delayEntries(
   calls: AdminCalls,
   name: string,

@@ -16,6 +16,8 @@ export interface FoundJob {
   readonly job?: ListedJob;
   /** The due time of a delayed job, in milliseconds since the epoch. */
   readonly delayedUntil?: number;
+  /** The key and the serialized value of a delayed job that is not tracked. */
+  readonly delayedJob?: Pick<ListedJob, 'key' | 'value'>;
   /** The dead letter of a failed job. */
   readonly deadLetter?: DeadLetter;
 }

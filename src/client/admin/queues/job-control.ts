@@ -18,7 +18,7 @@ import { explainUnknownConfig } from '../../queue/unsupported.ts';
 import type { AdminCalls } from '../calls.ts';
 import { alterConfigs } from '../configs.ts';
 import { listDeadLetters } from './dead-letters.ts';
-import { type DelayEntry, delayEntries, delayedIdOf, targetOf } from './delay-entries.ts';
+import { contentOf, type DelayEntry, delayEntries, delayedIdOf, targetOf } from './delay-entries.ts';
 import type { DrainedJobs, DrainOptions, FoundJob } from './job-control-types.ts';
 import type { ListedJob } from './job-types.ts';
 import { discardJobs, jobsIn } from './jobs.ts';
@@ -46,7 +46,7 @@ export async function findJob(calls: AdminCalls, queue: string, id: string): Pro
   if (!found) {
     const { job, entry } = await locate(calls, queue, partitions, id);
     if (job) return { id, state: job.state, job };
-    if (entry) return { id, state: 'delayed', delayedUntil: entry.dueMs };
+    if (entry) return { id, state: 'delayed', delayedUntil: entry.dueMs, delayedJob: contentOf(entry) };
     const deadLetter = await deadLetterOf(calls, queue, id);
     return deadLetter && { id, state: 'failed', deadLetter };
   }
