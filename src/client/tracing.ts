@@ -38,7 +38,8 @@ export interface ClientTracer {
     records: readonly R[],
     delivery: Delivery,
   ): { readonly records: readonly R[]; readonly delivery: Delivery };
-  consumer(group: string | undefined): ConsumerTracer;
+  /** With `startsTraces`, a `process` span only links to the record's trace instead of continuing it. */
+  consumer(group: string | undefined, startsTraces?: boolean): ConsumerTracer;
 }
 
 export interface ConsumerTracer extends Pick<Tracing, 'process'> {

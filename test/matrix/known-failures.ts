@@ -29,11 +29,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     cause: 'The command of a transaction runs after the commit, and reads do not wait for it.',
   },
   {
-    cells: ['tracked/tracing'],
-    symptom: /^items outside their writer's trace/,
-    cause: 'A tracked job bypasses the producer, which creates the span.',
-  },
-  {
     cells: ['tracked/forced'],
     symptom: /^(completed jobs: missing|statuses: wrong)/,
     cause: 'The status of a lost job was copied, so the job counts as a duplicate when it is sent again.',

@@ -46,6 +46,7 @@ import {
   withoutTracking,
 } from './job-options.ts';
 import { PRIORITIES } from './names.ts';
+import { tracedAdd } from './traced-add.ts';
 import type { Holder, TrackedJobs } from './tracked-jobs.ts';
 
 /** The leader reads a whole batch to move one of its records, so batches of delayed jobs are small. */
@@ -333,10 +334,8 @@ export class JobAdder<V> {
       delayMs,
       dueAt,
     };
-    return this.#tracked.add(
-      { type: JOB_COMMAND.add, id, token, replace: Boolean(job.replace), jobs: [content] },
-      options,
-    );
+    const command = { type: JOB_COMMAND.add, id, token, replace: Boolean(job.replace), jobs: [content] };
+    return tracedAdd(this.#context.cluster.runtime, command, (traced) => this.#tracked.add(traced, options));
   }
 }
 

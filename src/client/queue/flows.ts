@@ -23,6 +23,7 @@ import {
   trackedId,
   withoutTracking,
 } from './job-options.ts';
+import { tracedAdd } from './traced-add.ts';
 import type { TrackedJobs } from './tracked-jobs.ts';
 
 /** Returns the context of the queue that a job names. */
@@ -91,12 +92,14 @@ export class FlowAdder<V> {
       });
     }
     const command = { type: JOB_COMMAND.add, id, token, replace, jobs };
-    if (contentBytesOf(command) > FLOW_LIMITS.bytes)
-      throw invalidJob(
-        `the jobs of a flow may have ${FLOW_LIMITS.bytes} bytes together, not ${contentBytesOf(command)}`,
-      );
-    await this.#tracked.allow(new Set(jobs.map(({ queue }) => queue)));
-    const { duplicate } = await this.#tracked.add(command, options);
+    const { duplicate } = await tracedAdd(this.#context.cluster.runtime, command, async (traced) => {
+      if (contentBytesOf(traced) > FLOW_LIMITS.bytes)
+        throw invalidJob(
+          `the jobs of a flow may have ${FLOW_LIMITS.bytes} bytes together, not ${contentBytesOf(traced)}`,
+        );
+      await this.#tracked.allow(new Set(jobs.map(({ queue }) => queue)));
+      return await this.#tracked.add(traced, options);
+    });
     return { id, duplicate, children: duplicate ? [] : children };
   }
 }

@@ -87,7 +87,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     this.events = spec.events;
     this.isolate = spec.isolate;
     this.transactions = new TransactionPool(cluster, name);
-    this.tracer = cluster.runtime.tracer?.consumer(name);
+    this.tracer = cluster.runtime.tracer?.consumer(name, spec.options.tracePerRun);
     this.onProgressLoss = lossHandler(cluster.runtime, name);
     this.tracked = tracked;
     this.queueName = name;

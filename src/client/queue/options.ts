@@ -51,6 +51,7 @@ const SETTINGS: Rules<QueueSettings> = {
 const WORKER: Rules<WorkerOptions> = {
   ...SETTINGS,
   concurrency: integer(1, 10_000),
+  tracePerRun: ofType('boolean'),
   timeoutMs: integer(1, INT_MAX),
 };
 const QUEUE: Rules<QueueOptions> = {

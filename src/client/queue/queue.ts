@@ -159,8 +159,8 @@ export class Queue<V = unknown, R = unknown> {
   }
 
   /**
-   * Starts a worker that calls `handler` for each job. Options other than `concurrency` and `timeoutMs` apply to
-   * the whole queue.
+   * Starts a worker that calls `handler` for each job. The options that `configure` also accepts apply to the
+   * whole queue.
    *
    * @throws ClientError `INVALID_CONFIG` for an invalid option, `CLOSED` after `close`
    */

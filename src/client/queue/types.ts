@@ -77,6 +77,11 @@ export interface WorkerOptions extends QueueSettings {
   readonly concurrency?: number;
   /** The time limit of an attempt, in milliseconds. Then `signal` fires and the attempt fails. No default. */
   readonly timeoutMs?: number;
+  /**
+   * With the client option `tracing`, starts a new trace for each run, which links to the span that added the job. Set
+   * it for jobs that postpone or re-add themselves, whose trace would never end. Default false.
+   */
+  readonly tracePerRun?: boolean;
 }
 
 /** A job, as its handler receives it. */

@@ -15,6 +15,7 @@ import {
   contextHeaders,
   extract,
   LINKS_MAX,
+  linkIn,
   linkTo,
   positionAttributes,
   recordFailure,
@@ -29,10 +30,12 @@ export class ConsumerSpans implements ConsumerTracer {
   readonly #tracer: Tracer;
   readonly #attributes: Attributes;
   readonly #origins: Origins;
+  readonly #startsTraces: boolean;
   /** The record in the body of a `for await` loop, unless `process` has taken over its span. */
   #current: { readonly record: TracedRecord; readonly span: ProcessSpan } | undefined;
 
-  constructor(tracer: Tracer, attributes: Attributes, origins: Origins) {
+  constructor(tracer: Tracer, attributes: Attributes, origins: Origins, startsTraces = false) {
+    this.#startsTraces = startsTraces;
     this.#tracer = tracer;
     this.#attributes = attributes;
     this.#origins = origins;
@@ -109,14 +112,19 @@ export class ConsumerSpans implements ConsumerTracer {
   }
 
   #start(record: TracedRecord, parent: Context, jobId?: string): ProcessSpan {
-    const link = linkTo(parent);
+    const link = linkTo(parent) ?? linkIn(record.headers);
     const attributes = {
       ...this.#attributes,
       ...positionAttributes(record),
       'messaging.message.id': jobId,
       'odradek.delivery.count': record.deliveryCount,
     };
-    const options = { kind: SpanKind.CONSUMER, attributes, links: link ? [link] : [] };
+    const options = {
+      kind: SpanKind.CONSUMER,
+      attributes,
+      links: link ? [link] : [],
+      root: this.#startsTraces,
+    };
     const span = startSpan(this.#tracer, 'process', [record], options, parent);
     const active = trace.setSpan(parent, span);
     return {

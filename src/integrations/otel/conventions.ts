@@ -18,6 +18,9 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 /** The SDK's default limit. It would drop further links, so the client does not build them. */
 export const LINKS_MAX = 128;
 
+/** The headers of a context that consumers link to, but do not continue, have this prefix. */
+const LINK_PREFIX = 'odradek.link.';
+
 const OPERATION_TYPES = { send: 'send', poll: 'receive', process: 'process' };
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
@@ -38,6 +41,19 @@ const getter: TextMapGetter<readonly RecordHeader[]> = {
  */
 export const extract = (headers: readonly RecordHeader[]): Context =>
   headers.length === 0 ? ROOT_CONTEXT : propagation.extract(ROOT_CONTEXT, headers, getter);
+
+/** Returns the headers with which the runs of a schedule link to a span. They carry no baggage. */
+export const linkHeaders = (span: Span): RecordHeader[] =>
+  contextHeaders(trace.setSpan(ROOT_CONTEXT, span)).map(({ key, value }) => ({
+    key: LINK_PREFIX + key,
+    value,
+  }));
+
+/** Returns the link in the headers of `linkHeaders`. */
+export function linkIn(headers: readonly RecordHeader[]): Link | undefined {
+  const linking = headers.filter(({ key }) => key.startsWith(LINK_PREFIX));
+  return linkTo(extract(linking.map(({ key, value }) => ({ key: key.slice(LINK_PREFIX.length), value }))));
+}
 
 /** Returns the headers that carry a context. */
 export function contextHeaders(context: Context): RecordHeader[] {

@@ -31,8 +31,13 @@ export function openTelemetry({ tracerProvider = trace }: OpenTelemetryOptions =
       const client = { 'messaging.client.id': clientId };
       return {
         send: (records, delivery) => traceSend(tracer, client, records, delivery),
-        consumer: (group) =>
-          new ConsumerSpans(tracer, { ...client, 'messaging.consumer.group.name': group }, origins),
+        consumer: (group, startsTraces) =>
+          new ConsumerSpans(
+            tracer,
+            { ...client, 'messaging.consumer.group.name': group },
+            origins,
+            startsTraces,
+          ),
       };
     },
   };

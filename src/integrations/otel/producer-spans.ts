@@ -18,6 +18,7 @@ import {
   contextHeaders,
   extract,
   LINKS_MAX,
+  linkHeaders,
   linkTo,
   positionAttributes,
   recordFailure,
@@ -51,9 +52,10 @@ export function traceSend<R extends AnyRecord>(
   const added = contextHeaders(trace.setSpan(parent, span));
   const traced = parsed.map(({ record, headers, link }) => {
     if (headers === undefined) return record;
+    if (link !== undefined) return copyOf(record, headers);
     // Every run of a schedule copies its headers, so a trace that it carried would never end.
-    const isUnchanged = link !== undefined || headers.some(({ key }) => key === DELAY_HEADER.cron);
-    return copyOf(record, isUnchanged ? headers : withHeaders(headers, added));
+    const isSchedule = headers.some(({ key }) => key === DELAY_HEADER.cron || key === DELAY_HEADER.everyMs);
+    return copyOf(record, withHeaders(headers, isSchedule ? linkHeaders(span) : added));
   });
   return { records: traced, delivery: endingDelivery(span, records.length, delivery) };
 }

@@ -239,6 +239,75 @@ describe('queues', () => {
     ]);
   });
 
+  test('tracked jobs, flows and the jobs of a transaction continue their traces', async () => {
+    const queue = client.queue<string>('kinds');
+    const producer = client.producer({ transactionalId: 'kinds' });
+    const adds: Record<string, (value: string) => Promise<unknown>> = {
+      tracked: (value) => queue.add(value, { jobId: value }),
+      all: (value) => client.queue('kinds', { track: true }).addMany([{ value }]),
+      delayed: (value) => queue.add(value, { jobId: value, delayMs: 10 }),
+      request: (value) => queue.request(value, { jobId: value }),
+      flow: (value) => queue.addFlow({ value, children: [{ value: 'child' }] }),
+      committed: (value) => producer.transaction((transaction) => queue.add(value, { transaction })),
+      both: (value) => producer.transaction((transaction) => queue.add(value, { jobId: value, transaction })),
+      failing: (value) => queue.add(value, { jobId: value }),
+    };
+    let failures = 0;
+    queue
+      .work(
+        async ({ value }) => {
+          await inSpan(`run ${value}`);
+          if (value === 'failing' && ++failures <= 2) throw new Error('no');
+        },
+        { attempts: 2, backoff: { type: 'fixed', delayMs: 0 } },
+      )
+      .on('failed', () => {});
+    for (const [name, add] of Object.entries(adds)) await inSpan(name, () => add(name));
+    await eventually(async () => expect((await queue.deadLetters.list()).letters).toHaveLength(1));
+    await inSpan('operator', () => queue.deadLetters.redrive('all'));
+    const runs = [...Object.keys(adds), 'child'];
+    await eventually(() =>
+      expect(runs.map((name) => paths(`run ${name}`))).toEqual(
+        runs.map((name) =>
+          Array(name === 'failing' ? 3 : 1).fill(
+            `${name === 'child' ? 'flow' : name} > send kinds > process kinds > run ${name}`,
+          ),
+        ),
+      ),
+    );
+    await expect(queue.add('late', { jobId: 'late', signal: AbortSignal.abort() })).rejects.toThrow();
+    await eventually(() => expect(spans('send kinds').at(-1)?.attributes['error.type']).toBe('ABORTED'));
+    await queue.close();
+  });
+
+  test('with tracePerRun, a job that re-adds itself gets linked traces', async () => {
+    const queue = client.queue<number>('again');
+    queue.work(({ value }) => value < 2 && queue.add(value + 1), { tracePerRun: true });
+    await inSpan('request', () => queue.add(0));
+    await eventually(() => expect(paths('process again')).toEqual(Array(3).fill('process again')));
+    expect(spans('process again').map(({ links }) => links[0]?.context.spanId)).toEqual(
+      spans('send again').map((span) => span.spanContext().spanId),
+    );
+    await queue.close();
+  });
+
+  test.each([{ cron: '* * * * *' }, { everyMs: 60_000 }])(
+    'a run of the schedule %o has its own trace, which links to the call',
+    async (timing) => {
+      const name = `linked-${Object.keys(timing)}`;
+      const queue = client.queue(name);
+      await inSpan('startup', () => queue.schedule('tick', 1, timing));
+      queue.work(() => {});
+      cluster.advanceTime(61_000);
+      await eventually(() => expect(paths(`process ${name}`)[0]).toBe(`process ${name}`));
+      expect(spans(`process ${name}`)[0]?.links).toMatchObject([
+        { context: { spanId: spans(`send ${name}.delayed`)[0]?.spanContext().spanId } },
+      ]);
+      await queue.unschedule('tick');
+      await queue.close();
+    },
+  );
+
   test('concurrent requests and their replies stay in their own traces', async () => {
     const queue = client.queue('rpc');
     queue.work(({ value }) => value);
