@@ -10,6 +10,7 @@ import {
   positionOf,
   type QueueAnomaly,
   type QueueHistory,
+  type Withdraw,
 } from './history.ts';
 
 /** After an outage, the scheduler catches up on the ticks that are at most this late. */
@@ -30,18 +31,40 @@ function deliveredAdds(history: QueueHistory): Add[] {
   return eventsOf(history, 'add').filter(({ job }) => delivered.has(job));
 }
 
+/** Returns a test for the jobs that were processed and acknowledged, or are dead. */
+function finishedIn(history: QueueHistory): (job: string) => boolean {
+  const succeeded = jobsOf(eventsOf(history, 'succeed'));
+  const accepted = acknowledgedAs(history, 'accept');
+  const dead = jobsOf(eventsOf(history, 'dead'));
+  const committed = new Set(deliveredAdds(history).map(({ parent }) => parent));
+  return (job) => (succeeded.has(job) && accepted.has(job)) || committed.has(job) || dead.has(job);
+}
+
+/** Returns the withdrawn jobs whose last attempt was released or aborted. They were waiting for a retry. */
+function withdrawnRetries(history: QueueHistory, outcomes: readonly Withdraw['outcome'][]): Set<string> {
+  const withdrawn = jobsOf(eventsOf(history, 'withdraw').filter(({ outcome }) => outcomes.includes(outcome)));
+  const jobs = jobsByPosition(history);
+  const isFinished = finishedIn(history);
+  const retrying = new Set<string>();
+  for (const event of history.events) {
+    if (event.type === 'deliver') retrying.delete(event.job);
+    if (event.type !== 'acknowledge' || (event.kind !== 'release' && event.kind !== 'accept')) continue;
+    const job = jobs.get(positionOf(event)) ?? '';
+    if (withdrawn.has(job) && !isFinished(job)) retrying.add(job);
+  }
+  return retrying;
+}
+
 /** Finds jobs that are known to be in the queue, but were neither processed and acknowledged nor are dead. */
 export function* lostJobs(history: QueueHistory): Iterable<QueueAnomaly> {
   const adds = eventsOf(history, 'add');
   const withdrawn = jobsOf(eventsOf(history, 'withdraw').filter(({ outcome }) => outcome !== 'failed'));
   const added = adds.filter(({ job, outcome }) => outcome === 'ok' && !withdrawn.has(job));
-  const succeeded = jobsOf(eventsOf(history, 'succeed'));
-  const accepted = acknowledgedAs(history, 'accept');
-  const dead = jobsOf(eventsOf(history, 'dead'));
+  const isFinished = finishedIn(history);
   const delivered = deliveredAdds(history);
-  const committed = new Set(delivered.map(({ parent }) => parent));
+  const retrying = withdrawnRetries(history, ['ok', 'unknown']);
   for (const job of jobsOf([...added, ...eventsOf(history, 'deliver')])) {
-    if ((succeeded.has(job) && accepted.has(job)) || committed.has(job) || dead.has(job)) continue;
+    if (isFinished(job) || retrying.has(job)) continue;
     yield { rule: 'job lost', message: `${job} is neither acknowledged nor dead` };
   }
   const ids = new Set(delivered.map(({ sharedId }) => sharedId));
@@ -74,8 +97,9 @@ export function* jobsFinishedTwice(history: QueueHistory): Iterable<QueueAnomaly
 /** Finds deliveries of jobs that were cancelled, replaced, aborted, dropped as duplicates or never added. */
 export function* withdrawnJobsDelivered(history: QueueHistory): Iterable<QueueAnomaly> {
   const outcomes = new Map<string, string>(eventsOf(history, 'add').map((add) => [add.job, add.outcome]));
+  const retrying = withdrawnRetries(history, ['ok']);
   for (const { job, outcome } of eventsOf(history, 'withdraw'))
-    if (outcome === 'ok') outcomes.set(job, 'cancelled or replaced');
+    if (outcome === 'ok' && !retrying.has(job)) outcomes.set(job, 'cancelled or replaced');
   for (const delivery of eventsOf(history, 'deliver')) {
     const outcome = outcomes.get(delivery.job) ?? 'never added';
     if (delivery.tick || outcome === 'ok' || outcome === 'unknown') continue;

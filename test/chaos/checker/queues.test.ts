@@ -179,6 +179,7 @@ const ALLOWED: Cases = {
   'a rerun after a failure': rerun(handler('stop', 'w1')),
   'a rerun after the worker exited': rerun(absence('exit', 'w1')),
   'a rerun after a pause that began before the lease was stored': rerun(absence('pause', 'w1', 10)),
+  'a cancellation during a backoff': [released, withdraw('a', 'ok')],
   'an unconfirmed add without a job': [add('a', { outcome: 'unknown' })],
   'either outcome of an unconfirmed cancellation': [
     add('a'),
@@ -213,6 +214,9 @@ const ALLOWED: Cases = {
   'different keys in any order': [add('a'), add('b'), run('b', keyed), run('a', { key: 'other' })],
   'a gap for ticks that are over a minute late': [tick('a', 1000, 63_500), tick('b', 4000, 63_500)],
 };
+
+test('reports a job that runs again after it was cancelled in its backoff', () =>
+  expect(rulesOf([released, withdraw('a', 'ok'), run('a')])).toContain('withdrawn job delivered'));
 
 describe.each(Object.entries(VIOLATIONS))('reports "%s"', (rule, cases) => {
   test.each(Object.entries(cases))('%s', (_, events) => expect(rulesOf(events)).toEqual([rule]));
