@@ -57,6 +57,16 @@ export const positionalJobId = (topic: string, partition: number, offset: number
 /** The number of attempts that a job had used before a long backoff moved it to the delay topic. */
 export const ATTEMPTS_HEADER = 'odradek.attempts';
 
+/** Returns the key of an untracked job in a long backoff. Its id cannot be the key, because ids are not unique. */
+export const retryKeyOf = (topicId: string, partition: number, offset: number): string =>
+  `odradek.retry:${topicId}:${partition}:${offset}`;
+
+/** True for the headers of a job in a long backoff. A new job may have copied the attempts, but has no partition. */
+export const isLongBackoff = (headers: readonly { readonly key: string }[]): boolean =>
+  [ATTEMPTS_HEADER, DELAY_HEADER.partition, JOB_ID_HEADER].every((name) =>
+    headers.some(({ key }) => key === name),
+  );
+
 /** On a job, requests a reply whose key is this header's value. */
 export const REPLY_ID_HEADER = 'odradek.reply.id';
 /** On a reply, the error of a job that failed permanently. */

@@ -34,7 +34,7 @@ export interface JobOptions {
   readonly delayMs?: number | undefined;
   /** The time at which the job enters the queue, as a date or in milliseconds since the epoch. */
   readonly at?: Date | number | undefined;
-  /** Adds the job even if its id is in use. It cancels an unfinished job with the `jobId`, or a delayed one with the `deduplication.id`. */
+  /** Adds the job even if its id is in use. It cancels an unfinished job with the `jobId`, or a delayed or retrying one with the `deduplication.id`. */
   readonly replace?: boolean | undefined;
   /**
    * The former name of `deduplication.id`.

@@ -10,6 +10,7 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { JOB_COMMAND } from '../../protocol/messages/update-jobs.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import { cancelUntracked } from '../admin/queues/job-control.ts';
+import { findRetries, removeRetries } from '../admin/queues/retries.ts';
 import { ClientError } from '../errors.ts';
 import { Producer } from '../producer/producer.ts';
 import type { RecordMetadata } from '../producer/record.ts';
@@ -46,6 +47,7 @@ import {
   withoutTracking,
 } from './job-options.ts';
 import { PRIORITIES } from './names.ts';
+import { ReplacedRetries } from './replaced-retries.ts';
 import { tracedAdd } from './traced-add.ts';
 import type { Holder, TrackedJobs } from './tracked-jobs.ts';
 
@@ -63,6 +65,8 @@ interface Write<V> {
   readonly options: QueueWriteOptions;
   /** The key and the headers in the delay topic, if the record goes there. */
   readonly delay: { readonly key: string; readonly instructions: Instructions } | undefined;
+  /** Resolves once the record may be sent. */
+  readonly after?: Promise<unknown> | undefined;
   readonly tracked?: {
     readonly id: string;
     readonly token: string;
@@ -86,6 +90,7 @@ export class JobAdder<V> {
   readonly #context: QueueContext<V, unknown>;
   readonly #tracked: TrackedJobs<unknown>;
   readonly #serializer: RecordSerializer<string, V>;
+  readonly #replaced: ReplacedRetries;
   readonly #paths = new Map<string, KeyPath>();
   /** A separate producer, so that a slow delay topic does not use up the in-flight requests of plain jobs. */
   readonly #delayProducer: Producer;
@@ -95,6 +100,7 @@ export class JobAdder<V> {
   constructor(context: QueueContext<V, unknown>, tracked: TrackedJobs<unknown>) {
     this.#context = context;
     this.#tracked = tracked;
+    this.#replaced = new ReplacedRetries(context.cluster, context.name);
     this.#serializer = new RecordSerializer<string, V>(
       { key: string, value: context.value } as never,
       context.cluster.runtime,
@@ -133,10 +139,17 @@ export class JobAdder<V> {
       return true;
     const { cluster, name, topics } = this.#context;
     const topic = /^(.+)-\d+-\d+$/.exec(id)?.[1];
-    if (options.transaction || !PRIORITIES.some((priority) => topics[priority] === topic)) return false;
+    if (options.transaction) return false;
     const calls = new AdminCalls(cluster, options.signal ? { signal: options.signal } : {});
     try {
-      return await cancelUntracked(calls, name, id);
+      if (PRIORITIES.some((priority) => topics[priority] === topic))
+        return await cancelUntracked(calls, name, id);
+      return await removeRetries(
+        calls,
+        name,
+        await findRetries(calls, name, new Set([id])),
+        'the job was cancelled',
+      );
     } catch (error) {
       // A program that may only add jobs, or that uses an older cluster, relies on getting false here.
       if (!(error instanceof KafkaError && CANNOT_DISCARD.includes(error.code))) throw error;
@@ -187,6 +200,7 @@ export class JobAdder<V> {
     };
     await atMostUntil(runtime, deadlineMs, drain());
     await this.#delayProducer.close({ timeoutMs: Math.max(0, deadlineMs - runtime.clock.monotonicMs()) });
+    await atMostUntil(runtime, deadlineMs, this.#replaced.settled());
   }
 
   #add(what: 'add' | 'job', value: V, job: JobOptions, options: QueueWriteOptions): Promise<AddedJob> {
@@ -198,8 +212,10 @@ export class JobAdder<V> {
       const instructions = jobInstructions(job);
       if (!instructions) return this.#produce({ value, job, options, delay: undefined }).then(addedDirectly);
       const id = job.deduplication?.id ?? job.id ?? this.#tracked.newToken();
-      const written = this.#produce({ value, job, options, delay: { key: id, instructions } });
-      return written.then(({ ignored = false }) => ({ id, duplicate: ignored }));
+      const after = job.replace && !options.transaction ? this.#replaced.find(id) : undefined;
+      const written = this.#produce({ value, job, options, delay: { key: id, instructions }, after });
+      const added = written.then(({ ignored = false }) => ({ id, duplicate: ignored }));
+      return after ? this.#replaced.removeAfter(added, after) : added;
     } catch (error) {
       return Promise.reject(error);
     }
@@ -233,8 +249,9 @@ export class JobAdder<V> {
       : write.delay && context.ensure('delayed');
     const schema = this.#serializer.prepare(context.name);
     const before = this.#preparing;
-    if (!target && !others && !schema && !before) return this.#send(write, this.#recordOf(write));
-    const ready = Promise.all([target, others, schema]);
+    if (!target && !others && !schema && !before && !write.after)
+      return this.#send(write, this.#recordOf(write));
+    const ready = Promise.all([target, others, schema, write.after]);
     ready.catch(() => {}); // The error is reported below, after the earlier writes.
     // The application may modify the value and the options as soon as the call returns.
     const kept = {

@@ -16,12 +16,12 @@ import { SCHEDULE_PREFIX } from './job-options.ts';
 import { PRIORITIES } from './names.ts';
 
 export async function* listDelayed<V>(context: QueueContext<V>): AsyncGenerator<DelayedJob<V>> {
-  for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, false))
+  for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, 'jobs'))
     yield await jobOf(context, entry);
 }
 
 export async function* listSchedules<V>(context: QueueContext<V>): AsyncGenerator<JobSchedule<V>> {
-  for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, true)) {
+  for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, 'schedules')) {
     const job = await jobOf(context, entry);
     yield {
       ...job,

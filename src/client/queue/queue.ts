@@ -121,7 +121,7 @@ export class Queue<V = unknown, R = unknown> {
 
   /**
    * Cancels a job, and returns false if it is unknown or too late. A tracked job can be cancelled until it has
-   * finished, a plain job unless it is running, and a deduplicated or delayed job until it enters the queue.
+   * finished, a plain job unless it is running, and a deduplicated or delayed job while it is delayed or retrying.
    */
   cancel(id: string, options: QueueWriteOptions = {}): Promise<boolean> {
     return this.#call(id, ({ adder }) => adder.cancel(id, options));

@@ -1,6 +1,8 @@
 import { api } from '../api.ts';
 import { array, bool, bytes, int64, string, struct } from '../schema.ts';
 
+export const DELAYED_IDS_PER_REQUEST_MAX = 1_000;
+
 /** Lists one page of the jobs or schedules in a delay topic, in due order. The topic's leader serves it. */
 export const ListDelayedRecords = api({
   key: 10020,
@@ -15,6 +17,10 @@ export const ListDelayedRecords = api({
     /** The position from the previous response. Both fields are -1 for the first page. */
     afterDueMs: int64(),
     afterOffset: int64(),
+    /** Lists only the jobs in a long backoff. An older leader lists all jobs. */
+    retries: bool().optional().sinceProtocol(18, { ignorable: true }),
+    /** Lists only the jobs in a long backoff that have one of these ids. */
+    ids: array(string(), DELAYED_IDS_PER_REQUEST_MAX).optional().sinceProtocol(18),
   }),
   response: struct({
     entries: array(

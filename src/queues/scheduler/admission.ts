@@ -84,7 +84,7 @@ export function admit(candidates: readonly Candidate[], context: AdmissionContex
       if (typeof tick !== 'number') return;
       // Applications declare their schedules at every start. That must neither drop nor repeat a tick.
       const known = status === 'free' ? undefined : context.index.tables.schedule.get(id);
-      const dueMs = known?.cronHash === record.cronHash ? known.dueMs : tick;
+      const dueMs = known?.tag === record.tag ? known.dueMs : tick;
       admission.substitutes.set(at, record.dueAt(dueMs, known && context.index.previousJobs.get(id)));
     }
   });

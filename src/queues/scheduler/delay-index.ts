@@ -7,6 +7,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
+import { crc32c } from '../../protocol/crc32c.ts';
 import { KeyHasher } from '../../storage/log/compaction/offset-map.ts';
 import { type Digest, type DueRow, DueTable, digestOf, ROW_STATE } from './due-table.ts';
 
@@ -45,6 +46,9 @@ export const MOVE_BYTES_MAX = 4 * 2 ** 20;
 /** Expired reservations have no effect, so they are collected for this long and removed together. */
 const RESERVATION_SLACK_MS = 1_000;
 
+/** Returns the tag of a job in a long backoff. It is never 0. */
+export const retryTagOf = (jobId: Uint8Array): number => crc32c(jobId) >> 1 || 1;
+
 export class DelayIndex {
   /** While this is true, no schedule is due. */
   pausesSchedules = false;
@@ -59,6 +63,8 @@ export class DelayIndex {
   /** The latest timestamp of a schedule since the mover last checked for schedules from the future. */
   scheduleWrittenMs = 0;
   readonly #hasher: KeyHasher;
+  /** The committed jobs that have a tag, by tag. Nearly all tags have one job, which needs no set. */
+  readonly #retries = new Map<number, Digest | Set<Digest>>();
   /** The writes of open transactions that no committed write has superseded, in offset order. */
   readonly #open = new Map<Digest, readonly DelayWrite[]>();
   /** The ids that each open transaction has written, by producer id. Invariant: they cover all of `#open`. */
@@ -110,6 +116,30 @@ export class DelayIndex {
   /** Returns the latest uncommitted write of an id. */
   openWrite(id: Digest): DelayWrite | undefined {
     return this.#open.size === 0 ? undefined : this.#open.get(id)?.at(-1);
+  }
+
+  /** Returns the retries that have one of these tags. Job ids can share a tag, so check their records. */
+  retriesWith(tags: ReadonlySet<number>): Digest[] {
+    return [...tags].flatMap((tag) => {
+      const retries = this.#retries.get(tag) ?? [];
+      return typeof retries === 'string' ? [retries] : [...retries];
+    });
+  }
+
+  /** True if an open transaction is moving a job with one of these tags into the topic. */
+  isArriving(tags: ReadonlySet<number>): boolean {
+    for (const writes of this.#open.values())
+      if (writes.some(({ entry }) => entry?.kind === 'job' && tags.has(entry.tag))) return true;
+    return false;
+  }
+
+  /** Makes a job due. The log does not record that, so it lasts only as long as this index. */
+  promote(id: Digest, nowMs: number): void {
+    const jobs = this.tables.job;
+    const row = jobs.get(id);
+    if (!row || row.dueMs <= nowMs) return;
+    jobs.delete(id);
+    jobs.add({ ...row, dueMs: nowMs });
   }
 
   /** Applies the next record of the log. */
@@ -193,8 +223,22 @@ export class DelayIndex {
     if (previous) this.previousJobs.set(id, previous);
     else if (this.previousJobs.size > 0) this.previousJobs.delete(id);
     if (this.#open.size > 0) this.#keepOpen(id, (other) => other.offset > offset);
+    if (this.#retries.size > 0) this.#forgetRetry(id);
     for (const kind of KINDS) this.tables[kind].delete(id);
     if (entry) this.tables[entry.kind].add(entry);
+    if (entry?.kind !== 'job' || entry.tag === 0) return;
+    const others = this.#retries.get(entry.tag);
+    this.#retries.set(
+      entry.tag,
+      typeof others === 'string' ? new Set([others, id]) : (others?.add(id) ?? id),
+    );
+  }
+
+  #forgetRetry(id: Digest): void {
+    const tag = this.tables.job.get(id)?.tag ?? 0;
+    const retries = this.#retries.get(tag);
+    if (typeof retries === 'object' && retries.size > 1) retries.delete(id);
+    else this.#retries.delete(tag);
   }
 
   #keepOpen(id: Digest, keeps: (write: DelayWrite) => boolean): void {
@@ -211,6 +255,6 @@ export class DelayIndex {
   }
 }
 
-function entryOf({ id, dueMs, offset, sizeBytes, cronHash }: DueRow, kind: EntryKind): DelayEntry {
-  return { kind, id, dueMs, offset, sizeBytes, cronHash };
+function entryOf({ id, dueMs, offset, sizeBytes, tag }: DueRow, kind: EntryKind): DelayEntry {
+  return { kind, id, dueMs, offset, sizeBytes, tag };
 }

@@ -6,6 +6,7 @@ import {
   DELAY_HEADER_PREFIX,
   DELAY_MS_MAX,
   EVERY_MS,
+  isLongBackoff,
   JOB_DUE_HEADER,
   JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
@@ -14,7 +15,7 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { RecordCursor } from '../../protocol/record-cursor.ts';
 import { readUtf8, utf8Bytes, writeUtf8 } from '../../protocol/utf8.ts';
 import { type CronRule, nextTick } from './cron.ts';
-import type { DelayEntry, JobPosition } from './delay-index.ts';
+import { type DelayEntry, type JobPosition, retryTagOf } from './delay-index.ts';
 import type { Digest } from './due-table.ts';
 import type { OutgoingRecord, RecordContent } from './routing.ts';
 
@@ -91,8 +92,16 @@ export class DelayRecord {
     return this.expression !== undefined || this.everyMs !== undefined;
   }
 
-  get cronHash(): number {
-    return this.isSchedule ? crc32c(bytesOf(JSON.stringify(this.rule ?? this.everyMs))) | 0 : 0;
+  /** The job's id, if this is a job in a long backoff. */
+  get retryId(): Uint8Array | undefined {
+    if (this.partition === undefined || this.isSchedule || !isLongBackoff(this.headers)) return undefined;
+    return this.headers.findLast(({ key }) => key === JOB_ID_HEADER)?.value ?? undefined;
+  }
+
+  get tag(): number {
+    if (this.isSchedule) return crc32c(bytesOf(JSON.stringify(this.rule ?? this.everyMs))) | 0;
+    const { retryId } = this;
+    return retryId ? retryTagOf(retryId) : 0;
   }
 
   get dueMs(): number {
@@ -102,15 +111,16 @@ export class DelayRecord {
   /** Returns the record's entry in the index, or undefined for a tombstone. */
   entry(id: Digest): DelayEntry | undefined {
     if (this.value === null) return undefined;
-    const { offset, sizeBytes, cronHash } = this;
+    const { offset, sizeBytes, tag } = this;
     const unscheduled = this.isMove ? 'reservation' : 'job';
     const kind = this.isSchedule ? 'schedule' : unscheduled;
-    return { kind, id, dueMs: this.delayMs === 0 ? IMMEDIATE : this.dueMs, offset, sizeBytes, cronHash };
+    return { kind, id, dueMs: this.delayMs === 0 ? IMMEDIATE : this.dueMs, offset, sizeBytes, tag };
   }
 
-  /** Returns the record to write to the target topic. */
-  delivery(topic: string): OutgoingRecord {
-    const { dueMs, partition } = this;
+  /** Returns the record to write to the target topic. The entry of a promoted job is due before its record. */
+  delivery(topic: string, entry: DelayEntry): OutgoingRecord {
+    const { partition } = this;
+    const dueMs = entry.dueMs === IMMEDIATE ? this.dueMs : entry.dueMs;
     const named = this.headers.findLast(({ key }) => key === JOB_ID_HEADER)?.value ?? this.key;
     const id = this.isSchedule ? bytesOf(`${readUtf8(named)}@${dueMs}`) : named;
     const headers = this.headers.filter(

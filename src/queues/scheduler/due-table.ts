@@ -32,18 +32,20 @@ interface PageLimits {
   /** The total size of the records. The first record may exceed it. */
   readonly bytes: number;
   readonly untilMs?: number;
+  /** Restricts the page to the rows with a tag, or to these distinct ids. */
+  readonly only?: 'tagged' | readonly Digest[] | undefined;
 }
 
 export interface DueRow extends DuePosition {
   readonly id: Digest;
   readonly sizeBytes: number;
-  /** The hash of a schedule's cron expression and time zone. */
-  readonly cronHash: number;
+  /** For a schedule, the hash of its rule. For a job in a long backoff, the hash of its id. Otherwise 0. */
+  readonly tag: number;
 }
 
 // A row has ten 32-bit words. The first three hold the digest, and the last four hold two doubles.
 const WORDS = 10;
-const CRON_HASH = 3;
+const TAG = 3;
 const BUCKET = 4;
 const SIZE_AND_STATE = 5;
 const STATE_BITS = 2;
@@ -90,12 +92,12 @@ export class DueTable {
   }
 
   /** Adds a ready row. Its id must not be in the table. */
-  add({ id, dueMs, offset, sizeBytes, cronHash }: DueRow): void {
+  add({ id, dueMs, offset, sizeBytes, tag }: DueRow): void {
     assert(this.#find(id) < 0, 'an id has one row');
     if (this.#size * WORDS === this.#words.length) this.#resize(2 * this.#size);
     const row = this.#size++;
     for (let i = 0; i < 3; i++) this.#words[row * WORDS + i] = wordOf(id, i);
-    this.#words[row * WORDS + CRON_HASH] = cronHash;
+    this.#words[row * WORDS + TAG] = tag;
     this.#words[row * WORDS + SIZE_AND_STATE] = sizeBytes << STATE_BITS;
     this.#doubles[row * DOUBLES + DUE] = dueMs;
     this.#doubles[row * DOUBLES + OFFSET] = offset;
@@ -136,13 +138,13 @@ export class DueTable {
 
   /**
    * Returns the offsets of the first rows after a position, in due order and whatever their state. If `count`
-   * or `bytes` cuts the page short, `more` is the position to continue from. It scans the whole table.
+   * or `bytes` cuts the page short, `more` is the position to continue from. Without ids, it scans the whole table.
    */
   page(
     after: DuePosition,
-    { count, bytes, untilMs = Infinity }: PageLimits,
+    { count, bytes, untilMs = Infinity, only }: PageLimits,
   ): { offsets: number[]; more: DuePosition | undefined } {
-    const rows = this.#firstRows(after, untilMs, count + 1);
+    const rows = this.#firstRows(after, untilMs, count + 1, only);
     let total = 0;
     const page = rows.slice(0, count).filter((row, at) => {
       total += this.#word(row, SIZE_AND_STATE) >>> STATE_BITS;
@@ -152,11 +154,15 @@ export class DueTable {
     return { offsets: page.map((row) => this.#double(row, OFFSET)), more };
   }
 
-  #firstRows(after: DuePosition, untilMs: number, count: number): number[] {
+  #firstRows(after: DuePosition, untilMs: number, count: number, only: PageLimits['only']): number[] {
+    const named =
+      typeof only === 'object' ? only.map((id) => this.#find(id)).filter((row) => row >= 0) : undefined;
     const best = (rows: number[]) => rows.sort((a, b) => this.#compare(a, b)).slice(0, count);
     let rows: number[] = [];
     let worst: number | undefined;
-    for (let row = 0; row < this.#size; row++) {
+    for (let at = 0; at < (named?.length ?? this.#size); at++) {
+      const row = named?.[at] ?? at;
+      if (only === 'tagged' && this.#word(row, TAG) === 0) continue;
       const dueMs = this.#double(row, DUE);
       if (dueMs > untilMs || (dueMs - after.dueMs || this.#double(row, OFFSET) - after.offset) <= 0) continue;
       if (worst !== undefined && this.#compare(row, worst) > 0) continue;
@@ -190,7 +196,7 @@ export class DueTable {
       dueMs: this.#double(row, DUE),
       offset: this.#double(row, OFFSET),
       sizeBytes: this.#word(row, SIZE_AND_STATE) >>> STATE_BITS,
-      cronHash: this.#word(row, CRON_HASH),
+      tag: this.#word(row, TAG),
     };
   }
 

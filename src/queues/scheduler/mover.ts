@@ -366,7 +366,7 @@ function planMove(
   if (sizeAsBatch(successor) > topic.config.maxMessageBytes)
     return `the record exceeds max.message.bytes of ${topic.name}`;
   if (entry.kind === 'reservation') return { entry, record, successor, delivery: undefined };
-  const delivery = record.delivery(targetOf(record, topic));
+  const delivery = record.delivery(targetOf(record, topic), entry);
   const forbidden = whyForbidden(delivery.topic, topic, image);
   if (forbidden !== undefined) return forbidden;
   const partition = route(image, delivery, turn);

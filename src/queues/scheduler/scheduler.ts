@@ -12,15 +12,18 @@ import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Meter, Sample } from '../../platform/ports.ts';
 import { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { textBytes, trackingOf } from '../../protocol/job-tracking.ts';
+import { readUtf8 } from '../../protocol/utf8.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { ProducedPartition } from '../../storage/replication/partition-leader.ts';
 import { produceRejection } from '../../storage/replication/rejections.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { PartitionId } from '../../storage/replication/types.ts';
 import type { AdmissionContext } from './admission.ts';
+import { retryTagOf } from './delay-index.ts';
 import { type DelayHost, DelayLog } from './delay-log.ts';
 import { type DelayRecord, IMMEDIATE } from './delay-record.ts';
-import type { DuePosition } from './due-table.ts';
+import type { DuePosition, DueTable } from './due-table.ts';
 import { type DelayedBatch, Intake } from './intake.ts';
 import { LedTopics } from './led-topics.ts';
 import { SCHEDULER_METRICS } from './metrics.ts';
@@ -30,6 +33,8 @@ import { TransactionalWriter } from './transactional-writer.ts';
 /** The interval at which idle delay topics are checked too, for example for a predecessor's open transaction. */
 const FULL_TICK_MS = 2_000;
 const PAGE_LIMITS = { count: 1_000, bytes: 2 ** 20 };
+/** The longest time that a request waits for a job that is being moved. */
+const MOVE_WAIT_MS = 1_000;
 
 export interface SchedulerOptions extends Omit<DelayHost, 'meter' | 'jobClock'> {
   readonly nodeId: number;
@@ -47,6 +52,11 @@ export interface DelayStats {
   readonly blocked: number;
   /** The due time of the next job or tick that is not blocked, or -1. */
   readonly nextDueMs: number;
+}
+
+interface DelayPage {
+  readonly records: DelayRecord[];
+  readonly next: DuePosition | undefined;
 }
 
 interface LedTopic {
@@ -119,23 +129,57 @@ export class Scheduler {
   }
 
   /**
-   * Returns one page of jobs or schedules in due order, and the position to continue from unless it is the last.
+   * Returns one page of entries, or of the retries with these job ids, in due order, and the position to continue from unless it is the last.
    * @throws KafkaError if this node is not the leader
    */
   async list(
     topicId: string,
-    kind: 'job' | 'schedule',
+    wanted: 'schedules' | 'jobs' | 'retries' | readonly string[],
     after: DuePosition,
-  ): Promise<{ records: DelayRecord[]; next: DuePosition | undefined }> {
-    const log = this.#topics.sync(topicId)?.log;
-    if (!log) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-    const { offsets, more } = await log.atEnd(() => log.index.tables[kind].page(after, PAGE_LIMITS));
-    const found = await log.read(offsets);
-    return { records: offsets.flatMap((offset) => found.get(offset) ?? []), next: more };
+  ): Promise<DelayPage> {
+    const log = this.#led(topicId);
+    if (typeof wanted === 'object') return await retriesWithIds(log, wanted, after);
+    const table = log.index.tables[wanted === 'schedules' ? 'schedule' : 'job'];
+    return await pageOf(log, () =>
+      table.page(after, { ...PAGE_LIMITS, only: wanted === 'retries' ? 'tagged' : undefined }),
+    );
+  }
+
+  /**
+   * Moves the untracked jobs with an id now, and returns false if there are none. Only their due time in memory
+   * changes, so the move is the one that would have happened later, and cannot happen twice.
+   * @throws KafkaError if this node is not the leader, or the jobs have not left in time
+   */
+  async promote(topicId: string, jobId: string): Promise<boolean> {
+    const log = this.#led(topicId);
+    const { index } = log;
+    const { records } = await retriesWithIds(log, [jobId], { dueMs: -1, offset: -1 });
+    const jobs = records
+      .filter(({ headers }) => !trackingOf(headers))
+      .map(({ key, offset }) => ({ id: index.digest(key), offset }));
+    // The keys with this prefix belong to tracked jobs, retries and schedules.
+    const delayed = jobId.startsWith('odradek.')
+      ? undefined
+      : index.tables.job.get(index.digest(textBytes(jobId)));
+    if (delayed) jobs.push(delayed);
+    const pending = () => jobs.filter(({ id, offset }) => index.tables.job.get(id)?.offset === offset);
+    const promoted = await log.atEnd(() => {
+      for (const { id } of pending()) index.promote(id, Math.floor(this.#host.jobClock.nowMs()));
+      return pending().length > 0;
+    });
+    if (promoted && !(await log.until(() => pending().length === 0, MOVE_WAIT_MS)))
+      throw new KafkaError('REQUEST_TIMED_OUT', 'the job is due, but has not reached its queue yet');
+    return promoted;
   }
 
   close(): void {
     this.#topics.close();
+  }
+
+  #led(topicId: string): DelayLog {
+    const log = this.#topics.sync(topicId)?.log;
+    if (!log) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    return log;
   }
 
   #all(): LedTopic[] {
@@ -191,4 +235,24 @@ export class Scheduler {
       sample(overdue, mover.overdueMs / 1000, name);
     }
   }
+}
+
+async function pageOf(log: DelayLog, select: () => ReturnType<DueTable['page']>): Promise<DelayPage> {
+  const { offsets, more } = await log.atEnd(select);
+  const found = await log.read(offsets);
+  return { records: offsets.flatMap((offset) => found.get(offset) ?? []), next: more };
+}
+
+async function retriesWithIds(log: DelayLog, ids: readonly string[], after: DuePosition): Promise<DelayPage> {
+  const { index } = log;
+  const tags = new Set(ids.map((id) => retryTagOf(textBytes(id))));
+  // The partition of a job may already count it as moved, although the commit marker has not arrived here.
+  await log.atEnd(() => {});
+  if (!(await log.until(() => !index.isArriving(tags), MOVE_WAIT_MS)))
+    throw new KafkaError('REQUEST_TIMED_OUT', 'a job with this id is being moved');
+  const { records, next } = await pageOf(log, () =>
+    index.tables.job.page(after, { ...PAGE_LIMITS, only: index.retriesWith(tags) }),
+  );
+  const wanted = new Set(ids);
+  return { records: records.filter(({ retryId }) => retryId && wanted.has(readUtf8(retryId))), next };
 }

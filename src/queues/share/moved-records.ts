@@ -15,6 +15,7 @@ import {
   JOB_EXCLUSIVE_HEADER,
   JOB_ID_HEADER,
   positionalJobId,
+  retryKeyOf,
 } from '../../protocol/delay-headers.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { compressionOf, lastOffsetOf, readBatchHeader, splitBatches } from '../../protocol/record-batch.ts';
@@ -120,8 +121,7 @@ function delayTopic(
       headers.push(textHeader(JOB_ID_HEADER, positionalJobId(from.name, partition, offset)));
     if (original.key !== null) headers.push({ key: DELAY_HEADER.key, value: original.key });
     if (original.value === null) headers.push(textHeader(DELAY_HEADER.nullValue, 'true'));
-    // The job's own id cannot be the key, because it would replace a delayed job that has the same id.
-    const key = encoder.encode(`odradek.retry:${from.id}:${partition}:${offset}`);
+    const key = encoder.encode(retryKeyOf(from.id, partition, offset));
     return { topic: topic.name, key, value: original.value ?? new Uint8Array(0), headers };
   };
   return { topic, needsOriginals: true, copy };

@@ -50,7 +50,7 @@ export interface BrokerContext {
   readonly schemaValidator: SchemaValidator;
   readonly shares: ShareService;
   readonly jobs: Pick<JobTracker, 'update'>;
-  readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list'>;
+  readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list' | 'promote'>;
   readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find' | 'onAuthenticated'>;
   readonly keyLookups: Pick<KeyLookups, 'serve'>;
   /** Records another node's probe, and returns true if this node cannot reach that node. */

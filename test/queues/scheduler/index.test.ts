@@ -34,7 +34,7 @@ test('the due table agrees with a sorted list while it grows and shrinks', () =>
           table.delete(id);
           model.delete(id);
           if (action === 'delete') return;
-          const row = { id, dueMs, offset, sizeBytes: n, cronHash: ~n };
+          const row = { id, dueMs, offset, sizeBytes: n, tag: ~n };
           table.add(row);
           model.set(id, { row, state: ROW_STATE.ready });
         } else if (action === 'unblock') {
@@ -82,7 +82,7 @@ test('the index holds what compaction would keep, however transactions interleav
         }
         const id = index.digest(Uint8Array.of(key));
         const isJob = action === 'write';
-        const entry = { kind: 'job', id, offset, dueMs: 1, sizeBytes: 1, cronHash: 0 } as const;
+        const entry = { kind: 'job', id, offset, dueMs: 1, sizeBytes: 1, tag: 0 } as const;
         index.apply({ id, offset, transaction, isMove: false, entry: isJob ? entry : undefined });
         log.push({ id, offset, transaction, isJob, outcome: transaction < 0 ? 'commit' : 'open' });
       };

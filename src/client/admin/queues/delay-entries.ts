@@ -1,9 +1,12 @@
 /** Reads the entries of a queue's delay topic, page by page. */
 
-import type { ResponseOf } from '../../../protocol/api.ts';
-import { DELAY_HEADER, JOB_ID_HEADER } from '../../../protocol/delay-headers.ts';
+import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
+import { DELAY_HEADER, isLongBackoff, JOB_ID_HEADER } from '../../../protocol/delay-headers.ts';
 import { trackingOf } from '../../../protocol/job-tracking.ts';
-import { ListDelayedRecords } from '../../../protocol/messages/list-delayed-records.ts';
+import {
+  DELAYED_IDS_PER_REQUEST_MAX,
+  ListDelayedRecords,
+} from '../../../protocol/messages/list-delayed-records.ts';
 import { readUtf8 } from '../../../protocol/utf8.ts';
 import { queueTopicNames } from '../../queue/names.ts';
 import { checkOwner } from '../../queue/ownership.ts';
@@ -13,9 +16,14 @@ import { findTopic } from './partition-reads.ts';
 
 export type DelayEntry = ResponseOf<typeof ListDelayedRecords>['entries'][number];
 
-/** Returns the id that cancels an entry. A tracked job has a key of its own in the delay topic. */
+/** True for a job in a long backoff. */
+export const isRetry = ({ key, headers }: DelayEntry): boolean =>
+  isLongBackoff(headers) && readUtf8(key).startsWith('odradek.');
+
+/** Returns the id that cancels an entry. A tracked job and a retry have a key of their own in the delay topic. */
 export const delayedIdOf = (entry: DelayEntry): string =>
-  (trackingOf(entry.headers) && textOf(entry, JOB_ID_HEADER)) ?? readUtf8(entry.key);
+  (trackingOf(entry.headers) || isRetry(entry) ? textOf(entry, JOB_ID_HEADER) : undefined) ??
+  readUtf8(entry.key);
 
 export const targetOf = (entry: DelayEntry): string | undefined => textOf(entry, DELAY_HEADER.target);
 
@@ -25,23 +33,36 @@ export const contentOf = (entry: DelayEntry): Record<'key' | 'value', Uint8Array
   value: (textOf(entry, DELAY_HEADER.nullValue) ?? 'false') === 'false' ? entry.value : null,
 });
 
+/** Yields the entries of one kind in due order, or the retries with these job ids. */
 export async function* delayEntries(
   calls: AdminCalls,
   name: string,
-  schedules: boolean,
+  wanted: 'schedules' | 'jobs' | 'retries' | readonly string[],
 ): AsyncGenerator<DelayEntry> {
-  const { cluster } = calls;
   const topic = queueTopicNames(name).delayed;
   if (!(await findTopic(calls, topic))) return;
   await checkOwner(calls, name, 'delayed');
-  let request = { topic, schedules, afterDueMs: -1, afterOffset: -1 };
+  const first = { topic, schedules: wanted === 'schedules', afterDueMs: -1, afterOffset: -1 };
+  if (typeof wanted === 'object')
+    for (let at = 0; at < wanted.length; at += DELAYED_IDS_PER_REQUEST_MAX)
+      yield* entriesFrom(calls, { ...first, ids: wanted.slice(at, at + DELAYED_IDS_PER_REQUEST_MAX) });
+  else
+    for await (const entry of entriesFrom(calls, { ...first, retries: wanted === 'retries' }))
+      if (wanted !== 'retries' || isRetry(entry)) yield entry;
+}
+
+async function* entriesFrom(
+  calls: AdminCalls,
+  first: RequestOf<typeof ListDelayedRecords>,
+): AsyncGenerator<DelayEntry> {
+  let request = first;
   do {
-    const pages = await calls.sendToLeaders([{ topic, partition: 0 }], (_, { leaderId }) =>
-      cluster.send(leaderId as number, ListDelayedRecords, request),
+    const pages = await calls.sendToLeaders([{ topic: first.topic, partition: 0 }], (_, { leaderId }) =>
+      calls.cluster.send(leaderId as number, ListDelayedRecords, request),
     );
     const { entries, afterDueMs, afterOffset } = only(pages);
     yield* entries;
-    request = { topic, schedules, afterDueMs, afterOffset };
+    request = { ...first, afterDueMs, afterOffset };
   } while (request.afterOffset >= 0);
 }
 

@@ -24,7 +24,7 @@ export interface FoundJob {
 
 /** The options of `queue.drain`. */
 export interface DrainOptions {
-  /** Also removes the delayed jobs and those in a long backoff. Schedules always stay. Default false. */
+  /** Also removes the delayed jobs. Schedules always stay. Default false. */
   readonly delayed?: boolean | undefined;
 }
 

@@ -103,8 +103,13 @@ export async function drainQueue(
     // The delay topic comes first, because its jobs move to the queue. Those that are due count as waiting.
     const nowMs = calls.cluster.runtime.clock.wallMs();
     const isKept = (entry: DelayEntry) => !options.delayed && entry.dueMs > nowMs;
-    for await (const entries of inBatches(delayEntries(calls, queue, false), isKept))
-      count += await remover.fromDelayTopic(entries);
+    const remove = async (wanted: 'jobs' | 'retries') => {
+      const isEnd = (entry: DelayEntry) => wanted === 'jobs' && isKept(entry);
+      for await (const entries of inBatches(delayEntries(calls, queue, wanted), isEnd))
+        count += await remover.fromDelayTopic(entries);
+    };
+    if (!options.delayed) await remove('retries');
+    await remove('jobs');
     for (const of of await jobPartitions(calls, queue)) {
       // The end is fixed first, so that a drain terminates although producers keep adding jobs.
       const end = await offsetOf(calls, of, 'end');
@@ -115,6 +120,8 @@ export async function drainQueue(
       ))
         count += await remover.fromQueue(jobs);
     }
+    // Jobs may have begun a long backoff meanwhile.
+    await remove('retries');
   } finally {
     await remover.close();
   }
@@ -122,7 +129,7 @@ export async function drainQueue(
 }
 
 /** Removes jobs, and informs whatever waits for them: the status of a tracked job, and the caller of a request. */
-class Remover {
+export class Remover {
   readonly #calls: AdminCalls;
   readonly #queue: string;
   readonly #reason: string;
@@ -228,7 +235,7 @@ const headerOf = (headers: readonly RecordHeader[], name: string): Uint8Array | 
   headers.findLast(({ key }) => key === name)?.value;
 
 /** Returns the partitions that hold a queue's jobs, highest priority first. */
-async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
+export async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
   checkQueueName(queue);
   const names = queueTopicNames(queue);
   const foreign = await foreignTopics(calls, queue, ['high', 'low']);
@@ -250,7 +257,7 @@ async function locate(
   const named = partitions.find((of) => of.topic === topic && of.partition === Number(partition));
   const job = named && (await jobAt(calls, queue, named, Number(offset)));
   if (job?.id === id) return { job };
-  for await (const entry of delayEntries(calls, queue, false))
+  for await (const entry of delayEntries(calls, queue, 'jobs'))
     if (delayedIdOf(entry) === id || readUtf8(headerOf(entry.headers, JOB_ID_HEADER) ?? entry.key) === id)
       return { entry };
   // A job returns from a long backoff, or from the dead letters, to the end of its own partition.

@@ -111,19 +111,22 @@ async function rangesOf(
   return only(responses).ranges;
 }
 
+/** Yields the unfinished jobs that have a state, or whose range passes a test. */
 export async function* jobsIn(
   calls: AdminCalls,
   queue: string,
   of: PartitionRef,
   fromOffset: number,
-  state: ListJobsOptions['state'],
+  wanted: ListJobsOptions['state'] | ((range: ListedShareRange) => boolean),
 ): AsyncGenerator<ListedJob> {
+  const state = typeof wanted === 'function' ? undefined : wanted;
   for (let offset = fromOffset, hasMore = true; hasMore; ) {
-    const ranges = await rangesOf(calls, queue, of, offset, state, SHARE_RANGES_PER_REQUEST_MAX);
+    const listed = await rangesOf(calls, queue, of, offset, state, SHARE_RANGES_PER_REQUEST_MAX);
+    const ranges = typeof wanted === 'function' ? listed.filter(wanted) : listed;
     const rangeFrom = (at: number) => ranges[firstIndex(ranges, ({ lastOffset }) => lastOffset >= at)];
     const skip = (at: number) => Math.max(at, rangeFrom(at)?.firstOffset ?? Number.POSITIVE_INFINITY);
-    offset = (ranges.at(-1)?.lastOffset ?? -1) + 1;
-    hasMore = ranges.length === SHARE_RANGES_PER_REQUEST_MAX;
+    offset = (listed.at(-1)?.lastOffset ?? -1) + 1;
+    hasMore = listed.length === SHARE_RANGES_PER_REQUEST_MAX;
     for await (const record of readCommitted(calls, of, offset, skip))
       yield jobOf(of, record, stateOf(rangeFrom(record.offset) as ListedShareRange));
   }

@@ -1,20 +1,29 @@
+import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { ListDelayedRecords } from '../../../protocol/messages/list-delayed-records.ts';
+import { PromoteDelayedRecords } from '../../../protocol/messages/promote-delayed-records.ts';
 import { serves } from '../serves.ts';
 
 export const listDelayedRecords = serves(ListDelayedRecords, async ({ image, scheduler }, request) => {
-  const topic = image().topicByName(request.topic);
-  if (!topic) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
-  if (!topic.config.delay)
-    throw new KafkaError(
-      'INVALID_TOPIC_EXCEPTION',
-      `${topic.name} is not a delay topic: it has no delay.targets`,
-    );
+  const { schedules, retries, ids } = request;
   const after = { dueMs: request.afterDueMs, offset: request.afterOffset };
-  const { records, next } = await scheduler.list(topic.id, request.schedules ? 'schedule' : 'job', after);
+  const wanted = schedules ? 'schedules' : ids.length > 0 ? ids : retries ? 'retries' : 'jobs';
+  const { records, next } = await scheduler.list(delayTopicId(image(), request.topic), wanted, after);
   return {
     entries: records.map(({ key, value, headers, dueMs }) => ({ key, value, headers, dueMs })),
     afterDueMs: next?.dueMs ?? -1,
     afterOffset: next?.offset ?? -1,
   };
 });
+
+export const promoteDelayedRecords = serves(PromoteDelayedRecords, async ({ image, scheduler }, request) => ({
+  promoted: await scheduler.promote(delayTopicId(image(), request.topic), request.id),
+}));
+
+function delayTopicId(image: MetadataImage, name: string): string {
+  const topic = image.topicByName(name);
+  if (!topic) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
+  if (!topic.config.delay)
+    throw new KafkaError('INVALID_TOPIC_EXCEPTION', `${name} is not a delay topic: it has no delay.targets`);
+  return topic.id;
+}

@@ -187,6 +187,7 @@ export function resetWorld(): void {
       produce: () => Promise.reject(new Error('the fake broker has no delay topics')),
       list: () => Promise.reject(new Error('the fake broker has no delay topics')),
       stats: () => undefined,
+      promote: async () => false,
     },
     subscribers: {
       onAuthenticated: () => {},

@@ -1,0 +1,30 @@
+/** Ends the delay or the long backoff of an untracked job. */
+
+import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { PromoteDelayedRecords } from '../../../protocol/messages/promote-delayed-records.ts';
+import { lookupId } from '../../queue/job-options.ts';
+import { checkQueueName, queueTopicNames } from '../../queue/names.ts';
+import { checkOwner } from '../../queue/ownership.ts';
+import { unsupported } from '../../queue/unsupported.ts';
+import type { AdminCalls } from '../calls.ts';
+import { atLeader, findTopic, partitionsOf } from './partition-reads.ts';
+
+/**
+ * Returns true once the job is in its queue, and false if the delay topic has no job with this id. That includes a
+ * job that an earlier request has promoted, if its response was lost.
+ */
+export async function promoteDelayed(calls: AdminCalls, queue: string, id: string): Promise<boolean> {
+  checkQueueName(queue);
+  const request = { topic: queueTopicNames(queue).delayed, id: lookupId(id) };
+  const [of] = partitionsOf(await findTopic(calls, request.topic));
+  if (!of) return false;
+  await checkOwner(calls, queue, 'delayed');
+  try {
+    return (await atLeader(calls, of, (leader) => calls.cluster.send(leader, PromoteDelayedRecords, request)))
+      .promoted;
+  } catch (error) {
+    const isTooOld = error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION';
+    throw isTooOld ? unsupported(FEATURE_LEVEL.jobRecords, 'promoting a job requires') : error;
+  }
+}

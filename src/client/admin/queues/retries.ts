@@ -1,0 +1,83 @@
+/**
+ * Finds and removes untracked jobs that wait for a retry, by id. Such a job is in its partition or in the delay
+ * topic, and can move from the first to the second at any time. No search reads waiting jobs or other delayed ones.
+ */
+
+import { retryKeyOf } from '../../../protocol/delay-headers.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { trackingOf } from '../../../protocol/job-tracking.ts';
+import { type ListedShareRange, SHARE_RECORD_STATES } from '../../../protocol/messages/share-records.ts';
+import { readUtf8 } from '../../../protocol/utf8.ts';
+import type { AdminCalls } from '../calls.ts';
+import { isUnknownTopic } from '../retry.ts';
+import { type DelayEntry, delayEntries, delayedIdOf, isRetry } from './delay-entries.ts';
+import { jobPartitions, Remover } from './job-control.ts';
+import type { ListedJob } from './job-types.ts';
+import { jobsIn } from './jobs.ts';
+
+/** The time for which a removal follows a job that is being moved. */
+const MOVE_WAIT_MS = 2_000;
+
+export interface Retry {
+  readonly id: string;
+  /** The key that the job has or would have in the delay topic. It tells jobs with the same id apart. */
+  readonly key: string;
+  readonly job?: ListedJob;
+  readonly entry?: DelayEntry;
+}
+
+/** A job that a transaction is moving is listed as running, without a worker. */
+const isInBackoff = ({ retryAtMs, memberId, state }: ListedShareRange): boolean =>
+  retryAtMs >= 0 || (SHARE_RECORD_STATES[state] === 'running' && memberId === null);
+
+export async function findRetries(
+  calls: AdminCalls,
+  queue: string,
+  ids: ReadonlySet<string>,
+): Promise<Retry[]> {
+  const partitions = await jobPartitions(calls, queue).catch((error) =>
+    isUnknownTopic(error) ? [] : Promise.reject(error),
+  );
+  const found = new Map<string, Retry>();
+  await Promise.all(
+    partitions.map(async (of) => {
+      for await (const job of jobsIn(calls, queue, of, 0, isInBackoff)) {
+        const key = retryKeyOf(of.topicId, of.partition, job.offset);
+        if (ids.has(job.id) && !trackingOf(job.headers)) found.set(key, { id: job.id, key, job });
+      }
+    }),
+  );
+  for await (const entry of delayEntries(calls, queue, [...ids])) {
+    const [id, key] = [delayedIdOf(entry), readUtf8(entry.key)];
+    if (isRetry(entry) && !trackingOf(entry.headers)) found.set(key, { id, key, entry });
+  }
+  return [...found.values()];
+}
+
+/** Removes those of the jobs that still wait for their retry, and returns true if there were any. */
+export async function removeRetries(
+  calls: AdminCalls,
+  queue: string,
+  retries: readonly Retry[],
+  reason: string,
+): Promise<boolean> {
+  if (retries.length === 0) return false;
+  const remover = new Remover(calls, queue, reason);
+  const left = new Set(retries.map(({ key }) => key));
+  const ids = new Set(retries.map(({ id }) => id));
+  const deadlineMs = calls.cluster.runtime.clock.monotonicMs() + MOVE_WAIT_MS;
+  try {
+    await calls.retry(async (failures) => {
+      const current = failures === 0 ? retries : await findRetries(calls, queue, ids);
+      for (const { key, job, entry } of current.filter(({ key }) => left.has(key)))
+        if (await (job ? remover.fromQueue([job]) : remover.fromDelayTopic(entry ? [entry] : [])))
+          left.delete(key);
+      // A job that stays in a transaction for longer is being acknowledged by a worker.
+      if (current.some(({ key }) => left.has(key)) && calls.cluster.runtime.clock.monotonicMs() < deadlineMs)
+        throw new KafkaError('OFFSET_NOT_AVAILABLE', 'the job is being moved');
+    });
+  } finally {
+    await remover.close();
+  }
+  return left.size < retries.length;
+}
