@@ -78,7 +78,13 @@ const SECTIONS: readonly [Section, ...Section[]] = [
       ]);
       return QueuesPage;
     }),
-    detail: lazyPage(() => import('./queues/queue-page.tsx').then((all) => all.QueuePage)),
+    detail: lazyPage(async () => {
+      const [{ QueuePage }] = await Promise.all([
+        import('./queues/queue-page.tsx'),
+        import('../client/queue/engine.ts'),
+      ]);
+      return QueuePage;
+    }),
   },
   {
     title: 'Schemas',

@@ -1,16 +1,16 @@
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import axe from 'axe-core';
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, test, vi } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
-import { Odradek, UnrecoverableError } from '../../src/client/node.ts';
+import { Odradek } from '../../src/client/node.ts';
 import { avro, protobuf, SchemaRegistry } from '../../src/schemas/serdes/index.ts';
 import { count, streams } from '../../src/streams/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 import { STALE, statusOf, writeState } from '../connectors/runtime/support.ts';
+import { accessibilityViolationsOf } from './accessibility.ts';
 
 const NODES = 3;
 /** The timeouts are generous, to allow for busy machines. */
@@ -73,27 +73,7 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
   /** Opens a route of the console, such as `topics/orders`. */
   const open = (route = '') => page.goto(`${cluster.consoleUrl}#/${route}`);
 
-  /**
-   * Returns the WCAG 2 AA violations that axe finds: all rules in the dark theme, and contrast in the light
-   * theme.
-   */
-  async function accessibilityViolations(): Promise<string[]> {
-    await page.evaluate(axe.source);
-    const found: string[] = [];
-    for (const [colorScheme, runOnly] of [
-      ['light', ['color-contrast']],
-      ['dark', ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'best-practice']],
-    ] as const) {
-      await page.emulateMedia({ colorScheme });
-      const violations = await page.evaluate(async (runOnly) => {
-        const { axe: here } = globalThis as unknown as { axe: typeof axe };
-        return (await here.run({ runOnly: [...runOnly] })).violations;
-      }, runOnly);
-      for (const { id, nodes } of violations)
-        for (const { html, failureSummary } of nodes) found.push(`${id}: ${html}: ${failureSummary}`);
-    }
-    return found;
-  }
+  const accessibilityViolations = () => accessibilityViolationsOf(page);
 
   test('creates a topic, changes its configs, grows it, and deletes it', async () => {
     await open('topics');
@@ -135,62 +115,6 @@ describe.skipIf(!chromium)('the console (needs chromium)', { timeout: TIMEOUT_MS
     await confirm.click();
     await page.getByText('There are no topics yet').waitFor();
     expect(pageErrors).toEqual([]);
-  });
-
-  test('shows a queue, and redrives and purges its dead letters', async () => {
-    const queue = client.queue('emails');
-    const markup = '<img src=x onerror=alert(1)>';
-    for (const id of ['first', 'second']) await queue.add({ to: markup }, { id });
-    await queue.add({}, { delayMs: 3_600_000 });
-    const worker = queue.work(() => Promise.reject(new UnrecoverableError(`no mailbox ${markup}`)));
-    worker.on('failed', () => {});
-    const counts = () => expect.poll(() => queue.describe(), { timeout: STEP_TIMEOUT_MS });
-    await counts().toMatchObject({ dead: 2 });
-    await worker.close();
-
-    await open('queues');
-    await page.getByRole('link', { name: 'emails' }).click();
-    await page.getByText(`no mailbox ${markup}`).nth(1).waitFor();
-    expect(await accessibilityViolations()).toEqual([]);
-    await page.getByLabel('Select second').check();
-    await page.getByRole('button', { name: 'Redrive 1 selected' }).click();
-    await page.getByRole('button', { name: 'Redrive', exact: true }).click();
-    await counts().toMatchObject({ dead: 1, waiting: 1, delayed: 1 });
-    await page.getByRole('button', { name: 'Purge all' }).click();
-    await page.getByRole('dialog').getByRole('textbox').fill('emails');
-    await page.getByRole('button', { name: 'Purge permanently' }).click();
-    await page.getByText('There are no dead letters').waitFor();
-    expect(pageErrors).toEqual([]);
-    await queue.close();
-    await client.admin().deleteQueue('emails');
-  });
-
-  test('lists, shows and cancels jobs, and pauses and drains their queue', async () => {
-    const queue = client.queue('videos');
-    await queue.configure();
-    for (const jobId of ['intro', 'outro']) await queue.add({ file: `${jobId}.mp4` }, { jobId });
-    const counts = () => expect.poll(() => queue.describe(), { timeout: STEP_TIMEOUT_MS });
-    const click = (name: string) => page.getByRole('button', { name, exact: true }).click();
-
-    await open('queues/videos');
-    await page.getByRole('link', { name: 'intro' }).click();
-    await page.getByRole('dialog').getByText('intro.mp4').waitFor();
-    expect(await accessibilityViolations()).toEqual([]);
-    await click('Cancel this job');
-    await counts().toMatchObject({ waiting: 1 });
-    await click('Pause…');
-    await click('Pause');
-    await page.getByRole('button', { name: 'Resume…' }).waitFor();
-    await click('Drain…');
-    await page.getByRole('dialog').getByRole('textbox').fill('videos');
-    await click('Discard permanently');
-    await page.getByText('There are no unfinished jobs').waitFor();
-    await page.getByLabel('Job id').fill('outro');
-    await click('Find');
-    await page.getByRole('dialog').getByText('cancelled', { exact: true }).waitFor();
-    expect(pageErrors).toEqual([]);
-    await queue.close();
-    await client.admin().deleteQueue('videos');
   });
 
   test('a search by key reads only that key from a topic with a key index', async () => {

@@ -1,4 +1,5 @@
 import { useComputed } from '@preact/signals';
+import { useEffect } from 'preact/hooks';
 import { useFeeds } from '../feed.ts';
 import { logs, nodes, quorum, topics } from '../feeds.ts';
 import { may } from '../permissions.ts';
@@ -12,11 +13,14 @@ import { LastBackup } from './last-backup.tsx';
 import { type NodeRow, nodeRows } from './node-rows.ts';
 import { NodeState } from './node-state.tsx';
 import { type Problem, problemsOf } from './problems.ts';
+import { queueCheck } from './queue-check.ts';
 import { totalOf } from './throughput.ts';
 
 /** The home page, which shows current problems, write throughput and the nodes. */
 export function ClusterPage() {
+  const hasQueues = topics.value.value?.some(({ queue }) => queue) === true;
   useFeeds(quorum);
+  useEffect(() => (hasQueues ? queueCheck.watch() : undefined), [hasQueues]);
   const cluster = nodes.value.value;
   if (!cluster || !(topics.value.value || topics.error.value)) return <p class="waiting">Loading…</p>;
   const known = {
@@ -31,7 +35,12 @@ export function ClusterPage() {
       <header class="page-head">
         <h1>Cluster</h1>
       </header>
-      <HealthSummary problems={problems} topics={known.topics} nodes={cluster.brokers.length} />
+      <HealthSummary
+        problems={problems}
+        ofQueues={hasQueues ? problemsOfQueues() : []}
+        topics={known.topics}
+        nodes={cluster.brokers.length}
+      />
       {may('describe') && <Throughput />}
       <section class="panel">
         <Table
@@ -47,41 +56,51 @@ export function ClusterPage() {
   );
 }
 
+function problemsOfQueues(): readonly Problem[] | undefined {
+  const error = queueCheck.error.value;
+  if (!error) return queueCheck.value.value;
+  return [{ level: 'warning', what: 'The queues could not be checked', next: error.message, at: ['queues'] }];
+}
+
 interface HealthSummaryProps {
   readonly problems: readonly Problem[];
+  /** The problems of the job queues, or undefined until they are known. */
+  readonly ofQueues: readonly Problem[] | undefined;
   readonly topics: readonly { readonly isInternal: boolean; readonly partitions: readonly unknown[] }[];
   readonly nodes: number;
 }
 
-function HealthSummary({ problems, topics, nodes }: HealthSummaryProps) {
-  if (problems.length === 0) {
-    if (!may('describe'))
-      return (
-        <p class="verdict" role="status">
-          <b class="good">All nodes are up.</b> More details require the describe permission on the cluster.
-        </p>
-      );
-    // Count the topics that the topic list shows by default.
-    const listed = topics.filter(({ isInternal }) => !isInternal);
-    const partitions = listed.reduce((sum, topic) => sum + topic.partitions.length, 0);
-    const parts = [counted(nodes, 'node'), counted(listed.length, 'topic'), counted(partitions, 'partition')];
-    return (
-      <p class="verdict" role="status">
-        <b class="good">The cluster is healthy.</b> {parts.join(', ')}
-        {listed.length < topics.length && ' (excluding internal topics)'}, every replica in sync.
-      </p>
-    );
-  }
+function HealthSummary({ problems, ofQueues, topics, nodes }: HealthSummaryProps) {
+  const all = [...problems, ...(ofQueues ?? [])];
+  const isHealthy = ofQueues?.length === 0;
+  // Count the topics that the topic list shows by default.
+  const listed = topics.filter(({ isInternal }) => !isInternal);
+  const partitions = listed.reduce((sum, topic) => sum + topic.partitions.length, 0);
+  const parts = [counted(nodes, 'node'), counted(listed.length, 'topic'), counted(partitions, 'partition')];
   return (
     <div role="status">
-      <ul class="problems" aria-label="Problems">
-        {problems.map(({ level, what, next, at }) => (
-          <li key={what} class={level}>
-            <b>{at ? <a href={linkTo(at, { show: 'problems' })}>{what}</a> : what}</b>
-            <span>{next}</span>
-          </li>
-        ))}
-      </ul>
+      {all.length > 0 && (
+        <ul class="problems" aria-label="Problems">
+          {all.map(({ level, what, next, at }) => (
+            <li key={what} class={level}>
+              <b>
+                {at ? <a href={linkTo(at, at[0] === 'topics' ? { show: 'problems' } : {})}>{what}</a> : what}
+              </b>
+              <span>{next}</span>
+            </li>
+          ))}
+        </ul>
+      )}
+      {problems.length === 0 && (
+        <p class={`verdict ${isHealthy ? '' : 'neutral'}`}>
+          <b class={isHealthy ? 'good' : ''}>
+            {isHealthy && may('describe') ? 'The cluster is healthy.' : 'All nodes are up.'}
+          </b>{' '}
+          {may('describe')
+            ? `${parts.join(', ')}${listed.length < topics.length ? ' (excluding internal topics)' : ''}, every replica in sync.`
+            : 'More details require the describe permission on the cluster.'}
+        </p>
+      )}
     </div>
   );
 }
@@ -174,7 +193,15 @@ const MEASURED: readonly Column<NodeRow>[] = [
 function Disk({ usedShare, freeBytes }: NonNullable<NodeRow['disk']>) {
   return (
     <span class="disk">
-      <meter min={0} max={1} low={0.8} high={0.9} optimum={0} value={usedShare} aria-label="Disk usage" />
+      <meter
+        min={0}
+        max={1}
+        low={0.1}
+        high={0.2}
+        optimum={1}
+        value={1 - usedShare}
+        aria-label="Free disk space"
+      />
       {bytes(freeBytes)}
     </span>
   );

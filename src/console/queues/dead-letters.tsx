@@ -1,17 +1,17 @@
-import { useEffect, useMemo, useState } from 'preact/hooks';
-import { parsePosition } from '../../client/admin/queues/dead-letter-records.ts';
-import type { DeadLetter, QueueDescription } from '../../client/index.ts';
+import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { DeadLetter } from '../../client/index.ts';
 import { queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
 import { allows } from '../permissions.ts';
-import { RecordDialog } from '../records/record-dialog.tsx';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
 import { counted, time } from '../text/format.ts';
 import { Failure } from '../ui/failure.tsx';
 import { SearchBox } from '../ui/search-box.tsx';
+import { JobDialog } from './job-dialog.tsx';
+import type { TabProps } from './queue-access.ts';
 import { type Removal, RemoveDialog } from './remove-dialog.tsx';
 
 const PAGE_LETTERS = 50;
@@ -20,24 +20,24 @@ const EXCERPT_LENGTH = 300;
 const POLL_INTERVAL_MS = 15_000;
 const TYPING_PAUSE_MS = 300;
 
-interface Props {
-  readonly queue: QueueDescription;
-  readonly changed: () => Promise<void>;
-}
-
 /** Shows one page of a queue's dead letters, and redrives or purges a selection. */
-export function DeadLetters({ queue: { name, dead }, changed }: Props) {
-  const { q = '', from } = route.value.query;
+export function DeadLetters(props: TabProps) {
+  const { queue, changed } = props;
+  const { name, dead } = queue;
+  const { path, query } = route.value;
+  const { q = '', from } = query;
   const search = useSettled(q);
   const feed = useMemo(() => new Feed(() => loadPage(name, search, from), POLL_INTERVAL_MS), [search, from]);
   useFeeds(feed);
   const [checked, setChecked] = useState<readonly string[]>([]);
   const [removal, setRemoval] = useState<Removal>();
-  const [opened, open] = useState<string>();
+  const [opened, open] = useState<DeadLetter>();
   const page = feed.value.value;
-  // New dead letters appear on the last page only.
+  const lastCount = useRef(dead);
+  // New dead letters appear on the last page only, but any page can lose one.
   useEffect(() => {
-    if (page && page.next === undefined) void feed.refresh();
+    if (page && (page.next === undefined || dead < lastCount.current)) void feed.refresh();
+    lastCount.current = dead;
   }, [dead]);
   const letters = page?.letters ?? [];
   const selected = letters.filter(({ position }) => checked.includes(position));
@@ -48,17 +48,17 @@ export function DeadLetters({ queue: { name, dead }, changed }: Props) {
     );
   const close = () => {
     setRemoval(undefined);
+    open(undefined);
     void feed.refresh();
     void changed();
   };
   return (
     <section class="panel dead-letters">
       <div class="panel-head">
-        <h2>Dead letters</h2>
         <SearchBox
           label="Search errors"
           value={q}
-          change={(value) => go(['queues', name], { q: value }, { replace: true })}
+          change={(value) => go(path, { q: value }, { replace: true })}
         />
         <span class="actions end">
           {page?.actions.map((action) => (
@@ -95,25 +95,19 @@ export function DeadLetters({ queue: { name, dead }, changed }: Props) {
       {(from ?? page?.next) && (
         <nav class="actions more" aria-label="Pages">
           {from && (
-            <a class="button" href={linkTo(['queues', name], { q })}>
+            <a class="button" href={linkTo(path, { q })}>
               First page
             </a>
           )}
           {page?.next && (
-            <a class="button" href={linkTo(['queues', name], { q, from: page.next })}>
+            <a class="button" href={linkTo(path, { q, from: page.next })}>
               Next page
             </a>
           )}
         </nav>
       )}
-      {removal && <RemoveDialog queue={name} dead={dead} removal={removal} close={close} />}
-      {opened && (
-        <RecordDialog
-          position={{ topic: queueTopicNames(name).dead, ...parsePosition(opened) }}
-          mayWrite={false}
-          close={() => open(undefined)}
-        />
-      )}
+      {removal && <RemoveDialog queue={queue} removal={removal} close={close} />}
+      {opened && <JobDialog {...props} id={opened.id} letter={opened} close={close} />}
     </section>
   );
 }
@@ -149,7 +143,7 @@ interface LetterProps {
   readonly letter: DeadLetter;
   readonly isChecked: boolean;
   readonly toggle: (position: string) => void;
-  readonly open: (position: string) => void;
+  readonly open: (letter: DeadLetter) => void;
 }
 
 const excerpt = (text: string) => printable(text.slice(0, EXCERPT_LENGTH));
@@ -166,7 +160,7 @@ function Letter({ letter, isChecked, toggle, open }: LetterProps) {
         checked={isChecked}
         onChange={() => toggle(position)}
       />
-      <button type="button" onClick={() => open(position)}>
+      <button type="button" onClick={() => open(letter)}>
         {id}
       </button>
       <small>

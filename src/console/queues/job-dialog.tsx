@@ -1,48 +1,48 @@
 import { useMemo, useState } from 'preact/hooks';
+import { parsePosition } from '../../client/admin/queues/dead-letter-records.ts';
 import { stringifyExact } from '../../client/exact-json.ts';
-import type { FoundJob, JobState } from '../../client/index.ts';
-import { printable, printableLines } from '../../platform/text/printable.ts';
+import type { DeadLetter, FoundJob, JobState } from '../../client/index.ts';
+import { queueTopicNames } from '../../client/queue/names.ts';
+import { printable } from '../../platform/text/printable.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { RecordDialog } from '../records/record-dialog.tsx';
 import { admin } from '../session.ts';
 import { duration, time } from '../text/format.ts';
-import { Dialog, Form } from '../ui/dialog.tsx';
+import { Dialog } from '../ui/dialog.tsx';
 import { Failure } from '../ui/failure.tsx';
-import { notify } from '../ui/notice.tsx';
+import { type Action, Actions, Facts, headersText, textOf } from './job-details.tsx';
+import type { TabProps } from './queue-access.ts';
 
 /** An unfinished job with a status is found by one lookup. Any other may require a scan, so it is polled rarely. */
 const POLL_INTERVAL_MS = { live: 1_000, other: 15_000 };
 const FINAL: readonly JobState[] = ['completed', 'failed', 'cancelled'];
-const TEXT_LENGTH_MAX = 5_000;
 
-interface Props {
-  readonly queue: string;
+interface Props extends TabProps {
   readonly id: string;
-  readonly mayCancel: boolean;
+  /** Shows this dead letter instead of the newest job with the id. */
+  readonly letter?: DeadLetter;
   readonly close: () => void;
 }
 
-/** Follows one job, and cancels it. */
-export function JobDialog({ queue, id, mayCancel, close }: Props) {
+/** Follows one job, and promotes, retries or cancels it. */
+export function JobDialog(props: Props) {
+  const { queue, id, letter, changed, close } = props;
   const feed = useMemo(
     () =>
       new Feed(
-        async () => ({ found: await admin().findJob(queue, id) }),
+        async (): Promise<{ found: FoundJob | undefined }> => ({
+          found: letter ? { id, state: 'failed', deadLetter: letter } : await admin().findJob(queue.name, id),
+        }),
         (last) =>
           POLL_INTERVAL_MS[last?.found?.status && !FINAL.includes(last.found.state) ? 'live' : 'other'],
       ),
-    [queue, id],
+    [queue.name, id],
   );
   useFeeds(feed);
-  const [record, openRecord] = useState<FoundJob['job']>();
+  const [record, openRecord] = useState<ReturnType<typeof recordOf>>();
   const found = feed.value.value?.found;
+  const position = found && recordOf(queue.name, found);
   if (record) return <RecordDialog position={record} mayWrite={false} close={() => openRecord(undefined)} />;
-  const cancel = async () => {
-    if (!(await admin().cancelJob(queue, id)))
-      throw new Error('The job has finished, or it is running and has no status through which to stop it.');
-    notify(`Cancelled job ${printable(id)}`);
-    close();
-  };
   return (
     <Dialog title={`Job ${printable(id)}`} close={close} isWide>
       <div class="record job">
@@ -51,39 +51,50 @@ export function JobDialog({ queue, id, mayCancel, close }: Props) {
         {feed.value.value && !found && (
           <p class="empty">There is no such job. A completed job is found only while it has a status.</p>
         )}
-        {found && (
-          <dl class="headers">
-            {factsOf(found).map(([title, fact]) => (
-              <div key={title}>
-                <dt>{title}</dt>
-                <dd>
-                  <bdi>{fact}</bdi>
-                </dd>
-              </div>
-            ))}
-          </dl>
-        )}
-        {found?.job && (
-          <button type="button" onClick={() => openRecord(found.job)}>
+        {found && <Facts facts={factsOf(found)} />}
+        {position && (
+          <button type="button" onClick={() => openRecord(position)}>
             Show the record
           </button>
         )}
       </div>
-      {found && mayCancel && !FINAL.includes(found.state) && (
-        <Form submit={cancel} action="Cancel this job" isDanger>
-          {null}
-        </Form>
-      )}
+      <Actions actions={found ? actionsOn(found, props) : []} changed={changed} close={close} />
     </Dialog>
   );
 }
 
-function factsOf({ state, status, job, delayedUntil, deadLetter }: FoundJob): (readonly [string, string])[] {
+const recordOf = (queue: string, { job, deadLetter }: FoundJob) =>
+  job ?? (deadLetter && { topic: queueTopicNames(queue).dead, ...parsePosition(deadLetter.position) });
+
+function actionsOn({ id, state, status, deadLetter }: FoundJob, { queue, mayWrite }: TabProps): Action[] {
+  const actions: Action[] = [];
+  if (!(status ? mayWrite('status') : mayWrite())) return actions;
+  if (deadLetter?.hasPayload && mayWrite('dead'))
+    actions.push({
+      title: 'Retry this job',
+      effect: 'The job enters the queue again, and starts with its first attempt.',
+      run: async () => (await admin().redriveDeadLetters(queue.name, [deadLetter])).count > 0,
+      refusal: 'The job has already been retried or purged, or it exceeds max.message.bytes of the queue.',
+      done: `Retried job ${printable(id)}`,
+    });
+  if (!FINAL.includes(state))
+    actions.push({
+      title: 'Cancel this job',
+      effect: 'The job does not run again, and does not become a dead letter.',
+      run: () => admin().cancelJob(queue.name, id),
+      refusal: 'The job has finished, or it is running and has no status through which to stop it.',
+      done: `Cancelled job ${printable(id)}`,
+      isDanger: true,
+    });
+  return actions;
+}
+
+function factsOf({ state, status, job, delayedUntil, delayedJob, deadLetter }: FoundJob) {
   const record = job ?? deadLetter;
+  const content = record ?? delayedJob;
   const at = (ms: number | null | undefined) => (typeof ms === 'number' ? time(ms) : undefined);
-  const text = (bytes: Uint8Array | null | undefined) =>
-    bytes && new TextDecoder().decode(bytes.subarray(0, 4 * TEXT_LENGTH_MAX));
-  const facts = {
+  const json = (value: unknown) => (value === undefined ? undefined : stringifyExact(value));
+  return {
     State: typeof job?.runningMs === 'number' ? `${state} for ${duration(job.runningMs)}` : state,
     Attempts: status?.attempts ?? record?.attempts,
     Added: at(status?.addedAt ?? job?.timestamp),
@@ -93,17 +104,12 @@ function factsOf({ state, status, job, delayedUntil, deadLetter }: FoundJob): (r
     Worker: job?.worker,
     Parent: status?.parent,
     Children: status?.children,
-    Key: text(record?.key),
-    Value: text(record?.value),
-    Progress: status?.progress === undefined ? undefined : stringifyExact(status.progress),
-    Result: status?.result === undefined ? undefined : stringifyExact(status.result),
+    Key: textOf(content?.key),
+    Headers: headersText(record?.headers),
+    Value: textOf(content?.value),
+    Progress: json(status?.progress),
+    Result: json(status?.result),
     Error: deadLetter?.error ?? status?.error,
     Stack: deadLetter?.stack,
   };
-  return Object.entries(facts).flatMap(([title, fact]) => {
-    if (fact === undefined || fact === null) return [];
-    const whole = String(fact);
-    const shown = whole.length > TEXT_LENGTH_MAX ? `${whole.slice(0, TEXT_LENGTH_MAX)}…` : whole;
-    return [[title, printableLines(shown)] as const];
-  });
 }

@@ -1,18 +1,17 @@
 import { useState } from 'preact/hooks';
 import type { QueueDescription } from '../../client/index.ts';
 import { admin } from '../session.ts';
-import { count, counted } from '../text/format.ts';
+import { counted } from '../text/format.ts';
 import { Dialog, Form, TypedName } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
+import { AddJob } from './add-job.tsx';
+import { currently } from './figures.ts';
+import type { TabProps } from './queue-access.ts';
 
-interface Props {
-  readonly queue: QueueDescription;
-  readonly changed: () => Promise<void>;
-}
-
-/** Pauses, resumes and drains a queue, each after a confirmation. */
-export function QueueActions({ queue, changed }: Props) {
-  const [action, choose] = useState<'Pause' | 'Resume' | 'Drain'>();
+/** Adds a job, and pauses, resumes and drains a queue, each after a confirmation. */
+export function QueueActions(props: TabProps) {
+  const { queue, changed } = props;
+  const [action, choose] = useState<'Add' | 'Pause' | 'Resume' | 'Drain'>();
   const toggle = queue.paused ? 'Resume' : 'Pause';
   const close = () => {
     choose(undefined);
@@ -24,14 +23,18 @@ export function QueueActions({ queue, changed }: Props) {
     close();
   };
   return (
-    <span class="actions end">
+    <span class="actions">
+      <button type="button" class="main" onClick={() => choose('Add')}>
+        Add a job
+      </button>
       <button type="button" onClick={() => choose(toggle)}>
         {toggle}…
       </button>
       <button type="button" class="danger" onClick={() => choose('Drain')}>
         Drain…
       </button>
-      {action && (
+      {action === 'Add' && <AddJob {...props} close={close} />}
+      {action && action !== 'Add' && (
         <Dialog title={`${action} ${queue.name}`} close={close}>
           {action === 'Drain' ? (
             <Drain queue={queue} close={close} />
@@ -60,12 +63,12 @@ function Drain({ queue, close }: { readonly queue: QueueDescription; readonly cl
   return (
     <Form submit={submit} action="Discard permanently" isDanger isReady={typed === queue.name}>
       <p>
-        This permanently discards all waiting and retrying jobs (currently{' '}
-        {count(queue.waiting + queue.retrying)}). Running jobs and schedules stay.
+        This permanently discards all waiting and retrying jobs
+        {currently(queue, 'waiting', 'retrying')}. Running jobs and schedules stay.
       </p>
       <label class="check">
         <input type="checkbox" checked={delayed} onChange={() => setDelayed(!delayed)} />
-        Also discard delayed jobs (currently {count(queue.delayed)})
+        Also discard delayed jobs{currently(queue, 'delayed')}
       </label>
       <TypedName name={queue.name} value={typed} change={setTyped} />
     </Form>

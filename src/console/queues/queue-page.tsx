@@ -1,30 +1,57 @@
-import { useMemo } from 'preact/hooks';
+import type { ComponentType } from 'preact';
+import { useMemo, useState } from 'preact/hooks';
 import type { QueueDescription } from '../../client/index.ts';
+import { checkQueueName } from '../../client/queue/names.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { go, route } from '../navigation.ts';
-import { allows } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
-import { counted, shortCount } from '../text/format.ts';
+import { counted } from '../text/format.ts';
 import { Failure } from '../ui/failure.tsx';
 import { Icon } from '../ui/icons.tsx';
+import { Tabs } from '../ui/tabs.tsx';
 import { DeadLetters } from './dead-letters.tsx';
+import { DelayedJobs, Schedules } from './delayed-jobs.tsx';
+import { type Figure, figureOf, figureText } from './figures.ts';
 import { JobDialog } from './job-dialog.tsx';
 import { Jobs } from './jobs.tsx';
+import { type TabProps, useQueueAccess } from './queue-access.ts';
 import { QueueActions } from './queue-actions.tsx';
-import { ageOf, Problems } from './queues-page.tsx';
+import { Problems } from './queues-page.tsx';
+
+interface Tab {
+  readonly name: string;
+  readonly title: string;
+  readonly View: ComponentType<TabProps>;
+  readonly figure?: Figure;
+}
+
+const TABS: readonly [Tab, ...Tab[]] = [
+  { name: 'jobs', title: 'In the queue', View: Jobs },
+  { name: 'delayed', title: 'Delayed', View: DelayedJobs, figure: 'delayed' },
+  { name: 'schedules', title: 'Schedules', View: Schedules, figure: 'schedules' },
+  { name: 'dead', title: 'Dead letters', View: DeadLetters, figure: 'dead' },
+];
+
+const FIGURES: Readonly<Record<string, Figure>> = {
+  Waiting: 'waiting',
+  Running: 'running',
+  Retrying: 'retrying',
+  'Oldest job': 'oldestAgeMs',
+  'Completed/min': 'completedPerMinute',
+  'Failed/min': 'failedPerMinute',
+};
 
 export function QueuePage() {
-  const [, name = ''] = route.value.path;
-  const feed = useMemo(() => new Feed(() => admin().describeQueue(name), 2_000), [name]);
-  const topic = useMemo(
-    () => new Feed(() => admin().describeTopics([name], { includeAuthorizedOperations: true }), 30_000),
-    [name],
-  );
-  useFeeds(feed, topic);
-  const mayChange = allows(topic.value.value?.[0], 'write');
   const { job, ...query } = route.value.query;
+  // Links to a search of the dead letters used to have no tab.
+  const [, name = '', tabName = (query.q ?? query.from) && 'dead'] = route.value.path;
+  const feed = useMemo(() => new Feed(() => describe(name), 2_000), [name]);
+  useFeeds(feed);
+  const access = useQueueAccess(name);
+  const tab = TABS.find((each) => each.name === tabName) ?? TABS[0];
   const queue = feed.value.value;
+  const props = queue && access && { ...access, queue, changed: () => feed.refresh() };
   return (
     <>
       <header class="page-head">
@@ -33,53 +60,67 @@ export function QueuePage() {
         </a>
         <h1>{name}</h1>
         {queue?.paused && <span class="tag warning">paused</span>}
-        {queue?.workers === 0 && <span class={`tag ${queue.waiting > 0 ? 'warning' : ''}`}>no workers</span>}
+        {queue && figureOf(queue, 'workers') === 0 && (
+          <span class={`tag ${queue.waiting > 0 ? 'warning' : ''}`}>no workers</span>
+        )}
         {queue && queue.workers > 0 && (
           <a href={linkTo(['groups', name])}>{counted(queue.workers, 'worker')}</a>
         )}
-        {queue && queue.schedules > 0 && <span class="facts">{counted(queue.schedules, 'schedule')}</span>}
-        {queue && mayChange && <QueueActions queue={queue} changed={() => feed.refresh()} />}
+        {props && <FindJob />}
+        {props?.mayWrite() && <QueueActions {...props} />}
       </header>
       {feed.error.value && <Failure error={feed.error.value} />}
       {!queue && !feed.error.value && <p class="waiting">Loading…</p>}
-      {queue && (
+      {props && (
         <>
-          <Problems queues={[queue]} />
-          <Counts queue={queue} />
-          <Jobs queue={name} />
-          <DeadLetters key={name} queue={queue} changed={() => feed.refresh()} />
+          <Problems queues={[props.queue]} />
+          <dl class="panel figures job-counts">
+            {Object.entries(FIGURES).map(([title, field]) => (
+              <div key={title}>
+                <dt>{title}</dt>
+                <dd>{figureText(props.queue, field)}</dd>
+              </div>
+            ))}
+          </dl>
+          <Tabs
+            label="Lists of jobs"
+            tabs={TABS.map((each) => ({ name: each.name, title: titleOf(each, props.queue) }))}
+            chosen={tab.name}
+            linkOf={(each) => linkTo(['queues', name, each])}
+          />
+          <tab.View key={name} {...props} />
+          {job && <JobDialog key={job} {...props} id={job} close={() => go(route.value.path, query)} />}
         </>
-      )}
-      {job && (
-        <JobDialog
-          key={job}
-          queue={name}
-          id={job}
-          mayCancel={mayChange}
-          close={() => go(['queues', name], query)}
-        />
       )}
     </>
   );
 }
 
-function Counts({ queue }: { readonly queue: QueueDescription }) {
-  const figures = {
-    Waiting: shortCount(queue.waiting),
-    Running: shortCount(queue.running),
-    Retrying: shortCount(queue.retrying),
-    Delayed: shortCount(queue.delayed),
-    Dead: shortCount(queue.dead),
-    'Oldest job': ageOf(queue),
+async function describe(name: string): Promise<QueueDescription> {
+  checkQueueName(name);
+  return admin().describeQueue(name);
+}
+
+const titleOf = ({ title, figure }: Tab, queue: QueueDescription): string =>
+  figure && figureOf(queue, figure) !== 0 ? `${title} (${figureText(queue, figure)})` : title;
+
+function FindJob() {
+  const [id, setId] = useState('');
+  const find = (event: Event) => {
+    event.preventDefault();
+    go(route.value.path, { ...route.value.query, job: id });
   };
   return (
-    <dl class="panel figures job-counts">
-      {Object.entries(figures).map(([title, figure]) => (
-        <div key={title}>
-          <dt>{title}</dt>
-          <dd>{figure}</dd>
-        </div>
-      ))}
-    </dl>
+    <form class="actions end find-job" onSubmit={find}>
+      <input
+        aria-label="Job id"
+        placeholder="Job id"
+        value={id}
+        onInput={({ currentTarget }) => setId(currentTarget.value)}
+      />
+      <button type="submit" disabled={id === ''}>
+        Find
+      </button>
+    </form>
   );
 }

@@ -4,10 +4,11 @@ import { go, route } from '../navigation.ts';
 import { may } from '../permissions.ts';
 import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
-import { duration, shortCount } from '../text/format.ts';
+import { counted } from '../text/format.ts';
 import { Failure } from '../ui/failure.tsx';
 import { SearchBox } from '../ui/search-box.tsx';
 import { type Column, Table } from '../ui/table.tsx';
+import { type Figure, figureOf, figureText } from './figures.ts';
 
 /** The cost of describing a queue, in the unit of `pollIntervalFor`. It requires about a dozen requests. */
 const QUEUE_COST = 1_000;
@@ -43,6 +44,7 @@ export function QueuesPage() {
             rows={rows}
             keyOf={({ name }) => name}
             linkOf={({ name }) => linkTo(['queues', name])}
+            order={{ column: 0, isDown: false }}
           >
             {known.length > 0 ? (
               <p>No queues match the search.</p>
@@ -61,38 +63,44 @@ export function QueuesPage() {
   );
 }
 
-const PROBLEMS_SHOWN_MAX = 5;
+const PROBLEMS_SHOWN_MAX = 50;
 
+/** Shows all problems in one banner, because an unavailable node causes one in nearly every queue. */
 export function Problems({ queues: all }: { readonly queues: readonly QueueDescription[] }) {
-  const lines = all.flatMap(({ name, problems }) => problems.map((problem) => `${name}: ${problem}`));
-  if (lines.length === 0) return null;
-  const hidden = lines.splice(PROBLEMS_SHOWN_MAX).length;
-  if (hidden > 0) lines.push(`And ${hidden} more.`);
+  const [first, ...others] = all.flatMap(({ name, problems }) =>
+    problems.map((problem) => `${name}: ${problem}`),
+  );
+  if (first === undefined) return null;
   return (
-    <ul class="problems" aria-label="Problems">
-      {lines.map((line) => (
-        <li key={line} class="warning">
-          <span>{line}</span>
-        </li>
-      ))}
+    <ul class="problems queue-problems" aria-label="Problems">
+      <li class="warning">
+        <span>{first}</span>
+        {others.length > 0 && (
+          <details>
+            <summary>{counted(others.length, 'more problem')}</summary>
+            {others.slice(0, PROBLEMS_SHOWN_MAX).map((line) => (
+              <span key={line}>{line}</span>
+            ))}
+          </details>
+        )}
+      </li>
     </ul>
   );
 }
 
-export const ageOf = ({ oldestAgeMs }: QueueDescription): string =>
-  oldestAgeMs === null ? '–' : duration(oldestAgeMs);
-
-const counting = (
+const figure = (
   title: string,
-  field: 'waiting' | 'running' | 'retrying' | 'delayed' | 'dead' | 'workers',
+  field: Figure,
+  more: Partial<Column<QueueDescription>> = {},
 ): Column<QueueDescription> => ({
   title,
   isNumber: true,
-  isExtra: field !== 'waiting' && field !== 'dead',
-  by: (queue) => queue[field],
+  isExtra: true,
+  by: (queue) => figureOf(queue, field) ?? -1,
   cell: (queue) => (
-    <span class={field === 'dead' && queue.dead > 0 ? 'bad' : ''}>{shortCount(queue[field])}</span>
+    <span class={field === 'dead' && queue.dead > 0 ? 'bad' : ''}>{figureText(queue, field)}</span>
   ),
+  ...more,
 });
 
 const COLUMNS: readonly Column<QueueDescription>[] = [
@@ -103,17 +111,13 @@ const COLUMNS: readonly Column<QueueDescription>[] = [
     by: ({ name }) => name,
     cell: ({ name, paused }) => (paused ? `${name} (paused)` : name),
   },
-  counting('Waiting', 'waiting'),
-  counting('Running', 'running'),
-  counting('Retrying', 'retrying'),
-  counting('Delayed', 'delayed'),
-  counting('Dead', 'dead'),
-  counting('Workers', 'workers'),
-  {
-    title: 'Oldest job',
-    isNumber: true,
-    width: 1.2,
-    by: ({ oldestAgeMs }) => oldestAgeMs ?? -1,
-    cell: ageOf,
-  },
+  figure('Waiting', 'waiting', { isExtra: false }),
+  figure('Running', 'running'),
+  figure('Retrying', 'retrying'),
+  figure('Delayed', 'delayed'),
+  figure('Dead', 'dead', { isExtra: false, width: 0.8 }),
+  figure('Completed/min', 'completedPerMinute', { isExtra: false, width: 1.5, narrowWidth: 1.8 }),
+  figure('Failed/min', 'failedPerMinute', { width: 1.15 }),
+  figure('Workers', 'workers'),
+  figure('Oldest job', 'oldestAgeMs', { width: 1.2, isExtra: false, narrowWidth: 1.3 }),
 ];

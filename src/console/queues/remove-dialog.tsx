@@ -1,10 +1,11 @@
 import { useEffect, useMemo, useState } from 'preact/hooks';
-import type { DeadLetter } from '../../client/index.ts';
+import type { DeadLetter, QueueDescription } from '../../client/index.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { theClient } from '../session.ts';
 import { count, counted } from '../text/format.ts';
 import { Dialog, Form, TypedName } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
+import { currently } from './figures.ts';
 
 /** An action on the selected dead letters or, if none are selected, on all that match the search. */
 export interface Removal {
@@ -14,13 +15,13 @@ export interface Removal {
 }
 
 interface Props {
-  readonly queue: string;
-  readonly dead: number;
+  readonly queue: QueueDescription;
   readonly removal: Removal;
   readonly close: () => void;
 }
 
-export function RemoveDialog({ queue, dead, removal: { action, selected, search }, close }: Props) {
+export function RemoveDialog({ queue: described, removal: { action, selected, search }, close }: Props) {
+  const queue = described.name;
   const [typed, setTyped] = useState('');
   const [done, onProgress] = useState(0);
   const closed = useMemo(() => new AbortController(), []);
@@ -31,7 +32,7 @@ export function RemoveDialog({ queue, dead, removal: { action, selected, search 
       ? [selected, counted(selected.length, 'selected dead letter')]
       : search
         ? [{ errorIncludes: search }, `all dead letters whose error contains “${printable(search)}”`]
-        : ['all' as const, `all dead letters (currently ${count(dead)})`];
+        : ['all' as const, `all dead letters${currently(described, 'dead')}`];
   const submit = async () => {
     const admin = theClient().admin({ signal: closed.signal });
     const result = await admin[isPurge ? 'purgeDeadLetters' : 'redriveDeadLetters'](queue, selection, {

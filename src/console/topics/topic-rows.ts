@@ -8,6 +8,8 @@ type TopicState = 'offline' | 'under-replicated' | 'ok';
 export interface TopicRow {
   readonly name: string;
   readonly isInternal: boolean;
+  /** The job queue that owns the topic. */
+  readonly queue: string | undefined;
   /** The leader of each partition. */
   readonly leaders: readonly (number | undefined)[];
   readonly replicas: number;
@@ -29,11 +31,12 @@ export function topicRows(
   ends: LogEnds | undefined,
   rates: Rates | undefined,
 ): TopicRow[] {
-  return topics.map(({ name, isInternal, partitions }) => {
+  return topics.map(({ name, isInternal, queue, partitions }) => {
     const logs = ends?.topics.get(name)?.filter(Boolean);
     return {
       name,
       isInternal,
+      queue,
       leaders: partitions.map(({ leader }) => leader),
       replicas: Math.max(0, ...partitions.map(({ replicas }) => replicas.length)),
       state: stateOf(partitions),
@@ -50,6 +53,12 @@ function stateOf(partitions: TopicDescription['partitions']): TopicState {
   const lacksReplicas = partitions.some(({ replicas, isr }) => replicas.some((id) => !isr.includes(id)));
   return lacksReplicas ? 'under-replicated' : 'ok';
 }
+
+export const isAuxiliary = ({ name, queue }: TopicRow): boolean => queue !== undefined && queue !== name;
+
+/** Returns the key that sorts a queue's other topics after its main one. A space precedes all characters of a name. */
+export const sortKeyOf = (row: TopicRow): string =>
+  isAuxiliary(row) ? `${row.queue} ${row.name}` : row.name;
 
 export const SHOWN = ['all', 'problems', 'internal'] as const;
 export type Shown = (typeof SHOWN)[number];

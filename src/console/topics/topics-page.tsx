@@ -13,7 +13,15 @@ import { type Column, Table } from '../ui/table.tsx';
 import { CleanupPolicy } from './cleanup-policy.tsx';
 import { MirrorTag, mirrored } from './mirror-mark.tsx';
 import { NewTopic } from './new-topic.tsx';
-import { filterTopics, SHOWN, type Shown, type TopicRow, topicRows } from './topic-rows.ts';
+import {
+  filterTopics,
+  isAuxiliary,
+  SHOWN,
+  type Shown,
+  sortKeyOf,
+  type TopicRow,
+  topicRows,
+} from './topic-rows.ts';
 
 const TITLES: Readonly<Record<Shown, string>> = {
   all: 'All',
@@ -61,6 +69,7 @@ export function TopicsPage() {
             rows={rows}
             keyOf={({ name }) => name}
             linkOf={({ name }) => linkTo(['topics', name])}
+            isNested={isAuxiliary}
             order={{ column: 0, isDown: false }}
           >
             <Nothing hasTopics={known.some(({ isInternal }) => !isInternal)} shown={shown} />
@@ -96,7 +105,7 @@ const COLUMNS: readonly Column<TopicRow>[] = [
   {
     title: 'Topic',
     width: 3.2,
-    by: ({ name }) => name,
+    by: sortKeyOf,
     cell: ({ name }) => name,
   },
   {
@@ -104,12 +113,16 @@ const COLUMNS: readonly Column<TopicRow>[] = [
     width: 2,
     narrowWidth: 0.7,
     by: ({ state }) => state,
-    cell: ({ name, state }) =>
-      state === 'ok' ? (
-        <MirrorTag topic={name} />
-      ) : (
-        <span class={`tag state ${STATE_CLASS[state]}`}>{state}</span>
-      ),
+    cell: ({ name, state, queue }) => (
+      <>
+        {state === 'ok' ? (
+          <MirrorTag topic={name} />
+        ) : (
+          <span class={`tag state ${STATE_CLASS[state]}`}>{state}</span>
+        )}
+        {queue && <span class="tag owner">{queue === name ? 'queue' : 'of a queue'}</span>}
+      </>
+    ),
   },
   {
     title: 'Cleanup',

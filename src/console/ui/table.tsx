@@ -26,6 +26,8 @@ interface Props<Row> {
   readonly keyOf: (row: Row) => string | number;
   /** Returns the link target for the first cell of a row. */
   readonly linkOf?: (row: Row) => string;
+  /** Returns true for a row that belongs to the one above it, while the table is sorted by its first column. */
+  readonly isNested?: (row: Row) => boolean;
   readonly order?: Order;
   /** The message shown when there are no rows. */
   readonly children?: ComponentChildren;
@@ -46,7 +48,16 @@ narrow.addEventListener('change', () => {
 });
 
 /** A virtualized table, which renders only the rows near the viewport. */
-export function Table<Row>({ label, columns: all, rows, keyOf, linkOf, order, children }: Props<Row>) {
+export function Table<Row>({
+  label,
+  columns: all,
+  rows,
+  keyOf,
+  linkOf,
+  isNested,
+  order,
+  children,
+}: Props<Row>) {
   const [chosen, choose] = useState<Order>(order ?? { column: -1, isDown: false });
   const columns = isNarrow.value ? all.filter(({ isExtra }) => !isExtra) : all;
   const by = all[chosen.column]?.by;
@@ -103,7 +114,11 @@ export function Table<Row>({ label, columns: all, rows, keyOf, linkOf, order, ch
       <tbody ref={body}>
         <Gap rows={from} columns={columns.length} />
         {inOrder.slice(from, to).map((row, at) => (
-          <tr key={keyOf(row)} aria-rowindex={from + at + 2}>
+          <tr
+            key={keyOf(row)}
+            aria-rowindex={from + at + 2}
+            class={chosen.column === 0 && !chosen.isDown && isNested?.(row) ? 'nested' : ''}
+          >
             {columns.map(({ cell, isNumber }, column) => (
               <td key={column} class={isNumber ? 'number' : ''}>
                 {column === 0 ? firstCell(cell(row), linkOf?.(row)) : cell(row)}
@@ -194,6 +209,14 @@ interface Order {
   readonly isDown: boolean;
 }
 
+/** Compares the numbers within names by value, so that `tenant-2` precedes `tenant-10`. */
+const natural = new Intl.Collator('en', { numeric: true });
+
+function compare(a: number | string, b: number | string): number {
+  if (typeof a === 'string' && typeof b === 'string') return natural.compare(a, b);
+  return a === b ? 0 : a < b ? -1 : 1;
+}
+
 /** Sorts rows stably, computing each sort key once. */
 function sorted<Row>(
   rows: readonly Row[],
@@ -202,6 +225,6 @@ function sorted<Row>(
 ): readonly Row[] {
   const keyed = rows.map((row) => ({ row, key: by(row) }));
   const sign = isDown ? -1 : 1;
-  keyed.sort((a, b) => (a.key === b.key ? 0 : a.key < b.key ? -sign : sign));
+  keyed.sort((a, b) => sign * compare(a.key, b.key));
   return keyed.map(({ row }) => row);
 }

@@ -1,0 +1,89 @@
+/** The parts that the dialogs of a job and of a schedule share. */
+
+import { useState } from 'preact/hooks';
+import { printableLines } from '../../platform/text/printable.ts';
+import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { Form } from '../ui/dialog.tsx';
+import { notify } from '../ui/notice.tsx';
+
+const TEXT_LENGTH_MAX = 5_000;
+
+export const textOf = (bytes: Uint8Array | null | undefined): string | null | undefined =>
+  bytes && new TextDecoder().decode(bytes.subarray(0, 4 * TEXT_LENGTH_MAX));
+
+/** Formats the application's headers, one per line. */
+export const headersText = (headers: readonly RecordHeader[] = []): string | undefined =>
+  headers
+    .filter(({ key }) => !key.startsWith('odradek.'))
+    .map(({ key, value }) => `${key}: ${textOf(value)}`)
+    .join('\n') || undefined;
+
+/** Lists the facts that have a value. */
+export function Facts({ facts }: { readonly facts: Record<string, string | number | null | undefined> }) {
+  const shortened = (text: string) =>
+    text.length > TEXT_LENGTH_MAX ? `${text.slice(0, TEXT_LENGTH_MAX)}…` : text;
+  return (
+    <dl class="headers">
+      {Object.entries(facts)
+        .filter(([, fact]) => fact !== undefined && fact !== null)
+        .map(([title, fact]) => (
+          <div key={title}>
+            <dt>{title}</dt>
+            <dd>
+              <bdi>{printableLines(shortened(String(fact)))}</bdi>
+            </dd>
+          </div>
+        ))}
+    </dl>
+  );
+}
+
+export interface Action {
+  readonly title: string;
+  /** The text that the user confirms. */
+  readonly effect: string;
+  /** Resolves with false if the action no longer applies, which `refusal` then explains. */
+  run(): Promise<boolean>;
+  readonly refusal: string;
+  readonly done: string;
+  readonly isDanger?: boolean;
+}
+
+interface ActionsProps {
+  readonly actions: readonly Action[];
+  changed(): Promise<void>;
+  close(): void;
+}
+
+/** Offers actions, each of which requires a confirmation. */
+export function Actions({ actions, changed, close }: ActionsProps) {
+  const [chosen, choose] = useState<Action>();
+  if (chosen) {
+    const submit = async () => {
+      if (!(await chosen.run())) throw new Error(chosen.refusal);
+      notify(chosen.done);
+      close();
+      void changed();
+    };
+    return (
+      <Form submit={submit} action={chosen.title} isDanger={chosen.isDanger === true}>
+        <p role="status">{chosen.effect}</p>
+      </Form>
+    );
+  }
+  if (actions.length === 0) return null;
+  return (
+    <div class="actions job-actions">
+      {actions.map((action) => (
+        <button
+          key={action.title}
+          type="button"
+          class={action.isDanger ? 'danger' : ''}
+          onClick={() => choose(action)}
+        >
+          {action.title}…
+        </button>
+      ))}
+    </div>
+  );
+}

@@ -1,0 +1,55 @@
+/** Opens a queue for the views of its page, and finds out what the user may change. */
+
+import { useEffect, useMemo } from 'preact/hooks';
+import type { Queue, QueueDescription } from '../../client/index.ts';
+import { type QueueTopicNames, queueTopicNames } from '../../client/queue/names.ts';
+import { bytes } from '../../client/serde.ts';
+import { Feed, useFeeds } from '../feed.ts';
+import { topics } from '../feeds.ts';
+import { allows } from '../permissions.ts';
+import { admin, theClient } from '../session.ts';
+
+export interface QueueAccess {
+  /** The queue with undecoded values, because the console does not know the application's serde. */
+  readonly jobs: Queue<Uint8Array>;
+  /** Returns whether the user may write to the queue's main topic and to these others. */
+  mayWrite(...roles: (keyof QueueTopicNames)[]): boolean;
+}
+
+/** The props of a queue's tabs and dialogs. */
+export interface TabProps extends QueueAccess {
+  readonly queue: QueueDescription;
+  /** Loads the queue's counts again. */
+  changed(): Promise<void>;
+}
+
+/** Returns undefined for a name that no queue can have. */
+export function useQueueAccess(name: string): QueueAccess | undefined {
+  const jobs = useMemo(() => open(name), [name]);
+  useEffect(() => () => void jobs?.close(), [jobs]);
+  const own = (topics.value.value ?? []).filter(({ queue }) => queue === name).map((topic) => topic.name);
+  const feed = useMemo(
+    () =>
+      new Feed(
+        () => admin().describeTopics([...new Set([name, ...own])], { includeAuthorizedOperations: true }),
+        30_000,
+      ),
+    [name, own.join()],
+  );
+  useFeeds(feed);
+  const described = (topic: string) => feed.value.value?.find((each) => each.name === topic);
+  // For a topic that does not exist yet, enforcement is left to the node.
+  const mayWrite: QueueAccess['mayWrite'] = (...roles) =>
+    allows(described(name), 'write') &&
+    roles.every((role) => allows(described(queueTopicNames(name)[role]) ?? {}, 'write'));
+  return jobs && { jobs, mayWrite };
+}
+
+function open(name: string): QueueAccess['jobs'] | undefined {
+  try {
+    return theClient().queue(name, { value: bytes });
+  } catch {
+    // The page reports the invalid name.
+    return undefined;
+  }
+}
