@@ -15,6 +15,10 @@ test('a queue is created, inspected, redriven, purged and deleted', { timeout: 1
     return JSON.parse(stdout);
   };
   expect(await json('queues create emails')).toEqual({ name: 'emails', created: true });
+  await json('queues create reports --track');
+  expect(await json('queues delete reports')).toMatchObject({
+    topics: expect.arrayContaining(['reports.status']),
+  });
 
   const queue = cluster.client().queue<string>('emails');
   for (const id of ['a', 'b', 'c']) await queue.add(`job ${id}`, { id });

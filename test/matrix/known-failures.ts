@@ -15,16 +15,6 @@ interface KnownFailure {
 export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
     cells: ['tracked/*'],
-    symptom: /^a status reveals the job's value/,
-    cause: 'The value and the headers of a job are headers of its status record.',
-  },
-  {
-    cells: ['tracked/*'],
-    symptom: /^the page stopped: SERIALIZATION_FAILED/,
-    cause: 'The first dead letter writes a binary command to the topic of the statuses.',
-  },
-  {
-    cells: ['tracked/*'],
     symptom: /^an acknowledged job has no status yet/,
     cause: 'The command of a transaction runs after the commit, and reads do not wait for it.',
   },

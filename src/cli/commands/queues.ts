@@ -1,6 +1,6 @@
 import type { Argv } from 'yargs';
 import type { JobPriority, QueueDescription } from '../../client/node.ts';
-import { PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
+import { JOB_TARGETS, PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
 import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
@@ -81,6 +81,7 @@ const withLayout = (command: Argv<CommonOptions>) =>
       coerce: integer('--replication-factor', 1),
       describe: "Number of replicas (default: the cluster's default)",
     })
+    .option('track', { type: 'boolean', describe: 'Also create the status topic, which tracked jobs need' })
     .example(example('$0 queues create emails --partitions 3', 'Prepare a queue for Java or Python workers'));
 
 function list(options: CommonOptions & WatchOptions): Promise<void> {
@@ -129,14 +130,35 @@ function summaryText(queues: readonly QueueDescription[]): string {
 interface CreateArguments extends QueueArguments {
   readonly partitions: number | undefined;
   readonly replicationFactor: number | undefined;
+  readonly track: boolean | undefined;
 }
 
-function create({ bootstrap, json, queue, partitions, replicationFactor }: CreateArguments): Promise<void> {
+function create({
+  bootstrap,
+  json,
+  queue,
+  partitions,
+  replicationFactor,
+  track,
+}: CreateArguments): Promise<void> {
   return withConnection(bootstrap, async ({ client, admin }) => {
     const created = !(await admin.listTopics()).some(({ name }) => name === queue);
     await client
-      .queue(queue, { ...(partitions && { partitions }), ...(replicationFactor && { replicationFactor }) })
+      .queue(queue, {
+        ...(partitions && { partitions }),
+        ...(replicationFactor && { replicationFactor }),
+        ...(track && { track }),
+      })
       .configure({});
+    // `configure` only warns if it cannot create the status topic.
+    const { status } = queueTopicNames(queue);
+    if (
+      track &&
+      !(await admin.describeConfigs({ topic: status })).some(
+        ({ name, value }) => name === JOB_TARGETS && value,
+      )
+    )
+      throw new Error(`the topic ${status} exists, but does not belong to the queue ${queue}`);
     if (json) sayJson({ name: queue, created });
     else
       say(

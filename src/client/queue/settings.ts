@@ -1,5 +1,6 @@
 /** Stores a queue's settings as the configs of its share group. */
 
+import { asError } from '../../platform/as-error.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { AdminCalls } from '../admin/calls.ts';
 import type { ConfigDescription } from '../admin/types.ts';
@@ -37,6 +38,13 @@ export async function configureQueue(queue: QueueContext, settings: QueueSetting
   );
   await Promise.all(roles.map((role) => queue.create(role)));
   if (settings.statusRetentionMs !== undefined) await setStatusRetention(queue, settings.statusRetentionMs);
+  // Workers do not need the topic before the first tracked job, and may lack the permission to create it.
+  else if (queue.tracksAll)
+    await queue
+      .create('status')
+      .catch((error) =>
+        queue.cluster.warnOnce(`${queue.topics.status} could not be created: ${asError(error).message}`),
+      );
   const initial: Readonly<Record<string, string | number>> = {
     'share.auto.offset.reset': 'earliest',
     'share.isolation.level': 'read_committed',

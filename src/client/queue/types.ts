@@ -16,7 +16,7 @@ export interface QueueOptions<V = unknown, R = unknown> {
   readonly value?: Serde<V>;
   /** The serde of the results of handlers. Default `json()`. */
   readonly result?: Serde<R>;
-  /** Tracks every job that this object adds, as if it had a unique `jobId`. Default false. */
+  /** Tracks every job that this object adds, as if it had a unique `jobId`. `work` and `configure` create the status topic. Default false. */
   readonly track?: boolean;
   /**
    * The number of partitions, if the queue has to be created. Any number of workers can share one partition;

@@ -10,6 +10,8 @@ import { topicConfigOf } from './topic-config.ts';
 const REPLIES_SEGMENT_MS = '3600000';
 const REMOVED_SEGMENT_BYTES = '16777216';
 
+const STATUS_SUFFIX = '.status';
+
 /** Returns the name of the queue that owns a topic, if there is one. */
 export function queueOf(image: MetadataImage, topic: TopicImage): string | undefined {
   const { id, name, configs } = topic;
@@ -33,11 +35,38 @@ export function queueOf(image: MetadataImage, topic: TopicImage): string | undef
 /** True if a topic has the name of a priority of the queue `group`, but does not belong to that queue. */
 export function isForeignPriority(image: MetadataImage, group: string, topic: TopicImage): boolean {
   if (topic.name !== `${group}.high` && topic.name !== `${group}.low`) return false;
-  const isOwn = (name: string) => {
-    const found = image.topicByName(name);
-    return found !== undefined && queueOf(image, found) === group;
-  };
-  // The main topic lacks its mark if a Kafka producer created it.
-  const isQueue = isOwn(group) || (isOwn(`${group}.delayed`) && isOwn(`dlq.${group}`));
-  return isQueue && !isOwn(topic.name);
+  return isQueue(image, group) && !owns(image, group, topic.name);
+}
+
+/** True for the status topic of a queue, and for its copy in a mirror. */
+export const isStatusTopic = ({ config, configs, isMirrored }: TopicImage): boolean =>
+  (isMirrored && configs.has('job.targets') ? topicConfigOf(configs) : config).jobs !== undefined;
+
+/** Returns the main topic of the queue whose status topic has this name, whether or not that exists. */
+export function queueOfStatuses(image: MetadataImage, name: string): TopicImage | undefined {
+  if (!name.endsWith(STATUS_SUFFIX)) return undefined;
+  const queue = name.slice(0, -STATUS_SUFFIX.length);
+  return isQueue(image, queue) ? image.topicByName(queue) : undefined;
+}
+
+/**
+ * Stands for a status topic that its queue has not created yet, which readers see as empty. It has the id of the
+ * queue's main topic, so that a reader's position stays valid after the creation, but not in a recreated queue.
+ */
+export interface AwaitedTopic extends TopicImage {
+  readonly isAwaited: true;
+}
+
+export function awaitedTopic(image: MetadataImage, name: string): AwaitedTopic | undefined {
+  const main = image.topicByName(name) ? undefined : queueOfStatuses(image, name);
+  return main && { ...main, name, partitions: main.partitions.slice(0, 1), isAwaited: true };
+}
+
+/** The main topic lacks its mark if a Kafka producer created it. */
+const isQueue = (image: MetadataImage, queue: string): boolean =>
+  owns(image, queue, queue) || (owns(image, queue, `${queue}.delayed`) && owns(image, queue, `dlq.${queue}`));
+
+function owns(image: MetadataImage, queue: string, name: string): boolean {
+  const found = image.topicByName(name);
+  return found !== undefined && queueOf(image, found) === queue;
 }

@@ -2,6 +2,7 @@
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
+import { isStatusTopic } from '../../cluster/metadata/queue-topics.ts';
 import { asError } from '../../platform/as-error.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
@@ -13,6 +14,7 @@ import type {
 import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import { failedPage } from '../../storage/replication/key-reader.ts';
 import { LeaderLookups, type LeaderLookupsOptions } from '../../storage/replication/leader-lookups.ts';
+import { publicPage } from '../subscriptions/status-feed.ts';
 import type { AccessControl } from './auth/access-control.ts';
 import type { ClientThrottle } from './client-quotas/throttle.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
@@ -26,6 +28,14 @@ const RESPONSE_BYTES_MIN = 16 * 2 ** 10;
 const THROTTLE_MS_MAX = 2000;
 /** About the bytes that a leader reads, decompresses and parses in one millisecond. */
 const COST_BYTES_PER_MS = 400_000;
+
+const EMPTY_PAGE = {
+  ...failedPage(0, 'NONE'),
+  isComplete: true,
+  nextOffset: 0,
+  endOffset: 0,
+  logStartOffset: 0,
+};
 
 export interface KeyLookupsOptions extends Omit<LeaderLookupsOptions, 'isCommitting'> {
   readonly nodeId: number;
@@ -48,16 +58,19 @@ export class KeyLookups {
     this.#local = new LeaderLookups({ ...options, isCommitting: (ids) => this.#isCommitting(ids) });
   }
 
-  /** @throws KafkaError */
-  serve(request: LookupKeysRequest, from: RequestContext): Promise<LookupKeysResponse> {
+  /**
+   * @param isScoped true if a key pattern limits the caller, who then gets only the public view of a status topic
+   * @throws KafkaError
+   */
+  serve(request: LookupKeysRequest, from: RequestContext, isScoped: boolean): Promise<LookupKeysResponse> {
     // A node that names the leader epochs has already routed the request with current metadata.
-    if (isPeer(from) && (request.partitions[0]?.currentLeaderEpoch ?? -1) >= 0) {
+    if (isPeer(from) && !isScoped && (request.partitions[0]?.currentLeaderEpoch ?? -1) >= 0) {
       const maxBytes = Math.min(request.maxBytes, RESPONSE_BYTES_MAX);
       return this.#local.serve(lookupTopic(this.#options.image(), request).id, { ...request, maxBytes });
     }
     const user = this.#options.access.endUserOf(from);
     const deadlineMs = this.#options.clock.monotonicMs() + THROTTLE_MS_MAX;
-    const run = () => this.#serveClient(request, from, user, deadlineMs);
+    const run = () => this.#serveClient(request, from, isScoped, user, deadlineMs);
     if (user === undefined) return run();
     // The cost is known only afterwards, so concurrent lookups of one user would all pass its limit.
     const response = this.#turns.get(user)?.then(run) ?? run();
@@ -70,6 +83,7 @@ export class KeyLookups {
   async #serveClient(
     request: LookupKeysRequest,
     from: RequestContext,
+    isScoped: boolean,
     user: string | undefined,
     deadlineMs: number,
   ): Promise<LookupKeysResponse> {
@@ -82,13 +96,16 @@ export class KeyLookups {
     // Without this, a deposed leader or a missing partition could hide an acknowledged write.
     await catchUp.confirm();
     const topic = lookupTopic(image(), request);
+    if ('isAwaited' in topic) return { topicId: topic.id, costBytes: 0, partitions: [EMPTY_PAGE] };
     const wanted = Math.min(
       request.maxBytes,
       RESPONSE_BYTES_MAX,
       quota.pushAllowance(from)?.bytes ?? Infinity,
     );
     const maxBytes = Math.max(from.reserveResponse(wanted), Math.min(wanted, RESPONSE_BYTES_MIN));
-    const response = await this.#fromLeaders(topic, request, maxBytes);
+    const found = await this.#fromLeaders(topic, request, maxBytes);
+    const response =
+      isScoped && isStatusTopic(topic) ? { ...found, partitions: found.partitions.map(publicPage) } : found;
     let bytes = 0;
     for (const { records } of response.partitions) for (const { length } of records) bytes += length;
     if (bytes > 0 && !isPeer(from)) quota.chargePush(from, bytes);

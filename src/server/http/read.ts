@@ -1,5 +1,6 @@
 /** The operations that read a topic: a range and a long poll. It also opens the readers of event streams. */
 
+import { awaitedTopic } from '../../cluster/metadata/queue-topics.ts';
 import type { HttpResponse } from '../../platform/ports.ts';
 import { FROM } from '../../protocol/messages/subscribe.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
@@ -83,13 +84,15 @@ export async function openReader(
     throw badRequest(`the cursor does not belong to a request for partition ${partition}`);
   const isolationLevel = isolationOf(query);
   if (!cursor && partition !== undefined) {
-    const found = await findTopic(host, topic, partition);
+    const found = (await findTopic(host, topic, partition)) ?? awaitedTopic(host.context.image(), topic);
     if (!found) throw noTopic(topic);
     if (partition >= found.partitions.length) throw noPartition(topic, partition);
     partitions = [
       {
         partition,
-        offset: offset ?? (await leaders.offsetAt(found.id, partition, start, isolationLevel)),
+        offset:
+          offset ??
+          ('isAwaited' in found ? 0 : await leaders.offsetAt(found.id, partition, start, isolationLevel)),
         leaderEpoch: -1,
       },
     ];
@@ -107,9 +110,11 @@ export async function openReader(
     keyPrefixes: query.all('keyPrefix').map(textBytes),
     ...(last !== undefined && !cursor && { last }),
   });
+  // The cursor of a status topic may have the id of its queue's main topic.
+  const topicId = host.context.image().topicByName(topic)?.id ?? reader.cursor.topicId;
   // The subscription would report this only after a page has ended.
   for (const [index, position] of reader.beyondEnd)
-    if (position.offset > (await leaders.offsetAt(reader.cursor.topicId, index, FROM.latest, 0)))
+    if (position.offset > (await leaders.offsetAt(topicId, index, FROM.latest, 0)))
       throw outOfRange(`the offset ${position.offset} is beyond the end of partition ${index}`);
   return reader;
 }

@@ -1,6 +1,7 @@
 /** Authorizes access to topics, and finds or creates them. */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
+import { awaitedTopic } from '../../cluster/metadata/queue-topics.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
@@ -64,6 +65,7 @@ export async function openForWriting(call: Call): Promise<void> {
 export async function openForReading({ host, name, from, request }: Call): Promise<void> {
   const isUnchecked = ['no-cors', 'navigate'].includes(`${request.headers['sec-fetch-mode']}`);
   if (!host.context.config.createTopicsOnUse || isUnchecked || (await findTopic(host, name))) return;
+  if (awaitedTopic(host.context.image(), name)) return;
   const topics = [{ name, topicId: ZERO_UUID }];
   await host.handle(Metadata, { topics, allowAutoTopicCreation: false, topicsToUse: [name] }, from);
 }

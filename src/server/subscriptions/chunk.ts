@@ -66,8 +66,18 @@ export class FeedChunk<Reader> {
   readonly #deliveries = new Map<string, Delivery>();
   readonly #hits = new Map<Linked<Reader>, Hit>();
 
-  /** Without `index`, the records are not parsed, and the chunk serves only unfiltered readers. */
-  constructor(fetched: FetchedPartition, from: Position, endOffset: number, index?: FilterIndex<Reader>) {
+  /**
+   * Without `index`, the records are not parsed, and the chunk serves only unfiltered readers.
+   *
+   * @param view returns what readers may see of a batch, if that is not all of it
+   */
+  constructor(
+    fetched: FetchedPartition,
+    from: Position,
+    endOffset: number,
+    index?: FilterIndex<Reader>,
+    view?: (batch: Uint8Array) => Uint8Array | undefined,
+  ) {
     this.#fetched = fetched;
     this.from = from;
     this.endOffset = endOffset;
@@ -77,12 +87,14 @@ export class FeedChunk<Reader> {
       const isVisible = !aborted.has(header) && (header.attributes & ATTRIBUTE.control) === 0;
       if (lastOffsetOf(header) < from.offset) continue;
       try {
-        this.scannedBytes += isVisible && index ? this.#scan(bytes, index) : bytes.length;
+        const shown = isVisible && (view ? view(bytes) : bytes);
+        const scannedBytes = shown && index ? this.#scan(shown, index) : bytes.length;
+        this.scannedBytes += view ? Math.max(scannedBytes, bytes.length) : scannedBytes;
+        if (shown) this.#visible.push({ bytes: shown, header });
       } catch (error) {
         this.unreadable = asError(error);
         break;
       }
-      if (isVisible) this.#visible.push({ bytes, header });
       const leaderEpoch = header.partitionLeaderEpoch;
       if (this.#epochEnds.at(-1)?.leaderEpoch === leaderEpoch) this.#epochEnds.pop();
       this.#epochEnds.push({ offset: lastOffsetOf(header) + 1, leaderEpoch });
@@ -190,13 +202,18 @@ function batchOf(
     batch.set(decompressed.subarray(start, end), position);
     position += end - start;
   }
-  writeInt32(batch, FIELD.length, size - FIELD.partitionLeaderEpoch);
+  return sealCopy(batch, header, ranges.length);
+}
+
+/** Corrects the header of an uncompressed copy that has some of the records of a batch. */
+export function sealCopy(batch: Uint8Array, header: RecordBatchHeader, recordCount: number): Uint8Array {
+  writeInt32(batch, FIELD.length, batch.length - FIELD.partitionLeaderEpoch);
   writeInt16(
     batch,
     FIELD.attributes,
     header.attributes & ~(ATTRIBUTE.compressionMask | ATTRIBUTE.transactional),
   );
-  writeInt32(batch, FIELD.recordCount, ranges.length);
+  writeInt32(batch, FIELD.recordCount, recordCount);
   // A key-scoped reader must not learn the ids of other producers. This also sets the checksum.
   stampProducer(batch, 0, { producerId: -1, producerEpoch: -1, baseSequence: -1 });
   return batch;

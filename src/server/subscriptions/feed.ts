@@ -7,6 +7,7 @@ import { CHUNK_BYTES, FeedChunk } from './chunk.ts';
 import { type Delivery, type Position, positionAfter } from './delivery.ts';
 import type { FilterIndex } from './filter-index.ts';
 import type { Slices } from './slices.ts';
+import { publicBatch } from './status-feed.ts';
 import { type Cursor, moveTo, type Subscription } from './subscription.ts';
 
 /** The state that the feeds of one topic and isolation level share. */
@@ -16,6 +17,8 @@ export interface FeedTopic {
   readonly isolationLevel: number;
   /** True if `key.index.enable` is set. */
   readonly hasKeyIndex: boolean;
+  /** True for the status topic of a queue, of which readers get only the public view. */
+  readonly hasStatuses: boolean;
   /** True if the topic had many partitions when its first reader came. */
   readonly isWide: boolean;
   readonly slices: Slices;
@@ -71,6 +74,19 @@ export class Feed {
     return consumerWith(this.topic.isolationLevel) === 'read_committed' ? lastStableOffset : highWatermark;
   }
 
+  /** Notes the end offset of a read, and prepares its records for the readers. */
+  chunkOf(fetched: FetchedPartition, from: Position, isFiltered: boolean): FeedChunk<Subscription> {
+    const { index, hasStatuses } = this.topic;
+    this.endOffset = this.endIn(fetched);
+    return new FeedChunk(
+      fetched,
+      from,
+      this.endOffset,
+      isFiltered ? index : undefined,
+      hasStatuses ? publicBatch : undefined,
+    );
+  }
+
   /** Notes that retention or DeleteRecords may have removed records, which the tables must learn. */
   noteLogStart({ logStartOffset }: FetchedPartition): void {
     if (logStartOffset <= this.logStartOffset) return;
@@ -117,8 +133,7 @@ export class Feed {
     const { topic, partition, position: from } = this;
     const ahead = [...this.#ahead];
     const isFiltered = this.#filteredCount > 0 || ahead.some(({ subscription }) => subscription.group);
-    this.endOffset = this.endIn(fetched);
-    const chunk = new FeedChunk(fetched, from, this.endOffset, isFiltered ? topic.index : undefined);
+    const chunk = this.chunkOf(fetched, from, isFiltered);
     if (chunk.unreadable) {
       this.evictAll();
       return;

@@ -17,6 +17,7 @@ import { CHUNK_BYTES } from './chunk.ts';
 import type { Position } from './delivery.ts';
 import type { Feed } from './feed.ts';
 import { SUBSCRIPTION_METRICS } from './metrics.ts';
+import { publicPage } from './status-feed.ts';
 
 /** The services of the node that subscriptions use. */
 export interface SubscriptionHost {
@@ -177,7 +178,10 @@ export class Leaders {
         leaderEpoch: position.leaderEpoch,
       })),
     };
-    const response = await this.#call(leaderId, () => this.#host.leaders.lookupKeys(leaderId, request));
+    const response = await this.#call(leaderId, async () => {
+      const found = await this.#host.leaders.lookupKeys(leaderId, request);
+      return topic.hasStatuses ? { ...found, partitions: found.partitions.map(publicPage) } : found;
+    });
     const pages = new Map<Feed, LookupPage>();
     for (const page of response?.partitions ?? []) {
       const { name, retriable } = errorDefinition(page.errorCode);

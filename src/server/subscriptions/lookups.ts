@@ -19,6 +19,8 @@ import { announce, type Cursor, moveTo, type Owner, type Subscription } from './
 /** The requests in flight to one leader. A scan may wait there for `limits.filterReplayBytesPerSecMax`. */
 const REQUESTS_MAX = { indexed: 8, scanning: 2 };
 const PARTITIONS_PER_REQUEST = 64;
+/** The internal records of a status topic are removed from each page, and must not cost one request each. */
+const INTERNAL_RECORDS_PER_PAGE = 100;
 /** About the bytes that a leader reads, decompresses and parses in one millisecond. */
 const COST_BYTES_PER_MS = 400_000;
 
@@ -137,10 +139,12 @@ export class Lookups {
 
   /** Sends one request, and returns its cost. */
   async #lookUp(leaderId: number, cursors: ReadonlyMap<Feed, Cursor>): Promise<number> {
-    const [{ subscription }] = [...cursors.values()] as [Cursor];
+    const [[{ topic }, { subscription }]] = [...cursors] as [[Feed, Cursor]];
     const { group, last, isTable } = subscription;
     assert(!group || !isEmptyFilter(group), 'a lookup without keys would return all records');
     const newestOnly = isTable && !last;
+    const lastCount =
+      last && last.count + (topic.hasStatuses && !group?.keys.length ? INTERNAL_RECORDS_PER_PAGE : 0);
     const reserved = last ? 0 : Math.max(1, Math.min(CHUNK_BYTES, subscription.readableBytes()));
     subscription.reservedBytes += reserved;
     const { pages, costBytes } = await this.#leaders.lookUp(leaderId, cursors, {
@@ -149,7 +153,7 @@ export class Lookups {
       keyPrefixes: (group?.prefixes ?? (newestOnly ? [''] : [])).map(keyBytes),
       isBackward: last !== undefined,
       newestOnly,
-      maxRecords: Math.min(last?.count ?? LOOKUP_RECORDS_MAX, LOOKUP_RECORDS_MAX),
+      maxRecords: Math.min(lastCount ?? LOOKUP_RECORDS_MAX, LOOKUP_RECORDS_MAX),
       maxBytes: last ? CHUNK_BYTES : reserved,
     });
     subscription.reservedBytes -= reserved;

@@ -11,7 +11,7 @@ import { TokenBucket } from '../../platform/time/token-bucket.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
 import { FROM } from '../../protocol/messages/subscribe.ts';
 import type { FetchedPartition } from '../../storage/replication/partition-follower-core.ts';
-import { CHUNK_BYTES, FeedChunk } from './chunk.ts';
+import { CHUNK_BYTES } from './chunk.ts';
 import { CursorQueue } from './cursor-queue.ts';
 import { entryAt, type Position } from './delivery.ts';
 import type { Feed, FeedTopic } from './feed.ts';
@@ -177,13 +177,12 @@ export class Replay {
   #distribute(feed: Feed, first: Cursor, fetched: FetchedPartition, waiting: ReadonlySet<Cursor>): boolean {
     const { position: from, queue } = first;
     if (isOutOfRange(fetched)) return this.#fail(feed, waiting, from, fetched, 'OFFSET_OUT_OF_RANGE');
-    const index = first.subscription.group && feed.topic.index;
-    feed.endOffset = feed.endIn(fetched);
-    const chunk = new FeedChunk(fetched, from, feed.endOffset, index);
+    const isFiltered = first.subscription.group !== undefined;
+    const chunk = feed.chunkOf(fetched, from, isFiltered);
     const isEmpty = chunk.next === from;
     this.#chargeOwner(first.subscription.owner, chunk.scannedBytes);
-    if (index) this.#chargeScan(chunk.scannedBytes);
-    if (index && !feed.topic.hasKeyIndex) this.#adviseIndex(feed.topic, chunk.scannedBytes);
+    if (isFiltered) this.#chargeScan(chunk.scannedBytes);
+    if (isFiltered && !feed.topic.hasKeyIndex) this.#adviseIndex(feed.topic, chunk.scannedBytes);
     if (isEmpty && chunk.unreadable) {
       const attempts = (this.#corruptReads.get(from) ?? 0) + 1;
       this.#corruptReads.set(from, attempts);
@@ -208,7 +207,7 @@ export class Replay {
       if (isSilent) cursor.position = chunk.next;
       else if (isCostly) continue;
       // A read buffer that several connections send is left to the garbage collector.
-      else feed.advance(cursor, chunk, !index && served.length === 1 ? release : undefined);
+      else feed.advance(cursor, chunk, !isFiltered && served.length === 1 ? release : undefined);
       if (chunk.copiedBytes > copiedBytes) this.#chargeOwner(owner, chunk.copiedBytes - copiedBytes);
     }
     const isRestWasted = first.position.offset < chunk.next.offset;
@@ -216,8 +215,8 @@ export class Replay {
       ? 0
       : Math.min(CHUNK_BYTES, 2 * Math.max(first.scanBytes, chunk.scannedBytes));
     // Filtered batches are copies.
-    if (index) release();
-    if (index) this.#chargeScan(Math.max(0, chunk.copiedBytes - chunk.scannedBytes));
+    if (isFiltered) release();
+    if (isFiltered) this.#chargeScan(Math.max(0, chunk.copiedBytes - chunk.scannedBytes));
     return !isEmpty || !queue?.has(first);
   }
 

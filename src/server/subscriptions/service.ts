@@ -5,6 +5,7 @@
  */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
+import { type AwaitedTopic, isStatusTopic } from '../../cluster/metadata/queue-topics.ts';
 import type { Sample, Timer } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { PUSH_KEEPALIVE_MS } from '../../protocol/messages/subscribe.ts';
@@ -24,6 +25,11 @@ const TICK_MS = 1000;
 const REPORTS_PER_TICK = 500;
 /** Encoding this many positions costs about as much as sending a message. */
 const POSITIONS_PER_REPORT = 16;
+
+const READ_UNCOMMITTED = 0;
+
+/** The name is included because an awaited topic has the id of its queue's main topic. */
+const keyOf = ({ id, name }: TopicImage, isolationLevel: number) => `${id} ${name} ${isolationLevel}`;
 
 const unavailable = (why: string) =>
   new KafkaError('BROKER_NOT_AVAILABLE', `this node ${why}; subscribe at another node`);
@@ -56,12 +62,20 @@ export class SubscriptionService {
   }
 
   /** Opens a subscription. The outlet is first used in a later event loop iteration. */
-  open(image: TopicImage, start: Start, filter: KeyFilter | undefined, outlet: Outlet): Subscription {
+  open(
+    image: TopicImage | AwaitedTopic,
+    start: Start,
+    filter: KeyFilter | undefined,
+    outlet: Outlet,
+  ): Subscription {
     const { timers } = this.#host;
-    const key = `${image.id} ${start.isolationLevel}`;
+    // Statuses are never transactional, so an open transaction with a command must not hold them back.
+    const isolationLevel =
+      'isAwaited' in image || isStatusTopic(image) ? READ_UNCOMMITTED : start.isolationLevel;
+    const key = keyOf(image, isolationLevel);
     const topic =
       this.#topics.get(key) ??
-      new SubscribedTopic(image, start.isolationLevel, {
+      new SubscribedTopic(image, isolationLevel, {
         timers,
         slices: this.slices,
         replay: this.#replay,
@@ -74,9 +88,10 @@ export class SubscriptionService {
 
   /** Call it after each change of the topics in the metadata image. */
   onTopicsChanged(): void {
-    for (const topic of this.#topics.values()) {
+    for (const [key, topic] of this.#topics) {
       const image = this.#host.image().topics.get(topic.id);
-      if (image) topic.update(image);
+      if (image && topic.isAwaited) this.#checkCreated(key, topic);
+      else if (image) topic.update(image);
       else
         this.slices.run(
           closing(
@@ -93,6 +108,23 @@ export class SubscriptionService {
     const error = unavailable('is stopping');
     for (const { subscriptions } of this.#topics.values())
       for (const subscription of subscriptions) subscription.close(error);
+  }
+
+  #checkCreated(key: string, topic: SubscribedTopic): void {
+    const created = this.#host.image().topicByName(topic.name);
+    if (!created) return;
+    if (!isStatusTopic(created)) {
+      // A program has taken the name for a topic of its own, to which the readers' isolation levels apply.
+      const error = new KafkaError(
+        'REBALANCE_IN_PROGRESS',
+        `topic ${topic.name} was created; subscribe again`,
+      );
+      this.slices.run(closing(topic.subscriptions, error));
+      return;
+    }
+    this.#topics.delete(key);
+    this.#topics.set(keyOf(created, topic.isolationLevel), topic);
+    topic.onCreated(created);
   }
 
   #tick(): void {
@@ -139,8 +171,8 @@ export class SubscriptionService {
 
   #sample(sample: Sample): void {
     const counts = { live: 0, behind: 0 };
-    for (const { subscriptions } of this.#topics.values())
-      for (const { cursors } of subscriptions) counts[cursors.size === 0 ? 'live' : 'behind']++;
+    for (const { subscriptions, isAwaited } of this.#topics.values())
+      for (const { cursors } of subscriptions) counts[isAwaited || cursors.size === 0 ? 'live' : 'behind']++;
     for (const [state, count] of Object.entries(counts)) sample(SUBSCRIPTION_METRICS.open, count, state);
   }
 }

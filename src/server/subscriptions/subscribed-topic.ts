@@ -1,6 +1,7 @@
 /** The subscriptions of one topic and isolation level on this node, and the feeds of their partitions. */
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
+import { type AwaitedTopic, isStatusTopic } from '../../cluster/metadata/queue-topics.ts';
 import type { Timers } from '../../platform/ports.ts';
 import { FROM, type SubscribeRequest } from '../../protocol/messages/subscribe.ts';
 import { CHUNK_BYTES } from './chunk.ts';
@@ -10,7 +11,7 @@ import { FilterIndex, type KeyFilter } from './filter-index.ts';
 import { LastRecords } from './last-records.ts';
 import type { Replay } from './replay.ts';
 import type { Slices } from './slices.ts';
-import { type Cursor, type Outlet, Subscription } from './subscription.ts';
+import { announce, type Cursor, type Outlet, Subscription } from './subscription.ts';
 import type { Tails } from './tails.ts';
 
 /** The validated fields of a Subscribe request. */
@@ -28,9 +29,9 @@ interface Shared {
 }
 
 const WIDE_FROM_PARTITIONS = 64;
+const BEGINNING: Position = { offset: 0, leaderEpoch: -1 };
 
 export class SubscribedTopic implements FeedTopic {
-  readonly id: string;
   readonly name: string;
   readonly isolationLevel: number;
   readonly isWide: boolean;
@@ -42,12 +43,18 @@ export class SubscribedTopic implements FeedTopic {
   readonly feeds: Map<number, Feed> = new Map();
   chunkCount = 0;
   expiryCount = 0;
+  /** True until the topic is created. Its readers have been told that it is empty, and their cursors are in no queue. */
+  isAwaited: boolean;
   readonly #replay: Replay;
   readonly #tails: Tails;
   #image: TopicImage;
 
-  constructor(image: TopicImage, isolationLevel: number, { timers, slices, replay, tails }: Shared) {
-    this.id = image.id;
+  constructor(
+    image: TopicImage | AwaitedTopic,
+    isolationLevel: number,
+    { timers, slices, replay, tails }: Shared,
+  ) {
+    this.isAwaited = 'isAwaited' in image;
     this.name = image.name;
     this.isolationLevel = isolationLevel;
     this.isWide = image.partitions.length >= WIDE_FROM_PARTITIONS;
@@ -56,6 +63,15 @@ export class SubscribedTopic implements FeedTopic {
     this.#image = image;
     this.#replay = replay;
     this.#tails = tails;
+  }
+
+  get id(): string {
+    return this.#image.id;
+  }
+
+  /** It changes if a queue adopts a topic that `createTopicsOnUse` has created. */
+  get hasStatuses(): boolean {
+    return isStatusTopic(this.#image);
   }
 
   get hasKeyIndex(): boolean {
@@ -69,7 +85,7 @@ export class SubscribedTopic implements FeedTopic {
     const group = filter && this.index.groupOf(filter);
     const subscription = new Subscription(this, group, { outlet, creditBytes, listed, isTable });
     subscription.reportedAt = this.chunkCount;
-    if (last > 0) subscription.last = new LastRecords(last, this.#image.partitions.keys());
+    if (last > 0 && !this.isAwaited) subscription.last = new LastRecords(last, this.#image.partitions.keys());
     group?.readers.add(subscription);
     this.subscriptions.add(subscription);
     for (const partition of listed ?? this.#image.partitions.keys())
@@ -93,6 +109,13 @@ export class SubscribedTopic implements FeedTopic {
 
   follow(feed: Feed): void {
     this.#tails.follow(feed);
+  }
+
+  /** Lets the readers of an awaited topic read it from its beginning. */
+  onCreated(image: TopicImage): void {
+    this.#image = image;
+    this.isAwaited = false;
+    for (const { cursors } of this.subscriptions) for (const cursor of cursors.values()) this.start(cursor);
   }
 
   /** Follows new leaders, and adds new partitions to the subscriptions of the whole topic. */
@@ -151,15 +174,16 @@ export class SubscribedTopic implements FeedTopic {
       subscription,
       partition,
       timestamp: position ? undefined : from,
-      position: position ?? UNRESOLVED,
+      position: this.isAwaited ? BEGINNING : (position ?? UNRESOLVED),
       targetOffset: -1,
       isNearEnd: false,
       scanBytes: CHUNK_BYTES,
       queue: undefined,
     };
     subscription.cursors.set(partition, cursor);
+    if (this.isAwaited) announce(cursor, BEGINNING.offset);
     // A partition that is created during the search for the last records starts when that has ended.
-    if (subscription.last?.needs(partition) ?? true) this.start(cursor);
+    else if (subscription.last?.needs(partition) ?? true) this.start(cursor);
   }
 
   feed(partition: number): Feed {

@@ -13,7 +13,7 @@ export const lookupKeys = serves(LookupKeys, ({ access, audit, keyLookups }, req
   checkLookup(isPeer(from) ? { ...request, keyPrefixes: [] } : request);
   const scope = access.keyScope(from, 'read', request.topic);
   const permitted = scope ? withinScope(request, scope) : request;
-  if (permitted) return keyLookups.serve(permitted, from);
+  if (permitted) return keyLookups.serve(permitted, from, scope !== undefined);
   audit.denied(LookupKeys.name, from, [
     { operation: 'read', resourceType: 'topic', resource: request.topic },
   ]);

@@ -1,6 +1,7 @@
 /** Validates LookupKeys requests. */
 
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
+import type { AwaitedTopic } from '../../../cluster/metadata/queue-topics.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import {
@@ -27,7 +28,7 @@ export function checkLookup(request: LookupKeysRequest): void {
 }
 
 /** Returns the topic of a lookup. @throws KafkaError */
-export function lookupTopic(image: MetadataImage, request: LookupKeysRequest): TopicImage {
+export function lookupTopic(image: MetadataImage, request: LookupKeysRequest): TopicImage | AwaitedTopic {
   requireLevel(image, FEATURE_LEVEL.keyLookups, 'lookups by key require');
   const topic = requestedTopic(image, request);
   if (topic instanceof KafkaError) throw topic;

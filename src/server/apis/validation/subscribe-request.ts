@@ -2,6 +2,7 @@
 
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_NAME } from '../../../cluster/metadata/offsets-topic.ts';
+import { type AwaitedTopic, awaitedTopic, queueOfStatuses } from '../../../cluster/metadata/queue-topics.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
 import { FROM, type SubscribeRequest } from '../../../protocol/messages/subscribe.ts';
@@ -45,17 +46,22 @@ export function requestedFilter(request: OpenRequest): KeyFilter | undefined {
   return { keys: keys.map(keyText), prefixes: keyPrefixes.map(keyText) };
 }
 
-/** Returns the requested topic, or the error if the image lacks it or one of the listed partitions. */
+/**
+ * Returns the requested topic, or the error if the image lacks it or one of the listed partitions. A queue's status
+ * topic may be awaited, unless the request shows that it has existed.
+ */
 export function requestedTopic(
   image: MetadataImage,
   { topic: name, topicId = ZERO_UUID, partitions }: Pick<OpenRequest, 'topic' | 'topicId' | 'partitions'>,
-): TopicImage | KafkaError {
+): TopicImage | AwaitedTopic | KafkaError {
   if (name === OFFSETS_TOPIC_NAME)
     return new KafkaError('INVALID_TOPIC_EXCEPTION', `${name} can only be read with Fetch`);
-  const topic = image.topicByName(name);
+  const hasOwnId = topicId !== ZERO_UUID && topicId !== queueOfStatuses(image, name)?.id;
+  const mayAwait = !hasOwnId && partitions.every(({ offset }) => offset <= 0);
+  const topic = image.topicByName(name) ?? (mayAwait ? awaitedTopic(image, name) : undefined);
   if (!topic)
     return new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `topic ${JSON.stringify(name)} does not exist`);
-  if (topicId !== ZERO_UUID && topicId !== topic.id)
+  if (hasOwnId && topicId !== topic.id)
     return new KafkaError('UNKNOWN_TOPIC_ID', `topic ${name} was deleted and created again`);
   const missing = partitions.find(({ partition }) => topic.partitions[partition] === undefined);
   return missing
