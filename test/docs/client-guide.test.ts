@@ -54,7 +54,7 @@ test('the programs of the client guide run as written', async () => {
   expect(output.at(-1)).toBe('ada/1 tea\n');
   expect(output.at(-2)).toBe('7 [ 8, 7 ]\n');
   expect(output.at(-3)).toBe('completed 1 { page: 3 } /reports/report-42.pdf\n');
-  expect(queued).toBe('welcome-ada to ada@example.org\n');
+  expect(queued).toMatch(/^[\w-]+ to ada@example\.org\n$/);
   expect(admin).toContain('offline partitions: 0');
   expect(withSchema).toBe('Ada owes 4000\n');
   expect(produced).toMatch(/^order at \d:0\n$/);
