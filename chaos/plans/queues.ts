@@ -43,6 +43,14 @@ const handovers = aPlan(
   ),
 );
 
+/** Each isolation is long enough for the node to lose its partitions. */
+const isolations = aPlan(
+  fc.array(
+    aStep([8000, 9000], [6500, 7000], fc.record({ kind: kind('isolate'), target, direction: kind('both') })),
+    { minLength: 3, maxLength: 3 },
+  ),
+);
+
 const badNetwork = aPlan(
   fc.array(
     aStep(
@@ -84,6 +92,8 @@ export const QUEUES = {
   queueBackoffs: busy('longBackoffQueue'),
   /** Like `queueFailovers`, with long handlers that must run once unless their worker exits. */
   queueLeases: busy(LEASED_QUEUE),
+  /** Workers with spare capacity wait while another returns its jobs to a leader that is about to be replaced. */
+  queueReturns: isolations.map((plan): Plan => ({ ...plan, pausesMs: { [LEASED_QUEUE]: 1500 } })),
   /** Reassignments replace leaders that workers can still reach, but that receive no metadata. */
   queueHandovers: withAnyQueue(handovers, { moves: 100 }),
   /** Acknowledgements, state writes and moves are duplicated, reordered, interrupted or late. */

@@ -86,63 +86,11 @@ function* conflicts(delivery: Deliver, locks: Deliver[], isOrdered: boolean): It
 /** A lease this young may not be stored yet, since the controller can be failing over. Only its worker can then keep it. */
 const UNSTORED_LEASE_MS_MAX = 4_000;
 
-/** A leader stores a lease once it is this old. */
-const STORED_LEASE_MS_MIN = 200;
-
-/**
- * Recognizes a known defect, a real double run that `docs/guides/queues.md` describes. Worker A returns a job
- * unprocessed, and worker B starts it before the leader has replaced A's stored lease. The next leader restores that
- * lease, rejects B's renewal, and delivers the job again although B is healthy. Delete this class with the defect.
- */
-class ReturnedJobs {
-  /** The deliveries of the latest attempt at each position. */
-  readonly #attempts = new Map<string, Deliver[]>();
-  readonly #returned = new Set<Deliver>();
-
-  /** Returns the job that its worker loses in this way, if the event is the rejected renewal. */
-  apply(event: QueueEvent): string | undefined {
-    if (event.type === 'disconnect') {
-      // A member returns the jobs that its report omits, and all jobs if it closes its session.
-      for (const [position, deliveries] of this.#attempts)
-        if (!event.kept?.includes(position)) this.#return(deliveries, event.member);
-    }
-    if (event.type !== 'deliver' && event.type !== 'acknowledge') return undefined;
-    const deliveries = this.#attempts.get(positionOf(event)) ?? [];
-    if (event.type === 'deliver') {
-      const earlier = deliveries.filter(({ deliveryCount }) => deliveryCount === event.deliveryCount);
-      this.#attempts.set(positionOf(event), [...earlier, event]);
-    } else if (event.kind === 'unprocessed') this.#return(deliveries, event.member);
-    else if (event.kind === 'renew' && !event.isConfirmed) return this.#displacedBy(event, deliveries);
-    return undefined;
-  }
-
-  #return(deliveries: readonly Deliver[], member: string): void {
-    const last = deliveries.at(-1);
-    if (last?.member === member) this.#returned.add(last);
-  }
-
-  #displacedBy(renewal: Acknowledge, deliveries: readonly Deliver[]): string | undefined {
-    const last = deliveries.at(-1);
-    if (last?.member !== renewal.member || last.leaderEpoch >= renewal.leaderEpoch) return undefined;
-    const isUnstored = renewal.wallMs - last.latestWallMs < UNSTORED_LEASE_MS_MAX;
-    const hasStaleLease = deliveries.some(
-      (each) =>
-        this.#returned.has(each) &&
-        each.member !== last.member &&
-        last.latestWallMs - each.latestWallMs >= STORED_LEASE_MS_MIN,
-    );
-    return isUnstored && hasStaleLease ? last.job : undefined;
-  }
-}
-
 /** Finds jobs that started again although their worker stayed alive, could reach the cluster and had not failed them. */
 export function* repeatedRuns({ events, isAlwaysReachable }: QueueHistory): Iterable<QueueAnomaly> {
   if (!isAlwaysReachable) return;
   const runs = new Map<string, Handler>();
-  const returned = new ReturnedJobs();
   for (const event of events) {
-    const displaced = returned.apply(event);
-    if (displaced !== undefined) runs.delete(displaced);
     if (event.type === 'start') {
       const first = runs.get(event.job);
       const text = ({ worker, trueMs }: Handler) => `${worker} at ${Math.round(trueMs)} ms`;

@@ -64,6 +64,17 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     trips: 'ran twice',
   },
   {
+    name: 'returned job delivered while its lease is stored',
+    row: 'found by the simulator: the next leader restored the lease of a worker that had returned the job',
+    file: 'src/queues/share/window.ts',
+    replace: "if (isLeaseStored) this.ranges.transition(range, 'available');",
+    by: 'if (isLeaseStored) range.leaseChange = ++this.ranges.lastChange;',
+    scenario: 'queueReturns',
+    seedsMax: 20,
+    trips: 'ran twice',
+    test: { file: 'test/queues/share/window.test.ts', title: 'is not delivered while its lease is' },
+  },
+  {
     name: 'job in a backoff does not block its key',
     row: "a negative acknowledgement breaks the order in Pulsar's Key_Shared subscriptions",
     file: 'src/queues/share/selection.ts',

@@ -32,6 +32,7 @@ const TOPICS = queueTopicNames(NAME);
 const TICK_SECONDS = 2;
 /** The mean interval at which a worker is killed, paused or restarted. */
 const DISTURB_MS = 2500;
+const CUT_POLL_MS = 100;
 const POLL_MS = 500;
 /** A job that is never due, and must still be waiting at the end. */
 const DISTANT = { id: 'distant', delayMs: 90 * 24 * 3_600_000 };
@@ -98,6 +99,18 @@ class QueueWorkload implements Workload {
       context.random.pick(this.killable).disturb(),
     );
     this.#setUp = persist(this.#machine, () => this.#prepare());
+    if (checksLeases) run.watch(this.#returnJobsToIsolatedNodes());
+  }
+
+  /** A node that has just been isolated still delivers jobs, but cannot store that a worker has returned them. */
+  async #returnJobsToIsolatedNodes(): Promise<void> {
+    const { cluster, world, random } = this.#run.context;
+    const names = cluster.nodes.map(({ machine }) => machine.name);
+    for (let wasCut = false; !this.#run.isDraining; await this.#machine.sleep(CUT_POLL_MS)) {
+      const isCut = names.some((from) => names.some((to) => world.network.isCut(from, to)));
+      if (isCut && !wasCut) random.pick(this.killable).returnJobs();
+      wasCut = isCut;
+    }
   }
 
   stop(): void {

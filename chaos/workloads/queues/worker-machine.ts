@@ -19,6 +19,7 @@ const TRANSACTION_CHANCE = 0.15;
 const ABORT_CHANCE = 0.2;
 /** The longest time for which a worker is down or paused. */
 const AWAY_MS_MAX = 4000;
+const HURRIED_CLOSE_MS = 10;
 /** Where leases are checked, a pause outlasts the grace period of a new leader. */
 const LONG_PAUSE_MS = 6000;
 /** A worker that is paused before it has reconnected cannot be told from a dead one. */
@@ -66,6 +67,12 @@ export class WorkerMachine {
     this.#run.context.random.pick([crash, pause, restart, reset, ...mild])();
   }
 
+  /** Closes the worker without waiting for its jobs, which returns them. */
+  returnJobs(): void {
+    const { running, paused } = this.#client.machine;
+    if (running && !paused) this.#run.watch(this.#restart(HURRIED_CLOSE_MS));
+  }
+
   #reset(): void {
     const { world, cluster } = this.#run.context;
     const { name } = this.#client.machine;
@@ -97,12 +104,14 @@ export class WorkerMachine {
     );
   }
 
-  async #restart(): Promise<void> {
+  async #restart(timeoutMs?: number): Promise<void> {
     const worker = this.#worker;
     if (!worker) return;
     this.#worker = undefined;
     this.#note('exit');
-    await worker.close({ timeoutMs: this.#run.context.random.pick([10, AWAY_MS_MAX]) }).catch(tolerate);
+    await worker
+      .close({ timeoutMs: timeoutMs ?? this.#run.context.random.pick([HURRIED_CLOSE_MS, AWAY_MS_MAX]) })
+      .catch(tolerate);
     this.crash();
   }
 

@@ -60,7 +60,7 @@ export interface Range {
   lockedAtMs: number;
   /** True if the stored state names the holder, or is going to. */
   isLeaseStored: boolean;
-  /** The number of the last change of `isLeaseStored`. Unlike `change`, nothing waits for it. */
+  /** The number of the change that stores the lease. Unlike `change`, nothing waits for it. */
   leaseChange: number;
   /** True if the last attempt ended with the loss of its holder. */
   wasLost: boolean;

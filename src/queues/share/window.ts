@@ -483,11 +483,15 @@ export class ShareWindow {
     range.state = 'available';
   }
 
-  /** Undoes an acquisition. That needs a write only if the lease was stored. */
+  /**
+   * Undoes an acquisition. If the lease is stored, or on its way there, the next delivery waits until it is removed.
+   * A new leader would otherwise restore it, and reject the member that runs the record by then.
+   */
   #giveBack(range: Range): void {
-    if (range.isLeaseStored) range.leaseChange = ++this.ranges.lastChange;
+    const { isLeaseStored } = range;
     this.#unlock(range);
     range.deliveryCount--;
+    if (isLeaseStored) this.ranges.transition(range, 'available');
     this.#options.onEvent('unprocessed', range);
   }
 

@@ -272,33 +272,19 @@ describe('a job that was resent after a quorum recovery', () => {
   ])('is reported if %s', (_, events, rule) => expect(rulesOf([resent, ...events])).toEqual([rule]));
 });
 
-describe('a healthy worker whose renewal the next leader rejects', () => {
-  /** The member `m` had the job first. `n` gets it after the event `between`, and loses it to a third. */
-  const displaced = (between: QueueEvent[], second?: Partial<Deliver>, renewal?: Partial<Acknowledge>) =>
+test.each([
+  ['returned the job', acknowledge('a', 'unprocessed')],
+  ['closed its session', disconnect('m', 1)],
+])('reports a job that a healthy worker loses to the stored lease of a member that has %s', (_, returned) =>
+  expect(
     rulesOf([
       held,
-      between,
-      deliver('a', { member: 'n', monotonicMs: 500, latestWallMs: 500, ...second }),
+      returned,
+      deliver('a', { member: 'n', monotonicMs: 500, latestWallMs: 500 }),
       handler('start', 'w1'),
-      acknowledge('a', 'renew', { member: 'n', leaderEpoch: 1, wallMs: 900, isConfirmed: false, ...renewal }),
+      acknowledge('a', 'renew', { member: 'n', leaderEpoch: 1, wallMs: 900, isConfirmed: false }),
       handler('start', 'w2'),
       run('a', { leaderEpoch: 1, deliveryCount: 2, latestWallMs: 1000 }),
-    ]);
-  const returned = [acknowledge('a', 'unprocessed')];
-
-  test.each([
-    ['returned the job', returned],
-    ['closed its session', [disconnect('m', 1)]],
-  ])('is exempt if the holder of a stored lease has just %s', (_, between) =>
-    expect(displaced(between)).toEqual([]),
-  );
-
-  test.each([
-    ['the first attempt failed', displaced([acknowledge('a', 'release')], { deliveryCount: 2 })],
-    ['the first worker died', displaced([disconnect('m', 1)], { deliveryCount: 2 })],
-    ['the first worker did not return the job', displaced([])],
-    ['the first lease was too short to be stored', displaced(returned, { latestWallMs: 199 })],
-    ['its own lease had time to be stored', displaced(returned, {}, { wallMs: 4500 })],
-    ['the leader is the same', displaced(returned, {}, { leaderEpoch: 0 })],
-  ])('is reported if %s', (_, rules) => expect(rules).toEqual(['ran twice']));
-});
+    ]),
+  ).toEqual(['ran twice']),
+);

@@ -55,6 +55,25 @@ describe('a running job keeps its lock', () => {
     expect(workers.flatMap(({ started }) => started).sort()).toEqual(['a#1', 'warm-up#1']);
   });
 
+  test('that another worker has returned to a leader that cannot store that', async () => {
+    const sim = await simulatedQueue(3);
+    await sim.add('a');
+    const first = sim.work(never);
+    await sim.until(() => first.started.length === 1);
+    const others = range(2).map(() => sim.work(() => sim.sleep(20_000)));
+    await sim.wait(2_000);
+    const leader = await sim.leader();
+    for (const { machine } of sim.cluster.nodes)
+      if (machine !== leader.machine) sim.world.network.cut(leader.machine.name, machine.name);
+    void first.worker.close({ timeoutMs: 0 }).catch(() => {});
+    await sim.wait(300);
+    first.machine.processCrash();
+    sim.cluster.kill(leader, 'process');
+    await sim.until(() => others.some(({ completed }) => completed.length > 0), 60_000);
+    expect(others.flatMap(({ started }) => started)).toHaveLength(1);
+    expect(others.flatMap(({ lost }) => lost)).toEqual([]);
+  });
+
   test('and a blocked worker does not start a job that has moved before its lease was stored', async () => {
     const sim = await simulatedQueue(3);
     await sim.add('warm-up');

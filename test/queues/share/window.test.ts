@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { parseShareConfig } from '../../../src/cluster/metadata/group-config.ts';
 import {
   advance,
@@ -11,7 +11,7 @@ import {
 import { ACKNOWLEDGE_TYPE } from '../../../src/protocol/messages/share-acknowledge.ts';
 import { type Holder, NO_KEY, sizeOf } from '../../../src/queues/share/range-list.ts';
 import { type RecordSource, select } from '../../../src/queues/share/selection.ts';
-import { isIsolated, ShareWindow } from '../../../src/queues/share/window.ts';
+import { isIsolated, ShareWindow, STORE_LEASE_AFTER_MS } from '../../../src/queues/share/window.ts';
 
 const MARKER = -9;
 const BATCH_RECORDS = 7;
@@ -81,6 +81,8 @@ function partition(keys: readonly number[], configs: Record<string, string> = {}
     },
   };
 }
+
+type Partition = ReturnType<typeof partition>;
 
 test('one held record stalls nothing, and the stored state stays one range', () => {
   const p = partition(unkeyed(10_000));
@@ -177,6 +179,39 @@ test('the backoff doubles up to its maximum across failovers, and the last attem
   p.flush();
   p.failOver();
   expect(p.dead()).toEqual([0]);
+});
+
+describe.each([
+  ['returned unprocessed', (p: Partition, holder: Holder) => p.report(holder, 'unprocessed')],
+  [
+    'omitted from a report',
+    (p: Partition, holder: Holder) => p.window.giveBackAll(holder, [{ firstOffset: 1, lastOffset: 1 }]),
+  ],
+  ['held by a session that closes', (p: Partition, holder: Holder) => p.window.giveBackAll(holder)],
+])('a record that is %s', (_, giveBack) => {
+  test.each(['stored', 'in flight'])('is not delivered while its lease is %s', (lease) => {
+    const p = partition(unkeyed(1));
+    const first = { ...member(), leaseId: 'first' };
+    p.fetch(first);
+    p.pass(STORE_LEASE_AFTER_MS);
+    const { upTo } = p.window.changes(10);
+    p.flush(10, lease === 'stored');
+    giveBack(p, first);
+    expect(p.fetch(member())).toEqual([]);
+    p.window.onDurable(upTo);
+    expect(p.fetch(member())).toEqual([]);
+    p.flush();
+    expect(p.stored.ranges.filter(({ holder, deliveryCount }) => holder || deliveryCount > 0)).toEqual([]);
+    expect(p.fetch(member())).toEqual([0]);
+  });
+
+  test('needs no write if its lease was too short to be stored', () => {
+    const p = partition(unkeyed(1));
+    const first = { ...member(), leaseId: 'first' };
+    p.fetch(first);
+    giveBack(p, first);
+    expect(p.fetch(member())).toEqual([0]);
+  });
 });
 
 test('jitter spreads the records that were released together', () => {
