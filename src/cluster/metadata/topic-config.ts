@@ -377,6 +377,8 @@ export interface TopicConfig {
   readonly queueGroup?: string;
   /** True for a dead-letter topic. The field is absent otherwise. */
   readonly holdsDeadLetters?: boolean;
+  /** True for a delay or status topic. The field is absent otherwise. */
+  readonly holdsJobCopies?: boolean;
   /** The value of `queue.finished.retention.ms`. The field is absent if that is -1. */
   readonly finishedRetentionMs?: number;
   /** True if `delay.schedules.paused` is set. The field is absent otherwise. */
@@ -517,6 +519,7 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     ...(number('queue.finished.retention.ms') >= 0 && {
       finishedRetentionMs: number('queue.finished.retention.ms'),
     }),
+    ...((targets.length > 0 || text('job.targets') !== '') && { holdsJobCopies: true }),
     ...(text('delay.schedules.paused') === 'true' && { pausesSchedules: true }),
     ...(targets.length > 0 && { delay: { targets, recordsMax: number('delay.records.max') } }),
     ...(text('job.targets') !== '' && {

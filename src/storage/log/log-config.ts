@@ -42,6 +42,8 @@ export interface LogConfig {
   readonly queueGroup?: string;
   /** Set for a dead-letter topic, whose start offset advances as its records are redriven or purged. */
   readonly holdsDeadLetters?: boolean;
+  /** Set for a delay or status topic, which is compacted soon after its jobs have finished. */
+  readonly holdsJobCopies?: boolean;
   /** Set if `remote.storage.enable` is in effect. `retentionMs` and `retentionBytes` then cover both tiers. */
   readonly tiering?: {
     /** `local.retention.ms`: how long uploaded records stay on the disk. -1 means no limit. */

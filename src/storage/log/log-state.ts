@@ -61,6 +61,7 @@ export interface RolledSegment {
 const NO_GAPS: GapFiles = { gap: [], lost: [] };
 /** A delay topic rolls every minute, which would leave thousands of segments while compaction waits for a backup. */
 const POSTPONED_SEGMENT_MS_MIN = 3_600_000;
+const AWAITED_SEGMENT_MS_MAX = 60_000;
 
 export class LogState {
   config: LogConfig;
@@ -219,11 +220,12 @@ export class LogState {
 
   /**
    * Rolls the active segment of an idle compacted log after `segment.ms`, because only closed segments are
-   * compacted.
+   * compacted. If the cleaner `isWaiting` for it, that takes at most a minute.
    */
-  rollIfIdle(nowWallMs: number): boolean {
+  rollIfIdle(nowWallMs: number, isWaiting: boolean): boolean {
     const { config, active } = this;
-    const isDue = active.sizeBytes > 0 && nowWallMs - active.createdWallMs > this.#segmentMs;
+    const segmentMs = isWaiting ? Math.min(this.#segmentMs, AWAITED_SEGMENT_MS_MAX) : this.#segmentMs;
+    const isDue = active.sizeBytes > 0 && nowWallMs - active.createdWallMs > segmentMs;
     if (!config.isCompacted || !isDue) return false;
     this.roll(nowWallMs);
     return true;

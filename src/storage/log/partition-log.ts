@@ -515,7 +515,8 @@ export class PartitionLog {
   async rollIfIdle(nowWallMs: number): Promise<void> {
     const isUsable = () => this.#state.failed === undefined && !this.isTruncating && !this.#isClosed;
     if (isUsable()) await this.#reader.loadCreationTime();
-    if (!isUsable() || !this.#state.rollIfIdle(nowWallMs)) return;
+    const isWaiting = this.cleaner.mayFreeJobs(this.logEndOffset, nowWallMs);
+    if (!isUsable() || !this.#state.rollIfIdle(nowWallMs, isWaiting)) return;
     this.flusher.request();
     this.keys.onChange();
   }

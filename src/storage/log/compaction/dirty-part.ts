@@ -46,6 +46,32 @@ export function dirtyPartOf(
   return { segments, endOffset, dirtyBytes, dirtyRecords, dirtyRatio };
 }
 
+/** A smaller log is not worth the syncs of an early compaction, which a node may have a thousand times. */
+const JOB_LOG_BYTES_MIN = 256 * 2 ** 10;
+/** The rate at which a log of jobs is rewritten if only few of its records change. */
+const JOB_LOG_BYTES_PER_MS = 64;
+
+/** The outcome of a log's last compaction since startup. Before the first, both fields are 0. */
+export interface LastCompaction {
+  readonly atWallMs: number;
+  readonly recordsKept: number;
+}
+
+/**
+ * Returns whether a delay or status topic may hold enough values of finished jobs to be compacted. Its dirty ratio
+ * cannot tell, because a small tombstone ends a large value. So each new record is taken to supersede a kept one, and
+ * since values differ in size, a few new records suffice after a time that grows with the log.
+ */
+export function mayHoldFinishedJobs(
+  logBytes: number,
+  dirtyRecords: number,
+  { atWallMs, recordsKept }: LastCompaction,
+  nowWallMs: number,
+): boolean {
+  if (logBytes < JOB_LOG_BYTES_MIN || dirtyRecords <= 0) return false;
+  return 2 * dirtyRecords >= recordsKept || nowWallMs - atWallMs >= logBytes / JOB_LOG_BYTES_PER_MS;
+}
+
 /** Groups adjacent segments that fit into one, so that compaction does not leave many small segments. */
 export function groupsOf(segments: readonly Segment[], segmentBytes: number): Segment[][] {
   const groups: Segment[][] = [];

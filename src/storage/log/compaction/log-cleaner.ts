@@ -18,7 +18,14 @@ import type { LogWriter } from '../log-writer.ts';
 import { segmentBytesOf } from '../retention.ts';
 import { Segment } from '../segment.ts';
 import { Interrupted, STEP_BYTES, type Throttle, Walk } from '../segment-walk.ts';
-import { bytesOf, type DirtyPart, dirtyPartOf, groupsOf } from './dirty-part.ts';
+import {
+  bytesOf,
+  type DirtyPart,
+  dirtyPartOf,
+  groupsOf,
+  type LastCompaction,
+  mayHoldFinishedJobs,
+} from './dirty-part.ts';
 import type { WrittenSegment } from './segment-rewrite.ts';
 import { SegmentSwap } from './segment-swap.ts';
 import type { CompactionRun, CompactionWork } from './work.ts';
@@ -72,6 +79,7 @@ export class LogCleaner {
    * none, and undefined before the first compaction since startup.
    */
   #deleteHorizonMs: number | undefined;
+  #last: LastCompaction = { atWallMs: 0, recordsKept: 0 };
 
   constructor(
     state: LogState,
@@ -121,9 +129,19 @@ export class LogCleaner {
     const part = backedUp && state.isCompactionPostponed ? backedUp : olderThan(0);
     const isDue =
       part.dirtyBytes > 0
-        ? part.dirtyRatio > config.minCleanableDirtyRatio || (await this.#isOverdue(part, nowWallMs))
+        ? part.dirtyRatio > config.minCleanableDirtyRatio ||
+          this.mayFreeJobs(part.endOffset, nowWallMs) ||
+          (await this.#isOverdue(part, nowWallMs))
         : this.#hasExpiredTombstones(part, nowWallMs);
     return { ...part, isDue };
+  }
+
+  /** Returns whether compacting a delay or status topic up to an offset is worthwhile, whatever its dirty ratio. */
+  mayFreeJobs(endOffset: number, nowWallMs: number): boolean {
+    const { config, segments, cleanedOffset, logStartOffset, isCompactionPostponed } = this.#state;
+    if (!config.holdsJobCopies || isCompactionPostponed) return false;
+    const dirtyRecords = endOffset - Math.max(cleanedOffset, logStartOffset);
+    return mayHoldFinishedJobs(bytesOf(segments), dirtyRecords, this.#last, nowWallMs);
   }
 
   /** Compacts `part` until the offset map is full. Returns `undefined` if compaction was interrupted. */
@@ -238,6 +256,7 @@ export class LogCleaner {
       deleteHorizonMs = Math.max(deleteHorizonMs, written.deleteHorizonMs);
     }
     this.#deleteHorizonMs = deleteHorizonMs;
+    this.#last = { atWallMs: nowWallMs, recordsKept: sum.recordsKept };
     state.cleanedOffset = endOffset;
     return { fromOffset, endOffset, ...sum };
   }
