@@ -11,7 +11,9 @@ import { clientErrorOf } from '../member-history.ts';
 import type { WorkloadContext } from '../workload.ts';
 import { NodeClocks } from './node-clocks.ts';
 
-export type RunSettings = Required<Omit<QueueSettings, 'globalConcurrency' | 'statusRetentionMs'>>;
+export type RunSettings = Required<
+  Omit<QueueSettings, 'globalConcurrency' | 'statusRetentionMs' | 'deadLetterRetentionMs'>
+>;
 export type TextQueue = Queue<string, string>;
 
 /** The id of the cron schedule and the value of its jobs. */

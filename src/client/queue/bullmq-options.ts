@@ -17,7 +17,7 @@ const REMEDIES: readonly (readonly [names: string, remedy: string])[] = [
   ['attempts backoff', OF_WORK],
   ['defaultJobOptions', 'pass attempts and backoff to work(), and other options to each add()'],
   ['removeOnComplete', 'completed jobs are always deleted, and their status after statusRetentionMs'],
-  ['removeOnFail', 'failed jobs stay until queue.deadLetters.purge'],
+  ['removeOnFail', 'use deadLetterRetentionMs'],
   ['group', "use key, and orderBy: 'key' in work()"],
   ['sizeLimit', 'set the topic config max.message.bytes'],
   ['lifo timestamp keepLogs stackTraceLimit', NONE],

@@ -47,6 +47,7 @@ const SETTINGS: Rules<QueueSettings> = {
   lockDurationMs: integer(1_000, 3_600_000),
   globalConcurrency: orNull(integer(1, INT_MAX)),
   statusRetentionMs: integer(1_000),
+  deadLetterRetentionMs: orNull(integer(1_000)),
 };
 const WORKER: Rules<WorkerOptions> = {
   ...SETTINGS,

@@ -37,7 +37,11 @@ export async function configureQueue(queue: QueueContext, settings: QueueSetting
     (role) => !foreign.some((of) => of.role === role),
   );
   await Promise.all(roles.map((role) => queue.create(role)));
-  if (settings.statusRetentionMs !== undefined) await setStatusRetention(queue, settings.statusRetentionMs);
+  const { statusRetentionMs, deadLetterRetentionMs } = settings;
+  if (deadLetterRetentionMs !== undefined)
+    await setTopicConfig(queue, 'dead', 'retention.ms', deadLetterRetentionMs ?? -1);
+  if (statusRetentionMs !== undefined)
+    await setTopicConfig(queue, 'status', 'job.status.retention.ms', statusRetentionMs);
   // Workers do not need the topic before the first tracked job, and may lack the permission to create it.
   else if (queue.tracksAll)
     await queue
@@ -64,12 +68,18 @@ export async function configureQueue(queue: QueueContext, settings: QueueSetting
   return settings.attempts ?? attemptsIn(stored);
 }
 
-async function setStatusRetention(queue: QueueContext, retentionMs: number): Promise<void> {
-  const [resource, config] = [{ topic: queue.topics.status }, 'job.status.retention.ms'];
-  await queue.create('status');
+/** Fails for an unrelated topic that has the name of the queue's. */
+async function setTopicConfig(
+  queue: QueueContext,
+  role: 'status' | 'dead',
+  config: string,
+  value: number,
+): Promise<void> {
+  const resource = { topic: queue.topics[role] };
+  await queue.create(role);
   const stored = await queue.admin.describeConfigs(resource);
-  if (stored.find(({ name }) => name === config)?.value !== String(retentionMs))
-    await queue.admin.alterConfigs(resource, { [config]: retentionMs });
+  if (stored.find(({ name }) => name === config)?.value !== String(value))
+    await queue.admin.alterConfigs(resource, { [config]: value });
 }
 
 /** Returns the queue's attempt limit, which another client may have changed. */

@@ -69,6 +69,8 @@ export interface QueueSettings {
   readonly globalConcurrency?: number | null;
   /** The time for which the status of a finished tracked job is kept, in milliseconds. Default one day. */
   readonly statusRetentionMs?: number;
+  /** The time after which a dead letter is deleted, in milliseconds. Null, the default, keeps it until it is purged. */
+  readonly deadLetterRetentionMs?: number | null;
 }
 
 /** The options of `queue.work()`. */

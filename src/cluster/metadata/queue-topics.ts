@@ -63,7 +63,7 @@ export function awaitedTopic(image: MetadataImage, name: string): AwaitedTopic |
 }
 
 /** The main topic lacks its mark if a Kafka producer created it. */
-const isQueue = (image: MetadataImage, queue: string): boolean =>
+export const isQueue = (image: MetadataImage, queue: string): boolean =>
   owns(image, queue, queue) || (owns(image, queue, `${queue}.delayed`) && owns(image, queue, `dlq.${queue}`));
 
 function owns(image: MetadataImage, queue: string, name: string): boolean {

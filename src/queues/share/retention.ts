@@ -1,11 +1,12 @@
 /**
  * Compares the progress of share groups with the logs that this node leads. It deletes the finished jobs of
- * queues, and warns before retention deletes unfinished records. It reads only committed metadata, so it never
+ * queues and their expired dead letters, and warns before retention deletes unfinished records. It reads only committed metadata, so it never
  * deletes a job whose acknowledgement a failover could undo.
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { inStableOrder } from '../../cluster/metadata/in-order.ts';
+import { isQueue } from '../../cluster/metadata/queue-topics.ts';
 import {
   BACKUP_MARGIN_MS,
   isHeldForBackup,
@@ -59,6 +60,7 @@ export class ShareRetention {
   #risks = new Map<string, Risk>();
   /** The small logs whose finished jobs wait for a later check. */
   #deferred: PartitionLog[] = [];
+  readonly #unadopted = new WeakSet<PartitionLog>();
   #timer: Timer | undefined;
   #isStopped = false;
   #isAssessing = false;
@@ -97,14 +99,19 @@ export class ShareRetention {
       if (!topic || !replicas.partition(log.topicId, log.partition)?.led) return [];
       const groups = new Set(readers.get(topic.id));
       if (topic.config.queueGroup !== undefined) groups.add(topic.config.queueGroup);
-      return groups.size === 0 ? [] : [{ log, topic, groups: [...groups] }];
+      else if (isQueue(image, topic.name)) {
+        groups.add(topic.name);
+        this.#warnUnadopted(log, topic);
+      }
+      return groups.size === 0 && !topic.config.holdsDeadLetters ? [] : [{ log, topic, groups: [...groups] }];
     });
     const deletions = new Map<PartitionLog, number>();
     for (const { log, topic, groups } of led) {
-      if (topic.config.queueGroup === undefined || (log.hasRoom && isHeldForBackup(image, log.topicId)))
+      const isJobs = topic.config.queueGroup !== undefined;
+      if (!(isJobs || expiresDeadLetters(topic)) || (log.hasRoom && isHeldForBackup(image, log.topicId)))
         continue;
       const kept = this.#keptSinceMs(image, log) === undefined ? log.logEndOffset : (keptFrom.get(log) ?? -1);
-      const offset = Math.min(kept, finishedOffset(image, log, groups));
+      const offset = Math.min(kept, isJobs ? finishedOffset(image, log, groups) : log.lastStableOffset);
       if (offset > log.logStartOffset) deletions.set(log, offset);
     }
     // A set keeps the first position of a log, so those that were deferred before come first.
@@ -121,11 +128,30 @@ export class ShareRetention {
     if (!this.#isAssessing) this.#assess(led).catch((error: unknown) => crash(asError(error)));
   }
 
-  /** Returns the timestamp from which a log keeps finished jobs, or undefined if it keeps none. */
+  #warnUnadopted(log: PartitionLog, { name, config }: TopicImage): void {
+    const { retentionMs, retentionBytes } = config;
+    if ((retentionMs < 0 && retentionBytes < 0) || this.#unadopted.has(log)) return;
+    this.#unadopted.add(log);
+    this.#options.logger.warn(
+      {
+        topic: name,
+        partition: log.partition,
+        retentionMs,
+        retentionBytes,
+        logStartOffset: log.logStartOffset,
+      },
+      'The topic of a queue was not created as one, so its retention deletes unfinished jobs; if it holds only jobs, run "odradek queues adopt"',
+    );
+  }
+
+  /** Returns the timestamp from which a log keeps finished jobs or dead letters, or undefined if it keeps none. */
   #keptSinceMs(image: MetadataImage, log: PartitionLog): number | undefined {
-    const config = image.topics.get(log.topicId)?.config;
-    if (config?.queueGroup === undefined) return undefined;
+    const topic = image.topics.get(log.topicId);
+    if (!topic) return undefined;
+    const { config } = topic;
     const nowMs = this.#options.clock.wallMs();
+    if (config.queueGroup === undefined)
+      return expiresDeadLetters(topic) ? nowMs - config.retentionMs : undefined;
     // The topic of a priority is created on first use, possibly after the operator has configured the queue.
     const retentionMs =
       config.finishedRetentionMs ?? image.topicByName(config.queueGroup)?.config.finishedRetentionMs;
@@ -158,7 +184,7 @@ export class ShareRetention {
     const risks = new Map<string, Risk>();
     for (const { log, topic, groups } of led) {
       if (this.#isStopped) return;
-      await this.#attempt(log, this.#addRisks(risks, log, topic, groups));
+      if (groups.length > 0) await this.#attempt(log, this.#addRisks(risks, log, topic, groups));
     }
     this.#risks = risks;
     this.#isAssessing = false;
@@ -220,6 +246,13 @@ export class ShareRetention {
     }
   }
 }
+
+/**
+ * Retention deletes whole segments, and a trickle of dead letters would keep the oldest ones for a further `segment.ms`.
+ * A tiered topic is left to it, because every search by time and every new start offset would be a remote operation.
+ */
+const expiresDeadLetters = ({ config }: TopicImage): boolean =>
+  config.holdsDeadLetters === true && config.retentionMs >= 0 && !config.tiering && !config.isCompacted;
 
 /** Returns the share groups that have state in each topic, by topic id. */
 function groupsByTopic({ shareStates }: MetadataImage): Map<string, string[]> {

@@ -134,3 +134,24 @@ test.each([{ 'retention.ms': 12_000 }, { 'retention.bytes': 10 * JOB_BYTES }])(
     expect(logStart()).toBe(0);
   },
 );
+
+test('jobs in a topic that a producer created cause a warning before the first worker starts', async () => {
+  const sim = await simulated(1, 1, { limits: { retentionCheckMs: CHECK_MS } });
+  const { client } = sim.program('app');
+  for (const name of ['jobs', 'events']) {
+    await sim.run(
+      client
+        .admin()
+        .createTopic({ name, partitions: 1, replicationFactor: 1, configs: { 'retention.ms': 60_000 } }),
+    );
+    await sim.run(client.producer().send({ topic: name, value: '1' }));
+  }
+  await sim.run(client.queue('jobs').configure());
+  const logged = (start: string) =>
+    sim.world.log.filter(({ message }) => message.startsWith(start)).map(({ fields }) => fields);
+  await sim.wait(8 * CHECK_MS);
+  expect(logged('The topic of a queue')).toMatchObject([{ topic: 'jobs', retentionMs: 60_000 }]);
+  await sim.wait(35_000);
+  expect(logged('Retention will')).toMatchObject([{ group: 'jobs', topic: 'jobs', records: 1 }]);
+  expect(logged('The topic of a queue')).toHaveLength(1);
+});

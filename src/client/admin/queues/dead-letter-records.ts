@@ -101,7 +101,7 @@ export function filterOf(selection: DeadLetterSelection): DeadLetterFilter {
   if (selection === 'all') return {};
   if (Array.isArray(selection)) return { positions: selection.map((letter) => letter?.position) };
   if (typeof selection !== 'object' || Object.values(selection ?? {}).every((value) => value === undefined))
-    throw invalid("select 'all', a list of dead letters, or { positions, ids, errorIncludes }");
+    throw invalid("select 'all', a list of dead letters, or { positions, ids, errorIncludes, olderThanMs }");
   return selection as DeadLetterFilter;
 }
 
@@ -109,19 +109,23 @@ export function filterOf(selection: DeadLetterSelection): DeadLetterFilter {
 export class Matcher {
   readonly #ids: ReadonlySet<string> | undefined;
   readonly #errorIncludes: string;
+  readonly #failedByMs: number;
   /** The selected positions in ascending order. */
   readonly #positions: readonly ReturnType<typeof parsePosition>[] | undefined;
 
-  constructor({ positions, ids, errorIncludes, ...others }: DeadLetterFilter) {
+  constructor({ positions, ids, errorIncludes, olderThanMs, ...others }: DeadLetterFilter, nowMs: number) {
     const [unknown] = Object.keys(others);
     // Ignoring a misspelled field would select more than the caller intended.
     if (unknown !== undefined)
-      throw invalid(`${shown(unknown)} is not a filter; use positions, ids or errorIncludes`);
+      throw invalid(`${shown(unknown)} is not a filter; use positions, ids, errorIncludes or olderThanMs`);
     for (const [name, list] of Object.entries({ positions, ids }))
       if (list !== undefined && !(Array.isArray(list) && list.every((each) => typeof each === 'string')))
         throw invalid(`${name} must be an array of strings`);
     if (errorIncludes !== undefined && (typeof errorIncludes !== 'string' || errorIncludes === ''))
       throw invalid('errorIncludes must be a non-empty string');
+    if (olderThanMs !== undefined && !(Number.isFinite(olderThanMs) && olderThanMs >= 0))
+      throw invalid(`olderThanMs must be a number of 0 or more, not ${shown(olderThanMs)}`);
+    this.#failedByMs = olderThanMs === undefined ? Number.POSITIVE_INFINITY : nowMs - olderThanMs;
     this.#ids = ids && new Set(ids);
     this.#errorIncludes = errorIncludes ?? '';
     this.#positions = positions
@@ -138,8 +142,10 @@ export class Matcher {
     return next?.partition === partition ? next.offset : Number.POSITIVE_INFINITY;
   }
 
-  /** Checks the id and the error. Positions are applied by `skip`. */
-  matches({ id, error }: DeadLetter): boolean {
-    return (this.#ids?.has(id) ?? true) && error.includes(this.#errorIncludes);
+  /** Checks the id, the error and the age. Positions are applied by `skip`. */
+  matches({ id, error, failedAtMs }: DeadLetter): boolean {
+    return (
+      (this.#ids?.has(id) ?? true) && error.includes(this.#errorIncludes) && failedAtMs <= this.#failedByMs
+    );
   }
 }

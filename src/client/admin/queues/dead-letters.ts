@@ -49,7 +49,7 @@ export async function listDeadLetters(
   checkQueueName(queue);
   if (!Number.isInteger(limit) || limit < 1 || limit > PAGE_LETTERS_MAX)
     throw invalid(`limit must be an integer from 1 to ${PAGE_LETTERS_MAX}, not ${shown(limit)}`);
-  const matcher = new Matcher(filter);
+  const matcher = new Matcher(filter, calls.cluster.runtime.clock.wallMs());
   const start = parsePosition(from);
   const log = await RemovalLog.open(calls, queue);
   const partitions = ((await log?.read()) ?? [])
@@ -103,7 +103,7 @@ export async function removeDeadLetters(
   { onProgress }: RemoveDeadLettersOptions,
 ): Promise<RemovedDeadLetters> {
   checkQueueName(queue);
-  const matcher = new Matcher(filterOf(selection));
+  const matcher = new Matcher(filterOf(selection), calls.cluster.runtime.clock.wallMs());
   const result = { count: 0, skipped: 0 };
   const log = await RemovalLog.open(calls, queue);
   if (log === undefined) return result;

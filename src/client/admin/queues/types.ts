@@ -78,6 +78,8 @@ export interface DeadLetterFilter {
   readonly ids?: readonly string[] | undefined;
   /** The text that the error must contain. It is case-sensitive. */
   readonly errorIncludes?: string | undefined;
+  /** The minimum time since the job became a dead letter, in milliseconds by the caller's clock. */
+  readonly olderThanMs?: number | undefined;
 }
 
 /** The dead letters to redrive or purge: all, some that were listed before, or those that match a filter. */
