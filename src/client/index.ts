@@ -107,6 +107,7 @@ export type { Transaction, TransactionalProducer } from './producer/transactiona
 export * from './queue/add-types.ts';
 export type { DeadJob, DeadLetters } from './queue/dead-letters.ts';
 export type * from './queue/flow-types.ts';
+export type * from './queue/job-record-types.ts';
 export type * from './queue/job-status.ts';
 export type { Queue } from './queue/queue.ts';
 export type * from './queue/types.ts';

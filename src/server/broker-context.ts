@@ -124,6 +124,7 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
       ...ports,
       nodeId,
       replicas: node.replicas,
+      jobs: node.jobs,
       leaders: parts.sender.leaders('subscriptions', LEADER_TIMEOUT_MS),
       catchUp: parts.catchUp,
       access,

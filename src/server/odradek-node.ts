@@ -198,6 +198,7 @@ export class OdradekNode {
       sender,
       link: this.#link,
       lifecycle: this.#lifecycle,
+      catchUp: this.#catchUp,
     });
     this.scheduler = queues.scheduler;
     this.jobs = queues.jobs;

@@ -12,6 +12,7 @@ import { ShareRetention } from '../queues/share/retention.ts';
 import { ShareService } from '../queues/share/service.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
+import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
 import type { BrokerLifecycle } from './broker-lifecycle.ts';
 import type { NodeConfig } from './config.ts';
 import type { ControllerLink } from './controller-link.ts';
@@ -37,11 +38,12 @@ interface Parts {
   readonly sender: NodeSender;
   readonly link: ControllerLink;
   readonly lifecycle: BrokerLifecycle;
+  readonly catchUp: Pick<MetadataCatchUp, 'confirm'>;
 }
 
 export function createQueues(
   { config, store, logs, replicas }: Node,
-  { ports, sender, link, lifecycle }: Parts,
+  { ports, sender, link, lifecycle, catchUp }: Parts,
 ): {
   readonly scheduler: Scheduler;
   readonly jobs: JobTracker;
@@ -88,6 +90,7 @@ export function createQueues(
     bytesMax: config.limits.trackedJobsBytesMax,
     leaders: sender.leaders('produce', PEER_TIMEOUT_MS),
     hasLease: () => lifecycle.sessionAgeMs < leaseMs,
+    confirmImage: () => catchUp.confirm(),
     sendDiscard: (leaderId, request) =>
       sender.on('produce')(leaderId, DiscardShareRecords, request, PEER_TIMEOUT_MS),
   });

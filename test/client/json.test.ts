@@ -5,6 +5,7 @@ import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { OdradekLive } from '../../src/client/live/node.ts';
 import { type JsonOptions, json, UnrecoverableError } from '../../src/client/node.ts';
 import { errorText } from '../../src/client/share/delivery.ts';
+import { jobIn, statusRecord } from '../../src/queues/jobs/job-format.ts';
 import { TrackedJob } from '../../src/queues/jobs/tracked-job.ts';
 import { startCluster, type TestCluster } from '../../src/testing/index.ts';
 
@@ -118,8 +119,8 @@ test.each([`${ID}`, 'null', '"a,\\"}"', `{"progress":[1,{"id":${ID}}],"b":2}`])(
     const job = new TrackedJob('progress', 'token', 'queue', 'topic', 0);
     job.progress = progress;
     for (const result of [undefined, '"result":{"progress":1}'])
-      expect(TrackedJob.from({ ...Object.assign(job, { result }).toRecord(), headers: [] })?.progress).toBe(
-        progress,
-      );
+      expect(
+        jobIn({ ...statusRecord('progress', Object.assign(job, { result }), true), headers: [] })?.progress,
+      ).toBe(progress);
   },
 );

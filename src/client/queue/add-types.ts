@@ -5,7 +5,7 @@ import { ClientError, isRetriable } from '../errors.ts';
 import type { HeadersInput } from '../producer/record.ts';
 import type { Transaction } from '../producer/transactional-producer.ts';
 import type { Abortable } from '../waiting.ts';
-import type { JobPriority } from './types.ts';
+import type { Backoff, JobPriority } from './types.ts';
 
 /** The option `deduplication` of a job. */
 export interface Deduplication {
@@ -26,8 +26,20 @@ export interface JobOptions {
   readonly jobId?: string | undefined;
   /** The key that selects the partition. With `orderBy: 'key'`, jobs with the same key run in order. */
   readonly key?: string | undefined;
-  /** The priority. Default `normal`. */
-  readonly priority?: JobPriority | undefined;
+  /**
+   * The priority. Default `normal`. An integer from 0 up tracks the job, and excludes `key`. Such jobs run after those
+   * with `high` and `normal`, the lowest number first. Numbers require feature level 18.
+   */
+  readonly priority?: JobPriority | number | undefined;
+  /** The number of attempts for this job, instead of the queue's. It tracks the job. Requires feature level 18. */
+  readonly attempts?: number | undefined;
+  /** The backoff for this job, instead of the queue's. It tracks the job. Requires feature level 18. */
+  readonly backoff?: Backoff | undefined;
+  /**
+   * Guarantees a run that starts after this call, although the `jobId` is in use. A job that is not running gets this
+   * value. A running one is followed by one more job, with the newest value. Requires feature level 18.
+   */
+  readonly rerun?: boolean | undefined;
   /** Headers that the worker receives with the job. */
   readonly headers?: HeadersInput | undefined;
   /** The time until the job enters the queue, in milliseconds. */
@@ -90,7 +102,9 @@ export class AddManyError extends ClientError {
 }
 
 /** The options of `queue.schedule`. */
-export interface ScheduleOptions extends Pick<JobOptions, 'key' | 'priority' | 'headers'>, QueueWriteOptions {
+export interface ScheduleOptions extends Pick<JobOptions, 'key' | 'headers'>, QueueWriteOptions {
+  /** The priority of each job. Default `normal`. */
+  readonly priority?: JobPriority | undefined;
   /** A cron expression with five fields, or six with leading seconds, such as `0 9 * * MON-FRI`. */
   readonly cron?: string | undefined;
   /** The interval between ticks in milliseconds, instead of `cron`. The first tick is one interval from now. */

@@ -39,9 +39,13 @@ import {
   delayKey,
   type Instructions,
   invalidJob,
+  isChildToken,
   jobInstructions,
+  needsTracking,
+  placeOf,
   SCHEDULE_PREFIX,
   scheduleInstructions,
+  storedOptionsOf,
   timingOf,
   trackedId,
   withoutTracking,
@@ -72,6 +76,9 @@ interface Write<V> {
     readonly token: string;
     readonly delayMs: number;
     readonly dueAt: number;
+    readonly priority: number;
+    readonly options: string | null;
+    readonly rerun: boolean;
   };
 }
 
@@ -142,7 +149,7 @@ export class JobAdder<V> {
     if (options.transaction) return false;
     const calls = new AdminCalls(cluster, options.signal ? { signal: options.signal } : {});
     try {
-      if (PRIORITIES.some((priority) => topics[priority] === topic))
+      if (isChildToken(id) || PRIORITIES.some((priority) => topics[priority] === topic))
         return await cancelUntracked(calls, name, id);
       return await removeRetries(
         calls,
@@ -161,12 +168,25 @@ export class JobAdder<V> {
   /** Adds a tracked job, and returns the job that has its id afterwards. */
   addTracked(value: V, job: JobOptions, options: QueueWriteOptions): Promise<Holder> {
     if (deduplicationOf(job))
-      throw invalidJob('deduplication and id cannot be combined with jobId or with the queue option track');
+      throw invalidJob(
+        'deduplication and id cannot be combined with jobId, attempts, backoff, a numeric priority or the queue option track',
+      );
     if (job.replace && job.jobId === undefined) throw invalidJob('replace requires a jobId');
+    if (job.rerun && (job.replace || job.jobId === undefined))
+      throw invalidJob('rerun requires a jobId, and excludes replace');
     const token = this.#tracked.newToken();
     const id = job.jobId === undefined ? token : trackedId(job.jobId);
     const { delayMs, dueAt } = timingOf(job);
-    const tracked = { id, token, delayMs, dueAt };
+    const { priority } = placeOf(job);
+    const tracked = {
+      id,
+      token,
+      delayMs,
+      dueAt,
+      priority,
+      options: storedOptionsOf(job),
+      rerun: job.rerun === true,
+    };
     return this.#write({ value, job, options, delay: undefined, tracked }) as Promise<Holder>;
   }
 
@@ -207,11 +227,12 @@ export class JobAdder<V> {
     try {
       checkOptions(what, job);
       checkValue(value);
-      if (job.jobId !== undefined || this.#context.tracksAll)
+      if (needsTracking(job) || this.#context.tracksAll)
         return this.addTracked(value, job, options).then(({ id, duplicate }) => ({ id, duplicate }));
       const instructions = jobInstructions(job);
       if (!instructions) return this.#produce({ value, job, options, delay: undefined }).then(addedDirectly);
       const id = job.deduplication?.id ?? job.id ?? this.#tracked.newToken();
+      this.#context.hasUntrackedIds = true;
       const after = job.replace && !options.transaction ? this.#replaced.find(id) : undefined;
       const written = this.#produce({ value, job, options, delay: { key: id, instructions }, after });
       const added = written.then(({ ignored = false }) => ({ id, duplicate: ignored }));
@@ -232,9 +253,16 @@ export class JobAdder<V> {
   }
 
   /** Creates the topics that the leader of the status topic needs for a job. */
-  #ensureTracking({ delayMs, dueAt }: NonNullable<Write<V>['tracked']>): Promise<unknown> | undefined {
+  #ensureTracking({
+    delayMs,
+    dueAt,
+    priority,
+    options,
+    rerun,
+  }: NonNullable<Write<V>['tracked']>): Promise<unknown> | undefined {
     const context = this.#context;
-    const status = context.ensure('status');
+    const status =
+      priority >= 0 || options !== null || rerun ? this.#tracked.ensureRecords() : context.ensure('status');
     const dead = context.ensure('dead');
     const delayed = delayMs + dueAt > 0 ? context.ensure('delayed') : undefined;
     return status || dead || delayed ? Promise.all([status, dead, delayed]) : undefined;
@@ -243,7 +271,7 @@ export class JobAdder<V> {
   /** Sends a record once its topics and its serializer are ready, in the order of the calls. */
   #write(write: Write<V>): Promise<Written> {
     const context = this.#context;
-    const target = context.ensure(write.job.priority ?? 'normal');
+    const target = context.ensure(placeOf(write.job).role);
     const others = write.tracked
       ? this.#ensureTracking(write.tracked)
       : write.delay && context.ensure('delayed');
@@ -279,7 +307,7 @@ export class JobAdder<V> {
   /** The record's bytes are valid only until the next call. */
   #recordOf({ value, job, delay }: Write<V>): SerializedRecord {
     const { name, topics } = this.#context;
-    const topic = topics[job.priority ?? 'normal'];
+    const topic = topics[placeOf(job).role];
     let plain: ReturnType<RecordSerializer<string, V>['serialize']>;
     try {
       // All topics of a queue share the schema of its main topic.
@@ -340,7 +368,7 @@ export class JobAdder<V> {
       const producer = options.transaction ?? (delay ? this.#delayProducer : this.#context.producer);
       return producer.send(record as never, options);
     }
-    const { id, token, delayMs, dueAt } = tracked;
+    const { id, token, delayMs, dueAt, priority, rerun } = tracked;
     const { topic, key, value, serializedHeaders } = record;
     const content = {
       queue: this.#context.name,
@@ -350,8 +378,17 @@ export class JobAdder<V> {
       headers: serializedHeaders.map(copied),
       delayMs,
       dueAt,
+      priority,
+      options: tracked.options,
     };
-    const command = { type: JOB_COMMAND.add, id, token, replace: Boolean(job.replace), jobs: [content] };
+    const command = {
+      type: JOB_COMMAND.add,
+      id,
+      token,
+      replace: Boolean(job.replace),
+      rerun,
+      jobs: [content],
+    };
     return tracedAdd(this.#context.cluster.runtime, command, (traced) => this.#tracked.add(traced, options));
   }
 }

@@ -5,6 +5,7 @@ import { JOB_ID_HEADER, positionalJobId, REPLY_ID_HEADER } from '../../protocol/
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { trackingOf } from '../../protocol/job-tracking.ts';
 import { ACKNOWLEDGE_TYPE } from '../../protocol/messages/share-acknowledge.ts';
+import { JOB_VERDICT } from '../../protocol/messages/update-jobs.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { Time } from '../cluster/rpc.ts';
 import type { Emitter } from '../emitter.ts';
@@ -15,10 +16,11 @@ import { ENLIST, type Transaction, type TransactionParticipant } from '../produc
 import { type Delivery, errorText } from '../share/delivery.ts';
 import type { ConsumerTracer, ProcessSpan } from '../tracing.ts';
 import { errorWithCauses, errorWithStack } from './error-report.ts';
+import { checkValue } from './job-options.ts';
 import type { JobStatus } from './job-status.ts';
 import { PRIORITIES } from './names.ts';
 import { headerText, lenientText, type Reply } from './replies.ts';
-import { progressText, type TrackedRun } from './tracked-run.ts';
+import { progressText, type TrackedRun, type Verdict } from './tracked-run.ts';
 import type { TransactionPool } from './transaction-pool.ts';
 import type { Job, JobContext, JobHandler, JobPriority, WorkerEvents } from './types.ts';
 import { unsupported } from './unsupported.ts';
@@ -60,14 +62,14 @@ class AcquiredJob<V> implements Job<V> {
   readonly offset: number;
   readonly #delivery: Delivery;
 
-  constructor(delivery: Delivery, value: V) {
+  constructor(delivery: Delivery, value: V, attempt = delivery.deliveryCount) {
     const { record, source } = delivery;
     this.id =
       headerText(record.headers, JOB_ID_HEADER) ??
       positionalJobId(source.topic, source.partition, record.offset);
     this.value = value;
     this.key = record.key && lenientText(record.key);
-    this.attempt = delivery.deliveryCount;
+    this.attempt = attempt;
     this.priority = PRIORITIES[source.priority] as JobPriority;
     this.timestamp = record.timestamp;
     this.headers = record.headers;
@@ -111,6 +113,14 @@ class LazyContext<V, R> implements JobContext {
     return (delayMs) => this.#attempt.postpone(delayMs);
   }
 
+  get update(): JobContext['update'] {
+    return (value) => this.#attempt.update(value);
+  }
+
+  get waitForChildren(): JobContext['waitForChildren'] {
+    return () => this.#attempt.waitForChildren();
+  }
+
   get children(): JobContext['children'] {
     return (() => this.#attempt.children()) as JobContext['children'];
   }
@@ -133,6 +143,13 @@ export class Attempt<V, R> {
   /** The delay that the handler has asked for. */
   #postponeMs: number | undefined;
   #isCancelled = false;
+  /** Set if the owner of the tracked job has given the lease to another attempt. */
+  #lostLease: ClientError | undefined;
+  /** True if the owner no longer needs the ticket. */
+  #isSpent = false;
+  /** The backoff that the owner has chosen, or -1. */
+  #backoffMs = -1;
+  #suspending: Promise<Verdict> | undefined;
   /** True while the outcome is on its way to the status topic. No event is emitted before it has arrived. */
   #isReporting = false;
 
@@ -141,7 +158,7 @@ export class Attempt<V, R> {
     this.startedAtMs = nowMs;
     this.#host = host;
     this.#delivery = delivery;
-    this.#job = new AcquiredJob(delivery, value);
+    this.#job = new AcquiredJob(delivery, value, tracked?.grant?.attempt);
     this.#span = host.tracer && startJobSpan(host.tracer, delivery);
     delivery.observer = this;
   }
@@ -154,7 +171,8 @@ export class Attempt<V, R> {
   run(handler: JobHandler<V, R>, timeoutMs: number | undefined): void {
     if (timeoutMs !== undefined)
       this.#timer = this.#host.time.timers.set(timeoutMs, () => this.#timeOut(timeoutMs));
-    this.#tracked?.watch(() => this.#cancel());
+    // A renewal that follows `suspend` is rejected, which is no loss.
+    this.#tracked?.watch((verdict) => this.#suspending || this.#obey(verdict));
     let returned: Promise<R>;
     try {
       const call = () => Promise.resolve(handler(this.#job, new LazyContext(this)));
@@ -177,8 +195,7 @@ export class Attempt<V, R> {
     const committed = this.#host.transactions.run(async (tx) => {
       tx.acknowledge(this.#job);
       const result = await run(tx);
-      if (this.#tracked && !(await this.#tracked.isWanted())) this.#cancel();
-      if (this.#isCancelled) throw this.#error;
+      if (this.#tracked) this.#check(await this.#tracked.renew());
       return result;
     });
     const ended = (error?: Error) => {
@@ -213,6 +230,32 @@ export class Attempt<V, R> {
     throw new ClientError('ABORTED', `the job is postponed by ${delayMs} ms`);
   }
 
+  async update(value: unknown): Promise<void> {
+    checkValue(value);
+    if (!this.#tracked)
+      throw new ClientError(
+        'INVALID_STATE',
+        'update requires a tracked job; add it with jobId, or set the queue option track',
+      );
+    this.#delivery.checkUndecided();
+    this.#check(await this.#tracked.update(value));
+  }
+
+  async waitForChildren(): Promise<void> {
+    if (!this.#tracked) return;
+    this.#delivery.checkUndecided();
+    this.#suspending = this.#tracked.suspend();
+    try {
+      this.#check(await this.#suspending);
+    } finally {
+      this.#suspending = undefined;
+    }
+    if (!this.#isSpent) return;
+    this.#tracked.end();
+    this.#postponeMs = 0;
+    throw new ClientError('ABORTED', 'the job waits for its children');
+  }
+
   async children(): Promise<JobStatus[]> {
     if (this.#tracked) return await this.#tracked.children();
     if (!trackingOf(this.#job.headers)?.children) return [];
@@ -235,14 +278,37 @@ export class Attempt<V, R> {
       return;
     }
     if (!this.#hasEnded) this.controller.abort(error);
-    if (!this.#host.events.emit('lost', { job: this.#job, error }))
-      this.#host.warn('A job lost its lock', error);
+    this.#announceLoss(error);
   }
 
-  #cancel(): void {
-    this.#isCancelled = true;
-    this.#error = new ClientError('JOB_CANCELLED', `the job ${this.#job.id} was cancelled or replaced`);
-    if (!this.#hasEnded) this.controller.abort(this.#error);
+  /** Acts on what the owner of the tracked job says. */
+  #obey({ verdict, number = -1 }: Verdict): void {
+    const { id } = this.#job;
+    this.#backoffMs = number;
+    if (verdict === JOB_VERDICT.spent) this.#isSpent = true;
+    else if (this.#isCommitted || this.#isCancelled || this.#lostLease) return;
+    else if (verdict === JOB_VERDICT.cancelled) {
+      this.#isCancelled = true;
+      this.#error = new ClientError('JOB_CANCELLED', `the job ${id} was cancelled or replaced`);
+      if (!this.#hasEnded) this.controller.abort(this.#error);
+    } else if (verdict === JOB_VERDICT.lost) {
+      this.#lostLease = new ClientError(
+        'LOCK_LOST',
+        `the job ${id} may run again: this attempt has lost its lease`,
+      );
+      if (!this.#hasEnded) this.controller.abort(this.#lostLease);
+    }
+  }
+
+  /** Like `obey`, but also throws if the attempt must stop. */
+  #check(verdict: Verdict): void {
+    this.#obey(verdict);
+    const error = this.#isCancelled ? this.#error : this.#lostLease;
+    if (error) throw error;
+  }
+
+  get #isCommitted(): boolean {
+    return this.#delivery.state === 'settled' && this.#delivery.error === undefined;
   }
 
   #timeOut(timeoutMs: number): void {
@@ -256,7 +322,8 @@ export class Attempt<V, R> {
 
   #onReturned(result: R): void {
     // Acknowledging the job outside its unfinished transaction could lose the transaction's records.
-    const pending = this.#transaction ?? this.#delivery.transaction;
+    const pending =
+      this.#transaction ?? this.#delivery.transaction ?? this.#suspending?.then(() => undefined, errorOf);
     if (pending === undefined) this.#end(result, undefined);
     else void pending.then((error) => this.#end(result, error));
   }
@@ -273,7 +340,7 @@ export class Attempt<V, R> {
     this.#span?.end();
     if (this.#timer !== undefined) this.#host.time.timers.clear(this.#timer);
     const delivery = this.#delivery;
-    const isCommitted = delivery.state === 'settled' && delivery.error === undefined;
+    const isCommitted = this.#isCommitted;
     const replyId = headerText(delivery.record.headers, REPLY_ID_HEADER);
     const isDone = error === undefined && this.#postponeMs === undefined;
     const isFinal = isDone || isCommitted || (error && delivery.state === 'held' && !this.#willRetry);
@@ -297,16 +364,15 @@ export class Attempt<V, R> {
     this.#isReporting = true;
     if (delivery.transaction) await delivery.transaction;
     const error = this.#error;
-    const isCommitted = delivery.state === 'settled' && delivery.error === undefined;
-    // A handler that has succeeded reports that even without its lock, which spares the job another run.
-    const isDone = isCommitted || (error === undefined && this.#postponeMs === undefined);
-    let isWanted = true;
-    if (isDone) isWanted = await tracked.complete(this.#result);
-    else if (delivery.state === 'held' && !this.#isCancelled)
-      isWanted = await (error
-        ? tracked.fail(errorWithCauses(error), this.#willRetry)
-        : tracked.postpone(this.#postponeMs ?? 0));
-    if (!isWanted && !isCommitted) this.#cancel();
+    const isCommitted = this.#isCommitted;
+    if (isCommitted) await tracked.complete(this.#result);
+    else if (!this.#isCancelled && !this.#isSpent && !this.#lostLease) {
+      // Without its lock, a handler may have returned only because its signal told it to stop.
+      if (delivery.error) await tracked.release();
+      else if (error) this.#obey(await tracked.fail(error, this.#willRetry));
+      else if (this.#postponeMs !== undefined) this.#obey(await tracked.postpone(this.#postponeMs));
+      else this.#obey(await tracked.complete(this.#result));
+    }
     this.#isReporting = false;
     if (isCommitted) this.#announce();
     else this.#acknowledge();
@@ -317,12 +383,17 @@ export class Attempt<V, R> {
     const error = this.#error;
     // If a commit that is under way fails, the job is held again and still needs its outcome.
     if (delivery.state === 'sent') void delivery.transaction?.then(() => this.#acknowledge());
-    else if (this.#isCancelled) delivery.acknowledge(ACKNOWLEDGE_TYPE.accept);
+    else if (this.#lostLease) delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
+    else if (this.#isCancelled || this.#isSpent) delivery.acknowledge(ACKNOWLEDGE_TYPE.gap);
+    else if (error && this.#backoffMs >= 0) delivery.postpone(this.#backoffMs, errorWithCauses(error));
     else if (this.#postponeMs !== undefined) delivery.postpone(this.#postponeMs);
     else if (error === undefined) delivery.acknowledge(ACKNOWLEDGE_TYPE.accept);
     else
       delivery.acknowledge(
-        isUnrecoverable(error) ? ACKNOWLEDGE_TYPE.reject : ACKNOWLEDGE_TYPE.release,
+        // The share partition knows only the queue's limit on attempts.
+        isUnrecoverable(error) || (!this.#willRetry && this.#tracked?.grant?.attemptsMax)
+          ? ACKNOWLEDGE_TYPE.reject
+          : ACKNOWLEDGE_TYPE.release,
         this.#willRetry ? errorWithCauses(error) : errorWithStack(error),
       );
   }
@@ -331,7 +402,7 @@ export class Attempt<V, R> {
     return (
       !this.#isCancelled &&
       !isUnrecoverable(this.#error) &&
-      this.#delivery.deliveryCount < this.#host.attemptsMax
+      this.#job.attempt < (this.#tracked?.grant?.attemptsMax || this.#host.attemptsMax)
     );
   }
 
@@ -339,11 +410,16 @@ export class Attempt<V, R> {
     const { events } = this.#host;
     const job = this.#job;
     const error = this.#error;
-    if (this.#delivery.type === ACKNOWLEDGE_TYPE.postpone) {
-      events.emit('postponed', { job, delayMs: this.#delivery.delayMs });
+    const { type, delayMs } = this.#delivery;
+    if (this.#lostLease && !this.#delivery.isPrepared) {
+      this.#announceLoss(this.#lostLease);
       return;
     }
-    if (error !== undefined && (this.#isCancelled || this.#delivery.type !== ACKNOWLEDGE_TYPE.accept)) {
+    if (error === undefined && type !== ACKNOWLEDGE_TYPE.accept) {
+      events.emit('postponed', { job, delayMs });
+      return;
+    }
+    if (error !== undefined && type !== ACKNOWLEDGE_TYPE.accept) {
       if (!events.emit('failed', { job, error, willRetry: this.#willRetry }) && !this.#isCancelled)
         this.#host.warn('A job failed', error);
       return;
@@ -351,6 +427,11 @@ export class Attempt<V, R> {
     // The handler failed after its transaction had committed, which cannot undo the acknowledgement.
     if (error !== undefined) this.#host.report(error);
     events.emit('completed', { job, result: this.#result as R });
+  }
+
+  #announceLoss(error: ClientError): void {
+    if (!this.#host.events.emit('lost', { job: this.#job, error }))
+      this.#host.warn('A job lost its lock', error);
   }
 }
 

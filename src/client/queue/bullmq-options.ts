@@ -1,20 +1,19 @@
 /** Names the equivalent of each BullMQ option. The most similar name of ours would often mean something else. */
 
 const NONE = 'there is no equivalent';
-const OF_WORK = 'use the option of queue.work';
 const OF_CLIENT = 'the options of the client configure this';
 
 const REMEDIES: readonly (readonly [names: string, remedy: string])[] = [
   // Jobs
   ['delay', 'use delayMs'],
-  ['jobId', 'it is an option of queue.add, and of the root of a flow'],
+  ['jobId', 'it is an option of queue.add, and of the jobs of a flow'],
   ['data', 'use value'],
   ['name', "put the job's name in its value"],
   ['opts', 'put the options beside value'],
   ['deduplication', 'it is an option of queue.add'],
   ['ttl', 'use deduplication: { id, ms }'],
   ['debounce extend replace', 'to debounce, pass deduplication: { id }, replace and delayMs to queue.add'],
-  ['attempts backoff', OF_WORK],
+  ['attempts backoff', 'use the option of queue.work or queue.add'],
   ['defaultJobOptions', 'pass attempts and backoff to work(), and other options to each add()'],
   ['removeOnComplete', 'completed jobs are always deleted, and their status after statusRetentionMs'],
   ['removeOnFail', 'use deadLetterRetentionMs'],
@@ -24,8 +23,11 @@ const REMEDIES: readonly (readonly [names: string, remedy: string])[] = [
   // Flows
   ['parent children', 'use queue.addFlow'],
   ['queueName', 'call addFlow on the queue of the root, and give a child the option queue'],
-  ['failParentOnFailure', 'a failed child always fails its parent'],
-  ['continueParentOnFailure ignoreDependencyOnFailure removeDependencyOnFailure', NONE],
+  ['failParentOnFailure', 'a failed child fails its parent by default'],
+  [
+    'continueParentOnFailure ignoreDependencyOnFailure removeDependencyOnFailure',
+    'use onChildFailure of the parent',
+  ],
   // Schedules
   ['repeat', 'use queue.schedule'],
   ['pattern', 'use cron'],

@@ -26,6 +26,10 @@ export class QueueContext<V = unknown, R = unknown> {
   readonly result: Serde<R>;
   /** False if results are JSON by default, so that a status can contain them as they are. */
   readonly hasResultSerde: boolean;
+  /** False if values are JSON by default. */
+  readonly hasValueSerde: boolean;
+  /** True once a job that is not tracked was added with an id, which its caller may then try to look up. */
+  hasUntrackedIds = false;
   /** True if jobs without a `jobId` are tracked too. */
   readonly tracksAll: boolean;
   /** Sends serialized jobs and replies. It does not linger, so that a job on an idle queue starts at once. */
@@ -43,6 +47,7 @@ export class QueueContext<V = unknown, R = unknown> {
     this.topics = queueTopicNames(name);
     this.value = forClient(options.value ?? json<V>(), cluster.runtime);
     this.result = forClient(options.result ?? json<R>(), cluster.runtime);
+    this.hasValueSerde = options.value !== undefined;
     this.hasResultSerde = options.result !== undefined;
     this.tracksAll = options.track ?? false;
     this.producer = new Producer(cluster, { lingerMs: 0 });

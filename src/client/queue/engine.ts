@@ -11,9 +11,10 @@ import { abortable, abortedError } from '../waiting.ts';
 import type { QueueWriteOptions } from './add-types.ts';
 import { JobAdder } from './adder.ts';
 import { QueueContext } from './context.ts';
-import type { AddedFlow, Flow, FlowChild } from './flow-types.ts';
+import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
 import { FlowAdder } from './flows.ts';
-import { checkOptions, checkValue, invalidJob } from './job-options.ts';
+import { checkOptions, checkValue, invalidJob, needsTracking } from './job-options.ts';
+import { JobRecords } from './job-records.ts';
 import { JobRunner, type WorkerSpec } from './job-runner.ts';
 import { checkQueueName } from './names.ts';
 import { REQUEST_TIMEOUT_MS, Requester } from './replies.ts';
@@ -33,12 +34,11 @@ export interface QueueLinks {
 export class QueueEngine<V, R> {
   readonly adder: JobAdder<V>;
   readonly tracked: TrackedJobs<R>;
+  readonly records: JobRecords<V, R>;
   readonly #requester: Requester<V, R>;
   readonly #flows: FlowAdder<V>;
   readonly #context: QueueContext<V, R>;
   readonly #links: QueueLinks;
-  /** The other queues that flows have named. */
-  readonly #named = new Map<string, QueueContext>();
   readonly #addingFlows = new Set<Promise<unknown>>();
 
   constructor(cluster: Cluster, name: string, options: QueueOptions<V, R>, links: QueueLinks) {
@@ -46,6 +46,7 @@ export class QueueEngine<V, R> {
     this.#links = links;
     this.tracked = new TrackedJobs(this.#context, links.subscribe);
     this.adder = new JobAdder(this.#context, this.tracked);
+    this.records = new JobRecords(this.#context, this.tracked);
     this.#requester = new Requester(this.#context, this.adder);
     this.#flows = new FlowAdder(this.#context, this.tracked, (queue) => this.#contextOf(queue));
   }
@@ -59,7 +60,15 @@ export class QueueEngine<V, R> {
   }
 
   addFlow(flow: Flow<V>, options: QueueWriteOptions): Promise<AddedFlow> {
-    const added = this.#flows.add(flow, options);
+    return this.#untilClosed(this.#flows.add(flow, options));
+  }
+
+  addChildren(id: string, children: readonly FlowChild[], options: AddChildrenOptions): Promise<FlowIds[]> {
+    return this.#untilClosed(this.#flows.addChildren(id, children, options));
+  }
+
+  /** Makes `close` wait for a flow. */
+  #untilClosed<T>(added: Promise<T>): Promise<T> {
     const forget = () => this.#addingFlows.delete(settled);
     const settled: Promise<unknown> = added.then(forget, forget);
     this.#addingFlows.add(settled);
@@ -67,7 +76,7 @@ export class QueueEngine<V, R> {
   }
 
   async request(value: V, options: RequestOptions): Promise<R> {
-    if (options.jobId === undefined && !this.#context.tracksAll)
+    if (!needsTracking(options) && !this.#context.tracksAll)
       return await this.#requester.request(value, options);
     const { timeoutMs = REQUEST_TIMEOUT_MS, signal, ...job } = options;
     checkOptions('add', job);
@@ -93,7 +102,9 @@ export class QueueEngine<V, R> {
       this.#addingFlows.size > 0 &&
       atMost(timers, options.timeoutMs ?? 120_000, Promise.all(this.#addingFlows));
     await Promise.all([this.#requester.close(), this.adder.close(options), flows]);
-    await Promise.all([this.#context, ...this.#named.values()].map((context) => context.close(options)));
+    await Promise.all(
+      [this.#context, ...this.tracked.others.values()].map((context) => context.close(options)),
+    );
   }
 
   /** Calls `wait` with a signal that fires when the caller no longer waits. */
@@ -124,10 +135,7 @@ export class QueueEngine<V, R> {
     const engine = await this.#links.engineOf(queue);
     if (engine) return engine.#context;
     if (typeof queue !== 'string') throw invalidJob('queue must be the name of a queue, or a queue object');
-    if (queue === this.#context.name) return this.#context as QueueContext;
     checkQueueName(queue);
-    const context = this.#named.get(queue) ?? new QueueContext(this.#context.cluster, queue, {});
-    this.#named.set(queue, context);
-    return context;
+    return this.tracked.contextOf(queue);
   }
 }

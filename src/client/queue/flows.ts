@@ -1,4 +1,4 @@
-/** Turns a tree of jobs into the one command that adds them all. */
+/** Turns a tree of jobs into the one command that adds them all, as a flow or to one. */
 
 import { asError } from '../../platform/as-error.ts';
 import { childIdOf } from '../../protocol/job-tracking.ts';
@@ -13,18 +13,22 @@ import { copied, RecordSerializer } from '../producer/record-serializer.ts';
 import { string } from '../serde.ts';
 import type { QueueWriteOptions } from './add-types.ts';
 import type { QueueContext } from './context.ts';
-import type { AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
+import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
+import { SERDE_HEADER } from './job-content.ts';
 import {
   checkHeaders,
   checkOptions,
   checkValue,
   invalidJob,
+  lookupId,
+  placeOf,
+  storedOptionsOf,
   timingOf,
   trackedId,
   withoutTracking,
 } from './job-options.ts';
 import { tracedAdd } from './traced-add.ts';
-import type { TrackedJobs } from './tracked-jobs.ts';
+import type { Holder, TrackedJobs } from './tracked-jobs.ts';
 
 /** Returns the context of the queue that a job names. */
 export type QueueResolver = (queue: NonNullable<FlowChild['queue']>) => Promise<QueueContext>;
@@ -34,7 +38,12 @@ interface FlowNode {
   readonly queue: FlowChild['queue'];
   /** The index of the parent, or -1. */
   readonly parent: number;
+  /** The root has the depth 1. */
+  readonly depth: number;
 }
+
+const IN_PARTS = ' at a time; set open, and add the rest with addChildren';
+const SERDE_MARK = { key: SERDE_HEADER, value: null };
 
 export class FlowAdder<V> {
   readonly #context: QueueContext<V>;
@@ -51,15 +60,68 @@ export class FlowAdder<V> {
     checkOptions('write', options);
     const token = this.#tracked.newToken();
     const nodes: FlowNode[] = [];
-    const { children } = flatten(flow, undefined, -1, token, 1, nodes);
+    flatten(flow, undefined, -1, 1, nodes);
     const { jobId, replace = false } = flow;
     if (replace && jobId === undefined) throw invalidJob('replace requires a jobId');
-    const id = jobId === undefined ? token : trackedId(jobId);
+    const id = jobId ?? token;
+    const { duplicate } = await this.#send({ type: JOB_COMMAND.add, id, token, replace }, nodes, options);
+    return { id, duplicate, children: duplicate ? [] : idsOf(nodes, 1, token, 0) };
+  }
+
+  async addChildren(
+    id: string,
+    children: readonly FlowChild[],
+    options: AddChildrenOptions,
+  ): Promise<FlowIds[]> {
+    checkOptions('children', options);
+    if (!Array.isArray(children)) throw invalidJob('addChildren expects an array of jobs, [{ value }, ...]');
+    const nodes: FlowNode[] = [];
+    for (const child of children) flatten(child, undefined, -1, 2, nodes);
+    const notFound = () =>
+      new ClientError(
+        'JOB_NOT_FOUND',
+        `${this.#context.name} has no unfinished tracked job ${id}; it may have failed with an earlier child`,
+      );
+    const [parent] = await this.#tracked.topicOf().read([lookupId(id)]);
+    if (!parent) throw notFound();
+    const { queue } = parent.status;
+    const own =
+      queue === this.#context.name ? nodes : nodes.map((node) => ({ ...node, queue: node.queue ?? queue }));
+    const command = {
+      type: JOB_COMMAND.addChildren,
+      id,
+      token: this.#tracked.newToken(),
+      isOpen: options.open === true,
+    };
+    const { token, duplicate } = await this.#send(command, own, {
+      ...(options.signal && { signal: options.signal }),
+    });
+    if (duplicate) throw notFound();
+    const end = token.lastIndexOf('.');
+    return idsOf(nodes, 0, token.slice(0, end), Number(token.slice(end + 1)));
+  }
+
+  async #send(
+    base: JobCommandInput,
+    nodes: readonly FlowNode[],
+    options: QueueWriteOptions,
+  ): Promise<Holder> {
     const contexts = new Map<FlowChild['queue'], QueueContext>([[undefined, this.#context as QueueContext]]);
     const serializers = new Map<QueueContext, RecordSerializer<string, unknown>>();
     const jobs: NonNullable<JobCommandInput['jobs']>[number][] = [];
-    await this.#context.ensure('status');
-    for (const { job, queue, parent } of nodes) {
+    const isRoot = (node: FlowNode) => node.depth === 1;
+    const needsRecords =
+      base.type !== JOB_COMMAND.add ||
+      nodes.some(
+        (node) =>
+          node.job.open ||
+          storedOptionsOf(node.job) ||
+          typeof node.job.priority === 'number' ||
+          (!isRoot(node) && node.job.jobId),
+      );
+    await (needsRecords ? this.#tracked.ensureRecords() : this.#context.ensure('status'));
+    for (const node of nodes) {
+      const { job, queue, parent } = node;
       const context = contexts.get(queue) ?? (await this.#resolve(queue ?? ''));
       contexts.set(queue, context);
       const serializer =
@@ -70,37 +132,44 @@ export class FlowAdder<V> {
         );
       serializers.set(context, serializer);
       const { name, topics } = context;
-      const { priority = 'normal' } = job;
+      const { role, priority } = placeOf(job);
       const timing = timingOf(job);
       const roles = [
-        priority,
+        role,
         'dead',
-        ...(timing.delayMs + timing.dueAt > 0 ? (['delayed'] as const) : []),
+        ...(timing.delayMs + timing.dueAt + (job.delayAfterChildrenMs ?? 0) > 0
+          ? (['delayed'] as const)
+          : []),
       ] as const;
-      await Promise.all([...roles.map((role) => context.ensure(role)), serializer.prepare(name)]);
+      await Promise.all([...roles.map((each) => context.ensure(each)), serializer.prepare(name)]);
       const { key, value, headers = [] } = serialized(serializer, name, job);
       checkHeaders(headers);
       jobs.push({
         queue: name,
-        topic: topics[priority],
+        topic: topics[role],
         key,
         value,
-        headers: [...withoutTracking(headers)],
+        headers: [
+          ...withoutTracking(headers),
+          ...(context.hasValueSerde && name !== this.#context.name ? [SERDE_MARK] : []),
+        ],
         ...timing,
         parent,
         name: job.name ?? null,
+        id: isRoot(node) ? null : (job.jobId ?? null),
+        priority,
+        options: storedOptionsOf(job),
+        isOpen: job.open === true,
       });
     }
-    const command = { type: JOB_COMMAND.add, id, token, replace, jobs };
-    const { duplicate } = await tracedAdd(this.#context.cluster.runtime, command, async (traced) => {
+    return await tracedAdd(this.#context.cluster.runtime, { ...base, jobs }, async (traced) => {
       if (contentBytesOf(traced) > FLOW_LIMITS.bytes)
         throw invalidJob(
-          `the jobs of a flow may have ${FLOW_LIMITS.bytes} bytes together, not ${contentBytesOf(traced)}`,
+          `the jobs of a flow may have ${FLOW_LIMITS.bytes} bytes together, not ${contentBytesOf(traced)}${IN_PARTS}`,
         );
       await this.#tracked.allow(new Set(jobs.map(({ queue }) => queue)));
       return await this.#tracked.add(traced, options);
     });
-    return { id, duplicate, children: duplicate ? [] : children };
   }
 }
 
@@ -109,22 +178,32 @@ function flatten(
   job: FlowChild,
   inherited: FlowChild['queue'],
   parent: number,
-  token: string,
   depth: number,
   nodes: FlowNode[],
-): FlowIds {
-  checkOptions(parent < 0 ? 'flow' : 'child', job);
+): void {
+  checkOptions(depth === 1 ? 'flow' : 'child', job);
   checkValue(job.value);
-  const { children = [], queue = inherited } = job;
+  const { children = [], queue = inherited, jobId } = job;
+  if (jobId !== undefined) trackedId(jobId);
   if (depth > FLOW_LIMITS.depth) throw invalidJob(`a flow may have at most ${FLOW_LIMITS.depth} levels`);
-  if (nodes.length === FLOW_LIMITS.jobs) throw invalidJob(`a flow may have at most ${FLOW_LIMITS.jobs} jobs`);
-  const index = nodes.push({ job: { ...job, ...kept(job) }, queue, parent }) - 1;
-  return {
-    id: token,
-    children: children.map((child, at) =>
-      flatten(child, queue, index, childIdOf(token, at), depth + 1, nodes),
-    ),
-  };
+  if (nodes.length === FLOW_LIMITS.jobs)
+    throw invalidJob(`a flow may have at most ${FLOW_LIMITS.jobs} jobs${IN_PARTS}`);
+  const index = nodes.push({ job: { ...job, ...kept(job) }, queue, parent, depth }) - 1;
+  for (const child of children) flatten(child, queue, index, depth + 1, nodes);
+}
+
+/** Returns the ids of the nodes from `start` on. The topmost of them follow the first `count` children of `token`. */
+function idsOf(nodes: readonly FlowNode[], start: number, token: string, count: number): FlowIds[] {
+  const top = { token, count, children: [] as FlowIds[] };
+  const parents = new Map<number, typeof top>();
+  for (let at = start; at < nodes.length; at++) {
+    const { job, parent: index } = nodes[at] as FlowNode;
+    const parent = parents.get(index) ?? top;
+    const own = { token: childIdOf(parent.token, parent.count++), count: 0, children: [] };
+    parent.children.push({ id: job.jobId ?? own.token, children: own.children });
+    parents.set(at, own);
+  }
+  return top.children;
 }
 
 function kept({ value, headers }: FlowChild): Pick<FlowChild, 'value' | 'headers'> {

@@ -9,6 +9,7 @@ import {
   JOB_ID_HEADER,
 } from '../../protocol/delay-headers.ts';
 import { TRACKING_HEADER, trackingOf } from '../../protocol/job-tracking.ts';
+import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import type { RecordHeader, RecordInput } from '../../protocol/record-batch-builder.ts';
 import { utf8Bytes } from '../../protocol/utf8.ts';
 import { ClientError } from '../errors.ts';
@@ -27,8 +28,11 @@ import {
 import { string } from '../serde.ts';
 import type { Deduplication, JobOptions, QueueWriteOptions, ScheduleOptions } from './add-types.ts';
 import { bullMqHint } from './bullmq-options.ts';
-import type { FlowChild } from './flow-types.ts';
+import type { FlowChild, FlowOptions } from './flow-types.ts';
+import type { JobChanges } from './job-record-types.ts';
 import { PRIORITIES } from './names.ts';
+import { attempts, backoff } from './options.ts';
+import type { JobPriority } from './types.ts';
 
 /** Header values by name. */
 export type Instructions = Record<string, string>;
@@ -37,10 +41,20 @@ export type Instructions = Record<string, string>;
 export const SCHEDULE_PREFIX = 'odradek.schedule:';
 const RESERVED_PREFIX = 'odradek.';
 const DEDUPLICATION_MS = 300_000;
+const PRIORITY_MAX = 2 ** 31 - 1;
 
 const CONTENT = { key: ofType('string'), priority: oneOf(...PRIORITIES), headers: checkedLater };
+const priority = rule(
+  `${PRIORITIES.map(shown).join(' or ')} or an integer from 0 to ${PRIORITY_MAX}`,
+  (given: JobPriority | number) =>
+    typeof given === 'number'
+      ? Number.isInteger(given) && given >= 0 && given <= PRIORITY_MAX
+      : PRIORITIES.includes(given),
+);
+const TRACKED_CONTENT = { ...CONTENT, priority, attempts, backoff };
 const JOB: Rules<JobOptions> = {
-  ...CONTENT,
+  ...TRACKED_CONTENT,
+  rerun: ofType('boolean'),
   deduplication: checkedLater,
   id: checkedLater,
   jobId: checkedLater,
@@ -50,7 +64,11 @@ const JOB: Rules<JobOptions> = {
   deduplicationMs: checkedLater,
 };
 const CHILD: Rules<FlowChild> = {
-  ...CONTENT,
+  ...TRACKED_CONTENT,
+  jobId: checkedLater,
+  onChildFailure: oneOf('fail', 'cancel', 'ignore'),
+  delayAfterChildrenMs: integer(0, POSTPONE_MS_MAX),
+  open: ofType('boolean'),
   value: checkedLater,
   delayMs: checkedLater,
   at: checkedLater,
@@ -62,6 +80,12 @@ const CHILD: Rules<FlowChild> = {
   children: rule('an array of jobs', Array.isArray),
 };
 const { queue: _, ...ROOT } = CHILD;
+const CHANGES: Rules<JobChanges<unknown>> = {
+  value: checkedLater,
+  delayMs: checkedLater,
+  at: checkedLater,
+  priority,
+};
 const WRITE: Rules<QueueWriteOptions> = { transaction: checkedLater, signal: checkedLater };
 
 const STYLE: TableStyle = {
@@ -87,8 +111,10 @@ const CALLS = {
     },
     STYLE,
   ),
-  flow: object({ ...ROOT, jobId: checkedLater, replace: checkedLater }, STYLE),
+  flow: object({ ...ROOT, replace: checkedLater }, STYLE),
   child: object(CHILD, STYLE),
+  children: object({ open: ofType('boolean'), signal: checkedLater }, STYLE),
+  update: object(CHANGES, STYLE),
   write: object(WRITE, STYLE),
 };
 
@@ -129,6 +155,38 @@ export function trackedId(jobId: string): string {
   if (delayKey(jobId).startsWith(RESERVED_PREFIX))
     throw invalidJob(`ids that start with "${RESERVED_PREFIX}" are reserved`);
   return jobId;
+}
+
+/** True for the id that a child in a flow gets by default. */
+export const isChildToken = (id: string): boolean => /^[\w-]{22}-\d+(\.\d+)+$/.test(id);
+
+/** True if the job has an option that only a tracked job can have. */
+export const needsTracking = (job: JobOptions): boolean =>
+  job.jobId !== undefined ||
+  job.attempts !== undefined ||
+  job.backoff !== undefined ||
+  job.rerun === true ||
+  typeof job.priority === 'number';
+
+/** Returns the topic of a job, and its numeric priority or -1. */
+export function placeOf({ priority = 'normal', key }: JobOptions): { role: JobPriority; priority: number } {
+  if (typeof priority !== 'number') return { role: priority, priority: -1 };
+  // Only a few of these jobs are in the queue at a time, so one that waits for its key would stop the others.
+  if (key !== undefined) throw invalidJob('a job with a key cannot have a numeric priority');
+  return { role: 'low', priority };
+}
+
+/** Returns the options that the record of a tracked job keeps, as JSON, or null if there are none. */
+export function storedOptionsOf(job: JobOptions & FlowOptions): string | null {
+  const { attempts: limit, backoff: given, onChildFailure, delayAfterChildrenMs } = job;
+  if ((limit ?? given ?? onChildFailure ?? delayAfterChildrenMs) === undefined) return null;
+  const own = given && {
+    type: given.type,
+    delayMs: given.delayMs,
+    delayMsMax: given.delayMsMax,
+    jitter: given.jitter,
+  };
+  return JSON.stringify({ attempts: limit, backoff: own, onChildFailure, delayAfterChildrenMs });
 }
 
 /** Returns the delay and the due time of a tracked job. Each is 0 unless it is set. */

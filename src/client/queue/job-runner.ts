@@ -23,7 +23,7 @@ import { Prefetch } from './prefetch.ts';
 import { headerText, type Reply, sendReply } from './replies.ts';
 import { configureQueue, readAttempts } from './settings.ts';
 import type { TrackedJobs } from './tracked-jobs.ts';
-import { TrackedRun, type TrackedRunHost } from './tracked-run.ts';
+import { TrackedRun, type TrackedRunHost, type Verdict } from './tracked-run.ts';
 import { TransactionPool } from './transaction-pool.ts';
 import type { JobHandler, WorkerEvents, WorkerOptions } from './types.ts';
 
@@ -59,9 +59,8 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
   readonly tracer: ConsumerTracer | undefined;
   readonly onProgressLoss: OnLoss;
   readonly tracked: TrackedJobs<R>;
-  readonly queueName: string;
+  readonly queue: QueueContext<V, R>;
   attemptsMax = Number.POSITIVE_INFINITY;
-  readonly #queue: QueueContext<V, R>;
   readonly #spec: WorkerSpec<V, R>;
   readonly #member: ShareMember;
   readonly #prefetch: Prefetch;
@@ -75,6 +74,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
   #loading = 0;
   /** The number of replies and status changes that are under way. */
   #held = 0;
+  #leaseCount = 0;
   #turnEndMs: number | undefined;
   #isConfigured = false;
   #hasStopped = false;
@@ -90,8 +90,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     this.tracer = cluster.runtime.tracer?.consumer(name, spec.options.tracePerRun);
     this.onProgressLoss = lossHandler(cluster.runtime, name);
     this.tracked = tracked;
-    this.queueName = name;
-    this.#queue = queue;
+    this.queue = queue;
     this.#spec = spec;
     this.#prefetch = new Prefetch(spec.concurrency);
     this.#progress = new ChangeSignal(this.time);
@@ -150,8 +149,12 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
   }
 
   reply(id: string, reply: Reply<R>, onSent: () => void, span: ProcessSpan | undefined): void {
-    const send = () => sendReply(this.#queue, id, reply);
+    const send = () => sendReply(this.queue, id, reply);
     this.hold((span ? span.run(send) : send()).catch((error) => this.report(asError(error))).then(onSent));
+  }
+
+  newLease(): string {
+    return `${this.#member.memberId} ${++this.#leaseCount}`;
   }
 
   hold(work: Promise<unknown>): void {
@@ -170,7 +173,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     const nowMs = this.time.clock.monotonicMs();
     if (nowMs < (this.#warnedAtMs.get(message) ?? Number.NEGATIVE_INFINITY) + REPEAT_MS) return;
     this.#warnedAtMs.set(message, nowMs);
-    this.#queue.cluster.runtime.warnings.warn({ queue: this.#queue.name, err }, message);
+    this.queue.cluster.runtime.warnings.warn({ queue: this.queue.name, err }, message);
   }
 
   get #isActive(): boolean {
@@ -197,9 +200,9 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     try {
       if (this.#isConfigured) {
         // Only older nodes do not report the limit with each fetch.
-        if (this.#member.deliveryCountLimit === 0) this.attemptsMax = await readAttempts(this.#queue);
+        if (this.#member.deliveryCountLimit === 0) this.attemptsMax = await readAttempts(this.queue);
       } else {
-        this.attemptsMax = await configureQueue(this.#queue, this.#spec.options);
+        this.attemptsMax = await configureQueue(this.queue, this.#spec.options);
         if (this.#closing !== undefined) return;
         this.#isConfigured = true;
         this.#member.start();
@@ -233,7 +236,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
       if (nowMs >= (this.#turnEndMs ?? this.#beginTurn(nowMs))) return;
       const delivery = buffer.take(nowMs);
       if (delivery === undefined) return;
-      const loading = delivery.recheck(nowMs) ?? delivery.prepare('value', this.#queue.value);
+      const loading = delivery.recheck(nowMs) ?? delivery.prepare('value', this.queue.value);
       if (loading === undefined) this.#start(delivery, nowMs);
       else void this.#startAfter(loading, delivery);
     }
@@ -256,35 +259,47 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     else this.#run(delivery, nowMs, undefined);
   }
 
-  /** A tracked job runs only if its status allows it. It may have been cancelled, or have run already. */
+  /** A tracked job runs only if its owner grants the lease. It may have been cancelled, or have run already. */
   async #startTracked(delivery: Delivery, tracked: TrackedRun<R>): Promise<void> {
     this.#loading++;
     try {
       const { verdict, text } = await tracked.start();
       const mayRun = verdict === JOB_VERDICT.applied || verdict === JOB_VERDICT.untracked;
+      if (tracked.grant?.isUpdated) {
+        await tracked.loadContent();
+        await delivery
+          .prepare('value', this.queue.value)
+          ?.catch((error) => isRetriable(error) && Promise.reject(error));
+      }
       if (verdict === JOB_VERDICT.failed) delivery.acknowledge(ACKNOWLEDGE_TYPE.reject, text);
-      else if (!mayRun) delivery.acknowledge(ACKNOWLEDGE_TYPE.accept);
-      else if (delivery.state === 'held' && !this.#hasStopped) {
+      else if (verdict === JOB_VERDICT.lost) await this.#returnLater(delivery);
+      else if (!mayRun) delivery.acknowledge(ACKNOWLEDGE_TYPE.gap);
+      else if (delivery.state !== 'held' || this.#hasStopped) this.hold(tracked.release());
+      else
         this.#run(
           delivery,
           this.time.clock.monotonicMs(),
           verdict === JOB_VERDICT.applied ? tracked : undefined,
         );
-      }
     } catch (error) {
       // An outage of the status topic is not the job's fault, so it costs no attempt.
       this.#onFailure(asError(error));
-      if (this.#closing === undefined) await sleep(this.time.timers, RETRY_MS);
-      delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
+      this.hold(tracked.release());
+      await this.#returnLater(delivery);
     }
     this.#loading--;
     this.wake();
   }
 
+  async #returnLater(delivery: Delivery): Promise<void> {
+    if (this.#closing === undefined) await sleep(this.time.timers, RETRY_MS);
+    delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
+  }
+
   #run(delivery: Delivery, nowMs: number, tracked: TrackedRun<R> | undefined): void {
     let value: V;
     try {
-      value = delivery.deserialize('value', this.#queue.value) as V;
+      value = delivery.deserialize('value', this.queue.value) as V;
     } catch (error) {
       this.#rejectUndecodable(delivery, asError(error), tracked);
       return;
@@ -300,7 +315,7 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
       for (
         let loading: Promise<void> | undefined = first;
         loading;
-        loading = delivery.prepare('value', this.#queue.value)
+        loading = delivery.prepare('value', this.queue.value)
       )
         await loading;
       if (this.#isActive && delivery.state === 'held') this.#start(delivery, this.time.clock.monotonicMs());
@@ -323,11 +338,13 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
     span?.end();
     const reject = () => delivery.acknowledge(ACKNOWLEDGE_TYPE.reject, errorWithCauses(error));
     const replyId = headerText(delivery.record.headers, REPLY_ID_HEADER);
-    const skip = () => delivery.acknowledge(ACKNOWLEDGE_TYPE.accept);
-    if (tracked)
-      this.hold(
-        tracked.fail(errorWithCauses(error), false).then((isWanted) => (isWanted ? reject() : skip())),
-      );
+    const settle = ({ verdict }: Verdict) => {
+      if (verdict === JOB_VERDICT.lost) delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);
+      else if (verdict === JOB_VERDICT.cancelled || verdict === JOB_VERDICT.spent)
+        delivery.acknowledge(ACKNOWLEDGE_TYPE.gap);
+      else reject();
+    };
+    if (tracked) this.hold(tracked.fail(error, false).then(settle));
     else if (replyId === undefined) reject();
     else this.reply(replyId, { error }, reject, span);
     this.report(error);

@@ -31,17 +31,19 @@ const rateLimit = table({ jobs: integer(1, INT_MAX), intervalMs: integer(100, 7 
   'jobs',
   'intervalMs',
 ]);
+export const attempts = integer(1, 10_000);
+export const backoff = table(
+  {
+    type: oneOf('fixed', 'exponential'),
+    delayMs: integer(0, 365 * DAY_MS),
+    delayMsMax: integer(0, 365 * DAY_MS),
+    jitter: between(0, 1, 'a number from 0 to 1'),
+  },
+  ['type', 'delayMs'],
+);
 const SETTINGS: Rules<QueueSettings> = {
-  attempts: integer(1, 10_000),
-  backoff: table(
-    {
-      type: oneOf('fixed', 'exponential'),
-      delayMs: integer(0, 365 * DAY_MS),
-      delayMsMax: integer(0, 365 * DAY_MS),
-      jitter: between(0, 1, 'a number from 0 to 1'),
-    },
-    ['type', 'delayMs'],
-  ),
+  attempts,
+  backoff,
   orderBy: oneOf('key', 'none'),
   rateLimit: orNull(rateLimit),
   lockDurationMs: integer(1_000, 3_600_000),

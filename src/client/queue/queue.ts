@@ -19,7 +19,16 @@ import type {
 } from './add-types.ts';
 import { DeadLetters } from './dead-letters.ts';
 import type { QueueEngine } from './engine.ts';
-import type { AddedFlow, Flow } from './flow-types.ts';
+import type { AddChildrenOptions, AddedFlow, Flow, FlowChild, FlowIds } from './flow-types.ts';
+import type {
+  CleanedJobs,
+  CleanJobsOptions,
+  JobChanges,
+  JobRecord,
+  JobRecordPage,
+  JobStateCounts,
+  ListJobRecordsOptions,
+} from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
 import { checkQueueName } from './names.ts';
 import { checkOptions } from './options.ts';
@@ -91,16 +100,63 @@ export class Queue<V = unknown, R = unknown> {
   }
 
   /**
-   * Adds a tree of tracked jobs atomically. A job enters its queue once all of its children have completed, and
-   * fails if one of them fails or is cancelled. This queue keeps the statuses of all of them.
+   * Adds a tree of tracked jobs atomically. A job enters its queue once all of its children have completed, and by
+   * default fails if one of them fails or is cancelled. This queue keeps the statuses of all of them.
    */
   addFlow(flow: Flow<V>, options: QueueWriteOptions = {}): Promise<AddedFlow> {
     return this.#call(flow, (engine, kept) => engine.addFlow(kept, options));
   }
 
-  /** Returns the status of a tracked job, or undefined if there is none. It includes every change before the call. */
-  getJob<P = unknown>(id: string): Promise<JobStatus<R, P> | undefined> {
-    return this.#call(id, ({ tracked }) => tracked.get(id) as Promise<JobStatus<R, P> | undefined>);
+  /**
+   * Adds children to an unfinished tracked job, atomically, and returns their ids. A job that is not running waits
+   * for them. Requires feature level 18.
+   *
+   * @throws ClientError `JOB_NOT_FOUND` if the job is unknown or has finished
+   */
+  addChildren(
+    id: string,
+    children: readonly FlowChild[],
+    options: AddChildrenOptions = {},
+  ): Promise<FlowIds[]> {
+    return this.#call(children, (engine, kept) => engine.addChildren(id, kept, options));
+  }
+
+  /** Returns a job with its status, value and options, or undefined. It includes every change before the call. */
+  getJob<P = unknown>(id: string): Promise<JobRecord<V, R, P> | undefined> {
+    return this.#call(id, ({ records }) => records.get(id) as Promise<JobRecord<V, R, P> | undefined>);
+  }
+
+  /** Lists the tracked jobs in one state, including the children of this queue's flows. Requires feature level 18. */
+  listJobs(options: ListJobRecordsOptions): Promise<JobRecordPage<V, R>> {
+    return this.#call(options, ({ records }, kept) => records.list(kept));
+  }
+
+  /** Counts the jobs that `listJobs` lists, by state. Requires feature level 18. */
+  countJobs(): Promise<JobStateCounts> {
+    return this.#call(undefined, ({ records }) => records.count());
+  }
+
+  /** Deletes finished tracked jobs with their dead letters, or cancels unfinished ones. Requires feature level 18. */
+  clean(options: CleanJobsOptions): Promise<CleanedJobs> {
+    return this.#call(options, ({ records }, kept) => records.clean(kept));
+  }
+
+  /**
+   * Changes the value, due time or priority of a tracked job. Returns false if the job is unknown or has finished, or
+   * if it is running and more than its value would change. Requires feature level 18.
+   */
+  updateJob(id: string, changes: JobChanges<V>): Promise<boolean> {
+    return this.#call(changes, ({ records }, kept) => records.update(id, kept));
+  }
+
+  /** Ends the delay or backoff of a job, and returns false if it has none. Requires feature level 18. */
+  promote(id: string): Promise<boolean> {
+    return this.#call(id, ({ records }) => records.promote(id));
+  }
+
+  /** Runs a dead letter or a finished tracked job again, from its first attempt. Returns false for any other job. */
+  retry(id: string): Promise<boolean> {
+    return this.#call(id, ({ records }) => records.retry(id));
   }
 
   /** Yields the status of a tracked job and each change of it, and ends with the final one. Without a status, it ends at once. */

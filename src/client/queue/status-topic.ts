@@ -1,14 +1,27 @@
 /** Sends commands to the leader of a status topic, and reads the statuses that it stores. */
 
-import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
-import { childIdOf, statusTopicOf, textBytes } from '../../protocol/job-tracking.ts';
-import { findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
+import type { Api, RequestOf } from '../../protocol/api.ts';
+import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import {
+  ASIDE_KEY_PREFIX,
+  CONTENT_KEY_PREFIX,
+  childIdOf,
+  contentIn,
+  type JobContent,
+  type StoredJobOptions,
+  statusTopicOf,
+  textBytes,
+} from '../../protocol/job-tracking.ts';
+import { type FoundRecord, findNewest, type KeyLookup } from '../../protocol/key-lookup.ts';
+import { DescribeJobs, JOB_STATES, ListJobs } from '../../protocol/messages/list-jobs.ts';
 import { LookupKeys } from '../../protocol/messages/lookup-keys.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
 import {
   contentBytesOf,
   JOB_COMMAND,
   JOB_COMMANDS_MAX,
+  JOBS_CLEANED_MAX,
   type JobCommandInput,
   type JobResult,
   UpdateJobs,
@@ -19,7 +32,9 @@ import type { AdminCalls } from '../admin/calls.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
 import { parseExact } from '../exact-json.ts';
 import type { JsonContext } from '../json-options.ts';
+import type { JobStateCounts } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
+import { unsupported } from './unsupported.ts';
 
 const REQUEST_BYTES = 2 ** 20;
 const REQUEST_JOBS_MAX = 2_000;
@@ -43,8 +58,16 @@ export interface StoredStatus extends JobStatus {
     readonly topic: string;
     readonly partition: number;
     readonly offset: number;
+    /** Missing or 0 if the job entered its queue below the feature level of job records. */
+    readonly turn?: number;
+    readonly priority?: number;
+    readonly isDead?: boolean;
   };
   readonly serializedResult?: SerializedResult;
+}
+
+export interface StoredContent extends JobContent {
+  readonly options: StoredJobOptions;
 }
 
 /** A status, and the offset of its record. */
@@ -59,11 +82,10 @@ interface Pending {
   reject(error: unknown): void;
 }
 
+const isUnsupported = (error: unknown) => error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION';
+
 export const isFinal = ({ state }: JobStatus): boolean =>
   state === 'completed' || state === 'failed' || state === 'cancelled';
-
-export const childIdsOf = (token: string, count: number): string[] =>
-  Array.from({ length: count }, (_, index) => childIdOf(token, index));
 
 /**
  * Returns undefined for a tombstone, or for a record that is not a status. Programs rely on statuses without bigints,
@@ -89,6 +111,8 @@ export async function hasStatusTopic(calls: AdminCalls, queue: string): Promise<
 
 export class StatusTopic {
   readonly name: string;
+  /** True once the cluster is known to have the feature level of job records. */
+  hasRecords = false;
   readonly #calls: AdminCalls;
   readonly #ordered: Lane;
   /** A start does not wait for the disk, so it must not wait behind a request that does. */
@@ -124,9 +148,92 @@ export class StatusTopic {
     return Promise.all([this.#ordered.running, this.#starts.running]);
   }
 
+  /** @throws KafkaError if the cluster lacks that level. A command that needs it would fail its whole request. */
+  async requireRecords(): Promise<void> {
+    if (!this.hasRecords) await this.count();
+  }
+
+  /** Counts the jobs by state, and the waiting ones without a ticket. If the topic does not exist, there are none. */
+  async count(): Promise<{ counts: JobStateCounts; held: number }> {
+    const { counts = [], held = 0 } = (await this.#query(DescribeJobs, { topic: this.name })) ?? {};
+    return {
+      counts: Object.fromEntries(JOB_STATES.map((state, at) => [state, counts[at] ?? 0])) as JobStateCounts,
+      held,
+    };
+  }
+
+  /** Like `count`, but returns undefined below the feature level of job records. */
+  countIfSupported(): Promise<{ counts: JobStateCounts; held: number } | undefined> {
+    return this.count().catch((error) => (isUnsupported(error) ? undefined : Promise.reject(error)));
+  }
+
+  async list(
+    request: Omit<RequestOf<typeof ListJobs>, 'topic'>,
+  ): Promise<{ statuses: StoredStatus[]; next: string | undefined }> {
+    const { keys = [], next = null } = (await this.#query(ListJobs, { topic: this.name, ...request })) ?? {};
+    const found = await this.read(keys);
+    return {
+      statuses: found.flatMap((each) => (each?.status.state === request.state ? each.status : [])),
+      next: next ?? undefined,
+    };
+  }
+
+  /** Removes jobs until none is left. `expected` bounds the work, because new jobs may keep arriving. */
+  async clean(state: string, olderThanMs: number, expected: number): Promise<number> {
+    let count = 0;
+    for (let last = JOBS_CLEANED_MAX; last === JOBS_CLEANED_MAX && count < expected; count += last)
+      last =
+        (await this.send({ type: JOB_COMMAND.clean, id: '', token: '', text: state, delayMs: olderThanMs }))
+          .number ?? 0;
+    return count;
+  }
+
   /** Looks up statuses through the key index. If the topic does not exist, there are none. */
-  async read(ids: readonly string[]): Promise<(FoundStatus | undefined)[]> {
-    const found: (FoundStatus | undefined)[] = [];
+  async read(keys: readonly string[]): Promise<(FoundStatus | undefined)[]> {
+    return (await this.#lookUp(keys)).map((record) => {
+      const status = record && parseStatus(record.value, this.#calls.cluster.runtime);
+      return status && record && { status, offset: record.offset };
+    });
+  }
+
+  /** Returns the statuses of a job's children. One that has an id of its own is found only once it has finished. */
+  async children(token: string, count: number): Promise<(StoredStatus | undefined)[]> {
+    const tokens = Array.from({ length: count }, (_, index) => childIdOf(token, index));
+    const statuses = new Map<string, StoredStatus>();
+    for (const prefix of ['', ASIDE_KEY_PREFIX])
+      for (const found of await this.read(
+        tokens.flatMap((each) => (statuses.has(each) ? [] : prefix + each)),
+      ))
+        if (found) statuses.set(found.status.tracking.token, found.status);
+    return tokens.map((each) => statuses.get(each));
+  }
+
+  async contents(tokens: readonly string[]): Promise<(StoredContent | undefined)[]> {
+    return (await this.#lookUp(tokens.map((token) => CONTENT_KEY_PREFIX + token))).map((record) => {
+      const content = record?.value && contentIn(record.headers);
+      return content ? { ...content, options: JSON.parse(readUtf8(record.value as Uint8Array)) } : undefined;
+    });
+  }
+
+  async #query<Request, Response>(
+    api: Api<Request, Response>,
+    request: Request,
+  ): Promise<Response | undefined> {
+    try {
+      const response = await this.#calls.retry((attempt) =>
+        toLeader(this.#calls, this.name, api, request, attempt).catch((error) =>
+          isUnknownTopic(error) ? undefined : Promise.reject(error),
+        ),
+      );
+      this.hasRecords ||= response !== undefined;
+      return response;
+    } catch (error) {
+      throw isUnsupported(error) ? unsupported(FEATURE_LEVEL.jobRecords, 'this use of jobs requires') : error;
+    }
+  }
+
+  async #lookUp(ids: readonly string[]): Promise<(FoundRecord | undefined)[]> {
+    const found: (FoundRecord | undefined)[] = [];
     const lookup: KeyLookup = {
       topic: this.name,
       // A status is never written in a transaction.
@@ -141,10 +248,7 @@ export class StatusTopic {
           isUnknownTopic(error) ? keys.map(() => undefined) : Promise.reject(error),
         ),
       );
-      for (const record of records) {
-        const status = record && parseStatus(record.value, this.#calls.cluster.runtime);
-        found.push(status && record && { status, offset: record.offset });
-      }
+      found.push(...records);
     }
     return found;
   }
@@ -175,8 +279,9 @@ class Lane {
       try {
         const { results, offset } = await this.#request(batch.map(({ command }) => command));
         for (const [at, { resolve, reject }] of batch.entries()) {
-          const { errorCode, verdict, text } = results[at] as JobResult;
-          if (errorCode === ERROR_CODE.NONE) resolve({ errorCode, verdict, text, statusOffset: offset });
+          const { errorCode, verdict, text, grant = null, number = -1 } = results[at] as JobResult;
+          if (errorCode === ERROR_CODE.NONE)
+            resolve({ errorCode, verdict, text, grant, number, statusOffset: offset });
           else reject(errorFor(errorCode, text));
         }
       } catch (error) {
@@ -187,22 +292,11 @@ class Lane {
     this.running = undefined;
   }
 
-  /** Fails at once if the topic is missing. Any node can say so, because it first catches up with the controller. */
   #request(commands: JobCommandInput[]) {
-    const { cluster } = this.#calls;
     const request = { topic: this.#topic, commands };
-    return this.#calls.change(undefined, async (attempt) => {
-      cluster.addInterest(this.#topic);
-      const leaderId = cluster.metadata.topic(this.#topic)?.partitions[0]?.leaderId;
-      try {
-        return await (leaderId === undefined
-          ? cluster.sendAny(UpdateJobs, request, attempt)
-          : cluster.send(leaderId, UpdateJobs, request));
-      } catch (error) {
-        cluster.requestUpdate();
-        throw error;
-      }
-    });
+    return this.#calls.change(undefined, (attempt) =>
+      toLeader(this.#calls, this.#topic, UpdateJobs, request, attempt),
+    );
   }
 
   #take(): Pending[] {
@@ -215,5 +309,25 @@ class Lane {
       count++;
     }
     return this.#pending.splice(0, count);
+  }
+}
+
+/** Fails at once if the topic is missing. Any node can say so, because it first catches up with the controller. */
+async function toLeader<Request, Response>(
+  { cluster }: AdminCalls,
+  topic: string,
+  api: Api<Request, Response>,
+  request: Request,
+  attempt: number,
+): Promise<Response> {
+  cluster.addInterest(topic);
+  const leaderId = cluster.metadata.topic(topic)?.partitions[0]?.leaderId;
+  try {
+    return await (leaderId === undefined
+      ? cluster.sendAny(api, request, attempt)
+      : cluster.send(leaderId, api, request));
+  } catch (error) {
+    cluster.requestUpdate();
+    throw error;
   }
 }

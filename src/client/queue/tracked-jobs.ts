@@ -1,5 +1,6 @@
 /** Adds, cancels, looks up and follows the tracked jobs of a queue. The leader of its status topic holds their state. */
 
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { commandRecord } from '../../protocol/job-tracking.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
 import {
@@ -21,7 +22,7 @@ import { bytes } from '../serde.ts';
 import { errorText } from '../share/delivery.ts';
 import { type Abortable, abortable, abortedError } from '../waiting.ts';
 import type { QueueWriteOptions } from './add-types.ts';
-import type { QueueContext } from './context.ts';
+import { QueueContext } from './context.ts';
 import { lookupId } from './job-options.ts';
 import type { JobStatus } from './job-status.ts';
 import { JOB_TARGETS, jobTargetsOf, PRIORITIES } from './names.ts';
@@ -60,8 +61,11 @@ export class TrackedJobs<R> {
   /** The other queues to which the status topic is known to deliver. */
   readonly #allowed = new Set<string>();
   readonly #subscriptions = new Set<Subscription<string, Uint8Array>>();
+  /** The other queues that flows have named. */
+  readonly others = new Map<string, QueueContext>();
   #tokenPrefix: string | undefined;
   #tokenCount = 0;
+  #checkingLevel: Promise<void> | undefined;
 
   constructor(queue: QueueContext<unknown, R>, subscribe: Subscribe) {
     this.#queue = queue;
@@ -73,6 +77,24 @@ export class TrackedJobs<R> {
     const topic = this.#topics.get(queue) ?? new StatusTopic(this.#calls, queue);
     this.#topics.set(queue, topic);
     return topic;
+  }
+
+  /** Returns the context of this queue, or of another one with JSON values. */
+  contextOf(queue: string): QueueContext {
+    if (queue === this.#queue.name) return this.#queue as QueueContext;
+    const context = this.others.get(queue) ?? new QueueContext(this.#queue.cluster, queue, {});
+    this.others.set(queue, context);
+    return context;
+  }
+
+  /** Like `ensure('status')` of the context, but also fails if the cluster lacks the feature level of job records. */
+  ensureRecords(): Promise<void> | undefined {
+    const [created, topic] = [this.#queue.ensure('status'), this.topicOf()];
+    if (topic.hasRecords) return created;
+    this.#checkingLevel ??= Promise.resolve(created)
+      .then(() => topic.requireRecords())
+      .finally(() => (this.#checkingLevel = undefined));
+    return this.#checkingLevel;
   }
 
   /** True if the cached metadata has the queue's status topic. */
@@ -92,7 +114,7 @@ export class TrackedJobs<R> {
     return `${this.#tokenPrefix}-${++this.#tokenCount}`;
   }
 
-  /** Runs an `add` command. In a transaction its outcome is decided only by the commit. */
+  /** Runs an `add` or `addChildren` command. In a transaction its outcome is decided only by the commit. */
   add(command: JobCommandInput, { transaction, signal }: QueueWriteOptions): Promise<Holder> {
     const { id, token } = command;
     if (transaction)
@@ -151,11 +173,6 @@ export class TrackedJobs<R> {
     for (const queue of unknown) this.#allowed.add(queue);
   }
 
-  async get(id: string): Promise<JobStatus<R> | undefined> {
-    const [found] = await this.topicOf().read([lookupId(id)]);
-    return found && (await this.decode(found.status));
-  }
-
   /** Yields the current status of a job and each change, up to its final state. */
   async *watch(id: string, { signal }: Abortable): AsyncGenerator<JobStatus<R>> {
     const [found] = await abortable(this.topicOf().read([lookupId(id)]), signal);
@@ -176,7 +193,11 @@ export class TrackedJobs<R> {
       for await (const status of this.#changes(id, job.token, job.statusOffset, signal))
         if (isFinal(status)) last = await this.decode(status);
     const name = `the job ${id} of ${this.#queue.name}`;
-    if (!last) throw new ClientError('JOB_NOT_FOUND', `${name} has no status`);
+    if (!last)
+      throw new ClientError(
+        'JOB_NOT_FOUND',
+        `${name} is unknown, has expired or is not tracked; only a job with jobId or the queue option track has a result`,
+      );
     const { state, error, result } = last;
     if (state === 'cancelled')
       throw new ClientError('JOB_CANCELLED', `${name} was cancelled${error ? `: ${error}` : ''}`);
@@ -285,7 +306,11 @@ export class TrackedJobs<R> {
   ) {
     const record = {
       topic: this.#queue.topics.status,
-      ...commandRecord(command.token, command),
+      ...commandRecord(
+        command.token,
+        command,
+        this.topicOf().hasRecords ? FEATURE_LEVEL.jobRecords : undefined,
+      ),
       serializedHeaders: [],
     };
     return transaction.send(record as never, { signal });

@@ -1,10 +1,11 @@
-/** What a worker exchanges with the status topic during one attempt at a tracked job. */
+/** What a worker exchanges with the owner of a tracked job during one attempt. */
 
 import { asError } from '../../platform/as-error.ts';
 import type { Timer } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
-import { type Tracking, trackingOf, trackingText } from '../../protocol/job-tracking.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { TRACKING_HEADER, type Tracking, trackingOf, trackingText } from '../../protocol/job-tracking.ts';
 import {
   JOB_COMMAND,
   JOB_PROGRESS_BYTES_MAX,
@@ -18,28 +19,44 @@ import type { Time } from '../cluster/rpc.ts';
 import { ClientError, isRetriable } from '../errors.ts';
 import { type OnLoss, stringifyExact } from '../exact-json.ts';
 import { type Delivery, errorText } from '../share/delivery.ts';
+import type { QueueContext } from './context.ts';
+import { errorWithCauses, errorWithStack } from './error-report.ts';
+import { withValue } from './job-content.ts';
+import { withoutTracking } from './job-options.ts';
 import type { JobStatus } from './job-status.ts';
 import { headerText } from './replies.ts';
-import { childIdsOf, type StatusTopic } from './status-topic.ts';
+import type { StatusTopic } from './status-topic.ts';
 import type { TrackedJobs } from './tracked-jobs.ts';
+import { unsupported } from './unsupported.ts';
 
-/** A running job learns of its cancellation within this time. */
-const CHECK_MS = 500;
+/** The lease is renewed at this interval, so a running job learns of its cancellation within that time. */
+const RENEWAL_MS = 500;
 const BUSY_MS = 50;
 const RETRY_MS = 1_000;
 
 export interface TrackedRunHost<R> {
   readonly time: Time;
-  readonly queueName: string;
+  readonly queue: QueueContext<unknown, R>;
   readonly tracked: TrackedJobs<R>;
+  /** Returns a name for one attempt. */
+  newLease(): string;
   report(error: Error): void;
 }
 
+/** The owner's response to a command. */
+export type Verdict = Pick<JobResult, 'verdict' | 'text' | 'number'>;
+
+/** If a report cannot be delivered, the ticket is acknowledged as that of a plain job. */
+const UNCONFIRMED: Verdict = { verdict: JOB_VERDICT.untracked, text: null };
+
 export class TrackedRun<R> {
+  /** What the owner has said about this attempt. A leader of an earlier release says nothing. */
+  grant: JobResult['grant'];
   readonly #host: TrackedRunHost<R>;
   readonly #delivery: Delivery;
   readonly #tracking: Tracking;
   readonly #id: string;
+  readonly #lease: string;
   #timer: Timer | undefined;
   #isEnded = false;
   /** The progress that waits for the previous one to be stored. A newer value replaces it. */
@@ -51,9 +68,10 @@ export class TrackedRun<R> {
     this.#delivery = delivery;
     this.#tracking = tracking;
     this.#id = id;
+    this.#lease = host.newLease();
   }
 
-  /** Returns undefined unless the record is a tracked job. */
+  /** Returns undefined unless the record is the ticket of a tracked job. */
   static of<R>(host: TrackedRunHost<R>, delivery: Delivery): TrackedRun<R> | undefined {
     const { headers } = delivery.record;
     const tracking = trackingOf(headers);
@@ -62,36 +80,47 @@ export class TrackedRun<R> {
     return tracking && isValid ? new TrackedRun(host, delivery, tracking, id) : undefined;
   }
 
-  /** Asks whether the job may run. The verdict is `busy` only if the record is no longer held. */
-  async start(): Promise<Pick<JobResult, 'verdict' | 'text'>> {
+  /** Asks for the lease. The verdict is `busy` only if the ticket is no longer held. */
+  async start(): Promise<Verdict> {
     const { time } = this.#host;
     for (;;) {
-      const result = await this.#topic.start(this.#startCommand()).catch((error) => {
+      const result = await this.#topic.start(this.#startCommand(false)).catch((error) => {
         // The status topic was deleted. Running the job is safer than dropping it.
-        if (isUnknownTopic(error)) return { verdict: JOB_VERDICT.untracked, text: null };
+        if (isUnknownTopic(error)) return { ...UNCONFIRMED, grant: null };
         throw error;
       });
+      this.grant = result.grant;
       if (result.verdict !== JOB_VERDICT.busy || this.#delivery.state !== 'held') return result;
       await sleep(time.timers, BUSY_MS);
     }
   }
 
-  /** Repeats the question until `end`, and calls `onCancelled` if the job was cancelled or replaced. */
-  watch(onCancelled: () => void): void {
-    const check = async () => {
-      if (this.#delivery.state === 'settled') return;
-      // The next check repeats a failed one, and the report at the end has the last word.
-      const isWanted = await this.isWanted().catch(() => true);
-      if (this.#isEnded) return;
-      if (isWanted) this.watch(onCancelled);
-      else onCancelled();
-    };
-    this.#timer = this.#host.time.timers.set(CHECK_MS, () => void check());
+  /** Replaces the ticket's content with that of the job's record. */
+  async loadContent(): Promise<void> {
+    const [content] = await this.#topic.contents([this.#tracking.token]);
+    if (!content) return;
+    const { record } = this.#delivery;
+    const own = record.headers.filter(({ key }) => key === TRACKING_HEADER || key === JOB_ID_HEADER);
+    this.#delivery.record = { ...record, value: content.value, headers: [...content.headers, ...own] };
   }
 
-  /** False if the job was cancelled or replaced. */
-  async isWanted(): Promise<boolean> {
-    return (await this.#topic.send(this.#startCommand())).verdict !== JOB_VERDICT.cancelled;
+  /** Renews the lease until `end`, also after a commit. `onVerdict` gets each response, unless the attempt has ended. */
+  watch(onVerdict: (verdict: Verdict) => void): void {
+    const check = async () => {
+      if (this.#delivery.error) return;
+      // The next renewal repeats a failed one, and the report at the end has the last word.
+      const verdict = await this.renew().catch(() => UNCONFIRMED);
+      if (this.#isEnded) return;
+      this.watch(onVerdict);
+      onVerdict(verdict);
+    };
+    this.#timer = this.#host.time.timers.set(RENEWAL_MS, () => void check());
+  }
+
+  async renew(): Promise<Verdict> {
+    const result = await this.#topic.send(this.#startCommand(true));
+    this.grant = result.grant ?? this.grant;
+    return result;
   }
 
   end(): void {
@@ -107,22 +136,45 @@ export class TrackedRun<R> {
     return this.#progressSent;
   }
 
+  async update(value: unknown): Promise<Verdict> {
+    const { queue } = this.#host;
+    const content = await withValue(queue, queue.name, this.#content(), value);
+    return await this.#sendNew(JOB_COMMAND.update, [{ ...this.#content(), ...content }]);
+  }
+
+  /** Gives up the lease if the job has to wait for its children. The verdict is then `spent`. */
+  async suspend(): Promise<Verdict> {
+    if (this.#progressSent) await this.#progressSent;
+    // Only the ticket has the content of a job that an earlier release has queued.
+    return await this.#sendNew(JOB_COMMAND.suspend, this.#tracking.turn === 0 ? [this.#content()] : []);
+  }
+
   /** Returns the statuses of the children, in the order in which they were added. */
   async children(): Promise<JobStatus[]> {
-    const ids = childIdsOf(this.#tracking.token, this.#tracking.children);
+    const { token } = this.#tracking;
+    // Children may have been added since the attempt began.
+    if (this.grant && !this.#isEnded) await this.renew();
+    const { children = this.#tracking.children, toleratesFailures = false } = this.grant ?? {};
     const statuses: JobStatus[] = [];
-    for (const [at, found] of (await this.#topic.read(ids)).entries()) {
-      const { state = 'without a status', error } = found?.status ?? {};
-      // A parent that was redriven runs although a child was cancelled or its status has expired.
-      if (!found || state !== 'completed' || error !== undefined)
-        throw new ClientError('JOB_FAILED', `the child ${ids[at]} is ${state}${error ? `: ${error}` : ''}`);
-      statuses.push(await this.#host.tracked.decode(found.status));
+    for (const [at, status] of (await this.#topic.children(token, children)).entries()) {
+      const { id = `${token}.${at}`, state = 'without a status', error, finishedAt } = status ?? {};
+      const isUsable = toleratesFailures
+        ? finishedAt !== undefined
+        : state === 'completed' && error === undefined;
+      // A parent that was redriven runs although a child was cancelled or has no result.
+      if (!status || !isUsable) {
+        const remedy = finishedAt === undefined ? '' : '; queue.retry runs it again';
+        throw new ClientError(
+          'JOB_FAILED',
+          `the child ${id} is ${state}${error ? `: ${error}` : ''}${remedy}`,
+        );
+      }
+      statuses.push(await this.#host.tracked.decode(status));
     }
     return statuses;
   }
 
-  /** Stores the result. This and the other reports resolve with false if the job was cancelled. */
-  async complete(result: R | undefined): Promise<boolean> {
+  async complete(result: R | undefined): Promise<Verdict> {
     try {
       const encoded = result === undefined ? undefined : await this.#host.tracked.encode(result);
       return this.#report(JOB_COMMAND.complete, encoded);
@@ -133,16 +185,42 @@ export class TrackedRun<R> {
     }
   }
 
-  fail(text: string, willRetry: boolean): Promise<boolean> {
-    return this.#report(willRetry ? JOB_COMMAND.retry : JOB_COMMAND.fail, { text });
+  fail(error: Error, willRetry: boolean): Promise<Verdict> {
+    const text = errorWithCauses(error);
+    return willRetry
+      ? this.#report(JOB_COMMAND.retry, { text })
+      : this.#report(JOB_COMMAND.fail, { text, detail: errorWithStack(error) });
   }
 
-  postpone(delayMs: number): Promise<boolean> {
+  postpone(delayMs: number): Promise<Verdict> {
     return this.#report(JOB_COMMAND.postpone, { delayMs: Math.ceil(delayMs) });
+  }
+
+  /** Gives up the lease without an outcome. If this fails, the lease expires. */
+  async release(): Promise<void> {
+    if (this.grant) await this.#topic.send(this.#command(JOB_COMMAND.release, undefined)).catch(() => {});
   }
 
   get #topic(): StatusTopic {
     return this.#host.tracked.topicOf(this.#tracking.owner);
+  }
+
+  #content(): NonNullable<JobCommandInput['jobs']>[number] {
+    const { record, source } = this.#delivery;
+    const headers = [...withoutTracking(record.headers)];
+    return {
+      queue: this.#host.queue.name,
+      topic: source.topic,
+      key: record.key,
+      value: record.value,
+      headers,
+    };
+  }
+
+  #sendNew(type: number, jobs: NonNullable<JobCommandInput['jobs']>): Promise<Verdict> {
+    return this.grant
+      ? this.#topic.send(this.#command(type, { jobs }))
+      : Promise.reject(unsupported(FEATURE_LEVEL.jobRecords, 'this use of jobs requires'));
   }
 
   async #sendProgress(): Promise<void> {
@@ -156,25 +234,23 @@ export class TrackedRun<R> {
     this.#progressSent = undefined;
   }
 
-  /** Retries for as long as the job is locked. If it gives up, the brokers derive the state from the acknowledgement. */
-  async #report(type: number, fields: Partial<JobCommandInput> | undefined): Promise<boolean> {
+  /** Retries for as long as the ticket is locked. */
+  async #report(type: number, fields: Partial<JobCommandInput> | undefined): Promise<Verdict> {
     if (this.#progressSent) await this.#progressSent;
     for (;;) {
       try {
-        return (await this.#topic.send(this.#command(type, fields))).verdict !== JOB_VERDICT.cancelled;
+        return await this.#topic.send(this.#command(type, fields));
       } catch (error) {
         this.#host.report(asError(error));
-        if (!isRetriable(error) || this.#delivery.state !== 'held') return true;
+        if (!isRetriable(error) || this.#delivery.state !== 'held') return UNCONFIRMED;
         await sleep(this.#host.time.timers, RETRY_MS);
       }
     }
   }
 
-  #startCommand(): JobCommandInput {
-    return this.#command(JOB_COMMAND.start, {
-      tracking: trackingText(this.#tracking),
-      queue: this.#host.queueName,
-    });
+  #startCommand(isRenewal: boolean): JobCommandInput {
+    const tracking = trackingText(this.#tracking);
+    return this.#command(JOB_COMMAND.start, { tracking, queue: this.#host.queue.name, isRenewal });
   }
 
   #command(type: number, fields: Partial<JobCommandInput> | undefined): JobCommandInput {
@@ -187,6 +263,7 @@ export class TrackedRun<R> {
       partition: source.partition,
       offset: record.offset,
       attempt: deliveryCount,
+      lease: this.#lease,
       ...fields,
     };
   }

@@ -67,7 +67,7 @@ export interface QueueSettings {
   readonly lockDurationMs?: number;
   /** The number of jobs that all workers together run at the same time. Null removes the limit. */
   readonly globalConcurrency?: number | null;
-  /** The time for which the status of a finished tracked job is kept, in milliseconds. Default one day. */
+  /** The time for which a finished tracked job is kept, in milliseconds. A dead letter keeps it longer. Default one day. */
   readonly statusRetentionMs?: number;
   /** The time after which a dead letter is deleted, in milliseconds. Null, the default, keeps it until it is purged. */
   readonly deadLetterRetentionMs?: number | null;
@@ -96,7 +96,7 @@ export interface Job<V = unknown> {
   readonly key: string | null;
   /** The number of this attempt, starting at 1. */
   readonly attempt: number;
-  /** The priority with which the job was added. */
+  /** The priority with which the job was added. A numeric one counts as `low`. */
   readonly priority: JobPriority;
   /** The time at which the job entered the queue, in milliseconds since the epoch. */
   readonly timestamp: number;
@@ -133,6 +133,13 @@ export interface JobContext {
    * @throws KafkaError `UNSUPPORTED_VERSION` below feature level 15, which fails the attempt
    */
   readonly postpone: (delayMs: number) => never;
+  /** Replaces the value of a tracked job for its later attempts, for example with a cursor. Requires feature level 18. */
+  readonly update: (value: unknown) => Promise<void>;
+  /**
+   * Resolves if the job has no unfinished children. Otherwise it ends the attempt by throwing, and the job runs again
+   * once they have finished. That attempt is not counted. Requires feature level 18.
+   */
+  readonly waitForChildren: () => Promise<void>;
   /** Returns the statuses of the job's children in a flow, with their results, in the order in which they were added. */
   readonly children: <R = unknown>() => Promise<JobStatus<R>[]>;
 }
@@ -158,7 +165,7 @@ export type WorkerEvents<V = unknown, R = unknown> = {
     /** False if the job becomes a dead letter or was cancelled. */
     readonly willRetry: boolean;
   };
-  /** The cluster has recorded that the handler postponed its job. */
+  /** The cluster has recorded that the handler postponed its job, or lets it wait for its children. */
   postponed: {
     /** The postponed job. */
     readonly job: Job<V>;

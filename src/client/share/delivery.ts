@@ -31,7 +31,8 @@ export interface HeldPartition extends SharePartition {
 
 export class Delivery {
   readonly source: HeldPartition;
-  readonly record: RecordData;
+  /** A worker replaces it if the tracked job has newer content. */
+  record: RecordData;
   readonly deliveryCount: number;
   readonly leaderEpoch: number;
   /** The earliest time at which the lock can expire on the leader, on the monotonic real-time clock. */
@@ -84,10 +85,10 @@ export class Delivery {
   }
 
   /** Returns the record for `delayMs`, without counting an attempt. */
-  postpone(delayMs: number): void {
+  postpone(delayMs: number, reason: string | null = null): void {
     if (this.state !== 'held') return;
     this.delayMs = Math.ceil(delayMs);
-    this.acknowledge(ACKNOWLEDGE_TYPE.postpone);
+    this.acknowledge(ACKNOWLEDGE_TYPE.postpone, reason);
   }
 
   /** Ends the delivery: with a confirmed acknowledgement or, given a `cause`, with a lost lock. */

@@ -121,6 +121,10 @@ export class ShareMember {
     ];
   }
 
+  get memberId(): string {
+    return this.#host.memberId;
+  }
+
   get isFetchingSuspect(): boolean {
     return [...this.#sessions.values()].some(({ fetching }) => fetching?.includesSuspects);
   }

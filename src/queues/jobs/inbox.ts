@@ -16,6 +16,10 @@ export class Inbox {
   readonly #open = new Map<number, Entry[]>();
   readonly #committed = new Map<string, JobCommand | undefined>();
 
+  get hasOpen(): boolean {
+    return this.#open.size > 0;
+  }
+
   /** Applies a record. `transaction` is its producer id, or -1 outside a transaction. */
   onRecord(key: string, value: Uint8Array | null, transaction: number): void {
     if (value === null) this.#committed.delete(key);
@@ -41,6 +45,17 @@ export class Inbox {
       for (const [, command] of entries)
         if (command && MOVES.includes(command.type)) tokens.add(command.token);
     return tokens;
+  }
+
+  /** Returns the producers of the open transactions, or of those with a command for one of these ids. */
+  producers(ids?: ReadonlySet<string>): number[] {
+    const isWanted = ([, command]: Entry) => !ids || ids.has(command?.id ?? '');
+    return [...this.#open].flatMap(([producerId, entries]) => (entries.some(isWanted) ? producerId : []));
+  }
+
+  /** Returns a value that stays the same until the producer's transaction has its marker. */
+  transactionOf(producerId: number): unknown {
+    return this.#open.get(producerId);
   }
 
   /** Removes and returns the committed commands, in the order of their commits. */

@@ -18,7 +18,7 @@ export const JOB_METRICS = {
     name: 'odradek_tracked_job_events_total',
     type: 'counter',
     labels: ['event'],
-    help: 'Unusual events of tracked jobs: rejected (an invalid command, or the memory limit), write_failed (retried), evicted (a status was deleted early to free memory), or unreported (a job finished without a report from its worker)',
-    worry: 'rejected or evicted grows',
+    help: 'Unusual events of tracked jobs: rejected (an invalid command, or the memory limit), write_failed (retried), evicted (a status was deleted early to free memory), unreported (a job finished without a report from its worker), lease_lost (its worker is gone or silent), outcome_rejected (the worker no longer had the lease), or removed (its record vanished from the queue, so it was cancelled)',
+    worry: 'rejected, evicted or removed grows',
   },
 } as const satisfies Record<string, Metric>;

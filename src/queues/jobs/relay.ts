@@ -1,6 +1,6 @@
 /**
- * Writes the jobs of one status topic to their queues, in order and at least once. It needs no transaction, because
- * the job table lets only one copy of a job run.
+ * Writes the tickets of one status topic to their queues, in order and at least once. It needs no transaction, because
+ * the job table lets only one copy of a ticket run.
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
@@ -9,11 +9,17 @@ import { asError } from '../../platform/as-error.ts';
 import { InvariantError } from '../../platform/assert.ts';
 import type { Clock, Logger, Meter, Timer, Timers } from '../../platform/ports.ts';
 import type { RequestOf } from '../../protocol/api.ts';
-import { DEAD_LETTER_HEADER } from '../../protocol/dead-letter-headers.ts';
+import { DEAD_LETTER_HEADER, splitStack } from '../../protocol/dead-letter-headers.ts';
 import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
 import { DELAY_HEADER, JOB_ID_HEADER } from '../../protocol/delay-headers.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
-import { TRACKING_HEADER, textBytes, trackedDelayKey, trackingText } from '../../protocol/job-tracking.ts';
+import {
+  type JobContent,
+  TRACKING_HEADER,
+  textBytes,
+  trackedDelayKey,
+  trackingText,
+} from '../../protocol/job-tracking.ts';
 import {
   type DiscardShareRecords,
   SHARE_RANGES_PER_REQUEST_MAX,
@@ -22,12 +28,14 @@ import { partitionOfKey } from '../../protocol/murmur2.ts';
 import { isWritable, packBatch, type RecordContent } from '../scheduler/routing.ts';
 import { whyForbidden } from './command-checks.ts';
 import { JOB_METRICS } from './metrics.ts';
-import type { JobContent, TrackedJob } from './tracked-job.ts';
+import type { Ticket, TicketPlace } from './tracked-job.ts';
 
 /** Jobs that are added in quick succession share a write, which leaves the disk and the CPU to the adds. */
 const INTERVAL_MS = 5;
 const RETRY_MS = 200;
 const CYCLE_JOBS_MAX = 2_000;
+/** The number of jobs whose content one cycle reads from the status topic. */
+const CYCLE_READS_MAX = 200;
 const BATCH_BYTES = { queue: 65_536, delay: 16_384 };
 const NO_PRODUCER = { producerId: -1, producerEpoch: -1, baseSequence: -1 };
 const EMPTY = new Uint8Array(0);
@@ -54,21 +62,23 @@ export interface RelaySource {
   readonly topic: TopicImage;
   readonly owner: string;
   readonly incarnation: string;
-  /** Reports the outcome of a batch. The position of the first job is -1 unless the batch went to a queue. */
-  onWritten(jobs: readonly TrackedJob[], partition: number, baseOffset: number): void;
-  onRejected(job: TrackedJob, reason: string): void;
+  /** Reads the stored content of the jobs with these tokens. */
+  contentsOf(tokens: readonly string[]): Promise<(JobContent | undefined)[]>;
+  /** Reports the outcome of a batch. The position of the first ticket is -1 unless the batch went to a queue. */
+  onWritten(tickets: readonly Ticket[], partition: number, baseOffset: number): void;
+  onRejected(ticket: Ticket, reason: string): void;
 }
 
-interface PartitionWrite {
+interface PartitionWrite<Item> {
   readonly topic: TopicImage;
   readonly partition: number;
-  readonly jobs: TrackedJob[];
+  readonly items: Item[];
 }
 
 export class Relay {
   readonly #host: RelayHost;
   readonly #source: RelaySource;
-  readonly #unsent = new Set<TrackedJob>();
+  readonly #unsent = new Set<Ticket>();
   readonly #waiters = new Set<() => void>();
   #timer: Timer | undefined;
   #startedAtMs = Number.NEGATIVE_INFINITY;
@@ -85,15 +95,15 @@ export class Relay {
     return this.#unsent.size;
   }
 
-  /** Adds jobs whose status is durable. */
-  enqueue(jobs: readonly TrackedJob[]): void {
-    if (jobs.length === 0) return;
-    for (const job of jobs) this.#unsent.add(job);
+  /** Adds the tickets of jobs whose status is durable. */
+  enqueue(tickets: readonly Ticket[]): void {
+    if (tickets.length === 0) return;
+    for (const ticket of tickets) this.#unsent.add(ticket);
     this.#schedule(this.#startedAtMs + INTERVAL_MS - this.#host.clock.monotonicMs());
   }
 
-  /** Resolves with true once the enqueued jobs that `isWanted` selects are written, or with false after the timeout. */
-  flush(isWanted: (job: TrackedJob) => boolean, timeoutMs: number): Promise<boolean> | boolean {
+  /** Resolves with true once the tickets that `isWanted` selects are written, or with false after the timeout. */
+  flush(isWanted: (ticket: Ticket) => boolean, timeoutMs: number): Promise<boolean> | boolean {
     const { timers } = this.#host;
     const wanted = [...this.#unsent].filter(isWanted);
     if (wanted.length === 0) return true;
@@ -105,7 +115,7 @@ export class Relay {
       };
       const check = () => {
         if (this.#isClosed) finish(false);
-        else if (!wanted.some((job) => this.#unsent.has(job))) finish(true);
+        else if (!wanted.some((ticket) => this.#unsent.has(ticket))) finish(true);
       };
       const timer = timers.set(timeoutMs, () => finish(false));
       this.#waiters.add(check);
@@ -114,21 +124,21 @@ export class Relay {
   }
 
   /**
-   * Removes the records of cancelled jobs, so that they are not counted or listed. A failure is harmless, because
+   * Removes invalid tickets, so that they are not counted or listed. A failure is harmless, because
    * a worker skips such a record.
    */
-  async withdraw(jobs: readonly TrackedJob[]): Promise<void> {
+  async withdraw(places: readonly TicketPlace[]): Promise<void> {
     const { topic: status } = this.#source;
-    const writes = new Map<string, PartitionWrite>();
-    for (const job of jobs) {
-      const topic = this.#host.image().topicByName(job.offset < 0 ? `${job.queue}.delayed` : job.topic);
-      if (topic && !whyForbidden(topic.name, status)) add(writes, topic, Math.max(0, job.partition), job);
+    const writes = new Map<string, PartitionWrite<TicketPlace>>();
+    for (const place of places) {
+      const topic = this.#host.image().topicByName(place.offset < 0 ? `${place.queue}.delayed` : place.topic);
+      if (topic && !whyForbidden(topic.name, status)) add(writes, topic, Math.max(0, place.partition), place);
     }
-    const withdrawn = Array.from(writes.values(), async ({ topic, partition, jobs: all }) => {
+    const withdrawn = Array.from(writes.values(), async ({ topic, partition, items: all }) => {
       if (!topic.config.delay) {
         const offsets = [...new Set(all.map(({ offset }) => offset))].sort((a, b) => a - b);
         const ranges = offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset }));
-        const request = { groupId: (all[0] as TrackedJob).queue, topic: topic.name, partition };
+        const request = { groupId: (all[0] as TicketPlace).queue, topic: topic.name, partition };
         while (ranges.length > 0)
           await this.#host.sendDiscard(topic.partitions[partition]?.leader ?? -1, {
             ...request,
@@ -136,7 +146,7 @@ export class Relay {
           });
         return;
       }
-      const tombstones = all.map(({ token }) => ({ key: textBytes(trackedDelayKey(token)), value: null }));
+      const tombstones = all.map((place) => ({ key: textBytes(trackedDelayKey(place)), value: null }));
       for (let start = 0; start < tombstones.length; ) {
         const { bytes, end } = this.#pack(tombstones, topic, start);
         await this.#host.leaders.produce(topic.id, partition, bytes);
@@ -172,51 +182,74 @@ export class Relay {
     this.#timer = undefined;
     this.#isRunning = true;
     this.#startedAtMs = clock.monotonicMs();
-    const writes = this.#plan();
-    const isSent = await Promise.all(writes.map((write) => this.#send(write)));
+    const { writes, unread, isBlocked } = this.#plan();
+    const isSent = await Promise.all([...writes.map((write) => this.#send(write)), this.#read(unread)]);
     this.#isRunning = false;
     for (const check of this.#waiters) check();
     if (this.#unsent.size === 0) return;
-    const isUrgent = this.#waiters.size > 0 || this.#unsent.size >= CYCLE_JOBS_MAX;
-    if (!isSent.includes(true)) this.#schedule(RETRY_MS);
+    const isUrgent = this.#waiters.size + unread.length > 0 || this.#unsent.size >= CYCLE_JOBS_MAX;
+    if (!isSent.includes(true) && isBlocked) this.#schedule(RETRY_MS);
     else this.#schedule(isUrgent ? 0 : this.#startedAtMs + INTERVAL_MS - clock.monotonicMs());
   }
 
-  /** Groups the oldest jobs by partition. Those of a partition that cannot be written stay, in order. */
-  #plan(): PartitionWrite[] {
+  /** Groups the oldest tickets by partition. Those that cannot be written or lack their content stay, in order. */
+  #plan() {
     const image = this.#host.image();
-    const writes = new Map<string, PartitionWrite>();
+    const writes = new Map<string, PartitionWrite<Ticket>>();
+    const unread: Ticket[] = [];
     const turn = this.#turn++;
     let blocked: string | undefined;
     let count = 0;
-    for (const job of this.#unsent) {
-      if (!job.content) {
-        this.#unsent.delete(job);
+    for (const ticket of this.#unsent) {
+      const { job, destination } = ticket;
+      if (job.unsent !== ticket) {
+        this.#unsent.delete(ticket);
         continue;
       }
-      const name = destinationOf(job);
-      const topic = image.topicByName(name);
-      const partition = topic ? partitionFor(topic, topic.config.delay ? null : job.content.key, turn) : -1;
-      const forbidden = whyForbidden(name, this.#source.topic);
+      const topic = image.topicByName(destination);
+      const key = topic?.config.delay ? null : (job.content?.key ?? null);
+      const partition = topic ? partitionFor(topic, key, turn) : -1;
+      const forbidden = whyForbidden(destination, this.#source.topic);
       if (!topic || partition < 0 || forbidden !== undefined) {
-        blocked ??= forbidden ?? `the topic ${name} is missing or offline`;
+        blocked ??= forbidden ?? `the topic ${destination} is missing or offline`;
         continue;
       }
-      add(writes, topic, partition, job);
-      if (++count === CYCLE_JOBS_MAX) break;
+      if (!job.content) unread.push(ticket);
+      else if (unread.length === 0) add(writes, topic, partition, ticket);
+      if (++count === CYCLE_JOBS_MAX || unread.length === CYCLE_READS_MAX) break;
     }
     if (blocked !== undefined) this.#warn(blocked);
-    return [...writes.values()];
+    return { writes: [...writes.values()], unread, isBlocked: blocked !== undefined || count > 0 };
+  }
+
+  /** Reads the content of jobs for the next cycle. Returns true if it has read some. */
+  async #read(tickets: readonly Ticket[]): Promise<boolean> {
+    if (tickets.length === 0) return false;
+    try {
+      const contents = await this.#source.contentsOf(tickets.map(({ job }) => job.token));
+      for (const [at, ticket] of tickets.entries()) {
+        if (ticket.job.unsent !== ticket || this.#isClosed) continue;
+        // An update may have brought newer content meanwhile.
+        ticket.job.content ??= contents[at];
+        if (!ticket.job.content)
+          this.#source.onRejected(ticket, 'its value was deleted from the status topic');
+      }
+      return true;
+    } catch (error) {
+      if (error instanceof InvariantError) throw error;
+      this.#warn(`their content cannot be read: ${asError(error).message}`);
+      return false;
+    }
   }
 
   /** Returns false if the rest of the jobs must be tried again later. */
-  async #send({ topic, partition, jobs }: PartitionWrite): Promise<boolean> {
-    const records = jobs.map((job) => this.#recordOf(job, topic));
-    const isQueue = topic.name === jobs[0]?.topic;
+  async #send({ topic, partition, items: tickets }: PartitionWrite<Ticket>): Promise<boolean> {
+    const records = tickets.map((ticket) => this.#recordOf(ticket, topic));
+    const isQueue = topic.name === tickets[0]?.topic;
     // After a rejection, the jobs of that batch are sent one by one, to find the rejected ones.
     let singlyUntil = 0;
     try {
-      for (let start = 0; start < jobs.length && !this.#isClosed; ) {
+      for (let start = 0; start < tickets.length && !this.#isClosed; ) {
         const { bytes, end } = this.#pack(records, topic, start, start < singlyUntil ? start + 1 : undefined);
         const produced = await this.#host.leaders.produce(topic.id, partition, bytes);
         const { errorCode, errorMessage } =
@@ -228,11 +261,11 @@ export class Relay {
           singlyUntil = end;
           continue;
         }
-        const batch = jobs.slice(start, end);
-        for (const job of batch) this.#unsent.delete(job);
+        const batch = tickets.slice(start, end);
+        for (const ticket of batch) this.#unsent.delete(ticket);
         if (errorCode === ERROR_CODE.NONE)
           this.#source.onWritten(batch, isQueue ? partition : -1, isQueue ? produced.baseOffset : -1);
-        else this.#source.onRejected(batch[0] as TrackedJob, errorFor(errorCode, errorMessage).message);
+        else this.#source.onRejected(batch[0] as Ticket, errorFor(errorCode, errorMessage).message);
         start = end;
       }
       return true;
@@ -254,7 +287,7 @@ export class Relay {
     return packBatch(records.slice(0, limit), packing, start);
   }
 
-  #recordOf(job: TrackedJob, topic: TopicImage): RecordContent {
+  #recordOf({ job, turn, detail }: Ticket, topic: TopicImage): RecordContent {
     const { owner, incarnation } = this.#source;
     const { key, value, headers: own } = job.content as JobContent;
     const { token, children, state } = job;
@@ -262,7 +295,10 @@ export class Relay {
     const put = (name: string, text: string | number) =>
       headers.push({ key: name, value: textBytes(`${text}`) });
     put(JOB_ID_HEADER, job.id);
-    put(TRACKING_HEADER, trackingText({ owner, incarnation, token, children, wasDead: state === 'failed' }));
+    put(
+      TRACKING_HEADER,
+      trackingText({ owner, incarnation, turn, token, children, wasDead: state === 'failed' }),
+    );
     if (state === 'failed') {
       const { partitions = [] } = this.#host.image().topicByName(job.topic) ?? {};
       put(DEAD_LETTER_HEADER.topic, job.topic);
@@ -273,7 +309,10 @@ export class Relay {
       put(DEAD_LETTER_HEADER.group, job.queue);
       put(DEAD_LETTER_HEADER.deliveryCount, job.attempts);
       put(DEAD_LETTER_HEADER.message, job.error ?? '');
+      const [, stack] = splitStack(detail ?? '');
+      if (stack !== undefined) put(DEAD_LETTER_HEADER.stack, stack);
       return withErrorFitted({ key, value, headers }, topic.config.maxMessageBytes, [
+        DEAD_LETTER_HEADER.stack,
         DEAD_LETTER_HEADER.message,
       ]);
     }
@@ -282,7 +321,7 @@ export class Relay {
     put(DELAY_HEADER.target, job.topic);
     if (key) headers.push({ key: DELAY_HEADER.key, value: key });
     if (value === null) put(DELAY_HEADER.nullValue, 'true');
-    return { key: textBytes(trackedDelayKey(token)), value: value ?? EMPTY, headers };
+    return { key: textBytes(trackedDelayKey({ token, turn })), value: value ?? EMPTY, headers };
   }
 
   #warn(reason: string): void {
@@ -295,11 +334,6 @@ export class Relay {
   }
 }
 
-function destinationOf({ state, queue, topic }: TrackedJob): string {
-  if (state === 'failed') return `dlq.${queue}`;
-  return state === 'delayed' ? `${queue}.delayed` : topic;
-}
-
 /** Returns the key's partition or, without a key, any partition. Returns -1 unless it can be written. */
 function partitionFor(topic: TopicImage, key: Uint8Array | null, turn: number): number {
   const { length } = topic.partitions;
@@ -310,14 +344,14 @@ function partitionFor(topic: TopicImage, key: Uint8Array | null, turn: number): 
   return -1;
 }
 
-function add(
-  writes: Map<string, PartitionWrite>,
+function add<Item>(
+  writes: Map<string, PartitionWrite<Item>>,
   topic: TopicImage,
   partition: number,
-  job: TrackedJob,
+  item: Item,
 ): void {
   const key = `${partition} ${topic.name}`;
   const write = writes.get(key);
-  if (write) write.jobs.push(job);
-  else writes.set(key, { topic, partition, jobs: [job] });
+  if (write) write.items.push(item);
+  else writes.set(key, { topic, partition, items: [item] });
 }

@@ -3,16 +3,26 @@
  * its effects once they are durable. An instance lasts for one leader epoch, or until an append fails.
  */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
-import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
-import { isFinished } from '../../cluster/metadata/share-ranges.ts';
+import type { TopicImage } from '../../cluster/metadata/image.ts';
+import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
+import { shareConfigOf } from '../../cluster/metadata/sections/group-configs.ts';
 import { asError } from '../../platform/as-error.ts';
+import type { Random } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
-import { atMost } from '../../platform/time/retry.ts';
+import { atMost, sleep } from '../../platform/time/retry.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { hasCodec, loadCodec } from '../../protocol/compression.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
-import { COMMAND_KEY_PREFIX, statusTopicOf } from '../../protocol/job-tracking.ts';
+import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import {
+  COMMAND_KEY_PREFIX,
+  CONTENT_KEY_PREFIX,
+  contentIn,
+  type JobContent,
+  statusTopicOf,
+  textBytes,
+} from '../../protocol/job-tracking.ts';
+import { findNewest } from '../../protocol/key-lookup.ts';
 import {
   JOB_COMMAND,
   JOB_VERDICT,
@@ -34,12 +44,15 @@ import type { Partition } from '../../storage/replication/partition.ts';
 import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
-import { checkCommand, checkTargets, mayReopen, whyForbidden } from './command-checks.ts';
+import { checkCommand, checkTargets, isAdding, mayReopen, whyForbidden } from './command-checks.ts';
 import { Inbox } from './inbox.ts';
-import { BUSY, type Effects, JobTable, UNTRACKED } from './job-table.ts';
+import type { Effects, JobEvent, JobRules } from './job-machine.ts';
+import { JobTable } from './job-table.ts';
 import { JOB_METRICS } from './metrics.ts';
+import { QueueWatch } from './queue-watch.ts';
 import { Relay, type RelayHost, type RelaySource } from './relay.ts';
-import { TrackedJob } from './tracked-job.ts';
+import { copyOf, type Ticket, type TrackedJob } from './tracked-job.ts';
+import { BUSY, rejection, UNTRACKED } from './verdicts.ts';
 
 const READ_BYTES = 256 * 1024;
 /** A batch ends with the command that brings it to this size. */
@@ -47,18 +60,29 @@ const BATCH_BYTES = 64 * 1024;
 const WRITE_TIMEOUT_MS = 5_000;
 /** The longest time for which a response waits for a job to enter or leave its queue. */
 const RELAY_WAIT_MS = 1_000;
-/** The numbers of statuses that one tick deletes, and of jobs that it compares with their queue or cancels. */
-const TICK_WORK = { expire: 20_000, compare: 5_000, cancel: 5_000 };
-/** A worker reports the result after the job's own transaction has committed, so it gets this long to do that. */
-const REPORT_WAIT_MS = 5_000;
+/** The number of finished jobs that one tick deletes. */
+const EXPIRED_PER_TICK = 20_000;
+/** The longest time for which a request waits for the commands of committed transactions, and its poll interval. */
+const COMMIT_WAIT_MS = { max: 2_000, poll: 2 };
+const EVENT_MESSAGES: Record<JobEvent, string | undefined> = {
+  lease_lost: 'The worker of a tracked job is gone or silent; the job waits again',
+  outcome_rejected: 'Rejected the outcome of a tracked job, because the worker no longer has its lease',
+  removed: 'Cancelled a tracked job, because its record was removed from its queue',
+  unreported: undefined,
+};
 /** Deleting this key changes nothing, but its replication proves that the table is current and durable. */
 const BARRIER_KEY = 'odradek.barrier';
 
 export interface StatusHost extends RelayHost {
+  readonly nodeId: number;
+  readonly random: Random;
   readonly slabs: Slabs;
+  readonly leaders: Pick<LeaderClient, 'produce' | 'lookupKeys'>;
   readonly jobClock: SteadyJobClock;
   /** False if this broker's session may have expired, so that another node may lead the partition. */
   hasLease(): boolean;
+  /** Resolves once this node's image has every change that the controller had made before the call. */
+  confirmImage(): Promise<void>;
   /** Frees memory if necessary, and returns an error if there is still no room for more jobs. */
   checkRoom(): KafkaError | undefined;
 }
@@ -83,12 +107,7 @@ export class StatusLog implements RelaySource {
   readonly #watcher = { wake: () => this.#follow() };
   /** The effects whose records are appended but not known to be durable, oldest first. */
   readonly #unconfirmed: Effects[] = [];
-  /** The jobs whose record was found finished, with its offset and the monotonic time of that. */
-  readonly #vanished = new Map<TrackedJob, { readonly offset: number; readonly atMs: number }>();
-  /** The ids of the topics that jobs are written to, by name, as this leader last saw them. */
-  readonly #targetIds = new Map<string, string>();
-  #checkedTopics: MetadataImage['topics'] | undefined;
-  #comparing: Iterator<TrackedJob> | undefined;
+  readonly #watch: QueueWatch;
   #topic: TopicImage;
   /** Invariant: the table and the inbox reflect the records below this offset. */
   #nextOffset: number;
@@ -97,11 +116,23 @@ export class StatusLog implements RelaySource {
   #isLoaded = false;
   /** Resolves once the newest positions are durable, or their append has failed. */
   #placing: Promise<void> | undefined;
+  /** The effects of the committed commands are durable at this high watermark. It is infinite until they are appended. */
+  #committedOffset = 0;
 
   constructor(host: StatusHost, topic: TopicImage, partition: Partition) {
     this.owner = topic.name.slice(0, -statusTopicOf('').length);
     this.incarnation = topic.id.slice(0, 8);
-    this.table = new JobTable(this.incarnation);
+    const rules: JobRules = {
+      incarnation: this.incarnation,
+      hasRecords: () => this.#hasRecords,
+      nowMs: () => this.#nowMs,
+      monotonicMs: () => host.clock.monotonicMs(),
+      random: () => host.random.float(),
+      configOf: (queue) => shareConfigOf(host.image(), queue),
+      onEvent: (event, job) => this.#onEvent(event, job),
+    };
+    this.table = new JobTable(rules);
+    this.#watch = new QueueWatch(this.table, rules);
     this.relay = new Relay(host, this);
     this.leader = partition.led as PartitionLeader;
     this.#host = host;
@@ -124,32 +155,33 @@ export class StatusLog implements RelaySource {
    * @throws KafkaError if the outcome is unknown
    */
   async update(commands: readonly JobCommand[]): Promise<UpdatedJobs> {
-    while (!this.isCurrent) await this.#read();
+    if (this.#inbox.hasOpen || !this.isCurrent) await this.#awaitCommitted(commands.filter(isFromClient));
     this.#checkWritable();
-    this.#checkTargetIds();
+    this.onImage();
     // It is not known yet from which of the two times a delay must be counted.
-    if (this.#host.jobClock.unconfirmedMs !== 0 && commands.some(({ jobs }) => jobs.some(hasDelay)))
+    if (this.#host.jobClock.unconfirmedMs !== 0 && commands.some(hasDelay))
       throw new KafkaError('NOT_ENOUGH_REPLICAS', "the leader's clock has just jumped; retry later");
-    const nowMs = this.#nowMs;
+    const { store } = this.table;
+    const image = this.#host.image();
     const moving = this.#inbox.movingTokens();
-    const isAdding = commands.some(({ type }) => type === JOB_COMMAND.add);
-    const full = isAdding ? this.#host.checkRoom() : undefined;
+    const full = commands.some(isAdding) ? this.#host.checkRoom() : undefined;
     const offset = this.#log.logEndOffset;
     const starting = commands.flatMap(
-      ({ type, id }) => (type === JOB_COMMAND.start && this.table.jobs.get(id)) || [],
+      ({ type, token }) => (type === JOB_COMMAND.start && store.byToken(token)) || [],
     );
-    const unplaced = starting.filter(({ content }) => content);
+    const unplaced = starting.filter(({ unsent }) => unsent);
     const results = commands.map((command) => {
       const { type, token } = command;
       const problem =
-        checkCommand(command) ??
-        (type === JOB_COMMAND.add
-          ? (full ?? checkTargets(command, this.topic, this.#host.image()))
+        checkCommand(command, this.owner, this.#hasRecords) ??
+        (isAdding(command) ? full : undefined) ??
+        (isAdding(command) || type === JOB_COMMAND.update
+          ? checkTargets(command, this.topic, image)
           : undefined);
-      if (problem) return this.#reject(problem);
+      if (problem) return this.#reject(rejection(problem));
       const isMoving =
         type === JOB_COMMAND.flush ? moving?.size : type === JOB_COMMAND.start && moving?.has(token);
-      return isMoving ? BUSY : this.#execute(command, nowMs);
+      return isMoving ? BUSY : this.#execute(command, false);
     });
     // A job may start before that is durable, because the worker repeats the command while the job runs.
     const mayRun = (at: number) =>
@@ -167,42 +199,76 @@ export class StatusLog implements RelaySource {
     return { results, offset };
   }
 
-  /** Deletes the oldest statuses before their time, and returns their number. */
+  /**
+   * Resolves once the log shows the effect of every transaction that was committed before the call.
+   * @throws KafkaError if that takes too long
+   */
+  async settle(): Promise<void> {
+    const deadlineMs = this.#host.clock.monotonicMs() + COMMIT_WAIT_MS.max;
+    await this.#awaitCommitted();
+    let offset = this.#committedOffset;
+    await this.#until(deadlineMs, () => {
+      offset = Math.min(offset, this.#committedOffset);
+      return offset <= this.#log.highWatermark;
+    });
+  }
+
+  /** Deletes the oldest finished jobs before their time, and returns their number. */
   evict(countMax: number): number {
     if (!this.#isWritable) return 0;
-    const count = this.table.expire(Number.POSITIVE_INFINITY, countMax, this.#nowMs);
+    const count = this.table.evict(countMax);
     this.#flush();
     return count;
+  }
+
+  /** Call it after each change of the metadata. */
+  onImage(): void {
+    if (this.#isLoaded) this.#watch.onImage(this.#host.image(), this.#targets);
   }
 
   /** Runs the periodic checks. */
   tick(): void {
     this.#follow();
     if (!this.#isWritable) return;
-    const nowMs = this.#nowMs;
-    this.table.expire(nowMs - (this.topic.config.jobs?.retentionMs ?? 0), TICK_WORK.expire, nowMs);
-    this.#checkTargetIds();
-    this.table.cancelOrphans(TICK_WORK.cancel, nowMs);
-    if (this.isCurrent) this.#compareWithQueues(nowMs);
+    this.table.expire(this.#nowMs - (this.topic.config.jobs?.retentionMs ?? 0), EXPIRED_PER_TICK);
+    this.onImage();
+    // A move writes its command before it finishes the ticket, so that command must have been read.
+    if (this.isCurrent) this.#watch.tick(this.#host.image(), this.#targets, this.#inbox.movingTokens());
     this.#append(this.#unconfirmed.length > 0).catch(() => {});
   }
 
-  onWritten(jobs: readonly TrackedJob[], partition: number, baseOffset: number): void {
-    this.#checkTargetIds();
-    const unplaced = jobs.filter(({ content }) => content);
-    for (const [at, job] of jobs.entries())
-      this.table.onWritten(job, partition, baseOffset < 0 ? -1 : baseOffset + at);
+  async contentsOf(tokens: readonly string[]): Promise<(JobContent | undefined)[]> {
+    const { leaders, nodeId } = this.#host;
+    const records = await findNewest(
+      {
+        topic: this.topic.name,
+        isolationLevel: 0,
+        send: (request) => leaders.lookupKeys(nodeId, request),
+        onFailure: (error) => Promise.reject(error),
+      },
+      tokens.map((token) => textBytes(CONTENT_KEY_PREFIX + token)),
+    );
+    return records.map((record) => contentIn(record?.headers ?? [])).map((each) => each && copyOf(each));
+  }
+
+  onWritten(tickets: readonly Ticket[], partition: number, baseOffset: number): void {
+    this.onImage();
+    const unplaced = tickets.flatMap((ticket) => (ticket.job.unsent === ticket ? ticket.job : []));
+    for (const [at, ticket] of tickets.entries())
+      this.table.onWritten(ticket, partition, baseOffset < 0 ? -1 : baseOffset + at);
     this.#flushPositions(unplaced);
   }
 
-  onRejected(job: TrackedJob, reason: string): void {
+  onRejected(ticket: Ticket, reason: string): void {
+    const { job, destination } = ticket;
+    if (job.unsent !== ticket) return;
     this.#host.logger.warn(
-      { topic: this.topic.name, id: job.id, reason },
+      { topic: this.topic.name, id: job.id, destination, reason },
       job.state === 'failed'
         ? 'The dead-letter topic rejected a tracked job'
         : 'A queue rejected a tracked job',
     );
-    this.table.onRejected(job, reason, this.#nowMs);
+    this.table.onRejected(ticket, reason);
     this.#flush();
   }
 
@@ -214,6 +280,14 @@ export class StatusLog implements RelaySource {
 
   get #nowMs(): number {
     return Math.floor(this.#host.jobClock.nowMs());
+  }
+
+  get #hasRecords(): boolean {
+    return this.#host.image().featureLevel >= FEATURE_LEVEL.jobRecords;
+  }
+
+  get #targets(): readonly string[] {
+    return this.topic.config.jobs?.targets ?? [];
   }
 
   /** True if the table reflects the whole log. */
@@ -238,38 +312,71 @@ export class StatusLog implements RelaySource {
       : new KafkaError('KAFKA_STORAGE_ERROR', `the disk of the leader of ${this.topic.name} is full`);
   }
 
-  /** Notices deleted topics. One that was missing from the start does not count, since it may yet be restored. */
-  #checkTargetIds(): void {
-    const image = this.#host.image();
-    if (image.topics === this.#checkedTopics) return;
-    this.#checkedTopics = image.topics;
-    for (const name of this.topic.config.jobs?.targets ?? []) {
-      const [knownId, id] = [this.#targetIds.get(name), image.topicByName(name)?.id];
-      if (knownId !== undefined && knownId !== id) this.table.onTopicDeleted(name);
-      if (id === undefined) this.#targetIds.delete(name);
-      else this.#targetIds.set(name, id);
+  /**
+   * Reads the log, and waits for the markers of the transactions that are committed and concern the same jobs as the
+   * commands. A producer learns of its commit before those are written, and its next call must not overtake them.
+   */
+  async #awaitCommitted(commands?: readonly JobCommand[]): Promise<void> {
+    const { clock, confirmImage, image } = this.#host;
+    while (!this.isCurrent) await this.#read();
+    const isAboutAll = !commands || commands.some(({ id }) => id === '');
+    const producers = this.#inbox.producers(isAboutAll ? undefined : new Set(commands.map(({ id }) => id)));
+    if (producers.length === 0) return;
+    const open = new Map(producers.map((id) => [id, this.#inbox.transactionOf(id)]));
+    await confirmImage();
+    const committing = [...image().openTransactions.values()].flatMap(({ state, marker }) =>
+      state === 'PrepareCommit' && marker && open.has(marker.producerId) ? marker.producerId : [],
+    );
+    await this.#until(clock.monotonicMs() + COMMIT_WAIT_MS.max, () =>
+      committing.every((id) => this.#inbox.transactionOf(id) !== open.get(id)),
+    );
+  }
+
+  /** Follows the log until the table is current and the condition holds. */
+  async #until(deadlineMs: number, isDone: () => boolean): Promise<void> {
+    const { clock, timers } = this.#host;
+    for (;;) {
+      while (!this.isCurrent) await this.#read();
+      if (!this.#isLeading) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+      if (isDone()) return;
+      if (clock.monotonicMs() >= deadlineMs)
+        throw new KafkaError(
+          'OFFSET_NOT_AVAILABLE',
+          `a committed transaction has not reached ${this.topic.name} yet`,
+        );
+      await sleep(timers, COMMIT_WAIT_MS.poll);
     }
   }
 
   /** Any producer can write a tracking header, so a record from a queue that is not a target gets no status. */
-  #execute(command: JobCommand, nowMs: number): JobResult {
-    const isForeign = mayReopen(command) && whyForbidden(command.topic, this.topic) !== undefined;
-    return isForeign ? UNTRACKED : this.table.execute(command, nowMs);
+  #execute(command: JobCommand, isCommitted: boolean): JobResult {
+    if (mayReopen(command) && whyForbidden(command.topic, this.topic) !== undefined) return UNTRACKED;
+    const result = this.table.execute(command, isCommitted);
+    return result.errorCode === ERROR_CODE.NONE ? result : this.#reject(result);
   }
 
-  #reject(problem: KafkaError): JobResult {
+  #reject(result: JobResult): JobResult {
     this.#host.meter.counter(JOB_METRICS.events, 'rejected').add();
-    this.#host.logger.warn({ topic: this.topic.name, reason: problem.message }, 'Rejected a job command');
-    return { errorCode: problem.errorCode, verdict: JOB_VERDICT.ignored, text: problem.message };
+    this.#host.logger.warn({ topic: this.topic.name, reason: result.text }, 'Rejected a job command');
+    return result;
+  }
+
+  #onEvent(event: JobEvent, { id, queue }: TrackedJob): void {
+    const message = EVENT_MESSAGES[event];
+    this.#host.meter.counter(JOB_METRICS.events, event).add();
+    if (message) this.#host.logger.warn({ topic: this.topic.name, queue, id }, message);
   }
 
   /** A job with a key must be in its queue first, or the caller's next job for that key could overtake it. */
   async #untilRelayed(commands: readonly JobCommand[]): Promise<void> {
     const isFlush = commands.some(({ type }) => type === JOB_COMMAND.flush);
-    const keyed = commands.filter(({ jobs }) => jobs[0]?.key).map(({ token }) => token);
+    const keyed = commands
+      .filter(({ type, jobs }) => type === JOB_COMMAND.add && jobs[0]?.key)
+      .map(({ token }) => token);
     if (!isFlush && keyed.length === 0) return;
     const tokens = new Set(keyed);
-    const isWanted = ({ token, state }: TrackedJob) => isFlush || (state === 'waiting' && tokens.has(token));
+    const isWanted = ({ job: { token, state } }: Ticket) =>
+      isFlush || (state === 'waiting' && tokens.has(token));
     if (!(await this.relay.flush(isWanted, RELAY_WAIT_MS)))
       throw new KafkaError('REQUEST_TIMED_OUT', 'the jobs are stored, but have not reached their queue yet');
   }
@@ -291,8 +398,8 @@ export class StatusLog implements RelaySource {
     if (this.isClosed) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
     let effects = this.table.takeEffects();
     if (effects.groups.length === 0) {
-      if (!isBarrier && effects.ready.length + effects.withdrawn.length === 0) return;
-      this.table.deleteKey(BARRIER_KEY);
+      if (!isBarrier && effects.issued.length + effects.withdrawn.length === 0) return;
+      this.table.store.deleteKey(BARRIER_KEY);
       effects = { ...effects, groups: this.table.takeEffects().groups };
     }
     const { groups } = effects;
@@ -303,12 +410,13 @@ export class StatusLog implements RelaySource {
     // The table must not be used once it has records that the log lacks.
     if (this.#log.logEndOffset !== baseOffset + count) this.close();
     else if (this.#nextOffset === baseOffset) this.#nextOffset += count;
-    const isTracked = effects.ready.length + effects.withdrawn.length > 0 || isBarrier;
+    if (this.#committedOffset === Number.POSITIVE_INFINITY) this.#committedOffset = baseOffset + count;
+    const isTracked = effects.issued.length + effects.withdrawn.length > 0 || isBarrier;
     if (isTracked) this.#unconfirmed.push(effects);
     const { errorCode, errorMessage } = (await pending) ?? { errorCode: ERROR_CODE.NOT_LEADER_OR_FOLLOWER };
     if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode, errorMessage);
     const confirmed = this.#unconfirmed.splice(0, this.#unconfirmed.indexOf(effects) + 1);
-    for (const { ready } of confirmed) this.relay.enqueue(ready);
+    for (const { issued } of confirmed) this.relay.enqueue(issued);
     const withdrawn = confirmed.flatMap((each) => each.withdrawn);
     if (withdrawn.length > 0) await atMost(this.#host.timers, RELAY_WAIT_MS, this.relay.withdraw(withdrawn));
   }
@@ -367,60 +475,33 @@ export class StatusLog implements RelaySource {
       if (record.offset < this.#nextOffset || record.key === null) continue;
       const key = readUtf8(record.key);
       if (key.startsWith(COMMAND_KEY_PREFIX)) this.#inbox.onRecord(key, record.value, transaction);
-      else if (!this.#isLoaded && transaction < 0) this.table.load(key, TrackedJob.from(record));
+      else if (!this.#isLoaded && transaction < 0) this.table.store.load(key, record);
     }
     this.#nextOffset = Math.max(this.#nextOffset, lastOffsetOf(header) + 1);
   }
 
   /** Runs the committed commands. Their transaction cannot fail any more, so the memory limit does not apply. */
   #runInbox(): void {
-    this.#checkTargetIds();
+    this.onImage();
     for (const [key, command] of this.#inbox.take()) {
       const problem = command
-        ? checkCommand(command)
+        ? checkCommand(command, this.owner, this.#hasRecords)
         : new KafkaError('INVALID_RECORD', `${key} is not a command`);
-      if (problem) this.#reject(problem);
-      else if (command) this.#execute(command, this.#nowMs);
-      this.table.deleteKey(key);
+      if (problem) this.#reject(rejection(problem));
+      else if (command) this.#execute(command, true);
+      this.table.store.deleteKey(key);
+      this.#committedOffset = Number.POSITIVE_INFINITY;
     }
     // Otherwise the records stay in the table's effects until a tick or a command can append them.
     if (this.#isWritable) this.#flush();
   }
-
-  /**
-   * Completes the jobs whose record was acknowledged without a report: by a worker that crashed after its
-   * transaction, or by one that does not know of tracking. A move has written its command before it commits.
-   * The same pass finds the delayed jobs that have become due.
-   */
-  #compareWithQueues(nowMs: number): void {
-    const { clock, meter } = this.#host;
-    const { jobs } = this.table;
-    const image = this.#host.image();
-    const moving = this.#inbox.movingTokens();
-    for (const [job, { offset, atMs }] of this.#vanished) {
-      if (clock.monotonicMs() < atMs + REPORT_WAIT_MS) break;
-      this.#vanished.delete(job);
-      if (jobs.get(job.id) !== job || job.offset !== offset || moving?.has(job.token)) continue;
-      this.table.onAcknowledged(job, nowMs);
-      meter.counter(JOB_METRICS.events, 'unreported').add();
-    }
-    this.#comparing ??= jobs.values();
-    for (let count = 0; count < TICK_WORK.compare; count++) {
-      const { done, value: job } = this.#comparing.next();
-      if (done) {
-        this.#comparing = undefined;
-        return;
-      }
-      if (job.state === 'delayed') this.table.onTime(job, nowMs);
-      const topic = job.offset < 0 || this.#vanished.has(job) ? undefined : image.topicByName(job.topic);
-      const progress = topic && sharePartitionOf(image, job.queue, topic.id, job.partition);
-      if (progress && isFinished(progress, job.offset))
-        this.#vanished.set(job, { offset: job.offset, atMs: clock.monotonicMs() });
-    }
-  }
 }
 
-const hasDelay = ({ delayMs }: JobCommand['jobs'][number]): boolean => delayMs > 0;
+const hasDelay = ({ type, delayMs, jobs }: JobCommand): boolean =>
+  (type === JOB_COMMAND.reschedule && delayMs > 0) || jobs.some((job) => job.delayMs > 0);
+
+/** The commands of workers and of moves are ordered by their lease and position, not by time. */
+const isFromClient = ({ type, attempt }: JobCommand): boolean => attempt === 0 && type !== JOB_COMMAND.placed;
 
 /** A producer can write a batch that exceeds the decoder's limits. It holds no status, so it is skipped. */
 function readable(batch: Uint8Array): ReturnType<typeof decodeRecords> {

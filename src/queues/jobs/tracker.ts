@@ -2,8 +2,8 @@
  * The jobs layer tracks the jobs of queues by id: their state, their results, and the flows that they belong to.
  * Start reading here.
  *
- * For each status topic that this node leads, `status-log.ts` runs commands on the pure core in `job-table.ts`.
- * `relay.ts` writes the added jobs to their queues, and `inbox.ts` holds the commands of transactions.
+ * For each status topic that this node leads, `status-log.ts` runs commands on the pure core in `job-table.ts`, whose
+ * state machine is `job-machine.ts`. `relay.ts` writes the tickets of jobs to their queues.
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
@@ -16,6 +16,7 @@ import type { JobCommand } from '../../protocol/messages/update-jobs.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { PartitionId } from '../../storage/replication/types.ts';
 import { LedTopics } from '../scheduler/led-topics.ts';
+import type { JobTable } from './job-table.ts';
 import { JOB_METRICS } from './metrics.ts';
 import { type StatusHost, StatusLog, type UpdatedJobs } from './status-log.ts';
 
@@ -25,7 +26,6 @@ const EVICTION_FRACTION = 0.9;
 const EVICTION_COUNT = 2_000;
 
 interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom' | 'jobClock'> {
-  readonly nodeId: number;
   readonly meter?: Meter | undefined;
   readonly replicas: Pick<ReplicaManager, 'partition'>;
   /** The memory for the jobs of all status topics that this node leads. */
@@ -65,28 +65,47 @@ export class JobTracker {
     for (const { topicId } of changed) this.#logs.sync(topicId);
   }
 
+  onApplied(before: MetadataImage, after: MetadataImage): void {
+    if (before.groups === after.groups && before.topics === after.topics) return;
+    for (const log of this.#logs.assigned.values()) log?.onImage();
+  }
+
   /** @throws KafkaError if this node does not lead the topic, or the outcome is unknown */
   async update(topic: TopicImage, commands: readonly JobCommand[]): Promise<UpdatedJobs> {
-    const partition = this.#host.replicas.partition(topic.id, 0);
-    if (partition?.opening) await partition.opening;
-    const log = this.#logs.sync(topic.id);
-    if (!log) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-    return await log.update(commands);
+    return await (await this.#led(topic.id)).update(commands);
+  }
+
+  /**
+   * Returns the jobs of a status topic, once they and its log reflect every command that was acknowledged so far.
+   * @throws KafkaError if this node does not lead the topic, or cannot catch up in time
+   */
+  async settled(topicId: string): Promise<JobTable> {
+    const log = await this.#led(topicId);
+    await log.settle();
+    return log.table;
   }
 
   /** Returns the number of jobs that are unfinished or unsent, or undefined unless this node has loaded the topic. */
   unfinishedIn(topicId: string): number | undefined {
     const log = this.#logs.assigned.get(topicId);
-    return log?.isCurrent ? log.table.jobs.size + log.relay.size : undefined;
+    return log?.isCurrent ? log.table.store.unfinished.size + log.relay.size : undefined;
   }
 
   close(): void {
     this.#logs.close();
   }
 
+  async #led(topicId: string): Promise<StatusLog> {
+    const partition = this.#host.replicas.partition(topicId, 0);
+    if (partition?.opening) await partition.opening;
+    const log = this.#logs.sync(topicId);
+    if (!log) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    return log;
+  }
+
   get #bytes(): number {
     let bytes = 0;
-    for (const log of this.#logs.assigned.values()) bytes += log?.table.bytes ?? 0;
+    for (const log of this.#logs.assigned.values()) bytes += log?.table.store.bytes ?? 0;
     return bytes;
   }
 
@@ -96,8 +115,9 @@ export class JobTracker {
     if (this.#bytes <= bytesMax * EVICTION_FRACTION) return undefined;
     let largest: StatusLog | undefined;
     for (const log of this.#logs.assigned.values())
-      if (log && log.table.finishedCount > (largest?.table.finishedCount ?? 0)) largest = log;
-    const count = largest?.evict(Math.min(EVICTION_COUNT, Math.ceil(largest.table.finishedCount / 2))) ?? 0;
+      if (log && log.table.store.finishedCount > (largest?.table.store.finishedCount ?? 0)) largest = log;
+    const count =
+      largest?.evict(Math.min(EVICTION_COUNT, Math.ceil(largest.table.store.finishedCount / 2))) ?? 0;
     if (count > 0) {
       meter.counter(JOB_METRICS.events, 'evicted').add(count);
       logger.warn(
@@ -118,8 +138,8 @@ export class JobTracker {
     for (const log of this.#logs.assigned.values()) {
       if (!log) continue;
       const { topic, table, relay } = log;
-      sample(JOB_METRICS.tracked, table.jobs.size, topic.name, 'unfinished');
-      sample(JOB_METRICS.tracked, table.finishedCount, topic.name, 'finished');
+      sample(JOB_METRICS.tracked, table.store.unfinished.size, topic.name, 'unfinished');
+      sample(JOB_METRICS.tracked, table.store.finishedCount, topic.name, 'finished');
       sample(JOB_METRICS.tracked, relay.size, topic.name, 'unsent');
     }
   }

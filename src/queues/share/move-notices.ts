@@ -58,7 +58,7 @@ export function withNotices(
       ...copy,
       headers: headers.map((each) => (each.key === TRACKING_HEADER ? { ...each, value } : each)),
     };
-  } else records[0] = { ...copy, key: textBytes(trackedDelayKey(tracking.token)) };
+  } else records[0] = { ...copy, key: textBytes(trackedDelayKey(tracking)) };
   const status = image.topicByName(statusTopicOf(tracking.owner));
   if (!status?.config.jobs?.targets.includes(from.name)) return records;
   const commandWith = (text: Uint8Array | undefined) =>
@@ -66,6 +66,7 @@ export function withNotices(
       type: kind === 'dead' ? JOB_COMMAND.fail : JOB_COMMAND.moved,
       id: readUtf8(id),
       token: tracking.token,
+      tracking: trackingText(tracking),
       topic: from.name,
       partition,
       offset,

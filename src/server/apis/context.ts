@@ -49,7 +49,7 @@ export interface BrokerContext {
   readonly decompression: DecompressionLimiter;
   readonly schemaValidator: SchemaValidator;
   readonly shares: ShareService;
-  readonly jobs: Pick<JobTracker, 'update'>;
+  readonly jobs: Pick<JobTracker, 'update' | 'settled'>;
   readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list' | 'promote'>;
   readonly subscribers: Pick<Subscribers, 'subscribe' | 'open' | 'find' | 'onAuthenticated'>;
   readonly keyLookups: Pick<KeyLookups, 'serve'>;

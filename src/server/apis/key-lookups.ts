@@ -11,6 +11,7 @@ import type {
   LookupKeysResponse,
   LookupPosition,
 } from '../../protocol/messages/lookup-keys.ts';
+import type { JobTracker } from '../../queues/jobs/tracker.ts';
 import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import { failedPage } from '../../storage/replication/key-reader.ts';
 import { LeaderLookups, type LeaderLookupsOptions } from '../../storage/replication/leader-lookups.ts';
@@ -43,6 +44,7 @@ export interface KeyLookupsOptions extends Omit<LeaderLookupsOptions, 'isCommitt
   readonly catchUp: Pick<MetadataCatchUp, 'confirm'>;
   readonly access: Pick<AccessControl, 'endUserOf'>;
   readonly endUsers: EndUserLimiter;
+  readonly jobs: Pick<JobTracker, 'settled'>;
   readonly quota: Pick<ClientThrottle, 'pushAllowance' | 'chargePush'>;
   image(): MetadataImage;
 }
@@ -66,7 +68,7 @@ export class KeyLookups {
     // A node that names the leader epochs has already routed the request with current metadata.
     if (isPeer(from) && !isScoped && (request.partitions[0]?.currentLeaderEpoch ?? -1) >= 0) {
       const maxBytes = Math.min(request.maxBytes, RESPONSE_BYTES_MAX);
-      return this.#local.serve(lookupTopic(this.#options.image(), request).id, { ...request, maxBytes });
+      return this.#serveLocally(lookupTopic(this.#options.image(), request).id, { ...request, maxBytes });
     }
     const user = this.#options.access.endUserOf(from);
     const deadlineMs = this.#options.clock.monotonicMs() + THROTTLE_MS_MAX;
@@ -160,7 +162,7 @@ export class KeyLookups {
     request: LookupKeysRequest,
   ): Promise<LookupKeysResponse> {
     const { nodeId, leaders } = this.#options;
-    if (leader === nodeId) return this.#local.serve(topicId, request);
+    if (leader === nodeId) return this.#serveLocally(topicId, request);
     try {
       return await leaders.lookupKeys(leader, request);
     } catch (error) {
@@ -171,6 +173,19 @@ export class KeyLookups {
       );
       return { topicId, costBytes: 0, partitions };
     }
+  }
+
+  #serveLocally(topicId: string, request: LookupKeysRequest): Promise<LookupKeysResponse> {
+    const { image, jobs } = this.#options;
+    if (!image().topics.get(topicId)?.config.jobs) return this.#local.serve(topicId, request);
+    // The job commands of a transaction change the statuses only after its commit.
+    return jobs.settled(topicId).then(
+      () => this.#local.serve(topicId, request),
+      (error: unknown) => {
+        if (!(error instanceof KafkaError)) throw error;
+        return { topicId, costBytes: 0, partitions: [failedPage(0, error.code, error.message)] };
+      },
+    );
   }
 
   async #isCommitting(producerIds: readonly number[]): Promise<boolean> {

@@ -14,6 +14,7 @@ import {
   queueTopicNames,
 } from '../../client/queue/names.ts';
 import { ForeignTopicError } from '../../client/queue/ownership.ts';
+import type { JobPriority } from '../../client/queue/types.ts';
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { queueOf } from '../../cluster/metadata/queue-topics.ts';
 import type { HttpResponse } from '../../platform/ports.ts';
@@ -89,10 +90,10 @@ export async function addJobs(call: Call, { writer, schemas }: Services): Promis
 
 function jobOf(given: Value, encoder: Encoder | undefined, expansion: Expansion) {
   const members = new Members(given, JOB_FIELDS);
-  const options: JobOptions = {
+  const options: JobOptions & { readonly priority: JobPriority | undefined } = {
     id: members.text('id'),
     key: members.text('key'),
-    priority: members.text('priority') as JobOptions['priority'],
+    priority: members.text('priority') as JobPriority | undefined,
     delayMs: members.integer('delayMs', DELAY_MS_MAX),
     at: members.as('at', timestampOf),
     replace: members.as('replace', (value) => conform(value, { kind: 'boolean' }) === true),

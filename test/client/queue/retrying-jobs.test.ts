@@ -1,16 +1,9 @@
-import { describe, expect, test, vi } from 'vitest';
-import { AdminCalls } from '../../../src/client/admin/calls.ts';
-import { promoteDelayed } from '../../../src/client/admin/queues/promote.ts';
-import { Cluster } from '../../../src/client/cluster/cluster.ts';
+import { describe, expect, test } from 'vitest';
 import { range, simulatedQueue } from './simulated-queue.ts';
 
 async function promotingQueue(nodes: 1 | 3 = 1) {
   const sim = await simulatedQueue(nodes);
-  const retry = vi.spyOn(Cluster.prototype, 'retry');
-  await sim.run(sim.client.admin().listTopics());
-  const calls = new AdminCalls(retry.mock.contexts[0] as Cluster, {});
-  retry.mockRestore();
-  return { ...sim, promote: (id: string) => promoteDelayed(calls, 'jobs', id) };
+  return { ...sim, promote: (id: string) => sim.queue.promote(id) };
 }
 
 /** A queue whose jobs fail their first attempt, unless their value is `new`. */
@@ -109,8 +102,8 @@ describe('promotion', () => {
     await run(queue.add(2, { jobId: 'tracked', delayMs: 3_600_000 }));
     await run(queue.schedule('tick', 3, { everyMs: 3_600_000 }));
     await wait(6_000);
-    const others = ['tracked', 'odradek.schedule:tick', 'unknown'];
-    expect(await run(Promise.all(['a', ...others].map(promote)))).toEqual([true, false, false, false]);
+    const others = ['odradek.schedule:tick', 'unknown'];
+    expect(await run(Promise.all(['a', ...others].map(promote)))).toEqual([true, false, false]);
     await wait(1_000);
     expect(seen).toEqual([['a', 'k', 'high']]);
     expect(await run(promote('a'))).toBe(false);

@@ -20,6 +20,11 @@ describe('the status of a job', () => {
       state: 'waiting',
       attempts: 0,
       addedAt: expect.any(Number),
+      value: 'a',
+      key: null,
+      headers: [],
+      options: { priority: 'normal' },
+      tracked: true,
     });
     const page = client.table('jobs.status', { keys: ['one'], value: json<JobStatus>() });
     const seen = new Set<string>();

@@ -1,6 +1,7 @@
 /** Lists, counts, redrives and purges the dead letters of a queue. */
 
 import { KafkaError } from '../../../protocol/errors.ts';
+import { trackingOf } from '../../../protocol/job-tracking.ts';
 import { CountRecords } from '../../../protocol/messages/count-records.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
 import { ClientError } from '../../errors.ts';
@@ -10,6 +11,7 @@ import { checkOwner, foreignTopics } from '../../queue/ownership.ts';
 import type { AdminCalls } from '../calls.ts';
 import { describeTopics } from '../topics.ts';
 import { deadLetterOf, filterOf, invalid, jobOf, Matcher, parsePosition } from './dead-letter-records.ts';
+import { LetterOwners } from './letter-owners.ts';
 import {
   atLeader,
   findTopic,
@@ -18,7 +20,6 @@ import {
   partitionsOf,
   readCommitted,
 } from './partition-reads.ts';
-import { RedrivenJobs } from './redriven-jobs.ts';
 import { type DeadPartition, type Removal, RemovalLog } from './removal-log.ts';
 import type {
   DeadLetter,
@@ -95,12 +96,14 @@ async function jobPartitions(calls: AdminCalls, queue: string): Promise<Partitio
   return topics.flatMap(partitionsOf);
 }
 
+/** With `tokens`, only the dead letters of those tracked jobs are removed. */
 export async function removeDeadLetters(
   calls: AdminCalls,
   queue: string,
   action: 'redrive' | 'purge',
   selection: DeadLetterSelection,
   { onProgress }: RemoveDeadLettersOptions,
+  tokens?: ReadonlySet<string>,
 ): Promise<RemovedDeadLetters> {
   checkQueueName(queue);
   const matcher = new Matcher(filterOf(selection), calls.cluster.runtime.clock.wallMs());
@@ -112,9 +115,10 @@ export async function removeDeadLetters(
   // Fail at once if the queue is gone. The producer would wait for its topic to appear.
   if (action === 'redrive') await describeTopics(calls, [queue]);
   const targets = action === 'redrive' ? await jobPartitions(calls, queue) : undefined;
-  const redriven = new RedrivenJobs(calls, queue);
+  const owners = new LetterOwners(calls, queue);
   const isRemovable = (letter: DeadLetter) => {
-    if (!matcher.matches(letter)) return false;
+    if (!matcher.matches(letter) || tokens?.has(trackingOf(letter.headers)?.token ?? '') === false)
+      return false;
     if (action === 'purge' || letter.hasPayload) return true;
     result.skipped++;
     return false;
@@ -131,7 +135,7 @@ export async function removeDeadLetters(
             partitions: await Promise.all(current.map((each) => without(calls, each, remaining))),
             count: remaining.length,
             jobs: letters.map((letter) => jobOf(letter, queue, targets ?? [], form === 'bare')),
-            notices: (written) => redriven.commandsFor(letters, written),
+            notices: (written) => owners.commandsFor(letters, written),
           };
         },
         form === 'compressed' ? 'gzip' : 'none',
@@ -152,9 +156,10 @@ export async function removeDeadLetters(
   };
   for await (const batch of inBatches(scan(calls, await log.read(), matcher), isRemovable)) {
     await remove(batch);
+    if (!targets) await owners.onPurged(batch.map(({ letter }) => letter));
     onProgress?.(result.count);
   }
-  await Promise.all([log.freeSpace(), redriven.applied()]);
+  await Promise.all([log.freeSpace(), targets && owners.applied()]);
   return result;
 }
 

@@ -1,19 +1,24 @@
 /** Finds and cancels single jobs wherever they are, and pauses and drains whole queues. */
 
-import { JOB_ID_HEADER, REPLY_ERROR_HEADER, REPLY_ID_HEADER } from '../../../protocol/delay-headers.ts';
+import {
+  DELAY_HEADER_PREFIX,
+  JOB_ID_HEADER,
+  REPLY_ERROR_HEADER,
+  REPLY_ID_HEADER,
+} from '../../../protocol/delay-headers.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { trackingOf } from '../../../protocol/job-tracking.ts';
-import { JOB_COMMAND, JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
+import { type JobContent, trackingOf, trackingText } from '../../../protocol/job-tracking.ts';
+import { HELD_JOBS, JOB_COMMAND, JOB_VERDICT } from '../../../protocol/messages/update-jobs.ts';
 import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
 import { readUtf8 } from '../../../protocol/utf8.ts';
 import { uuidFrom } from '../../../protocol/uuid.ts';
 import { check, object, ofType } from '../../option-rules.ts';
 import { Producer } from '../../producer/producer.ts';
-import { lookupId } from '../../queue/job-options.ts';
+import { lookupId, withoutTracking } from '../../queue/job-options.ts';
 import { checkQueueName, PRIORITIES, queueTopicNames } from '../../queue/names.ts';
 import { foreignTopics } from '../../queue/ownership.ts';
-import { hasStatusTopic, isFinal, StatusTopic } from '../../queue/status-topic.ts';
+import { hasStatusTopic, isFinal, StatusTopic, type StoredStatus } from '../../queue/status-topic.ts';
 import { explainUnknownConfig } from '../../queue/unsupported.ts';
 import type { AdminCalls } from '../calls.ts';
 import { alterConfigs } from '../configs.ts';
@@ -26,6 +31,7 @@ import { findTopic, offsetOf, type PartitionRef, partitionsOf } from './partitio
 import type { DeadLetter } from './types.ts';
 
 const DRAIN_OPTIONS = object({ delayed: ofType('boolean') });
+const POSITION = /^(.+)-(\d{1,9})-(\d{1,15})$/;
 const BATCH_JOBS = 1_000;
 const BATCH_BYTES = 16 * 2 ** 20;
 
@@ -69,18 +75,21 @@ export async function findJob(calls: AdminCalls, queue: string, id: string): Pro
 
 export async function cancelJob(calls: AdminCalls, queue: string, id: string): Promise<boolean> {
   checkQueueName(queue);
-  const token = uuidFrom(calls.cluster.runtime.random.bytes(16));
-  const command = { type: JOB_COMMAND.cancel, id: lookupId(id), token };
-  if (!id.startsWith('odradek.') && (await hasStatusTopic(calls, queue))) {
-    const { verdict } = await new StatusTopic(calls, queue).send(command);
-    if (verdict === JOB_VERDICT.applied) return true;
-  }
-  return await cancelUntracked(calls, queue, id);
+  return (await cancelTracked(calls, queue, lookupId(id))) || (await cancelUntracked(calls, queue, id));
+}
+
+async function cancelTracked(calls: AdminCalls, owner: string, id: string): Promise<boolean> {
+  if (id.startsWith('odradek.') || !(await hasStatusTopic(calls, owner))) return false;
+  const command = { type: JOB_COMMAND.cancel, id, token: uuidFrom(calls.cluster.runtime.random.bytes(16)) };
+  return (await new StatusTopic(calls, owner).send(command)).verdict === JOB_VERDICT.applied;
 }
 
 /** Searches the queue for a job, and removes it unless it is running. */
 export async function cancelUntracked(calls: AdminCalls, queue: string, id: string): Promise<boolean> {
   const { job, entry } = await locate(calls, queue, await jobPartitions(calls, queue), id);
+  // The queue of a flow's root owns its children, and can also cancel a running one.
+  const { owner = queue } = trackingOf(job?.headers ?? []) ?? {};
+  if (owner !== queue && (await cancelTracked(calls, owner, id))) return true;
   const remover = new Remover(calls, queue, 'the job was cancelled');
   try {
     return (job ? await remover.fromQueue([job]) : await remover.fromDelayTopic(entry ? [entry] : [])) > 0;
@@ -96,9 +105,8 @@ export async function drainQueue(
 ): Promise<DrainedJobs> {
   check('drain', DRAIN_OPTIONS, options);
   checkQueueName(queue);
-  if (await hasStatusTopic(calls, queue)) await new StatusTopic(calls, queue).flush();
+  let count = (await hasStatusTopic(calls, queue)) ? await drainHeld(new StatusTopic(calls, queue)) : 0;
   const remover = new Remover(calls, queue, 'the queue was drained');
-  let count = 0;
   try {
     // The delay topic comes first, because its jobs move to the queue. Those that are due count as waiting.
     const nowMs = calls.cluster.runtime.clock.wallMs();
@@ -126,6 +134,14 @@ export async function drainQueue(
     await remover.close();
   }
   return { count };
+}
+
+/** Removes the tracked jobs that wait without a ticket, and waits until the tickets of the others are in the queue. */
+async function drainHeld(owner: StatusTopic): Promise<number> {
+  const held = (await owner.countIfSupported())?.held ?? 0;
+  const count = await owner.clean(HELD_JOBS, 0, held);
+  await owner.flush();
+  return count;
 }
 
 /** Removes jobs, and informs whatever waits for them: the status of a tracked job, and the caller of a request. */
@@ -212,6 +228,7 @@ export class Remover {
       partition,
       offset,
       attempt,
+      tracking: trackingText(tracking),
       text: this.#reason,
     };
     return (await (await finding)?.send(command))?.verdict;
@@ -253,7 +270,7 @@ async function locate(
   partitions: readonly PartitionRef[],
   id: string,
 ): Promise<{ readonly job?: ListedJob; readonly entry?: DelayEntry }> {
-  const [, topic, partition, offset] = /^(.+)-(\d{1,9})-(\d{1,15})$/.exec(id) ?? [];
+  const [, topic, partition, offset] = POSITION.exec(id) ?? [];
   const named = partitions.find((of) => of.topic === topic && of.partition === Number(partition));
   const job = named && (await jobAt(calls, queue, named, Number(offset)));
   if (job?.id === id) return { job };
@@ -278,12 +295,60 @@ async function jobAt(
   return undefined;
 }
 
-/** Returns the newest dead letter with this id. */
-async function deadLetterOf(calls: AdminCalls, queue: string, id: string): Promise<DeadLetter | undefined> {
+/** Returns the job at the position that its id names, unless it has finished or moved. */
+export async function plainJobAt(
+  calls: AdminCalls,
+  queue: string,
+  id: string,
+): Promise<ListedJob | undefined> {
+  const [, topic = '', partition, offset] = POSITION.exec(id) ?? [];
+  const of = partitionsOf(await findTopic(calls, topic))[Number(partition)];
+  const job = of && (await jobAt(calls, queue, of, Number(offset)));
+  return job?.id === id ? job : undefined;
+}
+
+/** Reads the content of a tracked job from its ticket or dead letter. Only with `mayScan` does it search for those. */
+export async function ticketContentOf(
+  calls: AdminCalls,
+  { id, queue, state, tracking }: StoredStatus,
+  mayScan: boolean,
+): Promise<JobContent | undefined> {
+  const own = ({ key, value, headers }: JobContent) => ({
+    key,
+    value,
+    headers: withoutTracking(headers).filter((header) => !header.key.startsWith(DELAY_HEADER_PREFIX)),
+  });
+  const isTicket = ({ headers }: Pick<JobContent, 'headers'>) =>
+    trackingOf(headers)?.token === tracking.token;
+  if (state === 'completed' || state === 'cancelled') return undefined;
+  if (state === 'failed') {
+    const letter = mayScan ? await deadLetterOf(calls, queue, id, tracking.token) : undefined;
+    return letter && own(letter);
+  }
+  if (tracking.offset >= 0) {
+    const of = partitionsOf(await findTopic(calls, tracking.topic))[tracking.partition];
+    const job = of && (await jobAt(calls, queue, of, tracking.offset));
+    return job && isTicket(job) ? own(job) : undefined;
+  }
+  if (!mayScan || state === 'waiting-children') return undefined;
+  const { job, entry } = await locate(calls, queue, await jobPartitions(calls, queue), id);
+  const ticket = job ?? (entry && { ...contentOf(entry), headers: entry.headers });
+  return ticket && isTicket(ticket) ? own(ticket) : undefined;
+}
+
+/** Returns the newest dead letter with this id, or that of one tracked job. */
+export async function deadLetterOf(
+  calls: AdminCalls,
+  queue: string,
+  id: string,
+  token?: string,
+): Promise<DeadLetter | undefined> {
   let [letter, from]: [DeadLetter | undefined, string | undefined] = [undefined, undefined];
   do {
     const { letters, next } = await listDeadLetters(calls, queue, { ids: [id], from });
-    letter = letters.at(-1) ?? letter;
+    letter =
+      letters.findLast(({ headers }) => token === undefined || trackingOf(headers)?.token === token) ??
+      letter;
     from = next;
   } while (from !== undefined);
   return letter;

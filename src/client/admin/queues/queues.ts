@@ -12,6 +12,7 @@ import {
   REPLY_RETENTION_MS,
 } from '../../queue/names.ts';
 import { foreignTopics } from '../../queue/ownership.ts';
+import { hasStatusTopic, StatusTopic } from '../../queue/status-topic.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from '../calls.ts';
 import { alterConfigs, describeConfigs, TOPIC_RESOURCE } from '../configs.ts';
 import { deleteGroup } from '../groups.ts';
@@ -101,7 +102,7 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
       ? findTopic(calls, topics[role]).catch(noting(`The jobs in ${topics[role]}`, ...JOB_COUNTS))
       : undefined;
   const all = (await Promise.all([optional('high'), main, optional('low')])).flatMap(partitionsOf);
-  const [paused = false, group, delays, dead = 0, described] = await Promise.all([
+  const [paused = false, group, delays, dead = 0, described, tracked] = await Promise.all([
     isPaused(quick, name).catch(ignoreFailure),
     findShareGroup(quick, name).catch(noting('The workers', 'workers')),
     isOwn('delayed')
@@ -109,6 +110,7 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
       : undefined,
     isOwn('dead') ? countDeadLetters(quick, name).catch(noting('The dead letters', 'dead')) : 0,
     Promise.allSettled(all.map((of) => describePartition(quick, name, of))),
+    countTracked(quick, name).catch(noting('The tracked jobs', 'waitingChildren', 'completed')),
   ]);
   const failure = described.find((each) => each.status === 'rejected');
   const failed = all.filter((_, at) => described[at]?.status === 'rejected');
@@ -133,12 +135,14 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
   return {
     name,
     paused,
-    waiting: total('waiting'),
+    waiting: total('waiting') + (tracked?.held ?? 0),
     running: total('running'),
     retrying: total('retrying'),
     delayed: delays?.delayed ?? 0,
     schedules: delays?.schedules ?? 0,
     dead,
+    waitingChildren: tracked?.counts['waiting-children'] ?? 0,
+    completed: tracked?.counts.completed ?? 0,
     oldestAgeMs: ages.length === 0 ? null : Math.max(...ages),
     workers: group?.members.length ?? 0,
     completedPerMinute: rate('completedPerMinute'),
@@ -153,6 +157,12 @@ function partitionsText(partitions: readonly PartitionRef[]): string {
   const names = partitions.map(({ topic, partition }) => `${topic}-${partition}`);
   const others = names.splice(PARTITIONS_NAMED_MAX).length;
   return names.join(', ') + (others > 0 ? ` and ${others} more` : '');
+}
+
+async function countTracked(calls: AdminCalls, queue: string) {
+  return (await hasStatusTopic(calls, queue))
+    ? await new StatusTopic(calls, queue).countIfSupported()
+    : undefined;
 }
 
 async function isPaused(calls: AdminCalls, group: string): Promise<boolean> {

@@ -30,6 +30,10 @@ export interface QueueDescription extends JobCounts {
   readonly schedules: number;
   /** The number of dead letters that have been neither redriven nor purged. */
   readonly dead: number;
+  /** The number of parents in this queue's flows that wait for their children. It is 0 below feature level 18. */
+  readonly waitingChildren: number;
+  /** The number of completed tracked jobs that are still kept. It is 0 below feature level 18. */
+  readonly completed: number;
   /** The number of members of the queue's share group. */
   readonly workers: number;
   /** The number of jobs completed in the last minute. It is null for 10 s after a leader change, and below feature level 18. */

@@ -68,7 +68,7 @@ export { streamsGroupDescribe } from './streams-group-describe.ts';
 export { streamsGroupHeartbeat } from './streams-group-heartbeat.ts';
 export * from './subscribe.ts';
 export { syncGroup } from './sync-group.ts';
+export { describeJobs, listJobs, updateJobs } from './tracked-jobs.ts';
 export { txnOffsetCommit } from './txn-offset-commit.ts';
 export { updateFeatures } from './update-features.ts';
-export { updateJobs } from './update-jobs.ts';
 export { writeTxnMarkers } from './write-txn-markers.ts';

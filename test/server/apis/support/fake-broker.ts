@@ -182,7 +182,10 @@ export function resetWorld(): void {
       hasLease: () => true,
       writeState: () => Promise.reject(new Error('the fake broker has no share partitions')),
     }),
-    jobs: { update: () => Promise.reject(new Error('the fake broker tracks no jobs')) },
+    jobs: {
+      update: () => Promise.reject(new Error('the fake broker tracks no jobs')),
+      settled: () => Promise.reject(new Error('the fake broker tracks no jobs')),
+    },
     scheduler: {
       produce: () => Promise.reject(new Error('the fake broker has no delay topics')),
       list: () => Promise.reject(new Error('the fake broker has no delay topics')),

@@ -1,0 +1,309 @@
+/** Reads, lists, changes and cleans the records of a queue's tracked jobs. */
+
+import { asError } from '../../platform/as-error.ts';
+import { sleep } from '../../platform/time/retry.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import type { JobContent } from '../../protocol/job-tracking.ts';
+import { JOB_STATES, JOBS_LISTED_MAX } from '../../protocol/messages/list-jobs.ts';
+import { JOB_COMMAND, JOB_VERDICT, type JobCommandInput } from '../../protocol/messages/update-jobs.ts';
+import { AdminCalls } from '../admin/calls.ts';
+import { removeDeadLetters } from '../admin/queues/dead-letters.ts';
+import { deadLetterOf, plainJobAt, ticketContentOf } from '../admin/queues/job-control.ts';
+import { promoteDelayed } from '../admin/queues/promote.ts';
+import { ClientError } from '../errors.ts';
+import { check, integer, object, ofType, oneOf } from '../option-rules.ts';
+import type { QueueContext } from './context.ts';
+import { decodeValue, withValue } from './job-content.ts';
+import { checkOptions, invalidJob, isChildToken, lookupId, placeOf, timingOf } from './job-options.ts';
+import type {
+  CleanedJobs,
+  CleanJobsOptions,
+  JobChanges,
+  JobRecord,
+  JobRecordPage,
+  JobStateCounts,
+  ListJobRecordsOptions,
+} from './job-record-types.ts';
+import { PRIORITIES, queueTopicNames } from './names.ts';
+import { lenientText } from './replies.ts';
+import type { StoredContent, StoredStatus } from './status-topic.ts';
+import type { TrackedJobs } from './tracked-jobs.ts';
+
+const LIST = object(
+  {
+    state: oneOf(...JOB_STATES),
+    limit: integer(1, JOBS_LISTED_MAX),
+    from: ofType('string'),
+    order: oneOf('oldest', 'newest'),
+  },
+  { required: ['state'] },
+);
+const CLEAN = object(
+  { state: oneOf(...JOB_STATES.filter((state) => state !== 'running')), olderThanMs: integer(0, 2 ** 47) },
+  { required: ['state'] },
+);
+const LETTER_WAIT_MS = 2_000;
+const DENIALS: readonly string[] = ['TOPIC_AUTHORIZATION_FAILED', 'GROUP_AUTHORIZATION_FAILED'];
+const isDenied = (error: unknown) => error instanceof KafkaError && DENIALS.includes(error.code);
+
+export class JobRecords<V, R> {
+  readonly #queue: QueueContext<V, R>;
+  readonly #tracked: TrackedJobs<R>;
+  readonly #calls: AdminCalls;
+
+  constructor(queue: QueueContext<V, R>, tracked: TrackedJobs<R>) {
+    this.#queue = queue;
+    this.#tracked = tracked;
+    this.#calls = new AdminCalls(queue.cluster, {});
+  }
+
+  async get(id: string): Promise<JobRecord<V, R> | undefined> {
+    // The content is deleted with its status, so a second read finds whatever has replaced them.
+    for (let isFirst = true; ; isFirst = false) {
+      const [found] = await this.#tracked.topicOf().read([lookupId(id)]);
+      if (!found) return await this.#untracked(id);
+      const [content] = await this.#contentsOf([found.status]);
+      if (content !== undefined || !isFirst || !found.status.tracking.turn)
+        return await this.#recordOf(found.status, content);
+    }
+  }
+
+  async list(options: ListJobRecordsOptions): Promise<JobRecordPage<V, R>> {
+    check('listJobs', LIST, options);
+    const { state, limit = 100, from = null, order } = options;
+    const { statuses, next } = await this.#tracked
+      .topicOf()
+      .list({ state, limit, from, isNewestFirst: order === 'newest' });
+    const contents = await this.#contentsOf(statuses);
+    const jobs: JobRecord<V, R>[] = [];
+    // One result that cannot be read must not hide the other jobs.
+    for (const [at, { serializedResult, ...status }] of statuses.entries())
+      jobs.push(
+        await this.#recordOf(
+          { ...status, ...(serializedResult && { serializedResult }) },
+          contents[at],
+        ).catch(() => this.#recordOf(status, contents[at])),
+      );
+    return { jobs, next };
+  }
+
+  async count(): Promise<JobStateCounts> {
+    return (await this.#tracked.topicOf().count()).counts;
+  }
+
+  async clean(options: CleanJobsOptions): Promise<CleanedJobs> {
+    check('clean', CLEAN, options);
+    const { state, olderThanMs = 0 } = options;
+    const topic = this.#tracked.topicOf();
+    const total = (await topic.count()).counts[state];
+    if (state === 'failed' && total > 0) await this.#purgeLetters(olderThanMs);
+    return { count: await topic.clean(state, olderThanMs, total) };
+  }
+
+  async update(id: string, changes: JobChanges<V>): Promise<boolean> {
+    checkOptions('update', changes);
+    const { value, priority, delayMs, at } = changes;
+    const timing = timingOf(changes);
+    const isTimed = delayMs !== undefined || at !== undefined;
+    if (value === undefined && priority === undefined && !isTimed)
+      throw invalidJob('updateJob requires a value, delayMs, at or priority');
+    const job = await this.#find(id);
+    if (!job || job.status.finishedAt !== undefined) return false;
+    const { status, content } = job;
+    const { queue } = status;
+    const isMoved = isTimed || priority !== undefined;
+    if (isMoved && status.state === 'running') return false;
+    if (typeof priority === 'number' && content?.key)
+      throw invalidJob('a job with a key cannot have a numeric priority');
+    if (value !== undefined) {
+      if (!content) throw withoutValue(id);
+      const jobs = [
+        { queue, topic: status.tracking.topic, ...(await withValue(this.#queue, queue, content, value)) },
+      ];
+      // The value goes first, so that the job never runs early with the old one.
+      if (!(await this.#change(JOB_COMMAND.update, job, { jobs }))) return false;
+    }
+    if (!isMoved) return true;
+    const place = priority === undefined ? undefined : placeOf({ priority });
+    const context = this.#tracked.contextOf(queue);
+    await Promise.all([place && context.ensure(place.role), isTimed && context.ensure('delayed')]);
+    const fields = place && { queue, topic: context.topics[place.role], priority: place.priority };
+    return await this.#change(JOB_COMMAND.reschedule, job, { ...fields, ...timing, isTimed });
+  }
+
+  async promote(id: string): Promise<boolean> {
+    const job = await this.#find(id);
+    const isUnfinished = job && job.status.finishedAt === undefined;
+    if (isUnfinished) return await this.#change(JOB_COMMAND.promote, job, {});
+    return await promoteDelayed(this.#calls, this.#queue.name, id);
+  }
+
+  async retry(id: string): Promise<boolean> {
+    const job = await this.#find(id, false);
+    const { state = 'failed', queue = this.#queue.name, tracking } = job?.status ?? {};
+    if (job && job.status.finishedAt === undefined) return false;
+    const { clock, timers } = this.#queue.cluster.runtime;
+    const find = () => deadLetterOf(this.#calls, queue, id, tracking?.token);
+    let letter = state === 'failed' ? await find() : undefined;
+    // The dead letter is written just after the job has failed.
+    for (
+      const endMs = clock.monotonicMs() + LETTER_WAIT_MS;
+      !letter && tracking?.isDead && clock.monotonicMs() < endMs;
+      letter = await find()
+    )
+      await sleep(timers, LETTER_WAIT_MS / 20);
+    if (letter) return (await removeDeadLetters(this.#calls, queue, 'redrive', [letter], {})).count > 0;
+    if (job) await this.#tracked.topicOf().requireRecords();
+    return job !== undefined && (await this.#change(JOB_COMMAND.rerun, job, {}));
+  }
+
+  async #find(id: string, needsRecords = true): Promise<FoundJob | undefined> {
+    const topic = this.#tracked.topicOf();
+    const [found] = await topic.read([lookupId(id)]);
+    if (!found) return undefined;
+    if (needsRecords) await topic.requireRecords();
+    const [content] = await this.#contentsOf([found.status]);
+    return { status: found.status, content: content ?? undefined };
+  }
+
+  /** The token keeps the change from reaching a later job with the same id. */
+  async #change(
+    type: number,
+    { status, content }: FoundJob,
+    fields: Partial<JobCommandInput>,
+  ): Promise<boolean> {
+    const { id, queue, tracking } = status;
+    const { key = null, value = null, headers = [] } = content ?? {};
+    const supplied =
+      content && !content.options
+        ? [{ queue, topic: tracking.topic, key, value, headers: [...headers] }]
+        : [];
+    const command = {
+      type,
+      id,
+      token: tracking.token,
+      request: this.#tracked.newToken(),
+      jobs: supplied,
+      ...fields,
+    };
+    return (await this.#tracked.topicOf().send(command)).verdict === JOB_VERDICT.applied;
+  }
+
+  /** Null means that the caller may read only statuses. The value of a job from an earlier release is in its ticket. */
+  async #contentsOf(statuses: readonly StoredStatus[]): Promise<(Content | undefined | null)[]> {
+    try {
+      const stored = await this.#tracked.topicOf().contents(statuses.map(({ tracking }) => tracking.token));
+      const contents: (Content | undefined)[] = [];
+      for (const [at, status] of statuses.entries())
+        contents.push(
+          stored[at] ??
+            (status.tracking.turn
+              ? undefined
+              : await ticketContentOf(this.#calls, status, statuses.length === 1)),
+        );
+      return contents;
+    } catch (error) {
+      if (!isDenied(error)) throw error;
+      return statuses.map(() => null);
+    }
+  }
+
+  async #recordOf(stored: StoredStatus, content: Content | undefined | null): Promise<JobRecord<V, R>> {
+    const status = await this.#tracked.decode(stored);
+    const { priority, topic } = stored.tracking;
+    const names = queueTopicNames(stored.queue);
+    const options = {
+      ...content?.options,
+      priority: priority ?? PRIORITIES.find((role) => names[role] === topic) ?? 'normal',
+    };
+    return {
+      ...status,
+      ...(content && (await this.#decoded(stored.queue, content))),
+      options,
+      tracked: true,
+    };
+  }
+
+  async #decoded(
+    queue: string,
+    content: JobContent,
+  ): Promise<Pick<JobRecord<V, R>, 'value' | 'key' | 'headers'>> {
+    const { key, headers } = content;
+    const known = { key: key && lenientText(key), headers };
+    try {
+      return { value: await decodeValue(this.#queue, queue, content), ...known };
+    } catch (error) {
+      this.#queue.cluster.warnOnce(
+        `The value of a job of ${queue} cannot be deserialized: ${asError(error).name}`,
+      );
+      return known;
+    }
+  }
+
+  /** A plain job can be found at the position that its id names. Other ids could only be found by a scan. */
+  async #untracked(id: string): Promise<JobRecord<V, R> | undefined> {
+    const { cluster, name, topics, hasUntrackedIds } = this.#queue;
+    const priority = PRIORITIES.find((role) => topics[role] === /^(.+)-\d+-\d+$/.exec(id)?.[1]);
+    const job =
+      priority &&
+      (await plainJobAt(this.#calls, name, id).catch((error) =>
+        isUnavailable(error) ? undefined : Promise.reject(error),
+      ));
+    if (job) {
+      const { state, attempts, timestamp: addedAt } = job;
+      return {
+        id,
+        queue: name,
+        state,
+        attempts,
+        addedAt,
+        ...(await this.#decoded(name, job)),
+        options: { priority },
+        tracked: false,
+      };
+    }
+    if (isChildToken(id))
+      cluster.warnOnce(
+        `getJob found no child of a flow in ${name}; only the queue of the flow's root has its record`,
+      );
+    else if (priority || hasUntrackedIds)
+      cluster.warnOnce(
+        `getJob found no job in ${name}; a job has a record only if it is tracked, so add it with jobId or set the queue option track`,
+      );
+    return undefined;
+  }
+
+  /** The dead letters go first, so that a repeated call finds whatever an interrupted one has left. */
+  async #purgeLetters(olderThanMs: number): Promise<void> {
+    const beforeMs = this.#queue.cluster.runtime.clock.wallMs() - olderThanMs;
+    const tokens = new Map<string, Set<string>>();
+    for (let from: string | null | undefined = null; from !== undefined; ) {
+      const page = await this.#tracked
+        .topicOf()
+        .list({ state: 'failed', limit: JOBS_LISTED_MAX, from, isNewestFirst: false });
+      const old = page.statuses.filter(({ finishedAt = 0 }) => olderThanMs === 0 || finishedAt <= beforeMs);
+      for (const { queue, tracking } of old)
+        tokens.set(queue, (tokens.get(queue) ?? new Set<string>()).add(tracking.token));
+      from = old.length < page.statuses.length ? undefined : page.next;
+    }
+    for (const [queue, own] of tokens) await removeDeadLetters(this.#calls, queue, 'purge', 'all', {}, own);
+  }
+}
+
+/** The content of a job. It has options only if its record stores it. */
+type Content = JobContent & Partial<Pick<StoredContent, 'options'>>;
+
+interface FoundJob {
+  readonly status: StoredStatus;
+  readonly content: Content | undefined;
+}
+
+/** A program that only looks jobs up has always got undefined for these. */
+const isUnavailable = (error: unknown): boolean =>
+  isDenied(error) || (error instanceof KafkaError && error.code === 'UNKNOWN_TOPIC_OR_PARTITION');
+
+const withoutValue = (id: string) =>
+  new ClientError(
+    'JOB_NOT_FOUND',
+    `the value of the job ${id} cannot be read; that requires the READ permission on the whole status topic`,
+  );

@@ -1,0 +1,58 @@
+import { api } from '../api.ts';
+import { FEATURE_LEVEL } from '../feature-levels.ts';
+import { array, bool, int32, int64, string, struct } from '../schema.ts';
+
+/** The states of a tracked job. The last three are final. */
+export const JOB_STATES = [
+  'waiting',
+  'delayed',
+  'waiting-children',
+  'running',
+  'retrying',
+  'completed',
+  'failed',
+  'cancelled',
+] as const;
+
+/** The number of jobs on one page. */
+export const JOBS_LISTED_MAX = 1_000;
+
+/** Counts the jobs of a status topic. The topic's leader serves it. */
+export const DescribeJobs = api({
+  key: 10130,
+  name: 'DescribeJobs',
+  since: FEATURE_LEVEL.jobRecords,
+  minVersion: 0,
+  maxVersion: 0,
+  access: [{ operation: 'describe', on: 'topic', named: 'topic' }],
+  request: struct({ topic: string() }),
+  response: struct({
+    /** The number of jobs in each of `JOB_STATES`. */
+    counts: array(int64()),
+    /** The number of waiting jobs that have no ticket, so that no partition counts them. */
+    held: int64(),
+  }),
+});
+
+/** Lists the jobs of a status topic that are in one state, in the order in which they entered it. */
+export const ListJobs = api({
+  key: 10131,
+  name: 'ListJobs',
+  since: FEATURE_LEVEL.jobRecords,
+  minVersion: 0,
+  maxVersion: 0,
+  access: [{ operation: 'read', on: 'topic', named: 'topic' }],
+  request: struct({
+    topic: string(),
+    state: string(32),
+    isNewestFirst: bool(),
+    /** The `next` of the previous page. */
+    from: string(512).nullable(),
+    limit: int32(),
+  }),
+  response: struct({
+    /** The keys under which the topic stores the statuses. */
+    keys: array(string(1024)),
+    next: string(512).nullable(),
+  }),
+});

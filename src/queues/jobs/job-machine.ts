@@ -1,0 +1,319 @@
+/**
+ * The state machine of tracked jobs: every change of a job's state is one of these methods. Pure: the records are
+ * left in the store, and the tickets to write and to remove in `takeEffects`.
+ *
+ * ```
+ * admit -> waiting-children -> waiting or delayed -> running -> completed, failed or cancelled -> reopen
+ *                  ^                   ^                |
+ *                  +----- suspend -----+-- requeue -----+
+ * ```
+ */
+
+import type { ShareGroupConfig } from '../../cluster/metadata/group-config.ts';
+import { assert } from '../../platform/assert.ts';
+import type { RecordContent } from '../scheduler/routing.ts';
+import { JobStore } from './job-store.ts';
+import { PriorityLine } from './priority-line.ts';
+import type { FinalState, Ticket, TicketPlace, TrackedJob } from './tracked-job.ts';
+
+export const ERROR_CHARS_MAX = 4_000;
+/** The reasons of jobs that were cancelled only along with their flow. They run again if their parent does. */
+const WITH_FLOW = { cancelled: 'its parent was cancelled', failed: 'its flow has failed' };
+
+/** Something unusual that happens to a job. */
+export type JobEvent = 'lease_lost' | 'outcome_rejected' | 'unreported' | 'removed';
+
+/** What the state machine needs to know of the world. */
+export interface JobRules {
+  /** The start of the status topic's id. */
+  readonly incarnation: string;
+  /** True once the cluster has the feature level of job records. */
+  hasRecords(): boolean;
+  /** The job time. */
+  nowMs(): number;
+  monotonicMs(): number;
+  /** Returns a number in [0, 1) for the jitter of a backoff. */
+  random(): number;
+  configOf(queue: string): Pick<ShareGroupConfig, 'backoff'>;
+  onEvent(event: JobEvent, job: TrackedJob): void;
+}
+
+/** What transitions have left to do. */
+export interface Effects {
+  /** The records to append. Each group must stay in one batch. */
+  readonly groups: RecordContent[][];
+  /** The tickets and dead letters to write, once the records are durable. */
+  readonly issued: Ticket[];
+  /** The tickets to remove from their queue or delay topic, once the records are durable. */
+  readonly withdrawn: TicketPlace[];
+}
+
+export class JobMachine {
+  readonly store: JobStore;
+  readonly line = new PriorityLine();
+  /** The job time of the current step. */
+  nowMs = 0;
+  readonly #rules: JobRules;
+  #issued: Ticket[] = [];
+  #withdrawn: TicketPlace[] = [];
+
+  constructor(rules: JobRules) {
+    this.#rules = rules;
+    this.store = new JobStore(rules.hasRecords);
+  }
+
+  /** Runs transitions whose records go into one batch, so that a failover keeps all of them or none. */
+  step<T>(run: () => T): T {
+    this.nowMs = this.#rules.nowMs();
+    this.store.beginGroup();
+    const result = run();
+    if (this.line.size === 0) return result;
+    const nowMs = this.#rules.monotonicMs();
+    for (let job = this.line.next(nowMs); job; job = this.line.next(nowMs)) this.#issue(job);
+    return result;
+  }
+
+  /** Returns and clears the effects of the steps so far. */
+  takeEffects(): Effects {
+    const effects = { groups: this.store.takeGroups(), issued: this.#issued, withdrawn: this.#withdrawn };
+    this.#issued = [];
+    this.#withdrawn = [];
+    return effects;
+  }
+
+  /** Derives what is not stored, and hands out the tickets that the previous leader may not have written. */
+  finishLoading(): void {
+    const nowMs = this.#rules.monotonicMs();
+    for (const job of this.store.finishLoading()) {
+      job.renewedAtMs = nowMs;
+      if (job.state === 'waiting-children') job.pendingChildren = this.pendingOf(job);
+      if (job.unsent) this.#issued.push(job.unsent);
+      if (job.isHeld) this.line.hold(job);
+      else if (job.priority >= 0 && job.state === 'waiting' && job.lease === undefined && this.hasTicket(job))
+        if (job.offset >= 0 || job.unsent?.destination === job.topic) this.line.restore(job);
+    }
+    this.step(() => {});
+  }
+
+  save(job: TrackedJob): void {
+    this.store.save(job, this.nowMs);
+  }
+
+  /** True if the job is unfinished, and a ticket for it is in a topic or on its way there. */
+  hasTicket(job: TrackedJob): boolean {
+    return !job.isFinished && job.state !== 'waiting-children' && !job.isHeld && this.store.hasId(job);
+  }
+
+  /** Counts the children that a parent must wait for. A failed one can be redriven. */
+  pendingOf(parent: TrackedJob): number {
+    const isTolerant = parent.options.onChildFailure === 'ignore';
+    return this.store
+      .childrenOf(parent)
+      .filter(({ state, isFinished }) => !isFinished || (state === 'failed' && !isTolerant)).length;
+  }
+
+  /** Takes a job without a ticket as far as it can go. It waits for its id, then for its children, then in its queue. */
+  admit(job: TrackedJob, pendingChildren = this.pendingOf(job)): void {
+    job.pendingChildren = pendingChildren;
+    const hasId = this.store.claimId(job);
+    if (hasId && pendingChildren === 0 && !job.isOpen) {
+      this.enqueue(job);
+      return;
+    }
+    job.state = hasId ? 'waiting-children' : job.dueAt === undefined ? 'waiting' : 'delayed';
+    this.save(job);
+  }
+
+  /** Lets a job without a ticket enter its queue, or wait for its due time. */
+  enqueue(job: TrackedJob): void {
+    if ((job.dueAt ?? 0) <= this.nowMs) job.dueAt = undefined;
+    job.state = job.dueAt === undefined ? 'waiting' : 'delayed';
+    if (job.priority < 0 || job.dueAt !== undefined) {
+      this.#issue(job);
+      return;
+    }
+    job.isHeld = true;
+    this.line.hold(job);
+    this.save(job);
+  }
+
+  /** Invalidates the job's ticket and lease. With `isSpent`, a worker has the ticket and acknowledges it. */
+  revoke(job: TrackedJob, isSpent = false): void {
+    if (this.hasTicket(job) && !job.unsent && !isSpent) this.withdraw(job);
+    if (this.#rules.hasRecords()) job.turn++;
+    job.unsent = undefined;
+    job.partition = -1;
+    job.offset = -1;
+    job.isLeaseOpen = false;
+    job.earlierAttempts = job.attempts;
+  }
+
+  /** Takes back the ticket of a job that is not running, changes the job, and admits it again. */
+  reissue(job: TrackedJob, change?: () => void): void {
+    this.revoke(job);
+    this.#leaveLine(job, false);
+    change?.();
+    this.admit(job);
+  }
+
+  /** Has a ticket removed from its topic. A consumer that takes it first is told to skip it. */
+  withdraw({ queue, topic, token, turn, partition, offset }: TicketPlace): void {
+    this.#withdrawn.push({ queue, topic, token, turn, partition, offset });
+  }
+
+  /** Records the position of the job's ticket. */
+  place(job: TrackedJob, { partition, offset }: Pick<TicketPlace, 'partition' | 'offset'>): void {
+    job.unsent = undefined;
+    job.partition = partition;
+    job.offset = offset;
+  }
+
+  /** Starts an attempt, or continues one whose lease had seemed lost. */
+  run(job: TrackedJob, lease: string, attempt: number): void {
+    if (job.lease !== lease || !job.isLeaseOpen || job.attempts !== attempt) job.startedAt = this.nowMs;
+    this.#leaveLine(job, true);
+    job.state = 'running';
+    job.attempts = attempt;
+    job.dueAt = undefined;
+    job.lease = lease;
+    job.isLeaseOpen = true;
+    job.renewedAtMs = this.#rules.monotonicMs();
+  }
+
+  /** Ends an attempt after which the same ticket is delivered again. */
+  requeue(job: TrackedJob, state: 'waiting' | 'delayed' | 'retrying', dueAt?: number): void {
+    this.#leaveLine(job, true);
+    job.state = state;
+    job.dueAt = dueAt;
+    job.isLeaseOpen = false;
+    this.save(job);
+  }
+
+  /** Ends an attempt without counting it, and lets the job wait for its children. Fails if one of them has. */
+  suspend(job: TrackedJob): void {
+    job.attempts--;
+    this.revoke(job, true);
+    this.admit(job);
+    if (job.state !== 'waiting-children' || job.options.onChildFailure === 'ignore') return;
+    const failed = this.store.childrenOf(job).find(({ state }) => state === 'failed');
+    if (failed) this.#failWith(job, failed);
+  }
+
+  /** Lets a waiting parent go on, unless it still has to wait. */
+  resume(parent: TrackedJob): void {
+    parent.pendingChildren = this.pendingOf(parent);
+    if (parent.pendingChildren > 0 || parent.isOpen) return;
+    const { delayAfterChildrenMs } = parent.options;
+    if (delayAfterChildrenMs) parent.dueAt = Math.max(parent.dueAt ?? 0, this.nowMs + delayAfterChildrenMs);
+    this.enqueue(parent);
+  }
+
+  complete(job: TrackedJob): void {
+    this.#finish(job, 'completed');
+  }
+
+  /** Fails a job whose ticket the share partition turns into the dead letter. */
+  fail(job: TrackedJob, error: string): void {
+    job.error = error.slice(0, ERROR_CHARS_MAX);
+    job.isDead = this.#rules.hasRecords();
+    this.#finish(job, 'failed');
+  }
+
+  /** Fails a job that has no valid ticket, and writes its dead letter. `detail` is the error with its stack. */
+  bury(job: TrackedJob, error: string, detail?: string): void {
+    this.revoke(job, true);
+    job.state = 'failed';
+    job.unsent = job.ticket(detail);
+    this.#issued.push(job.unsent);
+    this.fail(job, error);
+  }
+
+  /** Cancels an unfinished job and its unfinished descendants. */
+  cancel(job: TrackedJob, reason: string | undefined): void {
+    if (this.hasTicket(job) && !job.unsent) this.withdraw(job);
+    job.unsent = undefined;
+    job.error = reason?.slice(0, ERROR_CHARS_MAX);
+    this.#finish(job, 'cancelled');
+    this.cancelDescendants(job);
+  }
+
+  /** Returns true if there were unfinished descendants. Those below a failed child may be running too. */
+  cancelDescendants(parent: TrackedJob): boolean {
+    let hadAny = false;
+    for (const child of this.store.childrenOf(parent)) {
+      if (child.isFinished) hadAny = this.cancelDescendants(child) || hadAny;
+      else {
+        this.cancel(child, parent.state === 'failed' ? WITH_FLOW.failed : WITH_FLOW.cancelled);
+        hadAny = true;
+      }
+    }
+    return hadAny;
+  }
+
+  /** Starts a finished job over. `ticket` is the position of its redriven dead letter. */
+  reopen(job: TrackedJob, ticket?: TicketPlace): void {
+    for (const child of this.store.childrenOf(job))
+      if (
+        child.state === 'cancelled' &&
+        child.hasContent &&
+        Object.values(WITH_FLOW).includes(child.error ?? '')
+      )
+        this.reopen(child);
+    const holder = this.store.holderOf(job.id);
+    const pendingChildren = this.pendingOf(job);
+    const mayRun = ticket && (!holder || holder === job) && pendingChildren === 0 && !job.isOpen;
+    job.attempts = 0;
+    if (!mayRun) this.revoke(job, true);
+    job.state = 'waiting';
+    job.addedAt = this.nowMs;
+    job.startedAt = job.finishedAt = job.error = job.progress = job.lease = undefined;
+    job.earlierAttempts = 0;
+    job.isDead = false;
+    if (!mayRun) {
+      if (ticket) this.withdraw(ticket);
+      this.admit(job, pendingChildren);
+      return;
+    }
+    this.store.claimId(job);
+    job.topic = ticket.topic;
+    this.place(job, ticket);
+    this.save(job);
+  }
+
+  #issue(job: TrackedJob): void {
+    if (this.#rules.hasRecords()) job.turn++;
+    job.isHeld = false;
+    job.isUpdated = false;
+    job.lease = undefined;
+    job.unsent = job.ticket();
+    this.#issued.push(job.unsent);
+    this.save(job);
+  }
+
+  #leaveLine(job: TrackedJob, isTaken: boolean): void {
+    job.isHeld = false;
+    if (job.priority >= 0) this.line.remove(job, isTaken, this.#rules.monotonicMs());
+  }
+
+  #finish(job: TrackedJob, state: FinalState): void {
+    assert(this.store.unfinished.has(job), 'a job finishes once');
+    this.#leaveLine(job, state !== 'cancelled');
+    job.state = state;
+    job.finishedAt = this.nowMs;
+    job.dueAt = undefined;
+    job.isLeaseOpen = false;
+    this.save(job);
+    const next = this.store.hasId(job) && this.store.nextFor(job.id);
+    if (next) this.admit(next);
+    const parent = this.store.parentOf(job);
+    if (parent?.state !== 'waiting-children') return;
+    if (state !== 'completed' && parent.options.onChildFailure !== 'ignore') this.#failWith(parent, job);
+    else if (--parent.pendingChildren <= 0) this.resume(parent);
+  }
+
+  #failWith(parent: TrackedJob, { id, name, state, error }: TrackedJob): void {
+    const child = name === undefined ? id : `${name} (${id})`;
+    this.bury(parent, `the child ${child} ${state === 'failed' ? `failed: ${error}` : 'was cancelled'}`);
+    if (parent.options.onChildFailure === 'cancel') this.cancelDescendants(parent);
+  }
+}

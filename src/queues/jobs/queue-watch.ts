@@ -1,0 +1,158 @@
+/**
+ * Finds in the cluster's metadata what nobody reports to a job's owner: a worker that is gone, an acknowledgement by
+ * a consumer that knows nothing of tracking, and a deleted topic. Pure: the shell supplies the image and the time.
+ */
+
+import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import { shareConfigOf } from '../../cluster/metadata/sections/group-configs.ts';
+import { hasLeases, sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
+import { isFinished } from '../../cluster/metadata/share-ranges.ts';
+import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';
+import type { JobRules } from './job-machine.ts';
+import type { JobTable } from './job-table.ts';
+import type { TrackedJob } from './tracked-job.ts';
+
+/** The numbers of jobs that one tick examines, and that it changes. */
+const TICK_WORK = { examine: 20_000, change: 10_000 };
+
+export class QueueWatch {
+  readonly #table: JobTable;
+  readonly #rules: JobRules;
+  /** The ids of the topics that jobs are written to, by name, as this leader last saw them. */
+  readonly #targetIds = new Map<string, string>();
+  /** The jobs whose ticket was deleted with its topic, until they are cancelled. */
+  readonly #orphans = new Set<TrackedJob>();
+  /** For each queue, the last pass over the jobs in which it had other consumers than our workers, or no state. */
+  readonly #unreportedInPass = new Map<string, number>();
+  #pass = 0;
+  #cursor: Iterator<TrackedJob> | undefined;
+  #nextDead: TrackedJob | undefined;
+  #topics: MetadataImage['topics'] | undefined;
+  #groups: MetadataImage['groups'] | undefined;
+
+  constructor(table: JobTable, rules: JobRules) {
+    this.#table = table;
+    this.#rules = rules;
+  }
+
+  /** Call it for every image, because a consumer can join, acknowledge a ticket and leave between two ticks. */
+  onImage(image: MetadataImage, targets: readonly string[]): void {
+    if (image.groups !== this.#groups) this.#noteConsumers(image, targets);
+    if (image.topics === this.#topics) return;
+    this.#topics = image.topics;
+    // A topic that was missing from the start does not count as deleted, since it may yet be restored.
+    for (const name of targets) {
+      const [knownId, id] = [this.#targetIds.get(name), image.topicByName(name)?.id];
+      if (knownId !== undefined && knownId !== id) this.#onTopicDeleted(name);
+      if (id === undefined) this.#targetIds.delete(name);
+      else this.#targetIds.set(name, id);
+    }
+  }
+
+  /** The table must reflect the whole log. `moving` has the tokens of the tickets that open transactions move. */
+  tick(image: MetadataImage, targets: readonly string[], moving: ReadonlySet<string> | undefined): void {
+    const table = this.#table;
+    this.#noteConsumers(image, targets);
+    let changes = 0;
+    for (const job of this.#orphans) {
+      if (changes++ === TICK_WORK.change) break;
+      this.#orphans.delete(job);
+      if (!job.isFinished && job.offset < 0 && !job.unsent)
+        table.onRemoved(job, `the topic ${job.topic} was deleted`);
+    }
+    const lost = [...table.store.lists.running.walk()].filter((job) => this.#isLeaseLost(image, job));
+    for (const job of lost) {
+      if (job.state !== 'running' || moving?.has(job.token)) continue;
+      // The worker has committed its transaction, and has died before it could report the result.
+      if (isTicketFinished(image, job)) table.onAcknowledged(job);
+      else table.onLeaseLost(job);
+    }
+    this.#examineUnfinished(image, moving);
+    this.#examineDead(image);
+  }
+
+  /** A worker that has left its group gets the time in which it could still reclaim its locks. */
+  #isLeaseLost(image: MetadataImage, { queue, lease, renewedAtMs }: TrackedJob): boolean {
+    const silentMs = this.#rules.monotonicMs() - renewedAtMs;
+    if (silentMs < Math.min(LEASE_GRACE_MS, shareConfigOf(image, queue).lockDurationMs)) return false;
+    const members = image.groups.get(queue)?.members;
+    const hasLeft = lease ? !members?.has(lease.slice(0, lease.lastIndexOf(' '))) : !members?.size;
+    return hasLeft || silentMs >= shareConfigOf(image, queue).lockDurationMs;
+  }
+
+  #examineUnfinished(image: MetadataImage, moving: ReadonlySet<string> | undefined): void {
+    const table = this.#table;
+    const nowMs = this.#rules.nowMs();
+    const migrates = this.#rules.hasRecords();
+    this.#cursor ??= table.store.unfinished.values();
+    for (let [count, changes] = [0, 0]; count < TICK_WORK.examine && changes < TICK_WORK.change; count++) {
+      const { done, value: job } = this.#cursor.next();
+      if (done) {
+        this.#cursor = undefined;
+        this.#pass++;
+        return;
+      }
+      if (job.state !== 'running' && !moving?.has(job.token) && isTicketFinished(image, job))
+        this.#onTicketFinished(job);
+      else if (job.state === 'delayed' && !job.unsent && (job.dueAt ?? 0) <= nowMs) table.onDue(job);
+      else if (migrates && job.content && !job.isContentStored) table.migrate(job);
+      else continue;
+      changes++;
+    }
+  }
+
+  /** Our workers report before they acknowledge, except in a transaction. So without other consumers, nobody ran it. */
+  #onTicketFinished(job: TrackedJob): void {
+    const hasOthers = this.#pass <= (this.#unreportedInPass.get(job.queue) ?? 0) + 1;
+    if (hasOthers || job.attempts > job.earlierAttempts || job.lease !== undefined)
+      this.#table.onAcknowledged(job);
+    else this.#table.onRemoved(job, `retention or an offset reset has removed the job from ${job.topic}`);
+  }
+
+  #examineDead(image: MetadataImage): void {
+    const nowMs = this.#rules.nowMs();
+    const first = this.#nextDead?.listedAs === 'failed' ? this.#nextDead : undefined;
+    const gone: TrackedJob[] = [];
+    let count = 0;
+    this.#nextDead = undefined;
+    for (const job of this.#table.store.lists.failed.walk(false, first)) {
+      if (count++ === TICK_WORK.change) {
+        this.#nextDead = job;
+        break;
+      }
+      const retentionMs = job.isDead ? (image.topicByName(`dlq.${job.queue}`)?.config.retentionMs ?? -1) : -1;
+      if (retentionMs >= 0 && !job.unsent && job.listedAtMs + retentionMs <= nowMs) gone.push(job);
+    }
+    for (const job of gone) this.#table.onLetterGone(job);
+  }
+
+  /** A queue's group has the name of one of its topics. A restore or promotion creates its state with finished tickets. */
+  #noteConsumers(image: MetadataImage, targets: readonly string[]): void {
+    this.#groups = image.groups;
+    for (const name of targets) {
+      if (!targets.includes(`dlq.${name}`)) continue;
+      let hasOthers = !image.shareStates.has(name);
+      for (const member of image.groups.get(name)?.members.values() ?? []) hasOthers ||= !hasLeases(member);
+      if (hasOthers) this.#unreportedInPass.set(name, this.#pass);
+    }
+  }
+
+  /** Forgets the positions in the topic, because they would name other jobs in a new topic of that name. */
+  #onTopicDeleted(topic: string): void {
+    const { store } = this.#table;
+    for (const job of store.unfinished) {
+      if (job.topic !== topic || job.unsent || job.isHeld || job.state === 'waiting-children') continue;
+      job.partition = -1;
+      job.offset = -1;
+      if (store.hasId(job)) this.#orphans.add(job);
+    }
+    for (const job of [...store.lists.failed.walk()])
+      if (job.isDead && !job.unsent && topic === `dlq.${job.queue}`) this.#table.onLetterGone(job);
+  }
+}
+
+function isTicketFinished(image: MetadataImage, { queue, topic, partition, offset }: TrackedJob): boolean {
+  const topicId = offset < 0 ? undefined : image.topicByName(topic)?.id;
+  const progress = topicId === undefined ? undefined : sharePartitionOf(image, queue, topicId, partition);
+  return progress !== undefined && isFinished(progress, offset);
+}

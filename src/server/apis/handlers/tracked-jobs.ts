@@ -1,0 +1,53 @@
+/** The requests that the leader of a status topic serves. */
+
+import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { FEATURE_LEVEL, requireLevel } from '../../../protocol/feature-levels.ts';
+import { DescribeJobs, JOB_STATES, JOBS_LISTED_MAX, ListJobs } from '../../../protocol/messages/list-jobs.ts';
+import { UpdateJobs } from '../../../protocol/messages/update-jobs.ts';
+import type { JobTable } from '../../../queues/jobs/job-table.ts';
+import type { BrokerContext } from '../context.ts';
+import { serves } from '../serves.ts';
+
+export const updateJobs = serves(UpdateJobs, async ({ image, catchUp, jobs }, { topic: name, commands }) => {
+  const isKnown = () => {
+    const targets = image().topicByName(name)?.config.jobs?.targets;
+    return targets && commands.every((command) => command.jobs.every(({ topic }) => targets.includes(topic)));
+  };
+  // The client may just have created the topic, or have added a target to it.
+  if (!isKnown()) await catchUp.confirm();
+  return await jobs.update(statusTopicOf(image(), name), commands);
+});
+
+export const describeJobs = serves(DescribeJobs, async (context, { topic }) => {
+  const { store, heldCount } = await tableOf(context, topic);
+  return { counts: JOB_STATES.map((state) => store.lists[state].size), held: heldCount };
+});
+
+export const listJobs = serves(
+  ListJobs,
+  async (context, { topic, state: name, isNewestFirst, from, limit }) => {
+    const state = JOB_STATES.find((each) => each === name);
+    if (!state) throw new KafkaError('INVALID_REQUEST', `${JSON.stringify(name)} is not the state of a job`);
+    if (limit < 1 || limit > JOBS_LISTED_MAX)
+      throw new KafkaError('INVALID_REQUEST', `limit must be from 1 to ${JOBS_LISTED_MAX}`);
+    if (from !== null && !/^-?\d{1,16} \S+$/.test(from))
+      throw new KafkaError('INVALID_REQUEST', 'from must be the next of a previous page');
+    return (await tableOf(context, topic)).store.page(state, isNewestFirst, from, limit);
+  },
+);
+
+async function tableOf({ image, catchUp, jobs }: BrokerContext, name: string): Promise<JobTable> {
+  // A deposed leader would miss acknowledged commands.
+  await catchUp.confirm();
+  requireLevel(image(), FEATURE_LEVEL.jobRecords, 'this use of jobs requires');
+  return await jobs.settled(statusTopicOf(image(), name).id);
+}
+
+function statusTopicOf(image: MetadataImage, name: string): TopicImage {
+  const topic = image.topicByName(name);
+  if (!topic) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION', `there is no topic ${name}`);
+  if (!topic.config.jobs)
+    throw new KafkaError('INVALID_TOPIC_EXCEPTION', `${name} is not a status topic: it has no job.targets`);
+  return topic;
+}

@@ -1,0 +1,196 @@
+/** One owner decides every transition of a tracked job: leases, transactions, redrives and removals. */
+
+import { describe, expect, test } from 'vitest';
+import { UnrecoverableError } from '../../../src/client/index.ts';
+import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';
+
+const fail = (message: string) => Promise.reject(new UnrecoverableError(message));
+const codeOf = (promise: Promise<unknown>) => promise.catch((error) => `${error.code}: ${error.message}`);
+
+describe.each([17, 18])('at feature level %i', (catalogueVersion) => {
+  const atLevel = (nodes: 1 | 3 = 1) => simulatedQueue(nodes, {}, { catalogueVersion });
+
+  test('a handler that returns because it has lost its lock does not complete its job', async () => {
+    const { queue, world, run, work, sleep, wait, until } = await atLevel();
+    let rows = 0;
+    const w = work(
+      async (_, { signal }) => {
+        for (rows = 0; rows < 10 && !signal.aborted; rows++) await sleep(1_000);
+        return rows;
+      },
+      { lockDurationMs: 2_000 },
+    );
+    await run(queue.add('import', { jobId: 'x' }));
+    await until(() => rows === 1);
+    const resume = world.network.stall(w.machine.name, 'n1');
+    await wait(4_000);
+    resume();
+    expect(await run(queue.waitForJob('x'))).toBe(10);
+    expect([w.started, w.lost]).toEqual([['import#1', 'import#2'], ['import#1']]);
+  });
+
+  test('a lookup or command after a commit sees the job that it has added', async () => {
+    const { queue, client, run, work } = await atLevel(3);
+    work(({ value }) => value);
+    const producer = client.producer({ transactionalId: 'app' });
+    const add = (value: number, options: object) =>
+      producer.transaction((transaction) => queue.add(value, { ...options, transaction }));
+    for (const value of range(10))
+      expect(await run(add(value, { jobId: 'x' }).then(() => queue.waitForJob('x')))).toBe(value);
+    for (const value of range(5))
+      expect(await run(add(value, { jobId: 'y', delayMs: 60_000 }).then(() => queue.cancel('y')))).toBe(true);
+  });
+
+  test.each(['is killed', 'closes'])(
+    'a job waits again if its worker %s while the queue is paused',
+    async (how) => {
+      const { queue, run, work, wait, until } = await atLevel();
+      const w = work(never);
+      await run(queue.add('a', { jobId: 'x' }));
+      await until(() => w.started.length === 1);
+      await run(queue.pause());
+      if (how === 'closes') await run(w.client.close({ timeoutMs: 0 }));
+      else w.machine.processCrash();
+      await wait(how === 'closes' && catalogueVersion === 18 ? 100 : 5_000);
+      expect(await run(queue.getJob('x'))).toMatchObject({ state: 'waiting', value: 'a' });
+    },
+  );
+
+  test('the result of a handler that goes on long after its commit is kept', async () => {
+    const { queue, run, work, sleep } = await atLevel();
+    work(async (_, { transaction }) => {
+      await transaction(() => {});
+      await sleep(40_000);
+      return 'late';
+    });
+    expect(await run(queue.request('a', { jobId: 'x', timeoutMs: 60_000 }))).toBe('late');
+  });
+
+  test('cancelling a failed flow stops its other children', async () => {
+    const { queue, run, work, wait } = await atLevel();
+    const later = { value: 'later', delayMs: 5_000 };
+    const children = [{ value: 'mid', children: [{ value: 'bad' }, later] }, later];
+    const w = work(({ value }) => value === 'bad' && fail('no'));
+    await run(queue.addFlow({ jobId: 'root', value: 'root', children }));
+    expect(await run(codeOf(queue.waitForJob('root')))).toMatch(/^JOB_FAILED/);
+    expect([await run(queue.cancel('root')), await run(queue.cancel('root'))]).toEqual([true, false]);
+    await wait(10_000);
+    expect(w.started).toEqual(['bad#1']);
+  });
+
+  test('a running child can be cancelled in the queue that runs it', async () => {
+    const { queue, client, run, work, until } = await atLevel();
+    const flows = client.queue('flows');
+    const w = work((_, { signal }) => new Promise((resolve) => signal.addEventListener('abort', resolve)));
+    const { children } = await run(flows.addFlow({ value: 0, children: [{ queue: 'jobs', value: 1 }] }));
+    const id = children[0]?.id ?? '';
+    await until(() => w.started.length === 1);
+    expect(await run(queue.cancel(id))).toBe(true);
+    expect(await run(flows.getJob(id))).toMatchObject({ state: 'cancelled' });
+    await until(() => w.failed.length === 1);
+  });
+
+  test('a job that a share consumer accepts completes, and one that is deleted from its topic does not', async () => {
+    const { queue, client, run, work, wait } = await atLevel();
+    await run(queue.configure());
+    await run(queue.add('a', { jobId: 'accepted' }));
+    const consumer = client.shareConsumer({ group: 'jobs', topics: ['jobs'] });
+    for (const record of await run(consumer.poll(5_000))) consumer.accept(record);
+    await run(consumer.close());
+    await wait(1_500);
+    expect(await run(queue.getJob('accepted'))).toMatchObject({ state: 'completed' });
+    await wait(5_000);
+    await run(queue.add('b', { jobId: 'deleted' }));
+    await wait(100);
+    await run(client.admin().deleteRecords([{ topic: 'jobs', partition: 0, offset: 2 }]));
+    const w = work();
+    expect(await run(codeOf(queue.waitForJob('deleted')))).toMatch(
+      /^JOB_CANCELLED.*removed the job from jobs/,
+    );
+    expect(w.started).toEqual([]);
+  });
+});
+
+describe('a redrive', () => {
+  test('runs the dead letters of one id one at a time, oldest first, also across a failover', async () => {
+    const { queue, client, cluster, run, work, sleep, wait, until, deadLetters } = await simulatedQueue(3);
+    let [isDown, running, peak] = [true, 0, 0];
+    const w = work(
+      async ({ value }) => {
+        if (isDown) return fail('outage');
+        peak = Math.max(peak, ++running);
+        await sleep(5_000 - 1_000 * (value as number));
+        running--;
+        return value;
+      },
+      { concurrency: 5 },
+    );
+    for (const value of range(5)) await run(codeOf(queue.request(value, { jobId: 'x' })));
+    expect(await deadLetters()).toHaveLength(5);
+    isDown = false;
+    expect(await run(queue.deadLetters.redrive('all'))).toMatchObject({ count: 5 });
+    await wait(1_000);
+    expect(await run(queue.describe())).toMatchObject({ waiting: 4, running: 1 });
+    const [status] = await run(client.admin().describeTopics(['jobs.status']));
+    cluster.kill(cluster.member(status?.partitions[0]?.leader ?? -1), 'process');
+    await until(() => w.completed.length === 5, 60_000);
+    expect([peak, w.completed]).toEqual([1, range(5).map((value) => `${value}#1`)]);
+    expect(await run(queue.waitForJob('x'))).toBe(4);
+  });
+
+  test('of a flow lets the parent wait, however long ago the flow has failed', async () => {
+    const { queue, run, work, wait } = await simulatedQueue();
+    await run(queue.configure({ statusRetentionMs: 1_000 }));
+    let isBroken = true;
+    work(async ({ value }, { children }) =>
+      value === 'bad' && isBroken
+        ? fail('no')
+        : [value, ...(await children()).map(({ result }) => result)].join(),
+    );
+    await run(queue.addFlow({ jobId: 'root', value: 'root', children: [{ value: 'ok' }, { value: 'bad' }] }));
+    await wait(20_000);
+    isBroken = false;
+    await run(queue.deadLetters.redrive({ ids: ['root'] }));
+    await wait(3_000);
+    expect(await run(queue.getJob('root'))).toMatchObject({ state: 'waiting-children' });
+    await run(queue.deadLetters.redrive('all'));
+    expect(await run(queue.waitForJob('root'))).toBe('root,ok,bad');
+    await wait(5_000);
+    expect(await run(queue.countJobs())).toMatchObject({ completed: 0, failed: 0 });
+  });
+
+  test('resumes a flow whose child had no storable result, once the child is retried', async () => {
+    const { queue, run, work, deadLetters } = await simulatedQueue();
+    let length = 2 ** 20;
+    work(
+      async ({ value }, { children }) =>
+        value === 'child' ? 'x'.repeat(length) : (await children())[0]?.result,
+      { attempts: 1 },
+    );
+    await run(
+      queue.addFlow({ jobId: 'root', value: 'root', children: [{ jobId: 'child', value: 'child' }] }),
+    );
+    expect(await run(codeOf(queue.waitForJob('root')))).toMatch(/could not be stored.*queue.retry/);
+    await deadLetters();
+    length = 1;
+    expect([await run(queue.retry('child')), await run(queue.retry('root'))]).toEqual([true, true]);
+    expect(await run(queue.waitForJob('root'))).toBe('x');
+  });
+});
+
+test.each(['purged', 'expired'])('a failed job is kept until its dead letter is %s', async (how) => {
+  const { queue, client, run, work, wait } = await simulatedQueue();
+  work(() => Promise.reject(new Error('no')), { attempts: 2, ...NO_BACKOFF, statusRetentionMs: 1_000 });
+  await run(queue.add('a', { jobId: 'x' }));
+  await wait(10_000);
+  expect(await run(queue.getJob('x'))).toMatchObject({
+    state: 'failed',
+    value: 'a',
+    error: 'no',
+    attempts: 2,
+  });
+  if (how === 'purged') await run(queue.deadLetters.purge('all'));
+  else await run(client.admin().alterConfigs({ topic: 'dlq.jobs' }, { 'retention.ms': 5_000 }));
+  await wait(3_000);
+  expect(await run(queue.getJob('x'))).toBeUndefined();
+});
