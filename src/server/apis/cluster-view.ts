@@ -17,14 +17,16 @@ export interface ClusterView {
 }
 
 /**
- * Builds the caller's view of the cluster. Fenced brokers are omitted, except that Kafka clients still see a
- * broker that was recently the coordinator. librdkafka and `@platformatic/kafka` look for a new coordinator
- * when they fail to connect to the old one, but wait forever if it is missing from the metadata.
+ * Builds the caller's view of the cluster. Fenced brokers are omitted, and for Kafka clients sidelined ones too.
+ * Kafka clients still see a broker that was recently the coordinator. librdkafka and `@platformatic/kafka` look for
+ * a new coordinator when they fail to connect to the old one, but wait forever if it is missing from the metadata.
  */
 export function viewOf(context: BrokerContext, from: RequestContext): ClusterView {
   const image = context.image();
   const isListed = ({ id, fenced }: BrokerImage) =>
-    !fenced || (from.caller.encoding === 'kafka' && context.controller.isRecentCoordinator(id));
+    from.caller.encoding === 'kafka'
+      ? !(fenced || isSidelined(image, id)) || context.controller.isRecentCoordinator(id)
+      : !fenced;
   const brokers = image.sortedBrokers().flatMap((broker) => {
     const listener = listenerOf(broker, from);
     if (!isListed(broker) || !listener) return [];
@@ -32,6 +34,29 @@ export function viewOf(context: BrokerContext, from: RequestContext): ClusterVie
   });
   const live = brokers.map(({ nodeId }) => nodeId).filter((id) => !image.broker(id)?.fenced);
   return { image, brokers, reachable: new Set(live) };
+}
+
+/**
+ * True if the broker has a network fault and leads no partition. kafkajs sends each metadata request to a random
+ * connected broker, and keeps a connection whose requests time out until its broker is no longer listed.
+ *
+ * The broker must not close these connections instead. If its seed broker does that during a metadata request,
+ * kafkajs 2.2.4 gives another broker the seed's node id, and then silently drops the records for that broker.
+ */
+function isSidelined(image: MetadataImage, brokerId: number): boolean {
+  return image.broker(brokerId)?.degradation?.cause === 'network' && !leadersIn(image).has(brokerId);
+}
+
+/** The brokers that lead a partition. Without this cache, every Metadata request would scan all partitions. */
+const leadersByTopics = new WeakMap<MetadataImage['topics'], ReadonlySet<number>>();
+
+function leadersIn({ topics }: MetadataImage): ReadonlySet<number> {
+  const cached = leadersByTopics.get(topics);
+  if (cached) return cached;
+  const leaders = new Set<number>();
+  for (const { partitions } of topics.values()) for (const { leader } of partitions) leaders.add(leader);
+  leadersByTopics.set(topics, leaders);
+  return leaders;
 }
 
 /**

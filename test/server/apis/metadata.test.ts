@@ -71,6 +71,31 @@ describe('Metadata', () => {
     });
   });
 
+  it('hides a broker with a network fault from Kafka clients, unless they need it', async () => {
+    const kafka = { ...CLIENT, caller: { ...CLIENT.caller, encoding: 'kafka' as const } };
+    const listed = async (from = kafka as typeof CLIENT) => {
+      const { brokers } = await ask(Metadata, { topics: [], allowAutoTopicCreation: false }, from);
+      return brokers.map(({ nodeId }) => nodeId);
+    };
+    const degrade = (brokerId: number, cause: string | null) => {
+      const fields = { brokerId, brokerEpoch: 100 + brokerId, cause, reason: '' };
+      world.image = world.image.apply([{ type: 'BrokerDegradation', ...fields }], world.image.index + 1);
+    };
+    world.image = world.image.apply(broker(4, false), 2);
+    // Broker 2 leads a partition.
+    for (const id of [2, 4]) degrade(id, 'network');
+    expect(await listed()).toEqual([1, 2]);
+    expect(await listed(CLIENT)).toEqual([1, 2, 4]);
+    expect((await ask(DescribeCluster, { includeFencedBrokers: false }, kafka)).brokers).toHaveLength(3);
+    world.controllerId = 4;
+    expect(await listed()).toEqual([1, 2, 4]);
+    world.controllerId = 1;
+    for (const cause of ['slow-disk', 'lagging', null]) {
+      degrade(4, cause);
+      expect(await listed()).toEqual([1, 2, 4]);
+    }
+  });
+
   it('reports no leader if the leader is offline', async () => {
     world.image = world.image.apply(broker(1, true).slice(1), 2);
     const response = await ask(Metadata, { topics: ofNames('t'), allowAutoTopicCreation: false });
