@@ -13,6 +13,8 @@ const INTERVAL_MS = 100;
 const PADDING = ' '.repeat(2_000);
 /** The timeout that docs/operations/partial-failures.md advises for Kafka clients. */
 const KAFKA_TIMEOUT_MS = 3_000;
+/** The time for which that page advises librdkafka to keep an address, if all name servers may fail. */
+const ADDRESS_TTL_MS = 86_400_000;
 
 export interface Operation {
   readonly kind: string;
@@ -45,7 +47,10 @@ export class Load {
       },
       job: (value) => queue.add(value),
       kafkajs: await kafkajsWriter(site),
-      ...(!spawnSync('kcat', ['-V']).error && { librdkafka: kcatWriter(site) }),
+      ...(!spawnSync('kcat', ['-V']).error && {
+        librdkafka: kcatWriter(site),
+        'librdkafka-long-ttl': kcatWriter(site, `broker.address.ttl=${ADDRESS_TTL_MS}`),
+      }),
     };
     this.#watch(this.#write(writers));
     return client;
@@ -106,11 +111,12 @@ async function kafkajsWriter({ brokers }: Site): Promise<(value: string, partiti
   return (value, partition) => producer.send({ topic: TOPIC, messages: [{ value, partition }] });
 }
 
-function kcatWriter({ brokers }: Site): (value: string) => unknown {
+function kcatWriter({ brokers }: Site, ...extraSettings: string[]): (value: string) => unknown {
   const settings = [
     `socket.timeout.ms=${KAFKA_TIMEOUT_MS}`,
     'sticky.partitioning.linger.ms=0',
     'reconnect.backoff.max.ms=1000',
+    ...extraSettings,
   ];
   const args = ['-P', '-E', '-b', brokers.join(), '-t', TOPIC, ...settings.flatMap((each) => ['-X', each])];
   const { stdin } = spawn('kcat', args, { stdio: ['pipe', 'ignore', 'ignore'] });

@@ -11,6 +11,8 @@ export interface Report {
   readonly faulty: number;
   /** For each kind of operation, the longest wait after the fault. An unfinished operation has waited until the end. */
   readonly longestMs: Readonly<Record<string, number>>;
+  /** The kinds that have an operation which never finished. */
+  readonly unfinished: readonly string[];
   readonly medianWriteMs: { readonly before: number; readonly after: number };
   readonly errors: readonly string[];
   readonly notes: readonly string[];
@@ -27,6 +29,8 @@ const NORMAL_MS = 5_000;
 const RECOVERY_MS = 12_000;
 /** Longer than the controller waits before it takes a recovered node back. */
 const OBSERVED_MS = 12_000;
+/** The longest wait for the last operations after the load has stopped. */
+const DRAIN_MS = 10_000;
 const VOLUME_MIB = 128;
 
 const [name = '', dir = ''] = process.argv.slice(2);
@@ -50,9 +54,11 @@ let lateMoves = 0;
 client.on('leaderMoved', () => lateMoves++);
 await sleep(OBSERVED_MS);
 load.isRunning = false;
+const operations = [...load.operations.values()];
+const unfinished = () => operations.filter(({ endMs }) => endMs === undefined);
+for (let waitedMs = 0; waitedMs < DRAIN_MS && unfinished().length > 0; waitedMs += 100) await sleep(100);
 const endMs = performance.now();
 
-const operations = [...load.operations.values()];
 const longestMs: Record<string, number> = {};
 for (const { kind, startMs, endMs: doneMs = endMs } of operations)
   longestMs[kind] = Math.max(longestMs[kind] ?? 0, Math.round(doneMs - Math.max(startMs, faultMs)));
@@ -66,6 +72,7 @@ function medianWriteMs(isIncluded: (operation: Operation) => boolean): number {
 const report: Report = {
   faulty,
   longestMs,
+  unfinished: [...new Set(unfinished().map(({ kind }) => kind))],
   medianWriteMs: {
     before: medianWriteMs(({ startMs }) => startMs < beforeMs),
     after: medianWriteMs(({ startMs }) => startMs > faultMs + RECOVERY_MS),

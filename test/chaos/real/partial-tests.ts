@@ -8,11 +8,11 @@ import { buildSync } from 'esbuild';
 import { expect, test } from 'vitest';
 import { FAULTS } from '../../../chaos/real/partial/faults.ts';
 import type { Report } from '../../../chaos/real/partial/main.ts';
+import { violationsOf } from '../../../chaos/real/partial/verdict.ts';
 
 const ROOT = join(import.meta.dirname, '../../..');
 const UNSHARE = ['--net', '--mount', '--pid', '--fork', '--kill-child', '--mount-proc'];
 const mayUnshare = spawnSync('unshare', [...UNSHARE, 'ip', 'link', 'add', 'type', 'veth']).status === 0;
-const RESUME_MS_MAX = 10_000;
 const TIMEOUT_MS = 180_000;
 
 /** The faults of each test file. Each takes about 40 seconds. */
@@ -82,7 +82,7 @@ export function testFaults(group: keyof typeof GROUPS): void {
       expect(Object.keys(report.longestMs)).toEqual(
         expect.arrayContaining(['write', 'commit', 'job', 'push', 'kafkajs']),
       );
-      expect(Object.entries(report.longestMs).filter(([, waitMs]) => waitMs > RESUME_MS_MAX)).toEqual([]);
+      expect(violationsOf(fault, report)).toEqual([]);
       expect(report).toMatchObject({ errors: [], lateMoves: 0 });
       CAUSES[fault.replace(/-(controller|follower)$/, '')](report);
     });
