@@ -34,7 +34,7 @@ export const limits = z.strictObject({
   trackedJobsBytesMax: bytes(1024)
     .default(512 * 1024 * 1024)
     .describe(
-      'The memory for the tracked jobs of all status topics that a node leads: about 450 bytes per unfinished job and 300 per finished one. Near the limit, the oldest statuses of finished jobs are deleted early. At the limit, new tracked jobs are rejected.',
+      'The memory for the tracked jobs of all status topics that a node leads: about 600 bytes per job. Near the limit, the oldest finished jobs are deleted early. At the limit, new tracked jobs are rejected.',
     ),
   subscriptionEntriesMax: count(1, 1_000_000_000)
     .default(5_000_000)

@@ -14,11 +14,6 @@ interface KnownFailure {
 
 export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
-    cells: ['tracked/*'],
-    symptom: /^an acknowledged job has no status yet/,
-    cause: 'The command of a transaction runs after the commit, and reads do not wait for it.',
-  },
-  {
     cells: ['tracked/forced'],
     symptom: /^(completed jobs: missing|statuses: wrong)/,
     cause: 'The status of a lost job was copied, so the job counts as a duplicate when it is sent again.',
