@@ -135,6 +135,24 @@ test.each([{ 'retention.ms': 12_000 }, { 'retention.bytes': 10 * JOB_BYTES }])(
   },
 );
 
+test('a share consumer that reads an ordinary topic is warned of its retention too', async () => {
+  const { client, admin, run, wait, warnings } = await setUp();
+  await run(
+    admin.createTopic({
+      name: 'events',
+      partitions: 1,
+      replicationFactor: 1,
+      configs: { 'retention.ms': 60_000 },
+    }),
+  );
+  const consumer = client.shareConsumer({ group: 'readers', topics: ['events'] });
+  await run(consumer.poll(2_000));
+  await run(consumer.close());
+  await run(client.producer().send({ topic: 'events', value: '1' }));
+  await wait(35_000);
+  expect(warnings()).toMatchObject([{ group: 'readers', topic: 'events', records: 1 }]);
+});
+
 test('jobs in a topic that a producer created cause a warning before the first worker starts', async () => {
   const sim = await simulated(1, 1, { limits: { retentionCheckMs: CHECK_MS } });
   const { client } = sim.program('app');

@@ -16,6 +16,8 @@ import { findTopic } from './partition-reads.ts';
 
 export type DelayEntry = ResponseOf<typeof ListDelayedRecords>['entries'][number];
 
+const START = { afterDueMs: -1, afterOffset: -1 };
+
 /** True for a job in a long backoff. */
 export const isRetry = ({ key, headers }: DelayEntry): boolean =>
   isLongBackoff(headers) && readUtf8(key).startsWith('odradek.');
@@ -33,22 +35,33 @@ export const contentOf = (entry: DelayEntry): Record<'key' | 'value', Uint8Array
   value: (textOf(entry, DELAY_HEADER.nullValue) ?? 'false') === 'false' ? entry.value : null,
 });
 
-/** Yields the entries of one kind in due order, or the retries with these job ids. */
+/** Yields the entries of one kind in due order. */
 export async function* delayEntries(
   calls: AdminCalls,
   name: string,
-  wanted: 'schedules' | 'jobs' | 'retries' | readonly string[],
+  wanted: 'schedules' | 'jobs' | 'retries',
 ): AsyncGenerator<DelayEntry> {
   const topic = queueTopicNames(name).delayed;
   if (!(await findTopic(calls, topic))) return;
   await checkOwner(calls, name, 'delayed');
-  const first = { topic, schedules: wanted === 'schedules', afterDueMs: -1, afterOffset: -1 };
-  if (typeof wanted === 'object')
-    for (let at = 0; at < wanted.length; at += DELAYED_IDS_PER_REQUEST_MAX)
-      yield* entriesFrom(calls, { ...first, ids: wanted.slice(at, at + DELAYED_IDS_PER_REQUEST_MAX) });
-  else
-    for await (const entry of entriesFrom(calls, { ...first, retries: wanted === 'retries' }))
-      if (wanted !== 'retries' || isRetry(entry)) yield entry;
+  const first = { ...START, topic, schedules: wanted === 'schedules', retries: wanted === 'retries' };
+  for await (const entry of entriesFrom(calls, first))
+    if (wanted !== 'retries' || isRetry(entry)) yield entry;
+}
+
+/** Yields the jobs in a long backoff that have one of these ids. */
+export async function* retriesWithIds(
+  calls: AdminCalls,
+  topic: string,
+  ids: readonly string[],
+): AsyncGenerator<DelayEntry> {
+  for (let at = 0; at < ids.length; at += DELAYED_IDS_PER_REQUEST_MAX)
+    yield* entriesFrom(calls, {
+      ...START,
+      topic,
+      schedules: false,
+      ids: ids.slice(at, at + DELAYED_IDS_PER_REQUEST_MAX),
+    });
 }
 
 async function* entriesFrom(

@@ -252,7 +252,7 @@ const headerOf = (headers: readonly RecordHeader[], name: string): Uint8Array | 
   headers.findLast(({ key }) => key === name)?.value;
 
 /** Returns the partitions that hold a queue's jobs, highest priority first. */
-export async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
+async function jobPartitions(calls: AdminCalls, queue: string): Promise<PartitionRef[]> {
   checkQueueName(queue);
   const names = queueTopicNames(queue);
   const foreign = await foreignTopics(calls, queue, ['high', 'low']);

@@ -6,12 +6,15 @@
 import { retryKeyOf } from '../../../protocol/delay-headers.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { trackingOf } from '../../../protocol/job-tracking.ts';
+import { Metadata } from '../../../protocol/messages/metadata.ts';
 import { type ListedShareRange, SHARE_RECORD_STATES } from '../../../protocol/messages/share-records.ts';
 import { readUtf8 } from '../../../protocol/utf8.ts';
+import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import { PRIORITIES, queueTopicNames } from '../../queue/names.ts';
+import { isForeign } from '../../queue/ownership.ts';
 import type { AdminCalls } from '../calls.ts';
-import { isUnknownTopic } from '../retry.ts';
-import { type DelayEntry, delayEntries, delayedIdOf, isRetry } from './delay-entries.ts';
-import { jobPartitions, Remover } from './job-control.ts';
+import { type DelayEntry, delayedIdOf, isRetry, retriesWithIds } from './delay-entries.ts';
+import { Remover } from './job-control.ts';
 import type { ListedJob } from './job-types.ts';
 import { jobsIn } from './jobs.ts';
 
@@ -35,9 +38,13 @@ export async function findRetries(
   queue: string,
   ids: ReadonlySet<string>,
 ): Promise<Retry[]> {
-  const partitions = await jobPartitions(calls, queue).catch((error) =>
-    isUnknownTopic(error) ? [] : Promise.reject(error),
-  );
+  const { delayed, ...names } = queueTopicNames(queue);
+  const topics = await ownTopics(calls, queue, [...PRIORITIES.map((priority) => names[priority]), delayed]);
+  const partitions = topics
+    .filter(({ name }) => name !== delayed)
+    .flatMap(({ name, topicId, partitions }) =>
+      partitions.map(({ partitionIndex }) => ({ topic: name as string, topicId, partition: partitionIndex })),
+    );
   const found = new Map<string, Retry>();
   await Promise.all(
     partitions.map(async (of) => {
@@ -47,11 +54,25 @@ export async function findRetries(
       }
     }),
   );
-  for await (const entry of delayEntries(calls, queue, [...ids])) {
+  const hasDelays = topics.some(({ name }) => name === delayed);
+  for await (const entry of hasDelays ? retriesWithIds(calls, delayed, [...ids]) : []) {
     const [id, key] = [delayedIdOf(entry), readUtf8(entry.key)];
     if (isRetry(entry) && !trackingOf(entry.headers)) found.set(key, { id, key, entry });
   }
   return [...found.values()];
+}
+
+/** Looks the topics up with one request, because every `replace` waits for it. Omits missing and unrelated ones. */
+async function ownTopics(calls: AdminCalls, queue: string, names: readonly string[]) {
+  const request = {
+    topics: names.map((name) => ({ topicId: ZERO_UUID, name })),
+    allowAutoTopicCreation: false,
+  };
+  const { topics } = await calls.retry(() => calls.cluster.sendHedged(Metadata, request));
+  return topics.filter(
+    ({ name, partitions, queue: owner }) =>
+      partitions.length > 0 && (name === queue || !isForeign(queue, owner)),
+  );
 }
 
 /** Removes those of the jobs that still wait for their retry, and returns true if there were any. */
