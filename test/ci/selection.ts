@@ -22,6 +22,7 @@ export const MATRIX_ROWS: Readonly<Record<string, readonly string[]>> = {
   delayed: ['client/queue', 'queues/scheduler'],
   schedules: ['client/queue', 'queues/scheduler'],
   tracked: ['client/queue', 'queues/jobs'],
+  'job-records': ['client/queue', 'queues/jobs'],
   'job-transaction': ['client/queue', 'queues/share'],
   requests: ['client/queue', 'queues/share'],
   windows: ['streams'],

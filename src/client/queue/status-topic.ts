@@ -115,6 +115,8 @@ export class StatusTopic {
   hasRecords = false;
   readonly #calls: AdminCalls;
   readonly #ordered: Lane;
+  /** The reports of workers overlap with the requests of callers, which may wait for a ticket to be written. */
+  readonly #reports: Lane;
   /** A start does not wait for the disk, so it must not wait behind a request that does. */
   readonly #starts: Lane;
 
@@ -122,15 +124,16 @@ export class StatusTopic {
     this.name = statusTopicOf(queue);
     this.#calls = calls;
     this.#ordered = new Lane(calls, this.name);
+    this.#reports = new Lane(calls, this.name);
     this.#starts = new Lane(calls, this.name);
   }
 
   /**
-   * Runs a command after the earlier ones. Every command can be retried without a second effect.
+   * Runs a command after the earlier ones of its kind: a caller's or a worker's. Every command can be retried without a second effect.
    * @throws KafkaError if the command is rejected, or if its outcome is unknown after the retries
    */
   send(command: JobCommandInput): Promise<CommandResult> {
-    return this.#ordered.send(command);
+    return (command.lease ? this.#reports : this.#ordered).send(command);
   }
 
   /** Sends the first `start` of an attempt. */
@@ -145,7 +148,7 @@ export class StatusTopic {
 
   /** Resolves once the commands so far have their outcome. */
   settled(): Promise<unknown> {
-    return Promise.all([this.#ordered.running, this.#starts.running]);
+    return Promise.all([this.#ordered.running, this.#reports.running, this.#starts.running]);
   }
 
   /** @throws KafkaError if the cluster lacks that level. A command that needs it would fail its whole request. */

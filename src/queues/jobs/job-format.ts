@@ -12,11 +12,24 @@ import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
 import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import { FLOW_LIMITS } from '../../protocol/messages/update-jobs.ts';
 import type { RecordData } from '../../protocol/record-decoder.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
+import { readUtf8, writeUtf8 } from '../../protocol/utf8.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { copyOf, NO_OPTIONS, TrackedJob } from './tracked-job.ts';
 
 const EMPTY_OBJECT = textBytes('{}');
+const POOL_BYTES = 64 * 1024;
+let pool = new Uint8Array(0);
+let pooled = 0;
+
+/** Encodes a text that is soon copied into a batch. A buffer of its own would cost more than building the text. */
+function pooledBytes(content: string): Uint8Array {
+  const bytesMax = 3 * content.length;
+  if (bytesMax > POOL_BYTES / 4) return textBytes(content);
+  if (pooled + bytesMax > pool.length) [pool, pooled] = [new Uint8Array(POOL_BYTES), 0];
+  const start = pooled;
+  pooled = writeUtf8(pool, start, content);
+  return pool.subarray(start, pooled);
+}
 
 /**
  * Returns a status record. Its value is the JSON that `JobStatus` of the client describes. Without `isCurrentFormat`,
@@ -66,14 +79,14 @@ export function statusRecord(
   // These two are spliced in as text, so that their numbers are never rounded.
   const raw = (progress === undefined ? '' : `,"progress":${progress}`) + (result ? `,${result}` : '');
   return {
-    key: textBytes(key),
-    value: textBytes(raw === '' ? text : `${text.slice(0, -1)}${raw}}`),
+    key: pooledBytes(key),
+    value: pooledBytes(raw === '' ? text : `${text.slice(0, -1)}${raw}}`),
     headers: content ? contentHeaders(content) : [],
   };
 }
 
 export const contentRecord = ({ token, options }: TrackedJob, content: JobContent): RecordContent => ({
-  key: textBytes(CONTENT_KEY_PREFIX + token),
+  key: pooledBytes(CONTENT_KEY_PREFIX + token),
   value: options === NO_OPTIONS ? EMPTY_OBJECT : textBytes(JSON.stringify(options)),
   headers: contentHeaders(content),
 });

@@ -46,7 +46,10 @@ export class JobTable {
     return this.#machine.step(() => this.#dispatch(command, isCommitted));
   }
 
-  /** Records that a ticket or dead letter was written. The position is -1 unless it went to its queue. */
+  /**
+   * Records that a ticket or dead letter was written. The position is -1 unless it went to its queue. In that case the
+   * job is not written yet, because a worker is likely to start it in a moment, so the shell must call `rewrite`.
+   */
   onWritten(ticket: Ticket, partition: number, offset: number): void {
     const machine = this.#machine;
     const { job, turn, topic, destination } = ticket;
@@ -55,7 +58,7 @@ export class JobTable {
       // Otherwise a worker has started the job before the write was acknowledged, or the job has changed.
       if (job.unsent === ticket) {
         machine.place(job, { partition, offset });
-        machine.save(job);
+        if (offset < 0) machine.save(job);
       } else if (destination !== `dlq.${queue}` && (job.turn !== turn || job.state === 'cancelled'))
         machine.withdraw({ queue, topic, token, turn, partition, offset });
     });
@@ -115,8 +118,8 @@ export class JobTable {
     });
   }
 
-  /** Rewrites a job that has its content in its status, as earlier releases stored it. */
-  migrate(job: TrackedJob): void {
+  /** Writes a job again: with its new position, or in the current format. */
+  rewrite(job: TrackedJob): void {
     this.#machine.step(() => this.#machine.save(job));
   }
 

@@ -95,7 +95,7 @@ export class QueueWatch {
       if (job.state !== 'running' && !moving?.has(job.token) && isTicketFinished(image, job))
         this.#onTicketFinished(job);
       else if (job.state === 'delayed' && !job.unsent && (job.dueAt ?? 0) <= nowMs) table.onDue(job);
-      else if (migrates && job.content && !job.isContentStored) table.migrate(job);
+      else if (migrates && job.content && !job.isContentStored) table.rewrite(job);
       else continue;
       changes++;
     }

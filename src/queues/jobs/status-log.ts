@@ -9,6 +9,7 @@ import { shareConfigOf } from '../../cluster/metadata/sections/group-configs.ts'
 import { asError } from '../../platform/as-error.ts';
 import type { Random } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';
+import { Deadlines } from '../../platform/time/deadlines.ts';
 import { atMost, sleep } from '../../platform/time/retry.ts';
 import type { SteadyJobClock } from '../../platform/time/steady-job-clock.ts';
 import { hasCodec, loadCodec } from '../../protocol/compression.ts';
@@ -60,6 +61,9 @@ const BATCH_BYTES = 64 * 1024;
 const WRITE_TIMEOUT_MS = 5_000;
 /** The longest time for which a response waits for a job to enter or leave its queue. */
 const RELAY_WAIT_MS = 1_000;
+/** A ticket's position is stored after this long, unless a start has stored it. That saves one record per job. */
+const POSITION_DELAY_MS = 20;
+const NOT_STORED = Number.POSITIVE_INFINITY;
 /** The number of finished jobs that one tick deletes. */
 const EXPIRED_PER_TICK = 20_000;
 /** The longest time for which a request waits for the commands of committed transactions, and its poll interval. */
@@ -108,6 +112,7 @@ export class StatusLog implements RelaySource {
   /** The effects whose records are appended but not known to be durable, oldest first. */
   readonly #unconfirmed: Effects[] = [];
   readonly #watch: QueueWatch;
+  readonly #deadlines: Deadlines;
   #topic: TopicImage;
   /** Invariant: the table and the inbox reflect the records below this offset. */
   #nextOffset: number;
@@ -133,6 +138,7 @@ export class StatusLog implements RelaySource {
     };
     this.table = new JobTable(rules);
     this.#watch = new QueueWatch(this.table, rules);
+    this.#deadlines = new Deadlines(host.clock, host.timers);
     this.relay = new Relay(host, this);
     this.leader = partition.led as PartitionLeader;
     this.#host = host;
@@ -169,7 +175,7 @@ export class StatusLog implements RelaySource {
     const starting = commands.flatMap(
       ({ type, token }) => (type === JOB_COMMAND.start && store.byToken(token)) || [],
     );
-    const unplaced = starting.filter(({ unsent }) => unsent);
+    const unplaced = starting.filter(({ unsent, placedOffset }) => unsent || placedOffset === NOT_STORED);
     const results = commands.map((command) => {
       const { type, token } = command;
       const problem =
@@ -256,7 +262,22 @@ export class StatusLog implements RelaySource {
     const unplaced = tickets.flatMap((ticket) => (ticket.job.unsent === ticket ? ticket.job : []));
     for (const [at, ticket] of tickets.entries())
       this.table.onWritten(ticket, partition, baseOffset < 0 ? -1 : baseOffset + at);
-    this.#flushPositions(unplaced);
+    if (baseOffset < 0) {
+      this.#flushPositions(unplaced);
+      return;
+    }
+    for (const job of unplaced) job.placedOffset = NOT_STORED;
+    this.#deadlines.set(POSITION_DELAY_MS, () => this.#storePositions(unplaced));
+    this.#flush();
+  }
+
+  #storePositions(jobs: readonly TrackedJob[]): void {
+    const unstored = jobs.filter(
+      ({ placedOffset, isFinished }) => placedOffset === NOT_STORED && !isFinished,
+    );
+    if (unstored.length === 0) return;
+    for (const job of unstored) this.table.rewrite(job);
+    this.#flushPositions(unstored);
   }
 
   onRejected(ticket: Ticket, reason: string): void {
@@ -275,6 +296,7 @@ export class StatusLog implements RelaySource {
   close(): void {
     this.isClosed = true;
     this.#partition.waiters.consumerFetches.delete(this.#watcher);
+    this.#deadlines.clear();
     this.relay.close();
   }
 

@@ -36,7 +36,8 @@ testRow('job-records', {
             throw ledger.failing(n, new Error('interrupted'));
           }
           await waitForChildren();
-          if ((await children()).length === 0) await imports.addChildren(id, [{ value: { n, step: 'part' } }]);
+          if ((await children()).length === 0)
+            await imports.addChildren(id, [{ value: { n, step: 'part' } }]);
           await waitForChildren();
           return (await children<number>()).reduce((sum, { result = 0 }) => sum + result, 1);
         },
@@ -52,8 +53,14 @@ testRow('job-records', {
       const roots = jobs.filter(({ parent }) => parent === undefined);
       const wrong = roots.filter(({ value, result }) => value?.step !== 'merge' || result !== value.n + 1);
       return [
-        ...ledger.exactlyOnce('completed jobs', roots.map(({ value }) => value?.n ?? -1)),
-        ...listed('records: wrong', wrong.map(({ id }) => id)),
+        ...ledger.exactlyOnce(
+          'completed jobs',
+          roots.map(({ value }) => value?.n ?? -1),
+        ),
+        ...listed(
+          'records: wrong',
+          wrong.map(({ id }) => id),
+        ),
       ];
     },
 
