@@ -19,6 +19,8 @@ export const DELAY_HEADER = {
   skip: 'odradek.delay.skip',
   /** The position of that job, as `topic id:partition:offset`. Producers cannot set it. */
   previous: 'odradek.delay.previous',
+  /** Makes each tick of a schedule a tracked job. It is a JSON object with the optional `attempts`, `backoff` and `priority`. */
+  track: 'odradek.delay.track',
   /** The target topic. It defaults to the first of `delay.targets`. */
   target: 'odradek.delay.target',
   /** The record's key in the target. */

@@ -4,6 +4,7 @@ import type { Platform } from '../platform/ports.ts';
 import { Metadata } from '../protocol/messages/metadata.ts';
 import { DiscardShareRecords } from '../protocol/messages/share-records.ts';
 import { WriteShareState } from '../protocol/messages/write-share-state.ts';
+import { checkAdd } from '../queues/jobs/command-checks.ts';
 import { JobTracker } from '../queues/jobs/tracker.ts';
 import { Scheduler } from '../queues/scheduler/scheduler.ts';
 import { FormerLeaders } from '../queues/share/former-leaders.ts';
@@ -57,6 +58,7 @@ export function createQueues(
     image,
     replicas,
     slabs: logs.slabs,
+    checkAdd,
     delayedRecordsMax: config.limits.delayedRecordsMax,
     sendToCoordinator: (api, request) => link.send(api, request, PEER_TIMEOUT_MS, 'forward'),
     leaders: sender.leaders('produce', PEER_TIMEOUT_MS),

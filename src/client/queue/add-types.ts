@@ -102,9 +102,14 @@ export class AddManyError extends ClientError {
 }
 
 /** The options of `queue.schedule`. */
-export interface ScheduleOptions extends Pick<JobOptions, 'key' | 'headers'>, QueueWriteOptions {
-  /** The priority of each job. Default `normal`. */
-  readonly priority?: JobPriority | undefined;
+export interface ScheduleOptions
+  extends Pick<JobOptions, 'key' | 'headers' | 'priority' | 'attempts' | 'backoff'>,
+    QueueWriteOptions {
+  /**
+   * Tracks the job of each tick under the id `<schedule id>@<tick>`. `attempts`, `backoff` and a numeric `priority`
+   * imply it, but the queue's option `track` does not. Requires feature level 18.
+   */
+  readonly track?: boolean | undefined;
   /** A cron expression with five fields, or six with leading seconds, such as `0 9 * * MON-FRI`. */
   readonly cron?: string | undefined;
   /** The interval between ticks in milliseconds, instead of `cron`. The first tick is one interval from now. */
@@ -141,4 +146,8 @@ export interface JobSchedule<V> extends DelayedJob<V> {
   readonly skipIfUnfinished: boolean;
   /** The time zone of the expression. */
   readonly timeZone: string;
+  /** True if the jobs are tracked. It is absent otherwise. */
+  readonly track?: true;
+  /** The `attempts`, `backoff` and numeric `priority` of a tracked schedule, as far as they are set. */
+  readonly options?: { readonly attempts?: number; readonly backoff?: Backoff; readonly priority?: number };
 }

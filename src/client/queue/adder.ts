@@ -268,13 +268,19 @@ export class JobAdder<V> {
     return status || dead || delayed ? Promise.all([status, dead, delayed]) : undefined;
   }
 
+  #ensureDelay(instructions: Instructions): Promise<unknown> | undefined {
+    const delayed = this.#context.ensure('delayed');
+    if (instructions[DELAY_HEADER.track] === undefined) return delayed;
+    return Promise.all([delayed, this.#tracked.ensureRecords(), this.#context.ensure('dead')]);
+  }
+
   /** Sends a record once its topics and its serializer are ready, in the order of the calls. */
   #write(write: Write<V>): Promise<Written> {
     const context = this.#context;
     const target = context.ensure(placeOf(write.job).role);
     const others = write.tracked
       ? this.#ensureTracking(write.tracked)
-      : write.delay && context.ensure('delayed');
+      : write.delay && this.#ensureDelay(write.delay.instructions);
     const schema = this.#serializer.prepare(context.name);
     const before = this.#preparing;
     if (!target && !others && !schema && !before && !write.after)

@@ -23,6 +23,7 @@ export async function* listDelayed<V>(context: QueueContext<V>): AsyncGenerator<
 export async function* listSchedules<V>(context: QueueContext<V>): AsyncGenerator<JobSchedule<V>> {
   for await (const entry of delayEntries(new AdminCalls(context.cluster, {}), context.name, 'schedules')) {
     const job = await jobOf(context, entry);
+    const options = textOf(entry, DELAY_HEADER.track);
     yield {
       ...job,
       id: job.id.startsWith(SCHEDULE_PREFIX) ? job.id.slice(SCHEDULE_PREFIX.length) : job.id,
@@ -30,6 +31,7 @@ export async function* listSchedules<V>(context: QueueContext<V>): AsyncGenerato
       timeZone: textOf(entry, DELAY_HEADER.timeZone) ?? 'UTC',
       everyMs: Number(textOf(entry, DELAY_HEADER.everyMs)) || null,
       skipIfUnfinished: (textOf(entry, DELAY_HEADER.skip) ?? 'false') !== 'false',
+      ...(options !== undefined && { track: true, options: JSON.parse(options) }),
     };
   }
 }

@@ -102,7 +102,8 @@ const CALLS = {
   job: object({ ...JOB, value: checkedLater }, STYLE),
   schedule: object(
     {
-      ...CONTENT,
+      ...TRACKED_CONTENT,
+      track: ofType('boolean'),
       cron: checkedLater,
       timeZone: checkedLater,
       everyMs: integer(EVERY_MS.min, EVERY_MS.max),
@@ -241,7 +242,14 @@ export function jobInstructions(job: JobOptions): Instructions | undefined {
 /** Returns the instructions for a schedule. The broker validates the expression and the time zone. */
 export function scheduleInstructions(id: string, options: ScheduleOptions): Instructions {
   const { cron, timeZone = 'UTC', everyMs, skipIfUnfinished } = options;
-  const common = { [JOB_ID_HEADER]: id, ...(skipIfUnfinished && { [DELAY_HEADER.skip]: 'true' }) };
+  const common: Instructions = { [JOB_ID_HEADER]: id };
+  if (skipIfUnfinished) common[DELAY_HEADER.skip] = 'true';
+  if (options.track ?? needsTracking(options)) {
+    const { priority } = placeOf(options);
+    const stored = JSON.parse(storedOptionsOf(options) ?? '{}');
+    common[DELAY_HEADER.track] = JSON.stringify(priority < 0 ? stored : { ...stored, priority });
+  } else if (needsTracking(options))
+    throw invalidJob('attempts, backoff and a numeric priority cannot be combined with track: false');
   if (everyMs !== undefined) {
     if (cron !== undefined || options.timeZone !== undefined)
       throw invalidJob('set either everyMs, or cron and timeZone');

@@ -4,6 +4,7 @@ import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts'
 import { DELAY_HEADER_PREFIX, DELAY_MS_MAX } from '../../protocol/delay-headers.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL, levelMessage } from '../../protocol/feature-levels.ts';
+import { statusTopicOf } from '../../protocol/job-tracking.ts';
 import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
 import {
   contentBytesOf,
@@ -144,6 +145,12 @@ export function checkTargets(
       );
   }
   return undefined;
+}
+
+/** Validates an `add` that the scheduler is going to write to a status topic, which need not exist yet. */
+export function checkAdd(command: JobCommand, owner: string, image: MetadataImage): KafkaError | undefined {
+  const status = image.topicByName(statusTopicOf(owner));
+  return checkCommand(command, owner, true) ?? (status && checkTargets(command, status, image));
 }
 
 /** Nodes are not subject to ACLs, so a status topic writes only to the topics that its config names. */

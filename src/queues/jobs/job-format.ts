@@ -63,6 +63,8 @@ export function statusRecord(
           partition,
           offset,
           turn: job.turn,
+          // The notice of the ticket's position is recognized by this time.
+          dueAt: state === 'waiting' && offset < 0 ? job.dueAt : undefined,
           request,
           lease: job.lease,
           priority: job.priority < 0 ? undefined : job.priority,
@@ -106,7 +108,7 @@ export function jobIn({ value, headers }: Pick<RecordData, 'value' | 'headers'>)
   const job = new TrackedJob(id, token, queue, topic, integer(stored.addedAt) ?? 0);
   job.state = state;
   job.attempts = integer(stored.attempts) ?? 0;
-  job.dueAt = integer(stored.dueAt);
+  job.dueAt = integer(stored.dueAt) ?? integer(tracking.dueAt);
   job.startedAt = integer(stored.startedAt);
   job.finishedAt = integer(stored.finishedAt);
   job.error = text(stored.error);

@@ -44,9 +44,11 @@ import { readUtf8 } from '../../protocol/utf8.ts';
 import type { Partition } from '../../storage/replication/partition.ts';
 import type { PartitionLeader } from '../../storage/replication/partition-leader.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';
+import { SCHEDULER_METRICS } from '../scheduler/metrics.ts';
 import type { RecordContent } from '../scheduler/routing.ts';
 import { checkCommand, checkTargets, isAdding, mayReopen, whyForbidden } from './command-checks.ts';
 import { Inbox } from './inbox.ts';
+import { parseOptions } from './job-format.ts';
 import type { Effects, JobEvent, JobRules } from './job-machine.ts';
 import { JobTable } from './job-table.ts';
 import { JOB_METRICS } from './metrics.ts';
@@ -502,15 +504,21 @@ export class StatusLog implements RelaySource {
     this.#nextOffset = Math.max(this.#nextOffset, lastOffsetOf(header) + 1);
   }
 
-  /** Runs the committed commands. Their transaction cannot fail any more, so the memory limit does not apply. */
+  /**
+   * Runs the committed commands. Their transaction cannot fail any more, so the memory limit applies only to the
+   * ticks of schedules, which nothing else would stop.
+   */
   #runInbox(): void {
     this.onImage();
-    for (const [key, command] of this.#inbox.take()) {
+    const entries = this.#inbox.take();
+    const full = entries.some(([, command]) => isTick(command)) ? this.#host.checkRoom() : undefined;
+    for (const [key, command] of entries) {
       const problem = command
-        ? checkCommand(command, this.owner, this.#hasRecords)
+        ? (checkCommand(command, this.owner, this.#hasRecords) ?? (isTick(command) ? full : undefined))
         : new KafkaError('INVALID_RECORD', `${key} is not a command`);
       if (problem) this.#reject(rejection(problem));
-      else if (command) this.#execute(command, true);
+      else if (command && this.#execute(command, true).verdict === JOB_VERDICT.ignored && isTick(command))
+        this.#host.meter.counter(SCHEDULER_METRICS.skippedTicks).add();
       this.table.store.deleteKey(key);
       this.#committedOffset = Number.POSITIVE_INFINITY;
     }
@@ -518,6 +526,9 @@ export class StatusLog implements RelaySource {
     if (this.#isWritable) this.#flush();
   }
 }
+
+const isTick = (command: JobCommand | undefined): boolean =>
+  command?.type === JOB_COMMAND.add && parseOptions(command.jobs[0]?.options ?? null)?.schedule !== undefined;
 
 const hasDelay = ({ type, delayMs, jobs }: JobCommand): boolean =>
   (type === JOB_COMMAND.reschedule && delayMs > 0) || jobs.some((job) => job.delayMs > 0);

@@ -118,6 +118,9 @@ export class TicketCommands {
       machine.save(job);
       return APPLIED;
     }
+    // A job that was replaced while its ticket was moved has no record any more.
+    if (type === JOB_COMMAND.placed && !job)
+      return this.#outdated(machine.store.removed(command.token), command);
     if (type === JOB_COMMAND.placed && job && this.#isCurrent(job, command) && job.dueAt !== command.dueAt)
       return IGNORED;
     if (!job || !this.#isCurrent(job, command)) return this.#outdated(job, command);

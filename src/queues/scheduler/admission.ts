@@ -14,6 +14,7 @@ import { readUtf8 } from '../../protocol/utf8.ts';
 import type { DelayIndex } from './delay-index.ts';
 import { type DelayRecord, textHeader } from './delay-record.ts';
 import type { Digest } from './due-table.ts';
+import { type CheckAdd, tickCommand } from './job-commands.ts';
 import type { RecordContent } from './routing.ts';
 
 /** The size of a batch header and of the record headers that a move adds, rounded up. */
@@ -22,6 +23,7 @@ const TOO_NEW = levelMessage(
   FEATURE_LEVEL.queueOperations,
   'schedules by interval and skipped ticks require',
 );
+const TRACKING_TOO_NEW = levelMessage(FEATURE_LEVEL.jobRecords, 'tracked schedules require');
 const NO_ID = new Uint8Array(0);
 
 export interface Candidate {
@@ -38,6 +40,7 @@ export interface AdmissionContext {
   /** The producer id of the batch's transaction, or -1. */
   readonly transaction: number;
   readonly nowMs: number;
+  readonly checkAdd: CheckAdd;
   /** The number of entries that can still be added, and the description of the limit. */
   readonly room: { readonly entries: number; readonly limit: string };
 }
@@ -72,11 +75,14 @@ export function admit(candidates: readonly Candidate[], context: AdmissionContex
   const written = new Map<Digest, IdStatus>();
   let room = context.room.entries;
   candidates.forEach(({ record, id, tick }, at) => {
-    const fault = formatFault(record) ?? (typeof tick === 'string' ? tick : targetFault(record, context));
+    const fault =
+      formatFault(record) ??
+      (typeof tick === 'string' ? tick : (targetFault(record, context) ?? trackFault(record, tick, context)));
+    const tooNew = whyTooNew(record, context.image);
     const status = written.get(id) ?? statusOf(id, context);
     const isCancel = record.value === null;
     if (fault !== undefined) skip(at, ERROR_CODE.INVALID_RECORD, fault);
-    else if (isTooNew(record, context.image)) skip(at, ERROR_CODE.UNSUPPORTED_VERSION, TOO_NEW);
+    else if (tooNew !== undefined) skip(at, ERROR_CODE.UNSUPPORTED_VERSION, tooNew);
     else if (hasNoEffect(record, status)) skip(at, ERROR_CODE.NONE);
     else if (status === 'free' && room-- <= 0) skip(at, ERROR_CODE.POLICY_VIOLATION, context.room.limit);
     else {
@@ -115,8 +121,15 @@ function hasNoEffect({ value, dedupMs, replaces }: DelayRecord, status: IdStatus
   return dedupMs !== undefined && !replaces && (status === 'pending' || status === 'reserved');
 }
 
-const isTooNew = ({ everyMs, skips }: DelayRecord, { featureLevel }: MetadataImage): boolean =>
-  (everyMs !== undefined || skips) && featureLevel < FEATURE_LEVEL.queueOperations;
+function whyTooNew(
+  { everyMs, skips, track }: DelayRecord,
+  { featureLevel }: MetadataImage,
+): string | undefined {
+  if (track !== undefined && featureLevel < FEATURE_LEVEL.jobRecords) return TRACKING_TOO_NEW;
+  return (everyMs !== undefined || skips) && featureLevel < FEATURE_LEVEL.queueOperations
+    ? TOO_NEW
+    : undefined;
+}
 
 function formatFault(record: DelayRecord): string | undefined {
   const { key, value, delayMs, untilMs, expression, everyMs } = record;
@@ -137,6 +150,8 @@ function formatFault(record: DelayRecord): string | undefined {
   if (record.timeZone !== undefined && expression === undefined)
     return `the header ${DELAY_HEADER.timeZone} requires ${DELAY_HEADER.cron}`;
   if (record.skips && !record.isSchedule) return `the header ${DELAY_HEADER.skip} requires a schedule`;
+  if (record.track !== undefined && !record.isSchedule)
+    return `the header ${DELAY_HEADER.track} requires a schedule`;
   return undefined;
 }
 
@@ -147,7 +162,7 @@ function targetFault(record: DelayRecord, { image, topic }: AdmissionContext): s
   const forbidden = whyForbidden(name, topic, image);
   if (forbidden !== undefined) return forbidden;
   const target = image.topicByName(name);
-  if (record.skips && target && target.config.queueGroup === undefined)
+  if (record.watchesJob && target && target.config.queueGroup === undefined)
     return `a schedule can skip ticks only in a queue, and ${name} has no queue.group; see "odradek queues adopt"`;
   const strictest = target && target.config.maxMessageBytes < topic.config.maxMessageBytes ? target : topic;
   const sizeBytes = record.sizeBytes + (record.skips ? 2 : 1) * MOVE_OVERHEAD_BYTES;
@@ -158,6 +173,22 @@ function targetFault(record: DelayRecord, { image, topic }: AdmissionContext): s
   if (target?.config.isCompacted && record.targetKey === null)
     return `the compacted topic ${name} requires the header ${DELAY_HEADER.key}`;
   return undefined;
+}
+
+function trackFault(
+  record: DelayRecord,
+  dueMs: number | undefined,
+  { image, topic, checkAdd }: AdmissionContext,
+): string | undefined {
+  if (record.track === undefined || dueMs === undefined) return undefined;
+  const command = tickCommand(
+    record,
+    record.delivery(targetOf(record, topic), { dueMs }),
+    topic,
+    image,
+    checkAdd,
+  );
+  return typeof command === 'string' ? command : undefined;
 }
 
 /** Returns the name of the topic to which a record is moved. */

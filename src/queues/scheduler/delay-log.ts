@@ -24,6 +24,7 @@ import type { PartitionLeader } from '../../storage/replication/partition-leader
 import type { ReplicaLog } from '../../storage/replication/types.ts';
 import { DelayIndex } from './delay-index.ts';
 import { DelayRecord } from './delay-record.ts';
+import type { CheckAdd } from './job-commands.ts';
 import type { WriterHost } from './transactional-writer.ts';
 
 const READ_BYTES = 256 * 1024;
@@ -36,6 +37,7 @@ export interface DelayHost extends WriterHost {
   readonly logger: Logger;
   readonly meter: Meter;
   readonly slabs: Slabs;
+  readonly checkAdd: CheckAdd;
   readonly crash: (error: Error) => never;
 }
 

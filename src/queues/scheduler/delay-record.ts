@@ -52,6 +52,8 @@ export class DelayRecord {
   everyMs: number | undefined;
   /** The job of the last tick that was not skipped. */
   previous: JobPosition | undefined;
+  /** The options of a tracked schedule, as JSON. */
+  track: string | undefined;
   target: string | undefined;
   targetKey: Uint8Array | null = null;
   partition: number | undefined;
@@ -92,6 +94,11 @@ export class DelayRecord {
     return this.expression !== undefined || this.everyMs !== undefined;
   }
 
+  /** True if the schedule skips ticks by the position of its job. The owner of tracked jobs skips them itself. */
+  get watchesJob(): boolean {
+    return this.skips && this.track === undefined;
+  }
+
   /** The job's id, if this is a job in a long backoff. */
   get retryId(): Uint8Array | undefined {
     if (this.partition === undefined || this.isSchedule || !isLongBackoff(this.headers)) return undefined;
@@ -118,7 +125,7 @@ export class DelayRecord {
   }
 
   /** Returns the record to write to the target topic. The entry of a promoted job is due before its record. */
-  delivery(topic: string, entry: DelayEntry): OutgoingRecord {
+  delivery(topic: string, entry: Pick<DelayEntry, 'dueMs'>): OutgoingRecord {
     const { partition } = this;
     const dueMs = entry.dueMs === IMMEDIATE ? this.dueMs : entry.dueMs;
     const named = this.headers.findLast(({ key }) => key === JOB_ID_HEADER)?.value ?? this.key;
@@ -127,7 +134,7 @@ export class DelayRecord {
       ({ key }) => !key.startsWith(DELAY_HEADER_PREFIX) && key !== JOB_ID_HEADER && key !== JOB_DUE_HEADER,
     );
     headers.push({ key: JOB_ID_HEADER, value: id }, textHeader(JOB_DUE_HEADER, dueMs));
-    if (this.skips) headers.push(textHeader(JOB_EXCLUSIVE_HEADER, 'true'));
+    if (this.watchesJob) headers.push(textHeader(JOB_EXCLUSIVE_HEADER, 'true'));
     return { topic, partition, key: this.targetKey, value: this.isNull ? null : this.value, headers };
   }
 
@@ -208,6 +215,9 @@ export class DelayRecord {
         break;
       case DELAY_HEADER.previous:
         this.previous = positionOf(this.#text(header));
+        break;
+      case DELAY_HEADER.track:
+        this.track = this.#text(header);
         break;
       case DELAY_HEADER.target:
         this.target = this.#text(header);

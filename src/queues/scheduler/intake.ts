@@ -160,7 +160,16 @@ export class Intake {
     const { index, topic, endOffset } = this.#log;
     const { candidates, transaction, body } = parsed;
     const nowMs = Math.floor(this.#host.jobClock.nowMs());
-    const context = { index, topic, image: this.#host.image(), transaction, nowMs, room: this.#room() };
+    const { checkAdd } = this.#host;
+    const context = {
+      index,
+      topic,
+      image: this.#host.image(),
+      transaction,
+      nowMs,
+      checkAdd,
+      room: this.#room(),
+    };
     const { skipped, substitutes } = admit(candidates, context);
     // A transaction must not commit without a rejected record, so there the whole batch fails.
     const rejection = batch.readsSkipped && transaction < 0 ? undefined : rejectionOf(skipped);

@@ -19,10 +19,23 @@ import { type DelayEntry, MOVE_BYTES_MAX, MOVE_ENTRIES_MAX } from './delay-index
 import type { DelayHost, DelayLog } from './delay-log.ts';
 import { CATCH_UP_MS, type DelayRecord, IMMEDIATE } from './delay-record.ts';
 import type { DuePosition } from './due-table.ts';
+import {
+  type CheckAdd,
+  type PlacedNotice,
+  placedNotice,
+  statusTopicOfTicks,
+  tickCommand,
+} from './job-commands.ts';
 import { SCHEDULER_METRICS } from './metrics.ts';
 import { withUnfinishedJobs } from './previous-jobs.ts';
 import { ReadAhead } from './read-ahead.ts';
-import { type OutgoingRecord, type RecordContent, route, transactionalBatches } from './routing.ts';
+import {
+  type OutgoingRecord,
+  type RecordContent,
+  route,
+  transactionalBatches,
+  whyUndeliverable,
+} from './routing.ts';
 import {
   type NodeTransaction,
   TransactionalWriter,
@@ -52,6 +65,14 @@ interface Move {
   /** Undefined for an expired reservation, a skipped tick or a rewound schedule. */
   readonly delivery: (OutgoingRecord & { readonly partition: number }) | undefined;
   readonly isSkipped?: boolean;
+  /** Set for a tracked job, with the name of its status topic. */
+  readonly notice?: { readonly topic: string; readonly at: PlacedNotice };
+}
+
+/** The reason why a due record cannot be moved, and the status topic whose next change may end that. */
+interface Blocked {
+  readonly reason: string;
+  readonly status?: string;
 }
 
 export class Mover {
@@ -71,6 +92,8 @@ export class Mover {
   #unblockAtMs = Number.POSITIVE_INFINITY;
   /** The metadata of the delay topic and its targets, under which the blocked records were set aside. */
   #topics: readonly (TopicImage | undefined)[] = [];
+  /** The same for the status topics for which records wait, by name. */
+  readonly #statusTopics = new Map<string, TopicImage | undefined>();
   /** The position of a running search for schedules that a clock has left in the future. */
   #rewindAfter: DuePosition | undefined;
 
@@ -155,9 +178,12 @@ export class Mover {
   #unblockIfChanged(image: MetadataImage): void {
     const { topic, index } = this.#log;
     const topics = [topic, ...(topic.config.delay?.targets ?? []).map((name) => image.topicByName(name))];
-    const isSame = topics.every((each, at) => each === this.#topics[at]);
+    const isSame =
+      topics.every((each, at) => each === this.#topics[at]) &&
+      [...this.#statusTopics].every(([name, status]) => image.topicByName(name) === status);
     if (isSame && this.#host.clock.monotonicMs() < this.#unblockAtMs) return;
     this.#topics = topics;
+    this.#statusTopics.clear();
     this.#unblockAtMs = Number.POSITIVE_INFINITY;
     index.unblock();
   }
@@ -242,13 +268,14 @@ export class Mover {
     for (const entry of entries) {
       const record = records.get(entry.offset);
       const move = record
-        ? planMove(entry, record, topic, image, nowMs, this.#turn++)
-        : `offset ${entry.offset} is not in the log`;
-      if (typeof move !== 'string')
+        ? planMove(entry, record, topic, image, nowMs, this.#turn++, this.#host.checkAdd)
+        : { reason: `offset ${entry.offset} is not in the log` };
+      if ('entry' in move)
         moves.push(busy?.has(move.record) ? { ...move, delivery: undefined, isSkipped: true } : move);
       else if (index.isCurrent(entry)) {
         blocked.push(entry);
-        reason = move;
+        reason = move.reason;
+        if (move.status) this.#statusTopics.set(move.status, image.topicByName(move.status));
       }
     }
     if (blocked.length > 0) this.#block(blocked, reason);
@@ -259,12 +286,12 @@ export class Mover {
     const writer = this.#writers.find(({ isStuck }) => !isStuck);
     if (!writer) throw new Error('earlier moves are waiting for partitions that are offline');
     const partitions = new Map([[this.#log.topic.name, new Set([0])]]);
-    for (const { delivery } of planned)
-      if (delivery)
-        partitions.set(
-          delivery.topic,
-          (partitions.get(delivery.topic) ?? new Set<number>()).add(delivery.partition),
-        );
+    const include = (topic: string, partition: number) =>
+      partitions.set(topic, (partitions.get(topic) ?? new Set<number>()).add(partition));
+    for (const { delivery, notice } of planned) {
+      if (delivery) include(delivery.topic, delivery.partition);
+      if (notice) include(notice.topic, 0);
+    }
     try {
       const moved = await writer.transact(async (transaction) => {
         await transaction.include(partitions);
@@ -279,7 +306,10 @@ export class Mover {
       // If the records are only unreachable, the next plan sets aside all records of their partition in order.
       if (!(error instanceof UndeliverableRecords) || error.code === 'NOT_ENOUGH_REPLICAS') throw error;
       const rejected = new Set<OutgoingRecord | undefined>(error.records);
-      const entries = planned.filter(({ delivery }) => rejected.has(delivery)).map(({ entry }) => entry);
+      const topics = new Set(error.records.map(({ topic }) => topic));
+      const entries = planned
+        .filter(({ delivery, notice }) => rejected.has(delivery) || (notice && topics.has(notice.topic)))
+        .map(({ entry }) => entry);
       this.#block(entries, error.message);
       this.#unblockAtMs = Math.min(this.#unblockAtMs, this.#host.clock.monotonicMs() + REJECTION_RETRY_MS);
     }
@@ -299,21 +329,29 @@ export class Mover {
     return moves;
   }
 
-  /** Writes the targets. A schedule that skips ticks is then written again, with the position of its new job. */
+  /**
+   * Writes the targets, and then the positions: that of a tracked job to its status topic, and that of a tick to its
+   * schedule, if that skips ticks.
+   */
   async #deliver(claimed: readonly Move[], transaction: NodeTransaction): Promise<void> {
     const deliveries = claimed.map(({ delivery }) => delivery).filter((each) => each !== undefined);
     const watched = new Map<OutgoingRecord | undefined, Move>(
-      claimed.filter(({ record }) => record.skips).map((move) => [move.delivery, move]),
+      claimed
+        .filter(({ record, notice }) => record.watchesJob || notice)
+        .map((move) => [move.delivery, move]),
     );
     const schedules: RecordContent[] = [];
+    const notices: OutgoingRecord[] = [];
     await transaction.send(deliveries, (written, topicId, baseOffset) => {
       for (const [at, each] of watched.size > 0 ? written.entries() : []) {
-        const { record, delivery } = watched.get(each) ?? {};
+        const { record, delivery, notice } = watched.get(each) ?? {};
         if (!record || !delivery) continue;
         const job = { topicId, partition: delivery.partition, offset: baseOffset + at };
-        schedules.push(record.successor(this.#nowMs, job));
+        if (notice) notices.push(notice.at(job));
+        else schedules.push(record.successor(this.#nowMs, job));
       }
     });
+    if (notices.length > 0) await transaction.send(notices);
     if (schedules.length > 0)
       await this.#log.atEnd(() => this.#append(schedules, transaction.producer, claimed.length));
   }
@@ -356,21 +394,32 @@ function planMove(
   image: MetadataImage,
   nowMs: number,
   turn: number,
-): Move | string {
+  checkAdd: CheckAdd,
+): Move | Blocked {
   let successor: RecordContent;
   try {
     successor = record.successor(nowMs);
   } catch (error) {
-    return asError(error).message;
+    return { reason: asError(error).message };
   }
   if (sizeAsBatch(successor) > topic.config.maxMessageBytes)
-    return `the record exceeds max.message.bytes of ${topic.name}`;
+    return { reason: `the record exceeds max.message.bytes of ${topic.name}` };
   if (entry.kind === 'reservation') return { entry, record, successor, delivery: undefined };
-  const delivery = record.delivery(targetOf(record, topic), entry);
-  const forbidden = whyForbidden(delivery.topic, topic, image);
-  if (forbidden !== undefined) return forbidden;
+  const job = record.delivery(targetOf(record, topic), entry);
+  const forbidden = whyForbidden(job.topic, topic, image);
+  if (forbidden !== undefined) return { reason: forbidden };
+  const blocked = (reason: string): Blocked =>
+    record.track === undefined ? { reason } : { reason, status: statusTopicOfTicks(topic) };
+  const delivery = record.track === undefined ? job : tickCommand(record, job, topic, image, checkAdd);
+  if (typeof delivery === 'string') return blocked(delivery);
   const partition = route(image, delivery, turn);
-  return typeof partition === 'number'
-    ? { entry, record, successor, delivery: { ...delivery, partition } }
-    : partition.message;
+  if (typeof partition !== 'number') return blocked(partition.message);
+  const move = { entry, record, successor, delivery: { ...delivery, partition } };
+  const at = placedNotice(record, job, topic, image);
+  if (!at) return move;
+  const largest = at({ partition, offset: Number.MAX_SAFE_INTEGER });
+  const problem = whyUndeliverable(image, largest);
+  if (!problem) return { ...move, notice: { topic: largest.topic, at } };
+  // A job with a key does not wait for its owner, because later jobs with that key would overtake it.
+  return job.key || !problem.retriable ? move : { reason: problem.message, status: largest.topic };
 }

@@ -291,10 +291,10 @@ describe('queues', () => {
     await queue.close();
   });
 
-  test.each([{ cron: '* * * * *' }, { everyMs: 60_000 }])(
+  test.each([{ cron: '* * * * *' }, { everyMs: 60_000 }, { everyMs: 60_000, track: true }])(
     'a run of the schedule %o has its own trace, which links to the call',
     async (timing) => {
-      const name = `linked-${Object.keys(timing)}`;
+      const name = `linked-${Object.keys(timing).join('-')}`;
       const queue = client.queue(name);
       await inSpan('startup', () => queue.schedule('tick', 1, timing));
       queue.work(() => {});
