@@ -1,7 +1,7 @@
 /** Runs `odradek queues` against a cluster. */
 import { once } from 'node:events';
 import { expect, onTestFinished, test } from 'vitest';
-import { UnrecoverableError } from '../../src/client/node.ts';
+import { string, UnrecoverableError } from '../../src/client/node.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { runBin } from './support/bin.ts';
 
@@ -100,4 +100,64 @@ test('a topic is adopted, and its jobs are listed, shown, cancelled, paused and 
   await worker.close();
   expect(await json('queues resume videos')).toMatchObject({ paused: false });
   expect(await json('queues jobs videos')).toEqual([]);
+});
+
+test('jobs are added, listed by state, promoted, retried and cleaned', { timeout: 120_000 }, async () => {
+  const cluster = await startCluster({ nodes: 1 });
+  onTestFinished(() => cluster.stop());
+  const odradek = (line: string) =>
+    runBin('odradek', ['queues', ...line.split(' '), '--bootstrap', cluster.bootstrap]);
+  const json = async (line: string) => JSON.parse((await odradek(`${line} --json`)).stdout);
+  const queue = cluster.client().queue('reports');
+  await queue.configure();
+  expect(await odradek('add reports plain')).toMatchObject({ status: 2 });
+  expect(await odradek('add reports 1 --priority soon')).toMatchObject({ status: 2 });
+  await json(
+    'add reports 12345678901234567890 --job-id big --priority 7 --attempts 2 --backoff 1s --delay 1h',
+  );
+  expect((await odradek('job reports big')).stdout).toMatch(
+    /state +delayed.*options +{"attempts":2,.*"delayMs":1000.*"priority":7}\nvalue +12345678901234567890\n/s,
+  );
+  const { id } = await json('add reports \x1b[2J --text --delay 1h --key k');
+  expect(await json(`job reports ${id}`)).toMatchObject({ delayedJob: { key: 'k', value: '\x1b[2J' } });
+  for (const each of ['big', id])
+    expect(await json(`promote reports ${each}`)).toMatchObject({ promoted: true });
+  expect(await odradek('retry reports big')).toMatchObject({ status: 1 });
+
+  await queue.add('second', { jobId: '\x1b[2J' });
+  const worker = cluster
+    .client()
+    .queue('reports', { value: string })
+    .work(({ id: own }) => {
+      if (own === id) throw new UnrecoverableError('no');
+      return { pages: 3 };
+    });
+  worker.on('failed', () => {});
+  await expect.poll(() => queue.describe(), { timeout: 30_000 }).toMatchObject({ completed: 2, dead: 1 });
+  await worker.close();
+  expect((await odradek('list')).stdout).toMatch(/completed\/min +failed\/min\nreports .* \d +\d\n/);
+  expect(await json('tracked reports')).toMatchObject({ completed: 2, waiting: 0 });
+  const { stdout: listed } = await odradek('tracked reports --state completed');
+  expect(listed).toMatch(/big +1 +7 .*{"pages":3} +12345678901234567890\n/);
+  expect(listed).not.toContain('\x1b');
+  expect(await json('tracked reports --state completed --limit 1')).toMatchObject({
+    jobs: [{ result: { pages: 3 }, value: expect.any(String) }],
+    next: expect.any(String),
+  });
+
+  expect(await json('purge reports --older-than 1h')).toMatchObject({ count: 0 });
+  expect(await json('dead-letters reports --older-than 0s')).toMatchObject({ letters: [{ id }] });
+  for (const each of ['big', id])
+    expect(await json(`retry reports ${each}`)).toMatchObject({ retried: true });
+  expect(await json('clean reports --state completed --older-than 1h')).toMatchObject({ count: 0 });
+  expect(await json('clean reports --state completed')).toMatchObject({ count: 1 });
+
+  const retention = async () =>
+    (await cluster.client().admin().describeConfigs({ topic: 'dlq.reports' })).find(
+      ({ name }) => name === 'retention.ms',
+    )?.value;
+  await json('retention reports --dead-letters 14d');
+  expect(await retention()).toBe(String(14 * 86_400_000));
+  await json('retention reports --dead-letters forever');
+  expect(await retention()).toBe('-1');
 });

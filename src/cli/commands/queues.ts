@@ -3,12 +3,22 @@ import type { JobPriority, QueueDescription } from '../../client/node.ts';
 import { JOB_TARGETS, PRIORITIES, queueTopicConfigs, queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { withConnection } from '../connection.ts';
-import { type CommonOptions, example, integer, NUMERIC } from '../options.ts';
+import { type CommonOptions, example, integer, NUMERIC, optional } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
+import { addCommand } from '../queues/add.ts';
 import { deadLetterCommands } from '../queues/dead-letters.ts';
 import { delayCommands } from '../queues/delayed.ts';
 import { jobCommands } from '../queues/jobs.ts';
-import { ageText, named, type QueueArguments, withQueue } from '../queues/shared.ts';
+import {
+  ageText,
+  durationOf,
+  durationOption,
+  named,
+  type QueueArguments,
+  withQueue,
+} from '../queues/shared.ts';
+import { trackedCommands } from '../queues/tracked.ts';
+import { UsageError } from '../run.ts';
 import { yellow } from '../style.ts';
 import { show, type WatchOptions, withWatch } from '../watch.ts';
 
@@ -39,6 +49,12 @@ export function queuesCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
         create,
       )
       .command(
+        'retention <queue>',
+        'Set how long dead letters and finished tracked jobs are kept',
+        withRetention,
+        setRetention,
+      )
+      .command(
         'adopt <queue>',
         'Turn an existing topic into a queue, which deletes its records once they are finished as jobs',
         (command: Argv<CommonOptions>) =>
@@ -60,9 +76,9 @@ export function queuesCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
           ),
         remove,
       );
-    return deadLetterCommands(delayCommands(jobCommands(queues))).demandCommand(
+    return deadLetterCommands(trackedCommands(delayCommands(jobCommands(addCommand(queues))))).demandCommand(
       1,
-      'Specify a subcommand: list, describe, create, adopt, delete, jobs, job, pause, resume, drain, delayed, cancel, dead-letters, redrive or purge',
+      'Specify a subcommand: list, describe, create, retention, adopt, delete, add, jobs, job, promote, retry, pause, resume, drain, delayed, cancel, tracked, clean, dead-letters, redrive or purge',
     );
   });
 }
@@ -83,6 +99,24 @@ const withLayout = (command: Argv<CommonOptions>) =>
     })
     .option('track', { type: 'boolean', describe: 'Also create the status topic, which tracked jobs need' })
     .example(example('$0 queues create emails --partitions 3', 'Prepare a queue for Java or Python workers'));
+
+const withRetention = (command: Argv<CommonOptions>) =>
+  named(command)
+    .option('dead-letters', {
+      type: 'string',
+      nargs: 1,
+      coerce: optional('--dead-letters', (text) =>
+        text === 'forever' ? text : durationOf('--dead-letters', text),
+      ),
+      describe: 'Age at which a dead letter is deleted, such as 14d, or forever',
+    })
+    .option('finished', durationOption('--finished', 'Time for which a finished tracked job is kept'))
+    .example(
+      example(
+        '$0 queues retention emails --dead-letters 14d',
+        'Delete dead letters after two weeks, including existing ones',
+      ),
+    );
 
 function list(options: CommonOptions & WatchOptions): Promise<void> {
   return withConnection(options.bootstrap, ({ admin }) =>
@@ -114,17 +148,27 @@ function describe(options: QueueArguments & WatchOptions): Promise<void> {
 }
 
 const COUNTS = ['waiting', 'running', 'retrying', 'delayed', 'schedules', 'dead', 'workers'] as const;
+const MORE_COUNTS = {
+  parents: 'waitingChildren',
+  'completed/min': 'completedPerMinute',
+  'failed/min': 'failedPerMinute',
+} as const;
 
 function summaryText(queues: readonly QueueDescription[]): string {
-  const rows = queues.map((queue) => [
-    queue.paused ? `${queue.name} (paused)` : queue.name,
-    ...COUNTS.map((count) => queue[count]),
-    ageText(queue.oldestAgeMs),
-  ]);
+  const rows = queues.map((queue) => {
+    const known = <Field extends keyof QueueDescription>(field: Field) =>
+      queue.uncounted.includes(field) ? null : queue[field];
+    return [
+      queue.paused ? `${queue.name} (paused)` : queue.name,
+      ...COUNTS.map(known),
+      ageText(known('oldestAgeMs')),
+      ...Object.values(MORE_COUNTS).map(known),
+    ];
+  });
   const warnings = queues.flatMap(({ name, problems }) =>
     problems.map((problem) => yellow(printable(`${name}: ${problem}`))),
   );
-  return [table(['queue', ...COUNTS, 'oldest'], rows), ...warnings].join('\n');
+  return [table(['queue', ...COUNTS, 'oldest', ...Object.keys(MORE_COUNTS)], rows), ...warnings].join('\n');
 }
 
 interface CreateArguments extends QueueArguments {
@@ -166,6 +210,27 @@ function create({
           ? `Created queue ${queue}.`
           : `Queue ${queue} uses the existing topic, whose partitions and configs are unchanged.`,
       );
+  });
+}
+
+async function setRetention(
+  options: QueueArguments & {
+    readonly deadLetters: number | 'forever' | undefined;
+    readonly finished: number | undefined;
+  },
+): Promise<void> {
+  const { queue: name, deadLetters, finished } = options;
+  if ((deadLetters ?? finished) === undefined) throw new UsageError('specify --dead-letters or --finished');
+  const settings = {
+    ...(deadLetters !== undefined && {
+      deadLetterRetentionMs: deadLetters === 'forever' ? null : deadLetters,
+    }),
+    ...(finished !== undefined && { statusRetentionMs: finished }),
+  };
+  await withQueue(options, async ({ client }) => {
+    await client.queue(name).configure(settings);
+    if (options.json) sayJson({ name, ...settings });
+    else say(`Changed the retention of queue ${name}.`);
   });
 }
 

@@ -11,6 +11,7 @@ import { type CommonOptions, example, optional } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import {
+  durationOption,
   excerpt,
   jobJson,
   LIMIT,
@@ -31,6 +32,7 @@ interface FilterArguments extends QueueArguments {
   readonly position: string[] | undefined;
   readonly id: string[] | undefined;
   readonly error: string | undefined;
+  readonly olderThan: number | undefined;
 }
 
 /** Defines the commands `odradek queues dead-letters|redrive|purge`. */
@@ -88,7 +90,8 @@ const withFilter = (command: Argv<CommonOptions>) =>
         return text;
       }),
       describe: 'Select the dead letters whose error contains this text',
-    });
+    })
+    .option('older-than', durationOption('--older-than', 'Select the dead letters of at least this age'));
 
 const withPaging = (command: Argv<CommonOptions>) =>
   withFilter(command)
@@ -115,10 +118,11 @@ const withSelection = (command: Argv<CommonOptions>) =>
       describe: 'Count the selection without changing anything',
     });
 
-const filterOf = ({ position: positions, id: ids, error }: FilterArguments): DeadLetterFilter => ({
+const filterOf = ({ position: positions, id: ids, error, olderThan }: FilterArguments): DeadLetterFilter => ({
   positions,
   ids,
   errorIncludes: error,
+  olderThanMs: olderThan,
 });
 
 async function* pages(admin: Admin, queue: string, options: ListDeadLettersOptions) {
@@ -167,7 +171,9 @@ async function remove(
   const { queue, all, dryRun } = options;
   const filter = filterOf(options);
   if (all === Object.values(filter).some((value) => value !== undefined))
-    throw new UsageError('specify either --all or a selection with --position, --id or --error');
+    throw new UsageError(
+      'specify either --all or a selection with --position, --id, --error or --older-than',
+    );
   await withQueue(options, async ({ admin }) => {
     const result = await (dryRun
       ? preview(admin, action, queue, filter)

@@ -1,6 +1,5 @@
 import type { Argv } from 'yargs';
 import type { DelayedJob, JobSchedule } from '../../client/node.ts';
-import { bytes } from '../../client/serde.ts';
 import { printable, printableJson } from '../../platform/text/printable.ts';
 import { type CommonOptions, example } from '../options.ts';
 import { note, say, sayJson, table } from '../output.ts';
@@ -10,6 +9,7 @@ import {
   limitOption,
   named,
   type QueueArguments,
+  rawQueue,
   timeText,
   valueText,
   withQueue,
@@ -55,7 +55,7 @@ function list(
 ): Promise<void> {
   const { schedules, limit = LIMIT } = options;
   return withQueue(options, async ({ client }) => {
-    const queue = client.queue(options.queue, { value: bytes });
+    const queue = rawQueue(client, options.queue);
     const entries: Entry[] = [];
     for await (const entry of schedules ? queue.schedules() : queue.delayed())
       if (entries.push(entry) > limit) break;

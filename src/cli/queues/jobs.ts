@@ -1,17 +1,21 @@
 import type { Argv } from 'yargs';
 import { stringifyExact } from '../../client/exact-json.ts';
-import type { FoundJob, ListedJobState } from '../../client/node.ts';
+import type { FoundJob, JobRecord, ListedJobState } from '../../client/node.ts';
 import { printable, printableJson, printableLines } from '../../platform/text/printable.ts';
+import { printJson } from '../../values/json.ts';
 import { type CommonOptions, example } from '../options.ts';
 import { type Cell, note, say, sayJson, table } from '../output.ts';
-import { utf8Text } from '../record-json.ts';
+import { bytesAsJson, utf8Text } from '../record-json.ts';
 import {
   ageText,
+  asBytes,
   jobJson,
   LIMIT,
   limitOption,
   named,
   type QueueArguments,
+  rawQueue,
+  recordJson,
   timeText,
   valueText,
   withQueue,
@@ -20,18 +24,34 @@ import {
 const STATES = ['waiting', 'running', 'retrying'] as const;
 const NAME_WIDTH = 10;
 
-/** Defines the commands `odradek queues jobs|job|pause|resume|drain`. */
+/** Defines the commands `odradek queues jobs|job|promote|retry|pause|resume|drain`. */
 export function jobCommands(queues: Argv<CommonOptions>): Argv<CommonOptions> {
   return queues
     .command('jobs <queue>', 'List waiting, running and retrying jobs', withPaging, list)
     .command(
       'job <queue> <id>',
-      'Show one job with its state, progress, result or error',
+      'Show one job with its state, value, options, progress, result or error',
       (command: Argv<CommonOptions>) =>
-        named(command)
-          .positional('id', { type: 'string', demandOption: true, describe: 'Id of the job' })
-          .example(example('$0 queues job emails welcome-ada', 'Find out what became of a job')),
+        withId(command).example(example('$0 queues job emails welcome-ada', 'Find out what became of a job')),
       show,
+    )
+    .command(
+      'promote <queue> <id>',
+      'Move a delayed job into its queue now',
+      (command: Argv<CommonOptions>) =>
+        withId(command).example(
+          example('$0 queues promote emails welcome-ada', 'End a delay or a long backoff'),
+        ),
+      (options) => advance('promote', options),
+    )
+    .command(
+      'retry <queue> <id>',
+      'Run a dead letter or a finished tracked job again',
+      (command: Argv<CommonOptions>) =>
+        withId(command).example(
+          example('$0 queues retry emails welcome-ada', 'Start again with the first attempt'),
+        ),
+      (options) => advance('retry', options),
     )
     .command(
       'pause <queue>',
@@ -61,6 +81,9 @@ export function jobCommands(queues: Argv<CommonOptions>): Argv<CommonOptions> {
       drain,
     );
 }
+
+const withId = (command: Argv<CommonOptions>) =>
+  named(command).positional('id', { type: 'string', demandOption: true, describe: 'Id of the job' });
 
 const withPaging = (command: Argv<CommonOptions>) =>
   named(command)
@@ -102,23 +125,37 @@ function list(options: ListArguments): Promise<void> {
 
 function show(options: QueueArguments & { readonly id: string }): Promise<void> {
   const { queue, id } = options;
-  return withQueue(options, async ({ admin }) => {
+  return withQueue(options, async ({ client, admin }) => {
     const found = await admin.findJob(queue, id);
     if (found === undefined)
       throw new Error(
         `queue ${queue} has no job "${id}"; a completed job is found only if it was tracked, and until its status expires`,
       );
-    say(options.json ? printableJson(foundJson(found)) : foundText(found));
+    const tracked = found.status && (await rawQueue(client, queue).getJob(id));
+    say(options.json ? printableJson(foundJson(found, tracked)) : foundText(found, tracked));
   });
 }
 
-function foundJson({ job, deadLetter, ...others }: FoundJob): string {
-  const records = [job && `,"job":${jobJson(job)}`, deadLetter && `,"deadLetter":${jobJson(deadLetter)}`];
+function foundJson(
+  { job, delayedJob, deadLetter, ...others }: FoundJob,
+  tracked: JobRecord | undefined,
+): string {
+  const records = [
+    job && `,"job":${jobJson(job)}`,
+    delayedJob &&
+      `,"delayedJob":{"key":${printJson(bytesAsJson(delayedJob.key))},"value":${printJson(bytesAsJson(delayedJob.value))}}`,
+    deadLetter && `,"deadLetter":${jobJson(deadLetter)}`,
+    tracked && `,"record":${recordJson(tracked)}`,
+  ];
   return `${stringifyExact(others).slice(0, -1)}${records.join('')}}`;
 }
 
-function foundText({ id, state, status, job, delayedUntil, deadLetter }: FoundJob): string {
+function foundText(
+  { id, state, status, job, delayedUntil, delayedJob, deadLetter }: FoundJob,
+  tracked: JobRecord | undefined,
+): string {
   const record = job ?? deadLetter;
+  const content = record ?? delayedJob;
   const whole = (bytes: Uint8Array | null | undefined) =>
     bytes && (utf8Text(bytes) ?? `(${bytes.length} bytes)`);
   const json = (value: unknown) => (value === undefined ? undefined : stringifyExact(value));
@@ -134,10 +171,11 @@ function foundText({ id, state, status, job, delayedUntil, deadLetter }: FoundJo
     worker: job?.worker,
     parent: status?.parent,
     children: status?.children,
-    key: whole(record?.key),
-    value: whole(record?.value),
+    options: json(tracked?.options),
+    key: tracked?.key ?? whole(content?.key),
+    value: whole(asBytes(tracked?.value) ?? content?.value),
     progress: json(status?.progress),
-    result: json(status?.result),
+    result: whole(asBytes((tracked ?? status)?.result)),
   };
   const lines = Object.entries(facts).flatMap(([name, fact]) =>
     fact === undefined || fact === null ? [] : `${name.padEnd(NAME_WIDTH)}${printable(String(fact))}`,
@@ -155,6 +193,25 @@ function foundText({ id, state, status, job, delayedUntil, deadLetter }: FoundJo
 
 const optionalTime = (ms: number | null | undefined): string | null =>
   typeof ms === 'number' ? timeText(ms) : null;
+
+const ADVANCES = {
+  promote: { done: 'Promoted', refusal: 'is unknown or not delayed' },
+  retry: { done: 'Retried', refusal: 'is neither a dead letter nor a finished tracked job' },
+};
+
+function advance(
+  action: keyof typeof ADVANCES,
+  options: QueueArguments & { readonly id: string },
+): Promise<void> {
+  const { queue: name, id } = options;
+  const { done, refusal } = ADVANCES[action];
+  return withQueue(options, async ({ client }) => {
+    if (!(await rawQueue(client, name)[action](id)))
+      throw new Error(`the job "${id}" of queue ${name} ${refusal}`);
+    if (options.json) sayJson({ name, id, [done.toLowerCase()]: true });
+    else say(`${done} job ${printable(id)}.`);
+  });
+}
 
 function setPaused(options: QueueArguments, paused: boolean): Promise<void> {
   const { queue: name } = options;

@@ -1,9 +1,14 @@
 /** The argument and the output formats that the `odradek queues` commands share. */
 
 import type { Argv } from 'yargs';
+import { stringifyExact } from '../../client/exact-json.ts';
+import type { JobRecord, Odradek } from '../../client/node.ts';
+import { bytes } from '../../client/serde.ts';
+import { parseDuration } from '../../platform/time/duration.ts';
 import { type Connection, withConnection } from '../connection.ts';
-import { type CommonOptions, integer, NUMERIC } from '../options.ts';
+import { type CommonOptions, integer, NUMERIC, optional } from '../options.ts';
 import { contentMembers, utf8Text } from '../record-json.ts';
+import { UsageError } from '../run.ts';
 
 export interface QueueArguments extends CommonOptions {
   readonly queue: string;
@@ -26,6 +31,24 @@ export function withQueue(
   });
 }
 
+/** Opens a queue with undecoded values and results, because the CLI does not know the application's serdes. */
+export const rawQueue = (client: Odradek, name: string) =>
+  client.queue(name, { value: bytes, result: bytes });
+
+export function durationOf(name: string, text: string): number {
+  const ms = parseDuration(text);
+  if (ms !== undefined) return ms;
+  throw new UsageError(`${name} must be a duration, such as 30s, 90m, 1h30m or 7d, not "${text}"`);
+}
+
+export const durationOption = (name: string, describe: string) =>
+  ({
+    type: 'string',
+    nargs: 1,
+    coerce: optional(name, (text) => durationOf(name, text)),
+    describe: `${describe}, such as 30s or 7d`,
+  }) as const;
+
 export const LIMIT = 50;
 export const LIMIT_MAX = 1000;
 export const limitOption = {
@@ -42,7 +65,28 @@ export const jobJson = ({
   headers,
   ...others
 }: Parameters<typeof contentMembers>[0] & { readonly id: string }): string =>
-  `${JSON.stringify(others).slice(0, -1)},${contentMembers({ key, value, headers })}}`;
+  `${stringifyExact(others).slice(0, -1)},${contentMembers({ key, value, headers })}}`;
+
+/** Returns the JSON of a value that the client has already decoded, such as a result or the value of a flow's child. */
+export const asBytes = (value: unknown): Uint8Array | null =>
+  value === undefined ? null : value instanceof Uint8Array ? value : Buffer.from(stringifyExact(value));
+
+/** Formats a tracked job as JSON. Its content is left out if the job has none, or if the caller may not read it. */
+export function recordJson({ key, value, headers = [], result, ...others }: JobRecord): string {
+  const job = {
+    ...others,
+    ...(result !== undefined && {
+      result: result instanceof Uint8Array ? { base64: Buffer.from(result).toString('base64') } : result,
+    }),
+  };
+  if (value === undefined) return stringifyExact(job);
+  return jobJson({
+    ...job,
+    key: typeof key === 'string' ? Buffer.from(key) : null,
+    value: value === null ? null : asBytes(value),
+    headers,
+  });
+}
 
 const CELL_LENGTH_MAX = 60;
 

@@ -1,0 +1,138 @@
+import type { Argv } from 'yargs';
+import { stringifyExact } from '../../client/exact-json.ts';
+import type { JobRecord, JobState } from '../../client/node.ts';
+import { printableJson } from '../../platform/text/printable.ts';
+import { JOB_STATES } from '../../protocol/messages/list-jobs.ts';
+import { type CommonOptions, example } from '../options.ts';
+import { note, say, sayJson, table } from '../output.ts';
+import { UsageError } from '../run.ts';
+import {
+  asBytes,
+  durationOption,
+  excerpt,
+  LIMIT,
+  limitOption,
+  named,
+  type QueueArguments,
+  rawQueue,
+  recordJson,
+  timeText,
+  valueText,
+  withQueue,
+} from './shared.ts';
+
+const CLEANABLE = JOB_STATES.filter((state) => state !== 'running');
+
+/** Defines the commands `odradek queues tracked|clean`. */
+export function trackedCommands(queues: Argv<CommonOptions>): Argv<CommonOptions> {
+  return queues
+    .command(
+      'tracked <queue>',
+      'Count the tracked jobs by state, or list those in one state',
+      (command: Argv<CommonOptions>) =>
+        named(command)
+          .option('state', { choices: JOB_STATES, describe: 'List the jobs in this state' })
+          .option('newest', { type: 'boolean', describe: 'Start with the job that entered the state last' })
+          .option('limit', limitOption)
+          .option('from', { type: 'string', nargs: 1, describe: 'Start at this position' })
+          .example(
+            example('$0 queues tracked reports --state completed --newest', 'Show the latest results'),
+          ),
+      ({ state, ...options }) => (state === undefined ? count(options) : list(state, options)),
+    )
+    .command(
+      'clean <queue>',
+      'Delete the finished tracked jobs in one state, or cancel the unfinished ones',
+      (command: Argv<CommonOptions>) =>
+        named(command)
+          .option('state', {
+            choices: CLEANABLE,
+            demandOption: true,
+            describe: 'State of the jobs to remove',
+          })
+          .option(
+            'older-than',
+            durationOption('--older-than', 'Remove only jobs that have been in the state this long'),
+          )
+          .example(
+            example(
+              '$0 queues clean reports --state failed --older-than 7d',
+              'Delete old failures with their dead letters (there is no confirmation prompt)',
+            ),
+          ),
+      clean,
+    );
+}
+
+interface ListArguments extends QueueArguments {
+  readonly newest: boolean | undefined;
+  readonly limit: number | undefined;
+  readonly from: string | undefined;
+}
+
+async function count(options: ListArguments): Promise<void> {
+  if ((options.newest ?? options.limit ?? options.from) !== undefined)
+    throw new UsageError('--newest, --limit and --from require --state');
+  await withQueue(options, async ({ client }) => {
+    const counts = await rawQueue(client, options.queue).countJobs();
+    if (options.json) sayJson(counts);
+    else say(table(['state', 'jobs'], Object.entries(counts)));
+  });
+}
+
+function list(state: JobState, options: ListArguments): Promise<void> {
+  const { limit = LIMIT, from, newest } = options;
+  return withQueue(options, async ({ client }) => {
+    const queue = rawQueue(client, options.queue);
+    const { jobs, next } = await queue.listJobs({ state, limit, from, order: newest ? 'newest' : 'oldest' });
+    if (options.json)
+      return say(
+        printableJson(`{"jobs":[${jobs.map(recordJson).join(',')}],"next":${stringifyExact(next ?? null)}}`),
+      );
+    const { title, cell } = detailOf(state);
+    const rows = jobs.map((job) => [
+      excerpt(job.id),
+      job.attempts,
+      job.options.priority,
+      timeText(job.addedAt),
+      cell(job),
+      valueText(asBytes(job.value)),
+    ]);
+    say(table(['id', 'attempts', 'priority', 'added', title, 'value'], rows));
+    if (next !== undefined) note(`more jobs follow (--from ${next})`);
+  });
+}
+
+/** Returns the column that matters most in a state. */
+function detailOf(state: JobState): {
+  readonly title: string;
+  cell(job: JobRecord): string | number | null | undefined;
+} {
+  switch (state) {
+    case 'delayed':
+      return { title: 'due', cell: ({ dueAt }) => dueAt && timeText(dueAt) };
+    case 'waiting-children':
+      return { title: 'children', cell: ({ children }) => children };
+    case 'waiting':
+    case 'running':
+      return { title: 'progress', cell: ({ progress }) => valueText(asBytes(progress)) };
+    case 'completed':
+      return { title: 'result', cell: ({ result }) => valueText(asBytes(result)) };
+    default:
+      return { title: 'error', cell: ({ error }) => error && excerpt(error) };
+  }
+}
+
+function clean(
+  options: QueueArguments & {
+    readonly state: (typeof CLEANABLE)[number];
+    readonly olderThan: number | undefined;
+  },
+): Promise<void> {
+  const { queue: name, state, olderThan: olderThanMs } = options;
+  return withQueue(options, async ({ client }) => {
+    const { count } = await rawQueue(client, name).clean({ state, olderThanMs });
+    if (options.json) sayJson({ name, state, count });
+    else say(`Removed ${count} ${state} ${count === 1 ? 'job' : 'jobs'} of queue ${name}.`);
+  });
+}
