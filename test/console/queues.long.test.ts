@@ -3,6 +3,7 @@
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
 import { type Odradek, type Queue, UnrecoverableError } from '../../src/client/node.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { startCluster } from '../../src/testing/index.ts';
 import { chromium, collectPageErrors, launch } from '../browser/support/chromium.ts';
 import { accessibilityViolationsOf } from './accessibility.ts';
@@ -160,7 +161,7 @@ describe.skipIf(!chromium)("the console's queues (needs chromium)", { timeout: 1
     await column('Jobs', 1).toEqual(['later-50']);
     await follow('later-50');
     await fact('Value').toBe(`"${MARKUP}"`);
-    await confirm('Cancel this job');
+    await confirm('Promote this job');
 
     await follow('Schedules (2)');
     await column('Schedules', 2).toEqual(
@@ -170,7 +171,67 @@ describe.skipIf(!chromium)("the console's queues (needs chromium)", { timeout: 1
     await fact('Value').toBe('{"kind":"sales"}');
     await expectAccessible();
     await confirm('Remove this schedule');
-    await counts(queue).toMatchObject({ delayed: 50, schedules: 1 });
+    await counts(queue).toMatchObject({ waiting: 2, delayed: 50, schedules: 1 });
+  });
+
+  test('lists completed jobs and waiting parents, and adds, promotes and retries tracked jobs', async () => {
+    const queue = client.queue<unknown, unknown>('reports');
+    await queue.add({ pages: 3 }, { jobId: 'done', attempts: 4 });
+    const worker = queue.work(() => ({ url: MARKUP }));
+    await queue.waitForJob('done');
+    await worker.close();
+    await queue.addFlow({
+      jobId: 'book',
+      value: 'bind',
+      children: [{ jobId: 'chapter', value: 1, delayMs: HOUR_MS }],
+    });
+    const stateOf = (id: string) => eventually(async () => (await queue.getJob(id))?.state);
+
+    await open('queues/reports');
+    await follow('Waiting parents (1)');
+    await column('Jobs', 4).toEqual(['"bind"']);
+    await follow('Completed (1)');
+    await column('Jobs', 4).toEqual([`{"url":"${MARKUP}"}`]);
+    await expectAccessible();
+    await follow('done');
+    await fact('Value').toBe('{"pages":3}');
+    await fact('Options').toContain('"attempts":4');
+    await expectAccessible();
+    await confirm('Run this job again');
+    await stateOf('done').toBe('waiting');
+
+    await follow('Delayed (1)');
+    await follow('chapter');
+    await confirm('Promote this job');
+    await stateOf('chapter').toBe('waiting');
+
+    const add = async () => {
+      await click('Add a job');
+      const dialog = page.getByRole('dialog');
+      await dialog.getByLabel('Priority').selectOption('number');
+      const fields = { Value: '{}', Number: '7', Attempts: '2', 'Job id': 'urgent' };
+      for (const [label, text] of Object.entries(fields))
+        await dialog.getByLabel(label, { exact: true }).fill(text);
+      await click('Add');
+    };
+    await add();
+    await eventually(() => queue.getJob('urgent')).toMatchObject({ options: { priority: 7, attempts: 2 } });
+    await follow('All tracked');
+    await column('Jobs', 3).toEqual(['normal', 'normal', '7']);
+    await expectAccessible();
+    await add();
+    await page.getByRole('alert').getByText('the job urgent is not finished').waitFor();
+  });
+
+  test('names the feature level that the lists of tracked jobs require', async () => {
+    await cluster.stop();
+    cluster = await startCluster({ config: { catalogueVersion: FEATURE_LEVEL.jobRecords - 1 } });
+    await cluster.client().queue('reports').add('old', { jobId: 'first' });
+    await open('queues/reports/completed?job=first');
+    await fact('Value').toBe('"old"');
+    await click('Close');
+    await page.getByRole('alert').getByText('requires feature level 18').waitFor();
+    await fact('Waiting').toBe('1');
   });
 
   test("the overview warns of jobs without a worker, and the topic list groups a queue's topics", async () => {
@@ -234,7 +295,7 @@ describe.skipIf(!chromium)("the console's queues (needs chromium)", { timeout: 1
     });
     const views = {
       'dead?job=failed': '"bad"',
-      'delayed?job=later': 'delayed',
+      'delayed?job=later': '"fine"',
       'schedules?schedule=hourly': 'never',
     };
     await open('queues/emails');

@@ -6,7 +6,16 @@ import { Dialog, Field, Form } from '../ui/dialog.tsx';
 import { notify } from '../ui/notice.tsx';
 import type { TabProps } from './queue-access.ts';
 
-const EMPTY = { value: '', format: 'JSON', jobId: '', key: '', priority: 'normal', delay: '' };
+const EMPTY = {
+  value: '',
+  format: 'JSON',
+  jobId: '',
+  key: '',
+  priority: 'normal',
+  rank: '',
+  delay: '',
+  attempts: '',
+};
 
 /** Adds one job. Its value is sent as typed, so that long numbers keep their digits. */
 export function AddJob({ queue, jobs, close }: TabProps & { close(): void }) {
@@ -21,7 +30,8 @@ export function AddJob({ queue, jobs, close }: TabProps & { close(): void }) {
     const { id, duplicate } = await jobs.add(new TextEncoder().encode(draft.value), {
       jobId: draft.jobId || undefined,
       key: draft.key || undefined,
-      priority: draft.priority as JobPriority,
+      priority: draft.priority === 'number' ? Number(draft.rank) : (draft.priority as JobPriority),
+      attempts: draft.attempts === '' ? undefined : Number(draft.attempts),
       delayMs: draft.delay === '' ? undefined : Number(draft.delay) * 1000,
     });
     if (duplicate) throw new Error(`Nothing was added, because the job ${printable(id)} is not finished.`);
@@ -49,7 +59,16 @@ export function AddJob({ queue, jobs, close }: TabProps & { close(): void }) {
               {PRIORITIES.map((each) => (
                 <option key={each}>{each}</option>
               ))}
+              <option>number</option>
             </select>
+          </Field>
+          {draft.priority === 'number' && (
+            <Field label="Number" hint="The lowest runs first">
+              <input type="number" required min={0} {...bound('rank')} />
+            </Field>
+          )}
+          <Field label="Attempts">
+            <input type="number" min={1} placeholder="Queue's setting" {...bound('attempts')} />
           </Field>
           <Field label="Delay in seconds">
             <input type="number" min={0} step="any" {...bound('delay')} />

@@ -1,6 +1,7 @@
 /** The parts that the dialogs of a job and of a schedule share. */
 
 import { useState } from 'preact/hooks';
+import { stringifyExact } from '../../client/exact-json.ts';
 import { printableLines } from '../../platform/text/printable.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { Form } from '../ui/dialog.tsx';
@@ -8,8 +9,11 @@ import { notify } from '../ui/notice.tsx';
 
 const TEXT_LENGTH_MAX = 5_000;
 
-export const textOf = (bytes: Uint8Array | null | undefined): string | null | undefined =>
-  bytes && new TextDecoder().decode(bytes.subarray(0, 4 * TEXT_LENGTH_MAX));
+/** Formats bytes as text, and anything that the client has already decoded as JSON. */
+export function textOf(value: unknown): string | undefined {
+  if (value instanceof Uint8Array) return new TextDecoder().decode(value.subarray(0, 4 * TEXT_LENGTH_MAX));
+  return value === undefined ? undefined : stringifyExact(value);
+}
 
 /** Formats the application's headers, one per line. */
 export const headersText = (headers: readonly RecordHeader[] = []): string | undefined =>

@@ -1,7 +1,6 @@
 import { useMemo, useState } from 'preact/hooks';
 import { parsePosition } from '../../client/admin/queues/dead-letter-records.ts';
-import { stringifyExact } from '../../client/exact-json.ts';
-import type { DeadLetter, FoundJob, JobState } from '../../client/index.ts';
+import type { DeadLetter, FoundJob, JobRecord, JobState } from '../../client/index.ts';
 import { queueTopicNames } from '../../client/queue/names.ts';
 import { printable } from '../../platform/text/printable.ts';
 import { Feed, useFeeds } from '../feed.ts';
@@ -17,6 +16,10 @@ import type { TabProps } from './queue-access.ts';
 const POLL_INTERVAL_MS = { live: 1_000, other: 15_000 };
 const FINAL: readonly JobState[] = ['completed', 'failed', 'cancelled'];
 
+interface Found extends FoundJob {
+  readonly tracked?: JobRecord | undefined;
+}
+
 interface Props extends TabProps {
   readonly id: string;
   /** Shows this dead letter instead of the newest job with the id. */
@@ -26,13 +29,11 @@ interface Props extends TabProps {
 
 /** Follows one job, and promotes, retries or cancels it. */
 export function JobDialog(props: Props) {
-  const { queue, id, letter, changed, close } = props;
+  const { queue, id, changed, close } = props;
   const feed = useMemo(
     () =>
       new Feed(
-        async (): Promise<{ found: FoundJob | undefined }> => ({
-          found: letter ? { id, state: 'failed', deadLetter: letter } : await admin().findJob(queue.name, id),
-        }),
+        async () => ({ found: await find(props) }),
         (last) =>
           POLL_INTERVAL_MS[last?.found?.status && !FINAL.includes(last.found.state) ? 'live' : 'other'],
       ),
@@ -66,16 +67,38 @@ export function JobDialog(props: Props) {
 const recordOf = (queue: string, { job, deadLetter }: FoundJob) =>
   job ?? (deadLetter && { topic: queueTopicNames(queue).dead, ...parsePosition(deadLetter.position) });
 
-function actionsOn({ id, state, status, deadLetter }: FoundJob, { queue, mayWrite }: TabProps): Action[] {
+async function find({ queue, jobs, id, letter }: Props): Promise<Found | undefined> {
+  if (letter) return { id, state: 'failed', deadLetter: letter };
+  const found = await admin().findJob(queue.name, id);
+  return found?.status ? { ...found, tracked: await jobs.getJob(id) } : found;
+}
+
+function actionsOn(found: FoundJob, { queue, jobs, mayWrite }: TabProps): Action[] {
+  const { id, state, status, delayedUntil, deadLetter } = found;
   const actions: Action[] = [];
   if (!(status ? mayWrite('status') : mayWrite())) return actions;
-  if (deadLetter?.hasPayload && mayWrite('dead'))
+  // A short backoff of a plain job is kept by its partition, where it cannot be changed.
+  if (
+    status ? state === 'delayed' || state === 'retrying' : delayedUntil !== undefined && mayWrite('delayed')
+  )
     actions.push({
-      title: 'Retry this job',
+      title: 'Promote this job',
+      effect: 'The job enters the queue now instead of at its due time.',
+      run: () => jobs.promote(id),
+      refusal: 'The job is no longer delayed.',
+      done: `Promoted job ${printable(id)}`,
+    });
+  if (deadLetter ? deadLetter.hasPayload && mayWrite('dead') : FINAL.includes(state))
+    actions.push({
+      title: state === 'completed' ? 'Run this job again' : 'Retry this job',
       effect: 'The job enters the queue again, and starts with its first attempt.',
-      run: async () => (await admin().redriveDeadLetters(queue.name, [deadLetter])).count > 0,
-      refusal: 'The job has already been retried or purged, or it exceeds max.message.bytes of the queue.',
-      done: `Retried job ${printable(id)}`,
+      // The ids of plain jobs can repeat, so their dead letters are selected by position.
+      run: async () =>
+        deadLetter && !status
+          ? (await admin().redriveDeadLetters(queue.name, [deadLetter])).count > 0
+          : jobs.retry(id),
+      refusal: 'The job has already been retried or removed, or its value is missing or too large.',
+      done: `Job ${printable(id)} is in the queue again`,
     });
   if (!FINAL.includes(state))
     actions.push({
@@ -89,11 +112,10 @@ function actionsOn({ id, state, status, deadLetter }: FoundJob, { queue, mayWrit
   return actions;
 }
 
-function factsOf({ state, status, job, delayedUntil, delayedJob, deadLetter }: FoundJob) {
+function factsOf({ state, status, job, delayedUntil, delayedJob, deadLetter, tracked }: Found) {
   const record = job ?? deadLetter;
   const content = record ?? delayedJob;
   const at = (ms: number | null | undefined) => (typeof ms === 'number' ? time(ms) : undefined);
-  const json = (value: unknown) => (value === undefined ? undefined : stringifyExact(value));
   return {
     State: typeof job?.runningMs === 'number' ? `${state} for ${duration(job.runningMs)}` : state,
     Attempts: status?.attempts ?? record?.attempts,
@@ -102,13 +124,15 @@ function factsOf({ state, status, job, delayedUntil, delayedJob, deadLetter }: F
     Started: at(status?.startedAt),
     Finished: at(status?.finishedAt ?? deadLetter?.failedAtMs),
     Worker: job?.worker,
+    Name: status?.name,
     Parent: status?.parent,
     Children: status?.children,
-    Key: textOf(content?.key),
-    Headers: headersText(record?.headers),
-    Value: textOf(content?.value),
-    Progress: json(status?.progress),
-    Result: json(status?.result),
+    Key: tracked?.key ?? textOf(content?.key ?? undefined),
+    Options: textOf(tracked?.options),
+    Headers: headersText(tracked?.headers ?? record?.headers),
+    Value: textOf(tracked && 'value' in tracked ? tracked.value : content?.value),
+    Progress: textOf(status?.progress),
+    Result: textOf((tracked ?? status)?.result),
     Error: deadLetter?.error ?? status?.error,
     Stack: deadLetter?.stack,
   };

@@ -9,16 +9,17 @@ import { linkTo } from '../route.ts';
 import { duration } from '../text/format.ts';
 import { Failure } from '../ui/failure.tsx';
 import { type Column, Table } from '../ui/table.tsx';
+import { textOf } from './job-details.tsx';
 
 export const PAGE_JOBS = 50;
 const POLL_INTERVAL_MS = 3_000;
 /** Pages with large values are polled less often, so that they transfer at most 200 kB/s. */
 const BYTES_PER_MS = 200;
-const EXCERPT_BYTES = 300;
+const EXCERPT_LENGTH = 300;
 
 export interface Listed {
   readonly id: string;
-  readonly value?: Uint8Array | null | undefined;
+  readonly value?: unknown;
 }
 
 export interface Page<Job> {
@@ -86,11 +87,12 @@ export function JobList<Job extends Listed>({ what, load, columns, opens = 'job'
 const intervalFor = (page: Page<Listed> | undefined): number =>
   Math.max(
     POLL_INTERVAL_MS,
-    (page?.jobs ?? []).reduce((sum, { value }) => sum + (value?.length ?? 0), 0) / BYTES_PER_MS,
+    (page?.jobs ?? []).reduce((sum, { value }) => sum + (value instanceof Uint8Array ? value.length : 0), 0) /
+      BYTES_PER_MS,
   );
 
 export const Excerpt = ({ text }: { readonly text: string }) => (
-  <code>{printable(text.slice(0, EXCERPT_BYTES))}</code>
+  <code>{printable(text.slice(0, EXCERPT_LENGTH))}</code>
 );
 
 export const ID_COLUMN: Column<Listed> = { title: 'Job', width: 2, cell: ({ id }) => printable(id) };
@@ -99,13 +101,7 @@ export const VALUE_COLUMN: Column<Listed> = {
   title: 'Value',
   width: 3,
   isExtra: true,
-  cell: ({ value }) => (
-    <Excerpt
-      text={
-        value ? new TextDecoder().decode(value.subarray(0, EXCERPT_BYTES)) : value === null ? 'null' : '–'
-      }
-    />
-  ),
+  cell: ({ value }) => <Excerpt text={textOf(value) ?? '–'} />,
 };
 
 /** Formats a time relative to now, such as `in 3 min` or `2 s ago`. */

@@ -1,7 +1,8 @@
 import type { ListedJob } from '../../client/index.ts';
 import { go, route } from '../navigation.ts';
+import { linkTo } from '../route.ts';
 import { admin } from '../session.ts';
-import { count, duration, time } from '../text/format.ts';
+import { count, counted, duration, time } from '../text/format.ts';
 import type { Column } from '../ui/table.tsx';
 import { ID_COLUMN, JobList, PAGE_JOBS, VALUE_COLUMN } from './job-list.tsx';
 import type { TabProps } from './queue-access.ts';
@@ -12,6 +13,7 @@ const STATES = ['waiting', 'running', 'retrying'] as const;
 export function Jobs({ queue }: TabProps) {
   const { path, query } = route.value;
   const state = STATES.find((each) => each === query.state);
+  const held = queue.waiting - queue.partitions.reduce((sum, { waiting }) => sum + waiting, 0);
   return (
     <section class="panel jobs">
       <div class="panel-head">
@@ -25,6 +27,11 @@ export function Jobs({ queue }: TabProps) {
             <option key={each}>{each}</option>
           ))}
         </select>
+        {held > 0 && (
+          <a href={linkTo(['queues', queue.name, 'tracked'])}>
+            {counted(held, 'more job')} with a numeric priority
+          </a>
+        )}
       </div>
       <JobList
         what={`${state ?? 'unfinished'} jobs`}

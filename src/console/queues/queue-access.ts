@@ -11,7 +11,7 @@ import { admin, theClient } from '../session.ts';
 
 export interface QueueAccess {
   /** The queue with undecoded values, because the console does not know the application's serde. */
-  readonly jobs: Queue<Uint8Array>;
+  readonly jobs: Queue<Uint8Array, Uint8Array>;
   /** Returns whether the user may write to the queue's main topic and to these others. */
   mayWrite(...roles: (keyof QueueTopicNames)[]): boolean;
 }
@@ -47,7 +47,7 @@ export function useQueueAccess(name: string): QueueAccess | undefined {
 
 function open(name: string): QueueAccess['jobs'] | undefined {
   try {
-    return theClient().queue(name, { value: bytes });
+    return theClient().queue(name, { value: bytes, result: bytes });
   } catch {
     // The page reports the invalid name.
     return undefined;

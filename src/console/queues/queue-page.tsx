@@ -18,6 +18,7 @@ import { Jobs } from './jobs.tsx';
 import { type TabProps, useQueueAccess } from './queue-access.ts';
 import { QueueActions } from './queue-actions.tsx';
 import { Problems } from './queues-page.tsx';
+import { CompletedJobs, TrackedJobs, WaitingParents } from './tracked-jobs.tsx';
 
 interface Tab {
   readonly name: string;
@@ -30,7 +31,10 @@ const TABS: readonly [Tab, ...Tab[]] = [
   { name: 'jobs', title: 'In the queue', View: Jobs },
   { name: 'delayed', title: 'Delayed', View: DelayedJobs, figure: 'delayed' },
   { name: 'schedules', title: 'Schedules', View: Schedules, figure: 'schedules' },
+  { name: 'parents', title: 'Waiting parents', View: WaitingParents, figure: 'waitingChildren' },
+  { name: 'completed', title: 'Completed', View: CompletedJobs, figure: 'completed' },
   { name: 'dead', title: 'Dead letters', View: DeadLetters, figure: 'dead' },
+  { name: 'tracked', title: 'All tracked', View: TrackedJobs },
 ];
 
 const FIGURES: Readonly<Record<string, Figure>> = {
