@@ -58,3 +58,30 @@ test('a delayed job is found with its key and value', async () => {
   const { key, value } = (await run(client.admin().findJob('jobs', 'later')))?.delayedJob ?? {};
   expect(`${Buffer.from(key ?? [])} ${Buffer.from(value ?? [])}`).toBe('k "text"');
 });
+
+test('without the status topic, the waiting count is marked, because it includes numeric priorities', async () => {
+  const { client, queue, cluster, run, wait, leader } = await simulatedQueue(3, { replicationFactor: 1 });
+  await run(queue.add('urgent', { jobId: 'urgent' }));
+  const [status] = await run(client.admin().describeTopics(['jobs.status']));
+  const owner = cluster.member(status?.partitions[0]?.leader ?? -1);
+  expect(owner).not.toBe(await leader());
+  cluster.kill(owner, 'power');
+  await wait(10_000);
+  expect(await run(queue.describe())).toMatchObject({
+    uncounted: ['waiting', 'waitingChildren', 'completed'],
+    completedPerMinute: 0,
+  });
+});
+
+test("a tracked job's own backoff counts as a failure, and a cancelled job as nothing", async () => {
+  const { queue, work, run, wait, until } = await simulatedQueue();
+  await run(queue.add('cancelled', { jobId: 'cancelled' }));
+  await run(queue.add('flaky', { attempts: 3, backoff: { type: 'fixed', delayMs: 100 } }));
+  await wait(1_000);
+  await run(queue.cancel('cancelled'));
+  const { completed } = work(({ attempt }) => {
+    if (attempt < 3) throw new Error('not yet');
+  });
+  await until(() => completed.length === 1);
+  expect(await run(queue.describe())).toMatchObject({ completedPerMinute: 1, failedPerMinute: 2 });
+});

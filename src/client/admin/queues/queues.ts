@@ -110,7 +110,7 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
       : undefined,
     isOwn('dead') ? countDeadLetters(quick, name).catch(noting('The dead letters', 'dead')) : 0,
     Promise.allSettled(all.map((of) => describePartition(quick, name, of))),
-    countTracked(quick, name).catch(noting('The tracked jobs', 'waitingChildren', 'completed')),
+    countTracked(quick, name).catch(noting('The tracked jobs', 'waiting', 'waitingChildren', 'completed')),
   ]);
   const failure = described.find((each) => each.status === 'rejected');
   const failed = all.filter((_, at) => described[at]?.status === 'rejected');
@@ -126,7 +126,7 @@ export async function describeQueue(calls: AdminCalls, name: string): Promise<Qu
   const counted = described.flatMap((each) => (each.status === 'fulfilled' ? each.value : []));
   const partitions = counted.map(({ counts }) => counts);
   const rate = (field: 'completedPerMinute' | 'failedPerMinute') =>
-    uncounted.has('waiting') || counted.some((each) => each[field] < 0)
+    uncounted.has('running') || counted.some((each) => each[field] < 0)
       ? null
       : counted.reduce((sum, each) => sum + each[field], 0);
   const total = (state: 'waiting' | 'running' | 'retrying') =>

@@ -40,7 +40,7 @@ export interface QueueDescription extends JobCounts {
   readonly completedPerMinute: number | null;
   /** The number of attempts that failed or lost their worker in the last minute, or null like `completedPerMinute`. */
   readonly failedPerMinute: number | null;
-  /** The fields that are too low, because a part of the queue could not be counted. `problems` has the reason. */
+  /** The fields that may be too low, because a part of the queue could not be counted. `problems` has the reason. */
   readonly uncounted: readonly (keyof QueueDescription)[];
   /** The counts per partition, highest priority first. */
   readonly partitions: readonly QueuePartition[];
