@@ -27,7 +27,7 @@ import {
   UpdateJobs,
 } from '../../protocol/messages/update-jobs.ts';
 import { readUtf8 } from '../../protocol/utf8.ts';
-import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { uuidFrom, ZERO_UUID } from '../../protocol/uuid.ts';
 import type { AdminCalls } from '../admin/calls.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
 import { parseExact } from '../exact-json.ts';
@@ -183,11 +183,12 @@ export class StatusTopic {
 
   /** Removes jobs until none is left. `expected` bounds the work, because new jobs may keep arriving. */
   async clean(state: string, olderThanMs: number, expected: number): Promise<number> {
+    const command = { type: JOB_COMMAND.clean, id: '', token: '', text: state, delayMs: olderThanMs };
     let count = 0;
-    for (let last = JOBS_CLEANED_MAX; last === JOBS_CLEANED_MAX && count < expected; count += last)
-      last =
-        (await this.send({ type: JOB_COMMAND.clean, id: '', token: '', text: state, delayMs: olderThanMs }))
-          .number ?? 0;
+    for (let last = JOBS_CLEANED_MAX; last === JOBS_CLEANED_MAX && count < expected; count += last) {
+      const request = uuidFrom(this.#calls.cluster.runtime.random.bytes(16));
+      last = (await this.send({ ...command, request })).number ?? 0;
+    }
     return count;
   }
 

@@ -219,7 +219,7 @@ export class TrackedRun<R> {
 
   #sendNew(type: number, jobs: NonNullable<JobCommandInput['jobs']>): Promise<Verdict> {
     return this.grant
-      ? this.#topic.send(this.#command(type, { jobs }))
+      ? this.#topic.send(this.#command(type, { jobs, request: this.#host.tracked.newToken() }))
       : Promise.reject(unsupported(FEATURE_LEVEL.jobRecords, 'this use of jobs requires'));
   }
 
@@ -249,8 +249,7 @@ export class TrackedRun<R> {
   }
 
   #startCommand(isRenewal: boolean): JobCommandInput {
-    const tracking = trackingText(this.#tracking);
-    return this.#command(JOB_COMMAND.start, { tracking, queue: this.#host.queue.name, isRenewal });
+    return this.#command(JOB_COMMAND.start, { queue: this.#host.queue.name, isRenewal });
   }
 
   #command(type: number, fields: Partial<JobCommandInput> | undefined): JobCommandInput {
@@ -264,6 +263,7 @@ export class TrackedRun<R> {
       offset: record.offset,
       attempt: deliveryCount,
       lease: this.#lease,
+      tracking: trackingText(this.#tracking),
       ...fields,
     };
   }

@@ -141,7 +141,7 @@ export const jobCommand = struct({
   isSerialized: bool().optional(),
   delayMs: int64().optional(),
   dueAt: int64().optional(),
-  /** The record's tracking header. A worker sends it only with `start`. */
+  /** The record's tracking header. A worker of an earlier release sends it only with `start`. */
   tracking: string(1024).optional(),
   /** The queue of the record, for `start` and `redriven`. */
   queue: string(249).optional(),

@@ -119,9 +119,10 @@ export class ClientCommands {
   }
 
   /** Deletes finished jobs, and cancels unfinished ones. A job that its parent needs stays. */
-  clean({ text: state, delayMs }: JobCommand): JobResult {
+  clean({ text: state, delayMs, request }: JobCommand): JobResult {
     const machine = this.#machine;
     const { store, line, nowMs } = machine;
+    if (store.requests.has(request)) return { ...APPLIED, number: 0 };
     const isHeld = state === HELD_JOBS;
     const jobs: TrackedJob[] = [];
     for (const job of isHeld ? [...store.behind(), ...line.held()] : store.lists[state as JobState].walk()) {
@@ -131,9 +132,10 @@ export class ClientCommands {
     const wereFinished = jobs[0]?.isFinished;
     for (const job of jobs) {
       store.beginGroup();
-      if (!wereFinished && !job.isFinished)
+      if (!wereFinished && !job.isFinished) {
+        if (request !== '') this.#remember(job, request);
         machine.cancel(job, `the queue was ${isHeld ? 'drained' : 'cleaned'}`);
-      else if (wereFinished && job.listedAs) store.remove(job);
+      } else if (wereFinished && job.listedAs) store.remove(job);
     }
     return { ...APPLIED, number: jobs.length };
   }
@@ -147,6 +149,9 @@ export class ClientCommands {
   /** Lets a job that has yet to start run with the content of a later `add`. */
   #merge(job: TrackedJob, command: JobCommand): JobResult {
     this.#remember(job, command.token);
+    // A worker that only seems to be lost must not finish the job with the earlier content.
+    if (job.isLeaseOpen) job.lease = undefined;
+    job.isLeaseOpen = false;
     replaceContent(this.#machine, job, command);
     this.#machine.save(job);
     return verdict('ignored', job.token);

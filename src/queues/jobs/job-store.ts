@@ -27,7 +27,7 @@ import { type JobState, NO_OPTIONS, type TrackedJob } from './tracked-job.ts';
 /** Below the feature level of job records, a failed job waits under this key until its dead letter is written. */
 const DEAD_KEY_PREFIX = 'odradek.dead:';
 /** The number of removed jobs, and of requests, that are remembered in order to recognize retries. */
-const REMEMBERED_MAX = 20_000;
+export const REMEMBERED_MAX = 20_000;
 
 export interface JobPage {
   readonly keys: string[];
@@ -180,6 +180,8 @@ export class JobStore {
       job.progress = undefined;
     }
     this.#index(job, nowMs);
+    // Below the feature level of job records, only a dead letter that has yet to be written is stored without its id.
+    if (!hasId && !isAside) this.remove(job);
   }
 
   /** Writes the job's `content`, which replaces the stored one. */
@@ -257,6 +259,7 @@ export class JobStore {
         if (job.content && main.state === 'failed') {
           main.content = job.content;
           main.unsent = main.ticket();
+          if (main.listedAs) this.#index(main, main.listedAtMs);
         }
         continue;
       }

@@ -5,10 +5,17 @@
  * must discard the table if that fails.
  */
 
-import { JOB_COMMAND, type JobCommand, type JobResult } from '../../protocol/messages/update-jobs.ts';
+import { LruMap } from '../../platform/lru-map.ts';
+import {
+  JOB_COMMAND,
+  JOB_VERDICT,
+  type JobCommand,
+  type JobResult,
+} from '../../protocol/messages/update-jobs.ts';
 import { ClientCommands } from './client-commands.ts';
+import { isAdding } from './command-checks.ts';
 import { type Effects, JobMachine, type JobRules } from './job-machine.ts';
-import type { JobStore } from './job-store.ts';
+import { type JobStore, REMEMBERED_MAX } from './job-store.ts';
 import { TicketCommands } from './ticket-commands.ts';
 import type { Ticket, TrackedJob } from './tracked-job.ts';
 import { APPLIED } from './verdicts.ts';
@@ -19,6 +26,8 @@ export class JobTable {
   readonly #rules: JobRules;
   readonly #clients: ClientCommands;
   readonly #tickets: TicketCommands;
+  /** The responses to recent requests that the store does not recognize, for their retries and late copies. */
+  readonly #responses = new LruMap<string, JobResult>(REMEMBERED_MAX);
 
   constructor(rules: JobRules) {
     this.#rules = rules;
@@ -43,7 +52,15 @@ export class JobTable {
 
   /** Runs a command that `checkCommand` has accepted. `isCommitted` means that a transaction has written it. */
   execute(command: JobCommand, isCommitted: boolean): JobResult {
-    return this.#machine.step(() => this.#dispatch(command, isCommitted));
+    const { type, token } = command;
+    const isNamedByToken = isAdding(command) || type === JOB_COMMAND.cancel;
+    const request = isNamedByToken ? token : command.request;
+    const earlier = request === '' ? undefined : this.#responses.peek(request);
+    if (earlier) return earlier;
+    const result = this.#machine.step(() => this.#dispatch(command, isCommitted));
+    if (request !== '' && !(isNamedByToken && result.verdict === JOB_VERDICT.applied))
+      this.#responses.set(request, result);
+    return result;
   }
 
   /**

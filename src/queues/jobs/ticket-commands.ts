@@ -41,6 +41,8 @@ export class TicketCommands {
     if (isRepeated ? !holds(job, command) : isRunning && attempt < job.attempts)
       return lease ? LOST : APPLIED;
     machine.place(job, command);
+    const hasNoneLeft = job.attempts >= (job.options.attempts ?? Number.POSITIVE_INFINITY);
+    if (!isRepeated && hasNoneLeft && attempt > job.attempts) return this.#giveUp(job);
     const isOvertaken = job.priority >= 0 && job.lease === undefined && !machine.line.mayStart(job);
     // Such a worker does not read newer content either.
     if (!isRepeated && job.hasContent && (isOvertaken || (job.isUpdated && !lease && !isRunning))) {
@@ -152,7 +154,8 @@ export class TicketCommands {
       this.#machine.hasTicket(job) &&
       job.topic === topic &&
       (job.offset < 0 || (job.offset === offset && job.partition === partition)) &&
-      (tracking === '' || job.turn === turnOf(command))
+      // A report of an earlier release has no turn, but its start has made the position of its ticket durable.
+      (tracking === '' ? !job.unsent : job.turn === turnOf(command))
     );
   }
 
@@ -202,14 +205,29 @@ export class TicketCommands {
     return { ...APPLIED, number };
   }
 
-  /** A copy of the ticket would show the wrong content or number of attempts, if the job has outgrown it. */
   #fail(job: TrackedJob, { lease, text, detail }: JobCommand): JobResult {
-    if (lease && job.hasContent && (job.isUpdated || job.earlierAttempts > 0)) {
+    if (lease && this.#isOutgrown(job)) {
       this.#machine.bury(job, text ?? '', detail ?? undefined);
       return SPENT;
     }
     this.#machine.fail(job, text ?? '');
     return APPLIED;
+  }
+
+  /** The share partition counts the attempts of lost workers only against the queue's limit. */
+  #giveUp(job: TrackedJob): JobResult {
+    const text = 'the worker of its last attempt was lost, or did not report in time';
+    if (this.#isOutgrown(job)) {
+      this.#machine.bury(job, text);
+      return IGNORED;
+    }
+    this.#machine.fail(job, text);
+    return verdict('failed', text);
+  }
+
+  /** A copy of the ticket would show the wrong content or number of attempts, if the job has outgrown it. */
+  #isOutgrown(job: TrackedJob): boolean {
+    return job.hasContent && (job.isUpdated || job.earlierAttempts > 0);
   }
 
   #redriven(command: JobCommand): JobResult {
@@ -263,11 +281,13 @@ export function replaceContent(machine: JobMachine, job: TrackedJob, { jobs: [co
 
 /**
  * True if the sender may speak for the job's current attempt. A start is confirmed before it is durable, so a new
- * leader may not know the lease. Its attempt is then later than any that the leader knows.
+ * leader may not know the lease. Its attempt is then later than any that the leader knows. It does not count if the
+ * content has changed, because it may have begun before that.
  */
 function holds(job: TrackedJob, { lease, attempt: deliveryCount }: JobCommand): boolean {
   const attempt = job.earlierAttempts + deliveryCount;
   if (lease !== '' && job.lease === lease) return job.isLeaseOpen;
+  if (lease !== '' && job.isUpdated && job.state !== 'running') return false;
   if (attempt !== job.attempts) return attempt > job.attempts;
   // A lease has no name if a worker or a leader of an earlier release took part in it.
   if (job.state === 'running') return job.lease === undefined || job.lease === lease;

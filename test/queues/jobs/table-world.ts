@@ -1,0 +1,152 @@
+/** A `JobTable` with the least that surrounds it: its log, a relay, and the topics that hold its tickets. */
+
+import { expect } from 'vitest';
+import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
+import {
+  CONTENT_KEY_PREFIX,
+  commandRecord,
+  decodeCommand,
+  type Tracking,
+  trackingText,
+} from '../../../src/protocol/job-tracking.ts';
+import { JOB_STATES } from '../../../src/protocol/messages/list-jobs.ts';
+import type { JobCommandInput, JobResult } from '../../../src/protocol/messages/update-jobs.ts';
+import { readUtf8 } from '../../../src/protocol/utf8.ts';
+import { checkCommand } from '../../../src/queues/jobs/command-checks.ts';
+import { statusRecord } from '../../../src/queues/jobs/job-format.ts';
+import { JobTable } from '../../../src/queues/jobs/job-table.ts';
+import type { Ticket, TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
+import type { RecordContent } from '../../../src/queues/scheduler/routing.ts';
+
+export const QUEUE = 'q';
+export const CONTENT = { queue: QUEUE, topic: QUEUE, key: null, value: new Uint8Array(3), headers: [] };
+
+/** A ticket or a dead letter in its topic. */
+export interface Copy {
+  readonly id: string;
+  readonly tracking: Tracking;
+  readonly offset: number;
+  deliveries: number;
+}
+
+export class TableWorld {
+  table: JobTable;
+  hasRecords: boolean;
+  nowMs = 1_000;
+  readonly tickets = new Set<Copy>();
+  readonly letters = new Set<Copy>();
+  /** The tickets that are durable and not written yet. */
+  readonly unsent = new Set<Ticket>();
+  readonly #durable: RecordContent[] = [];
+  /** The steps that are appended and not durable, each with the jobs that it has left. */
+  #appended: { records: RecordContent[]; issued: Ticket[]; jobs: string[] }[] = [];
+  #durableJobs: string[] = [];
+  #offsets = 0;
+
+  constructor(hasRecords: boolean) {
+    this.hasRecords = hasRecords;
+    this.table = this.#newTable();
+  }
+
+  get jobs(): TrackedJob[] {
+    return JOB_STATES.flatMap((state) => [...this.table.store.lists[state].walk()]);
+  }
+
+  /** The records that a compaction would leave. */
+  get compacted(): Map<string, RecordContent> {
+    const newest = new Map<string, RecordContent>();
+    for (const record of this.#durable) {
+      const key = readUtf8(record.key as Uint8Array);
+      newest.delete(key);
+      if (record.value) newest.set(key, record);
+    }
+    return newest;
+  }
+
+  /** Returns undefined if the command is invalid at this feature level. */
+  execute(input: JobCommandInput, isCommitted = false): JobResult | undefined {
+    const command = decodeCommand(commandRecord('', input, FEATURE_LEVEL.jobRecords).value);
+    if (checkCommand(command, QUEUE, this.hasRecords)) return undefined;
+    return this.step(() => this.table.execute(command, isCommitted));
+  }
+
+  /** Returns the fields of a command about a copy. */
+  about({ id, tracking, offset, deliveries: attempt }: Copy) {
+    const place = { queue: QUEUE, topic: QUEUE, partition: 0, offset };
+    return { id, token: tracking.token, attempt, tracking: trackingText(tracking), ...place };
+  }
+
+  copy(id: string, tracking: Tracking): Copy {
+    const copy = { id, tracking, offset: this.#offsets++, deliveries: 0 };
+    this.tickets.add(copy);
+    return copy;
+  }
+
+  step<T>(change: () => T): T {
+    const result = change();
+    const { groups, issued } = this.table.takeEffects();
+    this.#appended.push({ records: groups.flat(), issued, jobs: this.#described() });
+    return result;
+  }
+
+  /** Makes that many steps durable. */
+  sync(steps = Number.POSITIVE_INFINITY): void {
+    for (const { records, issued, jobs } of this.#appended.splice(0, steps)) {
+      this.#durable.push(...records);
+      this.#durableJobs = jobs;
+      for (const ticket of issued) this.unsent.add(ticket);
+    }
+  }
+
+  /** Writes the tickets. Those for a delay topic are due at once. */
+  relay(): void {
+    for (const ticket of this.unsent) {
+      const { job, turn, destination } = ticket;
+      this.unsent.delete(ticket);
+      if (job.unsent !== ticket) continue;
+      expect(job.content ?? this.compacted.get(CONTENT_KEY_PREFIX + job.token), 'content').toBeDefined();
+      const { token, children } = job;
+      const wasDead = job.state === 'failed';
+      const copy = this.copy(job.id, { owner: QUEUE, incarnation: 'i', turn, token, children, wasDead });
+      if (wasDead && this.tickets.delete(copy)) this.letters.add(copy);
+      const [partition, offset] = destination === QUEUE ? [0, copy.offset] : [-1, -1];
+      this.step(() => this.table.onWritten(ticket, partition, offset));
+    }
+  }
+
+  /** Loads a new table from the durable records, and checks that it has the jobs that those steps had left. */
+  failOver(isCompacted: boolean): void {
+    this.#appended = [];
+    this.unsent.clear();
+    this.table = this.#newTable();
+    for (const { key, value, headers = [] } of isCompacted ? this.compacted.values() : this.#durable)
+      this.table.store.load(readUtf8(key as Uint8Array), { value, headers: [...headers], timestamp: 0 });
+    this.step(() => this.table.finishLoading());
+    expect(this.#described()).toEqual(this.#durableJobs);
+  }
+
+  /** Describes the jobs as every feature level stores them. */
+  #described(): string[] {
+    return this.jobs
+      .map((job) => {
+        const status = readUtf8(statusRecord('', job, false).value as Uint8Array);
+        const { tracking: _, dueAt: __, ...shown } = JSON.parse(status);
+        const { token, options, priority, isOpen, isDead, hasContent } = job;
+        const hasId = this.table.store.hasId(job);
+        return JSON.stringify({ token, hasId, shown, options, priority, isOpen, isDead, hasContent });
+      })
+      .sort();
+  }
+
+  #newTable(): JobTable {
+    return new JobTable({
+      incarnation: 'i',
+      hasRecords: () => this.hasRecords,
+      nowMs: () => this.nowMs,
+      monotonicMs: () => this.nowMs,
+      random: () => 0,
+      configOf: () => ({ backoff: { type: 'fixed', delayMs: 10, maxDelayMs: 10, jitter: 0 } }),
+      onEvent: () => {},
+    });
+  }
+}
