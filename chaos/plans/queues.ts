@@ -102,4 +102,8 @@ export const QUEUES = {
   trackedJobs: busy('trackedJobs'),
   /** The commands of tracked jobs are duplicated, reordered, interrupted or late. */
   trackedJobsNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { trackedJobs: 250 } })),
+  /** Like `queueFailovers`, with random calls of the whole job API that are compared with a reference. */
+  jobModel: failovers.map((plan): Plan => ({ ...plan, pausesMs: { jobModel: 60 } })),
+  /** Like `jobModel`, with requests that are duplicated, reordered, interrupted or late. */
+  jobModelNetwork: badNetwork.map((plan): Plan => ({ ...plan, pausesMs: { jobModel: 60 } })),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

@@ -11,6 +11,7 @@ import { journalDrill } from './drills/journal-drill.ts';
 import { eventOrder, eventTime } from './event-time/index.ts';
 import { WORKLOADS } from './index.ts';
 import { intruder } from './intruder.ts';
+import { jobModel } from './job-model/index.ts';
 import { lookups } from './lookups.ts';
 import { MIRROR_WORKLOADS } from './mirrors/index.ts';
 import { noEviction, progress } from './progress.ts';
@@ -39,6 +40,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   ...SUBSCRIPTION_WORKLOADS,
   lookups,
   trackedJobs,
+  jobModel,
   staleMembers,
   ...TIER_WORKLOADS,
   progress,
