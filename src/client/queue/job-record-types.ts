@@ -18,7 +18,7 @@ export interface JobRecordOptions
 
 /**
  * A job with its status and its content. `value`, `key` and `headers` are missing for a caller whose permission is
- * limited by a key pattern, and for a job that completed or was cancelled below feature level 18.
+ * limited by a key pattern, and can be missing for a job that was added below feature level 18.
  */
 export interface JobRecord<V = unknown, R = unknown, P = unknown> extends JobStatus<R, P> {
   /** The job's data. It is also missing if it cannot be deserialized, and is bytes if another queue's serde wrote it. */

@@ -6,7 +6,7 @@ import { KafkaError } from '../../protocol/errors.ts';
 import type { JobContent } from '../../protocol/job-tracking.ts';
 import { JOB_STATES, JOBS_LISTED_MAX } from '../../protocol/messages/list-jobs.ts';
 import { JOB_COMMAND, JOB_VERDICT, type JobCommandInput } from '../../protocol/messages/update-jobs.ts';
-import { AdminCalls } from '../admin/calls.ts';
+import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../admin/calls.ts';
 import { removeDeadLetters } from '../admin/queues/dead-letters.ts';
 import { deadLetterOf, plainJobAt, ticketContentOf } from '../admin/queues/job-control.ts';
 import { promoteDelayed } from '../admin/queues/promote.ts';
@@ -42,6 +42,9 @@ const CLEAN = object(
   { state: oneOf(...JOB_STATES.filter((state) => state !== 'running')), olderThanMs: integer(0, 2 ** 47) },
   { required: ['state'] },
 );
+const LOOKUP_SCAN_MAX = 1_000;
+/** Every denial is audited, so a caller that may read only statuses asks for content once in this time. */
+const DENIED_MS = 60_000;
 const LETTER_WAIT_MS = 2_000;
 const DENIALS: readonly string[] = ['TOPIC_AUTHORIZATION_FAILED', 'GROUP_AUTHORIZATION_FAILED'];
 const isDenied = (error: unknown) => error instanceof KafkaError && DENIALS.includes(error.code);
@@ -50,6 +53,7 @@ export class JobRecords<V, R> {
   readonly #queue: QueueContext<V, R>;
   readonly #tracked: TrackedJobs<R>;
   readonly #calls: AdminCalls;
+  #deniedUntilMs = 0;
 
   constructor(queue: QueueContext<V, R>, tracked: TrackedJobs<R>) {
     this.#queue = queue;
@@ -62,7 +66,7 @@ export class JobRecords<V, R> {
     for (let isFirst = true; ; isFirst = false) {
       const [found] = await this.#tracked.topicOf().read([lookupId(id)]);
       if (!found) return await this.#untracked(id);
-      const [content] = await this.#contentsOf([found.status]);
+      const [content] = await this.#contentsOf([found.status], LOOKUP_SCAN_MAX);
       if (content !== undefined || !isFirst || !found.status.tracking.turn)
         return await this.#recordOf(found.status, content);
     }
@@ -74,7 +78,7 @@ export class JobRecords<V, R> {
     const { statuses, next } = await this.#tracked
       .topicOf()
       .list({ state, limit, from, isNewestFirst: order === 'newest' });
-    const contents = await this.#contentsOf(statuses);
+    const contents = await this.#contentsOf(statuses, 0);
     const jobs: JobRecord<V, R>[] = [];
     // One result that cannot be read must not hide the other jobs.
     for (const [at, { serializedResult, ...status }] of statuses.entries())
@@ -162,7 +166,7 @@ export class JobRecords<V, R> {
     const [found] = await topic.read([lookupId(id)]);
     if (!found) return undefined;
     if (needsRecords) await topic.requireRecords();
-    const [content] = await this.#contentsOf([found.status]);
+    const [content] = await this.#contentsOf([found.status], Number.POSITIVE_INFINITY);
     return { status: found.status, content: content ?? undefined };
   }
 
@@ -189,23 +193,35 @@ export class JobRecords<V, R> {
     return (await this.#tracked.topicOf().send(command)).verdict === JOB_VERDICT.applied;
   }
 
-  /** Null means that the caller may read only statuses. The value of a job from an earlier release is in its ticket. */
-  async #contentsOf(statuses: readonly StoredStatus[]): Promise<(Content | undefined | null)[]> {
+  /**
+   * Null means that the caller may read only statuses. The value of a job from an earlier release is in its ticket. A
+   * lookup searches for that only briefly, and does not fail without it.
+   */
+  async #contentsOf(
+    statuses: readonly StoredStatus[],
+    scanMax: number,
+  ): Promise<(Content | undefined | null)[]> {
+    const { clock } = this.#queue.cluster.runtime;
+    const tokens = statuses.map(({ tracking }) => tracking.token);
+    const isLookup = Number.isFinite(scanMax);
+    let stored: (Content | undefined)[];
     try {
-      const stored = await this.#tracked.topicOf().contents(statuses.map(({ tracking }) => tracking.token));
-      const contents: (Content | undefined)[] = [];
-      for (const [at, status] of statuses.entries())
-        contents.push(
-          stored[at] ??
-            (status.tracking.turn
-              ? undefined
-              : await ticketContentOf(this.#calls, status, statuses.length === 1)),
-        );
-      return contents;
+      if (isLookup && clock.monotonicMs() < this.#deniedUntilMs) return tokens.map(() => null);
+      stored = await this.#tracked.topicOf().contents(tokens);
     } catch (error) {
-      if (!isDenied(error)) throw error;
-      return statuses.map(() => null);
+      if (!isLookup || !isDenied(error)) throw error;
+      this.#deniedUntilMs = clock.monotonicMs() + DENIED_MS;
+      return tokens.map(() => null);
     }
+    for (const [at, status] of statuses.entries()) {
+      if (stored[at] || status.tracking.turn) continue;
+      const calls = isLookup
+        ? new AdminCalls(this.#queue.cluster, { timeoutMs: BEST_EFFORT_TIMEOUT_MS })
+        : this.#calls;
+      const ticket = ticketContentOf(calls, status, scanMax);
+      stored[at] = await (isLookup ? calls.bestEffort(ticket) : ticket);
+    }
+    return stored;
   }
 
   async #recordOf(stored: StoredStatus, content: Content | undefined | null): Promise<JobRecord<V, R>> {

@@ -24,6 +24,7 @@ export class QueueWatch {
   readonly #orphans = new Set<TrackedJob>();
   /** For each queue, the last pass over the jobs in which it had other consumers than our workers, or no state. */
   readonly #unreportedInPass = new Map<string, number>();
+  #queues: { readonly targets?: readonly string[]; readonly names: readonly string[] } = { names: [] };
   #pass = 0;
   #cursor: Iterator<TrackedJob> | undefined;
   #nextDead: TrackedJob | undefined;
@@ -126,11 +127,15 @@ export class QueueWatch {
     for (const job of gone) this.#table.onLetterGone(job);
   }
 
-  /** A queue's group has the name of one of its topics. A restore or promotion creates its state with finished tickets. */
+  /** A group without state counts too, because a restore or promotion creates that state with finished tickets. */
   #noteConsumers(image: MetadataImage, targets: readonly string[]): void {
     this.#groups = image.groups;
-    for (const name of targets) {
-      if (!targets.includes(`dlq.${name}`)) continue;
+    if (targets !== this.#queues.targets)
+      this.#queues = {
+        targets,
+        names: targets.flatMap((name) => (name.startsWith('dlq.') ? name.slice(4) : [])),
+      };
+    for (const name of this.#queues.names) {
       let hasOthers = !image.shareStates.has(name);
       for (const member of image.groups.get(name)?.members.values() ?? []) hasOthers ||= !hasLeases(member);
       if (hasOthers) this.#unreportedInPass.set(name, this.#pass);

@@ -269,18 +269,24 @@ async function locate(
   queue: string,
   partitions: readonly PartitionRef[],
   id: string,
+  scanMax = Number.POSITIVE_INFINITY,
 ): Promise<{ readonly job?: ListedJob; readonly entry?: DelayEntry }> {
   const [, topic, partition, offset] = POSITION.exec(id) ?? [];
   const named = partitions.find((of) => of.topic === topic && of.partition === Number(partition));
   const job = named && (await jobAt(calls, queue, named, Number(offset)));
   if (job?.id === id) return { job };
-  for await (const entry of delayEntries(calls, queue, 'jobs'))
+  let scanned = 0;
+  for await (const entry of delayEntries(calls, queue, 'jobs')) {
     if (delayedIdOf(entry) === id || readUtf8(headerOf(entry.headers, JOB_ID_HEADER) ?? entry.key) === id)
       return { entry };
+    if (++scanned >= scanMax) return {};
+  }
   // A job returns from a long backoff, or from the dead letters, to the end of its own partition.
   for (const of of named ? [named] : partitions)
-    for await (const each of jobsIn(calls, queue, of, named ? Number(offset) : 0, undefined))
+    for await (const each of jobsIn(calls, queue, of, named ? Number(offset) : 0, undefined)) {
       if (each.id === id) return { job: each };
+      if (++scanned >= scanMax) return {};
+    }
   return {};
 }
 
@@ -307,11 +313,11 @@ export async function plainJobAt(
   return job?.id === id ? job : undefined;
 }
 
-/** Reads the content of a tracked job from its ticket or dead letter. Only with `mayScan` does it search for those. */
+/** Reads the content of a tracked job from its ticket or dead letter. A search for those ends after `scanMax` records. */
 export async function ticketContentOf(
   calls: AdminCalls,
   { id, queue, state, tracking }: StoredStatus,
-  mayScan: boolean,
+  scanMax: number,
 ): Promise<JobContent | undefined> {
   const own = ({ key, value, headers }: JobContent) => ({
     key,
@@ -322,7 +328,10 @@ export async function ticketContentOf(
     trackingOf(headers)?.token === tracking.token;
   if (state === 'completed' || state === 'cancelled') return undefined;
   if (state === 'failed') {
-    const letter = mayScan ? await deadLetterOf(calls, queue, id, tracking.token) : undefined;
+    if (scanMax === 0) return undefined;
+    const letter = Number.isFinite(scanMax)
+      ? (await listDeadLetters(calls, queue, { limit: scanMax })).letters.findLast(isTicket)
+      : await deadLetterOf(calls, queue, id, tracking.token);
     return letter && own(letter);
   }
   if (tracking.offset >= 0) {
@@ -330,8 +339,8 @@ export async function ticketContentOf(
     const job = of && (await jobAt(calls, queue, of, tracking.offset));
     return job && isTicket(job) ? own(job) : undefined;
   }
-  if (!mayScan || state === 'waiting-children') return undefined;
-  const { job, entry } = await locate(calls, queue, await jobPartitions(calls, queue), id);
+  if (scanMax === 0 || state === 'waiting-children') return undefined;
+  const { job, entry } = await locate(calls, queue, await jobPartitions(calls, queue), id, scanMax);
   const ticket = job ?? (entry && { ...contentOf(entry), headers: entry.headers });
   return ticket && isTicket(ticket) ? own(ticket) : undefined;
 }
