@@ -8,7 +8,7 @@ import { parseTracking } from '../../protocol/job-tracking.ts';
 import { POSTPONE_MS_MAX } from '../../protocol/messages/share-acknowledge.ts';
 import { JOB_COMMAND, type JobCommand, type JobResult } from '../../protocol/messages/update-jobs.ts';
 import { ERROR_CHARS_MAX, type JobMachine, type JobRules } from './job-machine.ts';
-import { copyOf, type TicketPlace, TrackedJob } from './tracked-job.ts';
+import { copyOf, type JobState, type TicketPlace, TrackedJob } from './tracked-job.ts';
 import { APPLIED, BUSY, CANCELLED, IGNORED, LOST, SPENT, UNTRACKED, verdict } from './verdicts.ts';
 
 /** The defaults of a job's own backoff, which are those of a queue. */
@@ -64,6 +64,7 @@ export class TicketCommands {
     if (!job) return IGNORED;
     if (job.state === 'cancelled') return CANCELLED;
     if (lease !== '' && job.lease === lease && !job.isLeaseOpen) return this.#repeated(job, command);
+    if (job.lease === undefined && showsOutcome(job, command)) return APPLIED;
     if (!this.#isCurrent(job, command) || !holds(job, command)) {
       if (type !== JOB_COMMAND.progress && type !== JOB_COMMAND.release && (lease || !job.isFinished))
         this.#rules.onEvent('outcome_rejected', job);
@@ -83,7 +84,10 @@ export class TicketCommands {
         // A worker of an earlier release knows only the queue's limit.
         if (job.attempts < (job.options.attempts ?? Number.POSITIVE_INFINITY))
           return this.#retry(job, command);
-        return this.#fail(job, command);
+        if (lease) return this.#fail(job, command);
+        // It releases its ticket, which may then wait in the delay topic instead of becoming the dead letter.
+        machine.bury(job, text ?? '');
+        return APPLIED;
       case JOB_COMMAND.fail:
         return this.#fail(job, command);
       case JOB_COMMAND.postpone:
@@ -293,6 +297,21 @@ function holds(job: TrackedJob, { lease, attempt: deliveryCount }: JobCommand): 
   if (job.state === 'running') return job.lease === undefined || job.lease === lease;
   return job.state === 'waiting' && !job.isLeaseOpen;
 }
+
+const STATE_AFTER: Readonly<Record<number, JobState>> = {
+  [JOB_COMMAND.complete]: 'completed',
+  [JOB_COMMAND.completeWithoutResult]: 'completed',
+  [JOB_COMMAND.retry]: 'retrying',
+  [JOB_COMMAND.fail]: 'failed',
+};
+
+/** Recognizes an outcome that the previous leader has applied. Leases are stored only from the level of job records. */
+const showsOutcome = (job: TrackedJob, { type, topic, partition, offset, attempt }: JobCommand): boolean =>
+  job.state === STATE_AFTER[type] &&
+  job.attempts === job.earlierAttempts + attempt &&
+  job.topic === topic &&
+  job.partition === partition &&
+  job.offset === offset;
 
 const grant = ({ attempts, options, children, isUpdated }: TrackedJob): JobResult => ({
   errorCode: APPLIED.errorCode,

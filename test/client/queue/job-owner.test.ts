@@ -1,7 +1,9 @@
 /** One owner decides every transition of a tracked job: leases, transactions, redrives and removals. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
+import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
+import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';
 import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';
 
 const fail = (message: string) => Promise.reject(new UnrecoverableError(message));
@@ -194,3 +196,39 @@ test.each(['purged', 'expired'])('a failed job is kept until its dead letter is 
   await wait(3_000);
   expect(await run(queue.getJob('x'))).toBeUndefined();
 });
+
+test.each([
+  ['completed', JOB_COMMAND.complete, () => {}],
+  ['failed', JOB_COMMAND.retry, () => Promise.reject(new Error('again'))],
+  ['failed', JOB_COMMAND.fail, () => fail('no')],
+] as const)(
+  'during an upgrade, an attempt has %s if the next leader gets its report %i again',
+  async (outcome, type, handler) => {
+    const { queue, cluster, run, work, until } = await simulatedQueue(
+      3,
+      { replicationFactor: 2 },
+      { catalogueVersion: 17 },
+    );
+    // Nodes 1 and 2 grant leases, which they cannot store until node 3 is upgraded too.
+    cluster.hold(cluster.member(3), 'process');
+    const restart = () => {
+      for (const member of cluster.nodes.slice(0, 2)) {
+        member.config = { catalogueVersion: 18 };
+        cluster.kill(member, 'power');
+        cluster.start(member);
+      }
+    };
+    restart();
+    await until(() => cluster.controller?.node?.store.image.brokers.get(3)?.fenced === true);
+    onTestFinished(() => void vi.restoreAllMocks());
+    const { send } = StatusTopic.prototype;
+    vi.spyOn(StatusTopic.prototype, 'send').mockImplementation(async function (this: StatusTopic, command) {
+      if (command.type === type) await send.call(this, command).then(restart);
+      return await send.call(this, command);
+    });
+    const w = work(handler, { backoff: { type: 'fixed', delayMs: 5_000 } });
+    await run(queue.add('a', { jobId: 'x' }));
+    await until(() => w[outcome].length + w.lost.length > 0, 60_000);
+    expect([w[outcome], w.lost]).toEqual([['a#1'], []]);
+  },
+);
