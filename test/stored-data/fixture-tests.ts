@@ -10,15 +10,17 @@ import { SimWorld } from '../../chaos/sim/world.ts';
 import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { acceptRecordLoss } from '../../src/client/admin/record-loss.ts';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
-import { string } from '../../src/client/index.ts';
+import { type JobStatus, string } from '../../src/client/index.ts';
 import { parseState } from '../../src/connectors/sources/state.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import { loadCodec, setCodecLoader } from '../../src/protocol/compression.ts';
 import { ERROR_CODE } from '../../src/protocol/errors.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { Produce } from '../../src/protocol/messages/produce.ts';
 import { END_USER_IDS_START, OWNED_IDS_START } from '../../src/protocol/producer-id-ranges.ts';
 import { readBatchHeader, splitBatches, stampProducer } from '../../src/protocol/record-batch.ts';
+import { loadCron } from '../../src/queues/scheduler/cron.ts';
 import { readRecord } from '../../src/schemas/registry/records.ts';
 import { RegistryState } from '../../src/schemas/registry/state.ts';
 import { ownedProducerId, storedProducerId } from '../../src/security/producer-ids.ts';
@@ -112,6 +114,8 @@ interface StoredData {
   readonly clicks?: readonly string[];
   /** The topics of a PostgreSQL source, since the second fixture of format 13. */
   readonly capture?: { readonly stateTopic: string; readonly topics: readonly string[] };
+  /** A paused queue with job records in every state, and its topics, since format 14. */
+  readonly records?: { readonly name: string; readonly topics: readonly string[] };
   /** Base64 file contents by path, such as `node-1/node.json`. */
   readonly files: Readonly<Record<string, string>>;
 }
@@ -213,7 +217,9 @@ function load(name: string): StoredData {
     await Promise.all([1, 2, 3, 4].map(loadCodec));
     await import('../../src/client/security.ts');
     await import('../../src/client/queue/engine.ts');
+    await import('../../src/client/admin/queues/queues.ts');
     await import('../../src/server/http/api.ts');
+    await loadCron();
   });
   return JSON.parse(gunzipSync(readFileSync(join(directory, `${name}.json.gz`))).toString()) as StoredData;
 }
@@ -244,6 +250,7 @@ export function testOpening(name: string): void {
       ...(data.clicks ?? []),
       ...(data.capture?.topics ?? []),
       ...(data.tracked?.topics ?? []),
+      ...(data.records?.topics ?? []),
       ...(data.corrupt ? [data.corrupt.topic] : []),
       ...(data.indexed ? [data.indexed.topic] : []),
       ...(data.http ? [data.http.topic, '__event_cursors', '__idempotency_keys'] : []),
@@ -418,6 +425,77 @@ export function testFeatures(name: string): void {
       expect(await world.settle(reports.waitForJob(tracked.flow))).toBe(50);
       const { value: schedule } = await world.settle(reports.schedules()[Symbol.asyncIterator]().next());
       expect(schedule).toMatchObject({ id: 'daily', everyMs: 86_400_000 });
+    });
+  if (tracked && queue)
+    test('stored jobs are listed, updated and promoted, and a dead letter is redriven', async () => {
+      const { world, client, image } = await reopened(data);
+      expect(
+        await world.runUntil(() => (image()?.featureLevel ?? 0) >= FEATURE_LEVEL.jobRecords, 10_000),
+      ).toBe(true);
+      const reports = client.queue<number, number>(tracked.name);
+      const list = async (state: JobStatus['state']) =>
+        (await world.settle(reports.listJobs({ state }))).jobs;
+      expect(await list('completed')).toMatchObject([{ result: 10 }, { result: 20 }]);
+      expect(await list('waiting')).toMatchObject([{ id: tracked.waiting, value: 4 }]);
+      expect(await list('waiting-children')).toMatchObject([{ id: tracked.flow, value: 0 }]);
+      const [child] = await list('delayed');
+      expect(await world.settle(reports.promote(child?.id ?? ''))).toBe(true);
+      for (const id of [tracked.waiting, tracked.flow])
+        expect(await world.settle(reports.updateJob(id, { value: 7 }))).toBe(true);
+      const values: number[] = [];
+      reports.work(async ({ value }, { children }) => {
+        values.push(value);
+        return (await children()).reduce((sum, { result }) => sum + Number(result), value * 10);
+      });
+      await world.settle(reports.resume());
+      expect(await world.settle(reports.waitForJob(tracked.flow))).toBe(120);
+      expect(world.nowMs + data.writtenAtMs).toBeLessThan(child?.dueAt ?? 0);
+
+      const jobs = client.queue<string>(queue.name);
+      const handled: string[] = [];
+      jobs.work(({ value }) => void handled.push(value));
+      await world.settle(jobs.deadLetters.redrive('all'));
+      await world.run(world.nowMs + 35_000);
+      expect([values.sort(), handled.filter((value) => value === 'dead')]).toEqual([[3, 7, 7], ['dead']]);
+    });
+  const { records: jobRecords } = data;
+  if (jobRecords)
+    test('job records keep their states, values and options, and all jobs run', async () => {
+      const { world, client } = await reopened(data);
+      const exports = client.queue<number, number>(jobRecords.name);
+      const stored = {
+        completed: { state: 'completed', value: 1, key: 'ada', headers: [{ key: 'tenant' }], result: 10 },
+        failed: { state: 'failed', value: 2, error: expect.stringContaining('hopeless') },
+        running: { value: 3, attempts: 1, progress: { rows: 4 }, options: { attempts: 2 } },
+        retrying: { state: 'retrying', value: 4, options: { attempts: 3, backoff: { delayMs: 3_600_000 } } },
+        open: { state: 'waiting-children', children: 2, options: { onChildFailure: 'ignore' } },
+        part: { state: 'completed', parent: 'open', result: 60 },
+        cancelled: { state: 'cancelled', value: 9 },
+        delayed: { state: 'delayed', value: 10 },
+        updated: { state: 'waiting', value: 11 },
+        'priority 20': { state: 'waiting', options: { priority: 20 } },
+      };
+      for (const [id, job] of Object.entries(stored))
+        expect(await world.settle(exports.getJob(id)), id).toMatchObject(job);
+      const { value: schedule } = await world.settle(exports.schedules()[Symbol.asyncIterator]().next());
+      expect(schedule).toMatchObject({ id: 'tick', track: true, options: { attempts: 2 } });
+
+      for (const id of ['retrying', 'delayed']) expect(await world.settle(exports.promote(id))).toBe(true);
+      expect(await world.settle(exports.retry('failed'))).toBe(true);
+      await world.settle(exports.addChildren('open', [{ value: 13 }]));
+      const runs: string[] = [];
+      exports.work(async ({ value, attempt }, { children }) => {
+        runs.push(`${value}#${attempt}`);
+        return (await children<number>()).reduce((sum, { result = 0 }) => sum + result, value * 10);
+      });
+      await world.settle(exports.resume());
+      await world.run(world.nowMs + 40_000);
+      expect(await world.settle(exports.getJob('open'))).toMatchObject({ result: 50 + 60 + 130 });
+      expect(await world.settle(exports.getJob(`tick@${schedule.at}`))).toMatchObject({ result: 120 });
+      expect(await world.settle(exports.getJob('running'))).toMatchObject({ value: 8, result: 80 });
+      const firstAttempts = [2, 5, 8, 10, 11, 12, 13, 10, 20, 30].map((value) => `${value}#1`);
+      expect(runs.toSorted()).toEqual([...firstAttempts, '3#2', '4#2'].sort());
+      expect(runs.indexOf('20#1')).toBeLessThan(runs.indexOf('30#1'));
     });
   if (restored && corrupt)
     test('a restored topic keeps its origin, and a gap remains until its loss is accepted', async () => {

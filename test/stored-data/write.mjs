@@ -13,6 +13,7 @@
  * - a tiered topic with its objects, a segment checkpoint, a finished backup and the state of `odradek/streams`
  * - key indexes, producer ids that belong to principals, an idempotency key and the checkpoint of an event id
  * - tracked jobs and a flow in a paused queue, a restored topic, a corrupt range, and watermarks behind a repartition
+ * - job records in every state, with options, held priorities, a waiting rerun, an open flow and a tracked schedule
  * - records that are only in the journal, and the journal's durable size
  * - the states of a PostgreSQL source with an excluded column, through a change of its key
  * - a metadata snapshot followed by more entries
@@ -324,6 +325,39 @@ await reports.add(4, { jobId: tracked.waiting });
 await reports.schedule('daily', 5, { everyMs: 86_400_000, skipIfUnfinished: true });
 tracked.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes(tracked.name));
 
+// The queue is paused while the job `running` is held by its worker, so that the later jobs stay as they are.
+const records = { name: 'exports' };
+const exports = client.queue(records.name);
+const exporter = exports.work(
+  async ({ id, value }, { progress }) => {
+    if (id === 'running') await progress({ rows: 4 }).then(() => new Promise(() => {}));
+    if (id === 'failed' || id === 'tolerated') throw new UnrecoverableError('hopeless');
+    if (id === 'retrying') throw new Error('try again');
+    return value * 10;
+  },
+  { concurrency: 5, attempts: 1 },
+);
+let exported = 0;
+for (const event of ['completed', 'failed']) exporter.on(event, () => exported++);
+await exports.add(1, { jobId: 'completed', key: 'ada', headers: { tenant: 'a' } });
+await exports.add(2, { jobId: 'failed' });
+await exports.add(3, { jobId: 'running', attempts: 2 });
+await exports.add(4, { jobId: 'retrying', attempts: 3, backoff: { type: 'fixed', delayMs: 3_600_000, jitter: 0 } });
+const children = [{ jobId: 'part', value: 6 }, { jobId: 'tolerated', value: 7 }];
+await exports.addFlow({ jobId: 'open', value: 5, open: true, onChildFailure: 'ignore', children });
+while (exported < 5 || !(await exports.getJob('running')).progress) await sleep(100);
+await exports.pause();
+await sleep(1000);
+await exports.add(8, { jobId: 'running', rerun: true });
+await exports.add(9, { jobId: 'cancelled' });
+await exports.cancel('cancelled');
+await exports.add(10, { jobId: 'delayed', delayMs: 3_600_000 });
+await exports.add(0, { jobId: 'updated' });
+await exports.updateJob('updated', { value: 11 });
+for (const priority of [30, 20, 10]) await exports.add(priority, { jobId: `priority ${priority}`, priority });
+await exports.schedule('tick', 12, { everyMs: 30_000, skipIfUnfinished: true, attempts: 2 });
+records.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes(records.name));
+
 // The job `running` is still held when the nodes are killed, so the share state has ranges above its start.
 const queue = { name: 'jobs', attempts: { running: 2, 'short backoff': 2, 'long backoff': 2, delayed: 1 } };
 const jobs = client.queue(queue.name);
@@ -378,6 +412,6 @@ const filesIn = (root, prefix) =>
     .map((path) => [prefix + path.slice(root.length + 1), readFileSync(path, 'base64')]);
 const files = Object.fromEntries([1, 2, 3].flatMap((id) => filesIn(join(dir, `node-${id}/data`), `node-${id}/`)));
 const objects = Object.fromEntries(filesIn(join(dir, 'tier'), ''));
-writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, queue, visits, indexed, http, owners, tracked, restored, corrupt, clicks, capture, objects, files }), { level: 9 }));
+writeFileSync(out, gzipSync(JSON.stringify({ writtenAtMs, clusterId, topics, committed, classics, payments, table, moving, rights, streams, schemas, queue, visits, indexed, http, owners, tracked, records, restored, corrupt, clicks, capture, objects, files }), { level: 9 }));
 rmSync(dir, { recursive: true });
 process.exit(0);

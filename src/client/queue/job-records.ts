@@ -218,7 +218,10 @@ export class JobRecords<V, R> {
       const calls = isLookup
         ? new AdminCalls(this.#queue.cluster, { timeoutMs: BEST_EFFORT_TIMEOUT_MS })
         : this.#calls;
-      const ticket = ticketContentOf(calls, status, scanMax);
+      const ticket =
+        status.state === 'waiting-children'
+          ? this.#tracked.topicOf().inlineContent(status)
+          : ticketContentOf(calls, status, scanMax);
       stored[at] = await (isLookup ? calls.bestEffort(ticket) : ticket);
     }
     return stored;

@@ -219,6 +219,13 @@ export class StatusTopic {
     });
   }
 
+  /** Returns the content that an earlier release has stored in a job's status, also while it moves to its own key. */
+  async inlineContent({ id, tracking: { token } }: StoredStatus): Promise<JobContent | undefined> {
+    const [status, moved] = await this.#lookUp([id, CONTENT_KEY_PREFIX + token]);
+    const isOwn = status && parseStatus(status.value, this.#calls.cluster.runtime)?.tracking.token === token;
+    return contentIn(moved?.headers ?? []) ?? (isOwn ? contentIn(status.headers) : undefined);
+  }
+
   async #query<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
