@@ -42,6 +42,7 @@ export const MATRIX_ROWS: Readonly<Record<string, readonly string[]>> = {
 const ALSO_SELECTED: Readonly<Record<string, readonly string[]>> = {
   'test/properties.long.test.ts': ['src/cluster/', 'src/storage/'],
   'test/releases/': ['src/client/', 'src/streams/'],
+  'test/releases/tracked-jobs.': ['src/queues/'],
   ...Object.fromEntries(
     Object.entries(MATRIX_ROWS).map(([row, directories]) => [
       `test/matrix/features/${row}.`,

@@ -57,7 +57,7 @@ export const ALLOWED_SKIPS: readonly AllowedSkip[] = [
     definedIn: 'test/matrix/row.ts',
     reason: 'a shallow clone lacks the previous release',
   })),
-  ...['examples', 'surface', 'tests'].map((name) => ({
+  ...['examples', 'surface', 'tests', 'tracked-jobs'].map((name) => ({
     file: `test/releases/${name}.long.test.ts`,
     name: '',
     reason: 'a shallow clone lacks the earlier releases',

@@ -158,6 +158,41 @@ for (const [language, isAvailable, start] of [
       expect(await acceptAll(await join(queue.name), 2)).toEqual(['now', 'later']);
     });
 
+    test('finishes tracked jobs, which are immediate, delayed, released or rejected', async () => {
+      const queue = cluster.client.queue(`tracked-${language}`, { value: string });
+      await queue.configure({ attempts: 2, backoff: { type: 'fixed', delayMs: 0 } });
+      const member = await join(queue.name);
+      for (const [jobId, delayMs, acknowledgements, state] of [
+        ['now', 0, ['ACCEPT'], 'completed'],
+        ['later', 300, ['ACCEPT'], 'completed'],
+        ['released', 300, ['RELEASE', 'ACCEPT'], 'completed'],
+        ['exhausted', 0, ['RELEASE', 'RELEASE'], 'failed'],
+        ['rejected', 300, ['REJECT'], 'failed'],
+      ] as const) {
+        await queue.add(jobId, { jobId, delayMs });
+        for (const [at, type] of acknowledgements.entries()) {
+          expect(await member.receive()).toEqual([{ value: jobId, count: at + 1 }]);
+          expect(await member.commit(type)).toEqual([]);
+        }
+        await expect.poll(() => queue.getJob(jobId)).toMatchObject({ id: jobId, state, value: jobId });
+      }
+      expect(await queue.retry('rejected')).toBe(true);
+      expect(await acceptAll(member, 1)).toEqual(['rejected']);
+      await expect.poll(() => queue.countJobs()).toMatchObject({ completed: 4, failed: 1, waiting: 0 });
+    });
+
+    test('gets tracked jobs by their numeric priority', async () => {
+      const queue = cluster.client.queue(`numbered-${language}`, { value: string });
+      await queue.configure({ attempts: 2 });
+      for (const priority of [1, 40, 20, 30]) await queue.add(`${priority}`, { priority });
+      await queue.add('delayed', { priority: 50, delayMs: 3_600_000, jobId: 'delayed' });
+      const member = await join(`${queue.name}.low`, { 'group.id': queue.name });
+      expect(await acceptAll(member, 4)).toEqual(['1', '20', '30', '40']);
+      await queue.updateJob('delayed', { delayMs: 300 });
+      expect(await acceptAll(member, 1)).toEqual(['delayed']);
+      await expect.poll(() => queue.countJobs()).toMatchObject({ completed: 5 });
+    });
+
     test('skips aborted records with read_committed', async () => {
       const topic = await prepare(['first'], { 'share.isolation.level': 'read_committed' });
       await using producer = cluster.client.producer({ transactionalId: topic });
