@@ -15,9 +15,9 @@ test('a queue is created, inspected, redriven, purged and deleted', { timeout: 1
     return JSON.parse(stdout);
   };
   expect(await json('queues create emails')).toEqual({ name: 'emails', created: true });
-  await json('queues create reports --track');
+  await json('queues create reports --track --priorities');
   expect(await json('queues delete reports')).toMatchObject({
-    topics: expect.arrayContaining(['reports.status']),
+    topics: expect.arrayContaining(['reports.status', 'reports.high', 'reports.low']),
   });
 
   const queue = cluster.client().queue<string>('emails');

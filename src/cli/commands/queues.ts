@@ -98,6 +98,10 @@ const withLayout = (command: Argv<CommonOptions>) =>
       describe: "Number of replicas (default: the cluster's default)",
     })
     .option('track', { type: 'boolean', describe: 'Also create the status topic, which tracked jobs need' })
+    .option('priorities', {
+      type: 'boolean',
+      describe: 'Also create the topics for high, low and numeric priorities',
+    })
     .example(example('$0 queues create emails --partitions 3', 'Prepare a queue for Java or Python workers'));
 
 const withRetention = (command: Argv<CommonOptions>) =>
@@ -175,6 +179,7 @@ interface CreateArguments extends QueueArguments {
   readonly partitions: number | undefined;
   readonly replicationFactor: number | undefined;
   readonly track: boolean | undefined;
+  readonly priorities: boolean | undefined;
 }
 
 function create({
@@ -184,6 +189,7 @@ function create({
   partitions,
   replicationFactor,
   track,
+  priorities,
 }: CreateArguments): Promise<void> {
   return withConnection(bootstrap, async ({ client, admin }) => {
     const created = !(await admin.listTopics()).some(({ name }) => name === queue);
@@ -203,6 +209,16 @@ function create({
       )
     )
       throw new Error(`the topic ${status} exists, but does not belong to the queue ${queue}`);
+    for (const role of priorities ? (['high', 'low'] as const) : []) {
+      const [main] = await admin.describeTopics([queue]);
+      await admin.createTopic({
+        name: queueTopicNames(queue)[role],
+        partitions: main?.partitions.length ?? 1,
+        replicationFactor: main?.partitions[0]?.replicas.length ?? -1,
+        configs: queueTopicConfigs(queue, role),
+        ifNotExists: true,
+      });
+    }
     if (json) sayJson({ name: queue, created });
     else
       say(

@@ -344,7 +344,9 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
         delivery.acknowledge(ACKNOWLEDGE_TYPE.gap);
       else reject();
     };
-    if (tracked) this.hold(tracked.fail(error, false).then(settle));
+    // The error may quote the value.
+    const text = "the job's value cannot be deserialized; see its dead letter";
+    if (tracked) this.hold(tracked.fail(error, false, text).then(settle));
     else if (replyId === undefined) reject();
     else this.reply(replyId, { error }, reject, span);
     this.report(error);

@@ -67,6 +67,7 @@ const QUEUE: Rules<QueueOptions> = {
 const REQUEST: Rules<RequestOptions> = {
   timeoutMs: integer(1, INT_MAX),
   jobId: checkedLater,
+  rerun: checkedLater,
   key: checkedLater,
   priority: checkedLater,
   headers: checkedLater,

@@ -62,6 +62,8 @@ export interface StoredStatus extends JobStatus {
     readonly turn?: number;
     readonly priority?: number;
     readonly isDead?: boolean;
+    /** The number of jobs that wait for the id. */
+    readonly followers?: number;
   };
   readonly serializedResult?: SerializedResult;
 }

@@ -184,14 +184,12 @@ export class TrackedJobs<R> {
       yield await this.decode(change);
   }
 
-  /** Returns the result of the job that has an id now, or of the one that an `add` has named. */
+  /** Returns the result of the last job that was added with an id so far, or of the one that an `add` has named. */
   async resultOf(job: string | Holder, signal: AbortSignal): Promise<R> {
     const id = typeof job === 'string' ? job : job.id;
-    let last: JobStatus<R> | undefined;
-    if (typeof job === 'string') for await (const status of this.watch(id, { signal })) last = status;
-    else
-      for await (const status of this.#changes(id, job.token, job.statusOffset, signal))
-        if (isFinal(status)) last = await this.decode(status);
+    const final =
+      typeof job === 'string' ? await this.#lastFinal(id, signal) : await this.#final(job, 0, signal);
+    const last = final && (await this.decode(final));
     const name = `the job ${id} of ${this.#queue.name}`;
     if (!last)
       throw new ClientError(
@@ -267,11 +265,30 @@ export class TrackedJobs<R> {
     return await this.topicOf().send(command);
   }
 
+  async #lastFinal(id: string, signal: AbortSignal): Promise<StoredStatus | undefined> {
+    const [found] = await abortable(this.topicOf().read([lookupId(id)]), signal);
+    if (!found || isFinal(found.status)) return found?.status;
+    const { token, followers = 0 } = found.status.tracking;
+    return await this.#final({ id, token, statusOffset: found.offset + 1 }, followers, signal);
+  }
+
+  async #final(
+    { id, token, statusOffset }: Omit<Holder, 'duplicate'>,
+    followers: number,
+    signal: AbortSignal,
+  ): Promise<StoredStatus | undefined> {
+    let last: StoredStatus | undefined;
+    for await (const status of this.#changes(id, token, statusOffset, signal, followers)) last = status;
+    return last;
+  }
+
+  /** Yields the changes of one job, and then those of up to `followers` jobs that have waited for its id. */
   async *#changes(
     id: string,
-    token: string,
+    first: string,
     offset: number,
     signal: AbortSignal | undefined,
+    followers = 0,
   ): AsyncGenerator<StoredStatus> {
     if (signal?.aborted) throw abortedError(signal);
     const subscription = this.#subscribe(this.#queue.topics.status, {
@@ -285,11 +302,16 @@ export class TrackedJobs<R> {
     this.#subscriptions.add(subscription);
     signal?.addEventListener('abort', close);
     try {
+      let token: string | undefined = first;
+      let left = followers;
       for await (const { value } of subscription) {
         const status = parseStatus(value, this.#queue.cluster.runtime);
-        if (status?.tracking.token !== token) continue;
+        token ??= status?.tracking.token;
+        if (!status || status.tracking.token !== token) continue;
         yield status;
-        if (isFinal(status)) return;
+        if (!isFinal(status)) continue;
+        if (left-- === 0 || !status.tracking.followers) return;
+        token = undefined;
       }
       throw signal?.aborted ? abortedError(signal) : closedError('queue');
     } finally {

@@ -185,8 +185,8 @@ export class TrackedRun<R> {
     }
   }
 
-  fail(error: Error, willRetry: boolean): Promise<Verdict> {
-    const text = errorWithCauses(error);
+  /** `text` becomes the error of the status, which pages can read. */
+  fail(error: Error, willRetry: boolean, text = errorWithCauses(error)): Promise<Verdict> {
     return willRetry
       ? this.#report(JOB_COMMAND.retry, { text })
       : this.#report(JOB_COMMAND.fail, { text, detail: errorWithStack(error) });

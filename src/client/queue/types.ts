@@ -195,6 +195,8 @@ export interface RequestOptions extends Abortable {
   readonly timeoutMs?: number;
   /** Tracks the job under this id. If an unfinished job has the id, the call waits for the result of that job. */
   readonly jobId?: string;
+  /** Waits for a run that starts after this call, instead of one that is under way. See the option of `add`. */
+  readonly rerun?: boolean;
   /** The job's key. */
   readonly key?: string;
   /** The job's priority. Default `normal`. */

@@ -2,7 +2,7 @@
 
 import { api, type RequestOf, type ResponseOf } from '../api.ts';
 import { FEATURE_LEVEL } from '../feature-levels.ts';
-import { array, int8, int16, int32, int64, string, struct } from '../schema.ts';
+import { array, bool, int8, int16, int32, int64, string, struct } from '../schema.ts';
 import { offsetRange } from './write-share-state.ts';
 
 /** The states of an unfinished record, as `DescribeSharePartition` counts them. */
@@ -58,7 +58,12 @@ export const DiscardShareRecords = api({
     { operation: 'read', on: 'topic', named: 'topic' },
   ],
   /** The ranges must be ascending and disjoint. */
-  request: struct({ ...sharePartition, ranges: array(struct(offsetRange)) }),
+  request: struct({
+    ...sharePartition,
+    ranges: array(struct(offsetRange)),
+    /** Discards only the backoff of the records, which keep their place. */
+    onlyBackoff: bool().optional().sinceProtocol(FEATURE_LEVEL.jobRecords),
+  }),
   /** The offsets that this request finished, which may include transaction markers and aborted records. */
   response: struct({ discarded: array(struct(offsetRange)) }),
 });

@@ -107,10 +107,11 @@ export class ClientCommands {
     }
     supplyContent(job, command);
     if (type === JOB_COMMAND.rerun) machine.reopen(job);
+    else if (type === JOB_COMMAND.promote) machine.promote(job);
     else
       machine.reissue(job, () => {
         const { topic, priority, isTimed, dueAt, delayMs } = command;
-        if (type === JOB_COMMAND.promote || isTimed) job.dueAt = this.#dueAt(dueAt, delayMs);
+        if (isTimed) job.dueAt = this.#dueAt(dueAt, delayMs);
         if (topic === '') return;
         job.topic = topic;
         job.priority = priority;

@@ -68,6 +68,7 @@ export function statusRecord(
           request,
           lease: job.lease,
           priority: job.priority < 0 ? undefined : job.priority,
+          followers: job.followers || undefined,
           earlierAttempts: job.earlierAttempts || undefined,
           isLeaseOpen: job.isLeaseOpen || undefined,
           isUnsent: job.unsent && true,
@@ -123,6 +124,7 @@ export function jobIn({ value, headers }: Pick<RecordData, 'value' | 'headers'>)
   job.request = text(tracking.request) ?? text(tracking.cancelledBy);
   job.lease = text(tracking.lease);
   job.priority = integer(tracking.priority) ?? -1;
+  job.followers = integer(tracking.followers) ?? 0;
   job.earlierAttempts = integer(tracking.earlierAttempts) ?? 0;
   job.isLeaseOpen = tracking.isLeaseOpen === true;
   job.isHeld = tracking.isHeld === true && state === 'waiting';

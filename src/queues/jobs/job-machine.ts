@@ -34,7 +34,7 @@ export interface JobRules {
   monotonicMs(): number;
   /** Returns a number in [0, 1) for the jitter of a backoff. */
   random(): number;
-  configOf(queue: string): Pick<ShareGroupConfig, 'backoff'>;
+  configOf(queue: string): Pick<ShareGroupConfig, 'backoff' | 'orderBy'>;
   onEvent(event: JobEvent, job: TrackedJob): void;
 }
 
@@ -122,6 +122,8 @@ export class JobMachine {
     }
     job.state = hasId ? 'waiting-children' : job.dueAt === undefined ? 'waiting' : 'delayed';
     this.save(job);
+    // Its status counts the jobs that wait for its id.
+    if (!hasId) this.save(this.store.holderOf(job.id) as TrackedJob);
   }
 
   /** Lets a job without a ticket enter its queue, or wait for its due time. */
@@ -159,6 +161,18 @@ export class JobMachine {
   /** Has a ticket removed from its topic. A consumer that takes it first is told to skip it. */
   withdraw({ queue, topic, token, turn, partition, offset }: TicketPlace): void {
     this.#withdrawn.push({ queue, topic, token, turn, partition, offset });
+  }
+
+  /** Ends a job's delay or backoff. In a queue that is ordered by key, a new ticket would let later jobs overtake it. */
+  promote(job: TrackedJob): void {
+    const { queue, topic, token, turn, partition, offset } = job;
+    if (offset >= 0 && this.#rules.configOf(queue).orderBy === 'key') {
+      this.#withdrawn.push({ queue, topic, token, turn, partition, offset, onlyBackoff: true });
+      this.save(job);
+    } else
+      this.reissue(job, () => {
+        job.dueAt = undefined;
+      });
   }
 
   /** Records the position of the job's ticket. */

@@ -172,6 +172,7 @@ export class JobStore {
     const isNeeded = job.unsent !== undefined || (!hasRecords && state === 'waiting-children');
     if (!isNeeded) job.content = undefined;
     const inline = hasRecords ? undefined : job.content;
+    job.followers = (hasId && this.#behind.size > 0 && this.#behind.get(id)?.size) || 0;
     if (hasId) this.#write(statusRecord(id, job, hasRecords, job.isFinished ? undefined : inline));
     if (asideKey !== undefined) this.#write(statusRecord(asideKey, job, hasRecords, inline));
     // These two statuses are never written again, so their texts need no memory.

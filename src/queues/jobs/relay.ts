@@ -130,34 +130,39 @@ export class Relay {
   async withdraw(places: readonly TicketPlace[]): Promise<void> {
     const { topic: status } = this.#source;
     const writes = new Map<string, PartitionWrite<TicketPlace>>();
+    const backoffs = new Map<string, PartitionWrite<TicketPlace>>();
     for (const place of places) {
       const topic = this.#host.image().topicByName(place.offset < 0 ? `${place.queue}.delayed` : place.topic);
-      if (topic && !whyForbidden(topic.name, status)) add(writes, topic, Math.max(0, place.partition), place);
+      if (topic && !whyForbidden(topic.name, status))
+        add(place.onlyBackoff ? backoffs : writes, topic, Math.max(0, place.partition), place);
     }
-    const withdrawn = Array.from(writes.values(), async ({ topic, partition, items: all }) => {
-      if (!topic.config.delay) {
-        const offsets = [...new Set(all.map(({ offset }) => offset))].sort((a, b) => a - b);
-        const ranges = offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset }));
-        const request = { groupId: (all[0] as TicketPlace).queue, topic: topic.name, partition };
-        while (ranges.length > 0)
-          await this.#host.sendDiscard(topic.partitions[partition]?.leader ?? -1, {
-            ...request,
-            ranges: ranges.splice(0, SHARE_RANGES_PER_REQUEST_MAX),
-          });
-        return;
-      }
-      const tombstones = all.map((place) => ({ key: textBytes(trackedDelayKey(place)), value: null }));
-      for (let start = 0; start < tombstones.length; ) {
-        const { bytes, end } = this.#pack(tombstones, topic, start);
-        await this.#host.leaders.produce(topic.id, partition, bytes);
-        start = end;
-      }
-    });
+    const withdrawn = [...writes.values(), ...backoffs.values()].map(
+      async ({ topic, partition, items: all }) => {
+        if (!topic.config.delay) {
+          const offsets = [...new Set(all.map(({ offset }) => offset))].sort((a, b) => a - b);
+          const ranges = offsets.map((offset) => ({ firstOffset: offset, lastOffset: offset }));
+          const { queue: groupId, onlyBackoff = false } = all[0] as TicketPlace;
+          const request = { groupId, topic: topic.name, partition, onlyBackoff };
+          while (ranges.length > 0)
+            await this.#host.sendDiscard(topic.partitions[partition]?.leader ?? -1, {
+              ...request,
+              ranges: ranges.splice(0, SHARE_RANGES_PER_REQUEST_MAX),
+            });
+          return;
+        }
+        const tombstones = all.map((place) => ({ key: textBytes(trackedDelayKey(place)), value: null }));
+        for (let start = 0; start < tombstones.length; ) {
+          const { bytes, end } = this.#pack(tombstones, topic, start);
+          await this.#host.leaders.produce(topic.id, partition, bytes);
+          start = end;
+        }
+      },
+    );
     for (const outcome of await Promise.allSettled(withdrawn))
       if (outcome.status === 'rejected')
         this.#host.logger.info(
           { topic: status.name, reason: asError(outcome.reason).message },
-          'Cancelled jobs remain in their queue until a worker skips them',
+          'Cancelled jobs remain in their queue until a worker skips them, or promoted ones keep their backoff',
         );
   }
 
@@ -308,8 +313,8 @@ export class Relay {
       );
       put(DEAD_LETTER_HEADER.group, job.queue);
       put(DEAD_LETTER_HEADER.deliveryCount, job.attempts);
-      put(DEAD_LETTER_HEADER.message, job.error ?? '');
-      const [, stack] = splitStack(detail ?? '');
+      const [message, stack] = splitStack(detail ?? '');
+      put(DEAD_LETTER_HEADER.message, message || (job.error ?? ''));
       if (stack !== undefined) put(DEAD_LETTER_HEADER.stack, stack);
       return withErrorFitted({ key, value, headers }, topic.config.maxMessageBytes, [
         DEAD_LETTER_HEADER.stack,

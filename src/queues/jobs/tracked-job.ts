@@ -19,7 +19,10 @@ export interface Ticket {
 
 /** The place of a ticket that was written. The position is -1 in a delay topic. */
 export type TicketPlace = Readonly<
-  Pick<TrackedJob, 'queue' | 'topic' | 'token' | 'turn' | 'partition' | 'offset'>
+  Pick<TrackedJob, 'queue' | 'topic' | 'token' | 'turn' | 'partition' | 'offset'> & {
+    /** True if the ticket stays, and only its backoff is withdrawn. */
+    onlyBackoff?: boolean;
+  }
 >;
 
 export const NO_OPTIONS: StoredJobOptions = {};
@@ -48,6 +51,9 @@ export class TrackedJob {
   priority = -1;
   /** The last request that changed the job, so that its retry has no second effect. */
   request: string | undefined = undefined;
+
+  /** The number of jobs that wait for the id, as of the last write. A caller may want the result of the last one. */
+  followers = 0;
 
   /** The id of the parent. */
   parent: string | undefined = undefined;

@@ -226,7 +226,8 @@ export class ShareService {
   }
 
   /**
-   * Finishes waiting jobs of a queue without delivering them, even before its first worker has started.
+   * Finishes waiting jobs of a queue without delivering them, even before its first worker has started. With
+   * `onlyBackoff`, it makes them due instead.
    * @throws KafkaError if this node does not lead the partition, or the topic does not belong to the queue
    */
   async discard(
@@ -234,6 +235,7 @@ export class ShareService {
     topicId: string,
     partition: number,
     ranges: readonly OffsetRange[],
+    onlyBackoff = false,
   ): Promise<OffsetRange[]> {
     const { clock, timers, image, writeState } = this.#options;
     if (!areAscending(ranges) || ranges.length > SHARE_RANGES_PER_REQUEST_MAX)
@@ -262,7 +264,7 @@ export class ShareService {
     ) {
       await this.#partitions.start(groupId, replica);
       const opened = this.#partitions.open(groupId, replica);
-      if (opened?.isReady) return opened.discard(ranges);
+      if (opened?.isReady) return onlyBackoff ? opened.endBackoffs(ranges) : opened.discard(ranges);
       await sleep(timers, OPEN_RETRY_MS);
     }
     throw new KafkaError('LEADER_NOT_AVAILABLE');

@@ -358,6 +358,15 @@ export class SharePartition implements MoveSource {
     return discarded;
   }
 
+  /** Makes the records at these offsets due now, and resolves with those that had a backoff once that is durable. */
+  async endBackoffs(wanted: readonly OffsetRange[]): Promise<OffsetRange[]> {
+    if (this.#writes.hasChanges) await this.#store();
+    if (this.isClosed) throw new KafkaError('LEADER_NOT_AVAILABLE');
+    const ended = wanted.flatMap((offsets) => this.window.endBackoffs(offsets));
+    if (ended.length > 0) await this.#store();
+    return ended;
+  }
+
   movable(kind: MoveKind, countMax: number, fromOffset = 0): MovableRecord[] {
     if (this.isClosed || !this.#writes.isInitialized || (kind === 'delay' && !this.#cache.rules.isQueue))
       return [];

@@ -349,6 +349,23 @@ export class ShareWindow {
     return discarded;
   }
 
+  /** Ends the backoff of those of the offsets that have one, and returns them. */
+  endBackoffs(offsets: OffsetRange): OffsetRange[] {
+    const { ranges } = this;
+    const isWaiting = (range: Range) =>
+      range.state === 'available' && range.retryAtMs > 0 && ranges.isSettled(range);
+    if (!overlapping(ranges.items, offsets).some(isWaiting)) return [];
+    return ranges
+      .isolate(offsets)
+      .filter(isWaiting)
+      .map((range) => {
+        range.retryAtMs = 0;
+        range.isPostponed = false;
+        ranges.transition(range, 'available');
+        return { firstOffset: range.firstOffset, lastOffset: range.lastOffset };
+      });
+  }
+
   /** Gives up all locks, because this node no longer serves the partition. */
   close(): void {
     for (const range of this.ranges.items) if (range.holder) this.#unlock(range);

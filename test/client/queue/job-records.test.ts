@@ -107,6 +107,16 @@ describe('a job', () => {
     }
   });
 
+  test('whose value cannot be deserialized does not quote it in its status, which pages can read', async () => {
+    const { queue, client, run, work, deadLetters } = await simulatedQueue();
+    await run(client.queue('jobs', { value: string }).add('secret', { jobId: 'x' }));
+    work();
+    expect((await deadLetters())[0]?.error).toContain('secret');
+    expect((await run(queue.getJob('x')))?.error).toMatch(
+      /^the job's value cannot be deserialized; see its dead letter$/,
+    );
+  });
+
   test('that is not tracked says so', async () => {
     const { queue, add, run } = await simulatedQueue();
     const [{ id = '' } = {}] = await add('a');
@@ -202,6 +212,30 @@ describe('a change in place', () => {
     await until(() => w.completed.length === 1);
     expect(w.started).toEqual(['10#1', '11#2', '12#3', 'next#1']);
     expect(await deadLetters()).toMatchObject([{ id: 'x', value: 13, attempts: 3 }]);
+  });
+
+  test('promotes a job that holds up its key without letting later ones overtake it', async () => {
+    const { queue, run, work, until } = await simulatedQueue(3);
+    await run(queue.addMany(['a', 'b'].map((value) => ({ value, jobId: value, key: 'k' }))));
+    const w = work(({ value, attempt }) => value === 'a' && attempt === 1 && fail('no'), {
+      orderBy: 'key',
+      backoff: fixed(600_000),
+    });
+    await until(() => w.failed.length === 1);
+    expect(await run(queue.promote('a'))).toBe(true);
+    await until(() => w.completed.length === 2);
+    expect(w.started).toEqual(['a#1', 'a#2', 'b#1']);
+  });
+
+  test('lets a caller wait for the run that rerun has guaranteed', async () => {
+    const { queue, run, work, sleep, until } = await simulatedQueue();
+    const w = work(({ value }) => sleep(2_000).then(() => value));
+    const first = queue.request(1, { jobId: 'x' });
+    await until(() => w.started.length === 1);
+    const second = queue.add(2, { jobId: 'x', rerun: true }).then(() => queue.waitForJob('x'));
+    await until(() => w.started.length === 2);
+    const third = queue.request(3, { jobId: 'x', rerun: true });
+    expect(await run(Promise.all([first, second, third]))).toEqual([1, 2, 3]);
   });
 
   test('runs a job once more after its current run, with the newest value', async () => {

@@ -145,7 +145,10 @@ export class TableWorld {
       nowMs: () => this.nowMs,
       monotonicMs: () => this.nowMs,
       random: () => 0,
-      configOf: () => ({ backoff: { type: 'fixed', delayMs: 10, maxDelayMs: 10, jitter: 0 } }),
+      configOf: () => ({
+        orderBy: 'none',
+        backoff: { type: 'fixed', delayMs: 10, maxDelayMs: 10, jitter: 0 },
+      }),
       onEvent: () => {},
     });
   }

@@ -12,9 +12,17 @@ export const listShareRecords = serves(ListShareRecords, async (context, request
 
 export const discardShareRecords = serves(
   DiscardShareRecords,
-  async (context, { groupId, topic, partition, ranges }) => {
+  async (context, { groupId, topic, partition, ranges, onlyBackoff }) => {
     requireLevel(context.image(), FEATURE_LEVEL.jobLeases, 'discarding jobs requires');
-    return { discarded: await context.shares.discard(groupId, topicIdOf(context, topic), partition, ranges) };
+    return {
+      discarded: await context.shares.discard(
+        groupId,
+        topicIdOf(context, topic),
+        partition,
+        ranges,
+        onlyBackoff,
+      ),
+    };
   },
 );
 

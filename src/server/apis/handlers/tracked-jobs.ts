@@ -19,7 +19,10 @@ export const updateJobs = serves(UpdateJobs, async ({ image, catchUp, jobs }, { 
   return await jobs.update(statusTopicOf(image(), name), commands);
 });
 
-export const describeJobs = serves(DescribeJobs, async (context, { topic }) => {
+export const describeJobs = serves(DescribeJobs, async (context, { topic }, from) => {
+  // A key pattern implies DESCRIBE, but the counts include the jobs of other users.
+  if (context.access.endUserOf(from) !== undefined && context.access.keyScope(from, 'read', topic))
+    throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', `an end user cannot count the jobs in ${topic}`);
   const { store, heldCount } = await tableOf(context, topic);
   return { counts: JOB_STATES.map((state) => store.lists[state].size), held: heldCount };
 });
