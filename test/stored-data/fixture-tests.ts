@@ -11,7 +11,7 @@ import { ClientMachine } from '../../chaos/workloads/client-machine.ts';
 import { acceptRecordLoss } from '../../src/client/admin/record-loss.ts';
 import { silentLogger } from '../../src/client/cluster/rpc.ts';
 import { type JobStatus, string } from '../../src/client/index.ts';
-import { parseState } from '../../src/connectors/sources/state.ts';
+import { parseIndex, parseState, parseTable } from '../../src/connectors/sources/state.ts';
 import { nodeDigests } from '../../src/platform/crypto/digests.ts';
 import { nodeCodecs } from '../../src/protocol/codecs/native.ts';
 import { loadCodec, setCodecLoader } from '../../src/protocol/compression.ts';
@@ -564,10 +564,14 @@ export function testFeatures(name: string): void {
   if (capture) {
     test('every state of a source is read with all of its fields', async () => {
       const { records } = await readAll(await reopened(data), capture.stateTopic, 1);
-      const texts = records.filter(({ key }) => key === 'state').map(({ value }) => value ?? raise());
-      expect(texts.map((text) => parseState(text, capture.stateTopic))).toEqual(
-        texts.map((text) => JSON.parse(text)),
-      );
+      const parsers = { state: parseState, tables: parseIndex, table: parseTable };
+      const texts: string[] = [];
+      for (const { key, value } of records) {
+        const parse = parsers[key?.split(':')[0] as keyof typeof parsers];
+        if (!parse || value === null) continue;
+        expect(parse(value, capture.stateTopic)).toEqual(JSON.parse(value));
+        texts.push(value);
+      }
       for (const field of ['last', 'micros', 'excluded', 'hidden', 'key', 'hasOutdatedKeys', 'upTo'])
         expect(texts.join()).toContain(`"${field}":`);
     });

@@ -167,12 +167,12 @@ const database = new pg.Client(process.env.POSTGRES_URL);
 await database.connect();
 await database.query(`CREATE TABLE t (id int PRIMARY KEY, owner text NOT NULL, card text); ALTER TABLE t REPLICA IDENTITY FULL;
   INSERT INTO t SELECT i, 'ada', 'secret' FROM generate_series(1, 5) i`);
-const sourceState = async () => JSON.parse((await client.get(capture.stateTopic, 'state'))?.value ?? '{}');
+const tableState = async () => JSON.parse((await client.get(capture.stateTopic, 'table:shop.public.t'))?.value ?? '{"snapshot":{}}');
 for (const [round, key] of [{}, { key: '{owner}/{id}' }].entries()) {
   const tables = [{ table: 't', exclude: ['card'], ...key }];
   const running = await source(client, { kind: 'postgres', name: 'shop', url: process.env.POSTGRES_URL, format: 'rows', partitions: 1, snapshotRowsMax: 2, tables });
   do await sleep(500);
-  while ((await sourceState()).tables?.some(({ snapshot }) => snapshot) ?? true);
+  while ((await tableState()).snapshot);
   await database.query(`INSERT INTO t VALUES (${10 + round}, 'bob', 'secret')`);
   await sleep(1000);
   await running.stop();
@@ -310,21 +310,6 @@ const schemas = { topic: 'validated', subject: 'validated-value', schema: '"stri
 await admin.createTopic({ name: schemas.topic, partitions: 1, configs: { 'confluent.value.schema.validation': 'true' } });
 schemas.id = await new SchemaRegistry({ url: registry }).register(schemas.subject, { schema: schemas.schema });
 
-// The flow has one finished and one waiting child when the queue is paused.
-const tracked = { name: 'reports', flow: 'merge', finished: 'finished', waiting: 'waiting' };
-const reports = client.queue(tracked.name);
-await reports.add(1, { jobId: tracked.finished });
-await reports.addFlow({ jobId: tracked.flow, value: 0, children: [{ value: 2 }, { value: 3, delayMs: 30_000 }] });
-let completed = 0;
-const reporter = reports.work(({ value }) => value * 10, { globalConcurrency: 2 });
-reporter.on('completed', () => completed++);
-while (completed < 2) await sleep(100);
-await reporter.close();
-await reports.pause();
-await reports.add(4, { jobId: tracked.waiting });
-await reports.schedule('daily', 5, { everyMs: 86_400_000, skipIfUnfinished: true });
-tracked.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes(tracked.name));
-
 // The queue is paused while the job `running` is held by its worker, so that the later jobs stay as they are.
 const records = { name: 'exports' };
 const exports = client.queue(records.name);
@@ -355,8 +340,22 @@ await exports.add(10, { jobId: 'delayed', delayMs: 3_600_000 });
 await exports.add(0, { jobId: 'updated' });
 await exports.updateJob('updated', { value: 11 });
 for (const priority of [30, 20, 10]) await exports.add(priority, { jobId: `priority ${priority}`, priority });
-await exports.schedule('tick', 12, { everyMs: 30_000, skipIfUnfinished: true, attempts: 2 });
 records.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes(records.name));
+
+// The flow has one finished and one waiting child when the queue is paused.
+const tracked = { name: 'reports', flow: 'merge', finished: 'finished', waiting: 'waiting' };
+const reports = client.queue(tracked.name);
+await reports.add(1, { jobId: tracked.finished });
+await reports.addFlow({ jobId: tracked.flow, value: 0, children: [{ value: 2 }, { value: 3, delayMs: 30_000 }] });
+let completed = 0;
+const reporter = reports.work(({ value }) => value * 10, { globalConcurrency: 2 });
+reporter.on('completed', () => completed++);
+while (completed < 2) await sleep(100);
+await reporter.close();
+await reports.pause();
+await reports.add(4, { jobId: tracked.waiting });
+await reports.schedule('daily', 5, { everyMs: 86_400_000, skipIfUnfinished: true });
+tracked.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes(tracked.name));
 
 // The job `running` is still held when the nodes are killed, so the share state has ranges above its start.
 const queue = { name: 'jobs', attempts: { running: 2, 'short backoff': 2, 'long backoff': 2, delayed: 1 } };
@@ -385,6 +384,9 @@ await sleep(2000);
 await jobs.add('short backoff');
 while (outcomes < 5) await sleep(100);
 queue.topics = (await admin.listTopics()).map(({ name }) => name).filter((name) => name.includes(queue.name));
+
+// Its first tick comes after the nodes are killed.
+await exports.schedule('tick', 12, { everyMs: 30_000, skipIfUnfinished: true, attempts: 2 });
 
 const { clusterId } = await admin.describeCluster();
 const committed = await admin.fetchOffsets('readers');
