@@ -493,8 +493,9 @@ export function testFeatures(name: string): void {
       expect(await world.settle(exports.getJob('open'))).toMatchObject({ result: 50 + 60 + 130 });
       expect(await world.settle(exports.getJob(`tick@${schedule.at}`))).toMatchObject({ result: 120 });
       expect(await world.settle(exports.getJob('running'))).toMatchObject({ value: 8, result: 80 });
-      const firstAttempts = [2, 5, 8, 10, 11, 12, 13, 10, 20, 30].map((value) => `${value}#1`);
-      expect(runs.toSorted()).toEqual([...firstAttempts, '3#2', '4#2'].sort());
+      // The lost attempt of 3 was the last that the queue allows, so it is repeated.
+      const firstAttempts = [2, 3, 5, 8, 10, 11, 12, 13, 10, 20, 30].map((value) => `${value}#1`);
+      expect(runs.toSorted()).toEqual([...firstAttempts, '4#2'].sort());
       expect(runs.indexOf('20#1')).toBeLessThan(runs.indexOf('30#1'));
     });
   if (restored && corrupt)
