@@ -47,12 +47,15 @@ export async function deleteRecords(
   cluster: Cluster,
   { topic, partition, offset }: PartitionOffset,
   { leaderId = -1 }: PartitionMetadata,
+  timeoutMs = cluster.limits.requestTimeoutMs,
 ): Promise<number> {
   const response = await cluster.send(leaderId, DeleteRecords, {
     topics: [{ name: topic, partitions: [{ partitionIndex: partition, offset }] }],
-    timeoutMs: cluster.limits.requestTimeoutMs,
+    timeoutMs,
   });
   const result = only(only(response.topics).partitions);
+  // Without a timeout, the caller does not wait for the followers.
+  if (timeoutMs === 0 && result.errorCode === ERROR_CODE.REQUEST_TIMED_OUT) return result.lowWatermark;
   // The response has no message.
   const causes: Record<number, string> = {
     [ERROR_CODE.THROTTLING_QUOTA_EXCEEDED]: `a backup is copying ${topic}; try again later`,

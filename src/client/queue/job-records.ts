@@ -8,7 +8,7 @@ import { JOB_STATES, JOBS_LISTED_MAX } from '../../protocol/messages/list-jobs.t
 import { JOB_COMMAND, JOB_VERDICT, type JobCommandInput } from '../../protocol/messages/update-jobs.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../admin/calls.ts';
 import { removeDeadLetters } from '../admin/queues/dead-letters.ts';
-import { deadLetterOf, plainJobAt, ticketContentOf } from '../admin/queues/job-control.ts';
+import { plainJobAt, ticketContentOf } from '../admin/queues/job-control.ts';
 import { promoteDelayed } from '../admin/queues/promote.ts';
 import { ClientError } from '../errors.ts';
 import { check, integer, object, ofType, oneOf } from '../option-rules.ts';
@@ -24,6 +24,7 @@ import type {
   JobStateCounts,
   ListJobRecordsOptions,
 } from './job-record-types.ts';
+import { LetterRetries } from './letter-retries.ts';
 import { PRIORITIES, queueTopicNames } from './names.ts';
 import { lenientText } from './replies.ts';
 import type { StoredContent, StoredStatus } from './status-topic.ts';
@@ -53,6 +54,8 @@ export class JobRecords<V, R> {
   readonly #queue: QueueContext<V, R>;
   readonly #tracked: TrackedJobs<R>;
   readonly #calls: AdminCalls;
+  /** By queue, because the children of a flow have their dead letters in their own queues. */
+  readonly #letters = new Map<string, LetterRetries>();
   #deniedUntilMs = 0;
 
   constructor(queue: QueueContext<V, R>, tracked: TrackedJobs<R>) {
@@ -147,16 +150,19 @@ export class JobRecords<V, R> {
     const { state = 'failed', queue = this.#queue.name, tracking } = job?.status ?? {};
     if (job && job.status.finishedAt === undefined) return false;
     const { clock, timers } = this.#queue.cluster.runtime;
-    const find = () => deadLetterOf(this.#calls, queue, id, tracking?.token);
-    let letter = state === 'failed' ? await find() : undefined;
-    // The dead letter is written just after the job has failed.
+    const letters = this.#letters.get(queue) ?? new LetterRetries(this.#calls, queue);
+    this.#letters.set(queue, letters);
     for (
       const endMs = clock.monotonicMs() + LETTER_WAIT_MS;
-      !letter && tracking?.isDead && clock.monotonicMs() < endMs;
-      letter = await find()
-    )
-      await sleep(timers, LETTER_WAIT_MS / 20);
-    if (letter) return (await removeDeadLetters(this.#calls, queue, 'redrive', [letter], {})).count > 0;
+      state === 'failed';
+      await sleep(timers, LETTER_WAIT_MS / 20)
+    ) {
+      const isLast = !tracking?.isDead || clock.monotonicMs() >= endMs;
+      const outcome = await letters.retry(id, tracking?.token);
+      if (outcome !== 'missing') return outcome === 'redriven';
+      // The dead letter is written just after the job has failed.
+      if (isLast) break;
+    }
     if (job) await this.#tracked.topicOf().requireRecords();
     return job !== undefined && (await this.#change(JOB_COMMAND.rerun, job, {}));
   }

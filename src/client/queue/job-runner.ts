@@ -271,6 +271,8 @@ export class JobRunner<V, R> implements AttemptHost<V, R>, TrackedRunHost<R> {
           .prepare('value', this.queue.value)
           ?.catch((error) => isRetriable(error) && Promise.reject(error));
       }
+      // The process may have stalled since it has asked.
+      delivery.expire(this.time.clock.monotonicMs());
       if (verdict === JOB_VERDICT.failed) delivery.acknowledge(ACKNOWLEDGE_TYPE.reject, text);
       else if (verdict === JOB_VERDICT.lost) await this.#returnLater(delivery);
       else if (!mayRun) delivery.acknowledge(ACKNOWLEDGE_TYPE.gap);

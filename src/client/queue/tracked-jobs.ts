@@ -1,5 +1,6 @@
 /** Adds, cancels, looks up and follows the tracked jobs of a queue. The leader of its status topic holds their state. */
 
+import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { commandRecord } from '../../protocol/job-tracking.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
@@ -38,6 +39,8 @@ import {
 
 const APPEND_CONFIG = 2;
 
+const isForbiddenTarget = (error: unknown) => error instanceof KafkaError && error.code === 'INVALID_CONFIG';
+
 /** The `subscribe` of the client, whose connection the queue shares. */
 export type Subscribe = (
   topic: string,
@@ -65,6 +68,7 @@ export class TrackedJobs<R> {
   readonly others = new Map<string, QueueContext>();
   #tokenPrefix: string | undefined;
   #tokenCount = 0;
+  #allowedIn: string | undefined;
   #checkingLevel: Promise<void> | undefined;
 
   constructor(queue: QueueContext<unknown, R>, subscribe: Subscribe) {
@@ -127,7 +131,9 @@ export class TrackedJobs<R> {
     if (signal?.aborted) return Promise.reject(abortedError(signal));
     const added = this.topicOf()
       .send(command)
-      .catch((error) => (isUnknownTopic(error) ? this.#addAgain(command) : Promise.reject(error)))
+      .catch((error) =>
+        isUnknownTopic(error) || isForbiddenTarget(error) ? this.#addAgain(command) : Promise.reject(error),
+      )
       .then(({ verdict, text, statusOffset }) => ({
         id,
         token: text ?? token,
@@ -153,6 +159,10 @@ export class TrackedJobs<R> {
   /** Lets the status topic deliver to other queues. The broker requires the WRITE permission on their topics. */
   async allow(queues: Iterable<string>): Promise<void> {
     const { admin, cluster, name, topics } = this.#queue;
+    // A new status topic of the same name has none of the old one's targets.
+    const topicId = cluster.metadata.topic(topics.status)?.topicId;
+    if (topicId !== this.#allowedIn) this.#allowed.clear();
+    this.#allowedIn = topicId;
     const unknown = [...queues].filter((queue) => queue !== name && !this.#allowed.has(queue));
     if (unknown.length === 0) return;
     const stored = await admin.describeConfigs({ topic: topics.status });
@@ -255,11 +265,14 @@ export class TrackedJobs<R> {
   /** The queue was deleted after this client had cached its topics. */
   async #addAgain(command: JobCommandInput): Promise<CommandResult> {
     const { jobs = [] } = command;
-    const queue = this.#queue;
-    const used = PRIORITIES.filter((role) => jobs.some(({ topic }) => topic === queue.topics[role]));
     const isDelayed = jobs.some(({ delayMs, dueAt }) => delayMs || dueAt);
-    const roles = [...used, 'status', 'dead', ...(isDelayed ? (['delayed'] as const) : [])] as const;
-    await Promise.all(roles.map((role) => queue.create(role)));
+    await this.#queue.create('status');
+    for (const name of new Set(jobs.map((job) => job.queue))) {
+      const queue = this.contextOf(name);
+      const used = PRIORITIES.filter((role) => jobs.some(({ topic }) => topic === queue.topics[role]));
+      const roles = [...used, 'dead', ...(isDelayed ? (['delayed'] as const) : [])] as const;
+      await Promise.all(roles.map((role) => queue.create(role)));
+    }
     this.#allowed.clear();
     await this.allow(new Set(jobs.map((job) => job.queue)));
     return await this.topicOf().send(command);

@@ -3,6 +3,7 @@
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
 import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
+import { TrackedRun } from '../../../src/client/queue/tracked-run.ts';
 import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';
 import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';
 
@@ -161,6 +162,21 @@ describe('a redrive', () => {
     expect(await run(queue.countJobs())).toMatchObject({ completed: 0, failed: 0 });
   });
 
+  test('of many single jobs at once, from several clients, runs each once', async () => {
+    const { queue, program, world, run, work, until, deadLetters } = await simulatedQueue(3);
+    let isDown = true;
+    const w = work(() => isDown && fail('no'), { concurrency: 10 });
+    await run(queue.addMany(range(60).map((value) => ({ value, jobId: `${value}` }))));
+    await until(() => w.failed.length === 60);
+    isDown = false;
+    const queues = [queue, program('other').client.queue('jobs')];
+    const startMs = world.nowMs;
+    expect(await run(Promise.all(range(60).map((n) => queues[n % 2]?.retry(`${n}`))))).not.toContain(false);
+    expect(world.nowMs - startMs).toBeLessThan(3_000);
+    await until(() => w.completed.length === 60);
+    expect([w.started.length, await deadLetters()]).toEqual([120, []]);
+  });
+
   test('resumes a flow whose child had no storable result, once the child is retried', async () => {
     const { queue, run, work, deadLetters } = await simulatedQueue();
     let length = 2 ** 20;
@@ -232,3 +248,35 @@ test.each([
     expect([w[outcome], w.lost]).toEqual([['a#1'], []]);
   },
 );
+
+test('a worker that stalls between the grant and the handler does not start a job that it has lost', async () => {
+  const { queue, run, work, wait, until } = await simulatedQueue();
+  const start = TrackedRun.prototype.start;
+  let resume: (() => void) | undefined;
+  vi.spyOn(TrackedRun.prototype, 'start').mockImplementationOnce(async function (this: TrackedRun<unknown>) {
+    const verdict = await start.call(this);
+    stalled.machine.pause();
+    await new Promise<void>((resolve) => (resume = resolve));
+    return verdict;
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  const stalled = work(undefined, { lockDurationMs: 2_000 });
+  await run(queue.add('a', { jobId: 'x' }));
+  await until(() => resume !== undefined);
+  const other = work();
+  await until(() => other.completed.length === 1);
+  resume?.();
+  await wait(100);
+  expect(stalled.started).toEqual([]);
+});
+
+test('a flow can be added again after its queues were deleted', async () => {
+  const { queue, client, run, wait } = await simulatedQueue();
+  const flow = { value: 0, children: [{ queue: 'parts', value: 1 }] };
+  await run(queue.addFlow(flow));
+  for (const name of ['parts', 'jobs']) await run(client.admin().deleteQueue(name));
+  await run(client.queue('jobs').add(1, { jobId: 'x' }));
+  await run(queue.addFlow(flow));
+  await wait(1_000);
+  expect(await run(client.admin().describeQueue('parts'))).toMatchObject({ waiting: 1 });
+});

@@ -346,7 +346,7 @@ export async function ticketContentOf(
 }
 
 /** Returns the newest dead letter with this id, or that of one tracked job. */
-export async function deadLetterOf(
+async function deadLetterOf(
   calls: AdminCalls,
   queue: string,
   id: string,

@@ -1,0 +1,71 @@
+/**
+ * Redrives single dead letters by id. All redrives of a queue share one transactional id, so concurrent ones would
+ * fence each other. The calls that arrive during one redrive therefore share the next.
+ */
+
+import { trackingOf } from '../../protocol/job-tracking.ts';
+import type { AdminCalls } from '../admin/calls.ts';
+import { listDeadLetters, removeDeadLetters } from '../admin/queues/dead-letters.ts';
+import type { DeadLetter } from '../admin/queues/types.ts';
+
+/** `skipped` means that the dead letter stays, because it has no payload or is too large. */
+export type RetryOutcome = 'redriven' | 'skipped' | 'missing';
+
+interface Wanted {
+  readonly id: string;
+  /** The token of a tracked job. Without it, the newest dead letter with the id is meant. */
+  readonly token: string | undefined;
+}
+
+export class LetterRetries {
+  readonly #calls: AdminCalls;
+  readonly #queue: string;
+  #next: { readonly wanted: Wanted[]; readonly outcomes: Promise<RetryOutcome[]> } | undefined;
+  #current: Promise<unknown> = Promise.resolve();
+
+  constructor(calls: AdminCalls, queue: string) {
+    this.#calls = calls;
+    this.#queue = queue;
+  }
+
+  async retry(id: string, token: string | undefined): Promise<RetryOutcome> {
+    if (!this.#next) {
+      const wanted: Wanted[] = [];
+      const outcomes = this.#current.then(() => this.#redrive(wanted));
+      this.#next = { wanted, outcomes };
+      this.#current = outcomes.catch(() => {});
+    }
+    const at = this.#next.wanted.push({ id, token }) - 1;
+    return (await this.#next.outcomes)[at] ?? 'missing';
+  }
+
+  async #redrive(wanted: readonly Wanted[]): Promise<RetryOutcome[]> {
+    this.#next = undefined;
+    const positions = await this.#find(wanted);
+    const found = positions.filter((position) => position !== undefined);
+    const { skipped } =
+      found.length > 0
+        ? await removeDeadLetters(this.#calls, this.#queue, 'redrive', { positions: found }, {})
+        : { skipped: 0 };
+    const left = new Set(skipped > 0 ? await this.#find(wanted) : []);
+    return positions.map((position) =>
+      position === undefined ? 'missing' : left.has(position) ? 'skipped' : 'redriven',
+    );
+  }
+
+  async #find(wanted: readonly Wanted[]): Promise<(string | undefined)[]> {
+    const ids = wanted.map(({ id }) => id);
+    const [byId, byToken] = [new Map<string, string>(), new Map<string | undefined, string>()];
+    const note = ({ id, headers, position }: DeadLetter) => {
+      byId.set(id, position);
+      byToken.set(trackingOf(headers)?.token, position);
+    };
+    let from: string | undefined;
+    do {
+      const page = await listDeadLetters(this.#calls, this.#queue, { ids, from, limit: 1_000 });
+      for (const letter of page.letters) note(letter);
+      from = page.next;
+    } while (from !== undefined);
+    return wanted.map(({ id, token }) => (token === undefined ? byId.get(id) : byToken.get(token)));
+  }
+}
