@@ -28,7 +28,7 @@ const otherIds = (id: string) => IDS.filter((each) => each !== id);
 
 export function add(run: ModelRun, queue = run.queue): Call {
   const { random } = run.context;
-  const spec = run.newJob(random.pick(IDS));
+  const spec = run.newJob(run.pickId(() => false));
   const replace = random.chance(0.25);
   return {
     name: replace ? 'replace' : 'add',

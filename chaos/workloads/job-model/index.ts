@@ -4,6 +4,7 @@
  */
 
 import type { DeadJob, JobState, TransactionalProducer } from '../../../src/client/index.ts';
+import { trackingOf } from '../../../src/protocol/job-tracking.ts';
 import { JOB_STATES } from '../../../src/protocol/messages/list-jobs.ts';
 import {
   endingOf,
@@ -13,7 +14,7 @@ import {
   matchJob,
 } from '../../checker/job-model/observations.ts';
 import type { Operation } from '../../checker/job-model/possibilities.ts';
-import { jobOfRun, type ModelJob } from '../../checker/job-model/reference.ts';
+import { jobOfRun, type ModelJob, WORKER_LOST } from '../../checker/job-model/reference.ts';
 import { persist, tolerate } from '../queues/queue-run.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from '../workload.ts';
 import * as calls from './calls.ts';
@@ -61,6 +62,8 @@ class Driver implements Workload {
   readonly #handlers: Handlers;
   /** The calls with an unknown outcome, and the times at which they failed. */
   readonly #unknown = new Map<Operation, number>();
+  readonly #firstPositions = new Map<string, string>();
+  #copies: readonly DeadJob<string>[] = [];
   #producers = 0;
   #producer: TransactionalProducer;
   #isStopped = false;
@@ -133,7 +136,7 @@ class Driver implements Workload {
       [2, () => this.#call(calls.addChildren(run))],
       [3, () => this.#call(calls.updateJob(run))],
       [2, () => this.#call(calls.promote(run))],
-      [2, () => this.#letters().then(() => this.#call(calls.retry(run)))],
+      [2, () => this.#retry()],
       [3, async () => this.#call(calls.removeLetters(run, await this.#letters()))],
       [2, () => this.#letters().then(() => this.#call(calls.clean(run, state)))],
       [1, () => this.#call(random.chance(0.5) ? calls.drain(run) : calls.clean(run, 'completed'))],
@@ -153,6 +156,7 @@ class Driver implements Workload {
     const at = run.tick();
     this.#doing = what;
     run.trace(what);
+    if (run.context.random.chance(0.3)) this.#resetSoon();
     const outcome = await send().then((result) => ({ result }), tolerate);
     const endedMs = outcome ? run.context.world.nowMs : Infinity;
     const operation: Operation = {
@@ -173,6 +177,15 @@ class Driver implements Workload {
     else this.#unknown.set(operation, run.context.world.nowMs);
     run.runningUntilMs.clear();
     run.note(outcome ? call.name : 'unknown outcome');
+  }
+
+  /** Often loses the response to a call, so that the client repeats a command that has taken effect. */
+  #resetSoon(): void {
+    const { world, cluster, random } = this.#run.context;
+    world.schedule(random.between(1, 8), 'the connections of the driver break', () => {
+      for (const { machine } of cluster.nodes)
+        world.network.resetConnections(this.#run.machine.machine.name, machine.name);
+    });
   }
 
   async #inTransaction(call: calls.Call): Promise<void> {
@@ -207,7 +220,8 @@ class Driver implements Workload {
       if (context.world.nowMs > failedMs + LATE_MS && this.#unknown.delete(operation))
         states.close(operation);
     this.#handlers.check();
-    for (const id of IDS) {
+    // The first lookup is the most likely to overtake the last call.
+    for (const id of new Set([run.lastId, ...IDS])) {
       const record = await persist(machine, () => queue.getJob(id));
       const at = run.tick();
       run.records.set(id, record);
@@ -245,11 +259,27 @@ class Driver implements Workload {
   async #letters(): Promise<readonly DeadJob<string>[]> {
     let letters: readonly DeadJob<string>[] = [];
     await this.#eventually('the dead letters', async () => {
-      ({ letters } = await this.#run.queue.deadLetters.list({ limit: 1_000 }));
+      const { letters: all } = await this.#run.queue.deadLetters.list({ limit: 1_000 });
+      this.#copies = all.filter((letter) => this.#isCopy(letter));
+      letters = all.filter((letter) => !this.#copies.includes(letter));
       const values = letters.map(({ value }) => value);
       return [values, (jobs) => matchesLetters(jobs, values)];
     });
     return letters;
+  }
+
+  /** The owner writes some dead letters itself, at least once. Only lost workers fail a job with the same error again. */
+  #isCopy({ position, error, headers }: DeadJob<string>): boolean {
+    const key = JSON.stringify([trackingOf(headers), error]);
+    if (!this.#firstPositions.has(key)) this.#firstPositions.set(key, position);
+    return this.#firstPositions.get(key) !== position && !error.startsWith(`the ${WORKER_LOST}`);
+  }
+
+  /** `retry` would take any dead letter with the id, even a copy. */
+  async #retry(): Promise<void> {
+    await this.#letters();
+    const call = calls.retry(this.#run);
+    if (!this.#copies.some(({ id }) => id === call.args)) await this.#call(call);
   }
 
   /** Once nothing can run, the topics hold only what the jobs call for. */
@@ -257,7 +287,14 @@ class Driver implements Workload {
     return this.#eventually('the counts of describe', async () => {
       const { waiting, running, retrying, delayed, dead, waitingChildren, completed } =
         await this.#run.queue.describe();
-      const actual = [waiting, running, retrying + delayed, dead, waitingChildren, completed];
+      const actual = [
+        waiting,
+        running,
+        retrying + delayed,
+        dead - this.#copies.length,
+        waitingChildren,
+        completed,
+      ];
       const predicates: ((job: ModelJob) => boolean)[] = [
         ({ state, hasId }) => !hasId && (state === 'waiting' || state === 'delayed'),
         () => false,

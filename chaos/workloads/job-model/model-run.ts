@@ -23,6 +23,8 @@ export class ModelRun {
   /** For the values of the jobs that are known to be running, the virtual time until which that is certain. */
   readonly runningUntilMs = new Map<string, number>();
   hasWorkers = false;
+  /** The id of the job that the last call was about. */
+  lastId = IDS[0] as string;
   #clock = 0;
 
   constructor(context: WorkloadContext) {
@@ -47,7 +49,8 @@ export class ModelRun {
   pickId(isSuitable: (record: JobRecord) => boolean = () => true): string {
     const { random } = this.context;
     const suitable = [...this.records].flatMap(([id, record]) => (record && isSuitable(record) ? id : []));
-    return random.pick(suitable.length > 0 && random.chance(0.8) ? suitable : IDS);
+    this.lastId = random.pick(suitable.length > 0 && random.chance(0.8) ? suitable : IDS);
+    return this.lastId;
   }
 
   newDelay(): Delay {

@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { JOB_MODEL_SITUATIONS } from '../../../chaos/workloads/job-model/index.ts';
 import { QUEUE_SITUATIONS } from '../../../chaos/workloads/queues/situations.ts';
 import { TRACKED_JOB_SITUATIONS } from '../../../chaos/workloads/tracked-jobs.ts';
 import { simulate } from './support/plans.ts';
@@ -22,4 +23,10 @@ test('long jobs run once through failovers and connection resets', { timeout: TI
 test('tracked jobs keep their statuses while nodes and workers crash', { timeout: TIMEOUT_MS }, async () => {
   const output = await simulate('queues', ['--scenario', 'trackedJobs', '--seeds', '10']);
   expect(TRACKED_JOB_SITUATIONS.filter((name) => !output.includes(`situation: ${name}`))).toEqual([]);
+});
+
+test('random calls of the job API match the reference', { timeout: TIMEOUT_MS }, async () => {
+  const failovers = await simulate('queues', ['--scenario', 'jobModel', '--seeds', '5']);
+  const network = await simulate('queues', ['--scenario', 'jobModelNetwork', '--base', '6', '--seeds', '3']);
+  expect(JOB_MODEL_SITUATIONS.filter((name) => !`${failovers}${network}`.includes(name))).toEqual([]);
 });

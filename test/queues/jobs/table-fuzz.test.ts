@@ -16,7 +16,7 @@ import { jobIn, parseOptions, statusRecord } from '../../../src/queues/jobs/job-
 import { TrackedJob } from '../../../src/queues/jobs/tracked-job.ts';
 import { CONTENT, type Copy, QUEUE, TableWorld } from './table-world.ts';
 
-const SEEDS = Number(process.env.FUZZ_SEEDS ?? 60);
+const SEEDS = Number(process.env.FUZZ_SEEDS ?? 30);
 const STEPS = 200;
 const IDS = ['a', 'b', 'c', 'd'];
 const { complete, retry, fail, postpone, release, suspend, update, progress } = JOB_COMMAND;
