@@ -18,7 +18,8 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     replace: 'if (job.unsent) this.#issued.push(job.unsent);',
     by: ';',
     scenario: 'trackedJobs',
-    seedsMax: 20,
+    seedsMax: 100,
+    test: { file: 'test/queues/jobs/table-fuzz.test.ts', title: 'leave nothing behind at feature level 18' },
   },
   {
     name: 'tracked parent starts after its first child',
@@ -45,9 +46,9 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     file: 'src/queues/jobs/client-commands.ts',
     replace: 'if (store.byToken(token) ?? store.removed(token))',
     by: 'if (false)',
-    scenario: 'trackedJobsNetwork',
+    scenario: 'jobModel',
     seedsMax: 20,
-    trips: 'tracked job',
+    trips: 'job model',
   },
   {
     name: 'tracked job in the model takes an outcome without the lease',
@@ -153,5 +154,6 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     scenario: 'jobModel',
     seedsMax: 30,
     trips: 'job model',
+    test: { file: 'test/client/queue/job-records.test.ts', title: 'cancels the rest after a failure' },
   },
 ];
