@@ -58,14 +58,15 @@ export interface Run {
   readonly at: number;
 }
 
-export const WITH_FLOW = 'its ';
+/** Parts of the errors of jobs that end without a call or an outcome of their own. */
+const WITH_FLOW = 'its ';
 export const WORKER_LOST = 'worker';
 const UNSEEN = { attempts: 0, at: 0 };
 
 export const isFinished = ({ state }: Pick<ModelJob, 'state'>): boolean =>
   state === 'completed' || state === 'failed' || state === 'cancelled';
 
-export const flatten = (spec: JobSpec): JobSpec[] => [spec, ...(spec.children ?? []).flatMap(flatten)];
+const flatten = (spec: JobSpec): JobSpec[] => [spec, ...(spec.children ?? []).flatMap(flatten)];
 
 export class Reference {
   /** The jobs that wait for one id are in the order in which they get it. */

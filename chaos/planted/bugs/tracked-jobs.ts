@@ -19,7 +19,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     by: ';',
     scenario: 'trackedJobs',
     seedsMax: 100,
-    test: { file: 'test/queues/jobs/table-fuzz.test.ts', title: 'leave nothing behind at feature level 18' },
+    test: { file: 'test/queues/jobs/table-fuzz.test.ts', title: 'finish and leave nothing behind' },
   },
   {
     name: 'tracked parent starts after its first child',
@@ -47,8 +47,12 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     replace: 'if (store.byToken(token) ?? store.removed(token))',
     by: 'if (false)',
     scenario: 'jobModel',
-    seedsMax: 20,
+    seedsMax: 100,
     trips: 'job model',
+    test: {
+      file: 'test/queues/jobs/job-table.test.ts',
+      title: 'if it has added a job, also after a failover',
+    },
   },
   {
     name: 'tracked job in the model takes an outcome without the lease',

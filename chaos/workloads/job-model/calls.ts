@@ -8,7 +8,7 @@ import { DELAY_MS, flowOf, IDS, type ModelRun, optionsOf } from './model-run.ts'
 type Result = string | number | boolean;
 
 /** What a call needs to know of the world in order to act on the reference. */
-export interface Circumstances {
+interface Circumstances {
   readonly choose: Choose;
   readonly previous: Unfinished | undefined;
   stateOf(job: ModelJob): JobState;

@@ -82,6 +82,13 @@ describe('rerun guarantees a later run', () => {
 });
 
 describe('the late copy of a request has no effect', () => {
+  test('if it has added a job, also after a failover', () => {
+    const { world, verdictOf, states } = withJob();
+    world.failOver(true);
+    expect(verdictOf({ type: add, id: 'a', token: 't', jobs: [CONTENT] })).toBe(JOB_VERDICT.applied);
+    expect(states()).toEqual({ t: 'waiting' });
+  });
+
   test('if it was a duplicate, or found nothing to cancel', () => {
     const { world, verdictOf, states } = withJob();
     const late = [
