@@ -140,6 +140,8 @@ function struct(fields: Declared, path: string): Code {
   const codes = declared.map(([name, field]) => compileField(field, `${path}.${name}`));
   const defaults = declared.map(([, field]) => defaultOf(field));
   const newest = declared.at(-1)?.[1].marks.sinceProtocol ?? 0;
+  // V8 turns an object into a slow dictionary if that many properties are added by name.
+  const template = names.length > 16 ? Object.fromEntries(names.map((name) => [name, undefined])) : undefined;
   return {
     encode(value, raw, version) {
       const source = structOf(value, path);
@@ -154,7 +156,7 @@ function struct(fields: Declared, path: string): Code {
       if (!Array.isArray(wire)) throw wrongValue(path, 'an array of fields', wire);
       // Build the object field by field. Cloning a template object would be faster only in a process that
       // decodes few struct types. With all of the protocol's types in use, cloning is slower.
-      const value: Record<string, unknown> = {};
+      const value: Record<string, unknown> = template ? { ...template } : {};
       for (let i = 0; i < codes.length; i++) {
         value[names[i] as string] =
           i < wire.length ? (codes[i] as Code).decode(wire[i], raw) : (defaults[i] as () => unknown)();
