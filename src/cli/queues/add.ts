@@ -32,7 +32,7 @@ const withJob = (command: Argv<CommonOptions>) =>
     .option('priority', {
       type: 'string',
       nargs: 1,
-      coerce: optional('--priority', priorityOf),
+      coerce: optional('--priority', (given) => `${priorityOf(given)}`),
       describe: 'high, normal, low, or a number, of which the lowest runs first (default: normal)',
     })
     .option('attempts', {
@@ -60,7 +60,7 @@ interface AddArguments extends QueueArguments {
   readonly key: string | undefined;
   readonly header: string[] | undefined;
   readonly delay: number | undefined;
-  readonly priority: JobPriority | number | undefined;
+  readonly priority: string | undefined;
   readonly attempts: number | undefined;
   readonly backoff: number | undefined;
 }
@@ -78,7 +78,7 @@ async function add(options: AddArguments): Promise<void> {
       key,
       headers,
       delayMs,
-      priority,
+      priority: priority === undefined ? undefined : priorityOf(priority),
       attempts,
       backoff,
     });

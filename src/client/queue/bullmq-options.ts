@@ -15,7 +15,7 @@ const REMEDIES: readonly (readonly [names: string, remedy: string])[] = [
   ['debounce extend replace', 'to debounce, pass deduplication: { id }, replace and delayMs to queue.add'],
   ['attempts backoff', 'use the option of queue.work or queue.add'],
   ['defaultJobOptions', 'pass attempts and backoff to work(), and other options to each add()'],
-  ['removeOnComplete', 'completed jobs are deleted at once, and tracked ones after statusRetentionMs'],
+  ['removeOnComplete', 'completed jobs are always deleted, tracked ones after statusRetentionMs'],
   ['removeOnFail', 'use deadLetterRetentionMs'],
   ['group', "use key, and orderBy: 'key' in work()"],
   ['sizeLimit', 'set the topic config max.message.bytes'],

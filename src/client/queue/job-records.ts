@@ -8,7 +8,7 @@ import { JOB_STATES, JOBS_LISTED_MAX } from '../../protocol/messages/list-jobs.t
 import { JOB_COMMAND, JOB_VERDICT, type JobCommandInput } from '../../protocol/messages/update-jobs.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from '../admin/calls.ts';
 import { removeDeadLetters } from '../admin/queues/dead-letters.ts';
-import { plainJobAt, ticketContentOf } from '../admin/queues/job-control.ts';
+import { awaitsDeadLetter, plainJobAt, ticketContentOf } from '../admin/queues/job-control.ts';
 import { promoteDelayed } from '../admin/queues/promote.ts';
 import { ClientError } from '../errors.ts';
 import { check, integer, object, ofType, oneOf } from '../option-rules.ts';
@@ -158,9 +158,15 @@ export class JobRecords<V, R> {
       await sleep(timers, LETTER_WAIT_MS / 20)
     ) {
       const isLast = !tracking?.isDead || clock.monotonicMs() >= endMs;
+      const isPending =
+        isLast && job && tracking?.isDead && (await awaitsDeadLetter(this.#calls, job.status));
       const outcome = await letters.retry(id, tracking?.token);
       if (outcome !== 'missing') return outcome === 'redriven';
       // The dead letter is written just after the job has failed.
+      if (isPending)
+        throw new ClientError('TIMED_OUT', `the dead letter of the job ${id} has not been written yet`, {
+          retriable: true,
+        });
       if (isLast) break;
     }
     if (job) await this.#tracked.topicOf().requireRecords();

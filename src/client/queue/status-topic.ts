@@ -62,6 +62,7 @@ export interface StoredStatus extends JobStatus {
     readonly turn?: number;
     readonly priority?: number;
     readonly isDead?: boolean;
+    readonly isUnsent?: boolean;
     /** The number of jobs that wait for the id. */
     readonly followers?: number;
   };

@@ -78,7 +78,7 @@ export class ClientCommands {
 
   cancel({ id, token }: JobCommand): JobResult {
     const machine = this.#machine;
-    if (machine.store.requests.has(token)) return APPLIED;
+    if (machine.store.requests.has(token)) return this.#repeated(token);
     const job = machine.store.byId(id);
     if (!job) return IGNORED;
     // The rest of a flow keeps running after a failure.
@@ -93,7 +93,7 @@ export class ClientCommands {
   change(command: JobCommand): JobResult {
     const machine = this.#machine;
     const { type, id, token, request } = command;
-    if (machine.store.requests.has(request)) return APPLIED;
+    if (machine.store.requests.has(request)) return this.#repeated(request);
     const job = machine.store.byToken(token);
     if (job?.id !== id || !allows(job, type)) return IGNORED;
     const problem = checkPlace(job, command);
@@ -156,6 +156,18 @@ export class ClientCommands {
     replaceContent(this.#machine, job, command);
     this.#machine.save(job);
     return verdict('ignored', job.token);
+  }
+
+  /** The owner that applied the request may have failed before it removed the former ticket from the delay topic. */
+  #repeated(request: string): JobResult {
+    const machine = this.#machine;
+    const job = machine.store.byToken(machine.store.requests.peek(request) ?? '');
+    if (!job) return APPLIED;
+    const { queue, topic, token } = job;
+    const last = job.state === 'cancelled' ? job.turn : job.turn - 1;
+    for (const turn of [last - 1, last])
+      if (turn > 0) machine.withdraw({ queue, topic, token, turn, partition: -1, offset: -1 });
+    return APPLIED;
   }
 
   #remember(job: TrackedJob, request: string): void {

@@ -157,13 +157,14 @@ export class JobTable {
     return count;
   }
 
-  /** Frees memory by deleting finished jobs early, those with a dead letter last. Returns their number. */
+  /** Frees memory by deleting finished jobs early, those with a dead letter last. A failed flow needs its jobs to resume. Returns their number. */
   evict(countMax: number): number {
     const count = this.expire(Number.POSITIVE_INFINITY, countMax);
     if (this.store.expirable.size > 0 || count > 0) return count;
     const dead: TrackedJob[] = [];
     for (const job of this.store.lists.failed.walk())
-      if (!job.unsent && !this.store.isNeeded(job) && dead.push(job) === countMax) break;
+      if (!job.unsent && job.children === 0 && !this.store.isNeeded(job) && dead.push(job) === countMax)
+        break;
     for (const job of dead) {
       this.store.beginGroup();
       this.store.remove(job);

@@ -33,6 +33,7 @@ import type { Ticket, TicketPlace } from './tracked-job.ts';
 /** Jobs that are added in quick succession share a write, which leaves the disk and the CPU to the adds. */
 const INTERVAL_MS = 5;
 const RETRY_MS = 200;
+const REMOVAL_MS_MAX = 60_000;
 const CYCLE_JOBS_MAX = 2_000;
 /** The number of jobs whose content one cycle reads from the status topic. */
 const CYCLE_READS_MAX = 200;
@@ -51,7 +52,7 @@ export interface RelayHost {
   readonly timers: Timers;
   readonly logger: Logger;
   readonly meter: Meter;
-  readonly leaders: Pick<LeaderClient, 'produce'>;
+  readonly leaders: Pick<LeaderClient, 'produce' | 'retry'>;
   readonly crash: (error: Error) => never;
   image(): MetadataImage;
   sendDiscard(leaderId: number, request: RequestOf<typeof DiscardShareRecords>): Promise<unknown>;
@@ -150,12 +151,7 @@ export class Relay {
             });
           return;
         }
-        const tombstones = all.map((place) => ({ key: textBytes(trackedDelayKey(place)), value: null }));
-        for (let start = 0; start < tombstones.length; ) {
-          const { bytes, end } = this.#pack(tombstones, topic, start);
-          await this.#host.leaders.produce(topic.id, partition, bytes);
-          start = end;
-        }
+        await this.#removeDelayed(topic, all);
       },
     );
     for (const outcome of await Promise.allSettled(withdrawn))
@@ -164,6 +160,23 @@ export class Relay {
           { topic: status.name, reason: asError(outcome.reason).message },
           'Cancelled jobs remain in their queue until a worker skips them, or promoted ones keep their backoff',
         );
+  }
+
+  /** A ticket could stay in the delay topic for months. Its key is never used again, so a late retry does no harm. */
+  async #removeDelayed(topic: TopicImage, places: readonly TicketPlace[]): Promise<void> {
+    const { leaders } = this.#host;
+    const tombstones = places.map((place) => ({ key: textBytes(trackedDelayKey(place)), value: null }));
+    // Below the feature level of job records, all tickets of a job have the same key.
+    const forMs = places.every(({ turn }) => turn > 0) ? REMOVAL_MS_MAX : 0;
+    for (let start = 0; start < tombstones.length; ) {
+      const { bytes, end } = this.#pack(tombstones, topic, start);
+      const attempt = async () => {
+        const { errorCode, errorMessage } = await leaders.produce(topic.id, 0, bytes);
+        if (errorCode !== ERROR_CODE.NONE) throw errorFor(errorCode, errorMessage);
+      };
+      await leaders.retry(attempt, { forMs, isFinal: () => this.#isClosed });
+      start = end;
+    }
   }
 
   close(): void {

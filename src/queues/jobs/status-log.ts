@@ -83,7 +83,7 @@ export interface StatusHost extends RelayHost {
   readonly nodeId: number;
   readonly random: Random;
   readonly slabs: Slabs;
-  readonly leaders: Pick<LeaderClient, 'produce' | 'lookupKeys'>;
+  readonly leaders: Pick<LeaderClient, 'produce' | 'retry' | 'lookupKeys'>;
   readonly jobClock: SteadyJobClock;
   /** False if this broker's session may have expired, so that another node may lead the partition. */
   hasLease(): boolean;

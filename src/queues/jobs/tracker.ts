@@ -24,6 +24,8 @@ const TICK_MS = 1_000;
 /** Statuses are deleted early above this fraction of the memory limit, so that new jobs still have room. */
 const EVICTION_FRACTION = 0.9;
 const EVICTION_COUNT = 2_000;
+const EVICTION_ROUNDS_MAX = 10;
+const CONFIG_KEY = 'limits.trackedJobsBytesMax';
 
 interface JobTrackerOptions extends Omit<StatusHost, 'meter' | 'checkRoom' | 'jobClock'> {
   readonly meter?: Meter | undefined;
@@ -110,27 +112,36 @@ export class JobTracker {
   }
 
   #checkRoom(): KafkaError | undefined {
-    const { bytesMax, nodeId, logger, meter } = this.#host;
-    const configKey = 'limits.trackedJobsBytesMax';
+    const { bytesMax, nodeId } = this.#host;
     if (this.#bytes <= bytesMax * EVICTION_FRACTION) return undefined;
-    let largest: StatusLog | undefined;
-    for (const log of this.#logs.assigned.values())
-      if (log && log.table.store.finishedCount > (largest?.table.store.finishedCount ?? 0)) largest = log;
-    const count =
-      largest?.evict(Math.min(EVICTION_COUNT, Math.ceil(largest.table.store.finishedCount / 2))) ?? 0;
-    if (count > 0) {
-      meter.counter(JOB_METRICS.events, 'evicted').add(count);
-      logger.warn(
-        { topic: largest?.topic.name, configKey },
-        'Deleting the oldest job statuses early to free memory',
-      );
-    }
+    // Redriven jobs and those of transactions are never rejected, so one round may not be enough.
+    let rounds = 0;
+    while (this.#evict() > 0 && this.#bytes >= bytesMax && ++rounds < EVICTION_ROUNDS_MAX);
     return this.#bytes < bytesMax
       ? undefined
       : new KafkaError(
           'POLICY_VIOLATION',
-          `the unfinished tracked jobs on node ${nodeId} have reached ${configKey} (${bytesMax}); add workers or raise the limit`,
+          `the unfinished tracked jobs and failed flows on node ${nodeId} have reached ${CONFIG_KEY} (${bytesMax}); add workers, redrive or purge the flows, or raise the limit`,
         );
+  }
+
+  /** Deletes finished jobs of the topic that has the most of those it can spare, and returns their number. */
+  #evict(): number {
+    const { logger, meter } = this.#host;
+    const finishedIn = ({ table }: StatusLog) => table.store.finishedCount;
+    const logs = [...this.#logs.assigned.values()].filter((log) => log !== undefined);
+    for (const log of logs.sort((a, b) => finishedIn(b) - finishedIn(a))) {
+      const count =
+        finishedIn(log) > 0 ? log.evict(Math.min(EVICTION_COUNT, Math.ceil(finishedIn(log) / 2))) : 0;
+      if (count === 0) continue;
+      meter.counter(JOB_METRICS.events, 'evicted').add(count);
+      logger.warn(
+        { topic: log.topic.name, configKey: CONFIG_KEY },
+        'Deleting the oldest job statuses early to free memory',
+      );
+      return count;
+    }
+    return 0;
   }
 
   #sample(sample: Sample): void {

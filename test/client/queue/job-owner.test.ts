@@ -4,6 +4,8 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { UnrecoverableError } from '../../../src/client/index.ts';
 import { StatusTopic } from '../../../src/client/queue/status-topic.ts';
 import { TrackedRun } from '../../../src/client/queue/tracked-run.ts';
+import { LeaderClient } from '../../../src/cluster/metadata/leader-client.ts';
+import { ERROR_CODE } from '../../../src/protocol/errors.ts';
 import { JOB_COMMAND } from '../../../src/protocol/messages/update-jobs.ts';
 import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';
 
@@ -279,4 +281,64 @@ test('a flow can be added again after its queues were deleted', async () => {
   await run(queue.addFlow(flow));
   await wait(1_000);
   expect(await run(client.admin().describeQueue('parts'))).toMatchObject({ waiting: 1 });
+});
+
+test('near the memory limit, a failed flow is kept and finished jobs make room at once', async () => {
+  const { queue, run, work, until, deadLetters } = await simulatedQueue(
+    1,
+    {},
+    { limits: { trackedJobsBytesMax: 20_000 } },
+  );
+  let isDown = true;
+  const w = work(
+    async ({ value }, { children }) => (value === 'bad' && isDown ? fail('no') : (await children()).length),
+    {
+      concurrency: 10,
+    },
+  );
+  await run(queue.addFlow({ jobId: 'root', value: 0, children: [{ value: 1 }, { value: 'bad' }] }));
+  for (const n of range(100)) await run(codeOf(queue.request('bad', { jobId: `${n}` })));
+  expect(await deadLetters()).toHaveLength(100);
+  isDown = false;
+  await run(queue.deadLetters.redrive('all'));
+  expect(await run(queue.waitForJob('root'))).toBe(2);
+  await until(() => w.completed.length === 103);
+  expect(await run(queue.add(1, { jobId: 'next' }))).toMatchObject({ duplicate: false });
+});
+
+test('a promoted job leaves the delay topic although its first removal has failed', async () => {
+  const { queue, run, wait } = await simulatedQueue();
+  await run(queue.add('a', { jobId: 'x', delayMs: 600_000 }));
+  await wait(100);
+  const { produce } = LeaderClient.prototype;
+  let failures = 2;
+  vi.spyOn(LeaderClient.prototype, 'produce').mockImplementation(async function (
+    this: LeaderClient,
+    ...args
+  ) {
+    const isTombstone = Buffer.from(args[2]).includes('odradek.job:');
+    if (isTombstone && failures-- > 0) return { errorCode: ERROR_CODE.NOT_LEADER_OR_FOLLOWER } as never;
+    return produce.apply(this, args);
+  });
+  onTestFinished(() => void vi.restoreAllMocks());
+  expect(await run(queue.promote('x'))).toBe(true);
+  await wait(5_000);
+  expect(await run(queue.describe())).toMatchObject({ waiting: 1, delayed: 0 });
+});
+
+test('a retry does not leave a dead letter behind that is written late', async () => {
+  const { queue, client, run, work, wait, until, deadLetters } = await simulatedQueue();
+  const w = work(() => fail('no'));
+  await run(w.worker.ready());
+  const setLimit = (bytes: number) =>
+    run(client.admin().alterConfigs({ topic: 'dlq.jobs' }, { 'max.message.bytes': bytes }));
+  await setLimit(100);
+  await run(queue.add('a', { jobId: 'x' }));
+  await until(() => w.failed.length === 1);
+  expect(await run(codeOf(queue.retry('x')))).toMatch(/^TIMED_OUT.*dead letter/);
+  await setLimit(100_000);
+  await wait(12_000);
+  expect(await run(queue.retry('x'))).toBe(true);
+  await until(() => w.failed.length === 2);
+  expect(await deadLetters()).toHaveLength(1);
 });

@@ -2,7 +2,7 @@
 
 import { expect, onTestFinished, test } from 'vitest';
 import { OdradekLive } from '../../../src/client/live/node.ts';
-import { type JobStatus, json, string, UnrecoverableError } from '../../../src/client/node.ts';
+import { type JobStatus, json, Odradek, string, UnrecoverableError } from '../../../src/client/node.ts';
 import { type ClusterOptions, startCluster } from '../../../src/testing/index.ts';
 import { simulatedQueue } from '../../client/queue/simulated-queue.ts';
 import { follow, http, oauthBearer, originOf, tokenOf, valuesAt } from '../http/support.ts';
@@ -21,7 +21,9 @@ async function secured(keys: string, config: ClusterOptions['config'] = {}) {
     const token = await tokenOf(name);
     const live = new OdradekLive({ bootstrap: cluster.bootstrap, sasl: { token: () => token } });
     onTestFinished(() => live.close());
-    return { live, headers: { authorization: `Bearer ${token}` } };
+    const full = new Odradek({ bootstrap: cluster.bootstrap, sasl: { token: () => token } });
+    onTestFinished(() => full.close());
+    return { live, jobs: full.queue('jobs'), headers: { authorization: `Bearer ${token}` } };
   };
   const url = `${originOf(cluster)}/v1/topics/${FEED}`;
   return { client, queue: client.queue('jobs'), userOf, url };
@@ -71,6 +73,24 @@ test('the feed has only statuses, through dead letters and while a transaction i
   expect(live.at(-1)).toMatchObject({ id: 'd', state: 'completed' });
   expect(replayed).toEqual(live);
   expect(last).toEqual(live.slice(-1));
+});
+
+test('a key pattern gives the status of a job, but neither its value nor counts or lists', async () => {
+  const { client, queue, userOf } = await secured('{sub}/*');
+  await queue.add('secret', { jobId: 'ada/1' });
+  const grant = {
+    permission: 'allow',
+    principal: 'User:ada',
+    operation: 'read',
+    resource: 'topic',
+    name: 'other',
+  } as const;
+  await client.admin().createAcls([grant]);
+  const { jobs } = await userOf('ada');
+  const job = await jobs.getJob('ada/1');
+  expect([job?.state, job?.value]).toEqual(['waiting', undefined]);
+  for (const call of [() => jobs.countJobs(), () => jobs.listJobs({ state: 'waiting' })])
+    await expect(call()).rejects.toMatchObject({ code: 'TOPIC_AUTHORIZATION_FAILED' });
 });
 
 test('a key pattern reaches neither internal keys nor headers, and an unlimited reader has both', async () => {

@@ -313,6 +313,18 @@ export async function plainJobAt(
   return job?.id === id ? job : undefined;
 }
 
+/** True if a failed job's dead letter has yet to be written, by its owner or from its ticket. */
+export async function awaitsDeadLetter(
+  calls: AdminCalls,
+  { queue, tracking }: StoredStatus,
+): Promise<boolean> {
+  const of = partitionsOf(await findTopic(calls, tracking.topic))[tracking.partition];
+  return (
+    tracking.isUnsent === true ||
+    (of !== undefined && (await jobAt(calls, queue, of, tracking.offset)) !== undefined)
+  );
+}
+
 /** Reads the content of a tracked job from its ticket or dead letter. A search for those ends after `scanMax` records. */
 export async function ticketContentOf(
   calls: AdminCalls,

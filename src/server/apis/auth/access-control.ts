@@ -141,7 +141,11 @@ export class AccessControl {
   }
 
   /** Returns the keys of a topic that the caller may read or write, or undefined if it may use all of them. */
-  keyScope(from: RequestContext, operation: 'read' | 'write', topic: string): KeyScope | undefined {
+  keyScope(
+    from: RequestContext,
+    operation: 'read' | 'write' | 'describe',
+    topic: string,
+  ): KeyScope | undefined {
     if (this.mustAuthenticate(from)) return NO_KEYS;
     if (!this.#options.acls || this.#isNode(from)) return undefined;
     return this.#current().keyScope(senderOf(from), operation, 'topic', topic);

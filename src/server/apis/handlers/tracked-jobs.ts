@@ -21,8 +21,11 @@ export const updateJobs = serves(UpdateJobs, async ({ image, catchUp, jobs }, { 
 
 export const describeJobs = serves(DescribeJobs, async (context, { topic }, from) => {
   // A key pattern implies DESCRIBE, but the counts include the jobs of other users.
-  if (context.access.endUserOf(from) !== undefined && context.access.keyScope(from, 'read', topic))
-    throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', `an end user cannot count the jobs in ${topic}`);
+  if (context.access.keyScope(from, 'describe', topic))
+    throw new KafkaError(
+      'TOPIC_AUTHORIZATION_FAILED',
+      `counting jobs requires a permission on ${topic} without a key pattern`,
+    );
   const { store, heldCount } = await tableOf(context, topic);
   return { counts: JOB_STATES.map((state) => store.lists[state].size), held: heldCount };
 });
