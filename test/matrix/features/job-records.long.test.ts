@@ -1,9 +1,12 @@
 /** Jobs with their own priority and attempts save a cursor, add a child and complete, and their records keep the value. */
+import { randomUUID } from 'node:crypto';
 import { listed } from '../ledger.ts';
 import { testRow } from '../row.ts';
 
 interface Import {
   readonly n: number;
+  /** An item that is sent again after it has finished is another job. */
+  readonly task: string;
   readonly step: 'read' | 'merge' | 'part';
 }
 
@@ -20,7 +23,10 @@ testRow('job-records', {
       const imports = site.client('mailer').queue<Import, number>('imports');
       return async (n) => {
         const options = { jobId: `import-${n}`, priority: n % 5, ...OWN_RETRIES };
-        await imports.add({ n, step: 'read' }, { ...options, delayMs: isPromoted(n) ? 3_600_000 : 0 });
+        await imports.add(
+          { n, task: randomUUID(), step: 'read' },
+          { ...options, delayMs: isPromoted(n) ? 3_600_000 : 0 },
+        );
         if (isPromoted(n)) await imports.promote(options.jobId);
       };
     },
@@ -28,22 +34,22 @@ testRow('job-records', {
     async startReaders(site) {
       const imports = site.client('mailer').queue<Import, number>('imports');
       const worker = imports.work(
-        async ({ id, value: { n, step } }, { update, children, waitForChildren }) => {
+        async ({ id, value: { n, task, step } }, { update, children, waitForChildren }) => {
           if (step === 'part') return n;
-          ledger.ran(n);
+          ledger.ran(n, task);
           if (step === 'read') {
-            await update({ n, step: 'merge' });
+            await update({ n, task, step: 'merge' });
             throw ledger.failing(n, new Error('interrupted'));
           }
           await waitForChildren();
           if ((await children()).length === 0)
-            await imports.addChildren(id, [{ value: { n, step: 'part' } }]);
+            await imports.addChildren(id, [{ value: { n, task, step: 'part' } }]);
           await waitForChildren();
           return (await children<number>()).reduce((sum, { result = 0 }) => sum + result, 1);
         },
         { concurrency: 8 },
       );
-      worker.on('completed', ({ job: { value } }) => value.step === 'merge' && ledger.finished(value.n));
+      worker.on('completed', ({ job: { value } }) => value.step === 'merge' && ledger.finished(value.task));
       await worker.ready();
     },
 
