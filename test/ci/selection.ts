@@ -1,7 +1,7 @@
 /** Decides which long tests, versions and seeds a CI run uses. */
 import { layerOf } from '../tidy/layers.ts';
 
-export const SHARDS = 8;
+export const SHARDS = 9;
 /** There are about 200 planted bugs, and each takes several seconds. */
 const PLANTED_PARTS_PER_SHARD = 2;
 
@@ -95,7 +95,7 @@ export function commitShard(commit: Commit): number {
   return 1 + ((commit.depth ?? numberOf(commit.hash)) % SHARDS);
 }
 
-/** Returns the part of the planted bugs that a run hunts, such as `7/16`: half of its shard's, chosen by the seed. */
+/** Returns the part of the planted bugs that a run hunts, such as `7/18`: half of its shard's, chosen by the seed. */
 export function plantedPart(shard: number, seed: number): string {
   return `${shard + SHARDS * (seed % PLANTED_PARTS_PER_SHARD)}/${SHARDS * PLANTED_PARTS_PER_SHARD}`;
 }
