@@ -99,7 +99,8 @@ const FIXED: Readonly<Record<Fixed, KafkaCode>> = {
   },
   int32: { write: (w, value) => w.int32(value as number), read: (r) => r.int32(), bytesMin: 4 },
   int64: { write: (w, value) => w.int64(value as number), read: (r) => r.int64(), bytesMin: 8 },
-  float64: { write: (w, value) => w.float64(value as number), read: (r) => r.float64(), bytesMin: 8 },
+  // Adding zero turns -0 into 0, as the msgpack encoding does.
+  float64: { write: (w, value) => w.float64(value as number), read: (r) => r.float64() + 0, bytesMin: 8 },
   uuid: { write: (w, value) => w.uuid(value as string), read: (r) => r.uuid(), bytesMin: 16 },
 };
 

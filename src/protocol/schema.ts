@@ -168,6 +168,7 @@ export const uint16 = () => plain<number>({ kind: 'uint16' });
 export const int32 = () => plain<number>({ kind: 'int32' });
 /** A safe integer. The msgpack codec rejects values beyond 2^53, and the Kafka decoder clamps them. */
 export const int64 = () => plain<number>({ kind: 'int64' });
+/** A double. Negative zero decodes as zero in both encodings, since msgpackr writes it as an integer. */
 export const float64 = () => plain<number>({ kind: 'float64' });
 export const uuid = () => plain<string>({ kind: 'uuid' });
 export const string = (bytesMax = STRING_BYTES_MAX) => plain<string>({ kind: 'string', bytesMax });

@@ -16,6 +16,7 @@ import {
   encodeKafkaRequest,
   encodeKafkaResponse,
 } from '../../src/protocol/kafka-codec.ts';
+import { AlterClientQuotas } from '../../src/protocol/messages/alter-client-quotas.ts';
 import { ApiVersions } from '../../src/protocol/messages/api-versions.ts';
 import { Fetch } from '../../src/protocol/messages/fetch.ts';
 import { Metadata } from '../../src/protocol/messages/metadata.ts';
@@ -124,6 +125,20 @@ test('record batches are not copied when encoded or decoded', () => {
   const [topic] = decodeKafkaRequestBody(Produce, decodeKafkaRequestHeader(whole)).topicData;
   expect(topic?.partitionData.map(({ records }) => records)).toEqual([[Uint8Array.of(1, 2, 3, 4)], []]);
   expect(topic?.partitionData[0]?.records[0]?.buffer).toBe(whole.buffer);
+});
+
+test('a negative zero decodes as zero in both encodings', () => {
+  const entries = [{ entity: [], ops: [{ key: 'k', value: -0, remove: false }] }];
+  const request = { entries, validateOnly: false };
+  const inMsgpack = decodeRequestHeader(encodeRequest(AlterClientQuotas, 0, 1, null, request));
+  const inKafka = frame(encodeKafkaRequest(AlterClientQuotas, 0, 1, null, request));
+  // The float is followed by two booleans. Set its sign bit, as another client would.
+  inKafka[inKafka.length - 10] = 0x80;
+  for (const decoded of [
+    decodeRequestBody(AlterClientQuotas, inMsgpack),
+    decodeKafkaRequestBody(AlterClientQuotas, decodeKafkaRequestHeader(inKafka)),
+  ])
+    expect(decoded.entries[0]?.ops).toEqual([{ key: 'k', value: 0, remove: false }]);
 });
 
 test('omitted optional fields decode to their defaults', () => {

@@ -40,7 +40,8 @@ function anyPresent({ shape }: Schema<unknown>, isDraft: boolean): fc.Arbitrary<
     case 'int64':
       return fc.maxSafeInteger();
     case 'float64':
-      return fc.double({ noNaN: true });
+      // A draft may contain -0, but a decoded value never does.
+      return fc.double({ noNaN: true }).map((value) => (isDraft ? value : value + 0));
     case 'uuid':
       return uuid;
     case 'string':
