@@ -1,6 +1,6 @@
 /** Opens a queue for the views of its page, and finds out what the user may change. */
 
-import { useEffect, useMemo } from 'preact/hooks';
+import { useEffect, useMemo, useRef } from 'preact/hooks';
 import type { Queue, QueueDescription } from '../../client/index.ts';
 import { type QueueTopicNames, queueTopicNames } from '../../client/queue/names.ts';
 import { bytes } from '../../client/serde.ts';
@@ -37,7 +37,10 @@ export function useQueueAccess(name: string): QueueAccess | undefined {
     [name, own.join()],
   );
   useFeeds(feed);
-  const described = (topic: string) => feed.value.value?.find((each) => each.name === topic);
+  // A new topic of the queue replaces the feed. Keep the last answer while it loads, or open dialogs would close.
+  const known = useRef(feed.value.value);
+  known.current = feed.value.value ?? known.current;
+  const described = (topic: string) => known.current?.find((each) => each.name === topic);
   // For a topic that does not exist yet, enforcement is left to the node.
   const mayWrite: QueueAccess['mayWrite'] = (...roles) =>
     allows(described(name), 'write') &&
