@@ -74,8 +74,13 @@ function checkStatus(job: JobHistory): string | undefined {
     return added?.duplicate === false && succeededAt === undefined && !isDeadLetter ? 'was lost' : undefined;
   if (job.isAborted && status) return 'exists although its transaction was aborted';
   if (!status) return added || job.starts.length > 0 ? 'has no status' : undefined;
+  // `cancel` also returns true if it stops the remaining children of a failed flow, whose root stays failed.
+  const isFailedFlow = status.state === 'failed' && job.children.some((child) => child.isDeadLetter);
   const other = finalStates.find(
-    (state) => state !== status.state && !(job.isRedriven && state === 'failed'),
+    (state) =>
+      state !== status.state &&
+      !(job.isRedriven && state === 'failed') &&
+      !(isFailedFlow && state === 'cancelled'),
   );
   if (other && !job.isResent) return `was ${other}, and is now ${status.state}`;
   if (status.state === 'failed') return isDeadLetter ? undefined : 'failed without a dead letter';
