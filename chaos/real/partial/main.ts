@@ -13,8 +13,6 @@ export interface Report {
   readonly longestMs: Readonly<Record<string, number>>;
   /** The kinds that have an operation which never finished. */
   readonly unfinished: readonly string[];
-  /** The duration of one lookup if all name servers are down, and otherwise 0. */
-  readonly failedLookupMs: number;
   readonly medianWriteMs: { readonly before: number; readonly after: number };
   readonly errors: readonly string[];
   readonly notes: readonly string[];
@@ -51,7 +49,6 @@ const beforeMs = performance.now();
 const notes: string[] = [];
 const faulty = await inject({ site, client, controller, follower: (controller % IDS.length) + 1, notes });
 const faultMs = performance.now();
-const failedLookup = site.nameServers.every(({ isDown }) => isDown) ? site.timeLookup(faulty) : 0;
 await sleep(RECOVERY_MS);
 let lateMoves = 0;
 client.on('leaderMoved', () => lateMoves++);
@@ -76,7 +73,6 @@ const report: Report = {
   faulty,
   longestMs,
   unfinished: [...new Set(unfinished().map(({ kind }) => kind))],
-  failedLookupMs: await failedLookup,
   medianWriteMs: {
     before: medianWriteMs(({ startMs }) => startMs < beforeMs),
     after: medianWriteMs(({ startMs }) => startMs > faultMs + RECOVERY_MS),

@@ -126,13 +126,6 @@ export class Site {
     };
   }
 
-  /** Returns the milliseconds that `getaddrinfo` takes for a node's name. A new process has no lookups to queue behind. */
-  async timeLookup(id: number): Promise<number> {
-    const startMs = performance.now();
-    await once(spawn('getent', ['ahosts', hostOf(id)], { stdio: 'ignore' }), 'exit');
-    return Math.round(performance.now() - startMs);
-  }
-
   /** Returns the lines that a node has logged. */
   log(id: number): string {
     return readFileSync(join(this.#dir, `${id}.log`), 'utf8');

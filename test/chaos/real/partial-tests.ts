@@ -78,7 +78,7 @@ export function testFaults(group: keyof typeof GROUPS): void {
         options,
       );
       const report: Report = JSON.parse(stdout);
-      console.info(fault, JSON.stringify([report.longestMs, report.medianWriteMs, report.failedLookupMs]));
+      console.info(fault, JSON.stringify([report.longestMs, report.medianWriteMs]));
       expect(Object.keys(report.longestMs)).toEqual(
         expect.arrayContaining(['write', 'commit', 'job', 'push', 'kafkajs']),
       );

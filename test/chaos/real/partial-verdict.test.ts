@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { violationsOf } from '../../../chaos/real/partial/verdict.ts';
 
 const passes = (fault: string, kind: string, waitMs: number, unfinished: string[] = []) =>
-  violationsOf(fault, { longestMs: { [kind]: waitMs }, unfinished, failedLookupMs: 20_000 }).length === 0;
+  violationsOf(fault, { longestMs: { [kind]: waitMs }, unfinished }).length === 0;
 
 test('every operation must finish, within 10 seconds', () => {
   expect(passes('slow-dns', 'write', 10_000)).toBe(true);
@@ -14,12 +14,4 @@ test('only the client with a long address TTL may miss swapped addresses', () =>
   expect(passes('swapped-addresses', 'librdkafka-long-ttl', 34_000, ['librdkafka-long-ttl'])).toBe(true);
   expect(passes('swapped-addresses', 'librdkafka', 10_001)).toBe(false);
   expect(passes('no-dns', 'librdkafka-long-ttl', 10_001)).toBe(false);
-});
-
-test('only librdkafka without any name server may also wait for one failed lookup', () => {
-  expect(passes('no-dns', 'librdkafka', 30_000)).toBe(true);
-  expect(passes('no-dns', 'librdkafka', 30_001)).toBe(false);
-  expect(passes('no-dns', 'librdkafka', 20_000, ['librdkafka'])).toBe(false);
-  expect(passes('no-dns', 'kafkajs', 10_001)).toBe(false);
-  expect(passes('slow-dns', 'librdkafka', 10_001)).toBe(false);
 });
