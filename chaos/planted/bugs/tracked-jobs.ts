@@ -18,8 +18,7 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     replace: 'if (job.unsent) this.#issued.push(job.unsent);',
     by: ';',
     scenario: 'trackedJobs',
-    seedsMax: 100,
-    test: { file: 'test/queues/jobs/table-fuzz.test.ts', title: 'finish and leave nothing behind' },
+    seedsMax: 20,
   },
   {
     name: 'tracked parent starts after its first child',
@@ -46,13 +45,9 @@ export const TRACKED_JOB_BUGS: readonly PlantedBug[] = [
     file: 'src/queues/jobs/client-commands.ts',
     replace: 'if (store.byToken(token) ?? store.removed(token))',
     by: 'if (false)',
-    scenario: 'jobModel',
-    seedsMax: 100,
-    trips: 'job model',
-    test: {
-      file: 'test/queues/jobs/job-table.test.ts',
-      title: 'if it has added a job, also after a failover',
-    },
+    scenario: 'trackedJobsNetwork',
+    seedsMax: 20,
+    trips: 'tracked job',
   },
   {
     name: 'tracked job in the model takes an outcome without the lease',
