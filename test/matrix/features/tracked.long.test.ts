@@ -14,8 +14,8 @@ interface Report {
 }
 
 const NO_STATUS = 'an acknowledged job has no status yet';
-/** A lookup races with the commit before it. The cells of the row together make the 500 tries in which it would lose. */
-const DRAFTS = 40;
+/** A lookup races with the commit before it, and needs this many tries to lose at least once. */
+const DRAFTS = 500;
 const isFlow = (n: number) => n % 4 === 1;
 const isTransactional = (n: number) => n % 4 === 2;
 const fails = (n: number) => n % 12 === 7;
