@@ -102,6 +102,8 @@ export const FEATURE_LEVEL = {
   degradedBrokers: 17,
   /** The record of a tracked job keeps its value and options: lists, updates, per-job attempts and larger flows. */
   jobRecords: 18,
+  /** Standby clusters: consistent cuts, planned switches and reversed links. */
+  standbys: 19,
 };
 
 /** The start of a message, such as "backups require". */
