@@ -68,6 +68,35 @@ export function* batchesOf(runs: readonly Uint8Array[]): Generator<Batch> {
 }
 
 /**
+ * Splits fetched batches into slices of up to `bytesMax`, or of one larger batch. `endOffset` is the offset after a
+ * slice, and -1 for the last one, which also has whatever is incomplete or corrupt.
+ */
+export function* slicesOf(
+  runs: readonly Uint8Array[],
+  bytesMax: number,
+): Generator<{ records: Uint8Array[]; endOffset: number }> {
+  if (runs.reduce((sum, { length }) => sum + length, 0) <= bytesMax)
+    return yield { records: [...runs], endOffset: -1 };
+  let [records, bytes, endOffset]: [Uint8Array[], number, number] = [[], 0, -1];
+  for (const run of runs) {
+    let from = 0;
+    for (let at = 0; at + RECORD_BATCH_HEADER_BYTES <= run.length; ) {
+      const size = FIELD.partitionLeaderEpoch + readInt32(run, at + FIELD.length);
+      if (size < RECORD_BATCH_HEADER_BYTES || at + size > run.length) break;
+      if (bytes > 0 && bytes + size > bytesMax) {
+        yield { records: at > from ? [...records, run.subarray(from, at)] : records, endOffset };
+        [records, bytes, from] = [[], 0, at];
+      }
+      endOffset = readInt64(run, at) + readInt32(run, at + FIELD.lastOffsetDelta) + 1;
+      bytes += size;
+      at += size;
+    }
+    records.push(run.subarray(from));
+  }
+  yield { records, endOffset: -1 };
+}
+
+/**
  * Returns the next append of a copy that ends at `fromOffset`, and modifies the batches in place. If the first
  * batch starts before that offset, its compressor must be loaded.
  */

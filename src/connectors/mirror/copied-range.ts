@@ -14,7 +14,7 @@ import {
 import { RecordCursor } from '../../protocol/record-cursor.ts';
 import { isEqual } from '../../protocol/scram.ts';
 import { type Batch, batchesOf, Diverged } from './batches.ts';
-import { type PartitionName, type RemoteCluster, succeeded } from './remote-cluster.ts';
+import { type PartitionName, type RemoteCluster, STORED_WAIT_MS, succeeded } from './remote-cluster.ts';
 
 /** A partition in one of the two clusters. */
 export interface Side {
@@ -84,10 +84,10 @@ export async function compactedOutcome(
 }
 
 /** Yields the batches that overlap a range of offsets below the high watermark, except those that were deleted. */
-async function* batchesIn({ cluster, at }: Side, from: number, to: number): AsyncGenerator<Batch> {
+export async function* batchesIn({ cluster, at }: Side, from: number, to: number): AsyncGenerator<Batch> {
   for (let offset = Math.max(from, await cluster.offsetOf(at, 'start')); offset < to; ) {
     // A fetch returns at least one batch, which is all that a single offset requires.
-    const options = to - offset === 1 ? { bytesMax: 1 } : {};
+    const options = { waitMs: STORED_WAIT_MS, ...(to - offset === 1 && { bytesMax: 1 }) };
     const { records } = succeeded(await cluster.fetchOne({ ...at, offset, lastEpoch: -1 }, options));
     const before = offset;
     for (const batch of batchesOf(records)) {

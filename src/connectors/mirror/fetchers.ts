@@ -2,13 +2,20 @@
 
 import { atMost, sleep } from '../../platform/time/retry.ts';
 import { TokenBucket } from '../../platform/time/token-bucket.ts';
+import { slicesOf } from './batches.ts';
+import { FetchSession } from './fetch-session.ts';
+import { FetchSize, NEAR_PARTITION_BYTES } from './fetch-size.ts';
 import type { CopyContext, PartitionCopy, TopicCopy } from './partition-copy.ts';
+import { type Fetched, type FetchPosition, STORED_WAIT_MS } from './remote-cluster.ts';
 import { SCHEMAS_TOPIC } from './topics.ts';
 
-/** A fetch starts small, and is then sized to take `FETCH_MS`. On a slow link, a larger one would time out. */
-const FETCH_BYTES_MIN = 128 * 1024;
-const FETCH_BYTES_MAX = 4 * 1024 * 1024;
-const FETCH_MS = 4_000;
+type Lane = number | typeof SCHEMAS_TOPIC;
+
+interface Wanted {
+  readonly copy: PartitionCopy;
+  readonly position: FetchPosition & { readonly leaderId: number };
+}
+
 const FETCH_WAIT_MS = 250;
 /** Small fetches are at least this far apart, so that a trickle of records does not cost a request each. */
 const LINGER_MS = 20;
@@ -21,16 +28,18 @@ const HELD_BYTES_MAX = 32 * 1024 * 1024;
 /** Records stop waiting for their schemas once `_schemas` has been unavailable for this long. */
 const SCHEMAS_WAIT_MS = 30_000;
 
+const bytesIn = (fetched: Fetched | undefined): number =>
+  fetched?.records.reduce((sum, { length }) => sum + length, 0) ?? 0;
+
 export class Fetchers {
   readonly #context: CopyContext;
   readonly #topics: ReadonlyMap<string, TopicCopy>;
   readonly #bytesPerSecond: number | undefined;
   readonly #signal: AbortSignal;
   readonly #bucket = new TokenBucket();
-  readonly #running = new Set<number | typeof SCHEMAS_TOPIC>();
+  readonly #running = new Set<Lane>();
   /** The partition that has waited longest for records comes first in a fetch, so that none starves. */
   readonly #servedMs = new WeakMap<PartitionCopy, number>();
-  readonly #fetchBytes = new Map<number | typeof SCHEMAS_TOPIC, number>();
   #heldBytes = 0;
   #schemasLateMs: number | undefined;
   fetchedBytes = 0;
@@ -53,41 +62,42 @@ export class Fetchers {
       if (!this.#running.has(lane)) void this.#run(lane);
   }
 
-  async #run(lane: number | typeof SCHEMAS_TOPIC): Promise<void> {
+  async #run(lane: Lane): Promise<void> {
     const { source } = this.#context;
     // Node.js warns if many loops listen to the same signal.
     const signal = AbortSignal.any([this.#signal]);
+    const size = new FetchSize();
+    // The lane of `_schemas` follows its leader from broker to broker.
+    const session = lane === SCHEMAS_TOPIC ? undefined : new FetchSession();
     this.#running.add(lane);
     while (
       !signal.aborted &&
       (lane === SCHEMAS_TOPIC ? this.#topics.has(lane) : source.nodeIds.includes(lane))
     ) {
-      const pauseMs = await this.#fetch(lane);
+      const pauseMs = await this.#fetch(lane, size, session);
       if (pauseMs > 0) await sleep(source.runtime.timers, pauseMs, signal);
     }
     this.#running.delete(lane);
   }
 
   /** Fetches once, and returns the time to wait before the next fetch. */
-  async #fetch(lane: number | typeof SCHEMAS_TOPIC): Promise<number> {
+  async #fetch(lane: Lane, size: FetchSize, session: FetchSession | undefined): Promise<number> {
     const { source, nowMs } = this.#context;
     const { timers, clock } = source.runtime;
     const isSchemas = lane === SCHEMAS_TOPIC;
-    const wanted = [...this.#topics.values()]
-      .flatMap(({ partitions }) => partitions)
-      .flatMap((copy) => {
-        const position = isSchemas === (copy === this.#schemas) && copy.nextFetch();
-        return position && (isSchemas || position.leaderId === lane) ? { copy, position } : [];
-      })
-      .sort((a, b) => (this.#servedMs.get(a.copy) ?? 0) - (this.#servedMs.get(b.copy) ?? 0));
+    const wanted = this.#wantedIn(lane);
+    if (!session?.isOpen)
+      wanted.sort((a, b) => (this.#servedMs.get(a.copy) ?? 0) - (this.#servedMs.get(b.copy) ?? 0));
     if (!wanted[0] || (!isSchemas && this.#heldBytes > HELD_BYTES_MAX)) return IDLE_MS;
     const rate = isSchemas ? undefined : this.#bytesPerSecond;
     const [sentMs, startMs] = [nowMs(), clock.monotonicMs()];
-    const fetchBytes = this.#fetchBytes.get(lane) ?? FETCH_BYTES_MIN;
+    const isBehind = wanted.some(({ copy, position }) => copy.sourceEndOffset > position.offset);
     const options = {
-      waitMs: FETCH_WAIT_MS,
-      bytesMax: Math.ceil(Math.min(fetchBytes, (rate ?? Number.POSITIVE_INFINITY) / 4)),
+      waitMs: isBehind ? STORED_WAIT_MS : FETCH_WAIT_MS,
+      bytesMax: Math.ceil(Math.min(size.bytesMax, (rate ?? Number.POSITIVE_INFINITY) / 4)),
+      partitionBytesMax: size.partitionBytesMax,
       channel: `fetches ${lane}`,
+      session,
     };
     const results = await source
       .fetch(
@@ -99,30 +109,52 @@ export class Fetchers {
         if (!this.#signal.aborted) for (const { copy } of wanted) copy.fail(error);
         return [];
       });
-    const sizes = results.map(
-      (fetched) => fetched?.records.reduce((sum, { length }) => sum + length, 0) ?? 0,
-    );
-    const bytes = sizes.reduce((sum, size) => sum + size, 0);
+    const bytes = results.reduce((sum, fetched) => sum + bytesIn(fetched), 0);
     this.fetchedBytes += bytes;
-    const elapsedMs = Math.max(1, clock.monotonicMs() - startMs);
-    if (elapsedMs > FETCH_MS || bytes > fetchBytes / 4) {
-      const fitting = (bytes * FETCH_MS) / elapsedMs;
-      this.#fetchBytes.set(lane, Math.max(FETCH_BYTES_MIN, Math.min(fitting, FETCH_BYTES_MAX)));
-    }
+    size.note(bytes, clock.monotonicMs() - startMs);
     if (bytes > 0 && !isSchemas) await this.#awaitSchemas();
     if (this.#signal.aborted) return 0;
-    const appends = wanted.map(async ({ copy, position }, index) => {
-      const [fetched, size = 0] = [results[index], sizes[index]];
+    const appends: Promise<void>[] = [];
+    wanted.forEach((each, index) => {
+      const fetched = results[index];
       if (!fetched) return;
-      this.#heldBytes += size;
-      await copy.accept(position, fetched, sentMs);
-      this.#heldBytes -= size;
-      if (copy.endOffset > position.offset || copy.endOffset >= fetched.highWatermark)
-        this.#servedMs.set(copy, clock.monotonicMs());
+      if (each.copy.isCurrent(each.position, fetched, sentMs)) this.#servedMs.set(each.copy, startMs);
+      else appends.push(this.#append(each, fetched, sentMs));
     });
     await atMost(timers, APPEND_WAIT_MS, Promise.all(appends));
     const lingerMs = bytes < LINGER_BYTES ? startMs + LINGER_MS - clock.monotonicMs() : 0;
     return Math.max(lingerMs, rate ? this.#bucket.take(bytes, rate, clock.monotonicMs()) : 0);
+  }
+
+  #wantedIn(lane: Lane): Wanted[] {
+    const schemas = this.#schemas;
+    const wanted: Wanted[] = [];
+    if (lane === SCHEMAS_TOPIC) {
+      const position = schemas?.nextFetch();
+      return schemas && position ? [{ copy: schemas, position }] : [];
+    }
+    for (const { partitions } of this.#topics.values())
+      for (const copy of partitions) {
+        const position = copy === schemas ? undefined : copy.nextFetch();
+        if (position?.leaderId === lane) wanted.push({ copy, position });
+      }
+    return wanted;
+  }
+
+  /** Hands a result to its copy in slices, because the large fetch from a distant source would not fit into a request. */
+  async #append({ copy, position }: Wanted, fetched: Fetched, sentMs: number): Promise<void> {
+    const bytes = bytesIn(fetched);
+    this.#heldBytes += bytes;
+    let { offset } = position;
+    for (const { records, endOffset } of slicesOf(fetched.records, NEAR_PARTITION_BYTES)) {
+      await copy.accept({ ...position, offset }, { ...fetched, records }, sentMs);
+      // After a failure, or at a new leader epoch, the rest is fetched again.
+      if (copy.endOffset !== endOffset) break;
+      offset = endOffset;
+    }
+    this.#heldBytes -= bytes;
+    if (copy.endOffset > position.offset || copy.endOffset >= fetched.highWatermark)
+      this.#servedMs.set(copy, this.#context.source.runtime.clock.monotonicMs());
   }
 
   get #schemas(): PartitionCopy | undefined {

@@ -350,7 +350,10 @@ class Term {
 
   async #syncTopics(): Promise<string[]> {
     const { source, target, logger, report } = this.#context;
-    await source.refresh();
+    const failing = [...this.#topics].flatMap(([name, topic]) =>
+      this.#sightings.get(topic) || topic.partitions.some(({ problem }) => problem !== '') ? name : [],
+    );
+    await source.poll([...this.#options.topics.include.filter((each) => !each.includes('*')), ...failing]);
     for (const [name, topic] of this.#topics) {
       const { sourceTopicId } = topic.stored;
       const { topicId = sourceTopicId } = source.topics.get(name) ?? {};
@@ -365,7 +368,7 @@ class Term {
     }
     const hasChanged = await this.#sync.run(this.#selects, this.#stored ?? []);
     if (hasChanged) await report();
-    await target.refresh();
+    await (hasChanged ? target.refresh() : target.poll(failing));
     this.#fetchers.start();
     const names = [...source.topics.values()].flatMap(({ name, isInternal }) => (isInternal ? [] : name));
     const { include, exclude } = this.#options.topics;

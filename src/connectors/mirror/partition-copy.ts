@@ -120,6 +120,22 @@ export class PartitionCopy {
     }
   }
 
+  /** True if a result leaves nothing for `accept` to do. Most do, and this spares them its promises. */
+  isCurrent({ offset }: FetchPosition, fetched: Fetched, sentMs: number): boolean {
+    const isCurrent =
+      this.#isReady &&
+      this.#isLastRecordChecked &&
+      this.#failures === 0 &&
+      this.#log?.endOffset === offset &&
+      this.sourceEndOffset === offset &&
+      fetched.highWatermark === offset &&
+      fetched.errorCode === ERROR_CODE.NONE &&
+      fetched.divergingEpoch.endOffset < 0 &&
+      fetched.logStartOffset <= this.#startOffset;
+    if (isCurrent) this.syncedMs = sentMs;
+    return isCurrent;
+  }
+
   /** Copies the result of a fetch that was sent at `sentMs`. It rejects only if an invariant is violated. */
   async accept(position: FetchPosition, fetched: Fetched, sentMs: number): Promise<void> {
     const log = this.#log;
@@ -346,7 +362,7 @@ export function positionIn(
       'UNKNOWN_LEADER_EPOCH',
       `the source has the leader epoch ${leaderEpoch}, but the copy has records of epoch ${lastEpoch}`,
     );
-  return { ...from, offset, lastEpoch, leaderId };
+  return { topic: from.topic, topicId: from.topicId, partition: from.partition, offset, lastEpoch, leaderId };
 }
 
 /**

@@ -12,8 +12,11 @@ import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Fetch, type FetchResponse } from '../../protocol/messages/fetch.ts';
 import { ListOffsets } from '../../protocol/messages/list-offsets.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
-import { fetchRequest, listOffsetsRequest } from '../../protocol/read-requests.ts';
+import { listOffsetsRequest } from '../../protocol/read-requests.ts';
+import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { ConnectorError } from '../runtime/errors.ts';
+import { FetchSession } from './fetch-session.ts';
+import { NEAR_PARTITION_BYTES } from './fetch-size.ts';
 
 /** A mirror cannot do what was asked. The message has the cause and the remedy. */
 export class MirrorError extends ConnectorError<'MIRROR_FAILED'> {
@@ -43,16 +46,26 @@ export interface FetchPosition extends PartitionName {
 interface FetchOptions {
   readonly waitMs?: number;
   readonly bytesMax?: number;
+  readonly partitionBytesMax?: number;
   readonly isCommitted?: boolean;
   readonly channel?: string;
+  readonly session?: FetchSession | undefined;
 }
 
 /** Short enough for a heartbeat to try another node before the lease ends. */
 const CONTROL_TIMEOUT_MS = 4_000;
 /** A source that enforces a quota delays its responses. */
 const DATA_TIMEOUT_MS = 30_000;
-const PARTITION_BYTES = 1024 * 1024;
+const WITHOUT_SESSION = -1;
 const RETRY_MS = 60_000;
+/** `poll` lists all topics less often in a larger cluster, which bounds the cost for both sides. */
+const LISTING_MS_PER_PARTITION = 10;
+const LISTING_MS_MAX = 30_000;
+/**
+ * The wait of a fetch for records that are known to exist. Local ones come at once, but before KIP-1018 the wait is
+ * also the timeout of a read from tiered storage.
+ */
+export const STORED_WAIT_MS = 10_000;
 
 export class RemoteCluster {
   readonly runtime: ClientRuntime;
@@ -61,6 +74,7 @@ export class RemoteCluster {
   readonly #failedMs = new Map<string, number>();
   #urls = new Map<number, string>();
   #refreshing: Promise<void> | undefined;
+  #nextListingMs = 0;
   #isClosed = false;
   clusterId = '';
   /** The topics by name, as of the last `refresh`. */
@@ -86,6 +100,16 @@ export class RemoteCluster {
       this.#refreshing = undefined;
     });
     return this.#refreshing;
+  }
+
+  /** Reads the brokers and the named topics, or all topics if that is due. */
+  async poll(names: readonly string[]): Promise<void> {
+    if (this.runtime.clock.monotonicMs() >= this.#nextListingMs) return this.refresh();
+    const named = new Set(names);
+    const topics = [...named].map((name) => ({ name, topicId: ZERO_UUID }));
+    const found = this.#learn(await this.sendAny(Metadata, { topics, allowAutoTopicCreation: false }));
+    if (named.size > 0)
+      this.topics = new Map([...[...this.topics].filter(([name]) => !named.has(name)), ...found]);
   }
 
   /** Returns the leader of a partition. @throws KafkaError if it has none */
@@ -114,24 +138,8 @@ export class RemoteCluster {
   }
 
   /** Sends an idempotent request to one node after another, until one responds. */
-  async sendAny<Request, Response>(
-    api: Api<Request, Response>,
-    request: NoInfer<Request>,
-  ): Promise<Response> {
-    // The order is random, so that an isolated node with stale metadata is not asked forever.
-    const urls = [...new Set([...this.#urls.values(), ...this.#bootstrap])]
-      .map((url) => ({ url, rank: this.#failedMs.get(url) ?? -1 - this.runtime.random.float() }))
-      .sort((a, b) => a.rank - b.rank);
-    let failure: unknown;
-    for (const { url } of urls) {
-      try {
-        return await this.#send(url, api, request, 'control', CONTROL_TIMEOUT_MS);
-      } catch (error) {
-        if (!isRetriable(error)) throw error;
-        failure = error;
-      }
-    }
-    throw failure;
+  sendAny<Request, Response>(api: Api<Request, Response>, request: NoInfer<Request>): Promise<Response> {
+    return this.#atAnyNode((url) => this.#send(url, api, request, 'control', CONTROL_TIMEOUT_MS));
   }
 
   /** Repeats `step` with fresh metadata while it fails retriably, for up to a minute. */
@@ -155,25 +163,29 @@ export class RemoteCluster {
   async fetch(
     nodeId: number,
     positions: readonly FetchPosition[],
-    { waitMs = 0, bytesMax = PARTITION_BYTES, isCommitted = false, channel }: FetchOptions = {},
+    options: FetchOptions = {},
   ): Promise<(Fetched | undefined)[]> {
-    const reads = positions.map((position) => ({ ...position, lastFetchedEpoch: position.lastEpoch }));
-    const request = fetchRequest(reads, (read) => this.leaderOf(read).leaderEpoch, {
-      maxWaitMs: waitMs,
-      maxBytes: bytesMax,
-      partitionMaxBytes: Math.min(bytesMax, PARTITION_BYTES),
-      isolationLevel: Number(isCommitted),
-    });
-    const { responses } = succeeded(await this.send(nodeId, Fetch, request, channel));
-    const results = new Map(
-      responses.flatMap(({ topicId, partitions }) =>
-        partitions.map((each) => [`${topicId} ${each.partitionIndex}`, each]),
-      ),
-    );
-    return positions.map(({ topicId, partition }) => results.get(`${topicId} ${partition}`));
+    const { waitMs = 0, bytesMax = NEAR_PARTITION_BYTES, partitionBytesMax = bytesMax } = options;
+    const session = options.session ?? new FetchSession();
+    const wasOpen = session.isOpen;
+    try {
+      const request = session.request(positions, (position) => this.leaderOf(position).leaderEpoch, {
+        maxWaitMs: waitMs,
+        maxBytes: bytesMax,
+        partitionMaxBytes: partitionBytesMax,
+        isolationLevel: Number(options.isCommitted ?? false),
+      });
+      const sent = options.session ? request : { ...request, sessionEpoch: WITHOUT_SESSION };
+      return session.results(succeeded(await this.send(nodeId, Fetch, sent, options.channel)));
+    } catch (error) {
+      session.reset();
+      // A broker may evict a session at any time, which is no failure of the partitions.
+      if (!(wasOpen && error instanceof KafkaError && error.code.includes('FETCH_SESSION'))) throw error;
+      return this.fetch(nodeId, positions, options);
+    }
   }
 
-  /** Fetches one partition without waiting. The caller checks the error code. */
+  /** Fetches one partition, by default without waiting. The caller checks the error code. */
   async fetchOne(position: FetchPosition, options?: FetchOptions): Promise<Fetched> {
     const [fetched] = await this.fetch(this.leaderOf(position).leaderId, [position], options);
     if (fetched) return fetched;
@@ -201,9 +213,22 @@ export class RemoteCluster {
   }
 
   async #refresh(): Promise<void> {
-    const { brokers, clusterId, topics } = succeeded(
-      await this.sendAny(Metadata, { topics: null, allowAutoTopicCreation: false }),
-    );
+    const startMs = this.runtime.clock.monotonicMs();
+    const listing = await this.#atAnyNode(async (url) => {
+      const read = (topics: [] | null, timeoutMs: number) =>
+        this.#send(url, Metadata, { topics, allowAutoTopicCreation: false }, 'listing', timeoutMs);
+      // The listing of a large cluster takes long, so a small request first shows that the node is alive.
+      await read([], CONTROL_TIMEOUT_MS);
+      return read(null, DATA_TIMEOUT_MS);
+    });
+    this.topics = this.#learn(listing);
+    const partitions = listing.topics.reduce((sum, topic) => sum + topic.partitions.length, 0);
+    this.#nextListingMs = startMs + Math.min(partitions * LISTING_MS_PER_PARTITION, LISTING_MS_MAX);
+  }
+
+  /** Stores the brokers of a response, and returns its topics. */
+  #learn(response: MetadataResponse): Map<string, RemoteTopic> {
+    const { brokers, clusterId, topics } = succeeded(response);
     if (!clusterId || brokers.length === 0)
       throw new KafkaError('BROKER_NOT_AVAILABLE', `${this.address} is starting`);
     if (this.clusterId !== '' && clusterId !== this.clusterId)
@@ -221,14 +246,31 @@ export class RemoteCluster {
       ]),
     );
     for (const { partitions } of topics) partitions.sort((a, b) => a.partitionIndex - b.partitionIndex);
-    this.topics = new Map(
+    // A node that has failed gets another chance after a while.
+    for (const [url, failedMs] of this.#failedMs)
+      if (this.runtime.clock.monotonicMs() - failedMs > DATA_TIMEOUT_MS) this.#failedMs.delete(url);
+    return new Map(
       topics
         .filter((topic): topic is RemoteTopic => topic.name !== null && topic.partitions.length > 0)
         .map((topic) => [topic.name, topic]),
     );
-    // A node that has failed gets another chance after a while.
-    for (const [url, failedMs] of this.#failedMs)
-      if (this.runtime.clock.monotonicMs() - failedMs > DATA_TIMEOUT_MS) this.#failedMs.delete(url);
+  }
+
+  async #atAnyNode<T>(step: (url: string) => Promise<T>): Promise<T> {
+    // The order is random, so that an isolated node with stale metadata is not asked forever.
+    const urls = [...new Set([...this.#urls.values(), ...this.#bootstrap])]
+      .map((url) => ({ url, rank: this.#failedMs.get(url) ?? -1 - this.runtime.random.float() }))
+      .sort((a, b) => a.rank - b.rank);
+    let failure: unknown;
+    for (const { url } of urls) {
+      try {
+        return await step(url);
+      } catch (error) {
+        if (!isRetriable(error)) throw error;
+        failure = error;
+      }
+    }
+    throw failure;
   }
 
   async #send<Request, Response>(

@@ -12,7 +12,13 @@ import { toBase64 } from '../../protocol/scram.ts';
 import { type Batch, batchesOf } from './batches.ts';
 import { cursorOf, isSameRecord } from './copied-range.ts';
 import { chosenTopics, type PartitionPair, pairsOf, type TopicChoice } from './promote.ts';
-import { MirrorError, type PartitionName, type RemoteCluster, succeeded } from './remote-cluster.ts';
+import {
+  MirrorError,
+  type PartitionName,
+  type RemoteCluster,
+  STORED_WAIT_MS,
+  succeeded,
+} from './remote-cluster.ts';
 
 export interface VerifyOptions extends TopicChoice {
   readonly source: RemoteCluster;
@@ -138,6 +144,7 @@ class LogReader {
   /** The offset at which the current fetch began, and that of the next one. */
   #fetchedFrom = 0;
   #nextOffset = 0;
+  #stableOffset = 0;
   /** The offsets of live records that the other side lacks, by the hash of their key. */
   readonly unmatched = new Map<string, number>();
   startOffset = 0;
@@ -153,8 +160,10 @@ class LogReader {
     return this.#cursor?.offset ?? Number.POSITIVE_INFINITY;
   }
 
-  offsetOf(which: 'start' | 'end' | 'stable'): Promise<number> {
-    return this.#cluster.retry(() => this.#cluster.offsetOf(this.#at, which));
+  async offsetOf(which: 'start' | 'end' | 'stable'): Promise<number> {
+    const offset = await this.#cluster.retry(() => this.#cluster.offsetOf(this.#at, which));
+    if (which === 'stable') this.#stableOffset = offset;
+    return offset;
   }
 
   /** Moves to the next record of the batch. If there is none, the caller must `advance`. */
@@ -207,8 +216,9 @@ class LogReader {
     const offset = this.#nextOffset;
     const fetched = await this.#cluster.fetchOne(
       { ...this.#at, offset, lastEpoch: -1 },
-      { isCommitted: true },
+      { isCommitted: true, waitMs: offset < this.#stableOffset ? STORED_WAIT_MS : 0 },
     );
+    this.#stableOffset = Math.max(this.#stableOffset, fetched.lastStableOffset);
     if (fetched.errorCode === ERROR_CODE.OFFSET_OUT_OF_RANGE) {
       this.startOffset = await this.offsetOf('start');
       this.#nextOffset = Math.max(offset, this.startOffset);

@@ -5,6 +5,7 @@ import {
   chunkOf,
   Diverged,
   gapChunk,
+  slicesOf,
   withMarker,
 } from '../../../src/connectors/mirror/batches.ts';
 import { RESTORE_OFFSETS_MAX } from '../../../src/protocol/messages/restore.ts';
@@ -130,4 +131,32 @@ test('a timestamp in nanoseconds stops the topic after the records before it', (
   stampProducer(batch, 0, { producerId: -1, producerEpoch: -1, baseSequence: -1 });
   expect(chunkOf([batchAt(0, 2), batch], 0).endOffset).toBe(2);
   expect(() => chunkOf([batch], 2)).toThrow('offset 2 has a timestamp');
+});
+
+test('slices keep every byte, end between batches, and stay within their size', () => {
+  const counts = fc.array(fc.integer({ min: 1, max: 4 }), { minLength: 1 });
+  fc.assert(
+    fc.property(fc.array(counts, { minLength: 1 }), fc.nat(400), fc.nat(60), (shapes, bytesMax, torn) => {
+      let end = 0;
+      const batchOf = (count: number) => {
+        end += count;
+        return batchAt(end - count, count);
+      };
+      const runs = [
+        ...shapes.map((run) => Buffer.concat(run.map(batchOf))),
+        batchAt(end, 1).subarray(0, torn),
+      ];
+      const slices = [...slicesOf(runs, bytesMax)];
+      expect(Buffer.concat(slices.flatMap(({ records }) => records))).toEqual(Buffer.concat(runs));
+      for (const slice of slices) {
+        const headers = [...batchesOf(slice.records)].map(({ header }) => header);
+        const bytes = headers.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0);
+        expect(headers.length === 1 || bytes <= bytesMax).toBe(true);
+        expect(slice.endOffset).toBe(
+          slice === slices.at(-1) ? -1 : Math.max(...headers.map(lastOffsetOf)) + 1,
+        );
+      }
+    }),
+    { numRuns: 30 },
+  );
 });
