@@ -77,6 +77,10 @@ groups:
         for: 2m
         annotations:
           summary: 'The mirrored topic {{ $labels.topic }} is more than a minute behind its source'
+      - alert: OdradekSwitchUnfinished
+        expr: max(odradek_switch_seconds) > 60
+        annotations:
+          summary: 'A planned switch has left this cluster frozen; run "odradek mirror promote" again, or add --cancel'
       - alert: OdradekMirrorStopped
         expr: max by (mirror, topic) (odradek_mirror_topic_problems{kind="stopped"}) > 0 or max by (mirror) (odradek_mirror_not_copied{kind="topic"}) > 0
         for: 1m

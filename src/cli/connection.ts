@@ -14,6 +14,8 @@ export interface Connection {
 }
 
 const CLIENT_ID = 'odradek-cli';
+/** Unlike other commands, sinks and sources are applications, which follow a planned switch to another cluster. */
+export const CONNECTOR_CLIENT_ID = 'odradek-connector';
 const CONNECT_TIMEOUT_MS = 4000;
 const ADMIN_TIMEOUT_MS = 15_000;
 
@@ -24,17 +26,17 @@ const ADMIN_TIMEOUT_MS = 15_000;
 export async function withConnection<T>(
   bootstrap: string,
   work: (connection: Connection) => Promise<T>,
-  options: Pick<OdradekOptions, 'logger'> = {},
+  options: Pick<OdradekOptions, 'logger' | 'clientId'> = {},
 ): Promise<T> {
   const { Odradek, ClientError } = await import('../client/node.ts');
   let client: Odradek;
   try {
     const oneAddress = process.env[ONE_ADDRESS_ENV] === 'true';
     client = new Odradek({
+      clientId: CLIENT_ID,
       ...options,
       bootstrap,
       oneAddress,
-      clientId: CLIENT_ID,
       json: { numbers: 'exact' },
       ...credentialsOf(process.env),
     });

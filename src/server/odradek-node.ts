@@ -9,6 +9,7 @@ import type { GroupCoordinator } from '../cluster/coordinator/coordinator.ts';
 import type { TransactionCoordinator } from '../cluster/coordinator/transactions/coordinator.ts';
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import { isOutOfTouch } from '../cluster/metadata/sections/brokers.ts';
+import { frozenAppendError } from '../cluster/metadata/sections/freezes.ts';
 import { tooOld } from '../cluster/raft/errors.ts';
 import { RaftNode } from '../cluster/raft/raft-node.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
@@ -577,6 +578,7 @@ export class OdradekNode {
         const isReported = this.logs.isDiskFull && this.store.featureLevel() >= FEATURE_LEVEL.degradedBrokers;
         if (!isReported) this.#lifecycle.goOffline();
       },
+      frozenError: (topicId) => frozenAppendError(this.store.image, topicId),
       hasIdleFetches: () => this.store.featureLevel() >= FEATURE_LEVEL.idleFetches,
       canReportCorruption: () => this.store.featureLevel() >= FEATURE_LEVEL.offlineReplicas,
       isCorruptionKnown: (partition) => this.store.image.isCorrupt(nodeId, partition),

@@ -21,7 +21,7 @@ export class MirrorMachine {
   /** Returns the options that all commands share, with new connections. */
   connect(): { source: RemoteCluster; target: RemoteCluster; name: string } {
     const runtimeFor = ({ hasLogins }: SimCluster) =>
-      this.host.client(hasLogins ? undefined : null).internalCluster().runtime;
+      this.host.client(hasLogins ? undefined : null, 'odradek-mirror').internalCluster().runtime;
     const runtime = runtimeFor(this.#source);
     const isAlike = this.#source.hasLogins === this.#target.hasLogins;
     return {

@@ -41,10 +41,20 @@ function describe(options: CommonOptions & WatchOptions): Promise<void> {
   );
 }
 
-async function loadView({ admin }: Connection, { bootstrap }: CommonOptions): Promise<View> {
-  const health = await admin.describeHealth();
+async function loadView({ admin, client }: Connection, { bootstrap }: CommonOptions): Promise<View> {
+  const { describeSwitches } = await import('../../client/admin/switches.ts');
+  const [health, switches] = await Promise.all([
+    admin.describeHealth(),
+    describeSwitches(client.internalCluster()),
+  ]);
   const scheme = bootstrap.trim().startsWith('wss:') ? 'wss' : 'ws';
-  return { json: asJson(health), text: asText(health, scheme) };
+  const notices = switches.map(({ isFinished, text }) =>
+    isFinished ? printable(text) : red(printable(text)),
+  );
+  return {
+    json: { ...asJson(health), ...(switches.length > 0 && { switches }) },
+    text: [...notices, asText(health, scheme)].join('\n'),
+  };
 }
 
 function asJson({

@@ -5,7 +5,7 @@ import { kinds } from '../../connectors/sinks/kinds.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import { collectMoreOften } from '../../platform/process/v8-flags.ts';
 import { printableLines } from '../../platform/text/printable.ts';
-import { withConnection } from '../connection.ts';
+import { CONNECTOR_CLIENT_ID, withConnection } from '../connection.ts';
 import {
   configOption,
   type EndpointOptions,
@@ -56,8 +56,10 @@ function run(options: SinkOptions): Promise<void> {
   const { kind, config, bootstrap, dryRun } = options;
   return withConfigFile('sink', config, (keys) => {
     const settings = { kind, registry: registryUrl(bootstrap), ...keys, ...overridesOf(options) };
-    return withConnection(bootstrap, ({ client }) =>
-      (dryRun ? print : write)(client, settings as unknown as SinkConfig),
+    return withConnection(
+      bootstrap,
+      ({ client }) => (dryRun ? print : write)(client, settings as unknown as SinkConfig),
+      { clientId: CONNECTOR_CLIENT_ID },
     );
   });
 }

@@ -1,6 +1,7 @@
 import { PartitionLogAggregator } from '../../platform/logging/partition-log-aggregator.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Counter, Logger, Meter, Sample } from '../../platform/ports.ts';
+import { FREEZE_STATE, freezeStateName } from '../../protocol/messages/freeze.ts';
 import { isTopicNote, lagSecondsOf, MIRROR_STATE } from '../../protocol/messages/mirror.ts';
 import { isLost, type MetadataImage, NO_LEADER } from '../metadata/image.ts';
 import type { Draft } from './draft.ts';
@@ -117,6 +118,13 @@ export function sampleCluster(image: MetadataImage, pendingRequests: number, sam
   sample(M.restoring, restoring);
   sample(M.pending, pendingRequests);
   sample(M.featureLevel, image.featureLevel);
+}
+
+/** Reports the planned switch that is in progress, if there is one. */
+export function sampleFreezes(image: MetadataImage, wallMs: number, sample: Sample): void {
+  const freeze = image.freezes.find(({ state }) => state < FREEZE_STATE.moved);
+  if (freeze)
+    sample(M.switchSeconds, Math.max(0, wallMs - freeze.startedMs) / 1000, freezeStateName(freeze.state));
 }
 
 /** Reports the mirrors. The cluster does so, because a mirror process that is down cannot report its lag. */

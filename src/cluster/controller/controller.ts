@@ -15,11 +15,12 @@ import { MirrorTopics } from '../../protocol/messages/mirror.ts';
 import { BeginRestore } from '../../protocol/messages/restore.ts';
 import { ProtocolError } from '../../protocol/protocol-error.ts';
 import { uuidFrom } from '../../protocol/uuid.ts';
+import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { Leadership } from '../metadata/leadership.ts';
 import { encodeRecords, type MetadataRecord } from '../metadata/records.ts';
 import { CONTROLLER_DEFAULTS, type ControllerConfig } from './config.ts';
-import { ControllerEvents, sampleCluster, sampleMirrors } from './controller-events.ts';
+import { ControllerEvents, sampleCluster, sampleFreezes, sampleMirrors } from './controller-events.ts';
 import { ControllerCore } from './core.ts';
 import { type Decision, Draft } from './draft.ts';
 import { CONTROLLER_METRICS } from './metrics.ts';
@@ -99,6 +100,7 @@ export class Controller {
       const { term } = this.#leadership;
       sample(CONTROLLER_METRICS.active, term ? 1 : 0);
       if (term) sampleCluster(term.applied, term.pending.size, sample);
+      if (term) sampleFreezes(term.applied, options.clock.wallMs(), sample);
       if (term) sampleMirrors(term.applied, options.clock.wallMs(), sample);
     });
   }
@@ -164,6 +166,7 @@ export class Controller {
    */
   propose(records: readonly MetadataRecord[]): Promise<MetadataImage> {
     return this.#attempt((term) => {
+      checkNotFrozen(term.speculative, records, 'COORDINATOR_LOAD_IN_PROGRESS');
       const draft = new Draft(term.speculative);
       draft.pushAll(records);
       return this.#execute(term, { draft, reply: () => term.applied });

@@ -26,6 +26,7 @@ import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { DeleteAcls } from '../../protocol/messages/delete-acls.ts';
 import { DeleteTopics } from '../../protocol/messages/delete-topics.ts';
 import { ElectLeaders } from '../../protocol/messages/elect-leaders.ts';
+import { AlterFreeze, DescribeFreezes } from '../../protocol/messages/freeze.ts';
 import { IncrementalAlterConfigs } from '../../protocol/messages/incremental-alter-configs.ts';
 import { ListPartitionReassignments } from '../../protocol/messages/list-partition-reassignments.ts';
 import {
@@ -37,6 +38,7 @@ import {
 } from '../../protocol/messages/mirror.ts';
 import { BeginRestore, DescribeRestores, EndRestore, RestoreState } from '../../protocol/messages/restore.ts';
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
+import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { createAcls, deleteAcls } from './acls.ts';
 import { Brokers } from './brokers.ts';
@@ -45,6 +47,7 @@ import type { ControllerConfig } from './config.ts';
 import { DegradedBrokers } from './degraded-brokers.ts';
 import { type Decision, Draft } from './draft.ts';
 import { FeatureLevels } from './feature-levels.ts';
+import { alterFreeze, describeFreezes } from './freezes.ts';
 import { alterPartition } from './in-sync-replicas.ts';
 import { electLeaders, rebalanceLeaders } from './leaders.ts';
 import { describeMirrors, mirrorHeartbeat, mirrorPositions, mirrorTopics, promoteMirror } from './mirrors.ts';
@@ -123,6 +126,8 @@ export class ControllerCore {
       ),
       decider(PromoteMirror, (image, request, { wallMs }) => promoteMirror(image, request, wallMs)),
       decider(DescribeMirrors, (image, { mirror }, { wallMs }) => describeMirrors(image, mirror, wallMs)),
+      decider(AlterFreeze, (image, request, { wallMs }) => alterFreeze(image, request, wallMs)),
+      decider(DescribeFreezes, (image, _, { wallMs }) => describeFreezes(image, wallMs)),
       decider(CreateAcls, createAcls),
       decider(DeleteAcls, deleteAcls),
       decider(AlterClientQuotas, alterClientQuotas),
@@ -156,7 +161,9 @@ export class ControllerCore {
   ): Decision<Response> {
     const decide = this.#deciders.get(api.key);
     if (!decide) throw new KafkaError('UNSUPPORTED_VERSION', `the controller does not serve ${api.name}`);
-    return decide(image, request, entropy) as Decision<Response>;
+    const decision = decide(image, request, entropy) as Decision<Response>;
+    if (FREEZABLE.has(api.key)) checkNotFrozen(image, decision.draft.records, 'THROTTLING_QUOTA_EXCEEDED');
+    return decision;
   }
 
   /**
@@ -202,6 +209,23 @@ export class ControllerCore {
     return this.#brokers.fenceUnreachable(image, brokerId);
   }
 }
+
+/** The changes by clients that a freeze can reject. Nodes and mirrors must go on working in a frozen cluster. */
+const FREEZABLE: ReadonlySet<number> = new Set(
+  [
+    CreateTopics,
+    DeleteTopics,
+    CreatePartitions,
+    IncrementalAlterConfigs,
+    AlterConfigs,
+    RestoreState,
+    EndRestore,
+    CreateAcls,
+    DeleteAcls,
+    AlterClientQuotas,
+    AlterUserScramCredentials,
+  ].map(({ key }) => key),
+);
 
 function decider<Request, Response>(
   api: Api<Request, Response>,

@@ -60,6 +60,13 @@ export const CONTROLLER_METRICS = {
     help: 'Topics that an unfinished restore has staged. Reported by the active controller',
     worry: 'it stays above 0: a restore was interrupted; run it again, or run `odradek restore --cancel`',
   },
+  switchSeconds: {
+    name: 'odradek_switch_seconds',
+    type: 'gauge',
+    labels: ['state'],
+    help: 'Time since a planned switch stopped deliveries on this cluster. It is absent once the switch has ended. Reported by the active controller',
+    worry: 'it exceeds a minute: run `odradek mirror promote` again, or add `--cancel`',
+  },
   mirrorLagRecords: {
     name: 'odradek_mirror_lag_records',
     type: 'gauge',

@@ -30,6 +30,7 @@ import { StreamsGroupHeartbeat } from '../../protocol/messages/streams-group-hea
 import { SyncGroup } from '../../protocol/messages/sync-group.ts';
 import type { TxnOffsetCommit } from '../../protocol/messages/txn-offset-commit.ts';
 import { uuidFrom } from '../../protocol/uuid.ts';
+import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { Leadership } from '../metadata/leadership.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
@@ -276,6 +277,8 @@ export class GroupCoordinator {
       this.#reportLongMetadata(groupId, response);
       if (commits.length === 0) return response;
       const offsets = { type: 'GroupOffsets', groupId, commits } as const;
+      // In a batch, this rejection would also fail the commits of other groups.
+      checkNotFrozen(term.log.image(), [offsets], 'COORDINATOR_LOAD_IN_PROGRESS');
       // Offset commits are normally queued and written in batches. One that creates a group is appended at
       // once, so that the next request's check of the maximum number of groups already counts this group.
       await (created.length > 0

@@ -14,6 +14,7 @@ import { type NodeRow, nodeRows } from './node-rows.ts';
 import { NodeState } from './node-state.tsx';
 import { type Problem, problemsOf } from './problems.ts';
 import { queueCheck } from './queue-check.ts';
+import { SwitchNotices } from './switch-notices.tsx';
 import { totalOf } from './throughput.ts';
 
 /** The home page, which shows current problems, write throughput and the nodes. */
@@ -35,6 +36,7 @@ export function ClusterPage() {
       <header class="page-head">
         <h1>Cluster</h1>
       </header>
+      {may('describe') && <SwitchNotices />}
       <HealthSummary
         problems={problems}
         ofQueues={hasQueues ? problemsOfQueues() : []}

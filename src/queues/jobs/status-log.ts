@@ -5,6 +5,7 @@
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
+import { frozenAppendError, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { shareConfigOf } from '../../cluster/metadata/sections/group-configs.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Random } from '../../platform/ports.ts';
@@ -325,12 +326,20 @@ export class StatusLog implements RelaySource {
 
   /** Changing the table while appends are bound to fail would only force it to be loaded again. */
   get #isWritable(): boolean {
-    return this.#isLoaded && this.#isLeading && this.leader.core.hasEnoughReplicas && this.#log.hasRoom;
+    return (
+      this.#isLoaded &&
+      this.#isLeading &&
+      this.leader.core.hasEnoughReplicas &&
+      this.#log.hasRoom &&
+      !isFrozen(this.#host.image(), this.#topic.id)
+    );
   }
 
   #checkWritable(): void {
     if (this.#isWritable) return;
     if (!this.#isLeading) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    const frozen = frozenAppendError(this.#host.image(), this.#topic.id);
+    if (frozen) throw frozen;
     throw this.#log.hasRoom
       ? new KafkaError('NOT_ENOUGH_REPLICAS', this.leader.core.describeShortage())
       : new KafkaError('KAFKA_STORAGE_ERROR', `the disk of the leader of ${this.topic.name} is full`);

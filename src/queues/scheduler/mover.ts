@@ -8,6 +8,7 @@
  */
 
 import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
+import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { asError } from '../../platform/as-error.ts';
 import { assert, InvariantError } from '../../platform/assert.ts';
 import type { Timer } from '../../platform/ports.ts';
@@ -160,6 +161,7 @@ export class Mover {
     if (this.#isMoving || index.hasOpenMove || !isLeading || !isLoaded || !leader.core.hasEnoughReplicas)
       return;
     const image = this.#host.image();
+    if (isFrozen(image, this.#log.topic.id)) return;
     this.#unblockIfChanged(image);
     const nowMs = this.#nowMs;
     if (index.scheduleWrittenMs > nowMs + CATCH_UP_MS) {

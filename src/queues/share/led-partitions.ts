@@ -1,6 +1,7 @@
 /** The share partitions that this node leads. They are opened on first use or by the periodic check. */
 
 import { inOrder, inStableOrder } from '../../cluster/metadata/in-order.ts';
+import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { shareConfigOf } from '../../cluster/metadata/sections/group-configs.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
@@ -56,6 +57,7 @@ export class LedPartitions {
     if (image.topics.get(replica.topicId)?.restoreId !== undefined) return undefined;
     // The source's workers run the jobs of a mirrored topic.
     if (image.topics.get(replica.topicId)?.isMirrored) return undefined;
+    if (isFrozen(image, replica.topicId)) return undefined;
     const stored = sharePartitionOf(image, groupId, replica.topicId, replica.partition);
     if (this.#isClosed || !stored || !replica.led || image.index < (known?.writtenIndex ?? 0))
       return undefined;

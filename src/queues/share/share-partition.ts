@@ -4,6 +4,7 @@
  */
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import { freezeOf, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
 import { shareConfigOf } from '../../cluster/metadata/sections/group-configs.ts';
 import {
   recordLocksOf,
@@ -246,6 +247,8 @@ export class SharePartition implements MoveSource {
     if (this.#isDrained || !this.isReady || window.config.isPaused) return undefined;
     const { limits, meter, jobClock, timers, logger } = this.#host;
     const image = this.#host.image();
+    // A planned switch lets the running jobs finish, and starts no others.
+    if (freezeOf(image, this.topicId)) return undefined;
     const locksMax = recordLocksOf(image, window.config, limits.shareRangesMax);
     const isClusterFull = image.shareRangeCount > limits.shareRangesMax;
     this.#dropDeleted();
@@ -370,6 +373,7 @@ export class SharePartition implements MoveSource {
   movable(kind: MoveKind, countMax: number, fromOffset = 0): MovableRecord[] {
     if (this.isClosed || !this.#writes.isInitialized || (kind === 'delay' && !this.#cache.rules.isQueue))
       return [];
+    if (isFrozen(this.#host.image(), this.topicId)) return [];
     return this.window.movable(kind, countMax, fromOffset, this.#now());
   }
 

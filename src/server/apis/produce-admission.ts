@@ -2,6 +2,7 @@
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { resolveTopic, unknownTopic } from '../../cluster/metadata/resolve-topic.ts';
+import { frozenAppendError } from '../../cluster/metadata/sections/freezes.ts';
 import { mirroredTopicMessage } from '../../cluster/metadata/sections/topics.ts';
 import { assert } from '../../platform/assert.ts';
 import { readInt8, readInt16, readInt64 } from '../../protocol/bytes.ts';
@@ -305,6 +306,9 @@ function verified(write: PartitionWrite, transactionalId: string, next: Next): O
   const [id, epoch] = [readInt64(batch, FIELD.producerId), readInt16(batch, FIELD.producerEpoch)];
   const foreign = transactionHolderError(context, from, transactionalId, id, epoch);
   if (foreign) return write.reject(foreign.code, foreign.message);
+  // The freeze aborts the transaction, and the coordinator's verdict would make the producer give up.
+  const frozen = frozenAppendError(context.image(), write.topic.id);
+  if (frozen) return write.reject(frozen.code, frozen.message);
   const verifying = verifyTransaction(
     context,
     transactionalId,

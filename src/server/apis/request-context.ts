@@ -84,6 +84,19 @@ export function isPeer(from: Pick<RequestContext, 'caller' | 'clientId'>): boole
   return !from.caller.isClient && claimsToBePeer(from);
 }
 
+/** These clients manage a cluster or are a part of it. The id grants nothing that ACLs do not. */
+const TOOL_IDS: ReadonlySet<string | null> = new Set([
+  'odradek-cli',
+  'odradek-completion',
+  'odradek-console',
+  'odradek-mirror',
+  'schema-registry',
+]);
+
+/** True for the clients that follow a planned switch. HTTP requests, which have no connection id, cannot. */
+export const isApplication = (from: RequestContext): boolean =>
+  from.caller.connectionId > 0 && !TOOL_IDS.has(from.clientId) && !isPeer(from);
+
 /**
  * Handles one request. Returning `undefined` sends no response; throwing a `KafkaError` rejects the whole
  * request.

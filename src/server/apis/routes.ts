@@ -11,6 +11,7 @@ import type { BrokerContext } from './context.ts';
 import * as apis from './handlers/index.ts';
 import { administrativeRuleOf, changesIn } from './logging/administrative-changes.ts';
 import { MisroutedConnections } from './misrouted-connections.ts';
+import { redirected } from './redirects.ts';
 import { deduplicated } from './repeated-names.ts';
 import { type BrokerRoute, isPeer } from './request-context.ts';
 import type { ServedApi } from './serves.ts';
@@ -23,7 +24,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   const served: readonly ServedApi[] = Object.values(apis);
   return served.map(({ api, handler, isForwarded, authorizesItself }) => {
     const checked = authorizesItself ? handler : guarded(api, handler);
-    const permitted = authenticated(api, deduplicated(api, audited(api, checked)));
+    const permitted = redirected(api, authenticated(api, deduplicated(api, audited(api, checked))));
     return {
       api,
       handler: async (request, from) => {

@@ -1,6 +1,7 @@
 /** Connects subscriptions to their callers, and applies permissions, quotas and limits for as long as they last. */
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
+import { movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../platform/ports.ts';
@@ -20,7 +21,7 @@ import type { AccessControl } from './auth/access-control.ts';
 import type { Authenticator } from './auth/authenticator.ts';
 import type { Audit } from './logging/audit.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
-import type { RequestContext } from './request-context.ts';
+import { isApplication, type RequestContext } from './request-context.ts';
 import { type Account, type Size, SubscriberAccounts } from './subscriber-accounts.ts';
 import {
   checkFeatures,
@@ -94,6 +95,7 @@ interface Session {
   deliveries: number;
   /** True if a subscriber waits for the send buffer to drain. */
   isBackedUp: boolean;
+  readonly isApplication: boolean;
 }
 
 export class Subscribers {
@@ -134,7 +136,7 @@ export class Subscribers {
     const { catchUp, service, timers } = this.#shared;
     service.checkAvailable();
     // The subscriber is registered before the wait, so that the caller's next messages find it.
-    const subscriber = new Subscriber(this.#shared, this.#sessionOf(from.caller), from, request, target);
+    const subscriber = new Subscriber(this.#shared, this.#sessionOf(from), from, request, target);
     try {
       subscriber.reserveRequested(request);
       // The end offsets decide where a reader starts and when a table is ready, so they must be current. A reader
@@ -163,6 +165,11 @@ export class Subscribers {
   /** Applies a change of the metadata. A revoked permission takes effect before the next delivery. */
   onApplied(before: MetadataImage, after: MetadataImage): void {
     if (before.topics !== after.topics) this.#shared.service.onTopicsChanged();
+    const redirect = before.freezes === after.freezes ? undefined : redirectOf(after);
+    // A subscriber sends no requests, so it would never learn that the cluster has moved.
+    if (redirect)
+      for (const [caller, { isApplication }] of [...this.#sessions])
+        if (isApplication) caller.close(movedReason(redirect));
     // Which claims count depends on the feature level.
     if (before.acls === after.acls && before.featureLevel === after.featureLevel) return;
     this.#shared.permissionsVersion++;
@@ -180,10 +187,17 @@ export class Subscribers {
     this.#shared.service.close();
   }
 
-  #sessionOf(caller: RequestContext['caller']): Session {
+  #sessionOf(from: RequestContext): Session {
+    const { caller } = from;
     const known = this.#sessions.get(caller);
     if (known) return known;
-    const session: Session = { subscribers: new Map(), entries: 0, deliveries: 0, isBackedUp: false };
+    const session: Session = {
+      subscribers: new Map(),
+      entries: 0,
+      deliveries: 0,
+      isBackedUp: false,
+      isApplication: isApplication(from),
+    };
     this.#sessions.set(caller, session);
     caller.pushChannel?.onDrain(() => {
       if (!session.isBackedUp) return;

@@ -1,6 +1,7 @@
 /** The services that the replica manager provides to a partition. */
 
 import type { Timers } from '../../platform/ports.ts';
+import type { KafkaError } from '../../protocol/errors.ts';
 import type { ChangingPartition } from './isr-updater.ts';
 import type { FollowerHost, PartitionFollower } from './partition-follower.ts';
 import type { DegradationOf, PartitionId, ReplicaLogs } from './types.ts';
@@ -19,6 +20,8 @@ export interface PartitionHost extends FollowerHost {
   isFenced(): boolean;
   /** Returns a broker's rack for fetching from followers (KIP-392), or null if it has none. */
   rackOf(brokerId: number): string | null;
+  /** Returns the error for an append to a topic that a planned switch has frozen. */
+  frozenError(topicId: string): KafkaError | undefined;
   readonly degradationOf: DegradationOf;
   /** Called at each tick at which a broker's replica is far behind the others. */
   onLagging(brokerId: number, nowMs: number): void;

@@ -146,6 +146,9 @@ export class PartitionLeader implements ChangingPartition {
     timeoutMs: number,
     options: CheckOptions,
   ): ProducedPartition | Promise<ProducedPartition> {
+    // As a rejection of the log, it still lets the retry of a stored batch succeed.
+    const rejection = this.#host.frozenError(this.topicId);
+    const checks = rejection ? { ...options, rejection } : options;
     return this.#append(acks, timeoutMs, (nowWallMs) => {
       let baseOffset = -1;
       let endOffset = -1;
@@ -154,7 +157,7 @@ export class PartitionLeader implements ChangingPartition {
       // one fsync.
       const flush = acks === -1 && this.core.isr.size > 1 ? 'deferred' : 'next';
       for (const run of records) {
-        const appended = this.#log.appendAsLeader(run, this.core.leaderEpoch, nowWallMs, options, flush);
+        const appended = this.#log.appendAsLeader(run, this.core.leaderEpoch, nowWallMs, checks, flush);
         if (baseOffset < 0) baseOffset = appended.baseOffset;
         endOffset = appended.lastOffset + 1;
       }

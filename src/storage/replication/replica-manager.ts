@@ -77,6 +77,8 @@ export interface ReplicaManagerOptions extends ReplicationPeers {
   readonly onCorruptionChanged?: () => void;
   /** Returns a broker's rack for fetching from followers (KIP-392). By default brokers have no rack. */
   readonly rackOf?: (brokerId: number) => string | null;
+  /** Returns the error for an append to a topic that a planned switch has frozen. By default none is. */
+  readonly frozenError?: (topicId: string) => KafkaError | undefined;
   readonly degradationOf?: DegradationOf;
   /** The rate limit for partitions being reassigned to this broker. Unlimited by default. */
   readonly copyBytesPerSecMax?: () => number;
@@ -130,6 +132,7 @@ export class ReplicaManager {
       isRegistered: () => this.#brokerEpoch >= 0 && !this.#closed,
       isFenced: () => this.#fenced,
       rackOf: options.rackOf ?? (() => null),
+      frozenError: options.frozenError ?? (() => undefined),
       degradationOf: options.degradationOf ?? (() => undefined),
       onLagging: (brokerId, nowMs) => this.#laggedAtMs.set(brokerId, nowMs),
       isLeader: (partition, leaderEpoch) => this.#isrUpdater.isLeader(partition, leaderEpoch),

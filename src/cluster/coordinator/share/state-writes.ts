@@ -8,6 +8,7 @@ import type {
 import { ARRAY_LENGTH_MAX } from '../../../protocol/schema.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
+import { isFrozen } from '../../metadata/sections/freezes.ts';
 import { shareConfigOf } from '../../metadata/sections/group-configs.ts';
 import {
   type SharePartitionImage,
@@ -97,6 +98,7 @@ export class StateWrites {
     if (stored?.stateEpoch !== write.stateEpoch) return rejected(ERROR_CODE.FENCED_STATE_EPOCH);
     if (this.#image.partition(topicId, partition)?.leaderEpoch !== leaderEpoch)
       return rejected(ERROR_CODE.FENCED_LEADER_EPOCH);
+    if (isFrozen(this.#image, topicId)) return rejected(ERROR_CODE.NOT_LEADER_OR_FOLLOWER);
     const lastSequence = stored.leaderEpoch === leaderEpoch ? stored.sequence : Number.NEGATIVE_INFINITY;
     if (sequence < lastSequence) return rejected(ERROR_CODE.FENCED_STATE_EPOCH);
     if (this.#written.has(stored) || !isWellFormed(write) || !fitsSnapshot(stored, write))

@@ -17,6 +17,7 @@ import { EndTxn } from '../../../protocol/messages/end-txn.ts';
 import { InitProducerId } from '../../../protocol/messages/init-producer-id.ts';
 import { ListTransactions } from '../../../protocol/messages/list-transactions.ts';
 import { TxnOffsetCommit } from '../../../protocol/messages/txn-offset-commit.ts';
+import { transactionsIn } from '../../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import { Leadership } from '../../metadata/leadership.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
@@ -39,7 +40,7 @@ import {
 } from './markers.ts';
 import { TRANSACTION_METRICS } from './metrics.ts';
 import { initProducer } from './producers.ts';
-import { checkHolder, isPrepared } from './transaction.ts';
+import { checkHolder, isPrepared, producerOf } from './transaction.ts';
 
 /** `holder` is the principal to which the request's producer id must belong, or null if it may use any. */
 type Handles<A> = (request: RequestOf<A>, holder?: string | null) => Promise<ResponseOf<A>>;
@@ -420,6 +421,7 @@ export class TransactionCoordinator {
     if (isDue) {
       term.nextCheckMs = clock.monotonicMs() + this.#limits.transactionCheckIntervalMs;
       this.#abortOverdue(term);
+      this.#abortFrozen(term);
     }
     if (isDue || term.idleIds.isScanning) this.#removeExpired(term);
   }
@@ -432,6 +434,19 @@ export class TransactionCoordinator {
       this.#onForced(image, transactionalId, 'it was open for longer than transaction.timeout.ms');
       this.#appendInBackground(term, transactionalId, abortByForce(transaction, wallMs));
     }
+  }
+
+  /** A frozen topic takes no more records, so its open transactions could only time out. */
+  #abortFrozen(term: Term): void {
+    const image = term.log.image();
+    for (const freeze of image.freezes.values())
+      for (const transaction of transactionsIn(image, freeze).filter(({ state }) => state === 'Ongoing')) {
+        const { transactionalId } = transaction;
+        this.#onForced(image, transactionalId, 'a planned switch has frozen its topics');
+        // With its old epoch on record, the producer can abort too, and continue if the switch is cancelled.
+        const records = abortByForce(transaction, this.#options.clock.wallMs(), producerOf(transaction));
+        this.#appendInBackground(term, transactionalId, records);
+      }
   }
 
   #removeExpired(term: Term): void {

@@ -5,6 +5,7 @@ import { brokerConfigs } from './broker-configs.ts';
 import { brokers } from './brokers.ts';
 import { clientQuotas } from './client-quotas.ts';
 import { featureLevel } from './feature-level.ts';
+import { freezes } from './freezes.ts';
 import { groupConfigs } from './group-configs.ts';
 import { groups } from './groups.ts';
 import { mirrors } from './mirrors.ts';
@@ -33,6 +34,7 @@ export const SECTIONS = [
   backups,
   groupConfigs,
   shareState,
+  freezes,
   mirrors,
 ] as const;
 

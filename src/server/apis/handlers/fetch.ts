@@ -1,6 +1,8 @@
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { resolveTopic, unknownTopic } from '../../../cluster/metadata/resolve-topic.ts';
+import { isWithheld } from '../../../cluster/metadata/sections/freezes.ts';
 import type { Slabs } from '../../../platform/slabs.ts';
+import { sleep } from '../../../platform/time/retry.ts';
 import { COMPRESSION } from '../../../protocol/compression.ts';
 import { ERROR_CODE, KafkaError } from '../../../protocol/errors.ts';
 import { Fetch, type FetchRequest, type FetchResponse } from '../../../protocol/messages/fetch.ts';
@@ -12,7 +14,7 @@ import { fetchRejection } from '../../../storage/replication/rejections.ts';
 import { guarded } from '../auth/access-control.ts';
 import { type BrokerContext, currentLeaderOf, leaderEndpoints } from '../context.ts';
 import { hasPartition } from '../metadata-catch-up.ts';
-import { isAtLeast, type RequestContext } from '../request-context.ts';
+import { isApplication, isAtLeast, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import { fetchWithVirtualTopics } from '../virtual-topics.ts';
 
@@ -27,6 +29,7 @@ const STORAGE_ERROR_SINCE = 6;
 const READ_REPLICA_SINCE = 1;
 /** The first version of Fetch that identifies topics by id (KIP-516). */
 const TOPIC_IDS_SINCE = 13;
+const WITHHELD_WAIT_MS_MAX = 500;
 
 /** Serves fetches from consumers and followers, for the partitions in the request or in its fetch session. */
 export const fetch = serves(
@@ -87,7 +90,11 @@ async function read(
     ? fetchWithVirtualTopics(context, requested, reserve)
     : replicas.fetch(requested, reserve));
   from.afterSent?.(() => release(context.slabs, fetched));
-  const found = isAtLeast(from, ZSTD_SINCE) ? fetched.responses : fetched.responses.map(upToZstd);
+  const mayWithhold = context.image().freezes.size > 0 && isApplication(from);
+  const delivered = mayWithhold
+    ? await withoutWithheld(context, fetched.responses, request.maxWaitMs)
+    : fetched.responses;
+  const found = isAtLeast(from, ZSTD_SINCE) ? delivered : delivered.map(upToZstd);
   const leaders = new Set<number>();
   const explained = found.map((topic): TopicResponse => {
     const name = names?.get(topic.topicId);
@@ -104,6 +111,23 @@ async function read(
   const { throttleTimeMs, errorCode, sessionId = 0 } = fetched;
   const nodeEndpoints = leaderEndpoints(context, leaders, from);
   return { throttleTimeMs, errorCode, sessionId, responses, nodeEndpoints };
+}
+
+/** Removes the records that a planned switch withholds. If none are left, it waits, so that the consumer does not spin. */
+async function withoutWithheld(
+  { image, timers }: BrokerContext,
+  responses: TopicResponse[],
+  maxWaitMs: number,
+): Promise<TopicResponse[]> {
+  const hasRecords = ({ partitions }: TopicResponse) => partitions.some(({ records }) => records.length > 0);
+  const left = responses.map((topic) =>
+    isWithheld(image(), topic.topicId)
+      ? { ...topic, partitions: topic.partitions.map((partition) => ({ ...partition, records: [] })) }
+      : topic,
+  );
+  if (responses.some(hasRecords) && !left.some(hasRecords))
+    await sleep(timers, Math.min(maxWaitMs, WITHHELD_WAIT_MS_MAX));
+  return left;
 }
 
 /**

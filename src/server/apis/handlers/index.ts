@@ -39,6 +39,7 @@ export { describeUserScramCredentials } from './describe-user-scram-credentials.
 export { endTxn } from './end-txn.ts';
 export { fetch } from './fetch.ts';
 export { findCoordinator } from './find-coordinator.ts';
+export * from './freeze.ts';
 export { heartbeat } from './heartbeat.ts';
 export { initProducerId } from './init-producer-id.ts';
 export { joinGroup } from './join-group.ts';

@@ -23,6 +23,8 @@ const UNAUDITED: ReadonlySet<string> = new Set([
   'MirrorHeartbeat',
   'MirrorPositions',
   'MirrorRecords',
+  // It changes nothing.
+  'ConfirmFrozen',
 ]);
 
 /**

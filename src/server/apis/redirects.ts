@@ -1,0 +1,93 @@
+/**
+ * Sends clients to the cluster that has taken over in a planned switch. Metadata and FindCoordinator name its nodes,
+ * and any other request closes the connection, upon which every client asks for metadata.
+ */
+
+import { type FreezeImage, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
+import type { AnyApi } from '../../protocol/api.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { ApiVersions } from '../../protocol/messages/api-versions.ts';
+import { EndTxn } from '../../protocol/messages/end-txn.ts';
+import { FindCoordinator, type FindCoordinatorResponse } from '../../protocol/messages/find-coordinator.ts';
+import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
+import { Produce } from '../../protocol/messages/produce.ts';
+import { ProxyConnection } from '../../protocol/messages/proxy-connection.ts';
+import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
+import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
+import { ZERO_UUID } from '../../protocol/uuid.ts';
+import { isApplication, type RequestContext } from './request-context.ts';
+import type { ServedApi } from './serves.ts';
+
+const HANDSHAKES: ReadonlySet<number> = new Set(
+  [ApiVersions, SaslHandshake, SaslAuthenticate, ProxyConnection].map(({ key }) => key),
+);
+
+/** Wraps the handler of an API, including its authorization. */
+export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
+  if (HANDSHAKES.has(api.key)) return handler;
+  const redirect = async (freeze: FreezeImage, ...[context, request, from]: Parameters<typeof handler>) => {
+    const close = () => from.caller.close(movedReason(freeze));
+    // A retry learns here whether its first attempt succeeded, which the other cluster cannot know.
+    const isRetry = api.key === Produce.key || api.key === EndTxn.key;
+    const isLookup = api.key === Metadata.key || api.key === FindCoordinator.key;
+    const response = isRetry || isLookup ? await handler(context, request, from) : undefined;
+    if (response === undefined) {
+      context.rejections.thrown(
+        api.name,
+        request,
+        new KafkaError('BROKER_NOT_AVAILABLE', movedReason(freeze)),
+        from,
+      );
+      return close();
+    }
+    // Kafka's clients keep using a connection for its node id, even if that node has a new address.
+    if (isRetry || from.caller.encoding === 'kafka') from.afterSent?.(close);
+    if (api.key === Metadata.key) return movedMetadata(freeze, response as MetadataResponse, from);
+    return isLookup ? movedCoordinators(freeze, response as FindCoordinatorResponse, from) : response;
+  };
+  return (context, request, from) => {
+    const freeze = redirectOf(context.image());
+    return freeze && isApplication(from)
+      ? redirect(freeze, context, request, from)
+      : handler(context, request, from);
+  };
+}
+
+/** Returns the other cluster's nodes, at the listener with the name of the caller's. */
+const brokersOf = ({ endpoints }: FreezeImage, { caller }: RequestContext) =>
+  endpoints.flatMap(({ listener, ...broker }) => (listener === caller.listener ? [broker] : []));
+
+/** The offset and the controller id make Odradek's client prefer any response of the other cluster. */
+function movedMetadata(freeze: FreezeImage, own: MetadataResponse, from: RequestContext): MetadataResponse {
+  const topics = own.topics.map(({ name, topicId }) => ({
+    errorCode: ERROR_CODE.LEADER_NOT_AVAILABLE,
+    name,
+    topicId: name === null ? topicId : ZERO_UUID,
+    isInternal: false,
+    partitions: [],
+  }));
+  return {
+    throttleTimeMs: 0,
+    errorCode: ERROR_CODE.NONE,
+    brokers: brokersOf(freeze, from),
+    clusterId: freeze.clusterId,
+    controllerId: -1,
+    metadataOffset: 0,
+    registrations: [],
+    topics,
+  };
+}
+
+/** Names any node of the other cluster. Unless it is the coordinator, the client asks again. */
+function movedCoordinators(
+  freeze: FreezeImage,
+  own: FindCoordinatorResponse,
+  from: RequestContext,
+): FindCoordinatorResponse {
+  const [broker] = brokersOf(freeze, from);
+  if (!broker) return own;
+  const { nodeId, host, port } = broker;
+  const moved = <Found extends { readonly errorCode?: number }>(found: Found): Found =>
+    found.errorCode === ERROR_CODE.NONE ? { ...found, nodeId, host, port } : found;
+  return { ...moved(own), coordinators: own.coordinators.map(moved) };
+}
