@@ -9,6 +9,7 @@ import {
   replicationFactorOf,
   type TopicImage,
 } from '../cluster/metadata/image.ts';
+import { gapsIn } from '../cluster/metadata/sections/topic-origins.ts';
 import type { Logger } from '../platform/ports.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
@@ -25,7 +26,9 @@ export function assignmentDelta(
 ): AssignmentDelta {
   const { changed, removed } = deltaOf(before.topics, after.topics);
   return {
-    changed: changed.flatMap((topic) => changedPartitions(before.topics.get(topic.id), topic, brokerId)),
+    changed: changed.flatMap((topic) =>
+      changedPartitions(after, before.topics.get(topic.id), topic, brokerId),
+    ),
     removed: [
       ...removed.flatMap((topic) => replicasOn(topic, brokerId)),
       ...changed.flatMap((topic) => movedAway(before.topics.get(topic.id), topic, brokerId)),
@@ -34,6 +37,7 @@ export function assignmentDelta(
 }
 
 function changedPartitions(
+  image: MetadataImage,
   before: TopicImage | undefined,
   topic: TopicImage,
   brokerId: number,
@@ -59,6 +63,9 @@ function changedPartitions(
       isCopying: isCopying(partition, brokerId),
       minInSyncReplicas: minIsrOf(topic, partition),
       logConfig: topic.config,
+      // A rewind changes the leader epoch, and a promotion or a restore changes the topic's config.
+      rewinds: image.rewinds.get(topic.id)?.get(partition.partition),
+      gaps: gapsIn(image, topic.id, partition.partition),
     }));
 }
 

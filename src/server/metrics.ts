@@ -8,6 +8,7 @@ import { RAFT_METRICS } from '../cluster/raft/metrics.ts';
 import { PROCESS_METRICS } from '../platform/metrics/process-metrics.ts';
 import type { HttpResponse, Meter, Metric, Sample } from '../platform/ports.ts';
 import { CLUSTER_NAME } from '../protocol/access.ts';
+import { countOffsets } from '../protocol/offset-gaps.ts';
 import { JOB_METRICS } from '../queues/jobs/metrics.ts';
 import { SCHEDULER_METRICS } from '../queues/scheduler/metrics.ts';
 import { SHARE_METRICS } from '../queues/share/metrics.ts';
@@ -104,7 +105,7 @@ export function sampleGroupLag(image: MetadataImage, replicas: ReplicaManager, s
         if (!replica?.led || !replica.log) continue;
         const { highWatermark, logStartOffset } = replica.log;
         // Records already deleted by retention do not count as lag.
-        const lag = Math.max(0, highWatermark - Math.max(offset, logStartOffset));
+        const lag = countOffsets(replica.assignment.gaps, Math.max(offset, logStartOffset), highWatermark);
         sample(SERVER_METRICS.groupLag, lag, group.id, replica.assignment.topicName, String(partition));
       }
     }

@@ -1,5 +1,6 @@
 /** Computes consumer lag from a group's committed offsets and the end offsets of its partitions. */
 
+import { countOffsets } from '../../protocol/offset-gaps.ts';
 import { BEST_EFFORT_TIMEOUT_MS, ignoreFailure } from './calls.ts';
 import type { GroupLag, PartitionLag } from './operation-types.ts';
 import type { AdminRequests } from './requests.ts';
@@ -42,7 +43,9 @@ async function withEnd(admin: AdminRequests, row: PartitionLag): Promise<Partiti
   const endOffset = listed?.offset ?? null;
   const { committedOffset } = row;
   const lag =
-    endOffset === null || committedOffset === null ? null : Math.max(0, endOffset - committedOffset);
+    endOffset === null || committedOffset === null
+      ? null
+      : countOffsets(listed?.gaps, committedOffset, endOffset);
   return { ...row, endOffset, lag: row.lag ?? lag };
 }
 

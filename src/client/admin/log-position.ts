@@ -1,5 +1,6 @@
 /** Resolves the start and end positions that the CLI and the console accept. */
 
+import { shifted } from '../../protocol/offset-gaps.ts';
 import type { AdminRequests } from './requests.ts';
 import type { ListedOffset } from './types.ts';
 
@@ -36,7 +37,8 @@ export async function offsetsOf(
       const end = ends[i]?.offset ?? start;
       if (position === 'earliest') return [partition, start];
       if (position === 'latest') return [partition, end];
-      if ('last' in position) return [partition, Math.max(start, end - position.last)];
+      if ('last' in position)
+        return [partition, Math.max(start, shifted(ends[i]?.gaps, end, -position.last))];
       const found = 'offset' in position ? position.offset : (listed[i]?.offset ?? -1);
       // After a timestamp lookup, a negative offset means that no record is at or after that timestamp.
       return [partition, found < 0 ? end : Math.min(Math.max(found, start), end)];

@@ -33,6 +33,7 @@ export async function describeLogDirs(
           sizeBytes: each.partitionSize,
           startOffset: each.logStartOffset,
           endOffset: each.logEndOffset,
+          ...(each.gaps && { gaps: each.gaps }),
           ...(each.tiers && { tiers: each.tiers }),
         })),
       ),

@@ -1,5 +1,6 @@
 /** Computes the new offsets for an offset reset. */
 
+import { type OffsetGaps, shifted } from '../../protocol/offset-gaps.ts';
 import type { TopicPartition } from '../consumer/options.ts';
 import { ClientError } from '../errors.ts';
 import type { OffsetChange, OffsetResetTarget } from './operation-types.ts';
@@ -32,7 +33,14 @@ export async function planOffsetReset(
     const oldOffset = committed.find(isOf({ topic, partition }))?.offset ?? null;
     const explicit =
       target.to === 'offsets' ? target.offsets.find(isOf({ topic, partition }))?.offset : undefined;
-    const wanted = wantedOffset(target, { start, end, oldOffset, atTime: atTime[i], explicit });
+    const wanted = wantedOffset(target, {
+      start,
+      end,
+      gaps: ends[i]?.gaps,
+      oldOffset,
+      atTime: atTime[i],
+      explicit,
+    });
     if (wanted === undefined) return [];
     return [{ topic, partition, oldOffset, newOffset: Math.min(Math.max(wanted, start), end) }];
   });
@@ -65,6 +73,7 @@ function wantedOffset(
   of: {
     readonly start: number;
     readonly end: number;
+    readonly gaps: OffsetGaps;
     readonly oldOffset: number | null;
     readonly atTime: ListedOffset | undefined;
     readonly explicit: number | undefined;
@@ -74,7 +83,8 @@ function wantedOffset(
   if (target.to === 'earliest') return of.start;
   if (target.to === 'latest') return of.end;
   if (target.to === 'offset') return target.offset;
-  if (target.to === 'shift') return of.oldOffset === null ? undefined : of.oldOffset + target.by;
+  if (target.to === 'shift')
+    return of.oldOffset === null ? undefined : shifted(of.gaps, of.oldOffset, target.by);
   // If no record is at or after the target timestamp, reset to the end offset.
   return of.atTime === undefined || of.atTime.offset < 0 ? of.end : of.atTime.offset;
 }

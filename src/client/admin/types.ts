@@ -269,6 +269,13 @@ export interface ListedOffset extends TopicPartition {
   readonly timestamp: number;
   /** The leader epoch at the offset, or -1 if unknown. */
   readonly leaderEpoch: number;
+  /** The ranges of offsets that a forced promotion or a restore has skipped, if any. They hold no records. */
+  readonly gaps?: readonly {
+    /** The first skipped offset. */
+    readonly baseOffset: number;
+    /** The offset at which the records continue. */
+    readonly endOffset: number;
+  }[];
 }
 
 /** A log directory of one broker. */
@@ -295,6 +302,8 @@ export interface ReplicaLogSize extends TopicPartition {
   readonly startOffset: number;
   /** The log end offset, which is one past the last record. */
   readonly endOffset: number;
+  /** The skipped offsets, as in `ListedOffset`. */
+  readonly gaps?: ListedOffset['gaps'];
   /** The state of tiered storage. It is set only for a topic with `remote.storage.enable`. */
   readonly tiers?: {
     /** The first offset on the broker's disk. Older records are read from the object store. */

@@ -404,10 +404,10 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
 
   /**
    * Returns the consumer lag of a partition (end offset minus position) as of the last fetch, or undefined
-   * before the first fetch.
+   * before the first fetch. With `offset`, it counts from there instead of the position.
    */
-  lag(partition: TopicPartition): number | undefined {
-    return this.#state(partition).lag;
+  lag(partition: TopicPartition, offset?: number): number | undefined {
+    return this.#state(partition).lagFrom(offset);
   }
 
   /**

@@ -243,6 +243,7 @@ export class Fetcher {
     state.fetchedWallMs = this.#cluster.runtime.clock.wallMs();
     const { highWatermark, lastStableOffset, abortedTransactions, records } = result;
     state.endOffset = this.#isolationLevel === ISOLATION.read_committed ? lastStableOffset : highWatermark;
+    state.gaps = result.gaps ?? state.gaps;
     this.#positions.onFetched(state, records, new AbortedBatches(abortedTransactions ?? []));
     this.push.onFetched(state, bytes);
   }

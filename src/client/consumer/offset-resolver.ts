@@ -8,6 +8,7 @@ import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { ListOffsets } from '../../protocol/messages/list-offsets.ts';
 import { OffsetFetch, type OffsetFetchResponse } from '../../protocol/messages/offset-fetch.ts';
 import { OffsetForLeaderEpoch } from '../../protocol/messages/offset-for-leader-epoch.ts';
+import type { OffsetGap } from '../../protocol/offset-gaps.ts';
 import { listOffsetsRequest } from '../../protocol/read-requests.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
@@ -175,14 +176,15 @@ export async function listOffset(
   { partition, leaderId, leaderEpoch }: PartitionMetadata,
   timestamp: number,
   isolationLevel: number = ISOLATION.read_uncommitted,
-): Promise<OffsetAndEpoch & { readonly timestamp: number }> {
+): Promise<OffsetAndEpoch & { readonly timestamp: number; readonly gaps?: readonly OffsetGap[] }> {
   if (leaderId === undefined) throw new KafkaError('LEADER_NOT_AVAILABLE');
   const request = listOffsetsRequest(topic, [{ partition, leaderEpoch }], timestamp, isolationLevel);
   const response = await cluster.send(leaderId, ListOffsets, request);
   const result = response.topics[0]?.partitions[0];
   if (result === undefined) throw new KafkaError('UNKNOWN_TOPIC_OR_PARTITION');
   if (result.errorCode !== ERROR_CODE.NONE) throw errorIn(result);
-  return { offset: result.offset, leaderEpoch: result.leaderEpoch, timestamp: result.timestamp };
+  const { offset, gaps } = result;
+  return { offset, leaderEpoch: result.leaderEpoch, timestamp: result.timestamp, ...(gaps && { gaps }) };
 }
 
 /**

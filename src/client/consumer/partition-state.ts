@@ -3,6 +3,7 @@
  * batches. Other fields, such as `busy` and `paused`, are also set elsewhere.
  */
 
+import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
 import type { RecordData } from '../../protocol/record-decoder.ts';
 import type { DeserializationError } from '../errors.ts';
 import type { TopicPartition } from '../topic-partition.ts';
@@ -142,6 +143,8 @@ export class PartitionState implements TopicPartition {
    * fetch.
    */
   endOffset = -1;
+  /** The skipped offsets. The leader reports them only to a fetch that has not passed them. */
+  gaps: OffsetGaps;
   bufferedBytes = 0;
   fetchedAt = 0;
   error: Error | undefined;
@@ -171,8 +174,11 @@ export class PartitionState implements TopicPartition {
 
   /** The end offset minus the position as of the last fetch, or undefined before the first fetch. */
   get lag(): number | undefined {
-    const { endOffset, next } = this;
-    return endOffset < 0 || next.offset < 0 ? undefined : Math.max(0, endOffset - next.offset);
+    return this.lagFrom();
+  }
+
+  lagFrom(offset = this.next.offset): number | undefined {
+    return this.endOffset < 0 || offset < 0 ? undefined : countOffsets(this.gaps, offset, this.endOffset);
   }
 
   /** Returns how much of `position` may be committed. */

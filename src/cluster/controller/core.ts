@@ -37,6 +37,7 @@ import {
   PromoteMirror,
 } from '../../protocol/messages/mirror.ts';
 import { BeginRestore, DescribeRestores, EndRestore, RestoreState } from '../../protocol/messages/restore.ts';
+import { ReverseMirror, RewindMirror } from '../../protocol/messages/rewind.ts';
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
 import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
@@ -55,6 +56,7 @@ import { allocateProducerIds, withOwnership } from './producer-ids.ts';
 import { alterReassignments, listReassignments } from './reassignments.ts';
 import { alterRemoteLog } from './remote-logs.ts';
 import { beginRestore, describeRestores, endRestore, restoreState } from './restores.ts';
+import { reverseMirror, rewindMirror } from './rewinds.ts';
 import { alterScramUsers } from './scram-users.ts';
 import { BrokerSessions } from './sessions.ts';
 import { alterConfigs, replaceConfigs } from './topic-configs.ts';
@@ -128,6 +130,8 @@ export class ControllerCore {
       decider(DescribeMirrors, (image, { mirror }, { wallMs }) => describeMirrors(image, mirror, wallMs)),
       decider(AlterFreeze, (image, request, { wallMs }) => alterFreeze(image, request, wallMs)),
       decider(DescribeFreezes, (image, _, { wallMs }) => describeFreezes(image, wallMs)),
+      decider(RewindMirror, rewindMirror),
+      decider(ReverseMirror, (image, request, { wallMs }) => reverseMirror(image, request, wallMs)),
       decider(CreateAcls, createAcls),
       decider(DeleteAcls, deleteAcls),
       decider(AlterClientQuotas, alterClientQuotas),

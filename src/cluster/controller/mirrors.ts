@@ -14,6 +14,8 @@ import {
   NO_LEASE,
   type PromoteMirror,
 } from '../../protocol/messages/mirror.ts';
+import type { TopicLineage } from '../../protocol/messages/restore.ts';
+import { gapsOf, pastGaps } from '../../protocol/offset-gaps.ts';
 import type { GroupImage, MetadataImage, TopicImage } from '../metadata/image.ts';
 import { inOrder } from '../metadata/in-order.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
@@ -35,6 +37,14 @@ interface Writer {
 
 const invalid = (message: string) => new KafkaError('INVALID_REQUEST', message);
 
+/** @throws KafkaError */
+export function checkMirrorName(name: string): void {
+  if (!/^[\w.-]{1,100}$/.test(name))
+    throw invalid(
+      'the name of a mirror must consist of 1 to 100 letters, digits, dots, underscores and hyphens',
+    );
+}
+
 /** Handles MirrorHeartbeat. The clock only decides when a standby takes over; the epoch makes that safe. */
 export function mirrorHeartbeat(
   image: MetadataImage,
@@ -42,10 +52,8 @@ export function mirrorHeartbeat(
   wallMs: number,
 ): Decision<MirrorsDescription> {
   requireLevel(image, FEATURE_LEVEL.mirrors, 'a mirror requires');
-  if (!/^[\w.-]{1,100}$/.test(name) || holder === '')
-    throw invalid(
-      'the name of a mirror must consist of 1 to 100 letters, digits, dots, underscores and hyphens',
-    );
+  checkMirrorName(name);
+  if (holder === '') throw invalid('a mirror process must identify itself');
   const draft = new Draft(image);
   const decision = { draft, reply: () => describe(draft.image, name, wallMs) };
   const stored = image.mirrors.get(name);
@@ -286,7 +294,7 @@ export function promoteMirror(
   wallMs: number,
 ): Decision<ResponseOf<typeof PromoteMirror>> {
   const draft = new Draft(image);
-  for (const { name, topicId, endOffsets } of topics) {
+  for (const { name, topicId, endOffsets, resumeOffsets = [] } of topics) {
     const topic = draft.image.mirrorTopics.get(topicId);
     if (image.topicIds.get(name) !== topicId) throw unknownTopic(name);
     if (!topic) throw invalid(`the topic ${name} is not mirrored`);
@@ -299,7 +307,14 @@ export function promoteMirror(
       endOffsets.length !== image.topics.get(topicId)?.partitions.length
     )
       throw invalid(`the promotion of ${name} has not closed all of its partitions; promote it again`);
+    // A rewound log may have open transactions that must commit, which only the rewinding command knows.
+    if (resumeOffsets.length !== topic.endOffsets.length)
+      throw invalid(
+        `a forced promotion has rewound ${name}; complete it with "odradek mirror promote --force"`,
+      );
     const { restoredMs, origins } = topic.lineage;
+    const origin = { topicId: topic.sourceTopicId, restoredMs, endOffsets, resumeOffsets };
+    movePastGaps(draft, topicId, origin);
     draft.push(
       { type: 'TopicMirrored', topicId, isMirrored: false },
       // Sinks identify the records that they have written by the source's topic id.
@@ -307,12 +322,29 @@ export function promoteMirror(
         type: 'TopicOrigins',
         topicId,
         restoredMs: Math.max(Math.floor(wallMs), restoredMs + 1),
-        origins: [...origins, { topicId: topic.sourceTopicId, restoredMs, endOffsets }].slice(-ORIGINS_MAX),
+        origins: [...origins, origin].slice(-ORIGINS_MAX),
       },
     );
     draft.note({ topic: name, topicId, mirror: topic.mirror }, 'Promoted a mirrored topic');
   }
   return { draft, reply: () => ({ throttleTimeMs: 0 }) };
+}
+
+/** A group that had read everything continues after the gap, so that Kafka's tools do not count it as lag. */
+function movePastGaps(draft: Draft, topicId: string, origin: TopicLineage['origins'][number]): void {
+  if (!origin.resumeOffsets?.length) return;
+  draft.pushAll(
+    inOrder(draft.image.groups).flatMap(([groupId, group]): MetadataRecord[] => {
+      const ofTopic = group.offsets.get(topicId);
+      const commits = (ofTopic ? inOrder(ofTopic) : []).flatMap(([partition, committed]) => {
+        const offset = pastGaps(gapsOf([origin], partition), committed.offset);
+        return offset === committed.offset
+          ? []
+          : { ...committed, topicId, partition, offset, leaderEpoch: -1 };
+      });
+      return commits.length > 0 ? [{ type: 'GroupOffsets', groupId, commits }] : [];
+    }),
+  );
 }
 
 function checkWriter(image: MetadataImage, { mirror: name, epoch }: Writer) {

@@ -5,6 +5,7 @@
  */
 
 import type { shareRange } from '../../protocol/messages/write-share-state.ts';
+import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
 import type { Infer } from '../../protocol/schema.ts';
 
 /** The durable states of a record, numbered as in Kafka. A leased record is stored as available. */
@@ -80,11 +81,12 @@ export function lagOf(
   { startOffset, ranges }: ShareProgress,
   logStartOffset: number,
   endOffset: number,
+  gaps?: OffsetGaps,
 ): number {
   const from = Math.max(startOffset, logStartOffset);
-  let lag = Math.max(0, endOffset - from);
+  let lag = countOffsets(gaps, from, endOffset);
   for (const { state, firstOffset, lastOffset } of within(ranges, from, endOffset))
-    if (state === RANGE_STATE.finished) lag -= lastOffset - firstOffset + 1;
+    if (state === RANGE_STATE.finished) lag -= countOffsets(gaps, firstOffset, lastOffset + 1);
   return lag;
 }
 

@@ -101,7 +101,9 @@ export class Sink {
     this.#deadLetters = deadLetterTopic ? new DeadLetters(ports, this.#consumer, deadLetterTopic) : undefined;
     ports.meter.onScrape((sample) => {
       for (const owned of this.#loop.partitions) {
-        const lag = (this.#consumer.lag(owned) ?? 0) + owned.read - owned.stored;
+        const lag =
+          (owned.stored < owned.read ? this.#consumer.lag(owned, owned.stored) : this.#consumer.lag(owned)) ??
+          0;
         sample(SINK_METRICS.lag, lag, owned.topic, String(owned.partition));
       }
     });

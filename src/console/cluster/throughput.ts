@@ -1,6 +1,8 @@
 /** Computes write throughput from two successive samples of the nodes' log sizes and end offsets. */
+
 import type { BrokerLogs } from '../../client/admin/health/partition-health.ts';
 import type { ReplicaLogSize } from '../../client/admin/types.ts';
+import { countOffsets } from '../../protocol/offset-gaps.ts';
 
 /**
  * The offset range and size of each partition at time `atMs`, taken from the replica with the highest end
@@ -57,7 +59,7 @@ export function ratesBetween(
       const start = earlier[partition];
       if (!end || !start || end.endOffset <= start.endOffset) continue;
       const rate = {
-        records: (end.endOffset - start.endOffset) / seconds,
+        records: countOffsets(end.gaps, start.endOffset, end.endOffset) / seconds,
         // Clamp the byte rate at zero, because retention may have deleted more bytes than were written.
         bytes: Math.max(0, end.sizeBytes - start.sizeBytes) / seconds,
       };

@@ -1,5 +1,7 @@
 /** Computes consumer lag and its trend. */
+
 import type { CommittedOffset } from '../../client/index.ts';
+import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { LogEnds } from '../cluster/throughput.ts';
 
 export interface LagSample {
@@ -31,7 +33,7 @@ export function trendOf(samples: readonly LagSample[]): Trend | undefined {
 /** Returns a group's total lag. A partition with an unknown end offset counts as zero. */
 export function lagOf(committed: readonly CommittedOffset[], ends: LogEnds): number {
   return committed.reduce((sum, { topic, partition, offset }) => {
-    const end = ends.topics.get(topic)?.[partition]?.endOffset ?? offset;
-    return sum + Math.max(0, end - offset);
+    const log = ends.topics.get(topic)?.[partition];
+    return sum + countOffsets(log?.gaps, offset, log?.endOffset ?? offset);
   }, 0);
 }

@@ -1,4 +1,5 @@
 import { useState } from 'preact/hooks';
+import { countOffsets } from '../../protocol/offset-gaps.ts';
 import { ends } from '../cluster/history.ts';
 import { logs, topics } from '../feeds.ts';
 import { go } from '../navigation.ts';
@@ -43,7 +44,7 @@ export function AddPartitions({ topic, close }: Props) {
 export function DeleteRecords({ topic, close }: Props) {
   const [typed, setTyped] = useState('');
   const known = ends.value?.topics.get(topic) ?? [];
-  const records = known.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0);
+  const records = known.reduce((sum, log) => sum + countOffsets(log.gaps, log.startOffset, log.endOffset), 0);
   const remove = async () => {
     const partitions = partitionsOf(topic).map(({ partition }) => ({ topic, partition }));
     await admin().deleteRecords(await admin().listOffsets(partitions, 'latest'));

@@ -1,5 +1,6 @@
 import { tierTotals } from '../../client/admin/health/partition-health.ts';
 import type { TopicDescription } from '../../client/index.ts';
+import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { LogEnds, Rates } from '../cluster/throughput.ts';
 import { bytes, duration } from '../text/format.ts';
 
@@ -40,7 +41,7 @@ export function topicRows(
       leaders: partitions.map(({ leader }) => leader),
       replicas: Math.max(0, ...partitions.map(({ replicas }) => replicas.length)),
       state: stateOf(partitions),
-      records: logs?.reduce((sum, { startOffset, endOffset }) => sum + endOffset - startOffset, 0),
+      records: logs?.reduce((sum, log) => sum + countOffsets(log.gaps, log.startOffset, log.endOffset), 0),
       bytes: logs?.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0),
       tiers: logs && tierTotals(logs),
       recordsPerSecond: rates?.byTopic.get(name)?.records,

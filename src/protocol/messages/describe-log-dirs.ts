@@ -1,6 +1,7 @@
 import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct } from '../schema.ts';
+import { offsetGaps } from './leader-hints.ts';
 
 /** Describes the replicas stored on the receiving broker. If `topics` is null, all topics are included. */
 export const DescribeLogDirs = api({
@@ -44,6 +45,7 @@ export const DescribeLogDirs = api({
                   .notInKafka()
                   .sinceProtocol(13, { ignorable: true })
                   .optional(),
+                gaps: offsetGaps(),
               }),
             ),
           }),

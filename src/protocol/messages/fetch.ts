@@ -1,7 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bytes, int8, int16, int32, int64, records, string, struct, uuid } from '../schema.ts';
-import { currentLeader, NO_LEADER, nodeEndpoints } from './leader-hints.ts';
+import { currentLeader, NO_LEADER, nodeEndpoints, offsetGaps } from './leader-hints.ts';
 
 /**
  * Reads record batches for consumers and followers, waiting up to `maxWaitMs` for `minBytes`. Topics are
@@ -129,6 +129,7 @@ export const Fetch = api({
               .notInKafka()
               .sinceProtocol(13, { ignorable: true })
               .optional(),
+            gaps: offsetGaps(),
           }),
         ),
       }),

@@ -1,6 +1,7 @@
 import type { RequestOf, ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, int8, int16, int32, int64, string, struct } from '../schema.ts';
+import { offsetGaps } from './leader-hints.ts';
 
 /**
  * Finds the first offset at or after a timestamp. Special timestamps select the high watermark (-1), the
@@ -44,6 +45,7 @@ export const ListOffsets = api({
             timestamp: int64().default(-1),
             offset: int64().default(-1),
             leaderEpoch: int32().since(4).default(-1),
+            gaps: offsetGaps(),
           }),
         ),
       }),

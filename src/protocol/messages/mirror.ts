@@ -73,7 +73,7 @@ export const mirrorTopicFields = {
   lineage: lineage(),
   state: int8(),
   createdMs: int64(),
-  /** The end of the copied records in each partition, once the topic is promoted. */
+  /** The end of the copied records in each partition, once a promotion has rewound or opened the topic. */
   endOffsets: array(int64()),
 };
 
@@ -184,7 +184,15 @@ export const PromoteMirror = api({
   key: 10114,
   name: 'PromoteMirror',
   request: struct({
-    topics: array(struct({ name: string(), topicId: uuid(), endOffsets: array(int64()).nullable() })),
+    topics: array(
+      struct({
+        name: string(),
+        topicId: uuid(),
+        endOffsets: array(int64()).nullable(),
+        /** The log ends after SkipOffsets, if the topic was rewound. */
+        resumeOffsets: array(int64()).sinceProtocol(FEATURE_LEVEL.standbys).optional(),
+      }),
+    ),
   }),
   response: struct({ throttleTimeMs: int32() }),
 });

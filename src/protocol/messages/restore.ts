@@ -81,6 +81,8 @@ export const topicOrigins = () =>
       restoredMs: int64(),
       /** For each partition, the offset below which the records are the same in both topics. */
       endOffsets: array(int64()),
+      /** If set, each partition has skipped the offsets from its end offset up to this one (`offset-gaps.ts`). */
+      resumeOffsets: array(int64()).sinceProtocol(FEATURE_LEVEL.standbys, { ignorable: true }).optional(),
     }),
   );
 

@@ -13,6 +13,7 @@ import {
   nextBackupStartMs,
 } from '../../cluster/metadata/sections/backups.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
+import { gapsIn } from '../../cluster/metadata/sections/topic-origins.ts';
 import { lagOf } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Platform, Timer } from '../../platform/ports.ts';
@@ -217,7 +218,7 @@ export class ShareRetention {
         startOffset: 0,
         ranges: [],
       };
-      const lag = lagOf(state, log.logStartOffset, endOffset);
+      const lag = lagOf(state, log.logStartOffset, endOffset, gapsIn(image(), topic.id, log.partition));
       if (lag === 0) continue;
       // The lag includes transaction markers and aborted records, which are no loss.
       const { count } = await countRecords(log, state.startOffset, endOffset);

@@ -210,7 +210,8 @@ export class ShareService {
     const replica = await this.#led(topicId, partition);
     const backlog = this.#backlog(groupId, replica);
     const rates = this.#partitions.open(groupId, replica)?.rates.perMinute();
-    const countUnread = async (from: number, to: number) => (await countRecords(backlog.log, from, to)).count;
+    const countUnread = async (from: number, to: number) =>
+      (await countRecords(backlog.log, from, to, backlog.gaps)).count;
     const counts = await statisticsOf(backlog, this.#host.jobClock.nowMs(), countUnread);
     return { ...counts, completedPerMinute: 0, failedPerMinute: 0, ...rates };
   }
@@ -420,6 +421,7 @@ export class ShareService {
       groupId,
       topic: replica.assignment.topicName,
       log: replica.log as ReplicaLog,
+      gaps: replica.assignment.gaps,
       rules: readRulesOf(this.#host.image(), groupId, replica.topicId),
       ranges: this.#partitions.open(groupId, replica)?.window.ranges,
     };

@@ -2,6 +2,7 @@
 
 import type { Sample } from '../../platform/ports.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
 import type { ReplicaLog } from '../../storage/replication/types.ts';
 import { readableEndOf, readBatches } from './batch-cache.ts';
 import type { ReadRules } from './cached-batch.ts';
@@ -33,6 +34,7 @@ export interface Backlog {
   readonly topic: string;
   readonly log: ReplicaLog;
   readonly rules: ReadRules;
+  readonly gaps?: OffsetGaps;
   readonly ranges: RangeList | undefined;
 }
 
@@ -75,7 +77,7 @@ export async function sampleBacklogs(
         await statisticsOf(
           backlog,
           now.jobTimeMs,
-          (from, to) => to - from,
+          (from, to) => countOffsets(backlog.gaps, from, to),
           (_log, _rules, offset) => timestampForScrape(backlog, offset),
         ),
       );

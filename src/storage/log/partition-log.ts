@@ -418,6 +418,26 @@ export class PartitionLog {
       state.epochs.truncateFromEnd(state.logEndOffset);
       return state.truncation === undefined ? Promise.resolve() : this.flusher.truncation();
     }
+    return this.#truncate(offset);
+  }
+
+  /**
+   * Like `truncateTo`, for committed records that the cluster has declared void. A compacted log keeps its earlier
+   * records, unless compaction has passed `offset` and a mirror `isCopying` them again.
+   */
+  rewindTo(offset: number, isCopying: boolean): Promise<void> {
+    this.#checkOpen();
+    const { logStartOffset, config } = this.#state;
+    if (offset < logStartOffset) {
+      const remoteEpochs = config.tiering && this.epochs.filter(({ startOffset }) => startOffset < offset);
+      return this.resetTo(offset, this.epochAt(offset - 1), undefined, remoteEpochs);
+    }
+    if (isCopying && config.isCompacted && this.compactedOffset > offset) return this.resetTo(logStartOffset);
+    return this.#truncate(offset);
+  }
+
+  #truncate(offset: number): Promise<void> {
+    const state = this.#state;
     const from = { name: this.name, offset, logEndOffset: state.logEndOffset };
     this.#context.logger.debug(from, 'Truncating the log');
     this.#context.events.truncations.add();

@@ -5,6 +5,7 @@
  */
 
 import { firstIndex } from '../../platform/binary-search.ts';
+import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
 import { ATTRIBUTE, lastOffsetOf, readBatchHeader, splitBatches } from '../../protocol/record-batch.ts';
 import type { PartitionLog } from './partition-log.ts';
 
@@ -43,7 +44,12 @@ const caches = new WeakMap<CountedLog, { readonly epoch: number; readonly spans:
  * Counts the records that a `read_committed` consumer would get from offset `from` up to, but excluding, `to`.
  * The count of a compacted log is never exact.
  */
-export async function countRecords(log: CountedLog, from: number, to: number): Promise<RecordCount> {
+export async function countRecords(
+  log: CountedLog,
+  from: number,
+  to: number,
+  gaps?: OffsetGaps,
+): Promise<RecordCount> {
   const spans = spansOf(log);
   const end = Math.min(to, log.lastStableOffset);
   let count = 0;
@@ -52,7 +58,7 @@ export async function countRecords(log: CountedLog, from: number, to: number): P
     let span = spans[indexAfter(spans, offset)];
     if (span?.from !== offset || span.to > end) {
       if (log.config.isCompacted || reads++ === READS_MAX)
-        return { count: count + end - offset, isExact: false };
+        return { count: count + countOffsets(gaps, offset, end), isExact: false };
       // Stop at the next boundary of a cached span, so that the following spans can be reused.
       const boundary = span === undefined ? end : span.from > offset ? span.from : span.to;
       span = await readSpan(log, offset, Math.min(boundary, end));

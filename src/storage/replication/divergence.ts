@@ -5,7 +5,7 @@
  * were already acknowledged.
  */
 
-import type { EpochEnd, LogView } from './types.ts';
+import type { EpochEnd, LogView, Rewind } from './types.ts';
 
 type EpochLog = Pick<LogView, 'localLogStartOffset' | 'latestEpoch' | 'endOffsetForEpoch' | 'epochAt'>;
 
@@ -57,4 +57,16 @@ export function truncationOffset(log: EpochLog, leaderEnd: EpochEnd): number {
 export function endOfEpoch(log: EpochLog, epoch: number): EpochEnd {
   const known = log.endOffsetForEpoch(Math.min(epoch, log.latestEpoch));
   return known.epoch >= 0 ? known : { epoch, endOffset: log.localLogStartOffset };
+}
+
+/**
+ * Returns the lowest rewind that the log has not applied. A replica applies its rewinds before it assumes any role, so
+ * a log with a record of the rewind's epoch has no void ones. A log without epochs has no records.
+ */
+export function dueRewind(
+  { latestEpoch, logEndOffset }: Pick<LogView, 'latestEpoch' | 'logEndOffset'>,
+  rewinds: readonly Rewind[] | undefined,
+): Rewind | undefined {
+  if (latestEpoch < 0) return undefined;
+  return rewinds?.find(({ offset, leaderEpoch }) => latestEpoch < leaderEpoch && logEndOffset > offset);
 }

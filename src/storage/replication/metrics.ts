@@ -94,6 +94,11 @@ export const REPLICATION_METRICS = {
     type: 'counter',
     help: 'Corrupt replicas that were discarded and fetched again from their leader',
   },
+  rewinds: {
+    name: 'odradek_replica_rewinds_total',
+    type: 'counter',
+    help: 'Replicas that discarded the records beyond a cut, for `odradek mirror promote --force` or `mirror reverse`',
+  },
   keyIndexBytes: {
     name: 'odradek_key_index_size_bytes',
     type: 'gauge',

@@ -16,7 +16,7 @@ import { endOfEpoch } from './divergence.ts';
 import type { PartitionHost } from './host.ts';
 import type { FetchedPartition } from './partition-follower-core.ts';
 import type { PartitionLeaderCore } from './partition-leader-core.ts';
-import type { EpochEnd, FetchedRecords, PartitionId, ReplicaLog } from './types.ts';
+import type { EpochEnd, FetchedRecords, PartitionAssignment, PartitionId, ReplicaLog } from './types.ts';
 
 export type FetchEntry = FetchRequest['topics'][number]['partitions'][number];
 export type ListedOffset = ListOffsetsResponse['topics'][number]['partitions'][number];
@@ -58,14 +58,16 @@ const REMOTE_SEARCH_TIMEOUT_MS = 30_000;
 /** The leader state that a reader needs. */
 type Leadership = Pick<PartitionLeaderCore, 'leaderEpoch' | 'isHighWatermarkCurrent' | 'lowWatermark'>;
 
+type Replica = PartitionId & { readonly assignment: Pick<PartitionAssignment, 'gaps'> };
+
 export class PartitionReader {
   readonly #host: PartitionHost;
-  readonly #ids: PartitionId;
+  readonly #ids: Replica;
   readonly #core: Leadership;
   readonly #log: ReplicaLog;
   #isOver = false;
 
-  constructor(host: PartitionHost, ids: PartitionId, core: Leadership, log: ReplicaLog) {
+  constructor(host: PartitionHost, ids: Replica, core: Leadership, log: ReplicaLog) {
     this.#host = host;
     this.#ids = ids;
     this.#core = core;
@@ -135,6 +137,8 @@ export class PartitionReader {
   ): FetchedPartition | Promise<FetchedPartition> {
     const fetched = this.#fetched(ERROR_CODE.NONE, records);
     if (logStartOffset === LOW_WATERMARK) fetched.logStartOffset = this.#core.lowWatermark;
+    const { gaps } = this.#ids.assignment;
+    if (gaps?.some(({ endOffset }) => endOffset > fetchOffset) && reader !== 'follower') fetched.gaps = gaps;
     if (reader !== 'read_committed') return fetched;
     const response = (aborted: readonly AbortedTransaction[]): FetchedPartition => {
       const abortedTransactions = aborted.map(({ producerId, firstOffset }) => ({ producerId, firstOffset }));
@@ -287,7 +291,9 @@ export class PartitionReader {
   }
 
   #listed(code: ErrorName, offset: number, timestamp: number, leaderEpoch: number): ListedOffset {
+    const { gaps } = this.#ids.assignment;
     return {
+      ...(gaps && { gaps }),
       partitionIndex: this.#ids.partition,
       errorCode: ERROR_CODE[code],
       timestamp,

@@ -8,6 +8,7 @@
 
 import { asError } from '../../platform/as-error.ts';
 import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
+import { dueRewind } from './divergence.ts';
 import { FollowerReader } from './follower-reader.ts';
 import type { PartitionHost } from './host.ts';
 import { PartitionFollower } from './partition-follower.ts';
@@ -18,7 +19,7 @@ import {
   type PartitionOwner,
 } from './partition-leader.ts';
 import { Resignation } from './resignation.ts';
-import type { PartitionAssignment, PartitionState, ReplicaLog } from './types.ts';
+import type { PartitionAssignment, PartitionState, ReplicaLog, Rewind } from './types.ts';
 import { PartitionWaiters } from './waiters.ts';
 
 /** The delay before a log is opened or truncated again after a failure, such as a full disk. */
@@ -154,7 +155,9 @@ export class Partition implements PartitionOwner {
       return;
     }
     const { leader } = this.#assignment;
+    const rewind = dueRewind(this.#log, this.#assignment.rewinds);
     if (this.#log.failed) this.#goOffline();
+    else if (rewind) this.#rewind(this.#log, rewind);
     else if (leader === this.#host.nodeId && this.#log.tiers.lacksRemoteEnd)
       this.#resumeAtRemoteEnd(this.#log);
     else if (leader === this.#host.nodeId) this.#becomeLeader(this.#log);
@@ -225,6 +228,18 @@ export class Partition implements PartitionOwner {
       'The new leader lacks uploaded records; continuing the log from the end of tiered storage',
     );
     void this.#exclusively(async () => log.resetTo(endOffset, lastEpoch));
+  }
+
+  #rewind(log: ReplicaLog, { offset, leaderEpoch, isCopied }: Rewind): void {
+    const { logEndOffset, highWatermark } = log;
+    this.#host.logger.info(
+      { ...this.#ids(), offset, leaderEpoch, logEndOffset, highWatermark },
+      'Rewinding the log',
+    );
+    this.#host.events.rewinds.add();
+    // Later records would reach the offsets for which these requests wait, and so acknowledge void ones.
+    this.waiters.abandonChanges();
+    void this.#exclusively(async () => log.rewindTo(offset, isCopied));
   }
 
   #becomeLeader(log: ReplicaLog): void {

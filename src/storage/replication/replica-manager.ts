@@ -18,6 +18,7 @@ import type { Clock, Logger, Meter, Sample, Timer, Timers } from '../../platform
 import { Pause } from '../../platform/time/pause.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
+import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { CheckOptions, ProducerEntry, SentMarker, Verification } from '../log/producer-states.ts';
 import { countRecords, type RecordCount } from '../log/record-count.ts';
 import { CopyThrottle } from './copy-throttle.ts';
@@ -281,7 +282,10 @@ export class ReplicaManager {
     if (log.config.isCompacted)
       throw new KafkaError('POLICY_VIOLATION', 'the topic is compacted; set cleanup.policy=delete');
     const fromOffset = Math.max(offset, log.logStartOffset);
-    return { fromOffset, ...(await countRecords(log, fromOffset, log.lastStableOffset)) };
+    return {
+      fromOffset,
+      ...(await countRecords(log, fromOffset, log.lastStableOffset, found.assignment.gaps)),
+    };
   }
 
   #whenLed(
@@ -384,8 +388,8 @@ export class ReplicaManager {
     for (const { topicId, partition, assignment, log } of this.partitions()) {
       if (log === undefined) continue;
       const { sizeBytes, logStartOffset, logEndOffset, highWatermark, hasRoom } = log;
-      const { topicName } = assignment;
-      const size = { sizeBytes, logStartOffset, logEndOffset, highWatermark, hasRoom };
+      const { topicName, gaps } = assignment;
+      const size = { sizeBytes, logStartOffset, logEndOffset, highWatermark, hasRoom, ...(gaps && { gaps }) };
       yield { topicId, partition, topicName, ...size, ...(log.config.tiering && { tiers: log.tiers }) };
     }
   }
@@ -510,7 +514,7 @@ function sampleReplicas(partitions: readonly Partition[], sample: Sample): void 
     sample(M.highWatermark, log.highWatermark, topicName, index);
     sample(M.lastStableOffset, log.lastStableOffset, topicName, index);
     for (const { brokerId, fetchOffset } of led.core.describeFollowers()) {
-      const lag = log.logEndOffset - Math.max(fetchOffset, log.logStartOffset);
+      const lag = countOffsets(assignment.gaps, Math.max(fetchOffset, log.logStartOffset), log.logEndOffset);
       lags.set(brokerId, Math.max(lag, lags.get(brokerId) ?? 0));
     }
   }

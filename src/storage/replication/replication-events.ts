@@ -10,6 +10,7 @@ export class ReplicationEvents {
   readonly replicaFetchWait: Histogram;
   readonly fetchFailures: Counter;
   readonly rebuilds: Counter;
+  readonly rewinds: Counter;
 
   constructor(meter: Meter = silentMeter) {
     this.meter = meter;
@@ -18,5 +19,6 @@ export class ReplicationEvents {
     this.replicaFetchWait = meter.histogram(M.purgatorySeconds, 'replica_fetch');
     this.fetchFailures = meter.counter(M.fetchFailures);
     this.rebuilds = meter.counter(M.rebuilds);
+    this.rewinds = meter.counter(M.rewinds);
   }
 }

@@ -3,13 +3,15 @@
 import { COMPRESSION } from '../../protocol/compression.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { RESTORE_OFFSETS_MAX } from '../../protocol/messages/restore.ts';
-import { isMirroredProducerId } from '../../protocol/producer-id-ranges.ts';
+import { isMirroredProducerId, mirroredProducerId } from '../../protocol/producer-id-ranges.ts';
 import {
   ATTRIBUTE,
   lastOffsetOf,
   RecordBatchError,
   readBatchHeader,
+  splitBatches,
   stampBatch,
+  stampProducer,
   verifyBatch,
 } from '../../protocol/record-batch.ts';
 import { readMarker } from '../../protocol/transaction-marker.ts';
@@ -27,6 +29,7 @@ export function appendRestored(log: ReplicaLog, runs: readonly Uint8Array[], lea
   let endOffset = log.logEndOffset;
   try {
     for (const run of runs) endOffset = stampRun(run, endOffset, leaderEpoch);
+    continueOwnTransactions(log, runs);
   } catch (error) {
     throw error instanceof RecordBatchError ? new KafkaError('INVALID_RECORD', error.message) : error;
   }
@@ -64,6 +67,25 @@ function stampRun(run: Uint8Array, startOffset: number, leaderEpoch: number): nu
     position += sizeBytes;
   }
   return offset;
+}
+
+/**
+ * A former primary can have open transactions under the producer ids that it issued itself. Its mirror sends the rest
+ * of them under their mirrored ids, whose markers would never end them.
+ */
+function continueOwnTransactions(log: ReplicaLog, runs: readonly Uint8Array[]): void {
+  const own = new Map<number, number>();
+  for (const { producerId, txnStartOffset } of log.producers())
+    if (txnStartOffset >= 0 && !isMirroredProducerId(producerId))
+      own.set(mirroredProducerId(producerId), producerId);
+  if (own.size === 0) return;
+  for (const batch of runs.flatMap(splitBatches)) {
+    const header = verifyBatch(batch);
+    const producerId = own.get(header.producerId);
+    if (producerId === undefined) continue;
+    stampProducer(batch, 0, { ...header, producerId });
+    if ((header.attributes & ATTRIBUTE.control) !== 0) own.delete(header.producerId);
+  }
 }
 
 /** Every replica parses the markers of a producer, so a malformed one must not reach the log. */

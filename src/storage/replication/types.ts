@@ -8,6 +8,7 @@ import type {
   AlterPartitionResponse,
 } from '../../protocol/messages/alter-partition.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
+import type { OffsetGap } from '../../protocol/offset-gaps.ts';
 import type { LogGaps } from '../log/gaps.ts';
 import type { KeyIndex } from '../log/keys/key-index.ts';
 import type { EpochStart } from '../log/leader-epochs.ts';
@@ -37,6 +38,18 @@ export interface PartitionAssignment {
   readonly isCopying: boolean;
   readonly minInSyncReplicas: number;
   readonly logConfig: LogConfig;
+  /** The offsets to which the partition was set back, in ascending order. */
+  readonly rewinds?: readonly Rewind[] | undefined;
+  /** The offsets that the partition has skipped. */
+  readonly gaps?: OffsetGap[] | undefined;
+}
+
+/** The records from `offset` on are void, unless `leaderEpoch` or a later epoch wrote them. */
+export interface Rewind {
+  readonly offset: number;
+  readonly leaderEpoch: number;
+  /** True if a mirror continues the log, and can therefore supply all of its records again. */
+  readonly isCopied: boolean;
 }
 
 export interface PartitionId {
@@ -137,6 +150,7 @@ export interface ReplicaLog extends LogView {
     toOffset: number,
   ): readonly AbortedTransaction[] | Promise<readonly AbortedTransaction[]>;
   truncateTo(offset: number): Promise<void>;
+  rewindTo(offset: number, isCopying: boolean): Promise<void>;
   /** Encodes the producer states at the local log start offset, for a follower that restarts its log there. */
   producerSnapshot(): Uint8Array;
   /**
@@ -171,6 +185,7 @@ export interface ReplicaLogDescription extends PartitionId {
   readonly logEndOffset: number;
   readonly highWatermark: number;
   readonly hasRoom: boolean;
+  readonly gaps?: OffsetGap[];
   /** Set only for a tiered log. */
   readonly tiers?: Pick<LogTiers, 'describe'>;
 }

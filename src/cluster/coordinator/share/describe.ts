@@ -10,6 +10,7 @@ import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { MetadataImage, PartitionImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';
 import { sharePartitionOf } from '../../metadata/sections/share-state.ts';
+import { gapsIn } from '../../metadata/sections/topic-origins.ts';
 import { lagOf } from '../../metadata/share-ranges.ts';
 import { namedPartitions, stateOf } from '../describe.ts';
 
@@ -86,7 +87,7 @@ export function describeShareOffsets(
         partitionIndex,
         startOffset: stored?.startOffset ?? -1,
         leaderEpoch: stored?.leaderEpoch ?? -1,
-        lag: hasLag ? lagOf(stored, start, end) : -1,
+        lag: hasLag ? lagOf(stored, start, end, gapsIn(image, topicId, partitionIndex)) : -1,
         errorCode: ERROR_CODE.NONE,
         errorMessage: null,
       };

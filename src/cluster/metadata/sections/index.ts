@@ -11,6 +11,7 @@ import { groups } from './groups.ts';
 import { mirrors } from './mirrors.ts';
 import { producerIds } from './producer-ids.ts';
 import { remoteLogs } from './remote-logs.ts';
+import { rewinds } from './rewinds.ts';
 import { scramCredentials } from './scram-credentials.ts';
 import { shareState } from './share-state.ts';
 import { topicOrigins } from './topic-origins.ts';
@@ -36,6 +37,7 @@ export const SECTIONS = [
   shareState,
   freezes,
   mirrors,
+  rewinds,
 ] as const;
 
 type AnySection = (typeof SECTIONS)[number];

@@ -97,3 +97,9 @@ export function acceptsStore(
 export function hasRemoteData(image: State): boolean {
   return !image.remoteLogs.every((partitions) => partitions.every(({ entries }) => entries.length === 0));
 }
+
+/** Returns the highest offset up to `offset` at which a remote tier can end. Its objects cannot be split. */
+export function rewindOffsetIn({ startOffset, entries }: RemoteContent, offset: number): number {
+  const entry = entries.find(({ baseOffset, endOffset }) => baseOffset <= offset && offset < endOffset);
+  return entry ? Math.min(offset, Math.max(entry.baseOffset, startOffset)) : offset;
+}

@@ -68,12 +68,17 @@ export async function restoreOrigins(
     .map(({ name, source, partitions }) => {
       const ends = partitions.map(({ selection }) => selection.endOffset);
       const { restoredMs = 0, origins = [] } = image.topicOrigins.get(source.id) ?? {};
+      const clipped = (offsets: readonly number[] = []) =>
+        offsets.map((offset, partition) => Math.min(offset, ends[partition] ?? 0));
       return {
         topicId: idOf(name),
-        origins: [...origins, { topicId: source.id, restoredMs, endOffsets: ends }].map((origin) => ({
-          ...origin,
-          endOffsets: origin.endOffsets.map((offset, partition) => Math.min(offset, ends[partition] ?? 0)),
-        })),
+        origins: [...origins, { topicId: source.id, restoredMs, endOffsets: ends, resumeOffsets: [] }].map(
+          (origin) => ({
+            ...origin,
+            endOffsets: clipped(origin.endOffsets),
+            resumeOffsets: clipped(origin.resumeOffsets),
+          }),
+        ),
       };
     });
   for (const lineages of inRequests(

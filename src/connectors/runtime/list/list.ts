@@ -4,10 +4,10 @@
  */
 
 import type { CommittedOffset, GroupListing } from '../../../client/admin/types.ts';
-
 import type { Admin, OdradekClient } from '../../../client/index.ts';
 import { isSinkCommit } from '../../../client/sink-commits.ts';
 import { asError } from '../../../platform/as-error.ts';
+import { countOffsets } from '../../../protocol/offset-gaps.ts';
 import { parseStatus, STATUS_KEY } from '../status.ts';
 import { type Connector, problemOf } from './connector.ts';
 import { mirrorOf, SILENCE_MS_MAX, sinkOf, sourceOf, unknownSource } from './describe.ts';
@@ -195,7 +195,8 @@ class Survey {
       .listOffsets(offsets, 'latest', { isolationLevel: 'read_committed' })
       .catch(() => null);
     return (
-      ends?.reduce((sum, end, at) => sum + Math.max(0, end.offset - (offsets[at]?.offset ?? 0)), 0) ?? null
+      ends?.reduce((sum, end, at) => sum + countOffsets(end.gaps, offsets[at]?.offset ?? 0, end.offset), 0) ??
+      null
     );
   }
 

@@ -42,7 +42,7 @@ export const describeLogDirs = serves(
 );
 
 function partitionResultOf(log: ReplicaLogDescription): TopicResponse['partitions'][number] {
-  const { partition, sizeBytes, logStartOffset, logEndOffset, highWatermark } = log;
+  const { partition, sizeBytes, logStartOffset, logEndOffset, highWatermark, gaps } = log;
   return {
     partitionIndex: partition,
     partitionSize: sizeBytes,
@@ -50,5 +50,6 @@ function partitionResultOf(log: ReplicaLogDescription): TopicResponse['partition
     isFutureKey: false,
     logStartOffset,
     logEndOffset,
+    ...(gaps && { gaps }),
   };
 }

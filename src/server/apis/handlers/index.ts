@@ -60,6 +60,7 @@ export { produce } from './produce.ts';
 export { proxyConnection } from './proxy-connection.ts';
 export * from './queue-statistics.ts';
 export * from './restore.ts';
+export * from './rewind.ts';
 export { saslAuthenticate } from './sasl-authenticate.ts';
 export { saslHandshake } from './sasl-handshake.ts';
 export { shareAcknowledge, shareFetch } from './share-fetch.ts';

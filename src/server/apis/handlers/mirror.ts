@@ -2,7 +2,7 @@
 
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import type { RequestOf } from '../../../protocol/api.ts';
-import { ERROR_CODE, errorFor, KafkaError } from '../../../protocol/errors.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
 import {
   DescribeMirrors,
   MIRROR_STATE,
@@ -13,7 +13,8 @@ import {
   NO_LEASE,
   PromoteMirror,
 } from '../../../protocol/messages/mirror.ts';
-import { isMirroredProducerId } from '../../../protocol/producer-id-ranges.ts';
+import { mirroredProducerId } from '../../../protocol/producer-id-ranges.ts';
+import { endTransaction, succeeded } from '../copied-logs.ts';
 import { forwardedToController } from '../forward.ts';
 import { serves } from '../serves.ts';
 
@@ -34,24 +35,15 @@ export const mirrorRecords = serves(MirrorRecords, async ({ image, replicas, cat
   if (startOffset > 0) succeeded(await replicas.deleteRecords(topicId, partition, startOffset, timeoutMs));
   const producers = replicas.describeProducers(topicId, partition);
   if (typeof producers === 'string') throw new KafkaError(producers);
-  const open = producers.filter((each) => each.txnStartOffset >= 0 && isMirroredProducerId(each.producerId));
-  if (request.state === MIRROR_STATE.promoting)
-    await Promise.all(
-      open.map(async ({ producerId, epoch, coordinatorEpoch }) => {
-        const marker = {
-          producerId,
-          producerEpoch: epoch,
-          isCommit: false,
-          transactionVersion: 0,
-          coordinatorEpoch: Math.max(coordinatorEpoch, 0),
-        };
-        succeeded(await replicas.writeMarker(topicId, partition, marker, timeoutMs));
-      }),
-    );
+  // After a reversal, these include transactions that began in this cluster.
+  const open = producers.filter((each) => each.txnStartOffset >= 0);
+  // The cut decides the transactions of a rewound topic.
+  if (request.state === MIRROR_STATE.promoting && image().mirrorTopics.get(topicId)?.endOffsets.length === 0)
+    await Promise.all(open.map((each) => endTransaction(replicas, request, each, false)));
   return {
     endOffset,
     openTransactions: open.map(({ producerId, epoch, txnStartOffset }) => ({
-      producerId,
+      producerId: mirroredProducerId(producerId),
       producerEpoch: epoch,
       firstOffset: txnStartOffset,
     })),
@@ -73,11 +65,4 @@ function checkWriter(image: MetadataImage, request: Request): void {
     throw new KafkaError('PRODUCER_FENCED', `another process has taken over the mirror ${topic.mirror}`);
   if (topic.state !== MIRROR_STATE.mirroring)
     throw new KafkaError('PRODUCER_FENCED', 'the topic is no longer mirrored');
-}
-
-function succeeded<T extends { readonly errorCode: number; readonly errorMessage?: string | null }>(
-  result: T,
-): T {
-  if (result.errorCode !== ERROR_CODE.NONE) throw errorFor(result.errorCode, result.errorMessage);
-  return result;
 }

@@ -24,7 +24,11 @@ export const describeTopicOrigins = serves(DescribeTopicOrigins, ({ image }, { t
   const { restoredMs = 0, origins = [] } = image().topicOrigins.get(topicId) ?? {};
   return {
     restoredMs,
-    origins: origins.map((origin) => ({ ...origin, endOffsets: [...origin.endOffsets] })),
+    origins: origins.map((origin) => ({
+      ...origin,
+      endOffsets: [...origin.endOffsets],
+      resumeOffsets: [...(origin.resumeOffsets ?? [])],
+    })),
   };
 });
 

@@ -23,6 +23,7 @@ const UNAUDITED: ReadonlySet<string> = new Set([
   'MirrorHeartbeat',
   'MirrorPositions',
   'MirrorRecords',
+  'SkipOffsets',
   // It changes nothing.
   'ConfirmFrozen',
 ]);

@@ -1,0 +1,81 @@
+/** The APIs that rewind read-only topics. Partition leaders describe and close the logs, and the controller decides. */
+
+import { remoteLogIn, rewindOffsetIn } from '../../../cluster/metadata/sections/remote-logs.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
+import { RESTORE_OFFSETS_MAX } from '../../../protocol/messages/restore.ts';
+import {
+  DescribeRewind,
+  ReverseMirror,
+  RewindMirror,
+  SkipOffsets,
+} from '../../../protocol/messages/rewind.ts';
+import { resumeOffsetAfter } from '../../../protocol/offset-gaps.ts';
+import { mirroredProducerId } from '../../../protocol/producer-id-ranges.ts';
+import { skippingBatches } from '../../../storage/log/gaps.ts';
+import type { ReplicaLog } from '../../../storage/replication/types.ts';
+import type { BrokerContext } from '../context.ts';
+import { endTransaction, succeeded } from '../copied-logs.ts';
+import { forwardedToController } from '../forward.ts';
+import { serves } from '../serves.ts';
+
+export const rewindMirror = forwardedToController(RewindMirror);
+export const reverseMirror = forwardedToController(ReverseMirror);
+
+export const describeRewind = serves(
+  DescribeRewind,
+  async (context, { topic, topicId, partition, offset }) => {
+    await context.catchUp.confirm();
+    if (context.image().topicIds.get(topic) !== topicId) throw new KafkaError('UNKNOWN_TOPIC_ID');
+    const log = ledLog(context, topicId, partition);
+    return {
+      startOffset: log.logStartOffset,
+      endOffset: log.logEndOffset,
+      compactedOffset: log.config.isCompacted ? log.compactedOffset : 0,
+      rewindOffset: rewindOffsetIn(remoteLogIn(context.image(), topicId, partition), offset),
+    };
+  },
+);
+
+export const skipOffsets = serves(SkipOffsets, async (context, request) => {
+  const { image, replicas, catchUp } = context;
+  const { topicId, partition, timeoutMs, resumeOffset } = request;
+  await catchUp.confirm();
+  // Each append directly follows this check, so that it cannot reach a topic that has become writable.
+  const rewoundLog = () => {
+    const topic = image().mirrorTopics.get(topicId);
+    const cutOffset = topic?.state === MIRROR_STATE.promoting ? topic.endOffsets[partition] : undefined;
+    if (cutOffset === undefined)
+      throw new KafkaError(
+        'POLICY_VIOLATION',
+        'only a promotion that has rewound a topic can skip its offsets',
+      );
+    if (resumeOffset > resumeOffsetAfter(cutOffset, Number.POSITIVE_INFINITY))
+      throw new KafkaError('INVALID_REQUEST', `offset ${resumeOffset} is too far beyond ${cutOffset}`);
+    return ledLog(context, topicId, partition);
+  };
+  const committed = new Set(request.committedProducerIds.map(mirroredProducerId));
+  await Promise.all(
+    rewoundLog()
+      .producers()
+      .filter(({ txnStartOffset }) => txnStartOffset >= 0)
+      .map((open) =>
+        endTransaction(replicas, request, open, committed.has(mirroredProducerId(open.producerId))),
+      ),
+  );
+  // The last append may be empty. It then waits for the replication of an earlier attempt.
+  for (;;) {
+    const from = rewoundLog().logEndOffset;
+    const batches = skippingBatches(from, Math.min(resumeOffset, from + RESTORE_OFFSETS_MAX));
+    const { baseOffset: endOffset } = succeeded(
+      await replicas.restore(topicId, partition, batches, timeoutMs),
+    );
+    if (endOffset >= resumeOffset) return { endOffset };
+  }
+});
+
+function ledLog({ replicas }: BrokerContext, topicId: string, partition: number): ReplicaLog {
+  const replica = replicas.partition(topicId, partition);
+  if (replica?.log && typeof replica.ledFor(-1, -1) === 'object') return replica.log;
+  throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+}
