@@ -17,7 +17,7 @@ import { abortable } from '../waiting.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from './calls.ts';
 import { alterConfigs, describeConfigs } from './configs.ts';
 import { alterGroupOffsets, committedOffsets, deleteGroup, describeGroup, listGroups } from './groups.ts';
-import { deleteRecords, describeLogDirs } from './logs.ts';
+import { deleteRecords } from './logs.ts';
 import type {
   BackupStatus,
   ClusterHealth,
@@ -570,7 +570,11 @@ export class Admin {
    * Returns a broker's disk usage, and the size and offset range of each replica on it.
    * @param of The partitions to include. Defaults to all.
    */
-  describeLogDirs(broker: number, of: readonly TopicPartition[] | null = null): Promise<LogDirDescription[]> {
+  async describeLogDirs(
+    broker: number,
+    of: readonly TopicPartition[] | null = null,
+  ): Promise<LogDirDescription[]> {
+    const { describeLogDirs } = await operations();
     return this.#calls.retry(() => describeLogDirs(this.#cluster, broker, of));
   }
 

@@ -1,45 +1,11 @@
-/** Describes a broker's log directories, and deletes records from partition logs. */
+/** Deletes records from partition logs. */
 
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import { DeleteRecords } from '../../protocol/messages/delete-records.ts';
-import { DescribeLogDirs } from '../../protocol/messages/describe-log-dirs.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
-import type { PartitionOffset, TopicPartition } from '../consumer/options.ts';
-import { byTopic } from '../grouping.ts';
+import type { PartitionOffset } from '../consumer/options.ts';
 import { check, only } from './retry.ts';
-import type { LogDirDescription } from './types.ts';
-
-/** Sends DescribeLogDirs to a broker, without retrying. If `of` is null, all partitions are included. */
-export async function describeLogDirs(
-  cluster: Cluster,
-  broker: number,
-  of: readonly TopicPartition[] | null,
-): Promise<LogDirDescription[]> {
-  const response = await cluster.send(broker, DescribeLogDirs, { topics: of && byTopic(of) });
-  check(response);
-  return response.results.map((dir) => {
-    check(dir);
-    return {
-      path: dir.logDir,
-      totalBytes: dir.totalBytes < 0 ? undefined : dir.totalBytes,
-      usableBytes: dir.usableBytes < 0 ? undefined : dir.usableBytes,
-      isFull: dir.isFull ?? false,
-      isCordoned: dir.isCordoned ?? false,
-      replicas: dir.topics.flatMap(({ name, partitions }) =>
-        partitions.map((each) => ({
-          topic: name,
-          partition: each.partitionIndex,
-          sizeBytes: each.partitionSize,
-          startOffset: each.logStartOffset,
-          endOffset: each.logEndOffset,
-          ...(each.gaps && { gaps: each.gaps }),
-          ...(each.tiers && { tiers: each.tiers }),
-        })),
-      ),
-    };
-  });
-}
 
 /**
  * Sends DeleteRecords to the leader, without retrying. Returns the new low watermark of the in-sync replicas.
