@@ -86,6 +86,16 @@ groups:
         for: 1m
         annotations:
           summary: 'The mirror {{ $labels.mirror }} does not copy a selected topic; "odradek mirror status" shows the cause'
+      - alert: OdradekStandbyBehind
+        expr: max by (mirror) (odradek_standby_recovery_point_seconds) > 30
+        for: 1m
+        annotations:
+          summary: 'A failover to the standby {{ $labels.mirror }} would lose more than 30 seconds; "odradek mirror status" shows the cause'
+      - alert: OdradekStandbyHoldsCompaction
+        expr: max by (mirror) (odradek_standby_hold_seconds) > 3600
+        for: 5m
+        annotations:
+          summary: 'Compaction has waited an hour for the standby {{ $labels.mirror }}; start its mirror, or run "odradek mirror retire"'
       - alert: OdradekQueueStalled
         expr: max by (group) (odradek_share_oldest_record_age_seconds) > 900
         for: 5m

@@ -3,6 +3,7 @@ import { BackupCoordinator } from '../cluster/coordinator/backups/coordinator.ts
 import type { CutSources } from '../cluster/coordinator/backups/cut.ts';
 import { GroupCoordinator } from '../cluster/coordinator/coordinator.ts';
 import type { ListOffsetsAt } from '../cluster/coordinator/share/coordinator.ts';
+import { StandbyCoordinator } from '../cluster/coordinator/standbys/coordinator.ts';
 import {
   TransactionCoordinator,
   type TransactionCoordinatorOptions,
@@ -49,6 +50,7 @@ export class ActiveController {
   readonly transactions: TransactionCoordinator;
   readonly #options: ActiveControllerOptions;
   readonly #backups: BackupCoordinator;
+  readonly #standbys: StandbyCoordinator;
   readonly #voterChanges: VoterChanges;
   /** The most recent quorum leader, or undefined if this node was the most recent leader. */
   #predecessor: { readonly id: number; readonly epoch: number; isDead: boolean } | undefined;
@@ -99,13 +101,15 @@ export class ActiveController {
       writeMarkers,
       limits,
     });
-    this.#backups = new BackupCoordinator({
+    const cutSources = {
       ...ports,
       log: this.controller,
       transactions: this.transactions,
       clusterId: () => raft.clusterId ?? '',
       listBackupOffsets: options.listBackupOffsets,
-    });
+    };
+    this.#backups = new BackupCoordinator(cutSources);
+    this.#standbys = new StandbyCoordinator(cutSources);
   }
 
   /**
@@ -128,7 +132,9 @@ export class ActiveController {
     if (api === ListTransactions) return list;
     if (api === WriteShareState) return this.coordinator.shares.write;
     if (api === OffsetFetch) return this.coordinator.fetchOffsets;
-    return api === DescribeTransactions ? describe : this.#backups.handlerOf(api);
+    return api === DescribeTransactions
+      ? describe
+      : (this.#backups.handlerOf(api) ?? this.#standbys.handlerOf(api));
   }
 
   onLeader(epoch: number): void {
@@ -139,6 +145,7 @@ export class ActiveController {
     this.coordinator.onLeader(predecessor?.isDead ? 'dead' : 'unknown');
     this.transactions.onLeader(epoch);
     this.#backups.onLeader();
+    this.#standbys.onLeader();
     // If the previous quorum leader is known to be dead, report it now so that its broker is fenced. When it
     // died, there was no active controller to report it to.
     if (predecessor?.isDead) this.controller.brokerUnreachable(predecessor.id);
@@ -156,6 +163,7 @@ export class ActiveController {
 
   onNotLeader(): void {
     this.#backups.onNotLeader();
+    this.#standbys.onNotLeader();
     this.transactions.onNotLeader();
     this.coordinator.onNotLeader();
     this.controller.onNotLeader();

@@ -1,4 +1,4 @@
-/** Keeps a node's logs from deleting records that a running backup, or the next one, needs. */
+/** Keeps a node's logs from deleting records that a running backup, the next one or a standby needs. */
 
 import type { MetadataImage } from '../cluster/metadata/image.ts';
 import { queueOf } from '../cluster/metadata/queue-topics.ts';
@@ -7,6 +7,7 @@ import {
   isHeldForBackup,
   nextBackupStartMs,
 } from '../cluster/metadata/sections/backups.ts';
+import { neededByStandbys } from '../cluster/metadata/sections/standbys.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
@@ -19,11 +20,17 @@ export function backupHolds(
   image: () => MetadataImage,
   controller: () => ControllerLink,
   { logger, clock }: Pick<Platform, 'logger' | 'clock'>,
-): Pick<LogPolicy, 'isHeld' | 'confirmCompaction' | 'uncompactedSinceMs'> {
+): Pick<LogPolicy, 'isHeld' | 'confirmCompaction' | 'uncompactedSinceMs' | 'uncompactedFromOffset'> {
   const bounded = boundedLogger(logger, clock);
   return {
     isHeld: (topicId) => isHeldForBackup(image(), topicId),
     uncompactedSinceMs: (topicId, nowWallMs) => uncompactedSinceMs(image(), topicId, nowWallMs),
+    uncompactedFromOffset: (log, nowWallMs) =>
+      Math.min(
+        neededByHeldCut(image(), log.topicId, log.partition),
+        // A full disk would stop the source, whereas a standby only has to wait for a later cut.
+        log.hasRoom ? neededByStandbys(image(), log, nowWallMs) : Number.POSITIVE_INFINITY,
+      ),
     // A backup notices records that retention deleted, but not those that compaction removed, so stale metadata
     // must not decide. If the controller knows of no hold, every later cut lies beyond the range to compact.
     async confirmCompaction(topicId) {
@@ -36,6 +43,13 @@ export function backupHolds(
       return response?.running.length === 0;
     },
   };
+}
+
+/** A promotion removes the records beyond a standby's cut, so they must not supersede earlier ones. */
+function neededByHeldCut(image: MetadataImage, topicId: string, partition: number): number {
+  const cut = image.standbyCuts.get(image.mirrorTopics.get(topicId)?.mirror ?? '');
+  if (!cut || !image.topics.get(topicId)?.isMirrored) return Number.POSITIVE_INFINITY;
+  return cut.topics.get(topicId)?.get(partition)?.stableOffset ?? 0;
 }
 
 /**

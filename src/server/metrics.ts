@@ -1,6 +1,7 @@
 import { CONTROLLER_METRICS } from '../cluster/controller/metrics.ts';
 import { BACKUP_METRICS } from '../cluster/coordinator/backups/coordinator.ts';
 import { COORDINATOR_METRICS } from '../cluster/coordinator/metrics.ts';
+import { STANDBY_METRICS } from '../cluster/coordinator/standbys/coordinator.ts';
 import { TRANSACTION_METRICS } from '../cluster/coordinator/transactions/metrics.ts';
 import { sampledGroups } from '../cluster/coordinator/usage.ts';
 import type { MetadataImage } from '../cluster/metadata/image.ts';
@@ -72,6 +73,7 @@ export function allMetrics(): Metric[] {
     COORDINATOR_METRICS,
     TRANSACTION_METRICS,
     BACKUP_METRICS,
+    STANDBY_METRICS,
     SCHEDULER_METRICS,
     JOB_METRICS,
     SHARE_METRICS,

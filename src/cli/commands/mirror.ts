@@ -1,10 +1,12 @@
 import type { Argv } from 'yargs';
+import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../../protocol/standby-limits.ts';
 import { configOption, endpointOptions } from '../connector.ts';
 import { type CommonOptions, example, integer, NUMERIC, oneText, throttleRate } from '../options.ts';
 
 const REPLICAS_MAX = 32_767;
 
 const actions = () => import('../mirror/actions.ts');
+const standby = () => import('../mirror/standby.ts');
 
 /** Defines the commands `odradek mirror run|status|verify|promote`. */
 export function mirrorCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
@@ -45,7 +47,30 @@ export function mirrorCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
           promoteOptions,
           async (options) => (await actions()).promote(options),
         )
-        .demandCommand(1, 'Specify a subcommand: run, status, verify or promote'),
+        .command(
+          'recover <topic>',
+          "Bring back a standby's hidden copy of a topic that the source has deleted",
+          (command: Argv<CommonOptions>) =>
+            command
+              .positional('topic', { type: 'string', demandOption: true, describe: 'The deleted topic' })
+              .option('as', text('--as', 'The name of the recovered topic (default: TOPIC.recovered)'))
+              .example(
+                example('$0 mirror recover orders', 'Make the deleted records readable as orders.recovered'),
+              ),
+          async (options) => (await standby()).recover(options),
+        )
+        .command(
+          'retire',
+          'Release what this cluster holds for a standby, as its source or as its target',
+          (command: Argv<CommonOptions>) =>
+            command
+              .option('name', text('--name', 'The name of the mirror (default: default)'))
+              .example(
+                example('$0 mirror retire', 'Let the source compact again after its standby was lost'),
+              ),
+          async (options) => (await standby()).retire(options),
+        )
+        .demandCommand(1, 'Specify a subcommand: run, status, verify, promote, recover or retire'),
   );
 }
 
@@ -111,9 +136,26 @@ const runOptions = (command: Argv<CommonOptions>) =>
       coerce: throttleRate,
       describe: 'Rate limit, in MiB/s (default: unlimited)',
     })
+    .option('standby', {
+      type: 'boolean',
+      describe: 'Also follow the metadata of an Odradek source, and hold a consistent cut of it',
+    })
+    .option('delete-delay', {
+      ...NUMERIC,
+      nargs: 1,
+      coerce: integer('--delete-delay', 0, DELETE_DELAY_SECONDS_MAX),
+      describe: 'Seconds for which a standby keeps the copy of a deleted topic (default: 86400)',
+    })
+    .option('hold', {
+      ...NUMERIC,
+      nargs: 1,
+      coerce: integer('--hold', HOLD_SECONDS.min, HOLD_SECONDS.max),
+      describe:
+        'Seconds for which the source delays compaction for a standby whose mirror is down (default: 86400)',
+    })
     .example(example('$0 mirror run --from kafka-1:9092', 'Copy all topics and groups from Apache Kafka'))
     .example(
-      example("$0 mirror run --from wss://primary:7001 --topic 'orders*'", 'Keep a standby of some topics'),
+      example('$0 mirror run --from wss://primary:7001 --standby', 'Keep a standby of another cluster'),
     );
 
 const promoteOptions = (command: Argv<CommonOptions>) =>

@@ -12,6 +12,7 @@ import {
   mirrorKeys,
   mirrorSettingsOf,
 } from '../../connectors/mirror/settings.ts';
+import { STANDBY_DEFAULTS } from '../../connectors/mirror/standby/follower.ts';
 import { verify as verifyTopics } from '../../connectors/mirror/verify.ts';
 import { ownMeter, serveEndpoint } from '../../connectors/runtime/endpoint.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
@@ -25,6 +26,7 @@ import { interruption } from '../interrupt.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { type SourceOptions, withClusters, withTarget } from './clusters.ts';
+import { NEVER_FOLLOWED, sourceLines, standbyLines } from './standby.ts';
 
 interface Options extends SourceOptions {
   readonly json: boolean;
@@ -84,19 +86,28 @@ async function copy(bootstrap: string, settings: MirrorSettings, logger: Logger)
     throw new UsageError(
       `"${wrong}" is not a topic pattern: use a name in which * matches any text, and repeat the option for several`,
     );
+  const { deleteDelay, hold } = settings;
+  if (!settings.standby && (deleteDelay ?? hold) !== undefined)
+    throw new UsageError('--delete-delay and --hold require --standby');
+  const standby = settings.standby
+    ? {
+        deleteDelayMs: deleteDelay === undefined ? STANDBY_DEFAULTS.deleteDelayMs : deleteDelay * 1000,
+        holdMs: hold === undefined ? STANDBY_DEFAULTS.holdMs : hold * 1000,
+      }
+    : undefined;
   collectLessOften();
   let last = { atMs: performance.now(), bytes: 0, intervalMs: PROGRESS_MS / 5 };
   const onProgress = (description: MirrorsDescription, bytes: number) => {
     const elapsedMs = performance.now() - last.atMs;
     if (elapsedMs < last.intervalMs) return;
-    const topics = mirrorStatusOf(description).flatMap((mirror) =>
-      mirror.topics.filter(({ state }) => state !== 'promoted'),
-    );
+    const mirrors = mirrorStatusOf(description);
+    const topics = mirrors.flatMap((mirror) => mirror.topics.filter(({ state }) => state !== 'promoted'));
     const progress = {
       topics: topics.length,
       stopped: topics.filter(({ state }) => state === 'stopped').length,
       lagRecords: topics.reduce((sum, { lagRecords }) => sum + lagRecords, 0),
       lagSeconds: Math.max(0, ...topics.map(({ lagSeconds }) => lagSeconds)),
+      recoveryPointSeconds: mirrors[0]?.standby?.recoveryPointSeconds,
       mibPerSecond: Number(((Math.max(0, bytes - last.bytes) / MIB / elapsedMs) * 1000).toFixed(2)),
     };
     logger.info(progress, 'Mirroring');
@@ -106,7 +117,10 @@ async function copy(bootstrap: string, settings: MirrorSettings, logger: Logger)
   const endpoint = await serveEndpoint(meter, settings);
   try {
     await withClusters({ ...settings, bootstrap }, (clusters) => {
-      logger.info({ source: clusters.source.address, neverCopied: NEVER_COPIED }, 'Starting the mirror');
+      logger.info(
+        { source: clusters.source.address, neverCopied: standby ? NEVER_FOLLOWED : NEVER_COPIED },
+        'Starting the mirror',
+      );
       // Containers can share a host name and a process id.
       const unique = Buffer.from(clusters.target.runtime.random.bytes(4)).toString('hex');
       const signal = interruption();
@@ -121,6 +135,7 @@ async function copy(bootstrap: string, settings: MirrorSettings, logger: Logger)
         groups: { include: group, exclude: excludeGroup },
         replicationFactor: settings.replicationFactor,
         bytesPerSecond: throttle && throttle * MIB,
+        standby,
         signal,
         logger,
         meter,
@@ -137,17 +152,21 @@ async function copy(bootstrap: string, settings: MirrorSettings, logger: Logger)
 
 /** Runs `odradek mirror status`. */
 export async function status({ bootstrap, json, name }: Options): Promise<void> {
-  const mirrors = mirrorStatusOf(
-    await withTarget(bootstrap, (target) => describeMirrors(target, name ?? null)),
-  );
+  const [mirrors, ofSource] = await withTarget(bootstrap, async (target) => [
+    mirrorStatusOf(await describeMirrors(target, name ?? null)),
+    json || name !== undefined ? [] : await sourceLines(target),
+  ]);
+  const neverCopied = mirrors.every(({ standby }) => standby) ? NEVER_FOLLOWED : NEVER_COPIED;
   if (name !== undefined && mirrors.length === 0)
     throw new Error(`there is no mirror "${name}"; "odradek mirror status" lists the mirrors`);
   if (json) sayJson(mirrors);
   else if (mirrors.length === 0) say('No mirror writes to this cluster. "odradek mirror run" starts one.');
-  else say(`${mirrors.map(statusText).join('\n\n')}\n\nNever copied: ${NEVER_COPIED}.`);
+  else say(`${mirrors.map(statusText).join('\n\n')}\n\nNever copied: ${neverCopied}.`);
+  for (const line of ofSource) say(line);
 }
 
-function statusText({ name, source, activeProcess, topics, notCopied }: MirrorStatus): string {
+function statusText(mirror: MirrorStatus): string {
+  const { name, source, activeProcess, topics, notCopied } = mirror;
   const rows = topics.map(({ name, partitions, state, lagRecords, lagSeconds }) =>
     state === 'promoted'
       ? [name, partitions, state, null, null]
@@ -168,7 +187,9 @@ function statusText({ name, source, activeProcess, topics, notCopied }: MirrorSt
       `Mirror ${name} from ${source}: ${activeProcess ? `running as ${activeProcess}` : 'not running'}`,
     ),
     table(['TOPIC', 'PARTITIONS', 'STATE', 'LAG', 'SECONDS'], rows),
-    ...[...remarks, ...notCopied.map((text) => `Not copied: ${text}`)].map((line) => printable(line)),
+    ...[...standbyLines(mirror), ...remarks, ...notCopied.map((text) => `Not copied: ${text}`)].map((line) =>
+      printable(line),
+    ),
   ].join('\n');
 }
 

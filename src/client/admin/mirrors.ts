@@ -1,10 +1,12 @@
 /** Reads the status of the mirrors that write to the cluster. */
 
 import {
+  CUT_NOTE,
   DescribeMirrors,
   isLeased,
   lagSecondsOf,
   MIRROR_STATE,
+  type MirrorDescription,
   type MirroredTopic,
   type MirrorsDescription,
 } from '../../protocol/messages/mirror.ts';
@@ -18,18 +20,42 @@ export async function describeMirrors(calls: AdminCalls): Promise<MirrorStatus[]
 }
 
 /** Converts a response. It omits the mirrors that have neither topics nor a process. */
-export function mirrorStatusOf({ mirrors, topics, nowMs }: MirrorsDescription): MirrorStatus[] {
+export function mirrorStatusOf(description: MirrorsDescription): MirrorStatus[] {
+  const { mirrors, topics, nowMs } = description;
   return mirrors
     .map((mirror) => ({
       name: mirror.name,
       source: mirror.source,
       activeProcess: isLeased(mirror, nowMs) ? mirror.holder : null,
-      notCopied: mirror.notes,
+      notCopied: mirror.notes.filter((note) => !note.startsWith(CUT_NOTE)),
+      ...standbyStatusOf(mirror, description),
       topics: topics
         .filter((topic) => topic.mirror === mirror.name)
         .map((topic) => topicStatusOf(topic, nowMs)),
     }))
-    .filter(({ activeProcess, topics }) => activeProcess !== null || topics.length > 0);
+    .filter(
+      ({ activeProcess, topics, standby, deletedTopics }) =>
+        activeProcess !== null || topics.length > 0 || standby || deletedTopics,
+    );
+}
+
+function standbyStatusOf(
+  { name, notes }: MirrorDescription,
+  { standbys, deletedTopics = [], nowMs }: MirrorsDescription,
+): Pick<MirrorStatus, 'standby' | 'deletedTopics'> {
+  const cut = standbys?.find(({ mirror }) => mirror === name);
+  const deleted = deletedTopics.flatMap(({ mirror, ...topic }) => (mirror === name ? topic : []));
+  return {
+    ...(deleted.length > 0 && { deletedTopics: deleted }),
+    ...(cut && {
+      standby: {
+        recoveryPointSeconds: cut.isWhole ? lagSecondsOf(cut, nowMs) : null,
+        problem: notes.find((note) => note.startsWith(CUT_NOTE))?.slice(CUT_NOTE.length) ?? null,
+        isSealed: cut.isSealed,
+        localUsers: cut.localUsers,
+      },
+    }),
+  };
 }
 
 function topicStatusOf(topic: MirroredTopic, nowMs: number): MirroredTopicStatus {

@@ -245,6 +245,19 @@ export interface MirrorStatus {
   readonly topics: readonly MirroredTopicStatus[];
   /** The selected topics, configs and groups that cannot be copied, each with the reason. */
   readonly notCopied: readonly string[];
+  /** The cut that the cluster holds, if the mirror runs with `--standby`. */
+  readonly standby?: {
+    /** The age of the cut, which is what a forced promotion would lose. It is null while there is no whole cut. */
+    readonly recoveryPointSeconds: number | null;
+    /** The reason why there is no newer cut, once that takes more than a few seconds. */
+    readonly problem: string | null;
+    /** True from the start of a promotion, which stops the cuts. */
+    readonly isSealed: boolean;
+    /** Up to 20 of the users that the source does not have. */
+    readonly localUsers: readonly string[];
+  };
+  /** The topics that the source of a standby has deleted, whose hidden copies are kept until `deleteAtMs`. */
+  readonly deletedTopics?: readonly { readonly name: string; readonly deleteAtMs: number }[];
 }
 
 /** A topic that a mirror copies, or has copied. */

@@ -4,6 +4,8 @@
  */
 
 import { CLUSTER_NAME, NODE_TRANSACTION_PREFIX, WILDCARD } from '../../protocol/access.ts';
+import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
+import { DIVERGED_PREFIX } from '../../protocol/messages/rewind.ts';
 import { deadEventsOf, inboxOf, REQUESTS_SUFFIX, requestsOf, topicOf } from '../../protocol/nest-names.ts';
 import { topicNameProblem } from '../../protocol/topic-name.ts';
 import { checkQueueName, jobTargetsOf, PRIORITIES, queueTopicNames } from '../queue/names.ts';
@@ -272,6 +274,27 @@ export const ROLES = {
             queue.map((each) => queueTopicNames(each).dead),
           )),
       ...groups(['alterConfigs'], [...group, ...queue]),
+    ],
+  },
+  /** The same on both clusters, so that the link can be reversed. Cuts contain credentials, so the source requires ALTER. */
+  standby: {
+    of: 'topic',
+    options: ['prefix', 'queue'],
+    permissions: (name, { prefix, queue = [] }) => [
+      ...on('cluster')(['alter'], [CLUSTER_NAME]),
+      // `mirror verify` reads the cleanup policy.
+      ...topics(['read', 'describeConfigs'], [name], prefix),
+      ...topics(
+        ['read', 'describeConfigs'],
+        name === WILDCARD ? [] : [...queue.flatMap(topicsOf), SCHEMAS_TOPIC, ...HTTP_STATE_TOPICS],
+      ),
+      // A promotion saves the records beyond the cut, and a reversal deletes the topics that it copies again.
+      ...topics(['create', 'write', 'read'], [DIVERGED_PREFIX], true),
+      ...topics(['delete'], [name], prefix),
+      ...topics(
+        ['delete'],
+        name === WILDCARD ? [] : [...queue.flatMap(topicsOf), SCHEMAS_TOPIC, ...HTTP_STATE_TOPICS],
+      ),
     ],
   },
   nest: {

@@ -22,7 +22,7 @@ export function alterClientQuotas(
     const outcome = attempt(() => {
       if ((named.get(quotaEntityKey(entry.entity)) ?? 0) > 1)
         throw new KafkaError('INVALID_REQUEST', 'the request names an entity twice');
-      alterOne(draft, entry);
+      alterQuotas(draft, entry);
     });
     return { ...outcome, entity: entry.entity };
   });
@@ -30,7 +30,8 @@ export function alterClientQuotas(
   return { draft: validateOnly ? new Draft(image) : draft, reply: () => response };
 }
 
-function alterOne(draft: Draft, { entity, ops }: Entry): void {
+/** Sets and removes the quotas of one entity. @throws KafkaError */
+export function alterQuotas(draft: Draft, { entity, ops }: Entry): void {
   const problem =
     quotaEntityProblem(entity) ??
     ops.map(({ key, value, remove }) => clientQuotaProblem(entity, key, remove ? 1 : value)).find(Boolean);

@@ -135,7 +135,7 @@ export function sampleMirrors(image: MetadataImage, wallMs: number, sample: Samp
     sample(M.mirrorNotes, notes.length - topics, name, 'other');
   }
   for (const topic of image.mirrorTopics.values()) {
-    if (topic.state === MIRROR_STATE.promoted) continue;
+    if (topic.state === MIRROR_STATE.promoted || image.topics.get(topic.topicId)?.deleteAtMs) continue;
     const labels = [topic.mirror, image.topics.get(topic.topicId)?.name ?? ''];
     const isStopped = topic.state !== MIRROR_STATE.mirroring;
     sample(M.mirrorLagRecords, topic.lagRecords, ...labels);

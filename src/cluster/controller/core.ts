@@ -38,6 +38,13 @@ import {
 } from '../../protocol/messages/mirror.ts';
 import { BeginRestore, DescribeRestores, EndRestore, RestoreState } from '../../protocol/messages/restore.ts';
 import { ReverseMirror, RewindMirror } from '../../protocol/messages/rewind.ts';
+import {
+  DescribeHeldCut,
+  RecoverTopic,
+  RetireStandby,
+  SealStandby,
+  StoreStandbyCut,
+} from '../../protocol/messages/standby.ts';
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
 import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
@@ -59,6 +66,8 @@ import { beginRestore, describeRestores, endRestore, restoreState } from './rest
 import { reverseMirror, rewindMirror } from './rewinds.ts';
 import { alterScramUsers } from './scram-users.ts';
 import { BrokerSessions } from './sessions.ts';
+import { describeHeldCut, retireStandby, sealStandby, storeCut } from './standbys/cuts.ts';
+import { recoverTopic } from './standbys/topics.ts';
 import { alterConfigs, replaceConfigs } from './topic-configs.ts';
 import { type Entropy, Topics } from './topics.ts';
 import { unregisterBroker } from './unregister-broker.ts';
@@ -132,6 +141,11 @@ export class ControllerCore {
       decider(DescribeFreezes, (image, _, { wallMs }) => describeFreezes(image, wallMs)),
       decider(RewindMirror, rewindMirror),
       decider(ReverseMirror, (image, request, { wallMs }) => reverseMirror(image, request, wallMs)),
+      decider(StoreStandbyCut, (image, request, { wallMs }) => storeCut(image, request, wallMs, config)),
+      decider(DescribeHeldCut, describeHeldCut),
+      decider(SealStandby, (image, request, { wallMs }) => sealStandby(image, request, wallMs, config)),
+      decider(RetireStandby, (image, { name }, { wallMs }) => retireStandby(image, name, wallMs)),
+      decider(RecoverTopic, recoverTopic),
       decider(CreateAcls, createAcls),
       decider(DeleteAcls, deleteAcls),
       decider(AlterClientQuotas, alterClientQuotas),

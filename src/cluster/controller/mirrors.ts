@@ -24,6 +24,9 @@ import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
 import { attempt, type Outcome, unknownPartition, unknownTopic } from './responses.ts';
 import { admitGroup, ORIGINS_MAX } from './restores.ts';
+import { afterPromotion, describeStandbyCuts, noteHeartbeat } from './standbys/cuts.ts';
+import { copiesOf } from './standbys/items.ts';
+import { freeName, hiddenCopies } from './standbys/topics.ts';
 import { setConfigs } from './topic-configs.ts';
 import type { Entropy, Topics } from './topics.ts';
 
@@ -48,7 +51,7 @@ export function checkMirrorName(name: string): void {
 /** Handles MirrorHeartbeat. The clock only decides when a standby takes over; the epoch makes that safe. */
 export function mirrorHeartbeat(
   image: MetadataImage,
-  { mirror: name, epoch, holder, release, topics, ...report }: RequestOf<typeof MirrorHeartbeat>,
+  { mirror: name, epoch, holder, release, topics, standby, ...report }: RequestOf<typeof MirrorHeartbeat>,
   wallMs: number,
 ): Decision<MirrorsDescription> {
   requireLevel(image, FEATURE_LEVEL.mirrors, 'a mirror requires');
@@ -57,11 +60,7 @@ export function mirrorHeartbeat(
   const draft = new Draft(image);
   const decision = { draft, reply: () => describe(draft.image, name, wallMs) };
   const stored = image.mirrors.get(name);
-  if (
-    stored &&
-    stored.sourceClusterId !== report.sourceClusterId &&
-    image.mirrorTopics.find(({ mirror, state }) => mirror === name && state !== MIRROR_STATE.promoted)
-  )
+  if (stored && stored.sourceClusterId !== report.sourceClusterId && copiesOf(image, name).size > 0)
     throw new KafkaError(
       'INCONSISTENT_CLUSTER_ID',
       `the mirror ${name} copies the cluster ${stored.sourceClusterId}, but the source is ${report.sourceClusterId}; correct --from, use another --name, or promote or delete its topics`,
@@ -97,6 +96,7 @@ export function mirrorHeartbeat(
       );
   }
   draft.pushAll(records);
+  noteHeartbeat(draft, name, standby, wallMs);
   return decision;
 }
 
@@ -155,6 +155,7 @@ export function mirrorTopics(
         errorMessage: `${name} was promoted and then deleted; to copy it again, run a mirror with another --name`,
       };
     const outcome = attempt(() => {
+      freeName(draft, request.mirror, wanted, entropy.wallMs);
       const topic = draft.image.topicByName(name);
       if (!topic) return create(wanted, entropy.topicIds[index] as string);
       if (
@@ -327,6 +328,10 @@ export function promoteMirror(
     );
     draft.note({ topic: name, topicId, mirror: topic.mirror }, 'Promoted a mirrored topic');
   }
+  const promoted = topics.flatMap(
+    ({ topicId, endOffsets }) => (endOffsets && image.mirrorTopics.get(topicId)?.mirror) ?? [],
+  );
+  if (draft.records.length > 0) for (const mirror of new Set(promoted)) afterPromotion(draft, mirror);
   return { draft, reply: () => ({ throttleTimeMs: 0 }) };
 }
 
@@ -367,12 +372,19 @@ function mayWrite(image: MetadataImage, { mirror, epoch }: Writer, topicId: stri
 function describe(image: MetadataImage, name: string | null, wallMs: number): MirrorsDescription {
   const topics = image.sortedTopics().flatMap((topic) => {
     const state = image.mirrorTopics.get(topic.id);
-    if (!state || (name !== null && state.mirror !== name)) return [];
+    if (!state || topic.deleteAtMs !== undefined || (name !== null && state.mirror !== name)) return [];
     const sourceEpochs = [...(image.mirrorEpochs.get(topic.id)?.values() ?? [])];
     return { ...state, name: topic.name, partitions: topic.partitions.length, sourceEpochs };
   });
   const mirrors = inOrder(image.mirrors).flatMap(([key, mirror]) =>
     name === null || key === name ? mirror : [],
   );
-  return { nowMs: Math.floor(wallMs), mirrors, topics } as MirrorsDescription;
+  const isListed = ({ mirror }: { readonly mirror: string }) => name === null || mirror === name;
+  const standbys = describeStandbyCuts(image).filter(isListed);
+  const deletedTopics = hiddenCopies(image).filter(isListed);
+  return {
+    ...({ nowMs: Math.floor(wallMs), mirrors, topics } as MirrorsDescription),
+    standbys,
+    deletedTopics,
+  };
 }

@@ -31,6 +31,7 @@ import { applyTopicConfig } from './partitions.ts';
 import { addLoad, clusterLoadOf, type Load } from './placement.ts';
 import { checkTieringConfigs } from './remote-logs.ts';
 import { attempt, countBy, unknownTopic } from './responses.ts';
+import { checkNotReserved } from './standbys/topics.ts';
 import { checkStatusConfigs, checkStatusPartitions, hasJobTargets } from './status-topics.ts';
 import { configRecord, withDefaults } from './topic-configs.ts';
 
@@ -156,6 +157,7 @@ export class Topics {
     }
     if (restoreId === undefined && existing)
       throw new KafkaError('TOPIC_ALREADY_EXISTS', `the topic ${name} exists already`);
+    if (!topic.isMirrored) checkNotReserved(draft.image, name);
     const configs = this.#configsOf(draft, topic, topicId);
     const assignments = this.#assignmentsOf(draft.image, topic, budget, start);
     if (hasDelayTargets(configs)) checkDelayPartitions(assignments.length);

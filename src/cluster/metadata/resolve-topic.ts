@@ -1,6 +1,7 @@
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME, offsetsTopicIn } from './offsets-topic.ts';
+import { isNamed } from './sections/topics.ts';
 
 /** Finds a topic by id, or by name if the id is zero. Includes the virtual topic `__consumer_offsets`. */
 export function resolveTopic(image: MetadataImage, topicId: string, name: string): TopicImage | undefined {
@@ -12,7 +13,7 @@ export function resolveTopic(image: MetadataImage, topicId: string, name: string
 /** Returns the topics that clients can see, including the virtual topic `__consumer_offsets`. */
 export function allTopics(image: MetadataImage): TopicImage[] {
   const offsetsTopic = offsetsTopicIn(image);
-  const topics = image.sortedTopics().filter(({ restoreId }) => restoreId === undefined);
+  const topics = image.sortedTopics().filter(isNamed);
   return offsetsTopic ? [offsetsTopic, ...topics] : topics;
 }
 

@@ -23,4 +23,11 @@ export const MIRROR_METRICS = {
     help: 'Heartbeats that did not reach the target, and were retried',
     worry: 'it keeps growing',
   },
+  failedCutSteps: {
+    name: 'odradek_mirror_failed_cut_steps_total',
+    type: 'counter',
+    labels: ['mirror', 'step'],
+    help: 'Failures of a `--standby` mirror to `take` a cut, to `store` it, to `report` it to the source, or to `trim` the copies to its start. All are retried',
+    worry: 'it keeps growing: `odradek mirror status` shows the cause',
+  },
 } satisfies Record<string, Metric>;

@@ -19,11 +19,13 @@ import {
   type MirrorsDescription,
   NO_LEASE,
 } from '../../protocol/messages/mirror.ts';
+import { DescribeHeldCut } from '../../protocol/messages/standby.ts';
 import { Fetchers } from './fetchers.ts';
 import { copyGroupConfigs, readOffsets, writeOffsets } from './groups.ts';
 import { MIRROR_METRICS } from './metrics.ts';
 import { type CopyContext, PartitionCopy, stopTopic, type TopicCopy } from './partition-copy.ts';
 import { MirrorError, type RemoteCluster } from './remote-cluster.ts';
+import { Follower, type StandbyOptions } from './standby/follower.ts';
 import { isSelectedTopic, matches, type Patterns, SCHEMAS_TOPIC, TopicSync } from './topics.ts';
 
 export interface MirrorOptions {
@@ -36,6 +38,8 @@ export interface MirrorOptions {
   readonly groups: Patterns;
   readonly replicationFactor?: number | undefined;
   readonly bytesPerSecond?: number | undefined;
+  /** Makes the target a standby, which also follows the metadata and holds a consistent cut. */
+  readonly standby?: StandbyOptions | undefined;
   readonly logger: Logger;
   readonly meter?: Meter;
   readonly signal: AbortSignal;
@@ -77,10 +81,11 @@ export async function runMirror(options: MirrorOptions): Promise<void> {
   await new MirrorProcess(options).run();
 }
 
-async function checkClusters({ source, target, name, topics }: MirrorOptions): Promise<void> {
+async function checkClusters({ source, target, name, topics, standby }: MirrorOptions): Promise<void> {
   await Promise.all([source, target].map((cluster) => cluster.retry(() => cluster.refresh())));
   if (source.clusterId === target.clusterId)
     throw new MirrorError('the source and the target are the same cluster');
+  if (standby) await Promise.all([checkStandbys(source, 'source'), checkStandbys(target, 'target')]);
   const hasTwoRegistries =
     [source, target].every((cluster) => cluster.topics.has(SCHEMAS_TOPIC)) &&
     isSelectedTopic(topics, SCHEMAS_TOPIC);
@@ -93,6 +98,24 @@ async function checkClusters({ source, target, name, topics }: MirrorOptions): P
     throw new MirrorError(
       `both clusters have schemas or registry settings, which cannot be merged; delete the topic ${SCHEMAS_TOPIC} on the target, or add --exclude-topic ${SCHEMAS_TOPIC}`,
     );
+}
+
+/** Checks that a cluster supports standbys, and gives this process the permission that they require. */
+async function checkStandbys(cluster: RemoteCluster, side: string): Promise<void> {
+  try {
+    await cluster.retry(() => cluster.sendAny(DescribeHeldCut, { mirror: '', withItemKeys: false }));
+  } catch (cause) {
+    if (cause instanceof KafkaError && cause.code === 'CLUSTER_AUTHORIZATION_FAILED')
+      throw new MirrorError(
+        `a standby requires the role "standby" of "odradek acls grant" in the ${side}: ${cause.message}`,
+        { cause },
+      );
+    if (!(cause instanceof KafkaError && cause.code === 'UNSUPPORTED_VERSION')) throw cause;
+    throw new MirrorError(
+      `the ${side} must be an Odradek cluster, and ${levelMessage(FEATURE_LEVEL.standbys, 'a standby requires')}`,
+      { cause },
+    );
+  }
 }
 
 class MirrorProcess {
@@ -155,7 +178,7 @@ class MirrorProcess {
   }
 
   #send(status: Status | undefined, release: boolean): Promise<MirrorsDescription> {
-    const { source, target, name, holder, topics, groups, replicationFactor = -1 } = this.#options;
+    const { source, target, name, holder, topics, groups, standby, replicationFactor = -1 } = this.#options;
     return target.sendAny(MirrorHeartbeat, {
       mirror: name,
       holder,
@@ -165,6 +188,7 @@ class MirrorProcess {
       topicPatterns: topics,
       groupPatterns: groups,
       replicationFactor,
+      standby: standby ? { deleteDelayMs: standby.deleteDelayMs } : null,
       ...(status ?? { epoch: NO_LEASE, notes: [], topics: [] }),
     });
   }
@@ -193,6 +217,7 @@ class MirrorProcess {
       logger,
       mirror: name,
       epoch: mirror.epoch,
+      isStandby: this.#options.standby !== undefined,
       nowMs: () => Math.floor(clock.monotonicMs() + this.#clockOffsetMs),
       report: () => this.#heartbeat(),
     });
@@ -209,6 +234,8 @@ class Term {
   readonly #topics = new Map<string, TopicCopy>();
   readonly #sightings = new WeakMap<TopicCopy, number>();
   readonly #sync: TopicSync;
+  /** In a standby, it takes the place of `#sync` and of the copying of groups. */
+  readonly #follower: Follower | undefined;
   readonly #fetchers: Fetchers;
   readonly #notes = new Map<string, readonly string[]>();
   #stored: readonly MirroredTopic[] | undefined;
@@ -218,6 +245,10 @@ class Term {
     this.#options = options;
     this.#context = context;
     this.#sync = new TopicSync(context);
+    const { standby, topics, groups, meter } = options;
+    const { signal } = this.#stop;
+    this.#follower =
+      standby && new Follower(context, { ...standby, topics, groups, meter, signal, running: this.#topics });
     this.#fetchers = new Fetchers(context, this.#topics, options.bytesPerSecond, this.#stop.signal);
   }
 
@@ -240,6 +271,7 @@ class Term {
   update(description: MirrorsDescription): void {
     const isFirst = !this.#stored;
     this.#stored = description.topics;
+    this.#follower?.update(description);
     const active = description.topics.filter(
       ({ name, state }) => state === MIRROR_STATE.mirroring && this.#selects(name),
     );
@@ -258,13 +290,16 @@ class Term {
         stopped: undefined,
       };
       this.#topics.set(stored.name, topic);
-      topic.configs = this.#sync.configsOf(stored) ?? topic.configs;
+      topic.configs = (this.#follower?.copies ?? this.#sync).configsOf(stored) ?? topic.configs;
       while (topic.partitions.length < stored.partitions)
         topic.partitions.push(
           new PartitionCopy(this.#context, topic, topic.partitions.length, stored.syncedMs),
         );
     }
-    if (isFirst) {
+    if (isFirst && this.#follower) {
+      void this.#repeat(TOPICS, () => this.#findLeaders());
+      void this.#follower.run();
+    } else if (isFirst) {
       void this.#repeat(TOPICS, () => this.#syncTopics());
       void this.#repeat('group offsets', () => this.#syncGroups());
     }
@@ -278,7 +313,7 @@ class Term {
   }
 
   status(): Status {
-    const notes = [...this.#notes.values()]
+    const notes = [this.#follower?.notes ?? [], ...this.#notes.values()]
       .flat()
       .sort((a, b) => Number(isTopicNote(b)) - Number(isTopicNote(a)))
       .map(shortened);
@@ -326,7 +361,8 @@ class Term {
     for (const topic of this.#topics.values()) topic.stopped ??= 'the process is no longer active';
   }
 
-  readonly #selects = (name: string): boolean => isSelectedTopic(this.#options.topics, name);
+  readonly #selects = (name: string): boolean =>
+    this.#follower?.copies.selects(name) ?? isSelectedTopic(this.#options.topics, name);
 
   /** Repeats a task that returns what it could not copy, and logs each such note when it appears. */
   async #repeat(subject: string, task: () => Promise<string[]>): Promise<void> {
@@ -379,6 +415,17 @@ class Term {
       ...this.#sync.notes,
       ...unmatched.map((pattern) => `pattern ${pattern}: the source lists no such topic`),
     ];
+  }
+
+  /** The cuts of a standby tell it about topics, so only their leaders are left to find. */
+  async #findLeaders(): Promise<string[]> {
+    const { source, target } = this.#context;
+    const failing = [...this.#topics].flatMap(([name, { partitions }]) =>
+      partitions.some(({ problem }) => problem !== '') ? name : [],
+    );
+    await Promise.all([source.poll(failing), target.poll(failing)]);
+    this.#fetchers.start();
+    return [];
   }
 
   async #syncGroups(): Promise<string[]> {

@@ -49,6 +49,8 @@ export interface Link {
 /** What the copies of the active process share. */
 export interface CopyContext extends Link {
   readonly logger: Logger;
+  /** If true, the log start of a copy follows the held cut, and not the fetches. */
+  readonly isStandby?: boolean;
   /** The time by the clock of the target's controller. */
   nowMs(): number;
   /** Resolves once the target has stored the status of all topics. */
@@ -94,6 +96,8 @@ export class PartitionCopy {
   /** All in-sync replicas of the target have the records below this offset. It is -1 until it is known. */
   endOffset = -1;
   sourceEndOffset = -1;
+  /** The source had deleted the records below this offset before this process could copy them. */
+  skippedOffset = 0;
   /** The copy has everything that the source had at this time, or -1. */
   syncedMs: number;
   problem = '';
@@ -215,6 +219,7 @@ export class PartitionCopy {
 
   /** Continues at the source's log start, which has overtaken the copy. */
   async #skipTo(log: CopiedLog, startOffset: number): Promise<void> {
+    this.skippedOffset = startOffset;
     // Queues and streams applications delete the records that they have processed.
     const isPurged = this.#config('queue.group') || this.from.topic.endsWith('-repartition');
     if (this.syncedMs >= 0 || log.endOffset > 0)
@@ -314,7 +319,7 @@ export class PartitionCopy {
     this.#log = await sendToCopy(target, this.#to, {
       epoch,
       records,
-      startOffset: startOffset > this.#startOffset ? startOffset : 0,
+      startOffset: startOffset > this.#startOffset && !this.#context.isStandby ? startOffset : 0,
     });
     this.#startOffset = Math.max(this.#startOffset, startOffset);
     this.endOffset = this.#log.endOffset;

@@ -1,6 +1,7 @@
 /** Defines and validates the config file of a mirror. Each key has the name of an option of `odradek mirror run`. */
 
 import * as z from 'zod';
+import { DELETE_DELAY_SECONDS_MAX, HOLD_SECONDS } from '../../protocol/standby-limits.ts';
 import { checkedConfig, endpointKeys } from '../runtime/config.ts';
 import { SetupError } from '../runtime/errors.ts';
 
@@ -30,6 +31,9 @@ export const mirrorKeys = {
   excludeGroup: texts.default([]),
   replicationFactor: z.int().min(1).max(32_767).optional(),
   throttle: z.number().min(0.01).optional(),
+  standby: z.boolean().optional(),
+  deleteDelay: z.int().min(0).max(DELETE_DELAY_SECONDS_MAX).optional(),
+  hold: z.int().min(HOLD_SECONDS.min).max(HOLD_SECONDS.max).optional(),
   ...endpointKeys,
 };
 

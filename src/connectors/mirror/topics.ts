@@ -1,5 +1,6 @@
 /** Selects the topics of the source, creates their copies, and keeps their partition counts and configs equal. */
 
+import { SCHEMAS_TOPIC } from '../../cluster/metadata/name-patterns.ts';
 import { NO_EFFECT_CONFIGS } from '../../cluster/metadata/no-effect-configs.ts';
 import { CLUSTER_SPECIFIC_CONFIGS } from '../../cluster/metadata/sections/mirrors.ts';
 import { CONFIG_SOURCE, TOPIC_CONFIGS, topicConfigProblem } from '../../cluster/metadata/topic-config.ts';
@@ -20,7 +21,7 @@ import { inRequests } from '../backup/restore/target.ts';
 import type { Link } from './partition-copy.ts';
 import type { RemoteTopic } from './remote-cluster.ts';
 
-export const SCHEMAS_TOPIC = '_schemas';
+export { isSelected, isSelectedTopic, matches, SCHEMAS_TOPIC } from '../../cluster/metadata/name-patterns.ts';
 
 export type Patterns = MirrorDescription['topicPatterns'];
 type Described = DescribeConfigsResponse['results'][number]['configs'][number];
@@ -31,29 +32,6 @@ const TOPIC_RESOURCE = 2;
 const DESCRIBED_PER_CYCLE = 100;
 /** These are set even if the source uses the default, because another default on the target would delete records. */
 const ALWAYS_SET = /^(retention\.(ms|bytes)|cleanup\.policy|delete\.retention\.ms)$/;
-
-/** True if `name` matches a pattern in which `*` stands for any text. */
-export function matches(pattern: string, name: string): boolean {
-  const [head = '', ...parts] = pattern.split('*');
-  const tail = parts.pop();
-  if (tail === undefined) return name === pattern;
-  let at = head.length;
-  for (const part of parts) {
-    at = name.indexOf(part, at);
-    if (at < 0) return false;
-    at += part.length;
-  }
-  return name.startsWith(head) && name.endsWith(tail) && at + tail.length <= name.length;
-}
-
-export const isSelected = ({ include, exclude }: Patterns, name: string): boolean =>
-  include.some((pattern) => matches(pattern, name)) && !exclude.some((pattern) => matches(pattern, name));
-
-/** Schemas come with any selection. A name that starts with two underscores requires a pattern that does too. */
-export function isSelectedTopic({ include, exclude }: Patterns, name: string): boolean {
-  const usable = include.filter((pattern) => !name.startsWith('__') || pattern.startsWith('__'));
-  return isSelected({ include: [SCHEMAS_TOPIC, ...usable], exclude }, name);
-}
 
 type SourceConfig = Pick<Described, 'name' | 'value' | 'configSource'>;
 

@@ -1,3 +1,4 @@
+import type { MirrorStatus } from '../../client/admin/operation-types.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { nodes } from '../feeds.ts';
 import { allows } from '../permissions.ts';
@@ -24,6 +25,17 @@ export function MirrorTag({ topic }: { readonly topic: string }) {
   return <span class={`tag ${state === 'retrying' ? 'warning' : ''}`}>mirror</span>;
 }
 
+function standbyText({
+  recoveryPointSeconds: seconds,
+  problem,
+}: NonNullable<MirrorStatus['standby']>): string {
+  const point =
+    seconds === null
+      ? ' The standby holds no consistent cut.'
+      : ` Recovery point of the standby: ${duration(Math.max(1, seconds) * 1000)}.`;
+  return problem ? `${point} No newer cut: ${problem}.` : point;
+}
+
 /** Shows the source and the lag of a mirrored topic. */
 export function MirrorNotice({ topic }: { readonly topic: string }) {
   useFeeds(mirrored);
@@ -34,6 +46,7 @@ export function MirrorNotice({ topic }: { readonly topic: string }) {
     <p class="verdict neutral">
       Read-only mirror of {mirror.source}. Lag: {counted(lagRecords, 'record')},{' '}
       {duration(Math.max(1, lagSeconds) * 1000)}.{!mirror.activeProcess && ' No mirror process is running.'}
+      {mirror.standby && standbyText(mirror.standby)}
       {problem && ` It is ${state}: ${problem}.`}
       {warnings.map((warning) => ` Warning for ${warning}.`)}
     </p>

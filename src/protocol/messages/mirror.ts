@@ -25,9 +25,10 @@ const common = {
 } as const;
 
 const text = () => string(3 * MIRROR_TEXT_MAX);
-const patterns = () => struct({ include: array(string(255), 1000), exclude: array(string(255), 1000) });
+export const patterns = () =>
+  struct({ include: array(string(255), 1000), exclude: array(string(255), 1000) });
 /** The source's response to DescribeTopicOrigins. */
-const lineage = () => struct({ restoredMs: int64(), origins: topicOrigins() });
+export const lineage = () => struct({ restoredMs: int64(), origins: topicOrigins() });
 const writer = { mirror: string(255), epoch: int32() };
 const outcomes = array(struct({ name: string(), errorCode: int16(), errorMessage: string().nullable() }));
 
@@ -96,6 +97,25 @@ const description = struct({
       sourceEpochs: array(struct(sourceEpochFields)),
     }),
   ),
+  /** The mirrors that keep a standby, and the cut that each holds (`standby.ts`). */
+  standbys: array(
+    struct({
+      mirror: string(),
+      isSealed: bool(),
+      isWhole: bool(),
+      timeMs: int64(),
+      syncedMs: int64(),
+      createdMs: int64(),
+      /** Some of the users that the source does not have. */
+      localUsers: array(string()),
+    }),
+  )
+    .optional()
+    .sinceProtocol(FEATURE_LEVEL.standbys, { ignorable: true }),
+  /** The hidden copies of topics that a source has deleted. */
+  deletedTopics: array(struct({ name: string(), mirror: string(), deleteAtMs: int64() }))
+    .optional()
+    .sinceProtocol(FEATURE_LEVEL.standbys, { ignorable: true }),
 });
 
 /** Obtains, renews or releases the lease of a mirror, and stores its status. The response names the holder. */
@@ -109,6 +129,7 @@ export const MirrorHeartbeat = api({
     release: bool(),
     ...mirrorReport,
     topics: array(struct({ ...topicReport, isStopped: bool() })),
+    standby: struct({ deleteDelayMs: int64() }).nullable().optional().sinceProtocol(FEATURE_LEVEL.standbys),
   }),
   response: description,
 });
@@ -205,6 +226,7 @@ export const DescribeMirrors = api({
   access: [
     { operation: 'describe', on: 'cluster' },
     { operation: 'describe', on: 'topic', shown: 'topics' },
+    { operation: 'describe', on: 'topic', shown: 'deletedTopics' },
   ],
   request: struct({ mirror: string().nullable() }),
   response: description,
@@ -218,6 +240,9 @@ export type MirroredOffsets = RequestOf<typeof MirrorPositions>['offsets'][numbe
 
 /** True if a note of a mirror is about a whole topic, or its partitions, rather than a config or a group. */
 export const isTopicNote = (note: string): boolean => note.startsWith('topic ');
+
+/** Begins the note that explains why a standby gets no newer cut. */
+export const CUT_NOTE = 'no newer cut: ';
 
 /** True if a process holds the lease. A renewal far in the future comes from a controller with a wrong clock. */
 export const isLeased = (

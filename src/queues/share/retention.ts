@@ -13,6 +13,7 @@ import {
   nextBackupStartMs,
 } from '../../cluster/metadata/sections/backups.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
+import { neededByStandbys } from '../../cluster/metadata/sections/standbys.ts';
 import { gapsIn } from '../../cluster/metadata/sections/topic-origins.ts';
 import { lagOf } from '../../cluster/metadata/share-ranges.ts';
 import { asError } from '../../platform/as-error.ts';
@@ -112,7 +113,12 @@ export class ShareRetention {
       if (!(isJobs || expiresDeadLetters(topic)) || (log.hasRoom && isHeldForBackup(image, log.topicId)))
         continue;
       const kept = this.#keptSinceMs(image, log) === undefined ? log.logEndOffset : (keptFrom.get(log) ?? -1);
-      const offset = Math.min(kept, isJobs ? finishedOffset(image, log, groups) : log.lastStableOffset);
+      const copied = log.hasRoom ? neededByStandbys(image, log, this.#options.clock.wallMs()) : kept;
+      const offset = Math.min(
+        kept,
+        copied,
+        isJobs ? finishedOffset(image, log, groups) : log.lastStableOffset,
+      );
       if (offset > log.logStartOffset) deletions.set(log, offset);
     }
     // A set keeps the first position of a log, so those that were deferred before come first.

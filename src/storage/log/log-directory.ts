@@ -59,6 +59,11 @@ export interface LogPolicy {
   confirmCompaction(topicId: string): Promise<boolean>;
   /** Returns the timestamp from which compaction should leave a topic's records for the next backup, if there is one. */
   uncompactedSinceMs?(topicId: string, nowWallMs: number): number | undefined;
+  /** Returns the offset from which compaction must leave a log's records for a standby. */
+  uncompactedFromOffset?(
+    log: Pick<PartitionLog, 'topicId' | 'partition' | 'hasRoom'>,
+    nowWallMs: number,
+  ): number;
   /** Returns whether direct (`O_DIRECT`) writes may leave padding at the end of a segment. */
   mayPad(): boolean;
   /** Returns whether segment checkpoints may be written. */
@@ -222,6 +227,7 @@ export class LogDirectory {
       isStopping: () => this.#isClosing,
       confirm: (topicId) => policy.confirmCompaction(topicId),
       uncompactedSinceMs: (topicId, nowWallMs) => policy.uncompactedSinceMs?.(topicId, nowWallMs),
+      uncompactedFromOffset: (log, nowWallMs) => policy.uncompactedFromOffset?.(log, nowWallMs),
       hasRoom: (bytes) => this.#context.freeSpace.hasRoomFor(bytes),
     });
     this.#scrubber = new Scrubber({

@@ -1,5 +1,5 @@
 /**
- * Takes the cut of a backup: a metadata image, and an end offset for every partition.
+ * Takes the cut of a backup or a standby: a metadata image, and an end offset for every partition.
  *
  * While the leaders report their high watermarks, the transaction coordinator sends no markers and completes
  * no transaction. Every marker below the cut therefore belongs to a transaction that the image has decided,
@@ -12,15 +12,15 @@ import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { type Cut, isExcluded, type ListBackupOffsets } from '../../../protocol/messages/backups.ts';
 import { type MetadataImage, NO_LEADER, type TopicImage } from '../../metadata/image.ts';
+import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../metadata/name-patterns.ts';
 import type { MetadataLog } from '../group-log.ts';
 import { type PartitionKey, partitionKey, toKeys } from '../partitions.ts';
 import type { TransactionCoordinator } from '../transactions/coordinator.ts';
 
 /** Bounds the time for which an unresponsive leader can delay transaction markers. */
 const LEADER_TIMEOUT_MS = 1_000;
-const SCHEMAS_TOPIC = '_schemas';
 
-type Offsets = ResponseOf<typeof ListBackupOffsets>['partitions'][number];
+export type Offsets = ResponseOf<typeof ListBackupOffsets>['partitions'][number];
 
 /** The parts of the cluster from which a cut is taken. */
 export interface CutSources {
@@ -44,13 +44,22 @@ export async function takeCut(
   held: MetadataImage,
   excluded: readonly string[] = [],
 ): Promise<{ readonly image: MetadataImage; readonly cut: Cut }> {
-  const { log, transactions, clock } = sources;
   const topicsOf = (image: MetadataImage): TopicImage[] => topicsIn(image, excluded);
-  const describe = (image: MetadataImage, offsets: ReadonlyMap<PartitionKey, Offsets>) =>
-    describeTopics(image, topicsOf(image), offsets);
   // A leader that has not applied the hold could delete records that groups have yet to read in the image.
   // This request also finds an unresponsive leader before any transaction waits for it.
   await gather(sources, topicsOf(held), held.index);
+  return cutWhilePaused(sources, held, topicsOf);
+}
+
+/** Takes a cut of some topics, after `gather` has shown that their leaders respond. @throws KafkaError */
+export function cutWhilePaused(
+  sources: CutSources,
+  held: MetadataImage,
+  topicsOf: (image: MetadataImage) => TopicImage[],
+): Promise<{ readonly image: MetadataImage; readonly cut: Cut }> {
+  const { log, transactions, clock } = sources;
+  const describe = (image: MetadataImage, offsets: ReadonlyMap<PartitionKey, Offsets>) =>
+    describeTopics(image, topicsOf(image), offsets);
   return transactions.withMarkersPaused(async () => {
     const timeMs = Math.floor(clock.wallMs());
     // An empty entry commits all earlier ones, including the completion of transactions before the pause.
@@ -64,7 +73,8 @@ export async function takeCut(
     );
     const offsets = new Map([...(await gather(sources, topics, held.index)), ...statuses]);
     // A schema is registered before its first use, so ending its topic last includes every record's schema.
-    const schemas = topics.filter(({ name }) => name === SCHEMAS_TOPIC);
+    // The same holds for the claim of an idempotency key.
+    const schemas = topics.filter(({ name }) => name === SCHEMAS_TOPIC || HTTP_STATE_TOPICS.includes(name));
     for (const [key, later] of await gather(sources, schemas, held.index)) offsets.set(key, later);
     // A successor of this coordinator would have sent markers in the meantime.
     const latest = await log.read();
@@ -95,7 +105,8 @@ const topicsIn = (image: MetadataImage, excluded: readonly string[]): TopicImage
     .filter(({ name }) => image.topicIds.has(name))
     .map((topic) => (isExcluded(topic.name, excluded) ? { ...topic, partitions: [] } : topic));
 
-async function gather(
+/** Returns the offsets of all partitions, from leaders that have applied `metadataIndex`. @throws KafkaError */
+export async function gather(
   sources: CutSources,
   topics: readonly TopicImage[],
   metadataIndex: number,

@@ -14,6 +14,8 @@ import { remoteLogs } from './remote-logs.ts';
 import { rewinds } from './rewinds.ts';
 import { scramCredentials } from './scram-credentials.ts';
 import { shareState } from './share-state.ts';
+import { standbyCuts } from './standby-cuts.ts';
+import { standbys } from './standbys.ts';
 import { topicOrigins } from './topic-origins.ts';
 import { topics } from './topics.ts';
 import { transactions } from './transactions.ts';
@@ -37,6 +39,8 @@ export const SECTIONS = [
   shareState,
   freezes,
   mirrors,
+  standbys,
+  standbyCuts,
   rewinds,
 ] as const;
 

@@ -1,7 +1,7 @@
 /** The part of the cluster metadata that holds the topics, with their partitions and configs. */
 
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
-import { array, bool, int32, string, struct, uuid } from '../../../protocol/schema.ts';
+import { array, bool, int32, int64, string, struct, uuid } from '../../../protocol/schema.ts';
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../section.ts';
@@ -13,6 +13,9 @@ export const NO_LEADER = -1;
 
 /** Begins the name of a staged topic in logs and metrics. No valid topic name contains a tilde. */
 const STAGED_PREFIX = '~restoring.';
+
+/** Begins the name of a hidden topic in logs and metrics. */
+const HIDDEN_PREFIX = '~deleted.';
 
 /** The configs in effect while a topic is staged, so that nothing deletes or delivers its records. */
 const WHILE_STAGED: ReadonlyMap<string, string> = new Map([
@@ -44,6 +47,13 @@ const records = {
     since: FEATURE_LEVEL.mirrors,
     fields: struct({ topicId: uuid(), isMirrored: bool() }),
   },
+  /** Takes the name from a standby's copy of a topic that its source has deleted. The copy is kept until `deleteAtMs`. */
+  HideTopic: {
+    id: 147,
+    since: FEATURE_LEVEL.standbys,
+    fields: struct({ topicId: uuid(), deleteAtMs: int64() }),
+  },
+  ShowTopic: { id: 148, since: FEATURE_LEVEL.standbys, fields: struct({ topicId: uuid(), name: string() }) },
   RemoveTopic: { id: 4, fields: struct({ topicId: uuid() }) },
   Partition: {
     id: 5,
@@ -89,6 +99,8 @@ export interface TopicImage extends Omit<FieldsOf<typeof records, 'Topic'>, 'top
   readonly restoreId?: string;
   /** Set while only a mirror may write to this topic. */
   readonly isMirrored?: true;
+  /** Set while the topic is hidden, so that it cannot be found by name. */
+  readonly deleteAtMs?: number;
 }
 
 type Topics = PersistentMap<string, TopicImage>;
@@ -145,6 +157,18 @@ export const topics = section({
       const changed = configured(record.isMirrored ? { ...topic, isMirrored: true } : topic, topicDefaults);
       return { topics: topics.set(topic.id, changed) };
     },
+    HideTopic({ topics, topicIds }, record) {
+      const topic = topicIn(topics, record);
+      if (topicIds.get(topic.name) !== topic.id) throw recordConflict(record, topic.name);
+      const hidden = { ...topic, name: HIDDEN_PREFIX + formerNameOf(topic), deleteAtMs: record.deleteAtMs };
+      return { topics: topics.set(topic.id, hidden), topicIds: topicIds.delete(topic.name) };
+    },
+    ShowTopic({ topics, topicIds }, record) {
+      const { deleteAtMs, ...topic } = topicIn(topics, record);
+      const { name } = record;
+      if (deleteAtMs === undefined || topicIds.has(name)) throw recordConflict(record, topic.name);
+      return { topics: topics.set(topic.id, { ...topic, name }), topicIds: topicIds.set(name, topic.id) };
+    },
     RemoveTopic({ topics, topicIds, stagedTopicIds }, record) {
       const { id, name, restoreId } = topicIn(topics, record);
       if (restoreId !== undefined)
@@ -183,6 +207,7 @@ export const topics = section({
       if (restoreId === undefined) yield { type: 'Topic', topicId, ...topic };
       else yield { type: 'StagedTopic', topicId, name: publishedNameOf(topic), restoreId };
       if (topic.isMirrored) yield { type: 'TopicMirrored', topicId, isMirrored: true };
+      if (topic.deleteAtMs !== undefined) yield { type: 'HideTopic', topicId, deleteAtMs: topic.deleteAtMs };
       for (const partition of partitions) yield { type: 'Partition', ...partition };
       for (const [name, value] of inOrder(configs)) yield { type: 'Config', topicId, name, value };
     }
@@ -201,6 +226,14 @@ export function publishedNameOf({ name }: Pick<TopicImage, 'name'>): string {
   return name.slice(STAGED_PREFIX.length);
 }
 
+/** Returns the name that a topic had before it was hidden, or else its name. */
+export const formerNameOf = ({ name }: Pick<TopicImage, 'name'>): string =>
+  name.startsWith(HIDDEN_PREFIX) ? name.slice(HIDDEN_PREFIX.length) : name;
+
+/** False for a staged topic and for a hidden one, which clients must not see. */
+export const isNamed = ({ restoreId, deleteAtMs }: TopicImage): boolean =>
+  restoreId === undefined && deleteAtMs === undefined;
+
 /** Explains why a change to a mirrored topic is rejected. */
 export const mirroredTopicMessage = ({ name }: TopicImage): string =>
   `${name} is a read-only mirror of another cluster's topic; "odradek mirror promote" makes it writable`;
@@ -212,7 +245,7 @@ function topicIn(topics: Topics, record: { readonly topicId: string }): TopicIma
 }
 
 export function byName(topics: Topics): TopicImage[] {
-  return [...topics.values()].sort((a, b) => (a.name < b.name ? -1 : 1));
+  return [...topics.values()].sort((a, b) => ((a.name === b.name ? a.id < b.id : a.name < b.name) ? -1 : 1));
 }
 
 /** Returns the target replicas of a partition's reassignment, or its current replicas if there is none. */

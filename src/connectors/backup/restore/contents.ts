@@ -2,6 +2,7 @@
 
 import { addTo } from '../../../client/grouping.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
+import { findApps, type StreamsApp } from '../../../cluster/metadata/streams-apps.ts';
 import { forEachConcurrently } from '../../../platform/worker-pool.ts';
 import type { ReadableObjectStore } from '../../../storage/object-store/object-store.ts';
 import { bytesOf, type PartitionBackup } from '../manifest.ts';
@@ -12,7 +13,7 @@ import { type GroupPlan, Horizon, isSinkIn, planGroups } from './group-plan.ts';
 import type { Backup, History } from './history.ts';
 import type { RestoreOptions } from './options.ts';
 import { pauseWarnings } from './pauses.ts';
-import { findApps, rewoundSource, type StateSource, type StreamsApp, tornState } from './streams-apps.ts';
+import { rewoundSource, type StateSource, tornState } from './streams-apps.ts';
 import { emptyPartition, type PartitionPlan, type SurveyContext, surveyPartition } from './survey.ts';
 import type { Target } from './target.ts';
 import type { TargetFacts } from './target-facts.ts';

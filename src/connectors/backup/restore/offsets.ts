@@ -2,6 +2,7 @@
 
 import { metadataOfMovedOffset } from '../../../client/admin/streams-semantics.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
+import { findApps } from '../../../cluster/metadata/streams-apps.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
 import { DescribeTopicOrigins } from '../../../protocol/messages/restore.ts';
@@ -9,7 +10,6 @@ import type { Contents } from './contents.ts';
 import { type GroupPlan, isSinkIn, type Position } from './group-plan.ts';
 import type { Backup } from './history.ts';
 import type { RestoreOptions } from './options.ts';
-import { findApps } from './streams-apps.ts';
 import { RestoreError, type Target } from './target.ts';
 import type { TargetFacts } from './target-facts.ts';
 import { listOf } from './topic-plan.ts';

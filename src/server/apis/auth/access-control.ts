@@ -2,6 +2,7 @@
 
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
+import { isNamed } from '../../../cluster/metadata/sections/topics.ts';
 import { boundedLogger } from '../../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../../../platform/ports.ts';
@@ -129,6 +130,10 @@ export class AccessControl {
     return this.#options.acls;
   }
 
+  get superUsers(): readonly string[] {
+    return this.#options.superUsers;
+  }
+
   /**
    * Returns whether a proxy's statement of its client's identity is trusted. If ACLs or authentication are
    * enabled, only authenticated nodes are trusted.
@@ -248,8 +253,8 @@ export class AccessControl {
       explain: (...args) => this.explain(from, ...args),
       topicName: (topicId) => {
         const topic = resolveTopic(this.#image(), topicId, '');
-        // The ACLs of a topic do not match its name while it is being restored, so it must stay unknown.
-        return topic?.restoreId === undefined ? topic?.name : undefined;
+        // The ACLs of a topic do not match its name while it is staged or hidden, so it must stay unknown.
+        return topic && isNamed(topic) ? topic.name : undefined;
       },
       topicsOfShareGroup: (groupId) => {
         const { shareStates, topics } = this.#image();

@@ -66,6 +66,7 @@ export { saslHandshake } from './sasl-handshake.ts';
 export { shareAcknowledge, shareFetch } from './share-fetch.ts';
 export * from './share-groups.ts';
 export * from './share-records.ts';
+export * from './standby.ts';
 export { streamsGroupDescribe } from './streams-group-describe.ts';
 export { streamsGroupHeartbeat } from './streams-group-heartbeat.ts';
 export * from './subscribe.ts';

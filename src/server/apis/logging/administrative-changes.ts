@@ -23,6 +23,12 @@ const UNAUDITED: ReadonlySet<string> = new Set([
   'MirrorHeartbeat',
   'MirrorPositions',
   'MirrorRecords',
+  // Those of a standby. Both controllers log its registration, and the target's each change to a user or an ACL.
+  'TakeStandbyCut',
+  'ReadStandbyCut',
+  'ReportStandbyCut',
+  'StoreStandbyCut',
+  'DescribeHeldCut',
   'SkipOffsets',
   // It changes nothing.
   'ConfirmFrozen',

@@ -35,6 +35,8 @@ export interface CleanerOptions extends CleanerThrottleOptions {
   confirm(topicId: string): Promise<boolean>;
   /** Returns the timestamp from which the next backup needs a topic's records uncompacted. */
   uncompactedSinceMs(topicId: string, nowWallMs: number): number | undefined;
+  /** Returns the offset from which a standby needs a log uncompacted. */
+  uncompactedFromOffset(log: PartitionLog, nowWallMs: number): number | undefined;
 }
 
 interface DirtyLog {
@@ -160,7 +162,13 @@ export class Cleaner implements CleanerHost {
       // The next run compacts a segment that is rolled here, because the writer must finish it first.
       const part = await log
         .rollIfIdle(nowWallMs)
-        .then(() => log.cleaner.survey(nowWallMs, log.hasRoom ? keptSinceMs : undefined))
+        .then(() =>
+          log.cleaner.survey(
+            nowWallMs,
+            log.hasRoom ? keptSinceMs : undefined,
+            this.#options.uncompactedFromOffset(log, nowWallMs),
+          ),
+        )
         .catch((error) => {
           // A KafkaError means that the log is corrupt and has gone offline, so it is skipped.
           if (!(error instanceof KafkaError)) throw error;

@@ -101,11 +101,13 @@ export class LogCleaner {
 
   /**
    * Returns the range that can be compacted, or `undefined` if the log is not compacted or is closed, corrupt
-   * or being truncated. The range excludes the records from `keptSinceMs` on, unless they are too many.
+   * or being truncated. The range excludes the records from `keptSinceMs` on, unless they are too many,
+   * and all records from `keptFromOffset` on.
    */
   async survey(
     nowWallMs: number,
     keptSinceMs?: number,
+    keptFromOffset = Number.POSITIVE_INFINITY,
   ): Promise<(DirtyPart & { readonly isDue: boolean }) | undefined> {
     const state = this.#state;
     const { config } = state;
@@ -118,7 +120,7 @@ export class LogCleaner {
       await this.#reader.within(segment, () => this.#reader.index(segment));
     }
     const unfinished = state.rolled[0]?.segment.baseOffset ?? Number.POSITIVE_INFINITY;
-    const settled = Math.min(state.lastStableOffset, state.durableOffset, unfinished);
+    const settled = Math.min(state.lastStableOffset, state.durableOffset, unfinished, keptFromOffset);
     const olderThan = (lagMs: number) => {
       const minCompactionLagMs = Math.max(config.minCompactionLagMs, lagMs);
       return dirtyPartOf(closed, { minCompactionLagMs }, state.cleanedOffset, settled, nowWallMs);

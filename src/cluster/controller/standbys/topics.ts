@@ -1,0 +1,136 @@
+/**
+ * The names of a standby's topics. They are reserved for the mirror. The copy of a deleted topic is hidden rather than
+ * deleted, so a topic of the same name can be copied while the held cut still needs the earlier one.
+ */
+
+import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
+import type { RecoverTopic } from '../../../protocol/messages/standby.ts';
+import { groupKey } from '../../metadata/followed-items.ts';
+import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
+import { isQueue } from '../../metadata/queue-topics.ts';
+import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
+import { formerNameOf } from '../../metadata/sections/topics.ts';
+import { isExcludedBy, selectsName } from '../../metadata/standby-selection.ts';
+import { appOfTopic } from '../../metadata/streams-apps.ts';
+import { topicNameProblem } from '../../metadata/topic-name.ts';
+import { type Decision, Draft } from '../draft.ts';
+import { clearProgress, readersOf } from './groups.ts';
+
+/** Captures the name of a queue in that of one of its other topics. */
+const QUEUE_TOPIC = /^dlq\.(.+?)(?:\.removed)?$|^(.+)\.(?:high|low|delayed|replies|status)$/;
+
+/** Rejects the creation of a topic whose name a standby may need for a copy. @throws KafkaError */
+export function checkNotReserved(image: MetadataImage, name: string): void {
+  for (const { mirror, items } of image.standbyCuts.values()) {
+    const patterns = image.mirrors.get(mirror)?.topicPatterns;
+    if (!patterns || isExcludedBy(patterns, name)) continue;
+    const [, dead, queue = dead ?? ''] = QUEUE_TOPIC.exec(name) ?? [];
+    const main = isQueue(image, queue) ? image.mirrorTopics.get(image.topicIds.get(queue) ?? '') : undefined;
+    const isReserved =
+      main?.mirror === mirror
+        ? main.state !== MIRROR_STATE.promoted
+        : selectsName(patterns, name) || appOfTopic(name, (id) => items.has(groupKey(id))) !== undefined;
+    if (isReserved)
+      throw new KafkaError(
+        'POLICY_VIOLATION',
+        `this cluster is a standby, and its mirror ${mirror} selects the name ${name}; create the topic on the source, or add it to --exclude-topic`,
+      );
+  }
+}
+
+/** Hides a copy. The stored items can bring back the progress of its groups. */
+export function hideCopy(draft: Draft, cut: StandbyCutImage, topicId: string, wallMs: number): void {
+  const deleteAtMs = Math.floor(wallMs) + cut.deleteDelayMs;
+  draft.push({ type: 'HideTopic', topicId, deleteAtMs });
+  const topic = draft.image.topics.get(topicId) as TopicImage;
+  for (const groupId of readersOf(draft.image, topicId)) clearProgress(draft, topic, groupId);
+  draft.note({ topic: formerNameOf(topic), topicId, deleteAtMs }, 'Hid the copy of a deleted topic');
+}
+
+/**
+ * Takes a name from a standby's copy of another topic of the source. A hidden copy of the wanted topic gets it back.
+ * @throws KafkaError
+ */
+export function freeName(
+  draft: Draft,
+  mirror: string,
+  { name, sourceTopicId }: { readonly name: string; readonly sourceTopicId: string },
+  wallMs: number,
+): void {
+  const { standbyCuts, mirrorTopics, topicIds, topics } = draft.image;
+  const cut = standbyCuts.get(mirror);
+  if (!cut) return;
+  const holder = mirrorTopics.get(topicIds.get(name) ?? '');
+  if (holder?.sourceTopicId === sourceTopicId) return;
+  if (cut.isSealed) throw sealedError(mirror);
+  if (holder?.mirror === mirror && holder.state !== MIRROR_STATE.promoted)
+    hideCopy(draft, cut, holder.topicId, wallMs);
+  const hidden = mirrorTopics.find(
+    (each) =>
+      each.mirror === mirror &&
+      each.sourceTopicId === sourceTopicId &&
+      topics.get(each.topicId)?.deleteAtMs !== undefined,
+  );
+  if (hidden && !draft.image.topicIds.has(name))
+    draft.push({ type: 'ShowTopic', topicId: hidden.topicId, name });
+}
+
+export const sealedError = (mirror: string): KafkaError =>
+  new KafkaError('PRODUCER_FENCED', `the standby ${mirror} is being promoted`);
+
+/** Lists the hidden copies, those that will be deleted first at the start. */
+export function hiddenCopies({
+  mirrorTopics,
+  topics,
+}: MetadataImage): { name: string; topicId: string; mirror: string; deleteAtMs: number }[] {
+  return [...mirrorTopics.values()]
+    .flatMap(({ topicId, mirror }) => {
+      const topic = topics.get(topicId);
+      return topic?.deleteAtMs === undefined
+        ? []
+        : { name: formerNameOf(topic), topicId, mirror, deleteAtMs: topic.deleteAtMs };
+    })
+    .sort((a, b) => a.deleteAtMs - b.deleteAtMs || (a.name < b.name ? -1 : 1));
+}
+
+/** Handles RecoverTopic. The copy moves to a mirror without a process, so that it can be promoted on its own. */
+export function recoverTopic(
+  image: MetadataImage,
+  { topic: name, newName }: RequestOf<typeof RecoverTopic>,
+): Decision<ResponseOf<typeof RecoverTopic>> {
+  const hidden = hiddenCopies(image).findLast(
+    (each) => each.name === name && !image.standbyCuts.get(each.mirror)?.topics.has(each.topicId),
+  );
+  const copy = image.mirrorTopics.get(hidden?.topicId ?? '');
+  const former = image.mirrors.get(hidden?.mirror ?? '');
+  if (!copy || !former)
+    throw new KafkaError(
+      'RESOURCE_NOT_FOUND',
+      `there is no deleted topic ${name}; "odradek mirror status" lists those that are kept`,
+    );
+  const problem = topicNameProblem(newName);
+  if (problem) throw new KafkaError('INVALID_TOPIC_EXCEPTION', problem);
+  if (image.topicIds.has(newName) || image.stagedTopicIds.has(newName))
+    throw new KafkaError(
+      'TOPIC_ALREADY_EXISTS',
+      `the topic ${newName} exists already; choose another name with --as`,
+    );
+  const mirror = `${copy.mirror.slice(0, 90)}.recovered`;
+  const draft = new Draft(image);
+  if (!image.mirrors.has(mirror))
+    draft.push({ type: 'Mirror', ...former, name: mirror, holder: '', notes: [] });
+  draft.push(
+    { type: 'ShowTopic', topicId: copy.topicId, name: newName },
+    {
+      type: 'MirrorTopic',
+      ...copy,
+      mirror,
+      state: MIRROR_STATE.stopped,
+      problem: `the source deleted ${name}`,
+    },
+  );
+  draft.note({ topic: name, newName, topicId: copy.topicId }, 'Recovered the copy of a deleted topic');
+  return { draft, reply: () => ({ mirror }) };
+}

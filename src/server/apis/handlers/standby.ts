@@ -1,0 +1,53 @@
+/** The APIs of standbys. The controller of the source or of the target handles all of them. */
+
+import { isAdministrator } from '../../../cluster/controller/standbys/access.ts';
+import { KafkaError } from '../../../protocol/errors.ts';
+import {
+  DescribeHeldCut,
+  DescribeStandbys,
+  ReadStandbyCut,
+  RecoverTopic,
+  ReportStandbyCut,
+  RetireStandby,
+  SealStandby,
+  type StoreCutRequest,
+  StoreStandbyCut,
+  TakeStandbyCut,
+} from '../../../protocol/messages/standby.ts';
+import { principalText } from '../../../security/principal.ts';
+import { forwardedToController } from '../forward.ts';
+import { isPeer } from '../request-context.ts';
+import type { ServedApi } from '../serves.ts';
+
+export const takeStandbyCut = forwardedToController(TakeStandbyCut);
+export const readStandbyCut = forwardedToController(ReadStandbyCut);
+export const reportStandbyCut = forwardedToController(ReportStandbyCut);
+export const describeStandbys = forwardedToController(DescribeStandbys);
+export const describeHeldCut = forwardedToController(DescribeHeldCut);
+export const sealStandby = forwardedToController(SealStandby);
+export const retireStandby = forwardedToController(RetireStandby);
+export const recoverTopic = forwardedToController(RecoverTopic);
+
+const storing = forwardedToController(StoreStandbyCut);
+
+/** Only the node that receives the request knows the caller, whom the source's users and ACLs must not lock out. */
+export const storeStandbyCut: ServedApi = {
+  ...storing,
+  handler(context, request, from) {
+    if (isPeer(from)) return storing.handler(context, request, from);
+    const { isEnabled, superUsers } = context.access;
+    const caller = principalText(from.caller.principal);
+    // The permission of any other caller could end with the first ACL that arrives.
+    if (
+      isEnabled &&
+      !superUsers.includes(caller) &&
+      !context.image().acls.find((acl) => acl.principal === caller && isAdministrator(acl))
+    )
+      throw new KafkaError(
+        'CLUSTER_AUTHORIZATION_FAILED',
+        `${caller} requires ACLs of its own on the target; run "odradek acls grant ${caller} standby '*'"`,
+      );
+    const keptPrincipals = [caller, ...superUsers];
+    return storing.handler(context, { ...(request as StoreCutRequest), keptPrincipals }, from);
+  },
+};
