@@ -7,6 +7,7 @@ import {
   isHeldForBackup,
   nextBackupStartMs,
 } from '../cluster/metadata/sections/backups.ts';
+import { neededByHeldCut } from '../cluster/metadata/sections/standby-cuts.ts';
 import { neededByStandbys } from '../cluster/metadata/sections/standbys.ts';
 import { boundedLogger } from '../platform/logging/bounded-logger.ts';
 import type { Platform } from '../platform/ports.ts';
@@ -43,13 +44,6 @@ export function backupHolds(
       return response?.running.length === 0;
     },
   };
-}
-
-/** A promotion removes the records beyond a standby's cut, so they must not supersede earlier ones. */
-function neededByHeldCut(image: MetadataImage, topicId: string, partition: number): number {
-  const cut = image.standbyCuts.get(image.mirrorTopics.get(topicId)?.mirror ?? '');
-  if (!cut || !image.topics.get(topicId)?.isMirrored) return Number.POSITIVE_INFINITY;
-  return cut.topics.get(topicId)?.get(partition)?.stableOffset ?? 0;
 }
 
 /**

@@ -4,7 +4,8 @@
  */
 
 import { type OdradekClient, string } from '../../../src/client/index.ts';
-import { type Promotion, promote } from '../../../src/connectors/mirror/promote.ts';
+import type { Promotion } from '../../../src/connectors/mirror/choice.ts';
+import { promote } from '../../../src/connectors/mirror/promote.ts';
 import { verify } from '../../../src/connectors/mirror/verify.ts';
 import { CLIENT } from '../../cluster/logins.ts';
 import { SimCluster } from '../../cluster/sim-cluster.ts';

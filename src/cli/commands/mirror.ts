@@ -48,6 +48,12 @@ export function mirrorCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
           async (options) => (await actions()).promote(options),
         )
         .command(
+          'reverse',
+          'Make the former primary a standby of the promoted cluster, without a full copy',
+          reverseOptions,
+          async (options) => (await actions()).reverse(options),
+        )
+        .command(
           'recover <topic>',
           "Bring back a standby's hidden copy of a topic that the source has deleted",
           (command: Argv<CommonOptions>) =>
@@ -70,7 +76,7 @@ export function mirrorCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
               ),
           async (options) => (await standby()).retire(options),
         )
-        .demandCommand(1, 'Specify a subcommand: run, status, verify, promote, recover or retire'),
+        .demandCommand(1, 'Specify a subcommand: run, status, verify, promote, reverse, recover or retire'),
   );
 }
 
@@ -158,8 +164,31 @@ const runOptions = (command: Argv<CommonOptions>) =>
       example('$0 mirror run --from wss://primary:7001 --standby', 'Keep a standby of another cluster'),
     );
 
+const saveOptions = <Options>(command: Argv<Options>) =>
+  command
+    .option('save-limit', {
+      ...NUMERIC,
+      nargs: 1,
+      coerce: integer('--save-limit', 0),
+      describe: "MiB of records beyond a standby's cut that are saved for export (default: 1024)",
+    })
+    .option('discard-unsaved', {
+      type: 'boolean',
+      describe: 'Remove the records beyond --save-limit, instead of failing',
+    });
+
+const reverseOptions = (command: Argv<CommonOptions>) =>
+  saveOptions(sourceOptions(command))
+    .option('dry-run', { type: 'boolean', describe: 'Show the result, but change nothing' })
+    .example(
+      example(
+        '$0 mirror reverse --from wss://promoted:7001 --bootstrap wss://former:7001',
+        'Prepare the former primary for "mirror run --standby"',
+      ),
+    );
+
 const promoteOptions = (command: Argv<CommonOptions>) =>
-  sourceOptions(command)
+  saveOptions(sourceOptions(command))
     .option('topic', patterns('Promote only these topics'))
     .option('timeout', {
       ...NUMERIC,
@@ -169,7 +198,7 @@ const promoteOptions = (command: Argv<CommonOptions>) =>
     })
     .option('force', {
       type: 'boolean',
-      describe: 'Do not contact the source: abort open transactions, and lose what was not copied',
+      describe: 'Do not contact the source, and lose what was not copied; a standby goes to its last cut',
     })
     .option('dry-run', { type: 'boolean', describe: 'Show the result, but change nothing' })
     .example(

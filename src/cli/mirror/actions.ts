@@ -3,8 +3,9 @@
 import { hostname } from 'node:os';
 import { mirrorStatusOf } from '../../client/admin/mirrors.ts';
 import type { MirrorStatus } from '../../client/admin/operation-types.ts';
+import type { PromotedTopic } from '../../connectors/mirror/choice.ts';
 import { describeMirrors, runMirror } from '../../connectors/mirror/mirror.ts';
-import { type PromotedTopic, promote as promoteTopics } from '../../connectors/mirror/promote.ts';
+import { promote as promoteTopics } from '../../connectors/mirror/promote.ts';
 import type { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
 import {
   connectionKeys,
@@ -26,6 +27,7 @@ import { interruption } from '../interrupt.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
 import { type SourceOptions, withClusters, withTarget } from './clusters.ts';
+import { failoverLines, reverseLink, type SaveFlags, saveOptionsOf } from './failover.ts';
 import { NEVER_FOLLOWED, sourceLines, standbyLines } from './standby.ts';
 
 interface Options extends SourceOptions {
@@ -35,7 +37,7 @@ interface Options extends SourceOptions {
   readonly topic?: string[] | undefined;
 }
 
-interface PromoteOptions extends Options {
+interface PromoteOptions extends Options, SaveFlags {
   readonly timeout?: number | undefined;
   readonly force?: boolean | undefined;
   readonly dryRun?: boolean | undefined;
@@ -76,6 +78,8 @@ const withConnectionKeys =
 export const verify = withConnectionKeys(compare);
 /** Runs `odradek mirror promote`. */
 export const promote = withConnectionKeys(makeWritable);
+/** Runs `odradek mirror reverse`. */
+export const reverse = withConnectionKeys<Options & SaveFlags>(reverseLink);
 
 async function copy(bootstrap: string, settings: MirrorSettings, logger: Logger): Promise<void> {
   const { name = DEFAULT_NAME, topic, excludeTopic, group, excludeGroup, throttle } = settings;
@@ -240,6 +244,7 @@ async function makeWritable(options: PromoteOptions): Promise<void> {
       topics: options.topic,
       timeoutMs: timeout * 1000,
       isDryRun: dryRun,
+      ...saveOptionsOf(options),
       onWaiting,
     });
   const result = await (force
@@ -247,6 +252,12 @@ async function makeWritable(options: PromoteOptions): Promise<void> {
     : withClusters(options, ({ target, source }) => work(target, source)));
   if (options.json) sayJson({ forced: force, dryRun, ...result });
   else if (result.topics.length === 0) say('No topic is left to promote.');
+  else if (force && result.failover)
+    say(
+      failoverLines(result, result.failover, dryRun)
+        .map((line) => printable(line))
+        .join('\n'),
+    );
   else {
     const lines = [
       ...result.topics.flatMap((topic) => promotedLines(topic, force, dryRun)),

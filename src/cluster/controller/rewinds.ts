@@ -133,7 +133,8 @@ export function reverseMirror(
         sourceTopicId,
         lineage,
         state: MIRROR_STATE.stopped,
-        createdMs: nowMs,
+        // The copy has lagged since the promotion, which decides whether it may have missed tombstones.
+        createdMs: Math.min(nowMs, lineage.restoredMs || nowMs),
         syncedMs: -1,
         lagRecords: 0,
         problem: REVERSING,

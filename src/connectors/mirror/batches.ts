@@ -108,7 +108,8 @@ export function chunkOf(runs: readonly Uint8Array[], fromOffset: number): Mirror
     if (endOffset <= chunk.endOffset) continue;
     if (chunk.records.length > 0 && partitionLeaderEpoch !== chunk.leaderEpoch) break;
     chunk.leaderEpoch = partitionLeaderEpoch;
-    chunk.isCompacted ||= baseOffset > chunk.endOffset || recordCount < endOffset - baseOffset;
+    const hasHoles = recordCount < endOffset - baseOffset && !isSkip(header);
+    chunk.isCompacted ||= baseOffset > chunk.endOffset || hasHoles;
     cover(chunk, Math.min(baseOffset, fromOffset + SPAN_MAX));
     if (baseOffset >= fromOffset + SPAN_MAX) break;
     // An empty batch only preserves the state of its producer. It must not open a transaction in the copy.
@@ -193,6 +194,10 @@ function addMarker(chunk: MirrorChunk, { producerId, producerEpoch, isCommit }: 
   stampBatch(marker, 0, chunk.endOffset++, -1);
   chunk.records.push(marker);
 }
+
+/** True for an empty batch that is too long for compaction to have left it, and so is part of an offset gap. */
+const isSkip = ({ recordCount, lastOffsetDelta }: RecordBatchHeader): boolean =>
+  recordCount === 0 && lastOffsetDelta >= 2 ** 29;
 
 /** Describes what a valid batch of Kafka has that no log of Odradek can store. */
 function unsupported(batch: Uint8Array): string | undefined {

@@ -9,59 +9,27 @@ import { sleep } from '../../platform/time/retry.ts';
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
 import {
   type CopiedLog,
-  isLeased,
   isTopicNote,
   MIRROR_STATE,
-  type MirrorDescription,
   type MirroredTopic,
   NO_LEASE,
   PromoteMirror,
 } from '../../protocol/messages/mirror.ts';
 import { Diverged } from './batches.ts';
+import { chosenTopics, isChosen, type Promotion, pairsOf, type TopicChoice } from './choice.ts';
+import type { SaveOptions } from './diverged-records.ts';
+import { promoteStandby } from './failover.ts';
 import { copyGroupConfigs, type GroupOffsets, readOffsets, skipFinished, writeOffsets } from './groups.ts';
 import { describeMirrors } from './mirror.ts';
 import { checkContinuity, type Link, positionIn, sendToCopy } from './partition-copy.ts';
-import { MirrorError, type PartitionName, type RemoteCluster } from './remote-cluster.ts';
-import { isSelectedTopic, matches, TopicSync } from './topics.ts';
+import { MirrorError } from './remote-cluster.ts';
+import { describeHeldCut } from './standby/held-cut.ts';
+import { isSelectedTopic, TopicSync } from './topics.ts';
 
-/** Names some topics of a mirror. */
-export interface TopicChoice {
-  readonly target: RemoteCluster;
-  /** Without a source, a promotion is forced. */
-  readonly source: RemoteCluster | undefined;
-  readonly name: string;
-  /** Patterns, each of which must match. The default is all topics. */
-  readonly topics?: readonly string[] | undefined;
-}
-
-export interface PromoteOptions extends TopicChoice {
+export interface PromoteOptions extends TopicChoice, SaveOptions {
   readonly timeoutMs: number;
   readonly isDryRun?: boolean;
   readonly onWaiting?: (reasons: readonly string[]) => void;
-}
-
-export interface PromotedTopic {
-  readonly name: string;
-  /** The end of the copied records in each partition. */
-  readonly endOffsets: readonly number[];
-  readonly abortedTransactions: readonly { readonly partition: number; readonly firstOffset: number }[];
-  /** After a forced promotion, records that the source accepted after this time may be lost; with -1, any may be. */
-  readonly syncedMs: number;
-  /** The number of offsets of the source that the copy is known to lack. */
-  readonly missingRecords: number;
-  readonly warnings: readonly string[];
-}
-
-export interface Promotion {
-  readonly topics: readonly PromotedTopic[];
-  readonly notCopied: readonly string[];
-}
-
-/** A partition on both sides. */
-export interface PartitionPair {
-  readonly topic: MirroredTopic;
-  readonly from: PartitionName;
-  readonly to: PartitionName;
 }
 
 /** The source as a promotion found it. */
@@ -79,47 +47,10 @@ const POLL_MS = 500;
 /** The source must be unchanged for this long, since a lag of zero may be the pause between two writes. */
 const QUIET_MS = 3_000;
 
-export const pairsOf = (topics: readonly MirroredTopic[]): PartitionPair[] =>
-  topics.flatMap((topic) =>
-    Array.from({ length: topic.partitions }, (_, partition) => ({
-      topic,
-      from: { topic: topic.name, topicId: topic.sourceTopicId, partition },
-      to: { topic: topic.name, topicId: topic.topicId, partition },
-    })),
-  );
-
-const isChosen = ({ topics }: TopicChoice, name: string) =>
-  topics?.some((pattern) => matches(pattern, name)) ?? true;
-
-/** Returns the mirror and the chosen topics, with fresh metadata of both clusters. @throws MirrorError */
-export async function chosenTopics(
-  choice: TopicChoice,
-): Promise<{ mirror: MirrorDescription; topics: MirroredTopic[]; isRunning: boolean }> {
-  const { source, target, name } = choice;
-  const {
-    mirrors: [mirror],
-    topics,
-    nowMs,
-  } = await describeMirrors(target, name);
-  if (!mirror)
-    throw new MirrorError(`there is no mirror "${name}"; "odradek mirror status" lists the mirrors`);
-  await Promise.all([source?.refresh(), target.retry(() => target.refresh())]);
-  if (source && source.clusterId !== mirror.sourceClusterId)
-    throw new MirrorError(
-      `the mirror ${name} copies the cluster ${mirror.sourceClusterId} (${mirror.source}), but --from names ${source.clusterId}`,
-    );
-  const unmatched = choice.topics?.find((pattern) => !topics.some((topic) => matches(pattern, topic.name)));
-  if (unmatched !== undefined) throw new MirrorError(`the mirror ${name} has no topic "${unmatched}"`);
-  return {
-    mirror,
-    topics: topics.filter((topic) => isChosen(choice, topic.name)),
-    isRunning: isLeased(mirror, nowMs),
-  };
-}
-
 /** Promotes the chosen topics that are still read-only. @throws MirrorError if they do not catch up in time */
 export async function promote(options: PromoteOptions): Promise<Promotion> {
   const { source, target, name, isDryRun } = options;
+  if (!source && (await describeHeldCut(target, name))) return promoteStandby(options);
   const link = source && { source, target, mirror: name, epoch: NO_LEASE };
   const survey = link && (await awaitQuiet(link, options));
   const chosen = survey?.topics ?? (await chosenTopics(options)).topics.filter(isReadOnly);

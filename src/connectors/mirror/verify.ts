@@ -10,8 +10,8 @@ import { ATTRIBUTE, lastOffsetOf } from '../../protocol/record-batch.ts';
 import type { RecordCursor } from '../../protocol/record-cursor.ts';
 import { toBase64 } from '../../protocol/scram.ts';
 import { type Batch, batchesOf } from './batches.ts';
+import { chosenTopics, type PartitionPair, pairsOf, type TopicChoice } from './choice.ts';
 import { cursorOf, isSameRecord } from './copied-range.ts';
-import { chosenTopics, type PartitionPair, pairsOf, type TopicChoice } from './promote.ts';
 import {
   MirrorError,
   type PartitionName,

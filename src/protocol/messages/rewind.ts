@@ -8,6 +8,9 @@ import { topicOrigins } from './restore.ts';
 /** The `problem` of a topic between ReverseMirror and RewindMirror. Its state is `stopped`. */
 export const REVERSING = 'its reversal is unfinished; run "odradek mirror reverse" again';
 
+/** Begins the names of the topics that keep removed records. Its two underscores keep mirrors from selecting them. */
+export const DIVERGED_PREFIX = '__diverged.';
+
 const common = {
   since: FEATURE_LEVEL.standbys,
   minVersion: 0,
@@ -30,6 +33,10 @@ export const DescribeRewind = api({
     endOffset: int64(),
     /** Compaction may have removed the records that a record below this offset replaces. */
     compactedOffset: int64(),
+    /** `delete.retention.ms`, or -1 if the log is not compacted. */
+    deleteRetentionMs: int64(),
+    /** The records below this offset may be deleted by retention at any time. */
+    retainedOffset: int64(),
     /** `offset`, or the start of the tiered object that contains it. */
     rewindOffset: int64(),
   }),

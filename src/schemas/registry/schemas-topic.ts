@@ -201,6 +201,10 @@ export class SchemasTopic {
       maxPartitionFetchBytes: FETCH_BYTES,
       prefetchBytesMax: 2 * FETCH_BYTES,
     });
+    // The state has applied records that a rewind or an unclean election has removed.
+    consumer.on('truncated', () => {
+      if (this.#reading === consumer) this.#startOver('the topic was truncated');
+    });
     await consumer.assign([PARTITION]);
     this.#reading = consumer;
     this.#state = new RegistryState();
@@ -231,7 +235,9 @@ export class SchemasTopic {
         await this.#poll(consumer);
         // The consumer follows a recreated topic, in which the same ids can mean other schemas.
         if (consumer.topicId(PARTITION) !== topicId) throw new Error('the topic was recreated');
-        this.#nextOffset = await consumer.position(PARTITION);
+        const position = await consumer.position(PARTITION);
+        if (this.#reading !== consumer) return;
+        this.#nextOffset = position;
         for (const { offset, resolve } of this.#waiters) if (offset <= this.#nextOffset) resolve();
         this.#waiters = this.#waiters.filter(({ offset }) => offset > this.#nextOffset);
       }
@@ -247,7 +253,9 @@ export class SchemasTopic {
   async #poll(consumer: Consumer<string, string>): Promise<void> {
     try {
       const skipped: number[] = [];
-      for (const { key, value, offset } of await consumer.poll(POLL_MS)) {
+      const records = await consumer.poll(POLL_MS);
+      if (this.#reading !== consumer) return;
+      for (const { key, value, offset } of records) {
         const record = readRecord(key, value);
         if (record && key !== null) {
           this.#state.apply(record);

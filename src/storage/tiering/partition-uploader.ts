@@ -2,6 +2,7 @@
 
 import { isHeldForBackup } from '../../cluster/metadata/sections/backups.ts';
 import type { RemoteContent } from '../../cluster/metadata/sections/remote-logs.ts';
+import { neededByHeldCut } from '../../cluster/metadata/sections/standby-cuts.ts';
 import { backoffMs } from '../../platform/time/retry.ts';
 import type { TieringContext } from './context.ts';
 import { startBySize, startByTime, summaryOf, trimmed, withoutDeleted } from './entry-tree.ts';
@@ -102,6 +103,14 @@ export class PartitionUploader {
     }
   }
 
+  /** A standby uploads only what its cut holds, except during its first copy and when its disk is full. */
+  get #cutOffset(): number {
+    const { topicId, partition, hasRoom } = this.led.log;
+    const image = this.#context.host.image();
+    const cutMs = image.standbyCuts.get(image.mirrorTopics.get(topicId)?.mirror ?? '')?.timeMs ?? -1;
+    return hasRoom && cutMs >= 0 ? neededByHeldCut(image, topicId, partition) : Number.POSITIVE_INFINITY;
+  }
+
   get #hasGap(): boolean {
     return this.led.log.localLogStartOffset > this.led.remote.endOffset;
   }
@@ -110,7 +119,7 @@ export class PartitionUploader {
   async #dueOffset(fromOffset: number): Promise<number> {
     const { log } = this.led;
     // A footer lists the aborted transactions of its segment, so their outcomes must be known.
-    const stableOffset = log.lastStableOffset;
+    const stableOffset = Math.min(log.lastStableOffset, this.#cutOffset);
     const { closedOffset, continuesRemote } = log.tiers;
     if (!continuesRemote || stableOffset <= fromOffset) return fromOffset;
     if (closedOffset > fromOffset && closedOffset <= stableOffset) return closedOffset;

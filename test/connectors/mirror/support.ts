@@ -22,7 +22,15 @@ function startSide(world: SimWorld, name: string, nodes: number, config?: Partia
   );
   cluster.startAll();
   const machine = new ClientMachine(world, `${name}-client`, cluster.bootstrap);
-  const client = machine.client();
+  return {
+    ...clientsOf(cluster, machine),
+    /** Returns new clients that a planned switch does not redirect. */
+    toolOf: () => clientsOf(cluster, machine, 'odradek-cli'),
+  };
+}
+
+function clientsOf(cluster: SimCluster, machine: ClientMachine, clientId?: string) {
+  const client = machine.client(undefined, clientId);
   const admin = client.admin();
   const producer = client.producer({ key: string, value: string });
   return {
@@ -55,7 +63,7 @@ function startSide(world: SimWorld, name: string, nodes: number, config?: Partia
       isolationLevel: 'read_committed' | 'read_uncommitted' = 'read_committed',
       partition = 0,
     ) {
-      const reader = machine.client();
+      const reader = machine.client(undefined, clientId);
       const consumer = reader.consumer({
         key: string,
         value: string,
@@ -86,12 +94,13 @@ interface Options {
   readonly seed?: number;
   readonly sourceNodes?: number;
   readonly targetNodes?: number;
+  readonly source?: Partial<NodeConfigInput>;
   readonly target?: Partial<NodeConfigInput>;
 }
 
 export function sceneOf(options: Options) {
   const world = new SimWorld({ seed: options.seed ?? 1 });
-  const source = startSide(world, 'source', options.sourceNodes ?? 1);
+  const source = startSide(world, 'source', options.sourceNodes ?? 1, options.source);
   const target = startSide(world, 'target', options.targetNodes ?? 1, options.target);
   const machineOf = (name: string) =>
     new MirrorMachine(

@@ -6,6 +6,7 @@ import { array, bool, int32, int64, string, struct, uuid } from '../../../protoc
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../section.ts';
+import type { mirrors } from './mirrors.ts';
 import { partitionsIn, withPartitions } from './standbys.ts';
 import { topics } from './topics.ts';
 
@@ -115,3 +116,14 @@ export const standbyCuts = section({
     }
   },
 });
+
+/** A promotion removes the records beyond a standby's cut, so they must not supersede earlier ones, nor be tiered. */
+export function neededByHeldCut(
+  image: typeof empty & typeof mirrors.empty & typeof topics.empty,
+  topicId: string,
+  partition: number,
+): number {
+  const cut = image.standbyCuts.get(image.mirrorTopics.get(topicId)?.mirror ?? '');
+  if (!cut || !image.topics.get(topicId)?.isMirrored) return Number.POSITIVE_INFINITY;
+  return cut.topics.get(topicId)?.get(partition)?.stableOffset ?? 0;
+}

@@ -28,10 +28,14 @@ export const describeRewind = serves(
     await context.catchUp.confirm();
     if (context.image().topicIds.get(topic) !== topicId) throw new KafkaError('UNKNOWN_TOPIC_ID');
     const log = ledLog(context, topicId, partition);
+    const { isCompacted, deleteRetentionMs } = log.config;
+    const retainedOffset = await retainedOffsetOf(log, context.clock.wallMs());
     return {
       startOffset: log.logStartOffset,
       endOffset: log.logEndOffset,
-      compactedOffset: log.config.isCompacted ? log.compactedOffset : 0,
+      compactedOffset: isCompacted ? log.compactedOffset : 0,
+      deleteRetentionMs: isCompacted ? Math.min(deleteRetentionMs, Number.MAX_SAFE_INTEGER) : -1,
+      retainedOffset,
       rewindOffset: rewindOffsetIn(remoteLogIn(context.image(), topicId, partition), offset),
     };
   },
@@ -73,6 +77,14 @@ export const skipOffsets = serves(SkipOffsets, async (context, request) => {
     if (endOffset >= resumeOffset) return { endOffset };
   }
 });
+
+async function retainedOffsetOf(log: ReplicaLog, wallMs: number): Promise<number> {
+  const { retentionMs, retentionBytes } = log.config;
+  // Retention by size depends on where each replica has rolled its segments.
+  if (retentionBytes >= 0) return log.logEndOffset;
+  if (retentionMs < 0) return log.logStartOffset;
+  return (await log.offsetForTimestamp(Math.max(0, wallMs - retentionMs)))?.offset ?? log.logEndOffset;
+}
 
 function ledLog({ replicas }: BrokerContext, topicId: string, partition: number): ReplicaLog {
   const replica = replicas.partition(topicId, partition);
