@@ -63,6 +63,7 @@ function changedPartitions(
       isCopying: isCopying(partition, brokerId),
       minInSyncReplicas: minIsrOf(topic, partition),
       logConfig: topic.config,
+      firstOffset: topic.firstOffset,
       // A rewind changes the leader epoch, and a promotion or a restore changes the topic's config.
       rewinds: image.rewinds.get(topic.id)?.get(partition.partition),
       gaps: gapsIn(image, topic.id, partition.partition),

@@ -10,6 +10,7 @@ import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../../protocol/m
 import { topicNameProblem } from '../../protocol/topic-name.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { type MetadataImage, type TopicImage, targetReplicasOf } from '../metadata/image.ts';
+import { retireOffsets, skipRetiredOffsets } from '../metadata/job-offsets.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
@@ -169,6 +170,9 @@ export class Topics {
         : { type: 'StagedTopic', name, topicId, restoreId },
       ...configs,
     );
+    // A restore and a mirror bring their own offsets.
+    if (restoreId === undefined && !topic.isMirrored && draft.image.topics.get(topicId)?.config.queueGroup)
+      draft.pushAll(skipRetiredOffsets(draft.image, name, topicId));
     draft.pushAll(assignments.map((replicas, p) => newPartitionRecord(draft.image, topicId, p, replicas)));
     draft.note(
       { topic: name, topicId, partitions: assignments.length },
@@ -360,7 +364,7 @@ function deleteOne(
   if (!topic && requested.name === null)
     throw new KafkaError('UNKNOWN_TOPIC_ID', `no topic has the id ${requested.topicId}`);
   if (!topic || !draft.image.topics.has(topic.id)) throw unknownTopic(requested.name ?? topic?.name ?? '');
-  draft.push({ type: 'RemoveTopic', topicId: topic.id });
+  draft.push(...retireOffsets(draft.image, [topic]), { type: 'RemoveTopic', topicId: topic.id });
   draft.note({ topic: topic.name, topicId: topic.id }, 'Deleted a topic');
 }
 

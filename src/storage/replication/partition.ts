@@ -157,6 +157,7 @@ export class Partition implements PartitionOwner {
     const { leader } = this.#assignment;
     const rewind = dueRewind(this.#log, this.#assignment.rewinds);
     if (this.#log.failed) this.#goOffline();
+    else if (this.#lacksFirstOffset) void this.#exclusively(() => this.#startLog());
     else if (rewind) this.#rewind(this.#log, rewind);
     else if (leader === this.#host.nodeId && this.#log.tiers.lacksRemoteEnd)
       this.#resumeAtRemoteEnd(this.#log);
@@ -310,6 +311,16 @@ export class Partition implements PartitionOwner {
   async #createLog(): Promise<void> {
     const { topicId, partition, logConfig } = this.#assignment;
     this.#log = this.#attach(await this.#host.logs.create(topicId, partition, logConfig));
+    if (this.#lacksFirstOffset) await this.#startLog();
+  }
+
+  /** True for a new log, also after a crash, if its topic does not start at offset 0. */
+  get #lacksFirstOffset(): boolean {
+    return this.#log?.logEndOffset === 0 && (this.#assignment.firstOffset ?? 0) > 0;
+  }
+
+  async #startLog(): Promise<void> {
+    await this.#log?.resetTo(this.#assignment.firstOffset ?? 0, -1);
   }
 
   #attach(log: ReplicaLog | undefined): ReplicaLog | undefined {

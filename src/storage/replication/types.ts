@@ -38,6 +38,8 @@ export interface PartitionAssignment {
   readonly isCopying: boolean;
   readonly minInSyncReplicas: number;
   readonly logConfig: LogConfig;
+  /** The offset at which a new log starts, if that is not 0. */
+  readonly firstOffset?: number | undefined;
   /** The offsets to which the partition was set back, in ascending order. */
   readonly rewinds?: readonly Rewind[] | undefined;
   /** The offsets that the partition has skipped. */

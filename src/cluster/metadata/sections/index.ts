@@ -11,6 +11,7 @@ import { groups } from './groups.ts';
 import { mirrors } from './mirrors.ts';
 import { producerIds } from './producer-ids.ts';
 import { remoteLogs } from './remote-logs.ts';
+import { retiredJobTopics } from './retired-job-topics.ts';
 import { rewinds } from './rewinds.ts';
 import { scramCredentials } from './scram-credentials.ts';
 import { shareState } from './share-state.ts';
@@ -29,6 +30,7 @@ export const SECTIONS = [
   topics,
   remoteLogs,
   topicOrigins,
+  retiredJobTopics,
   producerIds,
   groups,
   transactions,

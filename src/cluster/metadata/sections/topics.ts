@@ -54,6 +54,12 @@ const records = {
     fields: struct({ topicId: uuid(), deleteAtMs: int64() }),
   },
   ShowTopic: { id: 148, since: FEATURE_LEVEL.standbys, fields: struct({ topicId: uuid(), name: string() }) },
+  /** Makes the logs of a new topic start at an offset. It is in the entry that creates the topic. */
+  TopicFirstOffset: {
+    id: 181,
+    since: FEATURE_LEVEL.standbys,
+    fields: struct({ topicId: uuid(), offset: int64() }),
+  },
   RemoveTopic: { id: 4, fields: struct({ topicId: uuid() }) },
   Partition: {
     id: 5,
@@ -101,6 +107,8 @@ export interface TopicImage extends Omit<FieldsOf<typeof records, 'Topic'>, 'top
   readonly isMirrored?: true;
   /** Set while the topic is hidden, so that it cannot be found by name. */
   readonly deleteAtMs?: number;
+  /** The offset at which the logs of the topic start, if that is not 0. */
+  readonly firstOffset?: number;
 }
 
 type Topics = PersistentMap<string, TopicImage>;
@@ -169,6 +177,10 @@ export const topics = section({
       if (deleteAtMs === undefined || topicIds.has(name)) throw recordConflict(record, topic.name);
       return { topics: topics.set(topic.id, { ...topic, name }), topicIds: topicIds.set(name, topic.id) };
     },
+    TopicFirstOffset({ topics }, record) {
+      const topic = topicIn(topics, record);
+      return { topics: topics.set(topic.id, { ...topic, firstOffset: record.offset }) };
+    },
     RemoveTopic({ topics, topicIds, stagedTopicIds }, record) {
       const { id, name, restoreId } = topicIn(topics, record);
       if (restoreId !== undefined)
@@ -208,6 +220,7 @@ export const topics = section({
       else yield { type: 'StagedTopic', topicId, name: publishedNameOf(topic), restoreId };
       if (topic.isMirrored) yield { type: 'TopicMirrored', topicId, isMirrored: true };
       if (topic.deleteAtMs !== undefined) yield { type: 'HideTopic', topicId, deleteAtMs: topic.deleteAtMs };
+      if (topic.firstOffset) yield { type: 'TopicFirstOffset', topicId, offset: topic.firstOffset };
       for (const partition of partitions) yield { type: 'Partition', ...partition };
       for (const [name, value] of inOrder(configs)) yield { type: 'Config', topicId, name, value };
     }

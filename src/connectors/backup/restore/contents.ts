@@ -224,6 +224,7 @@ async function survey(
         backup,
         untilMs,
         expiresBeforeMs,
+        firstOffset: topic.source.firstOffset ?? 0,
         earlier: before && before.endOffset <= backup.endOffset ? before : undefined,
       };
       results[index]?.splice(backup.partition, 1, await surveyPartition(context, request));

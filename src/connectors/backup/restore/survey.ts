@@ -67,6 +67,8 @@ interface SurveyRequest {
   /** The same partition in the last backup before `untilMs`. */
   readonly earlier: PartitionBackup | undefined;
   readonly expiresBeforeMs: number;
+  /** The offset at which the topic began. */
+  readonly firstOffset: number;
 }
 
 /** Returns the plan of a partition that has never had a record. */
@@ -135,7 +137,7 @@ export async function surveyPartition(
   const isCut = earliestOmittedMs < Number.POSITIVE_INFINITY;
   const { endOffset } = backup;
   const selection = isCut ? cut : { startOffset, endOffset, plainEndOffset: endOffset, omitted: [] };
-  const knownEnd = earlier?.stableOffset ?? 0;
+  const knownEnd = earlier?.stableOffset ?? request.firstOffset;
   const isMissing = untilMs !== undefined && backup.startOffset > knownEnd;
   return {
     partition: backup.partition,

@@ -1,0 +1,41 @@
+/**
+ * Remembers the job topics of deleted queues. The id of a job consists of its topic's name, its partition and its
+ * offset, so a new topic of that name must start beyond the old offsets.
+ */
+
+import { FEATURE_LEVEL } from '../../../protocol/feature-levels.ts';
+import { int64, string, struct } from '../../../protocol/schema.ts';
+import { inOrder } from '../in-order.ts';
+import { persistentMap } from '../persistent-map.ts';
+import { type FieldsOf, section } from '../section.ts';
+
+const records = {
+  /** Sets the first offset of the next job topic of this name. With 0, the name is forgotten. */
+  RetiredJobTopic: {
+    id: 180,
+    since: FEATURE_LEVEL.standbys,
+    /** `index` is a metadata index, which orders the names by age. */
+    fields: struct({ name: string(), firstOffset: int64(), index: int64() }),
+  },
+};
+
+export const retiredJobTopics = section({
+  empty: {
+    /** The retired job topics, keyed by topic name. */
+    retiredJobTopics: persistentMap<string, FieldsOf<typeof records, 'RetiredJobTopic'>>(),
+  },
+  records,
+
+  apply: {
+    RetiredJobTopic: ({ retiredJobTopics }, { type, ...retired }) => ({
+      retiredJobTopics:
+        retired.firstOffset > 0
+          ? retiredJobTopics.set(retired.name, retired)
+          : retiredJobTopics.delete(retired.name),
+    }),
+  },
+
+  *recordsOf({ retiredJobTopics }) {
+    for (const [, retired] of inOrder(retiredJobTopics)) yield { type: 'RetiredJobTopic', ...retired };
+  },
+});
