@@ -41,6 +41,7 @@ interface Arguments extends StoreArguments {
   readonly acceptLoss: boolean | undefined;
   readonly allowGaps: boolean | undefined;
   readonly pauseSchedules: boolean | undefined;
+  readonly uniqueJobIds: boolean | undefined;
   readonly overwrite: boolean | undefined;
   readonly replicationFactor: number | undefined;
   readonly config: readonly string[] | undefined;
@@ -107,6 +108,7 @@ function restoreOptionsOf(options: Arguments): RestoreOptions {
     allowGaps: options.allowGaps,
     isThorough: options.dryRun,
     pauseSchedules: options.pauseSchedules,
+    uniqueJobIds: options.uniqueJobIds,
     replicationFactor: options.replicationFactor,
     configs: keyValues(options.config ?? [], '--config'),
   };

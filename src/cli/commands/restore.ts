@@ -9,7 +9,15 @@ import { parseTimestamp } from '../timestamp.ts';
 const TIME_MS_MIN = 1e11;
 const TIME_MS_MAX = 1e14;
 const REPLICAS_MAX = 32_767;
-const RECORD_OPTIONS = ['as', 'until', 'config', 'replication-factor', 'allow-gaps', 'pause-schedules'];
+const RECORD_OPTIONS = [
+  'as',
+  'until',
+  'config',
+  'replication-factor',
+  'allow-gaps',
+  'pause-schedules',
+  'unique-job-ids',
+];
 const COPY_OPTIONS = [...RECORD_OPTIONS, 'id', 'only', 'group', 'overwrite', 'accept-loss', 'dry-run'];
 
 /** Defines the command `odradek restore`. */
@@ -82,6 +90,10 @@ const restoreOptions = (command: Argv<CommonOptions>) =>
     .option('pause-schedules', {
       type: 'boolean',
       describe: 'Restore the schedules of queues paused, for a drill',
+    })
+    .option('unique-job-ids', {
+      type: 'boolean',
+      describe: 'Skip offsets in the topics of queues, so that no new job gets the id of a lost one',
     })
     .option('replication-factor', {
       ...NUMERIC,

@@ -30,6 +30,8 @@ export interface RestoreOptions {
   readonly isThorough?: boolean | undefined;
   /** Restores delay topics with their schedules paused. */
   readonly pauseSchedules?: boolean | undefined;
+  /** Skips offsets in the job topics of queues, so that no new job gets the id of a lost one. */
+  readonly uniqueJobIds?: boolean | undefined;
   /** Default: that of each topic, but at most the number of brokers. */
   readonly replicationFactor?: number | undefined;
   /** Topic configs that replace those of the backup. A key of the form `TOPIC:KEY` applies to one topic. */

@@ -28,6 +28,8 @@ interface CopyOptions {
   readonly target: Target;
   readonly store: ReadableObjectStore;
   readonly plan: PartitionPlan;
+  /** The end of the new log. Empty batches cover the offsets after the restored ones. */
+  readonly resumeOffset: number;
   readonly topic: StagedTopic;
   /** Modifies the batches in place before they are rewritten. */
   readonly edit: ((batches: Uint8Array) => void) | undefined;
@@ -53,8 +55,8 @@ export class PartitionRestorer {
 
   /** Appends whatever the log lacks, and sets its start offset. */
   async complete(): Promise<void> {
-    const { target, topic, plan } = this.#options;
-    const { startOffset, endOffset } = this.#options.plan.selection;
+    const { target, topic, plan, resumeOffset: endOffset } = this.#options;
+    const { startOffset } = plan.selection;
     await target.retry(async (attempt, progressed) => {
       if (attempt > 0) await this.#findLeader();
       const fromOffset = await this.#send([]);
@@ -90,7 +92,8 @@ export class PartitionRestorer {
   /** Yields the records of each request. */
   async *#chunks(fromOffset: number): AsyncGenerator<RestoreChunk> {
     const chunks: RestoreChunk[] = [];
-    const rewriter = new BatchRewriter(this.#options.plan.selection, fromOffset, (batch, endOffset) => {
+    const { plan, resumeOffset } = this.#options;
+    const onBatch = (batch: Uint8Array, endOffset: number) => {
       let chunk = chunks.at(-1);
       if (
         !chunk ||
@@ -103,13 +106,17 @@ export class PartitionRestorer {
       addView(chunk.records, batch);
       chunk.sizeBytes += batch.length;
       chunk.endOffset = endOffset;
-    });
+    };
+    const { endOffset: restoredEnd } = plan.selection;
+    const rewriter = new BatchRewriter(plan.selection, Math.min(fromOffset, restoredEnd), onBatch);
     for await (const { batches, aborted } of this.#read(fromOffset)) {
       this.#options.edit?.(batches);
       rewriter.add(batches, aborted);
       yield* chunks.splice(0, chunks.length - 1);
     }
     rewriter.end();
+    const gap = { startOffset: 0, plainEndOffset: 0, endOffset: resumeOffset, omitted: [] };
+    new BatchRewriter(gap, Math.max(fromOffset, restoredEnd), onBatch).end();
     yield* chunks;
   }
 

@@ -13,6 +13,7 @@ import { DATA } from '../catalog.ts';
 import { type Manifest, segmentsOf } from '../manifest.ts';
 import { type Contents, planContents } from './contents.ts';
 import { type History, readHistory } from './history.ts';
+import { planResumeOffsets } from './job-offsets.ts';
 import { planOffsets } from './offsets.ts';
 import type { RestoreOptions, RestorePart } from './options.ts';
 import type { Gap } from './survey.ts';
@@ -41,6 +42,8 @@ export interface RestorePlan extends Contents {
   readonly overwrite: boolean;
   /** True if the cluster can store which topics the restored ones continue. */
   readonly storesOrigins: boolean;
+  /** The offsets at which new records continue, for each topic that skips some. */
+  readonly resumeOffsets: ReadonlyMap<string, readonly number[]>;
   /** The offsets that are lost to corruption. */
   readonly gaps: readonly (Gap & { readonly topic: string; readonly partition: number })[];
 }
@@ -100,6 +103,9 @@ export async function planRestore(
     newUsers,
     overwrite: options.overwrite === true,
     storesOrigins,
+    resumeOffsets: options.uniqueJobIds
+      ? await planResumeOffsets(target, facts, manifest, contents.topics)
+      : new Map(),
     gaps: contents.topics.flatMap(({ name: topic, partitions }) =>
       partitions.flatMap(({ partition, gaps }) => gaps.map((gap) => ({ topic, partition, ...gap }))),
     ),

@@ -113,9 +113,10 @@ async function run(
   };
   const copies = plan.topics.flatMap((planned) => {
     const [topic, edit] = [stagedAs(planned.name), editOf(planned, image, staged)];
-    return planned.partitions.map(
-      (each) => new PartitionRestorer({ target, store, plan: each, topic, edit, onBytes }),
-    );
+    return planned.partitions.map((each) => {
+      const resumeOffset = plan.resumeOffsets.get(planned.name)?.[each.partition] ?? each.selection.endOffset;
+      return new PartitionRestorer({ target, store, plan: each, resumeOffset, topic, edit, onBytes });
+    });
   });
   await copyAll(copies, stop);
   if (parts.has('offsets')) await restoreOffsets(target, plan.groups);
@@ -148,8 +149,8 @@ async function copyAll(copies: readonly PartitionRestorer[], stop: () => void): 
 }
 
 /**
- * The list of a queue's redriven dead letters names their topic by its id. Without the new id, they would all be
- * dead letters again, and the next redrive would run them twice.
+ * The list of a queue's redriven dead letters names their topic by its id. Clients follow the topic's origins, but
+ * those of earlier releases do not: without the new id, their next redrive would run all those jobs twice.
  */
 function editOf(
   { name }: TopicPlan,

@@ -60,7 +60,7 @@ export async function restorePositions(
 /** Records which topics the staged ones continue, and up to which offsets. */
 export async function restoreOrigins(
   target: Target,
-  { image, topics }: RestorePlan,
+  { image, topics, resumeOffsets }: RestorePlan,
   idOf: (topic: string) => string,
 ): Promise<void> {
   const all = topics
@@ -72,13 +72,19 @@ export async function restoreOrigins(
         offsets.map((offset, partition) => Math.min(offset, ends[partition] ?? 0));
       return {
         topicId: idOf(name),
-        origins: [...origins, { topicId: source.id, restoredMs, endOffsets: ends, resumeOffsets: [] }].map(
-          (origin) => ({
+        origins: [
+          ...origins.map((origin) => ({
             ...origin,
             endOffsets: clipped(origin.endOffsets),
             resumeOffsets: clipped(origin.resumeOffsets),
-          }),
-        ),
+          })),
+          {
+            topicId: source.id,
+            restoredMs,
+            endOffsets: ends,
+            resumeOffsets: [...(resumeOffsets.get(name) ?? [])],
+          },
+        ],
       };
     });
   for (const lineages of inRequests(
