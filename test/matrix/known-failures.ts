@@ -19,7 +19,7 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     cause: 'The status of a lost job was copied, so the job counts as a duplicate when it is sent again.',
   },
   {
-    cells: ['jobs/recreate', 'jobs/restore', 'jobs/forced'],
+    cells: ['jobs/forced'],
     symptom: /^a job has the id of an earlier job/,
     cause: 'The id consists of the topic, partition and offset, and offsets are reused.',
   },
@@ -27,11 +27,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     cells: ['jobs/planned', 'jobs/forced'],
     symptom: /^(finished work ran again|dead letters: repeated)/,
     cause: 'The mirror copies only the offset of the oldest unfinished job.',
-  },
-  {
-    cells: ['jobs/planned', 'jobs/forced'],
-    symptom: /^a redriven job is a dead letter again/,
-    cause: 'The list of removed dead letters names the id of their topic, which differs on the standby.',
   },
   {
     cells: ['schedules/forced', 'job-transaction/forced'],
@@ -53,11 +48,6 @@ export const KNOWN_FAILURES: readonly KnownFailure[] = [
     cells: ['delayed/planned'],
     symptom: /^odradek mirror promote failed.* is still written on the source/s,
     cause: 'A promotion waits for 3 s without writes, and nothing pauses delayed jobs.',
-  },
-  {
-    cells: ['page/planned', 'http/planned'],
-    symptom: /^the stored (positions are|cursor is) useless: UNKNOWN_TOPIC_ID/,
-    cause: 'A copy has another topic id, although its offsets are equal.',
   },
   {
     cells: ['http/planned'],

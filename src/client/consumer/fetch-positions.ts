@@ -154,7 +154,7 @@ export class FetchPositions {
       const why = state.isRecreated ? 'was deleted and recreated' : 'has no committed offset';
       const message = `${name(state)} ${why}, and autoOffsetReset is 'none'`;
       this.fail(state, new OffsetResetError('NO_OFFSET', state.topic, state.partition, message));
-    } else if (state.isRecreated) this.#setPosition(state, { offset: 0, leaderEpoch: -1 });
+    } else if (state.isRecreated) state.phase = 'earliest';
     else if (this.#reset !== 'latest' || state.insteadOfLatest === undefined) state.phase = this.#reset;
     else state.phase = state.insteadOfLatest === 'earliest' ? 'earliest' : 'duration';
   }
@@ -227,6 +227,9 @@ export class FetchPositions {
     for (const state of this.all()) {
       const topicId = idOf(state.topic) ?? state.topicId;
       if (topicId === state.topicId) continue;
+      const { offset } = state.phase === 'restored' ? state.fetch : state.next;
+      state.fetch = { offset, leaderEpoch: -1 };
+      state.formerTopicId = offset < 0 ? '' : state.topicId;
       this.#restart(state);
       state.topicId = topicId;
       state.committed = -1;
@@ -507,6 +510,7 @@ export class FetchPositions {
     state.done = at;
     state.epochs = new ConsumedEpochs(at.leaderEpoch);
     state.newestTimestamp = -1;
+    state.formerTopicId = '';
     state.insteadOfLatest = undefined;
     state.failures = 0;
     state.retryAtMs = 0;

@@ -74,8 +74,12 @@ export class OffsetResolver {
     for (const state of states) {
       this.#applyLookup(
         state,
-        fetched.then((committed) => {
+        fetched.then(async (committed) => {
           const found = committed.get(`${state.topicId}:${state.partition}`);
+          if (!found && state.formerTopicId) {
+            const end = await (await import('./runner.ts')).formerEndOf(this.#cluster, state);
+            if (end !== undefined) return () => this.#positions.onRestoredEnd(state, end);
+          }
           return () => this.#positions.onCommitted(state, found ?? { offset: -1, leaderEpoch: -1 });
         }),
       );

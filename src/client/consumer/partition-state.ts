@@ -104,6 +104,8 @@ export class PartitionState implements TopicPartition {
    * beginning, so that it misses no records.
    */
   isRecreated = false;
+  /** After a change of the topic id, the topic in which `fetch` was the position. The new one may continue it. */
+  formerTopicId = '';
   /**
    * The start position to use in place of `latest`, when `latest` would skip records written after the
    * consumer subscribed. It is `earliest` for a partition created since then. After a cluster restore, it is

@@ -112,7 +112,8 @@ export class LiveConnection {
     if (response.errorCode !== 0) throw errorFor(response.errorCode);
     const found = compareHistory(known, response);
     if (found === 'undecided') throw new KafkaError('BROKER_NOT_AVAILABLE');
-    if (found !== 'same') this.history = { ...NO_HISTORY, resets: known.resets + 1 };
+    // Another cluster has other topic ids, so its nodes can tell which positions are still valid.
+    if (found !== 'same') this.history = { ...NO_HISTORY, resets: known.resets + +(found === 'restored') };
     this.history = extendHistory(this.history, response);
     this.#brokers = response.brokers;
     for (const url of this.#addresses()) this.runtime.dialer.prefetch?.(url);

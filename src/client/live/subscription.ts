@@ -10,6 +10,7 @@ import { ATTRIBUTE, splitBatches, verifyBatch } from '../../protocol/record-batc
 import { RecordBatchError } from '../../protocol/record-batch-error.ts';
 import { decodeRecords, type RecordData } from '../../protocol/record-decoder.ts';
 import { totalBytes } from '../../transport/ws-fragments.ts';
+import type { History } from '../cluster/history.ts';
 import type { PushStream } from '../cluster/push-streams.ts';
 import type { ConsumerRecord } from '../consumer/options.ts';
 import { Emitter } from '../emitter.ts';
@@ -126,10 +127,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     observer?: Observer,
   ) {
     if (typeof topic !== 'string' || typeof options !== 'object')
-      throw new ClientError(
-        'INVALID_CONFIG',
-        'the arguments must be a topic name and an object with options',
-      );
+      throw new ClientError('INVALID_CONFIG', 'expected a topic name and an object with options');
     checkOptions('subscribe', SUBSCRIBE_RULES, options);
     const [from, positions] = startOf(options.from);
     this.#connection = connection;
@@ -220,7 +218,8 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
 
   async #run(): Promise<void> {
     const connection = this.#connection;
-    let resets: number | undefined;
+    const truncated = new ClientError('LOG_TRUNCATED', 'the cluster was restored or replaced');
+    let first: History | undefined;
     let heardAtMs = connection.runtime.clock.wallMs();
     while (!this.closed) {
       const { losses } = connection;
@@ -228,15 +227,18 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
         // A cluster with `createTopicsOnUse` creates a missing topic when it gets the metadata request.
         if (this.#doubts > 0 && this.#status === 'connecting') await connection.metadata(this.#topic);
         await connection.connect();
-        if (resets !== undefined) this.#observer?.onResume(connection.runtime.clock.wallMs() - heardAtMs);
-        resets ??= connection.history.resets;
-        if (resets !== connection.history.resets)
-          throw new ClientError('LOG_TRUNCATED', 'the cluster was restored from a backup or replaced');
+        if (first) this.#observer?.onResume(connection.runtime.clock.wallMs() - heardAtMs);
+        first ??= connection.history;
+        if (first.resets !== connection.history.resets) throw truncated;
         if (!this.closed) await this.#subscribe();
       } catch (error) {
         if (this.#status === 'live') heardAtMs = connection.pushedAtMs;
         this.#attempt.stream?.close();
-        if (!this.closed) await this.#recover(error as KafkaError, losses !== connection.losses);
+        const isUnrelated =
+          first?.clusterId !== connection.history.clusterId &&
+          (error as KafkaError).code === 'UNKNOWN_TOPIC_ID';
+        if (!this.closed)
+          await this.#recover((isUnrelated ? truncated : error) as KafkaError, losses !== connection.losses);
       }
     }
   }
@@ -465,7 +467,8 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
   }
 
   #advance(partition: number, offset: number, leaderEpoch: number): void {
-    if (offset > this.#offsetOf(partition))
+    // In a promoted or restored topic, the same offset has another leader epoch.
+    if (offset >= this.#offsetOf(partition))
       this.#positions.set(partition, { partition, offset, leaderEpoch });
   }
 }

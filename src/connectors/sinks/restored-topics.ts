@@ -7,9 +7,7 @@
  * records that it has already stored, and never mistakes a new record for a lost one.
  */
 
-import type { Cluster } from '../../client/cluster/cluster.ts';
-import { KafkaError } from '../../protocol/errors.ts';
-import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/restore.ts';
+import type { TopicLineage } from '../../protocol/messages/restore.ts';
 import type { SinkPartition, SinkRecord, Store, Written } from './store.ts';
 
 /** The offsets of a partition that were first written to one topic. */
@@ -24,18 +22,6 @@ interface RestoredPartition {
   readonly generations: readonly Generation[];
   /** The generation whose records the store may be buffering. */
   current: Generation | undefined;
-}
-
-/** Returns the origins of a topic, which has none unless it was restored. */
-export async function lineageOf(cluster: Cluster, topic: string, topicId: string): Promise<TopicLineage> {
-  try {
-    return await cluster.sendHedged(DescribeTopicOrigins, { topic, topicId });
-  } catch (error) {
-    // A cluster with an older node cannot have stored origins.
-    if (error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION')
-      return { restoredMs: 0, origins: [] };
-    throw error;
-  }
 }
 
 /** Passes the partitions of restored topics to a store generation by generation, and all others unchanged. */
@@ -75,7 +61,8 @@ export class GenerationStore implements Pick<Store, 'position' | 'write' | 'fini
     for (const { partition, endOffset } of restored.generations) {
       const stored = await this.#store.position?.(partition);
       // The destination may be ahead of the backup. The records that it has beyond the end are not these.
-      if (stored !== undefined) position = Math.min(stored, endOffset);
+      // After a failback, a newer generation has the id of an older one, and may still have that one's position.
+      if (stored !== undefined) position = Math.max(position ?? 0, Math.min(stored, endOffset));
     }
     return position;
   }

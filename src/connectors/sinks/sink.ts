@@ -3,6 +3,7 @@
  * (`store.ts`) for one destination.
  */
 
+import { lineageOf } from '../../client/cluster/lineage.ts';
 import { isRetriable } from '../../client/errors.ts';
 import type { Consumer, Odradek, TopicPartition } from '../../client/node.ts';
 import { ClientError } from '../../client/node.ts';
@@ -18,7 +19,7 @@ import { DeadLetters, markOf } from './dead-letters.ts';
 import { Decoder } from './decoding.ts';
 import { SinkError } from './errors.ts';
 import { SINK_METRICS } from './metrics.ts';
-import { GenerationStore, lineageOf } from './restored-topics.ts';
+import { GenerationStore } from './restored-topics.ts';
 import { hasLostMembership, retrying } from './retrying.ts';
 import type { CommonSettings } from './settings.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from './store.ts';

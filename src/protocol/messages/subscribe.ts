@@ -24,7 +24,7 @@ export const Subscribe = api({
     /** Unique on the connection. Clients count from 1, because equal ids let them share encoded messages. */
     subscriptionId: int32(),
     topic: string(),
-    /** If set, a topic with another id is rejected, so that a reader does not resume in a recreated topic. */
+    /** If set, a topic that neither has nor continues this id is rejected, such as a recreated one. */
     topicId: uuid().optional(),
     /** Explicit start positions. `leaderEpoch` is that of the record before `offset`, or -1 (KIP-320). */
     partitions: array(struct({ partition: int32(), offset: int64(), leaderEpoch: int32() })),

@@ -206,7 +206,9 @@ export class Mover {
       if (entries[0]?.kind === 'schedule') await loadCron();
       const records = await this.#readAhead.read(entries, this.#nowMs);
       const busy =
-        entries[0]?.kind === 'schedule' ? await withUnfinishedJobs(this.#host, records.values()) : undefined;
+        entries[0]?.kind === 'schedule'
+          ? await withUnfinishedJobs(this.#host, log.topic.config.delay?.targets ?? [], records.values())
+          : undefined;
       const moves = await log.atEnd(() => this.#plan(entries, records, busy, image));
       if (moves.length > 0) await this.#transact(moves);
       if (this.#rewindAfter && (await log.until(() => !log.index.hasOpenMove, CLAIM_TIMEOUT_MS)))

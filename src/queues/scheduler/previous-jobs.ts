@@ -1,9 +1,10 @@
 /** Decides whether the job of a schedule's previous tick is unfinished, for schedules that skip ticks. */
 
-import type { TopicImage } from '../../cluster/metadata/image.ts';
+import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { isFinished } from '../../cluster/metadata/share-ranges.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
+import { continuedEnd } from '../../protocol/lineage.ts';
 import type { JobPosition } from './delay-index.ts';
 import type { DelayRecord } from './delay-record.ts';
 import { isWritable } from './routing.ts';
@@ -16,18 +17,20 @@ const READ_UNCOMMITTED = 0;
 /** Returns the records whose tick must be skipped. A job counts as unfinished while that cannot be ruled out. */
 export async function withUnfinishedJobs(
   host: WriterHost,
+  targets: readonly string[],
   records: Iterable<DelayRecord>,
 ): Promise<Set<DelayRecord>> {
   const image = host.image();
   const busy = new Set<DelayRecord>();
   const bounds = new Map<string, Promise<Bounds>>();
-  const check = async (record: DelayRecord, { topicId, partition, offset }: JobPosition) => {
-    const topic = image.topics.get(topicId);
+  const check = async (record: DelayRecord, job: JobPosition) => {
+    const { partition, offset } = job;
+    const topic = image.topics.get(job.topicId) ?? successorOf(image, targets, job);
     if (topic?.config.queueGroup === undefined) return;
-    const state = sharePartitionOf(image, topic.config.queueGroup, topicId, partition);
+    const state = sharePartitionOf(image, topic.config.queueGroup, topic.id, partition);
     if (state && isFinished(state, offset)) return;
     // A job that was deleted or truncated away is never finished, and would stop its schedule.
-    const key = `${topicId} ${partition}`;
+    const key = `${topic.id} ${partition}`;
     if (!bounds.has(key)) bounds.set(key, boundsOf(host, topic, partition));
     const [start, end] = await (bounds.get(key) as Promise<Bounds>);
     if (offset >= start && offset < end) busy.add(record);
@@ -38,6 +41,20 @@ export async function withUnfinishedJobs(
     ),
   );
   return busy;
+}
+
+/** Returns the restored or promoted target that has the job. */
+function successorOf(
+  image: MetadataImage,
+  targets: readonly string[],
+  { topicId, partition, offset }: JobPosition,
+): TopicImage | undefined {
+  return targets
+    .map((name) => image.topicByName(name))
+    .find((topic) => {
+      const origins = (topic && image.topicOrigins.get(topic.id)?.origins) ?? [];
+      return offset < (continuedEnd(origins, topicId, partition) ?? 0);
+    });
 }
 
 type Bounds = readonly [start: number, end: number];

@@ -7,12 +7,12 @@ import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import type { ResponseOf } from '../../protocol/api.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { FROM, Subscribe, type SubscribeRequest } from '../../protocol/messages/subscribe.ts';
 import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import { scopeAdvice } from '../../security/key-scope.ts';
 import { ANONYMOUS, type Principal, principalText } from '../../security/principal.ts';
-import type { Delivery } from '../subscriptions/delivery.ts';
+import { Delivery, entryAt } from '../subscriptions/delivery.ts';
 import { filterId, isEmptyFilter, type KeyFilter } from '../subscriptions/filter-index.ts';
 import { SUBSCRIPTION_METRICS } from '../subscriptions/metrics.ts';
 import type { SubscriptionService } from '../subscriptions/service.ts';
@@ -23,6 +23,7 @@ import type { Audit } from './logging/audit.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
 import { isApplication, type RequestContext } from './request-context.ts';
 import { type Account, type Size, SubscriberAccounts } from './subscriber-accounts.ts';
+import { continuedRequest, LostPosition } from './validation/continued-positions.ts';
 import {
   checkFeatures,
   type OpenRequest,
@@ -142,7 +143,11 @@ export class Subscribers {
       // The end offsets decide where a reader starts and when a table is ready, so they must be current. A reader
       // that lists its positions needs neither, and can start without a controller.
       if (request.from !== FROM.listedOnly) await catchUp.confirm();
-      else await catchUp.until((image) => !(requestedTopic(image, request) instanceof KafkaError));
+      else
+        await catchUp.until((image) => {
+          const current = subscriber.continued(image, request);
+          return current instanceof KafkaError || !(requestedTopic(image, current) instanceof KafkaError);
+        });
       if (request.keys.length + request.keyPrefixes.length > LARGE_FILTER_KEYS) {
         // All requests that have waited together resume together, before any of them has been charged.
         const { owner } = subscriber;
@@ -272,13 +277,25 @@ class Subscriber implements OpenSubscription, Outlet {
     this.owner.charge(0, START_ROUND_TRIPS.least);
   }
 
-  start(request: OpenRequest): void {
+  /** A consumer would keep the former topic id for the new records, so it moves to the new topic by itself. */
+  continued(image: MetadataImage, request: OpenRequest): OpenRequest | KafkaError {
+    const isConsumer = typeof this.#target === 'number' && request.from === FROM.listedOnly;
+    return isConsumer ? request : continuedRequest(image, request);
+  }
+
+  start(given: OpenRequest): void {
     const { clock, image, service } = this.#shared;
     const startMs = clock.monotonicMs();
     if (this.#error) throw this.#error;
     // Authorization comes first, so that the error does not reveal whether the topic exists.
     const filter = this.#authorize();
     if (filter instanceof KafkaError) throw filter;
+    const request = this.continued(image(), given);
+    if (request instanceof LostPosition && typeof this.#target === 'number') {
+      this.#reportTruncation(given, request);
+      return;
+    }
+    if (request instanceof KafkaError) throw request;
     const topic = requestedTopic(image(), request);
     if (topic instanceof KafkaError) throw topic;
     checkFeatures(image(), request);
@@ -295,6 +312,23 @@ class Subscriber implements OpenSubscription, Outlet {
     this.#requested &&= this.#subscription.group;
     this.#subscription.grant(this.#earlyCreditBytes);
     this.owner.charge(clock.monotonicMs() - startMs, partitions.length * START_ROUND_TRIPS.perPartition);
+  }
+
+  /** The response keeps the former topic id, so that the reader's positions do not become valid in the new topic. */
+  #reportTruncation({ topicId = '' }: OpenRequest, { partition, endOffset }: LostPosition): void {
+    this.topicId = topicId;
+    this.partitionCount = 1;
+    const entry = entryAt(partition, { offset: endOffset, leaderEpoch: -1 }, endOffset);
+    entry.errorCode = ERROR_CODE.OFFSET_OUT_OF_RANGE;
+    entry.divergingEpoch = { epoch: -1, endOffset };
+    const { meter = silentMeter, logger } = this.#shared;
+    meter.counter(SUBSCRIPTION_METRICS.errors, 'OFFSET_OUT_OF_RANGE').add();
+    logger.info(
+      { topic: this.#topic, partition, endOffset },
+      'The position of a subscription was lost in a restore or a promotion',
+    );
+    this.send(new Delivery([entry]));
+    this.close();
   }
 
   onResized(partitionCount: number): void {

@@ -17,6 +17,7 @@ import { IDEMPOTENCY_TOPIC } from '../apis/auth/http-access.ts';
 import { scopedRecordFault } from '../apis/auth/key-access.ts';
 import { type Batch, batchesOf, type Layout, layoutOf, type NewRecord, sizeOf } from './batches.ts';
 import { CURSORS_TOPIC } from './checkpoints.ts';
+import { type Claim, carryOver } from './claim.ts';
 import { at, badRequest, HttpError, invalidRecord, throttled, tooLarge, unavailable } from './errors.ts';
 import type { Call, HttpApiHost } from './host.ts';
 import { fingerprintOf, IdempotencyKeys, idempotencyIdOf } from './idempotency.ts';
@@ -133,28 +134,39 @@ export class RecordWriter {
       );
     call.budget.charge({ roundTrips: CLAIM_ROUND_TRIPS });
     const log = await this.#keys.open(topic);
-    const claim = await log.claim(id, fingerprints[0], own, call.budget.endUser !== undefined);
-    const { layout } = claim;
-    // The node may also find a claim of an earlier request, with the same producer id and a lower epoch.
-    const isFirst = layout.producerId === own.producerId && layout.producerEpoch === own.producerEpoch;
-    if (!isFirst) this.#release(own);
-    if (!fingerprints.includes(claim.fingerprint))
+    const isEndUser = call.budget.endUser !== undefined;
+    let claim = await log.claim(id, fingerprints[0], own, isEndUser);
+    // The node may also find a claim of an earlier request, with the same producer id and a lower epoch. A cluster
+    // that this one continues has issued the same producer ids, but for other topic ids.
+    const isOwn = ({ layout }: Claim) =>
+      layout.producerId === own.producerId &&
+      layout.producerEpoch === own.producerEpoch &&
+      topicsOf(layout) === topicsOf(own);
+    if (!fingerprints.includes(claim.fingerprint)) {
+      this.#release(own);
       throw new HttpError(
         422,
         'IDEMPOTENCY_KEY_REUSED',
         'this Idempotency-Key was used for other records; use a new key for each new request',
       );
+    }
+    let kept: readonly (Appended | undefined)[] = [];
     // Only the topics of `own` were authorized.
-    if (topicsOf(layout) !== topicsOf(own))
-      throw new HttpError(
-        410,
-        'UNKNOWN_TOPIC_ID',
-        'the topic was recreated after this Idempotency-Key was used; use a new key',
-      );
+    while (topicsOf(claim.layout) !== topicsOf(own)) {
+      const carried = carryOver(this.#host.context.image(), claim, own, batchesOf(records, claim.layout));
+      kept = carried.kept;
+      if (!kept.includes(undefined)) break;
+      // A further claim lets exactly one retry write the lost batches.
+      call.budget.charge({ roundTrips: CLAIM_ROUND_TRIPS });
+      claim = await log.claim(`${claim.id}+`, claim.fingerprint, carried.layout, isEndUser);
+    }
+    const { layout } = claim;
+    const isFirst = isOwn(claim);
+    if (!isFirst) this.#release(own);
     // A consumer compares the time in a signature with that of its record, so a new signature needs a new timestamp.
     const { timestamp } = ignoresHeaders ? own : layout;
-    if (!isFirst) batches = batchesOf(records, { ...layout, timestamp }, traced);
-    let results: readonly BatchResult[] = claim.appended ?? (await this.#append(call, batches));
+    if (!isFirst || kept.length > 0) batches = batchesOf(records, { ...layout, timestamp }, traced);
+    let results: readonly BatchResult[] = claim.appended ?? (await this.#append(call, batches, kept));
     try {
       // A concurrent attempt may have finished and reused the producer id, which fences this attempt.
       if (!results.every(isAppended)) results = (await log.find(id))?.appended ?? results;
@@ -170,8 +182,16 @@ export class RecordWriter {
     return { outcomes: outcomesOf(call, records, layout, batches, results), headers };
   }
 
-  /** Writes the partitions concurrently. A failed batch also fails the later batches of its partition. */
-  async #append(call: Call, partitions: readonly Batch[][]): Promise<BatchResult[]> {
+  /**
+   * Writes the partitions concurrently. A failed batch also fails the later batches of its partition. `kept` has the
+   * results of the batches that are already written.
+   */
+  async #append(
+    call: Call,
+    partitions: readonly Batch[][],
+    kept: readonly (Appended | undefined)[] = [],
+  ): Promise<BatchResult[]> {
+    const written = new Map(kept.length > 0 ? partitions.flat().map((batch, at) => [batch, kept[at]]) : []);
     call.budget.charge({
       workMs: (partitions.length - 1) * PARTITION_WORK_MS,
       roundTrips: partitions
@@ -182,7 +202,8 @@ export class RecordWriter {
       const results: BatchResult[] = [];
       for (const batch of batches) {
         const last = results.at(-1);
-        results.push(last instanceof HttpError ? last : await this.#leaders.append(batch).catch(call.report));
+        const known = last instanceof HttpError ? last : written.get(batch);
+        results.push(known ?? (await this.#leaders.append(batch).catch(call.report)));
       }
       return results;
     };

@@ -1,5 +1,6 @@
 /** Copies changelogs and global tables into their stores, concurrently with the processing of other tasks. */
 
+import { lineageOf } from '../../client/cluster/lineage.ts';
 import { Consumer } from '../../client/consumer/consumer.ts';
 import { LogTruncationError, OffsetResetError } from '../../client/errors.ts';
 import { string } from '../../client/serde.ts';
@@ -79,8 +80,8 @@ export class Restorer {
   async follow(replica: Replica, signal: AbortSignal): Promise<number> {
     const { cluster, admin, state, telemetry } = this.#context;
     const { topic, partition, checkpoint } = replica;
-    const { topicId } = await cluster.topic(topic, lookupDeadline(cluster));
-    const [[start], [end], mayLackTombstones] = await Promise.all([
+    const [topicId, [start], [end], mayLackTombstones] = await Promise.all([
+      this.#generationOf(topic),
       admin.listOffsets([{ topic, partition }], 'earliest'),
       admin.listOffsets([{ topic, partition }], 'latest'),
       this.#mayLackTombstones(replica),
@@ -109,6 +110,19 @@ export class Restorer {
     });
     this.#onChange();
     return end.offset;
+  }
+
+  /**
+   * Identifies the records of a topic. After a failback, a topic has its former id, but may have lost records that a
+   * local store still has.
+   */
+  async #generationOf(topic: string): Promise<string> {
+    const { cluster } = this.#context;
+    return cluster.retry(lookupDeadline(cluster), async () => {
+      const { topicId } = await cluster.topic(topic, lookupDeadline(cluster));
+      const { restoredMs, origins } = await lineageOf(cluster, topic, topicId);
+      return origins.some((origin) => origin.topicId === topicId) ? `${topicId}@${restoredMs}` : topicId;
+    });
   }
 
   /** Resolves once a followed replica has reached an offset. Stays pending if `unfollow` comes first. */

@@ -7,6 +7,7 @@ import { createBackup } from '../../../src/connectors/backup/create.ts';
 import type { RestoreOptions } from '../../../src/connectors/backup/restore/options.ts';
 import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
 import { openSearch } from '../../../src/connectors/sinks/opensearch/index.ts';
+import { GenerationStore } from '../../../src/connectors/sinks/restored-topics.ts';
 import { checkedSettings } from '../../../src/connectors/sinks/settings.ts';
 import { Sink } from '../../../src/connectors/sinks/sink.ts';
 import type { Store } from '../../../src/connectors/sinks/store.ts';
@@ -111,4 +112,16 @@ test('files, tables and indexes keep each record once across two restores', asyn
   await write(third, 10);
   await drain(third, 10);
   expectStored([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+});
+
+test('after a failback, the position in a topic is not that of its earlier self', async () => {
+  const positions: Record<string, number> = { a: 10, b: 15 };
+  const store = new GenerationStore({ position: async ({ topicId }) => positions[topicId] } as Store);
+  const partition = { topic, topicId: 'a', partition: 0, metadata: null, commit: async () => {} };
+  const origins = [
+    { topicId: 'a', restoredMs: 0, endOffsets: [10] },
+    { topicId: 'b', restoredMs: 1, endOffsets: [20] },
+  ];
+  store.assign(partition, { restoredMs: 2, origins });
+  expect(await store.position(partition)).toBe(15);
 });

@@ -7,7 +7,9 @@
 import { asError } from '../../../platform/as-error.ts';
 import { backoffMs, retry } from '../../../platform/time/retry.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
+import { continuedEnd } from '../../../protocol/lineage.ts';
 import type { RecordData } from '../../../protocol/record-decoder.ts';
+import { lineageOf } from '../../cluster/lineage.ts';
 import { ClientError } from '../../errors.ts';
 import type { ProducerRecord, RecordMetadata } from '../../producer/record.ts';
 import { TransactionalProducer } from '../../producer/transactional-producer.ts';
@@ -222,17 +224,24 @@ export class RemovalLog {
     return this.#parse(last);
   }
 
-  #parse(record: RecordData | undefined): DeadPartition[] {
+  async #parse(record: RecordData | undefined): Promise<DeadPartition[]> {
     const { name: topic, topicId, partitions } = this.#dead;
-    let stored: RemovedOffsets[] = [];
+    let [stored, storedId]: [RemovedOffsets[], string] = [[], topicId];
     try {
       if (record !== undefined) {
         const state = JSON.parse(new TextDecoder().decode(record.value ?? undefined));
         if (state?.version !== 1) throw new Error('its version is unknown');
-        if (state.topicId === topicId) stored = state.partitions.map(RemovedOffsets.parse);
+        [stored, storedId] = [state.partitions.map(RemovedOffsets.parse), state.topicId];
       }
     } catch (error) {
       throw this.#unreadable(asError(error).message, false);
+    }
+    if (storedId !== topicId) {
+      // The state holds for the dead letters that a promoted topic has from its source, and for none of a recreated one.
+      const { origins } = await lineageOf(this.#calls.cluster, topic, topicId);
+      stored = stored
+        .slice(0, partitions.length)
+        .map((removed, partition) => removed.below(continuedEnd(origins, storedId, partition) ?? 0));
     }
     // The state may cover partitions that were added after the topic was described.
     return Array.from({ length: Math.max(partitions.length, stored.length) }, (_, partition) => ({

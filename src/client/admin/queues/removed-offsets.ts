@@ -69,6 +69,15 @@ export class RemovedOffsets {
     return new RemovedOffsets(this.floor, merged);
   }
 
+  /** Returns the part of the set below `offset`. */
+  below(offset: number): RemovedOffsets {
+    const ranges = this.#ranges.filter(({ from }) => from < offset);
+    return new RemovedOffsets(
+      Math.min(this.floor, offset),
+      ranges.map(({ from, to }) => ({ from, to: Math.min(to, offset) })),
+    );
+  }
+
   withAllBelow(offset: number): RemovedOffsets {
     const floor = this.skip(offset);
     return new RemovedOffsets(

@@ -1,0 +1,39 @@
+/** Looks up which topics a restored or promoted topic continues. Pages load this module on demand. */
+
+import { KafkaError } from '../../protocol/errors.ts';
+import { continuedEnd } from '../../protocol/lineage.ts';
+import { DescribeTopicOrigins, type TopicLineage } from '../../protocol/messages/restore.ts';
+import type { Cluster } from './cluster.ts';
+
+/** Returns the origins of a topic, which has none unless it was restored or promoted. */
+export async function lineageOf(cluster: Cluster, topic: string, topicId: string): Promise<TopicLineage> {
+  try {
+    return await cluster.sendHedged(DescribeTopicOrigins, { topic, topicId });
+  } catch (error) {
+    // A cluster with an older node cannot have stored origins.
+    if (error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION')
+      return { restoredMs: 0, origins: [] };
+    throw error;
+  }
+}
+
+interface SwitchedPartition {
+  readonly topic: string;
+  readonly topicId: string;
+  readonly partition: number;
+  readonly formerTopicId: string;
+}
+
+/** Returns the offset below which a consumer's partition continues its former topic, if it does. */
+export async function formerEndOf(
+  cluster: Cluster,
+  { topic, topicId, partition, formerTopicId }: SwitchedPartition,
+): Promise<number | undefined> {
+  try {
+    return continuedEnd((await lineageOf(cluster, topic, topicId)).origins, formerTopicId, partition);
+  } catch (error) {
+    // A principal that may read only some keys starts at the beginning, which skips nothing.
+    if (error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED') return undefined;
+    throw error;
+  }
+}
