@@ -16,6 +16,8 @@ export interface Connection {
 const CLIENT_ID = 'odradek-cli';
 /** Unlike other commands, sinks and sources are applications, which follow a planned switch to another cluster. */
 export const CONNECTOR_CLIENT_ID = 'odradek-connector';
+/** Begins the message for a cluster that cannot be reached. */
+export const NO_RESPONSE = 'no node responds at';
 const CONNECT_TIMEOUT_MS = 4000;
 const ADMIN_TIMEOUT_MS = 15_000;
 
@@ -105,7 +107,7 @@ export function connectionProblem(error: unknown, bootstrap: string): string {
     if (code === 'SASL_AUTHENTICATION_FAILED')
       return `cannot authenticate at ${bootstrap}${reason}; ${credentialsAdvice(process.env)}`;
   }
-  return `no node responds at ${bootstrap}${reason}; check that the cluster is running ("${CLUSTER_COMMAND} status") and that ${sourceOf(bootstrap)} is correct`;
+  return `${NO_RESPONSE} ${bootstrap}${reason}; check that the cluster is running ("${CLUSTER_COMMAND} status") and that ${sourceOf(bootstrap)} is correct`;
 }
 
 function credentialsAdvice(env: NodeJS.ProcessEnv): string {

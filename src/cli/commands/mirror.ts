@@ -200,7 +200,24 @@ const promoteOptions = (command: Argv<CommonOptions>) =>
       type: 'boolean',
       describe: 'Do not contact the source, and lose what was not copied; a standby goes to its last cut',
     })
+    .option('drain', {
+      ...NUMERIC,
+      nargs: 1,
+      coerce: integer('--drain', 0),
+      describe: 'For a standby: seconds that consumers get to commit, before writes are frozen (default: 6)',
+    })
+    .option('wait-for-jobs', {
+      ...NUMERIC,
+      nargs: 1,
+      coerce: integer('--wait-for-jobs', 0),
+      describe: 'For a standby: extend the drain up to this many seconds while jobs are running',
+    })
+    .option('cancel', {
+      type: 'boolean',
+      describe: 'Thaw the source of an unfinished switch; with --force, even if the standby may be promoted',
+    })
     .option('dry-run', { type: 'boolean', describe: 'Show the result, but change nothing' })
+    .example(example('$0 mirror promote --from wss://primary:7001', 'Switch to a standby under load'))
     .example(
       example(
         '$0 mirror promote --from kafka-1:9092',

@@ -29,6 +29,7 @@ import { UsageError } from '../run.ts';
 import { type SourceOptions, withClusters, withTarget } from './clusters.ts';
 import { failoverLines, reverseLink, type SaveFlags, saveOptionsOf } from './failover.ts';
 import { NEVER_FOLLOWED, sourceLines, standbyLines } from './standby.ts';
+import { cancel, switchLines } from './switch.ts';
 
 interface Options extends SourceOptions {
   readonly json: boolean;
@@ -40,6 +41,9 @@ interface Options extends SourceOptions {
 interface PromoteOptions extends Options, SaveFlags {
   readonly timeout?: number | undefined;
   readonly force?: boolean | undefined;
+  readonly cancel?: boolean | undefined;
+  readonly drain?: number | undefined;
+  readonly waitForJobs?: number | undefined;
   readonly dryRun?: boolean | undefined;
 }
 
@@ -226,6 +230,7 @@ async function compare(options: Options): Promise<void> {
 
 async function makeWritable(options: PromoteOptions): Promise<void> {
   const { name = DEFAULT_NAME, timeout = 300, force = false, dryRun = false } = options;
+  if (options.cancel) return await cancel(options, name);
   if (!force && !options.from)
     throw new UsageError('give the source with --from, or add --force if it is lost');
   let notedMs = Number.NEGATIVE_INFINITY;
@@ -245,13 +250,16 @@ async function makeWritable(options: PromoteOptions): Promise<void> {
       timeoutMs: timeout * 1000,
       isDryRun: dryRun,
       ...saveOptionsOf(options),
+      drainMs: options.drain === undefined ? undefined : options.drain * 1000,
+      jobWaitMs: (options.waitForJobs ?? 0) * 1000,
+      onStep: note,
       onWaiting,
     });
   const result = await (force
     ? withTarget(options.bootstrap, work)
     : withClusters(options, ({ target, source }) => work(target, source)));
   if (options.json) sayJson({ forced: force, dryRun, ...result });
-  else if (result.topics.length === 0) say('No topic is left to promote.');
+  else if (result.topics.length === 0 && !result.switched) say('No topic is left to promote.');
   else if (force && result.failover)
     say(
       failoverLines(result, result.failover, dryRun)
@@ -267,14 +275,17 @@ async function makeWritable(options: PromoteOptions): Promise<void> {
       lines.push(
         'Groups continue at their last copied offsets, and may read records again. A transaction that spans partitions may be incomplete.',
       );
-    if (!dryRun) lines.push('The source is not locked: keep all clients away from these topics there.');
+    if (result.switched) lines.push(...switchLines(result.switched, dryRun));
+    else if (!dryRun) lines.push('The source is not locked: keep all clients away from these topics there.');
     say(lines.map((line) => printable(line)).join('\n'));
   }
-  const late = force
-    ? []
-    : result.topics.filter(
-        ({ missingRecords, abortedTransactions }) => missingRecords + abortedTransactions.length > 0,
-      );
+  // The source of a switch is frozen, and the mirror's last report of its lag is older than the final cut.
+  const late =
+    force || result.switched
+      ? []
+      : result.topics.filter(
+          ({ missingRecords, abortedTransactions }) => missingRecords + abortedTransactions.length > 0,
+        );
   if (late.length > 0)
     throw new Error(
       `the topics are promoted, but a client has meanwhile written to ${late.map(({ name }) => name).join(', ')} on the source; stop it, and run "odradek mirror verify" to locate the records`,

@@ -42,10 +42,20 @@ export function withTarget<T>(bootstrap: string, work: (target: RemoteCluster) =
   });
 }
 
+/** Replaces `withTarget` for work that needs only the source. It does not connect to the target. */
+export async function withoutTarget<T>(
+  bootstrap: string,
+  work: (target: RemoteCluster) => Promise<T>,
+): Promise<T> {
+  const client = new Odradek({ bootstrap });
+  return await work(remoteOf(client, bootstrap)).finally(() => client.close());
+}
+
 /** Runs `work` with both clusters, after checking that the source responds. */
 export function withClusters<T>(
   options: SourceOptions,
   work: (clusters: { source: RemoteCluster; target: RemoteCluster }) => Promise<T>,
+  connect = withTarget,
 ): Promise<T> {
   const { from, sourceMechanism, sourceOneAddress: oneAddress = false } = options;
   if (!from) throw new UsageError('--from is required: host:port for Kafka, or ws://host:port for Odradek');
@@ -70,7 +80,7 @@ export function withClusters<T>(
     throw new UsageError('with TLS, --from must begin with wss://');
   if (!isOdradek && oneAddress)
     throw new UsageError('--source-one-address requires a ws:// or wss:// source');
-  return withTarget(options.bootstrap, async (target) => {
+  return connect(options.bootstrap, async (target) => {
     const client = isOdradek
       ? new Odradek({
           bootstrap: from,

@@ -18,6 +18,9 @@ export interface SharePartition {
 
 /** The records of one partition that the member holds on one leader. */
 export interface HeldPartition extends SharePartition {
+  topicId: string;
+  /** True from a reset of the cluster until the topic has been looked up by its name. */
+  isUnbound?: boolean;
   readonly deliveries: Map<number, Delivery>;
   /** With leases, this changes when the partition gets a new leader. */
   locks: {
@@ -34,7 +37,8 @@ export class Delivery {
   /** A worker replaces it if the tracked job has newer content. */
   record: RecordData;
   readonly deliveryCount: number;
-  readonly leaderEpoch: number;
+  /** With -1, a leader restores the lease only if it has stored it. */
+  leaderEpoch: number;
   /** The earliest time at which the lock can expire on the leader, on the monotonic real-time clock. */
   expiresAtMs: number;
   /** `queued` and `sent` describe the acknowledgement. With leases, one that fails is queued again. */

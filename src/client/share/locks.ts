@@ -118,9 +118,13 @@ export class Locks {
     this.#checkBy(this.#nowMs() + this.#renewalMs / 2);
   }
 
-  /** Moves the leases of a partition to its new leader, whose session must then report them. */
-  handOver(held: HeldPartition, to: Locks): void {
+  /**
+   * Moves the leases of a partition to its new leader, whose session must then report them. In a standby that has
+   * taken over, the topic has another id.
+   */
+  handOver(held: HeldPartition, to: Locks, topicId = held.topicId): void {
     this.#partitions.delete(keyOf(held));
+    held.topicId = topicId;
     this.#queued = this.#queued.filter(({ source }) => source !== held);
     for (const delivery of held.deliveries.values()) this.#interrupt(delivery);
     held.locks = to;

@@ -109,8 +109,7 @@ export class ShareMember {
         this.#flushed.notify();
       }),
       cluster.onReset(() => {
-        for (const session of this.#sessions.values())
-          session.end(new Error('the cluster was restored or replaced'));
+        for (const session of this.#sessions.values()) session.onClusterReset();
         this.#membership.heartbeatSoon();
         this.wake();
       }),
@@ -178,10 +177,12 @@ export class ShareMember {
       if (hasLeases === this.#hasLeases) before.set(session, session.partitions);
       session.partitions = [];
       for (const held of [...session.locks.partitions()]) {
-        const leaderId = metadata.partitionById(held)?.leaderId ?? nodeId;
-        if (leaderId === nodeId) continue;
+        const topic = held.isUnbound ? metadata.topic(held.topic) : metadata.topicById(held.topicId);
+        const leaderId = topic?.partitions[held.partition]?.leaderId ?? nodeId;
+        if (!topic || (leaderId === nodeId && !held.isUnbound)) continue;
+        held.isUnbound = false;
         if (hasLeases) {
-          session.locks.handOver(held, this.#session(leaderId).locks);
+          session.locks.handOver(held, this.#session(leaderId).locks, topic.topicId);
           this.#session(leaderId).reportAtMs = 0;
         } else
           for (const delivery of held.deliveries.values())

@@ -196,6 +196,21 @@ export class ShareSession {
     this.locks.loseAll(cause);
   }
 
+  /** A standby has the leases that its primary had stored. Any other cluster rejects them at the next report. */
+  onClusterReset(): void {
+    if (!this.#host.hasLeases) {
+      this.end(new Error('the cluster was restored or replaced'));
+      return;
+    }
+    this.#generation++;
+    this.#isReported = false;
+    this.reportAtMs = 0;
+    for (const held of this.locks.partitions()) {
+      held.isUnbound = true;
+      for (const delivery of held.deliveries.values()) delivery.leaderEpoch = -1;
+    }
+  }
+
   /** Closes the session, which releases its records without counting an attempt. */
   async close(cause: Error): Promise<void> {
     this.#isClosed = true;

@@ -39,7 +39,18 @@ export interface Failover {
   readonly partitionsInTransactions: number;
 }
 
+/** What a planned switch adds to its result. */
+export interface SwitchReport {
+  /** The time for which writes were frozen, or null if another run froze them. */
+  readonly pauseMs: number | null;
+  /** False if the standby has only some topics. */
+  readonly redirectsClients: boolean;
+  /** The jobs that were running at the freeze. Their workers take the leases along. */
+  readonly runningJobs: number;
+}
+
 export interface Promotion {
+  readonly switched?: SwitchReport;
   readonly topics: readonly PromotedTopic[];
   readonly notCopied: readonly string[];
   /** What a planned promotion leaves behind on the source, or what a standby's cut lacks. */

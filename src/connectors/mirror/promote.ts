@@ -24,9 +24,10 @@ import { describeMirrors } from './mirror.ts';
 import { checkContinuity, type Link, positionIn, sendToCopy } from './partition-copy.ts';
 import { MirrorError } from './remote-cluster.ts';
 import { describeHeldCut } from './standby/held-cut.ts';
+import { isSwitch, type SwitchOptions, switchOver } from './switch.ts';
 import { isSelectedTopic, TopicSync } from './topics.ts';
 
-export interface PromoteOptions extends TopicChoice, SaveOptions {
+export interface PromoteOptions extends TopicChoice, SaveOptions, SwitchOptions {
   readonly timeoutMs: number;
   readonly isDryRun?: boolean;
   readonly onWaiting?: (reasons: readonly string[]) => void;
@@ -51,6 +52,7 @@ const QUIET_MS = 3_000;
 export async function promote(options: PromoteOptions): Promise<Promotion> {
   const { source, target, name, isDryRun } = options;
   if (!source && (await describeHeldCut(target, name))) return promoteStandby(options);
+  if (source && (await isSwitch({ source, target, name }))) return switchOver({ ...options, source });
   const link = source && { source, target, mirror: name, epoch: NO_LEASE };
   const survey = link && (await awaitQuiet(link, options));
   const chosen = survey?.topics ?? (await chosenTopics(options)).topics.filter(isReadOnly);

@@ -90,6 +90,11 @@ export class RemoteCluster {
     return this.#bootstrap.map((url) => new URL(url).host).join(',');
   }
 
+  /** True if the cluster is reached with Kafka's protocol. */
+  get isKafka(): boolean {
+    return this.#bootstrap.some((url) => url.startsWith('kafka:'));
+  }
+
   get nodeIds(): number[] {
     return [...this.#urls.keys()];
   }

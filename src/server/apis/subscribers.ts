@@ -1,7 +1,7 @@
 /** Connects subscriptions to their callers, and applies permissions, quotas and limits for as long as they last. */
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
+import { isWithheld, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../platform/ports.ts';
@@ -224,6 +224,7 @@ function* reauthorizing(sessions: Iterable<Session>): Generator<void> {
     for (const subscriber of subscribers.values()) yield subscriber.reauthorize();
 }
 
+const WITHHELD_RETRY_MS = 500;
 const NO_RESPONSE = () => 0;
 const NO_SIZE: Size = { entries: 0, bytes: 0 };
 
@@ -238,6 +239,8 @@ class Subscriber implements OpenSubscription, Outlet {
   readonly #from: RequestContext;
   readonly #target: Target;
   readonly #topic: string;
+  /** A consumer lists its positions. Like its fetches, its pushes stop during a planned switch. */
+  readonly #isConsumer: boolean;
   #requested: KeyFilter | undefined;
   /** The principal that was authorized. Re-authentication replaces it, possibly with other claims. */
   #principal: Principal | undefined;
@@ -262,6 +265,7 @@ class Subscriber implements OpenSubscription, Outlet {
       caller.principal === ANONYMOUS ? session : principalText(caller.principal),
     );
     this.#topic = request.topic;
+    this.#isConsumer = request.from === FROM.listedOnly && session.isApplication;
     this.#requested = requestedFilter(request);
     session.subscribers.set(this.#key, this);
   }
@@ -380,7 +384,8 @@ class Subscriber implements OpenSubscription, Outlet {
       this.#session.isBackedUp = true;
       return 0;
     }
-    const waitMs = this.owner.pushDelayMs();
+    const isHeld = this.#isConsumer && isWithheld(this.#shared.image(), this.topicId);
+    const waitMs = isHeld ? WITHHELD_RETRY_MS : this.owner.pushDelayMs();
     const allowed = waitMs > 0 ? { bytes: 0, waitMs } : quota.pushAllowance(this.#from);
     if (allowed?.bytes === 0) this.#throttle(allowed.waitMs);
     return Math.min(allowed?.bytes ?? bufferedBytesMax, bufferedBytesMax);

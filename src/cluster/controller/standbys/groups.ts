@@ -92,9 +92,8 @@ export function followShares(
   const count = Math.max(stored?.size ?? 0, ...wanted.map(({ partition }) => partition + 1));
   const records: MetadataRecord[] = [];
   for (let partition = 0; partition < count; partition++) {
-    const { startOffset = -1, ranges: leased = [] } = byPartition.get(partition) ?? {};
-    // The workers of the source hold nothing here.
-    const ranges = leased.map((range) => ({ ...range, holder: null }));
+    // Leases are kept, so that a worker that follows a promotion in time can finish its jobs.
+    const { startOffset = -1, ranges = [] } = byPartition.get(partition) ?? {};
     const isValid = ranges.every(
       ({ firstOffset, state, deliveryCount }) =>
         firstOffset >= startOffset && STATES.includes(state) && deliveryCount >= 0,
