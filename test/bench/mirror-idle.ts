@@ -13,6 +13,7 @@ import { temporaryCluster } from './temporary-cluster.ts';
 const [TOPICS, PARTITIONS] = [500, 3];
 const [WARM_UP_SECONDS, IDLE_SECONDS] = [15, 30];
 const [RECORDS, RECORD_BYTES] = [30_000, 10_000];
+const COPY_ROUNDS = 4;
 const TICKS_PER_SECOND = 100;
 
 async function startSide() {
@@ -67,12 +68,6 @@ async function untilRecords(wanted: number): Promise<void> {
   }
 }
 
-for (let first = 0; first < TOPICS; first += 50)
-  await source.client
-    .admin()
-    .createTopics(
-      Array.from({ length: 50 }, (_, n) => ({ name: `idle${first + n}`, partitions: PARTITIONS })),
-    );
 await source.client.admin().createTopic({ name: 'backlog', partitions: PARTITIONS });
 const producer = source.client.producer({ value: bytes });
 const value = new Uint8Array(RECORD_BYTES);
@@ -81,24 +76,28 @@ for (let sent = 0; sent < RECORDS; sent += 300)
     Array.from({ length: 300 }, (_, n) => ({ ...backlog[n % PARTITIONS], topic: 'backlog', value })),
   );
 
+const programs = [...process.argv.slice(2), 'bin/odradek'];
+const copies = programs.map((): { cpu: number; wall: number }[] => []);
+for (let round = 0; round < COPY_ROUNDS; round++)
+  for (const [index, program] of programs.entries()) {
+    const warm = () => untilRecords(RECORDS / 10);
+    copies[index]?.push(await measure(program, 'backlog', warm, () => untilRecords(RECORDS)));
+    await admin.deleteTopics(['backlog']);
+  }
+
+for (let first = 0; first < TOPICS; first += 50)
+  await source.client
+    .admin()
+    .createTopics(
+      Array.from({ length: 50 }, (_, n) => ({ name: `idle${first + n}`, partitions: PARTITIONS })),
+    );
 const rows = [];
-for (const program of [...process.argv.slice(2), 'bin/odradek']) {
-  const copy = await measure(
-    program,
-    'backlog',
-    () => untilRecords(RECORDS / 10),
-    () => untilRecords(RECORDS),
-  );
-  await admin.deleteTopics(['backlog']);
-  const idle = await measure(
-    program,
-    'idle*',
-    () => untilCopied(TOPICS).then(() => sleep(WARM_UP_SECONDS * 1000)),
-    () => sleep(IDLE_SECONDS * 1000),
-  );
-  const megabytes = (0.9 * RECORDS * RECORD_BYTES) / 1e6;
-  const figures = [(100 * idle.cpu) / idle.wall, megabytes / copy.cpu, megabytes / copy.wall];
-  rows.push([program, ...figures.map((figure) => figure.toFixed(1))]);
+for (const [index, program] of programs.entries()) {
+  const warm = () => untilCopied(TOPICS).then(() => sleep(WARM_UP_SECONDS * 1000));
+  const idle = await measure(program, 'idle*', warm, () => sleep(IDLE_SECONDS * 1000));
+  const rates = (kind: 'cpu' | 'wall') =>
+    copies[index]?.map((copy) => Math.round((0.9 * RECORDS * RECORD_BYTES) / 1e6 / copy[kind])).join(' ');
+  rows.push([program, ((100 * idle.cpu) / idle.wall).toFixed(1), rates('cpu'), rates('wall')]);
 }
 console.log(table(['PROGRAM', 'IDLE, % OF A CORE', 'MB PER CPU SECOND', 'MB/S'], rows));
 process.exit(0);

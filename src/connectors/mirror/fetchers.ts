@@ -17,6 +17,8 @@ interface Wanted {
 }
 
 const FETCH_WAIT_MS = 250;
+/** The wait after a fetch that found nothing. A longer one would show as lag. */
+const IDLE_WAIT_MS = 500;
 /** Small fetches are at least this far apart, so that a trickle of records does not cost a request each. */
 const LINGER_MS = 20;
 const LINGER_BYTES = 128 * 1024;
@@ -40,6 +42,7 @@ export class Fetchers {
   readonly #running = new Set<Lane>();
   /** The partition that has waited longest for records comes first in a fetch, so that none starves. */
   readonly #servedMs = new WeakMap<PartitionCopy, number>();
+  readonly #idle = new Set<Lane>();
   #heldBytes = 0;
   #schemasLateMs: number | undefined;
   fetchedBytes = 0;
@@ -92,8 +95,10 @@ export class Fetchers {
     const rate = isSchemas ? undefined : this.#bytesPerSecond;
     const [sentMs, startMs] = [nowMs(), clock.monotonicMs()];
     const isBehind = wanted.some(({ copy, position }) => copy.sourceEndOffset > position.offset);
+    // A partition that is being appended can join only the next fetch.
+    const waitMs = this.#idle.has(lane) && this.#heldBytes === 0 ? IDLE_WAIT_MS : FETCH_WAIT_MS;
     const options = {
-      waitMs: isBehind ? STORED_WAIT_MS : FETCH_WAIT_MS,
+      waitMs: isBehind ? STORED_WAIT_MS : waitMs,
       bytesMax: Math.ceil(Math.min(size.bytesMax, (rate ?? Number.POSITIVE_INFINITY) / 4)),
       partitionBytesMax: size.partitionBytesMax,
       channel: `fetches ${lane}`,
@@ -121,6 +126,8 @@ export class Fetchers {
       if (each.copy.isCurrent(each.position, fetched, sentMs)) this.#servedMs.set(each.copy, startMs);
       else appends.push(this.#append(each, fetched, sentMs));
     });
+    if (appends.length === 0) this.#idle.add(lane);
+    else this.#idle.delete(lane);
     await atMost(timers, APPEND_WAIT_MS, Promise.all(appends));
     const lingerMs = bytes < LINGER_BYTES ? startMs + LINGER_MS - clock.monotonicMs() : 0;
     return Math.max(lingerMs, rate ? this.#bucket.take(bytes, rate, clock.monotonicMs()) : 0);
