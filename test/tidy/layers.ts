@@ -103,6 +103,8 @@ export const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
   'connectors/mirror': [
     'connectors/runtime',
     'connectors/backup',
+    'schemas/registry',
+    'schemas/serdes',
     'client',
     'storage/log',
     'transport',

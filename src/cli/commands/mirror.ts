@@ -7,6 +7,7 @@ const REPLICAS_MAX = 32_767;
 
 const actions = () => import('../mirror/actions.ts');
 const standby = () => import('../mirror/standby.ts');
+const imports = () => import('../mirror/imports.ts');
 
 /** Defines the commands `odradek mirror run|status|verify|promote`. */
 export function mirrorCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
@@ -32,10 +33,12 @@ export function mirrorCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
         )
         .command(
           'verify',
-          'Compare the records of the mirrored topics with the source',
+          'Compare the records with the source, and check groups, schemas and other topics',
           (command: Argv<CommonOptions>) =>
             sourceOptions(command)
               .option('topic', patterns('Compare only these topics'))
+              .option('source-registry', sourceRegistry)
+              .option('strict', { type: 'boolean', describe: 'Exit with status 1 if there is a warning' })
               .example(
                 example('$0 mirror verify --from kafka-1:9092', 'Read every record from both clusters'),
               ),
@@ -76,7 +79,25 @@ export function mirrorCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
               ),
           async (options) => (await standby()).retire(options),
         )
-        .demandCommand(1, 'Specify a subcommand: run, status, verify, promote, reverse, recover or retire'),
+        .command(
+          'copy-schemas',
+          "Copy schemas with their ids through a registry's HTTP API",
+          copySchemasOptions,
+          async (options) => (await imports()).copySchemas(options),
+        )
+        .command(
+          'copy-acls',
+          "Add the source's ACL entries to this cluster",
+          (command: Argv<CommonOptions>) =>
+            sourceOptions(command)
+              .option('dry-run', { type: 'boolean', describe: 'List the entries, but change nothing' })
+              .example(example('$0 mirror copy-acls --from kafka-1:9092', 'Copy the ACLs of Apache Kafka')),
+          async (options) => (await imports()).copyAcls(options),
+        )
+        .demandCommand(
+          1,
+          'Specify a subcommand: run, status, verify, promote, reverse, recover, retire, copy-schemas or copy-acls',
+        ),
   );
 }
 
@@ -90,6 +111,21 @@ const patterns = (describe: string) =>
     nargs: 1,
     describe: `${describe}; * matches any text; can be repeated`,
   }) as const;
+
+const sourceRegistry = text(
+  '--source-registry',
+  "URL of the source's schema registry; it uses ODRADEK_SOURCE_REGISTRY_USER and ODRADEK_SOURCE_REGISTRY_PASSWORD",
+);
+
+const copySchemasOptions = (command: Argv<CommonOptions>) =>
+  command
+    .option(
+      'config',
+      configOption('YAML file with the options of "mirror run"; the command line overrides it'),
+    )
+    .option('source-registry', sourceRegistry)
+    .option('dry-run', { type: 'boolean', describe: 'List the versions, but change nothing' })
+    .example(example('$0 mirror copy-schemas --source-registry http://registry:8081', 'Copy all schemas'));
 
 const sourceOptions = (command: Argv<CommonOptions>) =>
   command
@@ -119,6 +155,14 @@ const sourceOptions = (command: Argv<CommonOptions>) =>
       ),
       choices: ['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512'],
     })
+    .option(
+      'source-token-file',
+      text('--source-token-file', 'File with the current OAUTHBEARER token for the source'),
+    )
+    .option(
+      'source-token-command',
+      text('--source-token-command', 'Shell command that prints an OAUTHBEARER token for the source'),
+    )
     .option('source-one-address', {
       type: 'boolean',
       describe: 'Reach all nodes of an Odradek source through --from, such as a proxy',
@@ -190,6 +234,8 @@ const reverseOptions = (command: Argv<CommonOptions>) =>
 const promoteOptions = (command: Argv<CommonOptions>) =>
   saveOptions(sourceOptions(command))
     .option('topic', patterns('Promote only these topics'))
+    .option('source-registry', sourceRegistry)
+    .option('strict', { type: 'boolean', describe: 'Promote nothing while there is a warning' })
     .option('timeout', {
       ...NUMERIC,
       nargs: 1,

@@ -7,6 +7,7 @@ import type { PromotedTopic } from '../../connectors/mirror/choice.ts';
 import { describeMirrors, runMirror } from '../../connectors/mirror/mirror.ts';
 import { promote as promoteTopics } from '../../connectors/mirror/promote.ts';
 import type { RemoteCluster } from '../../connectors/mirror/remote-cluster.ts';
+import { readRegistry } from '../../connectors/mirror/schema-import.ts';
 import {
   connectionKeys,
   type MirrorSettings,
@@ -14,7 +15,7 @@ import {
   mirrorSettingsOf,
 } from '../../connectors/mirror/settings.ts';
 import { STANDBY_DEFAULTS } from '../../connectors/mirror/standby/follower.ts';
-import { verify as verifyTopics } from '../../connectors/mirror/verify.ts';
+import { verifyMigration, verify as verifyTopics } from '../../connectors/mirror/verify.ts';
 import { ownMeter, serveEndpoint } from '../../connectors/runtime/endpoint.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import type { Logger } from '../../platform/ports.ts';
@@ -26,16 +27,17 @@ import { overridesOf, withConfigFile, withHealthCheck } from '../connector.ts';
 import { interruption } from '../interrupt.ts';
 import { note, say, sayJson, table } from '../output.ts';
 import { UsageError } from '../run.ts';
-import { type SourceOptions, withClusters, withTarget } from './clusters.ts';
+import { type SourceOptions, sourceRegistryUrl, withClusters, withTarget } from './clusters.ts';
 import { failoverLines, reverseLink, type SaveFlags, saveOptionsOf } from './failover.ts';
 import { NEVER_FOLLOWED, sourceLines, standbyLines } from './standby.ts';
 import { cancel, switchLines } from './switch.ts';
 
-interface Options extends SourceOptions {
+export interface Options extends SourceOptions {
   readonly json: boolean;
   readonly config?: string | undefined;
   readonly name?: string | undefined;
   readonly topic?: string[] | undefined;
+  readonly strict?: boolean | undefined;
 }
 
 interface PromoteOptions extends Options, SaveFlags {
@@ -66,7 +68,7 @@ export function run(options: Options): Promise<void> {
  * Runs a command with the name and the source from the config file. The file's `topic` does not apply, because the
  * command selects among the topics that the mirror has copied.
  */
-const withConnectionKeys =
+export const withConnectionKeys =
   <Given extends Options>(command: (options: Given) => Promise<void>) =>
   (options: Given): Promise<void> =>
     withConfigFile('mirror', options.config, (keys) => {
@@ -201,6 +203,11 @@ function statusText(mirror: MirrorStatus): string {
   ].join('\n');
 }
 
+function registryReaderOf(options: Options) {
+  const url = sourceRegistryUrl(options);
+  return url === undefined ? undefined : () => readRegistry(url);
+}
+
 async function compare(options: Options): Promise<void> {
   const line = new ProgressLine();
   let compared = 0;
@@ -208,9 +215,15 @@ async function compare(options: Options): Promise<void> {
     compared += count;
     line.show(`compared ${compared} records`);
   };
-  const results = await withClusters(options, (clusters) =>
-    verifyTopics({ ...clusters, name: options.name ?? DEFAULT_NAME, topics: options.topic, onRecords }),
-  ).finally(() => line.clear());
+  const choice = {
+    name: options.name ?? DEFAULT_NAME,
+    topics: options.topic,
+    readRegistry: registryReaderOf(options),
+  };
+  const { results, warnings, errors } = await withClusters(options, async (clusters) => ({
+    results: await verifyTopics({ ...clusters, ...choice, onRecords }),
+    ...(await verifyMigration({ ...clusters, ...choice })),
+  })).finally(() => line.clear());
   const rows = results.map((each) => [
     each.topic,
     each.partition,
@@ -221,11 +234,15 @@ async function compare(options: Options): Promise<void> {
   ]);
   if (options.json) sayJson(results);
   else say(table(['TOPIC', 'PARTITION', 'RECORDS', 'COPIED-TO', 'NOT-COPIED', 'RESULT'], rows));
+  for (const warning of warnings) note(printable(`Warning: ${warning}`));
   const failed = results.filter(({ difference }) => difference !== null).length;
   if (failed > 0)
     throw new Error(
       `${failed} of ${results.length} partitions differ from the source, or could not be compared`,
     );
+  if (errors.length > 0) throw new Error(errors.join('; '));
+  if (options.strict && warnings.length > 0)
+    throw new Error('the records are equal, but --strict allows no warning');
 }
 
 async function makeWritable(options: PromoteOptions): Promise<void> {
@@ -233,6 +250,8 @@ async function makeWritable(options: PromoteOptions): Promise<void> {
   if (options.cancel) return await cancel(options, name);
   if (!force && !options.from)
     throw new UsageError('give the source with --from, or add --force if it is lost');
+  if (force && options.strict)
+    throw new UsageError('--strict checks the source, which --force does not contact');
   let notedMs = Number.NEGATIVE_INFINITY;
   const onWaiting = (reasons: readonly string[]) => {
     if (performance.now() - notedMs < PROGRESS_MS / 2) return;
@@ -253,6 +272,8 @@ async function makeWritable(options: PromoteOptions): Promise<void> {
       drainMs: options.drain === undefined ? undefined : options.drain * 1000,
       jobWaitMs: (options.waitForJobs ?? 0) * 1000,
       onStep: note,
+      isStrict: options.strict,
+      readRegistry: registryReaderOf(options),
       onWaiting,
     });
   const result = await (force
@@ -279,6 +300,7 @@ async function makeWritable(options: PromoteOptions): Promise<void> {
     else if (!dryRun) lines.push('The source is not locked: keep all clients away from these topics there.');
     say(lines.map((line) => printable(line)).join('\n'));
   }
+  if (!options.json) for (const warning of result.warnings ?? []) say(printable(`Warning: ${warning}`));
   // The source of a switch is frozen, and the mirror's last report of its lag is older than the final cut.
   const late =
     force || result.switched

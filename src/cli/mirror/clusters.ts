@@ -10,8 +10,9 @@ import { withConnection } from '../connection.ts';
 import { expandHome } from '../options.ts';
 import { UsageError } from '../run.ts';
 import { textOf } from '../text-encoding.ts';
+import { type TokenOptions, tokenSourceOf } from './source-token.ts';
 
-export interface SourceOptions {
+export interface SourceOptions extends TokenOptions {
   readonly bootstrap: string;
   readonly from?: string | undefined;
   readonly sourceTls?: boolean | undefined;
@@ -19,6 +20,7 @@ export interface SourceOptions {
   readonly sourceCert?: string | undefined;
   readonly sourceKey?: string | undefined;
   readonly sourceMechanism?: string | undefined;
+  readonly sourceRegistry?: string | undefined;
   readonly sourceOneAddress?: boolean | undefined;
 }
 
@@ -29,6 +31,12 @@ const ADVICE: Readonly<Record<string, string>> = {
   UNSUPPORTED_SASL_MECHANISM: 'set --source-mechanism',
   ILLEGAL_SASL_STATE: 'this listener does not use SASL, so unset ODRADEK_SOURCE_USER',
   UNSUPPORTED_VERSION: 'a mirror requires Kafka 3.1 or later; use MirrorMaker 2 for older ones',
+};
+
+const TOKEN_ADVICE: Readonly<Record<string, string>> = {
+  SASL_AUTHENTICATION_FAILED: 'check the token',
+  UNSUPPORTED_SASL_MECHANISM: 'use a listener that accepts tokens',
+  ILLEGAL_SASL_STATE: 'this listener does not use SASL, so give no token',
 };
 
 const remoteOf = (client: Odradek, bootstrap: string) =>
@@ -69,6 +77,11 @@ export function withClusters<T>(
       '--from must list either host:port (Kafka) or ws://host:port (Odradek), separated by commas',
     );
   const { ODRADEK_SOURCE_USER: username, ODRADEK_SOURCE_PASSWORD: password } = process.env;
+  const token = tokenSourceOf(options);
+  if (token && (username || password || sourceMechanism))
+    throw new UsageError(
+      'a token replaces --source-mechanism, ODRADEK_SOURCE_USER and ODRADEK_SOURCE_PASSWORD',
+    );
   const user = username && password ? { username, password } : undefined;
   if (!user && (username || password || sourceMechanism))
     throw new UsageError(`SASL requires both ${CREDENTIALS}`);
@@ -88,15 +101,21 @@ export function withClusters<T>(
           oneAddress,
           tls,
           ...(user && { sasl: user }),
+          ...(token && { sasl: { token } }),
         })
       : undefined;
     const source = client
       ? remoteOf(client, from)
-      : kafkaSource(addresses, { tls, sasl: user && { ...user, mechanism } }, target.runtime);
+      : kafkaSource(
+          addresses,
+          { tls, sasl: token ? { token } : user && { ...user, mechanism } },
+          target.runtime,
+        );
     try {
       await source.refresh().catch((cause: unknown) => {
         const { code = '', message } = asError(cause) as Error & { code?: string };
         const advice =
+          (token && TOKEN_ADVICE[code]) ??
           ADVICE[code] ??
           `check --from, and whether the source requires TLS (--source-tls, --source-ca, --source-cert) or SASL (${CREDENTIALS})`;
         throw new Error(`cannot read the source (${message}); ${advice}`, { cause });
@@ -107,6 +126,17 @@ export function withClusters<T>(
       await client?.close();
     }
   });
+}
+
+/** Returns the URL of the source's registry, with the credentials from the environment. */
+export function sourceRegistryUrl({ sourceRegistry }: SourceOptions): string | undefined {
+  if (sourceRegistry === undefined) return undefined;
+  if (!/^https?:\/\/[^,]+$/.test(sourceRegistry) || !URL.canParse(sourceRegistry))
+    throw new UsageError('--source-registry must be one URL, such as http://registry:8081');
+  const { ODRADEK_SOURCE_REGISTRY_USER: user, ODRADEK_SOURCE_REGISTRY_PASSWORD: password = '' } = process.env;
+  const url = new URL(sourceRegistry);
+  if (user) [url.username, url.password] = [encodeURIComponent(user), encodeURIComponent(password)];
+  return url.href;
 }
 
 function tlsOf({

@@ -2,6 +2,7 @@
 
 import { isLeased, type MirrorDescription, type MirroredTopic } from '../../protocol/messages/mirror.ts';
 import type { SavedRecords } from './diverged-records.ts';
+import type { Migration } from './migration-checks.ts';
 import { describeMirrors } from './mirror.ts';
 import { MirrorError, type PartitionName, type RemoteCluster } from './remote-cluster.ts';
 import { matches } from './topics.ts';
@@ -14,6 +15,7 @@ export interface TopicChoice {
   readonly name: string;
   /** Patterns, each of which must match. The default is all topics. */
   readonly topics?: readonly string[] | undefined;
+  readonly readRegistry?: Migration['readRegistry'];
 }
 
 export interface PromotedTopic {

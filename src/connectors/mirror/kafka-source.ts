@@ -3,6 +3,7 @@
 import type { ClientRuntime } from '../../client/cluster/rpc.ts';
 import { nodeDigests } from '../../platform/crypto/digests.ts';
 import { type Login, ScramClient } from '../../security/scram-client.ts';
+import { BEARER, bearerMessage, SEPARATOR } from '../../security/token-client.ts';
 import { KafkaClient } from '../../transport/kafka-client.ts';
 import { type ClientAuthenticator, saslAuthenticator } from '../../transport/sasl-client.ts';
 import type { Pem } from '../../transport/tls.ts';
@@ -11,9 +12,7 @@ import { RemoteCluster } from './remote-cluster.ts';
 /** Kafka 3.1 has them all: topic ids, the check for divergence, and the lookup of many groups at once. */
 const VERSIONS_MIN = { Metadata: 12, Fetch: 13, ListOffsets: 4, OffsetFetch: 8, SaslHandshake: 1 };
 
-interface Sasl extends Login {
-  readonly mechanism: string;
-}
+type Sasl = (Login & { readonly mechanism: string }) | { readonly token: () => Promise<string> };
 
 /** Returns the cluster at `addresses`, each of which is `host:port`. */
 export function kafkaSource(
@@ -41,10 +40,17 @@ export function kafkaSource(
   );
 }
 
-function authenticatorOf(
-  { mechanism, username, password }: Sasl,
-  { random }: ClientRuntime,
-): ClientAuthenticator {
+function authenticatorOf(sasl: Sasl, { random }: ClientRuntime): ClientAuthenticator {
+  if ('token' in sasl)
+    return saslAuthenticator({
+      mechanism: BEARER,
+      async *messages() {
+        const challenge: Uint8Array = yield bearerMessage(`Bearer ${await sasl.token()}`);
+        // A broker that rejects the token sends a challenge, and reports the failure once it is acknowledged (RFC 7628).
+        if (challenge.length > 0) yield new TextEncoder().encode(SEPARATOR);
+      },
+    });
+  const { mechanism, username, password } = sasl;
   if (mechanism === 'PLAIN')
     return saslAuthenticator({
       mechanism,

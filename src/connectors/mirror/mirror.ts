@@ -25,6 +25,7 @@ import { copyGroupConfigs, readOffsets, writeOffsets } from './groups.ts';
 import { MIRROR_METRICS } from './metrics.ts';
 import { type CopyContext, PartitionCopy, stopTopic, type TopicCopy } from './partition-copy.ts';
 import { MirrorError, type RemoteCluster } from './remote-cluster.ts';
+import { compareSchemas, conflictText, readSchemas, usableBy } from './schemas.ts';
 import { Follower, type StandbyOptions } from './standby/follower.ts';
 import { isSelectedTopic, matches, type Patterns, SCHEMAS_TOPIC, TopicSync } from './topics.ts';
 
@@ -97,6 +98,23 @@ async function checkClusters({ source, target, name, topics, standby }: MirrorOp
   if (hasTwoRegistries && !isCopied)
     throw new MirrorError(
       `both clusters have schemas or registry settings, which cannot be merged; delete the topic ${SCHEMAS_TOPIC} on the target, or add --exclude-topic ${SCHEMAS_TOPIC}`,
+    );
+  const promoted = new Set(
+    stored.topics.flatMap(({ name, state }) => (state === MIRROR_STATE.promoted ? name : [])),
+  );
+  if (!hasTwoRegistries || !promoted.has(SCHEMAS_TOPIC)) return;
+  // Both registries have issued ids since the promotion, and a copy is readable at once.
+  const pending = [...source.topics.keys()].filter(
+    (each) => isSelectedTopic(topics, each) && !promoted.has(each),
+  );
+  if (pending.length === 0) return;
+  const [originals, own] = await Promise.all(
+    [source, target].map((each) => each.retry(() => readSchemas(each))),
+  );
+  const { conflicting } = compareSchemas(usableBy(originals ?? [], new Set(pending)), own ?? []);
+  if (conflicting.length > 0)
+    throw new MirrorError(
+      `${SCHEMAS_TOPIC} was promoted earlier, and ${conflictText(conflicting)}; exclude the topics that use them, or add --exclude-topic ${SCHEMAS_TOPIC} if their consumers keep the source's registry`,
     );
 }
 

@@ -11,6 +11,7 @@ import {
   type CopiedLog,
   isTopicNote,
   MIRROR_STATE,
+  type MirrorDescription,
   type MirroredTopic,
   NO_LEASE,
   PromoteMirror,
@@ -20,21 +21,26 @@ import { chosenTopics, isChosen, type Promotion, pairsOf, type TopicChoice } fro
 import type { SaveOptions } from './diverged-records.ts';
 import { promoteStandby } from './failover.ts';
 import { copyGroupConfigs, type GroupOffsets, readOffsets, skipFinished, writeOffsets } from './groups.ts';
+import { checkMigration, type Findings } from './migration-checks.ts';
 import { describeMirrors } from './mirror.ts';
 import { checkContinuity, type Link, positionIn, sendToCopy } from './partition-copy.ts';
 import { MirrorError } from './remote-cluster.ts';
 import { describeHeldCut } from './standby/held-cut.ts';
 import { isSwitch, type SwitchOptions, switchOver } from './switch.ts';
-import { isSelectedTopic, TopicSync } from './topics.ts';
+import { isSelectedTopic, SCHEMAS_TOPIC, TopicSync } from './topics.ts';
 
 export interface PromoteOptions extends TopicChoice, SaveOptions, SwitchOptions {
   readonly timeoutMs: number;
   readonly isDryRun?: boolean;
+  /** Makes a warning hold up the promotion. */
+  readonly isStrict?: boolean | undefined;
   readonly onWaiting?: (reasons: readonly string[]) => void;
 }
 
 /** The source as a promotion found it. */
 interface Survey {
+  readonly mirror: MirrorDescription;
+  readonly warnings?: readonly string[];
   readonly topics: readonly MirroredTopic[];
   readonly offsets: readonly GroupOffsets[];
   readonly notes: readonly string[];
@@ -95,6 +101,7 @@ export async function promote(options: PromoteOptions): Promise<Promotion> {
   });
   return {
     notCopied,
+    warnings: survey?.warnings ?? [],
     topics: topics.map(({ name, topicId, syncedMs, lagRecords, warnings, problem }) => ({
       name,
       endOffsets: endsOf(topicId),
@@ -118,6 +125,8 @@ async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey> 
   const deadlineMs = clock.monotonicMs() + options.timeoutMs;
   let quiet: { readonly marks: Survey['marks']; readonly sinceMs: number } | undefined;
   const sync = new TopicSync(link);
+  const check = ({ mirror, topics }: Survey) => checkMigration({ ...options, ...link }, mirror, topics);
+  let [last, findings]: [Survey?, (Findings | undefined)?] = [];
   for (; ; await sleep(timers, POLL_MS)) {
     const startMs = clock.monotonicMs();
     let obstacles: readonly string[];
@@ -126,19 +135,45 @@ async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey> 
       const changes = [...survey.marks].filter(([what, mark]) => quiet && quiet.marks.get(what) !== mark);
       if (!quiet || changes.length > 0) quiet = { marks: survey.marks, sinceMs: clock.monotonicMs() };
       obstacles = [...changes.map(([what]) => `${what} on the source`).sort(), ...survey.obstacles];
-      if (obstacles.length === 0 && (survey.topics.length === 0 || startMs - quiet.sinceMs >= QUIET_MS))
-        return survey;
+      last = survey;
+      if (obstacles.length === 0 && survey.topics.length === 0) return survey;
+      if (obstacles.length === 0 && findings && startMs - quiet.sinceMs >= QUIET_MS)
+        return withFindings(survey, findings);
+      // The checks run during the quiet period, so that nothing comes between the last survey and the fence.
+      if (obstacles.length === 0) findings ??= await check(survey);
+      if (findings?.errors.length)
+        throw new MirrorError(
+          `nothing was promoted, because ${findings.errors.join('; ')}. Promote only other topics, or add --force if the consumers keep the source's registry`,
+        );
+      if (options.isStrict) obstacles = [...obstacles, ...(findings?.warnings ?? [])];
     } catch (error) {
       if (!isRetriable(error)) throw error;
       obstacles = [asError(error).message];
     }
     if (obstacles.length === 0) continue;
+    findings = undefined;
     options.onWaiting?.(obstacles);
-    if (clock.monotonicMs() >= deadlineMs)
-      throw new MirrorError(
-        `nothing was promoted, because ${obstacles.slice(0, 5).join('; ')}. Resolve that and try again, or accept a loss in single topics with --force --topic NAME`,
-      );
+    if (clock.monotonicMs() < deadlineMs) continue;
+    // A dry run beside live traffic never gets as far as the checks.
+    const { errors = [], warnings = [] } = options.isDryRun && last ? await check(last) : {};
+    const causes = new Set([...obstacles.slice(0, 5), ...errors]);
+    const remarks = warnings.filter((each) => !causes.has(each)).map((each) => `. Warning: ${each}`);
+    throw new MirrorError(
+      `nothing was promoted, because ${[...causes].join('; ')}. Resolve that and try again, or accept a loss in single topics with --force --topic NAME${remarks.join('')}`,
+    );
   }
+}
+
+function withFindings(survey: Survey, { warnings, keepsSchemas }: Findings): Survey {
+  if (!keepsSchemas) return { ...survey, warnings };
+  return {
+    ...survey,
+    topics: survey.topics.filter(({ name }) => name !== SCHEMAS_TOPIC),
+    warnings: [
+      ...warnings,
+      `${SCHEMAS_TOPIC} stays a read-only copy, because other topics may remain on the source. Register new schemas there, and after the last topic run "odradek mirror promote --topic ${SCHEMAS_TOPIC}"`,
+    ],
+  };
 }
 
 async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): Promise<Survey> {
@@ -215,6 +250,7 @@ async function surveyOf(link: Link, sync: TopicSync, options: PromoteOptions): P
   if (obstacles.length === 0 && !options.isDryRun)
     obstacles.push(...(await writeOffsets(link, offsets, endOf)).rejections);
   return {
+    mirror,
     topics,
     offsets,
     notes: [

@@ -17,6 +17,9 @@ export const connectionKeys = {
   sourceCert: text.optional(),
   sourceKey: text.optional(),
   sourceMechanism: z.enum(['PLAIN', 'SCRAM-SHA-256', 'SCRAM-SHA-512']).optional(),
+  sourceTokenFile: text.optional(),
+  sourceTokenCommand: text.optional(),
+  sourceRegistry: text.optional(),
   sourceOneAddress: z.boolean().optional(),
 };
 

@@ -6,12 +6,14 @@ import { forEachConcurrently } from '../../platform/worker-pool.ts';
 import { AbortedBatches } from '../../protocol/aborted-batches.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import { DescribeConfigs } from '../../protocol/messages/describe-configs.ts';
+import { MIRROR_STATE } from '../../protocol/messages/mirror.ts';
 import { ATTRIBUTE, lastOffsetOf } from '../../protocol/record-batch.ts';
 import type { RecordCursor } from '../../protocol/record-cursor.ts';
 import { toBase64 } from '../../protocol/scram.ts';
 import { type Batch, batchesOf } from './batches.ts';
 import { chosenTopics, type PartitionPair, pairsOf, type TopicChoice } from './choice.ts';
 import { cursorOf, isSameRecord } from './copied-range.ts';
+import { checkMigration, type Findings } from './migration-checks.ts';
 import {
   MirrorError,
   type PartitionName,
@@ -67,6 +69,13 @@ export async function verify(options: VerifyOptions): Promise<VerifiedPartition[
     );
   });
   return jobs.map(({ result }) => result);
+}
+
+/** Checks what the promotion of the chosen topics would leave behind. */
+export async function verifyMigration(options: VerifyOptions): Promise<Findings> {
+  const { mirror, topics } = await options.source.retry(() => chosenTopics(options));
+  const readOnly = topics.filter(({ state }) => state !== MIRROR_STATE.promoted);
+  return checkMigration(options, mirror, readOnly);
 }
 
 async function compare(
