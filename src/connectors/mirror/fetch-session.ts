@@ -6,12 +6,17 @@
 import { addTo } from '../../client/grouping.ts';
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import type { FetchRequest, FetchResponse } from '../../protocol/messages/fetch.ts';
-import { type FetchOptions, fetchRequest } from '../../protocol/read-requests.ts';
-import type { Fetched, FetchPosition } from './remote-cluster.ts';
+import { type FetchOptions, fetchRequest, type PartitionRead } from '../../protocol/read-requests.ts';
+
+type Fetched = FetchResponse['responses'][number]['partitions'][number];
+
+interface Read extends Omit<PartitionRead, 'lastFetchedEpoch'> {
+  readonly lastEpoch: number;
+}
 
 /** A partition as the broker remembers it. */
 interface Entry {
-  readonly position: FetchPosition;
+  readonly position: Read;
   readonly leaderEpoch: number;
   readonly bytesMax: number;
   /** The number of the last fetch that wanted the partition. */
@@ -39,14 +44,14 @@ export class FetchSession {
   }
 
   /** Returns the request that fetches exactly `positions`. The caller must then call `results` or `reset`. */
-  request(
-    positions: readonly FetchPosition[],
-    leaderEpochOf: (position: FetchPosition) => number,
+  request<Position extends Read>(
+    positions: readonly Position[],
+    leaderEpochOf: (position: Position) => number,
     options: FetchOptions,
   ): FetchRequest {
     const fetch = ++this.#fetches;
     const bytesMax = options.partitionMaxBytes;
-    const changed: FetchPosition[] = [];
+    const changed: Position[] = [];
     this.#wanted = positions.map((position) => {
       const leaderEpoch = leaderEpochOf(position);
       const ofTopic = this.#entries.get(position.topicId) ?? new Map<number, Entry>();
