@@ -65,7 +65,7 @@ const AWAITED_SEGMENT_MS_MAX = 60_000;
 
 export class LogState {
   config: LogConfig;
-  /** True if the cleaner's last survey left the newest records for the next backup. */
+  /** True if the cleaner's last survey left the newest records for the next backup, or for a standby. */
   isCompactionPostponed = false;
   /** The flush mode in effect. After a config change, the writer updates it in its next flush. */
   flush: LogConfig['flush'] = 'sync';

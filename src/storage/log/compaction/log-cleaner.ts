@@ -126,9 +126,10 @@ export class LogCleaner {
       return dirtyPartOf(closed, { minCompactionLagMs }, state.cleanedOffset, settled, nowWallMs);
     };
     const backedUp = keptSinceMs === undefined ? undefined : olderThan(nowWallMs - keptSinceMs);
-    state.isCompactionPostponed =
-      backedUp !== undefined && this.#dirtyBytesAfter(backedUp) < POSTPONED_BYTES_MAX;
-    const part = backedUp && state.isCompactionPostponed ? backedUp : olderThan(0);
+    const awaitsBackup = backedUp !== undefined && this.#dirtyBytesAfter(backedUp) < POSTPONED_BYTES_MAX;
+    // While a closed segment has to wait, rolling further ones early would only leave many small files.
+    state.isCompactionPostponed = awaitsBackup || keptFromOffset < (closed.at(-1)?.endOffset ?? 0);
+    const part = awaitsBackup ? backedUp : olderThan(0);
     const isDue =
       part.dirtyBytes > 0
         ? part.dirtyRatio > config.minCleanableDirtyRatio ||
