@@ -32,7 +32,7 @@ import { applyTopicConfig } from './partitions.ts';
 import { addLoad, clusterLoadOf, type Load } from './placement.ts';
 import { checkTieringConfigs } from './remote-logs.ts';
 import { attempt, countBy, unknownTopic } from './responses.ts';
-import { checkNotReserved } from './standbys/topics.ts';
+import { checkNotReserved } from './standbys/reserved-names.ts';
 import { checkStatusConfigs, checkStatusPartitions, hasJobTargets } from './status-topics.ts';
 import { configRecord, withDefaults } from './topic-configs.ts';
 

@@ -1,8 +1,6 @@
 /** The patterns with which a mirror selects topics and groups. */
 
-export const SCHEMAS_TOPIC = '_schemas';
-/** The topics in which the HTTP API keeps its idempotency keys and the positions of its event streams. */
-export const HTTP_STATE_TOPICS: readonly string[] = ['__idempotency_keys', '__event_cursors'];
+import { SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
 
 export interface Patterns {
   readonly include: readonly string[];

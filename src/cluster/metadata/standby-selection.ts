@@ -1,7 +1,8 @@
 /** Decides what a standby copies. A queue or a streams application is selected as a whole, as a restore requires. */
 
+import { HTTP_STATE_TOPICS } from '../../protocol/internal-topics.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
-import { HTTP_STATE_TOPICS, isSelected, isSelectedTopic, matches, type Patterns } from './name-patterns.ts';
+import { isSelected, isSelectedTopic, matches, type Patterns } from './name-patterns.ts';
 import { queueOf } from './queue-topics.ts';
 import { isNamed } from './sections/topics.ts';
 import { findApps } from './streams-apps.ts';

@@ -1,12 +1,12 @@
 /** Selects the topics of the source, creates their copies, and keeps their partition counts and configs equal. */
 
-import { SCHEMAS_TOPIC } from '../../cluster/metadata/name-patterns.ts';
 import { NO_EFFECT_CONFIGS } from '../../cluster/metadata/no-effect-configs.ts';
 import { CLUSTER_SPECIFIC_CONFIGS } from '../../cluster/metadata/sections/mirrors.ts';
 import { CONFIG_SOURCE, TOPIC_CONFIGS, topicConfigProblem } from '../../cluster/metadata/topic-config.ts';
 import { LONG_MAX } from '../../cluster/metadata/topic-config-definition.ts';
 import type { RequestOf } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
 import { DescribeConfigs, type DescribeConfigsResponse } from '../../protocol/messages/describe-configs.ts';
 import {
   MIRROR_STATE,
@@ -21,7 +21,8 @@ import { inRequests } from '../backup/restore/target.ts';
 import type { Link } from './partition-copy.ts';
 import type { RemoteTopic } from './remote-cluster.ts';
 
-export { isSelected, isSelectedTopic, matches, SCHEMAS_TOPIC } from '../../cluster/metadata/name-patterns.ts';
+export { isSelected, isSelectedTopic, matches } from '../../cluster/metadata/name-patterns.ts';
+export { SCHEMAS_TOPIC };
 
 export type Patterns = MirrorDescription['topicPatterns'];
 type Described = DescribeConfigsResponse['results'][number]['configs'][number];

@@ -1,44 +1,18 @@
 /**
- * The names of a standby's topics. They are reserved for the mirror. The copy of a deleted topic is hidden rather than
- * deleted, so a topic of the same name can be copied while the held cut still needs the earlier one.
+ * A standby hides the copy of a deleted topic rather than deleting it, so a topic of the same name can be copied while
+ * the held cut still needs the earlier one.
  */
 
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
 import type { RecoverTopic } from '../../../protocol/messages/standby.ts';
-import { groupKey } from '../../metadata/followed-items.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
-import { isQueue } from '../../metadata/queue-topics.ts';
 import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
 import { formerNameOf } from '../../metadata/sections/topics.ts';
-import { isExcludedBy, selectsName } from '../../metadata/standby-selection.ts';
-import { appOfTopic } from '../../metadata/streams-apps.ts';
 import { topicNameProblem } from '../../metadata/topic-name.ts';
 import { type Decision, Draft } from '../draft.ts';
 import { clearProgress, readersOf } from './groups.ts';
-
-/** Captures the name of a queue in that of one of its other topics. */
-const QUEUE_TOPIC = /^dlq\.(.+?)(?:\.removed)?$|^(.+)\.(?:high|low|delayed|replies|status)$/;
-
-/** Rejects the creation of a topic whose name a standby may need for a copy. @throws KafkaError */
-export function checkNotReserved(image: MetadataImage, name: string): void {
-  for (const { mirror, items } of image.standbyCuts.values()) {
-    const patterns = image.mirrors.get(mirror)?.topicPatterns;
-    if (!patterns || isExcludedBy(patterns, name)) continue;
-    const [, dead, queue = dead ?? ''] = QUEUE_TOPIC.exec(name) ?? [];
-    const main = isQueue(image, queue) ? image.mirrorTopics.get(image.topicIds.get(queue) ?? '') : undefined;
-    const isReserved =
-      main?.mirror === mirror
-        ? main.state !== MIRROR_STATE.promoted
-        : selectsName(patterns, name) || appOfTopic(name, (id) => items.has(groupKey(id))) !== undefined;
-    if (isReserved)
-      throw new KafkaError(
-        'POLICY_VIOLATION',
-        `this cluster is a standby, and its mirror ${mirror} selects the name ${name}; create the topic on the source, or add it to --exclude-topic`,
-      );
-  }
-}
 
 /** Hides a copy. The stored items can bring back the progress of its groups. */
 export function hideCopy(draft: Draft, cut: StandbyCutImage, topicId: string, wallMs: number): void {

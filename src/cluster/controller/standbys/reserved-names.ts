@@ -1,0 +1,31 @@
+/** Keeps the clients of a standby from creating a topic that would block a copy. */
+
+import { KafkaError } from '../../../protocol/errors.ts';
+import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
+import { groupKey } from '../../metadata/followed-items.ts';
+import type { MetadataImage } from '../../metadata/image.ts';
+import { isQueue } from '../../metadata/queue-topics.ts';
+import { isExcludedBy, selectsName } from '../../metadata/standby-selection.ts';
+import { appOfTopic } from '../../metadata/streams-apps.ts';
+
+/** Captures the name of a queue in that of one of its other topics. */
+const QUEUE_TOPIC = /^dlq\.(.+?)(?:\.removed)?$|^(.+)\.(?:high|low|delayed|replies|status)$/;
+
+/** Rejects the creation of a topic whose name a standby may need for a copy. @throws KafkaError */
+export function checkNotReserved(image: MetadataImage, name: string): void {
+  for (const { mirror, items } of image.standbyCuts.values()) {
+    const patterns = image.mirrors.get(mirror)?.topicPatterns;
+    if (!patterns || isExcludedBy(patterns, name)) continue;
+    const [, dead, queue = dead ?? ''] = QUEUE_TOPIC.exec(name) ?? [];
+    const main = isQueue(image, queue) ? image.mirrorTopics.get(image.topicIds.get(queue) ?? '') : undefined;
+    const isReserved =
+      main?.mirror === mirror
+        ? main.state !== MIRROR_STATE.promoted
+        : selectsName(patterns, name) || appOfTopic(name, (id) => items.has(groupKey(id))) !== undefined;
+    if (isReserved)
+      throw new KafkaError(
+        'POLICY_VIOLATION',
+        `this cluster is a standby, and its mirror ${mirror} selects the name ${name}; create the topic on the source, or add it to --exclude-topic`,
+      );
+  }
+}
