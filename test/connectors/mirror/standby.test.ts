@@ -84,6 +84,29 @@ describe('cuts', () => {
   );
 
   test(
+    'cost back-to-back transactions less than 5% of their rate',
+    between(
+      async ({ source, start, sleep }) => {
+        const producer = source.client.producer({ transactionalId: 'busy' });
+        const transactionsIn = async (ms: number) => {
+          let [count, isOver] = [0, false];
+          void sleep(ms).then(() => {
+            isOver = true;
+          });
+          for (; !isOver; count++)
+            await producer.transaction(() => producer.send({ topic: 't', value: 'x' }));
+          return count;
+        };
+        await transactionsIn(200);
+        const alone = await transactionsIn(2_000);
+        await start(STANDBY);
+        expect(await transactionsIn(2_000)).toBeGreaterThan(0.95 * alone);
+      },
+      { sourceNodes: 3 },
+    ),
+  );
+
+  test(
     'decide the transactions that have no marker',
     between(async (scene) => {
       const { source, start, sleep } = scene;
@@ -333,6 +356,26 @@ describe('topics', () => {
 });
 
 describe('holds', () => {
+  test(
+    'do not cover records that a client deletes, so the cuts that need them are skipped',
+    between(async (scene) => {
+      const { source, target, start, sleep } = scene;
+      const value = 'x'.repeat(100_000);
+      await start({ ...STANDBY, bytesPerSecond: 50_000 });
+      for (let count = 0; count < 4; count++) await source.producer.send({ topic: 't', key: 'k', value });
+      await source.commit('g', 't', 2);
+      await sleep(1_200);
+      // The later cuts take longer to copy, so the one above is complete first.
+      await source.producer.send({ topic: 't', key: 'k', value });
+      await source.commit('g', 't', 3);
+      await source.admin.deleteRecords([{ topic: 't', partition: 0, offset: 3 }]);
+      // The group's offset 2 names a record that the standby never gets.
+      for (let count = 0; count < 70; count++, await sleep(100))
+        expect(await target.offsetOf('g')).not.toBe(2);
+      expect([await heldEnd(scene, 't'), await target.offsetOf('g')]).toEqual([5, 3]);
+    }),
+  );
+
   /** Deletes the key `a`, and gives the cleaner time to remove it with its tombstone. */
   async function deleteKey({ source, sleep }: Scene): Promise<void> {
     await source.producer.send({ topic: 'c', partition: 0, key: 'a', value: null });
