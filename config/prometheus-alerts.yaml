@@ -135,6 +135,10 @@ groups:
         for: 10m
         annotations:
           summary: 'The topic {{ $labels.topic }} no longer follows its table; "odradek connectors list" shows the cause and the repair'
+      - alert: OdradekSourceAheadOfStandby
+        expr: max by (source) (odradek_source_standby_released) == 1
+        annotations:
+          summary: 'The source {{ $labels.source }} has released WAL that its standby cluster lacks'
       - alert: OdradekSourceGap
         # The second term covers a gap that a new process counts before its first scrape.
         expr: sum by (source) (increase(odradek_source_gaps_total[1h])) > 0 or sum by (source) (odradek_source_gaps_total > 0 unless odradek_source_gaps_total offset 1h)

@@ -23,6 +23,20 @@ export const SOURCE_METRICS = {
     help: 'WAL that the source has not confirmed yet',
     worry: 'it keeps growing',
   },
+  standbyHeldWal: {
+    name: 'odradek_source_standby_held_wal_bytes',
+    type: 'gauge',
+    labels: ['source'],
+    help: 'WAL whose changes are in the cluster, and that the slot keeps until `standbyMirror` has them',
+    worry: 'it nears `standbyWalBytesMax`',
+  },
+  standbyReleased: {
+    name: 'odradek_source_standby_released',
+    type: 'gauge',
+    labels: ['source'],
+    help: '1 while the slot is ahead of `standbyMirror`, because `standbyWalBytesMax` was reached',
+    worry: 'it is 1: a forced promotion would lose changes',
+  },
   outboxBacklog: {
     name: 'odradek_source_outbox_backlog_rows',
     type: 'gauge',

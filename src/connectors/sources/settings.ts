@@ -141,6 +141,16 @@ export const sourceKeys = {
     .describe(
       'If the slot is missing or invalidated; defaults to `recreate` with an outbox, and else `stop`',
     ),
+  standbyMirror: text
+    .optional()
+    .describe(
+      'The `--name` of a `mirror run --standby`. The slot then keeps each change until that standby cluster has it',
+    ),
+  standbyWalBytesMax: z
+    .int()
+    .min(1)
+    .default(2 ** 30)
+    .describe('The most WAL that the slot keeps for `standbyMirror`; keep it below `max_slot_wal_keep_size`'),
   partitions: z
     .int()
     .min(1)

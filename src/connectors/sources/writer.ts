@@ -1,5 +1,6 @@
 /** The cluster's side of a source: its topics, and the transactions that hold its records and its state. */
 
+import { lineageOf } from '../../client/cluster/lineage.ts';
 import type { Odradek, Queue, TransactionalProducer } from '../../client/node.ts';
 import type { Delivery } from '../../client/producer/accumulator.ts';
 import type { ProducerRecord } from '../../client/producer/record.ts';
@@ -84,6 +85,8 @@ export class Writer {
   readonly #deliveries = new Map<string, Delivery>();
   /** The topic of the first record that failed. */
   failedTopic: string | undefined;
+  /** The offset of the last record that was written to the state topic. */
+  stateOffset = -1;
 
   constructor(context: SourceContext, transactionalId: string = `${context.settings.name}.source`) {
     const { client, settings } = context;
@@ -162,6 +165,21 @@ export class Writer {
     return topicId;
   }
 
+  /**
+   * True if a topic has all the records that the stored state implies for the topic `formerId`. That is so if it was
+   * promoted together with the state topic, and at a consistent cut, which only a standby has.
+   */
+  async continues(topic: string, formerId: string): Promise<boolean> {
+    const { client, settings } = this.#context;
+    if (settings.standbyMirror === undefined) return false;
+    const [own, state] = await Promise.all(
+      [topic, settings.stateTopic].map((name) =>
+        lineageOf(client.internalCluster(), name, this.#topicIds.get(name) ?? ''),
+      ),
+    );
+    return own.origins.at(-1)?.topicId === formerId && own.restoredMs === state.restoredMs;
+  }
+
   /** Returns whether a topic exists. If it does, `verifyTopics` includes it. */
   async watchTopic(topic: string): Promise<boolean> {
     const topicId = this.#topicIds.get(topic) ?? (await findTopic(this.#context.client, topic));
@@ -238,7 +256,11 @@ export class Writer {
         if (!this.#failure) this.failedTopic = topic;
         this.#failure ??= error;
       };
-      delivery = { delivered() {}, failed };
+      const isState = topic === this.#context.settings.stateTopic;
+      const delivered: Delivery['delivered'] = (_tag, _topic, _partition, offset) => {
+        if (isState) this.stateOffset = Math.max(this.stateOffset, offset);
+      };
+      delivery = { delivered, failed };
       this.#deliveries.set(topic, delivery);
     }
     return delivery;

@@ -179,8 +179,9 @@ export class CapturedTables {
       await Promise.all(
         usable.slice(at, at + TOPICS_AT_ONCE).map(async ({ table, problems }) => {
           const result = await this.#topicOf(table.settings, isStrict);
-          if (typeof result === 'string') topicIds.set(table, result);
-          else problems.push(result);
+          if (typeof result !== 'string') return void problems.push(result);
+          topicIds.set(table, result);
+          await this.#followPromotion(table.settings.topic, result);
         }),
       );
     const tables = found.map(({ table }) => table);
@@ -219,6 +220,13 @@ export class CapturedTables {
     }
     await this.#applyAbsence(new Set(tables.map((table) => table.settings.topic)));
     this.changes = changes.filter(mayChange);
+  }
+
+  /** Another topic id would otherwise start a snapshot, which repeats every row. */
+  async #followPromotion(topic: string, topicId: string): Promise<void> {
+    const known = this.#store.get(topic);
+    if (known?.topicId && known.topicId !== topicId && (await this.#writer.continues(topic, known.topicId)))
+      this.#store.set({ ...known, topicId });
   }
 
   #tracked(settings: TableSettings): CapturedTable {

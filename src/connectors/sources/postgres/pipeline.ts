@@ -12,6 +12,7 @@ import type { StateStore } from '../state-store.ts';
 import type { SourceContext, Writer } from '../writer.ts';
 import type { CapturedTables } from './captured-tables.ts';
 import { readVisibility, type Visibility } from './catalog.ts';
+import type { Confirmations } from './confirmations.ts';
 import type { Connection } from './connection.ts';
 import { Encoders } from './encoders.ts';
 import {
@@ -47,6 +48,7 @@ export interface Session {
   /** For the queries that take a lock on a table. */
   readonly background: Connection;
   readonly stream: ReplicationStream;
+  readonly confirmations: Confirmations;
   /** The position of the slot, at which the stream starts. It may precede the stored position. */
   readonly from: bigint;
   readonly writer: Writer;
@@ -110,7 +112,11 @@ export class Pipeline {
       signal,
     });
     this.#lsn = lsnOf(store.position.lsn);
-    this.#replay = new Replay(store.position, session.from, (lsn) => session.stream.confirm(lsn));
+    // The session has just committed its position again.
+    const { stateOffset } = writer;
+    this.#replay = new Replay(store.position, session.from, (lsn) =>
+      session.confirmations.onStored(lsn, stateOffset),
+    );
   }
 
   async run(): Promise<never> {
@@ -298,7 +304,7 @@ export class Pipeline {
 
   /** Commits the records with their position, and only then confirms it. `reason` explains a split transaction. */
   async #commit(reason?: string): Promise<void> {
-    const { store, stream, tables, status } = this.#session;
+    const { store, confirmations, tables, status } = this.#session;
     const { settings, logger, meter } = this.#context;
     const position = this.#position;
     assert(this.#lsn >= lsnOf(position.lsn), 'the stored position never decreases', position);
@@ -317,6 +323,6 @@ export class Pipeline {
     await this.#writer.commitWith([...(status.isDue ? [status.take()] : []), ...store.takeChanges()]);
     this.#outbox.onCommit();
     this.#committedAtMs = nodeClock.monotonicMs();
-    if (this.#replay.isVerified) stream.confirm(this.#lsn);
+    if (this.#replay.isVerified) confirmations.onStored(this.#lsn, this.#writer.stateOffset);
   }
 }

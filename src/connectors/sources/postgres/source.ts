@@ -15,6 +15,7 @@ import { TopicRejections } from '../topic-rejections.ts';
 import { findTopic, type SourceContext, Writer } from '../writer.ts';
 import { CapturedTables } from './captured-tables.ts';
 import { readServer } from './catalog.ts';
+import { Confirmations } from './confirmations.ts';
 import { Connection, withDatabase } from './connection.ts';
 import { Pipeline, type Session } from './pipeline.ts';
 import { checkRole, mayWaitForSource, preflight, WILDCARD_STANDBYS } from './preflight.ts';
@@ -155,7 +156,20 @@ export class PostgresSource {
     await stream.started;
     // Until now, another client could still advance the slot.
     verifySlot(await readSlot(database, settings), position, settings);
-    return { database, background, stream, from, writer, tables, publisher, store, status, signal };
+    const confirmations = new Confirmations(context, stream, from, signal);
+    return {
+      database,
+      background,
+      stream,
+      confirmations,
+      from,
+      writer,
+      tables,
+      publisher,
+      store,
+      status,
+      signal,
+    };
   }
 
   async #connect(signal: AbortSignal): Promise<Connection> {
@@ -194,6 +208,7 @@ export class PostgresSource {
     const { settings } = this.#context;
     sample(SOURCE_METRICS.active, this.#session ? 1 : 0, settings.name);
     this.#status.measure(sample);
+    this.#session?.confirmations.measure(sample);
     if (nodeClock.monotonicMs() >= this.#slotQueryExpiryMs) {
       this.#slotQueryExpiryMs = Number.POSITIVE_INFINITY;
       this.#slotQuery = withDatabase(settings, (database) => readSlot(database, settings))
