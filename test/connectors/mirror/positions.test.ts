@@ -1,14 +1,16 @@
 /** Whatever stores a topic id and an offset continues in the promoted copy, unless that lacks records before it. */
-import { expect, test } from 'vitest';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
 import { string, UnrecoverableError } from '../../../src/client/index.ts';
 import { loadCron } from '../../../src/queues/scheduler/cron.ts';
+import { count, lmdb, streams } from '../../../src/streams/index.ts';
+import { linkOf, type Scene, type Side } from './links.ts';
 import { between } from './support.ts';
 
 // Modules load in real time, which a simulated world does not wait for.
 await loadCron();
-
-type Scene = Parameters<Parameters<typeof between>[0]>[0];
-type Side = Scene['source'];
 
 /** Returns the positions of a subscription that has read `count` records. */
 async function positionsAfter({ client }: Side, count: number) {
@@ -94,7 +96,95 @@ test(
     expect(await source.admin.describeQueue('reports')).toMatchObject({ waiting: 1 });
     await start();
     await promote({ source: undefined });
-    await sleep(5_000);
+    const end = async () =>
+      (await target.admin.listOffsets([{ topic: 'reports.delayed', partition: 0 }], 'latest'))[0]?.offset ??
+      0;
+    // Each tick writes the schedule again.
+    for (const before = await end(); (await end()) < before + 6; ) await sleep(1_000);
     expect(await target.admin.describeQueue('reports')).toMatchObject({ waiting: 1 });
   }),
 );
+
+test(
+  'a reader that began before its queue had a status topic continues in the promoted one',
+  between(async ({ source, target, start, promote, sleep }) => {
+    await source.client.queue('reports').add('untracked');
+    const subscription = source.client.subscribe('reports.status', { from: 'earliest' });
+    await subscription.ready;
+    await source.client.queue('reports', { track: true }).add('report', { jobId: 'first' });
+    await subscription[Symbol.asyncIterator]().next();
+    const from = subscription.positions();
+    expect(from).toMatchObject([{ topicId: source.image().topicIds.get('reports'), offset: 2 }]);
+    await sleep(1_000);
+    await start();
+    await promote({ source: undefined });
+    const resumed = target.client.subscribe('reports.status', { from });
+    await resumed.ready;
+    expect(resumed.positions()).toMatchObject([
+      { topicId: target.image().topicIds.get('reports.status'), offset: 2 },
+    ]);
+  }),
+);
+
+/** Forces the promotion of `standby`, which loses what `lose` writes, and makes the former primary follow it. */
+async function failOver(scene: Scene, primary: Side, standby: Side, lose?: () => Promise<unknown>) {
+  const link = linkOf(scene, primary, standby);
+  await (await link.run()).kill();
+  await lose?.();
+  await link.force();
+  await linkOf(scene, standby, primary).reverse();
+}
+
+test(
+  'positions keep their meaning when a topic continues its earlier self',
+  between(async (scene) => {
+    const { source, target } = scene;
+    await source.write('t', 'a');
+    const first = await positionsAfter(source, 1);
+    let lost = first;
+    await failOver(scene, source, target, async () => {
+      await source.write('t', 'lost');
+      lost = await positionsAfter(source, 2);
+    });
+    await target.write('t', 'b');
+    const second = await positionsAfter(target, 2);
+    const check = async (side: Side) => {
+      expect([await nextValue(side, first), await nextValue(side, second)]).toEqual(['b', 'c']);
+      for (const from of [lost, lost.map((each) => ({ ...each, leaderEpoch: -1 }))])
+        await expect(nextValue(side, from)).rejects.toMatchObject({ code: 'LOG_TRUNCATED' });
+    };
+    await failOver(scene, target, source);
+    expect(source.image().topicIds.get('t')).toBe(first[0]?.topicId);
+    await source.write('t', 'c');
+    await check(source);
+    await failOver(scene, source, target);
+    await check(target);
+  }),
+);
+
+test('after a failback, a streams application discards the local state that its changelog has lost', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'odradek-failback-'));
+  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
+  // Virtual time does not wait for real files, so they are opened outside the simulation.
+  const opened = await lmdb({ directory: dir }).open('app', 0);
+  onTestFinished(() => opened.close());
+  const storage = { open: async () => ({ ...opened, close: async () => {} }) };
+  await between(async (scene) => {
+    const { source, target, sleep } = scene;
+    const countOne = async () => {
+      await source.producer.send({ topic: 't', key: 'clicks', value: '1' });
+      const app = streams(source.machine.client(), { applicationId: 'app', storage });
+      app.stream('t').groupByKey().aggregate('counts', count()).to('out');
+      const running = app.run();
+      while (app.metrics().recordsProcessed === 0) await Promise.race([running, sleep(500)]);
+      await sleep(2_000);
+      await app.close();
+    };
+    await source.admin.createTopic({ name: 'out' });
+    await countOne();
+    await failOver(scene, source, target, countOne);
+    await failOver(scene, target, source);
+    await countOne();
+    expect((await source.read('out')).map(({ value }) => value)).toEqual(['1', '2']);
+  })();
+});

@@ -28,7 +28,19 @@ export function continuedRequest(image: MetadataImage, request: OpenRequest): Op
   const topic = image.topicByName(name);
   const queue = queueOfStatuses(image, name);
   // A table reloads, because a restore or a forced promotion can also drop transactions below its position.
-  if (isTable || [ZERO_UUID, topic?.id, queue?.id].includes(topicId)) return request;
+  if (isTable) return request;
+  const originsOf = (of: TopicImage | undefined) => (of && image.topicOrigins.get(of.id)?.origins) ?? [];
+  let origins = originsOf(topic);
+  // After a failback, the id is in use again, but not the offsets that it had lost.
+  for (const origin of origins.filter((each) => each.topicId === topicId))
+    for (const { partition, offset, leaderEpoch } of partitions) {
+      const endOffset = origin.endOffsets[partition] ?? 0;
+      const isSkipped = offset > endOffset && offset < (origin.resumeOffsets?.[partition] ?? 0);
+      // In its own topic, the leader epoch tells a lost position from one that is passing the skipped offsets.
+      if (isSkipped && (topicId !== topic?.id || leaderEpoch < 0))
+        return new LostPosition(name, partition, endOffset);
+    }
+  if ([ZERO_UUID, topic?.id, queue?.id].includes(topicId)) return request;
   if (
     [topic, queue].some(
       (each) => each?.isMirrored && image.mirrorTopics.get(each.id)?.sourceTopicId === topicId,
@@ -38,8 +50,6 @@ export function continuedRequest(image: MetadataImage, request: OpenRequest): Op
       'LEADER_NOT_AVAILABLE',
       `the position belongs to the source of the mirrored topic ${name}, which has not been promoted`,
     );
-  const originsOf = (of: TopicImage | undefined) => (of && image.topicOrigins.get(of.id)?.origins) ?? [];
-  let origins = originsOf(topic);
   // A reader that began before its status topic existed has the id of the queue's main topic.
   const steps =
     originsOf(queue)
