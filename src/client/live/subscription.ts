@@ -236,7 +236,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
         this.#attempt.stream?.close();
         const isUnrelated =
           first?.clusterId !== connection.history.clusterId &&
-          (error as KafkaError).code === 'UNKNOWN_TOPIC_ID';
+          (error as KafkaError | undefined)?.code === 'UNKNOWN_TOPIC_ID';
         if (!this.closed)
           await this.#recover((isUnrelated ? truncated : error) as KafkaError, losses !== connection.losses);
       }
