@@ -6,6 +6,7 @@
 import { SEMANTICS_1_WORD, type Semantics } from '../../client/admin/streams-semantics.ts';
 import { string } from '../../client/serde.ts';
 import { murmur2 } from '../../protocol/murmur2.ts';
+import { countOffsets, type OffsetGaps } from '../../protocol/offset-gaps.ts';
 import type { StoreSpec, Subtopology } from '../topology/types.ts';
 import { resetAdvice, StreamsError } from './failures.ts';
 import type { Settings } from './options.ts';
@@ -73,9 +74,19 @@ const remedyOf = (applicationId: string): string =>
   `To start the store empty, give it a new name and list that in acceptChanges. To rebuild it, ${resetAdvice(applicationId)}`;
 
 /** @throws StreamsError if the store has state that was written under another definition */
-export function checkSignature(applicationId: string, store: StoreSpec, commits: Commits): void {
+export function checkSignature(
+  applicationId: string,
+  store: StoreSpec,
+  commits: Commits,
+  gaps?: OffsetGaps,
+): void {
   const hash = hashOf(store.signature);
-  if (entriesOf(store, commits).every(({ signature, offset }) => signature === hash || offset === 0)) return;
+  if (
+    entriesOf(store, commits).every(
+      ({ signature, offset }) => signature === hash || countOffsets(gaps, 0, offset) === 0,
+    )
+  )
+    return;
   throw new StreamsError(
     'INCOMPATIBLE_CHANGE',
     `the store "${store.name}" is now defined as ${store.signature}, but its state was written under another ` +
@@ -92,8 +103,9 @@ export function checkChangelog(
   store: StoreSpec,
   commits: Commits,
   endOffset: number,
+  gaps: OffsetGaps,
 ): void {
-  checkSignature(applicationId, store, commits);
+  checkSignature(applicationId, store, commits, gaps);
   const entries = entriesOf(store, commits);
   const remedy = remedyOf(applicationId);
   if (entries.some(({ offset }) => offset > endOffset))
@@ -102,7 +114,8 @@ export function checkChangelog(
       `${store.changelog.name} was deleted or truncated, so the store "${store.name}" cannot be restored. ${remedy}`,
     );
   const wasMovedByOperator = commits.includes(undefined);
-  if (endOffset > 0 && entries.length === 0 && !wasMovedByOperator && !acceptChanges.includes(store.name))
+  const hasState = countOffsets(gaps, 0, endOffset) > 0;
+  if (hasState && entries.length === 0 && !wasMovedByOperator && !acceptChanges.includes(store.name))
     throw new StreamsError(
       'INCOMPATIBLE_CHANGE',
       `the state of the store "${store.name}" does not match the committed offsets, so records would be missed or ` +

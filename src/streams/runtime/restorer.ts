@@ -7,6 +7,7 @@ import { string } from '../../client/serde.ts';
 import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
 import { abortable } from '../../client/waiting.ts';
+import { shifted } from '../../protocol/offset-gaps.ts';
 import { ProcessingError } from '../errors.ts';
 import { unpackState } from '../state/packing.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
@@ -101,6 +102,7 @@ export class Restorer {
         currentAtMs: cluster.runtime.clock.wallMs(),
       });
     replica.endOffset = end.offset;
+    replica.gaps = end.gaps;
     this.#wanted.set(replica, {
       topic,
       partition,
@@ -187,7 +189,11 @@ export class Restorer {
       const { goal } = followed;
       // Without progress, the lag is no evidence of being up to date: the cluster may be unreachable.
       if (offset > replica.checkpoint.offset)
-        replica.advance(offset, Math.max(offset + lag, goal?.endOffset ?? 0), cluster.runtime.clock.wallMs());
+        replica.advance(
+          offset,
+          Math.max(shifted(replica.gaps, offset, lag), goal?.endOffset ?? 0),
+          cluster.runtime.clock.wallMs(),
+        );
       if (!goal || offset < goal.endOffset) continue;
       followed.goal = undefined;
       followed.isLoaded = true;

@@ -6,6 +6,7 @@
 import { Consumer } from '../../client/consumer/consumer.ts';
 import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import { abortable, ChangeSignal } from '../../client/waiting.ts';
+import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
 import { ActiveTask } from './active-task.ts';
 import { type Context, lookupDeadline, READER_OPTIONS } from './context.ts';
@@ -140,7 +141,9 @@ export class Session {
       lag: active && sumIfKnown(active.inputs.map(({ lag }) => lag)),
       ...(active?.eventTime !== undefined && { eventTime: active.eventTime }),
       restoreLag: sumIfKnown(
-        replicas.map(({ endOffset, checkpoint }) => endOffset && endOffset - checkpoint.offset),
+        replicas.map(
+          ({ endOffset, checkpoint, gaps }) => endOffset && countOffsets(gaps, checkpoint.offset, endOffset),
+        ),
       ),
     }));
   }

@@ -1,6 +1,7 @@
 /** The committed state of an instance. It outlives aborted transactions and changes of a task's role. */
 
 import type { TopicPartition } from '../../client/topic-partition.ts';
+import type { OffsetGaps } from '../../protocol/offset-gaps.ts';
 import { MemoryBackend, MemoryBudget, type StoreBackend } from '../state/backend.ts';
 import type { Subtopology } from '../topology/types.ts';
 import { taskIdOf } from './member.ts';
@@ -48,6 +49,8 @@ export class Replica implements TopicPartition {
   readonly checkpoint: Checkpoint;
   /** The last known end of the partition. */
   endOffset: number | undefined;
+  /** The offsets that a failover has skipped. */
+  gaps: OffsetGaps;
 
   constructor(name: string, { topic, partition }: TopicPartition, store: LocalStore) {
     this.name = name;

@@ -61,12 +61,18 @@ export async function takeOver(
   const restoring = replicas.map(async (replica, i) => {
     const endOffset = await restorer.follow(replica, signal);
     try {
-      checkChangelog(settings, subtopology.stores[i], commits, endOffset);
+      checkChangelog(settings, subtopology.stores[i], commits, endOffset, replica.gaps);
     } catch {
       // If this instance was paused between the two lookups, another owner may have written in the meantime.
       if (JSON.stringify([...(await fetchOffsets(true))]) !== JSON.stringify([...committed]))
         throw new KafkaError('FENCED_MEMBER_EPOCH', 'another instance has taken over the task');
-      checkChangelog(settings, subtopology.stores[i], commits, await confirmedEndOf(context, replica));
+      checkChangelog(
+        settings,
+        subtopology.stores[i],
+        commits,
+        await confirmedEndOf(context, replica),
+        replica.gaps,
+      );
       throw new RestartError(`a deposed leader returned an outdated end offset of ${partitionName(replica)}`);
     }
     signal.throwIfAborted();

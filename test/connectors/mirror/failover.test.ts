@@ -1,10 +1,11 @@
 /** The forced promotion of a standby. */
 
 import { describe, expect, test } from 'vitest';
-import { string } from '../../../src/client/index.ts';
+import { string, UnrecoverableError } from '../../../src/client/index.ts';
 import { remoteLogIn } from '../../../src/cluster/metadata/sections/remote-logs.ts';
 import { promote } from '../../../src/connectors/mirror/promote.ts';
-import { linkOf, type Scene, savedIn, valuesIn, withInterruptions } from './links.ts';
+import { count, streams } from '../../../src/streams/index.ts';
+import { linkOf, type Scene, type Side, savedIn, valuesIn, withInterruptions } from './links.ts';
 import { between } from './support.ts';
 
 const RESUME = 2e9;
@@ -25,8 +26,6 @@ async function withTail(scene: Scene) {
   await source.write('t', 'c');
   await source.begin('t', 'open');
   await source.commit('g', 't', 8);
-  await source.admin.createTopic({ name: 'newer' });
-  await source.write('newer', 'n');
   await scene.sleep(4_000);
   await mirror.kill();
   expect(await valuesIn(target, 't')).toEqual(['a', 'b', 'early', 'late', 'c']);
@@ -34,7 +33,6 @@ async function withTail(scene: Scene) {
 }
 
 const TAIL = ['t@3:late', 't@7:c', 't@8:open?'];
-const ofT = (lines: string[]) => lines.filter((line) => line.startsWith('t@'));
 
 describe('a forced promotion of a standby', () => {
   test(
@@ -55,7 +53,7 @@ describe('a forced promotion of a standby', () => {
       await target.write('t', 'new');
       expect(await target.lines('t')).toEqual(['0:a', '1:b', `${RESUME}:new`]);
       expect(await target.offsetOf('g')).toBe(1);
-      expect(ofT(await savedIn(target, failover?.saved.topic))).toEqual(TAIL);
+      expect(await savedIn(target, failover?.saved.topic)).toEqual(TAIL);
       expect((await link.force()).topics).toEqual([]);
     }),
   );
@@ -81,7 +79,7 @@ describe('a forced promotion of a standby', () => {
         expect(down.node?.logs.get(target.image().topicIds.get('t') ?? '', 0)?.logEndOffset).toBe(RESUME + 1);
         const side = (await target.admin.listTopics()).filter(({ name }) => name.startsWith('__diverged.'));
         expect(side).toHaveLength(1);
-        expect(ofT(await savedIn(target, side[0]?.name))).toEqual(TAIL);
+        expect(await savedIn(target, side[0]?.name)).toEqual(TAIL);
       },
       { targetNodes: 3 },
     ),
@@ -110,12 +108,14 @@ describe('a forced promotion of a standby', () => {
       before.work(
         async ({ id, value }) => {
           ids.set(id, value);
+          if (value === 'dead') throw new UnrecoverableError('rejected');
           if (value === 'long') await sleep(3_600_000);
         },
         { concurrency: 5 },
       );
       for (const value of ['long', 'done']) await before.add(value);
       await before.add('delayed', { delayMs: 25_000 });
+      await before.add('dead', { id: 'tracked' });
       const mirror = await link.run();
       await mirror.stallCuts();
       for (const value of ['lost1', 'lost2']) await before.add(value);
@@ -124,13 +124,51 @@ describe('a forced promotion of a standby', () => {
       source.machine.machine.processCrash();
       const after = target.client.queue<string>('q');
       await after.add('new');
-      expect(await after.describe()).toMatchObject({ waiting: 2, delayed: 1 });
+      expect(await after.describe()).toMatchObject({ waiting: 2, delayed: 1, dead: 1 });
+      await after.retry('tracked');
       const ran: string[] = [];
       after.work(({ id, value }) => {
         ran.push(ids.has(id) && ids.get(id) !== value ? `${value} with a used id` : value);
       });
       await sleep(40_000);
-      expect(ran.sort()).toEqual(['delayed', 'long', 'new']);
+      expect(ran.sort()).toEqual(['dead', 'delayed', 'long', 'new']);
+    }),
+  );
+
+  test(
+    'lets streams applications continue from the cut, even one that began after it',
+    between(async (scene) => {
+      const { source, target, sleep } = scene;
+      const link = linkOf(scene, source, target);
+      for (const name of ['old-counts', 'young-counts']) await source.admin.createTopic({ name });
+      const start = ({ machine }: Side, applicationId: string) => {
+        const app = streams(machine.client(), { applicationId });
+        app
+          .stream('t', { value: string })
+          .groupBy(() => 'all')
+          .aggregate('total', count())
+          .toStream()
+          .to(`${applicationId}-counts`);
+        return app.run();
+      };
+      // An application creates its changelog before its first commit.
+      await source.admin.createTopic({
+        name: 'young-total-changelog',
+        configs: { 'cleanup.policy': 'compact' },
+      });
+      await source.write('t', 'a', 'b');
+      void start(source, 'old');
+      await sleep(10_000);
+      const mirror = await link.run();
+      await mirror.stallCuts();
+      await source.write('t', 'lost');
+      await sleep(10_000);
+      await mirror.kill();
+      await link.force();
+      await target.write('t', 'c', 'd');
+      await Promise.race([start(target, 'old'), start(target, 'young'), sleep(60_000)]);
+      for (const name of ['old-counts', 'young-counts'])
+        expect((await valuesIn(target, name)).at(-1)).toBe('4');
     }),
   );
 

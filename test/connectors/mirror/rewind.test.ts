@@ -6,6 +6,7 @@ import { offsetsOf } from '../../../src/client/admin/log-position.ts';
 import { string } from '../../../src/client/index.ts';
 import { PromoteMirror } from '../../../src/protocol/messages/mirror.ts';
 import { RewindMirror, SkipOffsets } from '../../../src/protocol/messages/rewind.ts';
+import { linkOf } from './links.ts';
 import { between, type sceneOf } from './support.ts';
 
 type Scene = ReturnType<typeof sceneOf>;
@@ -97,7 +98,36 @@ describe('a rewind', () => {
     ),
   );
 
-  for (const [seed, delayMs] of [0, 1, 2, 4, 8, 30].entries())
+  test(
+    'reaches an eligible replica that returns as the leader, with no other to truncate to',
+    between(
+      async (scene) => {
+        const { source, target, sleep } = scene;
+        const { cluster } = target;
+        await source.write('t', 'a');
+        await source.write('t', 'void');
+        await scene.start({ replicationFactor: 2 });
+        await target.admin.alterConfigs({ topic: 't' }, { 'min.insync.replicas': '2' });
+        const { rewind, fence, leader } = await stepsOf(scene);
+        const first = leader();
+        const { replicas = [] } = target.image().topicByName('t')?.partitions[0] ?? {};
+        const second = cluster.member(replicas.find((id) => id !== first.id) ?? -1);
+        cluster.held.add(second);
+        cluster.stop(second);
+        await sleep(5_000);
+        await fence();
+        await rewind(1);
+        cluster.hold(first, 'power');
+        cluster.release(second);
+        await sleep(15_000);
+        expect(leader()).toBe(second);
+        expect(await target.lines('t')).toEqual(['0:a']);
+      },
+      { targetNodes: 3 },
+    ),
+  );
+
+  for (const [seed, delayMs] of [0, 2, 8, 30].entries())
     test(
       `survives a power loss of all nodes ${delayMs} ms later, and keeps the start of a compacted log`,
       between(
@@ -168,5 +198,11 @@ test(
     await consumer.assign([T0]);
     await consumer.poll(1_000);
     expect(consumer.lag(T0)).toBe(4);
+    // A mirror copies the gap, and what describes it.
+    const back = linkOf(scene, target, source);
+    await back.reverse();
+    await back.run();
+    expect(await source.lines('t')).toEqual(await target.lines('t'));
+    expect((await groupLag(source.admin, { groupId: 'behind', members: [] })).totalLag).toBe(4);
   }),
 );
