@@ -1,8 +1,8 @@
 /** What the handlers that write to the log of a mirrored topic share. */
 
 import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
-import type { ProducerEntry } from '../../storage/log/producer-states.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
+import type { ProducerEntry } from '../../storage/replication/types.ts';
 
 /** Writes the marker of an open transaction whose coordinator is in another cluster. @throws KafkaError */
 export async function endTransaction(

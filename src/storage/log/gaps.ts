@@ -7,7 +7,6 @@ import type { Disk } from '../../platform/ports.ts';
 import type { Gap } from '../../protocol/corrupt-records.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { stampBatch } from '../../protocol/record-batch.ts';
-import { encodeMarker } from '../../protocol/transaction-marker.ts';
 import { BatchPacker } from './compaction/batch-packer.ts';
 import { isDiskFull, writeAtomically } from './file-helpers.ts';
 
@@ -32,17 +31,6 @@ export function emptyBatch({ baseOffset, endOffset }: Gap, leaderEpoch: number):
   }).coverTo(endOffset);
   // One batch covers at most 2^31 offsets.
   return new Uint8Array(batches.flatMap((batch) => [...batch]));
-}
-
-/** Returns the batches with which a log skips the offsets from `baseOffset` up to `endOffset`, if there are any. */
-export function skippingBatches(baseOffset: number, endOffset: number): Uint8Array[] {
-  if (endOffset <= baseOffset) return [];
-  // kafkajs would fetch a final empty batch in a tight loop, but it does advance past a marker.
-  const marker = encodeMarker({ producerId: -1, producerEpoch: -1, isCommit: true, coordinatorEpoch: 0 }, 0);
-  stampBatch(marker, 0, endOffset - 1, -1);
-  return [emptyBatch({ baseOffset, endOffset: endOffset - 1 }, -1), marker].filter(
-    ({ length }) => length > 0,
-  );
 }
 
 const nameOf = ({ baseOffset, endOffset }: Gap, kind: keyof GapFiles): string =>

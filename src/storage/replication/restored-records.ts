@@ -14,7 +14,8 @@ import {
   stampProducer,
   verifyBatch,
 } from '../../protocol/record-batch.ts';
-import { readMarker } from '../../protocol/transaction-marker.ts';
+import { encodeMarker, readMarker } from '../../protocol/transaction-marker.ts';
+import { emptyBatch } from '../log/gaps.ts';
 import type { ReplicaLog } from './types.ts';
 
 /**
@@ -38,6 +39,17 @@ export function appendRestored(log: ReplicaLog, runs: readonly Uint8Array[], lea
   // A follower's append verifies the checksums, and accepts the sparse batches that compaction leaves.
   for (const run of runs) log.appendAsFollower(run);
   return log.logEndOffset;
+}
+
+/** Returns the batches with which a log skips the offsets from `baseOffset` up to `endOffset`, if there are any. */
+export function skippingBatches(baseOffset: number, endOffset: number): Uint8Array[] {
+  if (endOffset <= baseOffset) return [];
+  // kafkajs would fetch a final empty batch in a tight loop, but it does advance past a marker.
+  const marker = encodeMarker({ producerId: -1, producerEpoch: -1, isCommit: true, coordinatorEpoch: 0 }, 0);
+  stampBatch(marker, 0, endOffset - 1, -1);
+  return [emptyBatch({ baseOffset, endOffset: endOffset - 1 }, -1), marker].filter(
+    ({ length }) => length > 0,
+  );
 }
 
 /** Validates the headers of a run, sets its leader epoch, and returns the offset at which it ends. */

@@ -17,7 +17,7 @@ import type { LogTiers } from '../log/log-tiers.ts';
 import type { CheckOptions, ProducerEntry, SentMarker } from '../log/producer-states.ts';
 import type { AbortedTransaction } from '../log/transactions.ts';
 
-export type { Verification } from '../log/producer-states.ts';
+export type { ProducerEntry, Verification } from '../log/producer-states.ts';
 
 /** The committed state of one partition that this broker has, or had, a replica of. */
 export interface PartitionAssignment {

@@ -18,7 +18,7 @@ const ENV = ['ODRADEK_SOURCE', 'ODRADEK'].flatMap((prefix) => [
 ]);
 const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 60_000, interval: 300 });
 
-const registryOf = ({ bootstrap }: TestCluster) => bootstrap.replace(/^ws/, 'http');
+const registryOf = ({ bootstrap }: TestCluster) => `${bootstrap.replace(/^ws/, 'http')}/registry`;
 
 /** Runs `mirror run --standby` until the standby holds a cut of what the source has now. */
 async function follow(source: TestCluster, target: TestCluster, isSecured: boolean): Promise<void> {
@@ -147,7 +147,8 @@ test('the registry of the former primary forgets the schemas of its tail', { tim
     const body = JSON.stringify({ schema: JSON.stringify(type) });
     const headers = { 'content-type': 'application/json' };
     expect(
-      (await fetch(`${registryOf(cluster)}/subjects/${subject}/versions`, { method: 'POST', headers, body })).ok,
+      (await fetch(`${registryOf(cluster)}/subjects/${subject}/versions`, { method: 'POST', headers, body }))
+        .ok,
     ).toBe(true);
   };
   const mirror = async ({ bootstrap }: TestCluster, ...args: string[]) =>

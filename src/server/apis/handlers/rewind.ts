@@ -12,7 +12,7 @@ import {
 } from '../../../protocol/messages/rewind.ts';
 import { resumeOffsetAfter } from '../../../protocol/offset-gaps.ts';
 import { mirroredProducerId } from '../../../protocol/producer-id-ranges.ts';
-import { skippingBatches } from '../../../storage/log/gaps.ts';
+import { skippingBatches } from '../../../storage/replication/restored-records.ts';
 import type { ReplicaLog } from '../../../storage/replication/types.ts';
 import type { BrokerContext } from '../context.ts';
 import { endTransaction, succeeded } from '../copied-logs.ts';
