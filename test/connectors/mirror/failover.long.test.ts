@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { Kafka, logLevel } from 'kafkajs';
 import { expect, test } from 'vitest';
-import { entriesOf } from '../../../src/cli/acls/roles.ts';
+import { entriesOf } from '../../../src/client/admin/roles.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { hasJava } from '../../compat/kafka-jars.ts';
 import { KafkaTools } from '../../compat/kafka-tools.ts';

@@ -3,7 +3,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { expect, test } from 'vitest';
-import { entriesOf } from '../../../src/cli/acls/roles.ts';
+import { entriesOf } from '../../../src/client/admin/roles.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 import { run } from '../../compat/support.ts';
 import { owner, security } from '../../server/support/owner.ts';
