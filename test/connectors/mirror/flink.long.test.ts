@@ -16,6 +16,7 @@ import { hasKcat, run } from '../../compat/support.ts';
 import { ApacheKafka } from '../../counterparts/apache-kafka.ts';
 import { owner, security } from '../../server/support/owner.ts';
 
+const ODRADEK = 'bin/odradek';
 const JAVA = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC'];
 const OPENED = ['lang', 'util', 'util.concurrent', 'net', 'io', 'nio', 'time', 'text'];
 const SETTINGS = {
@@ -113,16 +114,16 @@ describe.skipIf(!hasJava || !hasKcat)('a migration of a Flink job (needs java, m
 
   test('explains an expired token', async () => {
     writeFileSync(tokenFile, tokenOf('mirror', -60));
-    expect((await run('bin/odradek', args('run'))).stderr).toMatch(/invalid_token.*check the token/);
+    expect((await run(ODRADEK, args('run'))).stderr).toMatch(/invalid_token.*check the token/);
   });
 
   test('the job keeps its state and its offsets once its sink has a new uid', async () => {
     writeFileSync(tokenFile, tokenOf('mirror', 3_600));
-    children.push(spawn('bin/odradek', args('run'), { stdio: 'ignore' }));
+    children.push(spawn(ODRADEK, args('run'), { stdio: 'ignore' }));
     const before = startJob(kafka.bootstrap);
     await write(kafka.bootstrap, 'a\nb\nc\n');
     await eventually(() => numbered(kafka.bootstrap, 'read_uncommitted')).toBe('1 a\n2 b\n3 c\n');
-    expect((await run('bin/odradek', args('verify'))).stderr).toMatch(
+    expect((await run(ODRADEK, args('verify'))).stderr).toMatch(
       /^odradek: Warning: ACLs may hide groups[^\n]*\n$/,
     );
     await allow('--operation=Describe', '--group=*');
@@ -130,7 +131,7 @@ describe.skipIf(!hasJava || !hasKcat)('a migration of a Flink job (needs java, m
       stdio: 'ignore',
     });
     children.push(overlooked);
-    await eventually(async () => (await run('bin/odradek', args('verify'))).stderr).toMatch(
+    await eventually(async () => (await run(ODRADEK, args('verify'))).stderr).toMatch(
       /^odradek: Warning: these groups still have members on the source.*: overlooked\n$/,
     );
     overlooked.kill('SIGTERM');
@@ -139,7 +140,7 @@ describe.skipIf(!hasJava || !hasKcat)('a migration of a Flink job (needs java, m
     const [savepoint = ''] = /^file:.*$/m.exec(await before.ended) ?? [];
     expect(savepoint, await before.ended).not.toBe('');
     await write(kafka.bootstrap, 'd\n');
-    expect(await run('bin/odradek', [...args('promote'), '--strict'])).toMatchObject({ status: 0 });
+    expect(await run(ODRADEK, [...args('promote'), '--strict'])).toMatchObject({ status: 0 });
 
     const { kafkaAddress } = target.node(1);
     expect(await startJob(kafkaAddress, savepoint).ended).toContain('InvalidPidMappingException');
@@ -158,7 +159,7 @@ describe.skipIf(!hasJava || !hasKcat)('a migration of a Flink job (needs java, m
     await allow('--operation=Describe', '--delegation-token=*');
     const credentials = ['ODRADEK_USER=admin', 'ODRADEK_PASSWORD=a-test-password'];
     expect(
-      await run('env', [...credentials, 'bin/odradek', ...args('copy-acls', secured.bootstrap)]),
+      await run('env', [...credentials, ODRADEK, ...args('copy-acls', secured.bootstrap)]),
     ).toMatchObject({
       status: 0,
       stdout: expect.stringContaining('Not copied: allow User:mirror describe on resource type 6'),
