@@ -82,9 +82,12 @@ const plainStringWidth = {
   },
 };
 
+const ACCESS_RULES = /^ {2}access: (?:\[\n[\s\S]*?\n {2}\]|.*),$/gm;
+
 /**
  * Uses `NAME.browser.ts` instead of `NAME.ts` if it exists: a page may forbid what Node.js allows. It also replaces
- * `FEATURE_LEVEL.name` with its number, because esbuild would keep the whole table for the few that a page needs.
+ * `FEATURE_LEVEL.name` with its number, because esbuild would keep the whole table for the few that a page needs. The
+ * access rules of the APIs are omitted, because only nodes read them.
  */
 const browserFiles = {
   name: 'browser-files',
@@ -95,7 +98,8 @@ const browserFiles = {
       const own = path.replace(/(\.browser)?\.ts$/, '.browser.ts');
       const source = readFileSync(existsSync(own) ? own : path, 'utf8');
       const contents = source.replace(/\bFEATURE_LEVEL\.(\w+)/g, (text, name) => levels.get(name) ?? text);
-      return { contents, loader: 'ts' };
+      const isMessage = /[\\/]protocol[\\/]messages[\\/]/.test(path);
+      return { contents: isMessage ? contents.replace(ACCESS_RULES, '') : contents, loader: 'ts' };
     });
   },
 };
