@@ -3,12 +3,16 @@
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
+import { FREEZE_STATE } from '../../protocol/messages/freeze.ts';
 import { MIRROR_STATE } from '../../protocol/messages/mirror.ts';
 import { REVERSING, type ReverseMirror, type RewindMirror } from '../../protocol/messages/rewind.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { MetadataImage, PartitionImage } from '../metadata/image.ts';
+import { inOrder } from '../metadata/in-order.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
+import { storedFreeze } from '../metadata/sections/freezes.ts';
 import { remoteLogIn, rewindOffsetIn } from '../metadata/sections/remote-logs.ts';
+import { selectsName } from '../metadata/standby-selection.ts';
 import { type Decision, Draft } from './draft.ts';
 import { checkMirrorName } from './mirrors.ts';
 import { fenceFetches } from './partition-change.ts';
@@ -16,6 +20,8 @@ import { unknownTopic } from './responses.ts';
 
 /** A replica that has missed more rewinds than this still finds its divergence as a follower. */
 const REWINDS_MAX = 8;
+
+const EVERYTHING = { include: ['*'], exclude: [] };
 
 const invalid = (message: string) => new KafkaError('INVALID_REQUEST', message);
 
@@ -104,8 +110,8 @@ export function reverseMirror(
     draft.push({
       type: 'Mirror',
       name,
-      topicPatterns: { include: ['*'], exclude: [] },
-      groupPatterns: { include: ['*'], exclude: [] },
+      topicPatterns: EVERYTHING,
+      groupPatterns: EVERYTHING,
       replicationFactor: -1,
       ...stored,
       epoch: (stored?.epoch ?? 0) + 1,
@@ -147,5 +153,20 @@ export function reverseMirror(
       'Turned a topic into a read-only copy',
     );
   }
+  thawLeftovers(draft, sourceClusterId);
   return { draft, reply: () => ({ throttleTimeMs: 0 }) };
+}
+
+/**
+ * A switch of the whole cluster also freezes the internal topics that no standby selects, such as saved tails. They
+ * never become copies, so they would stay frozen and block the next switch.
+ */
+function thawLeftovers(draft: Draft, clusterId: string): void {
+  const { freezes, topics } = draft.image;
+  for (const [, freeze] of inOrder(freezes)) {
+    if (!freeze.isWhole || freeze.state !== FREEZE_STATE.moved || freeze.clusterId !== clusterId) continue;
+    const stored = storedFreeze(freeze);
+    const topicIds = stored.topicIds.filter((id) => selectsName(EVERYTHING, topics.get(id)?.name ?? ''));
+    if (topicIds.length < stored.topicIds.length) draft.push({ type: 'Freeze', ...stored, topicIds });
+  }
 }
