@@ -2,7 +2,7 @@
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { resolveTopic, unknownTopic } from '../../cluster/metadata/resolve-topic.ts';
-import { frozenAppendError } from '../../cluster/metadata/sections/freezes.ts';
+import { frozenAppendError, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import { mirroredTopicMessage } from '../../cluster/metadata/sections/topics.ts';
 import { assert } from '../../platform/assert.ts';
 import { readInt8, readInt16, readInt64 } from '../../protocol/bytes.ts';
@@ -26,7 +26,7 @@ import { IDEMPOTENCY_TOPIC } from './auth/http-access.ts';
 import { admittedProducerId, transactionHolderError } from './auth/producer-access.ts';
 import { type BrokerContext, currentLeaderOf } from './context.ts';
 import { hasPartition } from './metadata-catch-up.ts';
-import { isAtLeast, isPeer, type RequestContext } from './request-context.ts';
+import { isApplication, isAtLeast, isPeer, type RequestContext } from './request-context.ts';
 import type { ScopedCopy, ScopedWrites } from './scoped-writes.ts';
 import { verifyTransaction } from './transactions/verification.ts';
 import { FirstSequence } from './validation/first-sequences.ts';
@@ -220,6 +220,9 @@ function checkTopic(write: PartitionWrite, next: Next): Outcome {
   const { context, from, topicId, found: topic } = write.shared;
   // A topic that is being restored stays unknown until it is complete.
   if (!topic || topic.restoreId !== undefined) return write.reject(unknownTopic(topicId));
+  // After a switch, the link may be reversed before a producer has followed the redirect.
+  const moved = topic.isMirrored && isApplication(from) && redirectOf(context.image());
+  if (moved) return write.reject('NOT_ENOUGH_REPLICAS', movedReason(moved));
   if (topic.isMirrored) return write.reject('POLICY_VIOLATION', mirroredTopicMessage(topic));
   const isReserved = topic.name === IDEMPOTENCY_TOPIC && from.caller.principal.type !== NODE && !isPeer(from);
   if (isReserved || context.virtualTopics.has(topic.id))

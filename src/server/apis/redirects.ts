@@ -22,6 +22,9 @@ const HANDSHAKES: ReadonlySet<number> = new Set(
   [ApiVersions, SaslHandshake, SaslAuthenticate, ProxyConnection].map(({ key }) => key),
 );
 
+/** On a new connection, librdkafka sends its pending batches first. The Metadata request behind them must be served. */
+const CLOSE_DELAY_MS = 300;
+
 /** Wraps the handler of an API, including its authorization. */
 export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
   if (HANDSHAKES.has(api.key)) return handler;
@@ -41,7 +44,8 @@ export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedAp
       return close();
     }
     // Kafka's clients keep using a connection for its node id, even if that node has a new address.
-    if (isRetry || from.caller.encoding === 'kafka') from.afterSent?.(close);
+    if (isLookup && from.caller.encoding === 'kafka') from.afterSent?.(close);
+    if (isRetry) context.timers.set(CLOSE_DELAY_MS, close);
     if (api.key === Metadata.key) return movedMetadata(freeze, response as MetadataResponse, from);
     return isLookup ? movedCoordinators(freeze, response as FindCoordinatorResponse, from) : response;
   };

@@ -5,7 +5,9 @@ import type { RemoteCluster } from '../../../src/connectors/mirror/remote-cluste
 import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
 import { cancelSwitch } from '../../../src/connectors/mirror/switch.ts';
 import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
+import { KafkaError } from '../../../src/protocol/errors.ts';
 import { count, streams } from '../../../src/streams/index.ts';
+import { linkOf } from './links.ts';
 import { between, type sceneOf } from './support.ts';
 
 type Scene = ReturnType<typeof sceneOf>;
@@ -205,6 +207,52 @@ describe('a planned switch', () => {
       await expect(cancelSwitch({ ...sides, isForced: true })).rejects.toThrow(
         'promotion of the standby has begun',
       );
+    }),
+  );
+
+  it(
+    'writes a batch once, although its response is lost at the freeze',
+    between(async (scene) => {
+      await scene.start({ standby: STANDBY_DEFAULTS });
+      const client = appClient(scene, 'app');
+      const producer = client.producer({ value: string });
+      await producer.send({ topic: 't', value: 'a' });
+      const cluster = client.internalCluster();
+      const send: typeof cluster.send = cluster.send.bind(cluster);
+      let resolve = () => {};
+      const frozen = new Promise<void>((onFrozen) => {
+        resolve = onFrozen;
+      });
+      cluster.send = async (...args) => {
+        cluster.send = send;
+        await Promise.all([send(...args), frozen]);
+        throw new KafkaError('NETWORK_EXCEPTION');
+      };
+      const sent = producer.send({ topic: 't', value: 'b' });
+      await scene.sleep(100);
+      await scene.promote({ onStep: (step) => step === 'writes are frozen' && resolve() });
+      expect(await sent).toMatchObject({ offset: 1 });
+      await producer.send({ topic: 't', value: 'c' });
+      expect(await scene.target.lines('t')).toEqual(['0:a', '1:b', '2:c']);
+    }),
+  );
+
+  it(
+    'brings a running producer back in the next switch',
+    between(async (scene) => {
+      const { source, target } = scene;
+      await scene.start({ standby: STANDBY_DEFAULTS });
+      const producer = appClient(scene, 'app').producer({ value: string });
+      const stopLoad = repeat(scene, 500, (n) => producer.send({ topic: 't', value: `${n}` }));
+      await scene.promote();
+      const back = linkOf(scene, target, source);
+      await back.reverse();
+      await back.run();
+      await back.switchOver();
+      await scene.sleep(3_000);
+      const { count, longestMs } = await stopLoad();
+      expect(longestMs).toBeLessThan(5_000);
+      expect((await source.read('t')).map(({ value }) => Number(value))).toEqual(upTo(count));
     }),
   );
 

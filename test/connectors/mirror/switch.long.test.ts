@@ -1,0 +1,166 @@
+/** Runs `odradek mirror promote` on standbys, while clients that know only the source keep working. */
+
+import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { entriesOf } from '../../../src/client/admin/roles.ts';
+import { string } from '../../../src/client/index.ts';
+import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
+import { hasJava, kafkaClassPath } from '../../compat/kafka-jars.ts';
+import { hasKcat, run } from '../../compat/support.ts';
+import { owner, security } from '../../server/support/owner.ts';
+
+const PASSWORD = 'a-test-password';
+const eventually = <Value>(read: () => Value) => expect.poll(read, { timeout: 40_000, interval: 200 });
+const upTo = (length: number) => Array.from({ length }, (_, i) => i);
+
+/** Starts a process, and returns it with a function that lists the numbers after a word in its output. */
+function started(command: string, args: string[]) {
+  const child: ChildProcessWithoutNullStreams = spawn(command, args);
+  onTestFinished(() => void child.kill('SIGKILL'));
+  let output = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.on('data', (chunk) => {
+      output += chunk;
+    });
+  const numbers = (word: string) =>
+    Array.from(output.matchAll(new RegExp(`^${word} (\\d+)`, 'gm')), ([, n]) => Number(n)).sort(
+      (a, b) => a - b,
+    );
+  return { child, numbers, output: () => output };
+}
+
+const commandOf =
+  (source: TestCluster, target: TestCluster, env: string[] = []) =>
+  (...args: string[]) => [
+    ...env,
+    'bin/odradek',
+    'mirror',
+    ...args,
+    `--from=${source.bootstrap}`,
+    `--bootstrap=${target.bootstrap}`,
+  ];
+
+test.runIf(hasJava && hasKcat)('Java and librdkafka follow a switch', { timeout: 240_000 }, async () => {
+  const topics = ['java', 'kcat'].map((name) => ({ name, partitions: 2 }));
+  await using source = await startCluster({ nodes: 1, topics });
+  await using target = await startCluster({ nodes: 1 });
+  const command = commandOf(source, target);
+  const mirror = started('env', command('run', '--standby'));
+  onTestFailed(() => console.info(mirror.output()));
+  await eventually(mirror.output).toContain('Mirroring');
+  const java = started('java', [
+    '-XX:TieredStopAtLevel=1',
+    '-cp',
+    kafkaClassPath(),
+    'test/connectors/mirror/Relay.java',
+    source.kafkaBootstrap,
+  ]);
+  const kcat = ['-b', source.kafkaBootstrap, '-E'];
+  const reader = started('kcat', [
+    ...kcat,
+    '-G',
+    'kcat',
+    '-X',
+    'auto.offset.reset=earliest',
+    '-u',
+    '-f',
+    'read %s\n',
+    'kcat',
+  ]);
+  const writer = started('kcat', [...kcat, '-P', '-t', 'kcat', '-X', 'enable.idempotence=true']);
+  let written = 0;
+  // kcat reads its input in blocks of 1 KiB.
+  const timer = setInterval(() => writer.child.stdin.write(`${`${written++}`.padEnd(1023)}\n`), 50);
+  onTestFinished(() => clearInterval(timer));
+  await eventually(() =>
+    Math.min(java.numbers('read').length, reader.numbers('read').length),
+  ).toBeGreaterThan(20);
+
+  const promoted = await run('env', command('promote'));
+
+  expect(promoted).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining('The source redirects its clients'),
+  });
+  const writtenBefore = written;
+  await eventually(() => reader.numbers('read').at(-1)).toBeGreaterThan(writtenBefore + 20);
+  clearInterval(timer);
+  writer.child.stdin.end();
+  java.child.stdin.write('\n');
+  await eventually(() => java.numbers('sent')).toHaveLength(1);
+  const [, sent, longestMs] = /^sent (\d+) (\d+)/m.exec(java.output()) ?? [];
+  console.info(`${promoted.stderr}${promoted.stdout}Java's longest send took ${longestMs} ms`);
+  expect(Number(longestMs)).toBeLessThan(10_000);
+  // Kafka's consumers can fetch from the new cluster before they rejoin, and then read those records again.
+  await eventually(() => [...new Set(java.numbers('read'))]).toEqual(upTo(Number(sent)));
+  await eventually(() => [...new Set(reader.numbers('read'))]).toEqual(upTo(written));
+  const admin = target.client().admin();
+  for (const [topic, count] of [
+    ['java', Number(sent)],
+    ['kcat', written],
+  ] as const) {
+    const ends = await admin.listOffsets(
+      upTo(2).map((partition) => ({ topic, partition })),
+      'latest',
+    );
+    expect(ends.reduce((sum, { offset }) => sum + offset, 0)).toBe(count);
+  }
+});
+
+test('the standby role is enough for a switch, and a subscription follows it', {
+  timeout: 240_000,
+}, async () => {
+  await using source = await startCluster({ nodes: 1, config: { security } });
+  await using target = await startCluster({ nodes: 1, config: { security } });
+  for (const cluster of [source, target]) {
+    await cluster.client(owner).admin().setPassword('mirror', PASSWORD);
+    await cluster
+      .client(owner)
+      .admin()
+      .createAcls(entriesOf('User:mirror', { role: 'standby', name: '*' }));
+  }
+  const admin = source.client(owner).admin();
+  await admin.createTopic({ name: 'orders', partitions: 1 });
+  await admin.setPassword('app', PASSWORD);
+  await admin.createAcls([
+    { permission: 'allow', principal: 'User:app', operation: 'all', resource: 'topic', name: 'orders' },
+  ]);
+  const env = ['ODRADEK_SOURCE', 'ODRADEK'].flatMap((prefix) => [
+    `${prefix}_USER=mirror`,
+    `${prefix}_PASSWORD=${PASSWORD}`,
+  ]);
+  const command = commandOf(source, target, env);
+  const describeSource = () =>
+    run('env', [...env, 'bin/odradek', 'cluster', 'describe', `--bootstrap=${source.bootstrap}`]);
+  started('env', command('run', '--standby'));
+  const client = source.client({ sasl: { username: 'app', password: PASSWORD } });
+  const producer = client.producer({ value: string });
+  const subscription = client.subscribe('orders');
+  await subscription.ready;
+  const seen: unknown[] = [];
+  void (async () => {
+    for await (const { value } of subscription) seen.push(value);
+  })().catch((error: unknown) => seen.push(error));
+  await producer.send({ topic: 'orders', value: 'before' });
+
+  // The member makes the drain last, so that the command is killed in the middle.
+  const consumer = source.client(owner).consumer({ group: 'g' });
+  consumer.subscribe('orders');
+  await consumer.poll(1_000);
+  const killed = started('env', command('promote', '--drain=600'));
+  await eventually(killed.output).toContain('deliveries have stopped');
+  killed.child.kill('SIGKILL');
+  await consumer.close();
+  expect((await describeSource()).stdout).toContain('has stopped deliveries');
+  const lost = await startCluster({ nodes: 1 });
+  await lost.stop();
+  expect((await run('env', commandOf(source, lost, env)('promote', '--cancel'))).stdout).toContain(
+    'Cancelled the switch',
+  );
+  expect((await run('env', command('promote', '--cancel'))).stdout).toContain('no switch to cancel');
+
+  expect(await run('env', command('promote'))).toMatchObject({ status: 0 });
+  await producer.send({ topic: 'orders', value: 'after' });
+  await eventually(() => seen).toEqual(['before', 'after']);
+  expect((await describeSource()).stdout).toContain('Applications are redirected');
+});
