@@ -50,7 +50,7 @@ export interface ReverseOptions extends SaveOptions {
   readonly name: string;
 }
 
-export interface ReversalOfTopic {
+interface ReversalOfTopic {
   readonly name: string;
   readonly outcome: 'continued' | 'copied again' | 'deleted';
   /** The offsets from which the mirror continues, or none. */

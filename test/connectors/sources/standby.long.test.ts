@@ -59,7 +59,9 @@ describe.skipIf(!hasPostgres)('a source with a standby cluster (needs PostgreSQL
       },
       gauge: async (name: string) =>
         Number(
-          new RegExp(`^odradek_source_standby_${name}\\S* (\\d+)`, 'm').exec((await f.meter.scrape()).body)?.[1],
+          new RegExp(`^odradek_source_standby_${name}\\S* (\\d+)`, 'm').exec(
+            (await f.meter.scrape()).body,
+          )?.[1],
         ),
     };
   }

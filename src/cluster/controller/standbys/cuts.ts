@@ -177,7 +177,7 @@ export function sealStandby(
 }
 
 /** Stops the cuts, and gives the names, groups, users and ACLs the state that they have in the held cut. @throws KafkaError */
-export function alignWithCut(draft: Draft, mirror: string, wallMs: number, config: ControllerConfig): void {
+function alignWithCut(draft: Draft, mirror: string, wallMs: number, config: ControllerConfig): void {
   const { topics, items, isSealed, timeMs } = cutOf(draft.image, mirror);
   update(draft, mirror, { isSealed: false });
   for (const [topicId] of inOrder(topics)) {
