@@ -205,15 +205,16 @@ class SideTopic {
     this.bytes += bytesOf(record);
   }
 
-  async #create(): Promise<PartitionName> {
-    // A node may be down during a failover.
-    const replicationFactor = Math.min(this.#cluster.nodeIds.length, 3);
+  async #create(replicationFactor = Math.min(this.#cluster.nodeIds.length, 3)): Promise<PartitionName> {
     const configs = Object.entries(CONFIGS).map(([name, value]) => ({ name, value: `${value}` }));
     const { topics } = await this.#cluster.sendAny(CreateTopics, {
       topics: [{ name: this.#name, numPartitions: 1, replicationFactor, assignments: [], configs }],
       timeoutMs: TIMEOUT_MS,
       validateOnly: false,
     });
+    // A node may be down or cordoned during a failover, even if the metadata lists it.
+    if (topics[0]?.errorCode === ERROR_CODE.INVALID_REPLICATION_FACTOR && replicationFactor > 1)
+      return this.#create(replicationFactor - 1);
     for (const topic of topics) if (topic.errorCode !== ERROR_CODE.TOPIC_ALREADY_EXISTS) succeeded(topic);
     await this.#cluster.refresh();
     const at = this.#at;
