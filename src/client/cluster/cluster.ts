@@ -10,7 +10,7 @@ import { retry } from '../../platform/time/retry.ts';
 import type { Api } from '../../protocol/api.ts';
 import type { Purpose } from '../../protocol/denials.ts';
 import { errorFor, KafkaError } from '../../protocol/errors.ts';
-import { Metadata, type MetadataRequest } from '../../protocol/messages/metadata.ts';
+import { Metadata, type MetadataRequest, type MetadataResponse } from '../../protocol/messages/metadata.ts';
 import type { ClientEvents } from '../client-events.ts';
 import { Emitter } from '../emitter.ts';
 import { ClientError, closedError, isRetriable } from '../errors.ts';
@@ -314,6 +314,13 @@ export class Cluster {
           if (isHurried || (response as { controllerId?: number }).controllerId !== -1)
             return settle(() => resolve(response));
           outdated = () => resolve(response);
+          // A cluster that has moved in a planned switch names the nodes of its successor.
+          const { metadataOffset, brokers } = response as MetadataResponse;
+          if (metadataOffset === 0) {
+            this.#refresh.request();
+            const urls = this.#links.candidates(brokers.map((each) => ({ ...each, id: each.nodeId })));
+            candidates.push(...urls.filter((each) => !candidates.includes(each)));
+          }
           goOn();
         }, goOn);
       };

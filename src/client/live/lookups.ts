@@ -172,6 +172,8 @@ export class Lookups {
         cause = error as KafkaError;
         const { losses } = connection;
         await connection.backOff(Math.min(failures - 1, 2));
+        // A node that closes the connection may have moved to another cluster, whose nodes its metadata names.
+        if (cause.code === 'NETWORK_EXCEPTION') await connection.connect().catch(() => {});
         if (isOver) throw error;
         // The home node may be cut off from the others.
         if (failures % 3 === 0 && cause.code === 'BROKER_NOT_AVAILABLE' && losses === connection.losses)

@@ -72,6 +72,23 @@ function promoteUntil({ operator }: Scene, requestsMax: number): Promise<boolean
 
 describe('a planned switch', () => {
   it(
+    'moves clients that only describe topics or look up keys',
+    between(async (scene) => {
+      const { source } = scene;
+      await source.admin.createTopic({ name: 'indexed', configs: { 'key.index.enable': true } });
+      await source.write('indexed', 'a');
+      const [admin, reader] = [source.machine.client().admin(), source.machine.client()];
+      await Promise.all([admin.describeTopics(['indexed']), reader.get('indexed', 'a')]);
+      const link = linkOf(scene, source, scene.target);
+      await link.run();
+      await link.switchOver();
+      const topicId = scene.target.image().topicIds.get('indexed');
+      expect(await admin.describeTopics(['indexed'])).toMatchObject([{ topicId }]);
+      expect(await reader.get('indexed', 'a')).toMatchObject({ value: 'a' });
+    }),
+  );
+
+  it(
     'moves running applications, which lose and repeat nothing',
     between(
       async (scene) => {
