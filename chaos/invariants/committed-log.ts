@@ -21,6 +21,12 @@ export class CommittedLog {
     this.name = name;
   }
 
+  /** Forgets the batches from `offset` on, which a committed rewind has made void. */
+  rewind(offset: number): void {
+    for (const baseOffset of this.#batches.keys()) if (baseOffset >= offset) this.#batches.delete(baseOffset);
+    this.#end = Math.min(this.#end, offset);
+  }
+
   /** Records a replica's committed batch, and throws if it conflicts with that of another replica. */
   add(who: string, baseOffset: number, endOffset: number, fingerprint: string): void {
     const known = this.#batches.get(baseOffset);

@@ -1,6 +1,9 @@
 import { deltaOf } from '../../src/cluster/metadata/delta.ts';
 import type { MetadataImage, TopicImage } from '../../src/cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../src/cluster/metadata/sections/share-state.ts';
+import { gapsIn } from '../../src/cluster/metadata/sections/topic-origins.ts';
+import { topicConfigOf } from '../../src/cluster/metadata/topic-config.ts';
+import { pastGaps } from '../../src/protocol/offset-gaps.ts';
 import type { OdradekNode } from '../../src/server/odradek-node.ts';
 import type { PartitionLog } from '../../src/storage/log/partition-log.ts';
 import type { Partition } from '../../src/storage/replication/partition.ts';
@@ -65,21 +68,29 @@ export class LogStarts implements Invariant {
     // The start offset can decrease when a log is lost or is reset to the leader's start offset.
     if (!topic || offset < before) return;
     const place = { topic: topic.name, partition };
-    const finished = sharePartitionOf(this.#image(), topic.config.queueGroup ?? '', topicId, partition);
+    // `topic.config` omits the queue of a copy.
+    const { queueGroup = '' } = topicConfigOf(topic.configs);
+    const finished = sharePartitionOf(this.#image(), queueGroup, topicId, partition);
     const applicationId = /^(\w+)-.+-repartition$/.exec(topic.name)?.[1] ?? '';
     const processed = this.#image().groups.get(applicationId)?.offsets.get(topicId)?.get(partition);
-    const deletableEnd = Math.max(
-      this.#deletions.deletedBefore(place),
-      finished?.startOffset ?? 0,
-      processed?.offset ?? 0,
+    // The offsets that a promotion has skipped hold no records.
+    const deletableEnd = pastGaps(
+      gapsIn(this.#image(), topicId, partition),
+      Math.max(this.#deletions.deletedBefore(place), finished?.startOffset ?? 0, processed?.offset ?? 0),
     );
-    if (!this.#limited.has(topicId) && offset > deletableEnd)
+    if (!this.#limited.has(topicId) && offset > deletableEnd && !awaitsCut(this.#image(), topicId))
       throw new InvariantViolation(
         'records deleted that are to be kept',
-        `${topic.name}-${partition}, node ${nodeId}: the log begins at ${offset}`,
+        `${topic.name}-${partition}, node ${nodeId}: the log begins at ${offset}, beyond ${deletableEnd}`,
       );
     this.#deletions.logStartMoved({ ...place, offset, highWatermark });
   }
+}
+
+/** A standby's copy starts where its source does, and gets the offsets that justify this only with its first cut. */
+function awaitsCut({ mirrorTopics, standbyCuts }: MetadataImage, topicId: string): boolean {
+  const cut = standbyCuts.get(mirrorTopics.get(topicId)?.mirror ?? '');
+  return cut !== undefined && !cut.topics.has(topicId);
 }
 
 function hasLimit({ config }: TopicImage): boolean {

@@ -29,6 +29,8 @@ interface Replica {
   /** The log that the current process has open. */
   log: PartitionLog | undefined;
   highWatermark: number;
+  /** The leader epoch of the last record as of the node's last event. */
+  latestEpoch: number;
   led: PartitionLeader | undefined;
   maximalIsr: ReadonlySet<number> | undefined;
   durable: DurableReader | undefined;
@@ -44,6 +46,8 @@ const NO_REPLICAS: ReadonlyMap<string, Replica> = new Map();
  * - Every ISR and ELR member has all committed or acknowledged records on disk.
  * - Committed batches are identical on all disks.
  * - A restart recovers all synced records.
+ *
+ * A committed rewind makes the earlier records from its offset on void. The invariants then apply to the others.
  */
 export class ReplicaWatch implements Invariant {
   readonly #image: () => MetadataImage;
@@ -117,6 +121,7 @@ export class ReplicaWatch implements Invariant {
   }
 
   onCommitted(before: MetadataImage, after: MetadataImage): void {
+    if (before.rewinds !== after.rewinds) this.#rewound(before, after);
     for (const topic of deltaOf(before.topics, after.topics).changed) {
       for (const partition of topic.partitions) {
         const { isr = [], replicas = [] } = before.partition(topic.id, partition.partition) ?? {};
@@ -128,6 +133,24 @@ export class ReplicaWatch implements Invariant {
         this.#changed(partition);
       }
     }
+  }
+
+  #rewound(before: MetadataImage, after: MetadataImage): void {
+    for (const [topicId, partitions] of after.rewinds)
+      for (const [partition, rewinds] of partitions) {
+        const last = rewinds.at(-1);
+        if (!last || last.leaderEpoch === before.rewinds.get(topicId)?.get(partition)?.at(-1)?.leaderEpoch)
+          continue;
+        const name = `${topicId}-${partition}`;
+        this.#safeEnd.set(name, Math.min(last.offset, this.#safeEnd.get(name) ?? 0));
+        this.#committedLog(name).rewind(last.offset);
+      }
+  }
+
+  /** Returns the part of `end` that is not void in a log whose last record has `latestEpoch`. */
+  #validEnd({ topicId, partition }: PartitionLog, latestEpoch: number, end: number): number {
+    const rewinds = this.#image().rewinds.get(topicId)?.get(partition);
+    return Math.min(end, rewinds?.find(({ leaderEpoch }) => latestEpoch < leaderEpoch)?.offset ?? end);
   }
 
   /** Handles a replica joining the ISR. It may have lost its data while the ISR change was being committed. */
@@ -157,8 +180,11 @@ export class ReplicaWatch implements Invariant {
       const change = `${replica.highWatermark} to ${highWatermark}`;
       // The high watermark may decrease only if flush=os data was lost and an incomplete replica became
       // leader.
-      if (highWatermark < replica.highWatermark && !this.#copies.mayLack(log.name, member.id))
+      const lowest = this.#validEnd(log, replica.latestEpoch, replica.highWatermark);
+      if (highWatermark < lowest && !this.#copies.mayLack(log.name, member.id))
         this.#fail('high watermark goes back', replica, change);
+      // The reader has passed records that are now truncated.
+      if (lowest < replica.highWatermark) this.#openedLog(member, node, replica, log);
       // A corrupt log may end before its recorded start offset, but it is never read.
       if (!log.failed && (highWatermark < logStartOffset || highWatermark > logEndOffset))
         this.#fail(
@@ -168,16 +194,18 @@ export class ReplicaWatch implements Invariant {
         );
       replica.highWatermark = highWatermark;
       const image = this.#image().partition(log.topicId, log.partition);
-      if (image) this.#safe(image, highWatermark, 'below the high watermark');
+      const validEnd = this.#validEnd(log, log.latestEpoch, highWatermark);
+      if (image) this.#safe(image, validEnd, 'below the high watermark');
       if (partition.led) this.#checkMaximalIsr(replica, partition.led, highWatermark);
       // Replicas compact independently, so the `compacted` workload compares such logs instead.
       const isComparable = !log.config.isCompacted && !member.machine.disk.isRotten;
       if (isComparable && !this.#copies.mayLack(log.name, member.id))
-        replica.durable?.readTo(Math.min(highWatermark, durableOffsetOf(log)), logStartOffset);
+        replica.durable?.readTo(Math.min(validEnd, durableOffsetOf(log)), logStartOffset);
     } else if (!log.failed && (logStartOffset > highWatermark || logEndOffset < highWatermark)) {
       const range = `${highWatermark} in ${logStartOffset}..${logEndOffset}`;
       this.#fail('high watermark outside the log', replica, range);
     }
+    replica.latestEpoch = log.latestEpoch;
     const { led } = partition;
     if (led !== replica.led) this.#roleChanged(member, replica, led);
     if (led) this.#deposed.check(member.id, led, log);
@@ -278,6 +306,7 @@ export class ReplicaWatch implements Invariant {
         syncedOffset: 0,
         startOffset: 0,
         highWatermark: 0,
+        latestEpoch: -1,
         isLost: false,
         lostEpoch: -1,
         log: undefined,

@@ -13,6 +13,8 @@ interface Losses {
   readonly onTruncated: (lost: ClientEvents['truncated']) => void;
   /** Returns the number of quorum recoveries so far. */
   readonly recoveries: () => number;
+  /** True if a planned switch may send the clients to another cluster. */
+  readonly mayMove?: boolean;
 }
 
 /** A machine outside the cluster on which clients run. */
@@ -46,7 +48,7 @@ export class ClientMachine {
     const options = { bootstrap: this.#bootstrap, clientId, ...(sasl && { sasl }) };
     const ports = { dialer: network, clock, timers, random, logger, digests: nodeDigests };
     const client = new OdradekClient(options, ports);
-    const { onTruncated, recoveries } = this.#losses;
+    const { onTruncated, recoveries, mayMove } = this.#losses;
     let resets = 0;
     client.on('truncated', (lost) => {
       // After a reset, a consumer finds its position by timestamp, and reports a step back as a truncation.
@@ -54,6 +56,7 @@ export class ClientMachine {
     });
     // Without a quorum recovery, this event is a false alarm that could cause duplicates.
     client.on('clusterReset', ({ reason }) => {
+      if (reason === 'replaced' && mayMove) return;
       if (reason === 'restored' && ++resets <= recoveries()) return;
       this.machine.crashes.push(new Error(`a client reports the cluster as ${reason}`));
     });

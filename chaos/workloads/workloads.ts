@@ -14,6 +14,7 @@ import { intruder } from './intruder.ts';
 import { jobModel } from './job-model/index.ts';
 import { lookups } from './lookups.ts';
 import { MIRROR_WORKLOADS } from './mirrors/index.ts';
+import { standbys } from './mirrors/standbys.ts';
 import { noEviction, progress } from './progress.ts';
 import { QUEUE_WORKLOADS } from './queues/index.ts';
 import type { Recorder } from './recorder.ts';
@@ -33,6 +34,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   backups,
   restores,
   ...MIRROR_WORKLOADS,
+  standbys,
   streamProcessing,
   eventTime,
   eventOrder,

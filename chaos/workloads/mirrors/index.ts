@@ -15,6 +15,7 @@ import { ClientMachine } from '../client-machine.ts';
 import { persist } from '../queues/queue-run.ts';
 import { Stuck, type Workload, type WorkloadContext, type WorkloadKind } from '../workload.ts';
 import { MirrorMachine } from './machine.ts';
+import { strikeNode, strikeProcess } from './strikes.ts';
 
 const [EVENTS, TABLE, FRAGILE] = ['copied-events', 'copied-table', 'copied-fragile'];
 const GROUP = 'copied-readers';
@@ -143,7 +144,9 @@ class Mirrors implements Workload {
     if (this.#hasFragile)
       repeat(context.pauseMs, () => fragile.send({ topic: FRAGILE, value: `${this.#sequence++}` }));
     repeat(4_000, () => this.#strikeNode());
-    repeat(8_000, () => this.#strikeProcess());
+    repeat(8_000, () =>
+      strikeProcess(this.#processes, random, this.#writer, (process) => this.#run(process)),
+    );
     repeat(50, async () => this.#checkOffset());
     if (random.chance(0.4))
       repeat(5_000, async () => {
@@ -184,31 +187,13 @@ class Mirrors implements Workload {
 
   async #strikeNode(): Promise<void> {
     const { random } = this.#context;
-    if (!this.#other.isReady) return;
-    const member = random.pick(this.#other.nodes);
-    this.#other.kill(member, 'power');
-    await this.#writer.sleep(random.between(100, 1_500));
-    this.#other.start(member);
+    if (!(await strikeNode(this.#other, random, this.#writer))) return;
     if (!this.#hasFragile || random.chance(0.2)) return;
     // The burst often passes the copied offset before the mirror fetches again, which hides a truncation.
     const producer = this.#source.producer(TEXT);
     await producer
       .sendMany(Array.from({ length: 300 }, () => ({ topic: FRAGILE, value: `${this.#sequence++}` })))
       .finally(() => producer.close());
-  }
-
-  /** A pause can outlast the lease, so that the process wakes up deposed. */
-  async #strikeProcess(): Promise<void> {
-    const { random } = this.#context;
-    const process = random.pick(this.#processes);
-    const { machine } = process.host;
-    if (random.chance(0.4)) {
-      machine.processCrash();
-      return this.#run(process);
-    }
-    machine.pause();
-    await this.#writer.sleep(random.pick([1_000, 3_000, 13_000]));
-    machine.resume();
   }
 
   async #hasTopics(): Promise<boolean> {
