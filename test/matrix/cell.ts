@@ -65,6 +65,13 @@ export class Cell {
     this.#access = access;
   }
 
+  /** Points the address of the running application at another cluster, as a load balancer or DNS does. */
+  moveAddress(bootstrap: string): void {
+    this.#access = { ...this.#access, bootstrap };
+    for (const site of [this.#operator, this.#readers, this.#writer?.site])
+      if (site) site.bootstrap = bootstrap;
+  }
+
   /** Sets the feature up in a cluster, starts it, and checks it with its first items. */
   async deploy(access: Access): Promise<void> {
     await this.connect(access);
@@ -74,12 +81,17 @@ export class Cell {
     await this.settle();
   }
 
-  /** Follows the manual after a loss of data, sends the lost items again if that is safe, and continues. */
-  async recover(cause: 'restore' | 'promotion', printedMs?: number): Promise<void> {
-    await this.app.afterLoss?.(this.operator, cause, printedMs);
+  /** Follows the manual after a restore, and continues. */
+  async recover(): Promise<void> {
+    await this.app.afterRestore?.(this.operator);
     await this.startReaders();
-    if (this.feature.isIdempotent) for (const n of this.ledger.itemsThatAre('doubtful')) await this.#write(n);
+    await this.resend();
     await this.write();
+  }
+
+  /** Sends the items again that may be lost, if that is safe. */
+  async resend(): Promise<void> {
+    if (this.feature.isIdempotent) for (const n of this.ledger.itemsThatAre('doubtful')) await this.#write(n);
   }
 
   async startReaders(): Promise<void> {

@@ -36,8 +36,8 @@ export interface Application {
   check(site: Site, sinceMs: number): string[] | Promise<string[]>;
   /** Deletes everything that the feature has stored. */
   remove(site: Site): Promise<unknown>;
-  /** The manual's steps after the cluster has lost its newest data, with the time that a promotion printed. The application is stopped. */
-  afterLoss?(site: Site, cause: 'restore' | 'promotion', printedMs?: number): unknown;
+  /** The manual's steps after a restore, while the application is stopped. A promotion requires none. */
+  afterRestore?(site: Site): unknown;
   /** The manual's steps for more partitions, before which the readers must stop. */
   afterNewPartitions?(site: Site): Promise<unknown>;
 }

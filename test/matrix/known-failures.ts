@@ -14,47 +14,6 @@ interface KnownFailure {
 
 export const KNOWN_FAILURES: readonly KnownFailure[] = [
   {
-    cells: ['tracked/forced'],
-    symptom: /^(completed jobs: missing|statuses: wrong)/,
-    cause: 'The status of a lost job was copied, so the job counts as a duplicate when it is sent again.',
-  },
-  {
-    cells: ['jobs/forced'],
-    symptom: /^a job has the id of an earlier job/,
-    cause: 'The id consists of the topic, partition and offset, and offsets are reused.',
-  },
-  {
-    cells: ['jobs/planned', 'jobs/forced'],
-    symptom: /^(finished work ran again|dead letters: repeated)/,
-    cause: 'The mirror copies only the offset of the oldest unfinished job.',
-  },
-  {
-    cells: ['schedules/forced', 'job-transaction/forced'],
-    symptom: /^finished work ran again/,
-    cause: "The copies of a queue's topics and offsets are from different moments.",
-  },
-  {
-    cells: ['copy/forced', 'job-transaction/forced'],
-    symptom: /^invoices: repeated/,
-    cause: 'The copied offsets are older than the copied results.',
-  },
-  {
-    cells: ['windows/forced', 'joins/forced', 'pipeline/forced'],
-    symptom:
-      /^(counted clicks|clicks in closed windows|receipts|dead letters): repeated|^named orders: unexpected|^totals .*: wrong/,
-    cause: 'The copies of the inputs, offsets, changelogs and results are from different moments.',
-  },
-  {
-    cells: ['delayed/planned'],
-    symptom: /^odradek mirror promote failed.* is still written on the source/s,
-    cause: 'A promotion waits for 3 s without writes, and nothing pauses delayed jobs.',
-  },
-  {
-    cells: ['http/planned'],
-    symptom: /^orders: repeated/,
-    cause: 'The mirror does not copy idempotency keys.',
-  },
-  {
     cells: ['pipeline/*'],
     symptom: /^owned on the page: unexpected/,
     cause: 'A table cannot change its key, so a row that moves to another owner stays with the former one.',

@@ -20,6 +20,8 @@ export class Ledger {
     reached: new Map<number, string | undefined>(),
     failed: new Map<number, string | undefined>(),
   };
+  /** True once an event has lost data, which invalidates the positions of those who had read it. */
+  hasLostData = false;
   readonly #items: { fate: Fate; acknowledgedMs: number }[] = [];
   #runs: { n: number; task: string; atMs: number }[] = [];
   readonly #finished = new Map<string, { atMs: number; mayRepeat: boolean }>();
@@ -83,6 +85,7 @@ export class Ledger {
 
   /** Allows the loss of the items that were acknowledged after a time. */
   mayLoseItemsAfter(timeMs: number): void {
+    this.hasLostData = true;
     for (const item of this.#items)
       if (item.fate === 'required' && item.acknowledgedMs > timeMs) item.fate = 'doubtful';
   }

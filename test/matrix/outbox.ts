@@ -19,7 +19,7 @@ export const outboxFeature = (destination: { readonly table?: string }): Feature
   ],
   async create(ledger) {
     const { url, pool, rows } = await startDatabase('CREATE TABLE orders (id int PRIMARY KEY)');
-    let config: SourceConfig = {
+    const config: SourceConfig = {
       kind: 'postgres',
       name: 'shop',
       url,
@@ -27,13 +27,14 @@ export const outboxFeature = (destination: { readonly table?: string }): Feature
     };
     const { table } = destination;
     if (table) await pool.query(await tableSql(config));
+    let hasLostMessages = false;
     return {
       setUp: ({ admin }) =>
         admin.createTopic({ name: 'orders', partitions: 2, configs: { 'retention.ms': -1 } }),
 
       // The source belongs to the writer, so that an item counts as acknowledged once the cluster has it.
       async startWriter(site) {
-        const running = await source(site.client('cdc'), config);
+        const running = await source(site.client('cdc'), { ...config, ...site.sourceOptions });
         site.run('the source', running.done, () => running.stop());
         const options = { ...destination, ...(site.tracing && { tracing: site.tracing }) };
         return async (n) => {
@@ -63,8 +64,8 @@ export const outboxFeature = (destination: { readonly table?: string }): Feature
 
       async check(site) {
         const records = (await site.read<number>('orders')).map(({ value }) => value as number);
-        // The table survives every loss in the cluster, whereas the write-ahead log is gone after the delivery.
-        const owed = table ? ledger.itemsThatAre('doubtful').filter(commits) : [];
+        // The table survives every loss in the cluster, and the write-ahead log is kept for a standby, but not for a backup.
+        const owed = hasLostMessages ? [] : ledger.itemsThatAre('doubtful').filter(commits);
         const waiting = table ? await rows(`SELECT id FROM ${table} WHERE delivered_at IS NULL`) : [];
         return [
           ...listed('undelivered rows', waiting),
@@ -81,13 +82,10 @@ export const outboxFeature = (destination: { readonly table?: string }): Feature
         ];
       },
 
-      async afterLoss(site, _, printedMs) {
-        if (!table) return resyncSource(site.client('cdc'), config);
-        if (printedMs === undefined) return;
-        config = {
-          ...config,
-          outbox: { ...config.outbox, redeliverAfter: new Date(printedMs).toISOString() },
-        };
+      async afterRestore(site) {
+        if (table) return;
+        hasLostMessages = true;
+        await resyncSource(site.client('cdc'), config);
       },
 
       async remove({ admin }) {

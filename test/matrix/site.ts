@@ -18,10 +18,15 @@ export interface Access {
   /** Without users, every client is anonymous, and may do anything. */
   readonly hasUsers?: boolean;
   readonly tracing?: OdradekOptions['tracing'];
+  /** The name of the mirror that keeps a standby of the cluster. */
+  readonly standbyMirror?: string;
 }
 
 export class Site {
-  readonly bootstrap: string;
+  /** Clients that are already connected do not notice a change. */
+  bootstrap: string;
+  /** The option of a PostgreSQL source that the runbook for a standby requires. */
+  readonly sourceOptions: Pick<Access, 'standbyMirror'>;
   readonly tracing: Access['tracing'];
   readonly #hasUsers: boolean;
   readonly #ledger: Ledger;
@@ -29,9 +34,10 @@ export class Site {
   readonly #closers: (() => unknown)[] = [];
   #isClosing = false;
 
-  constructor({ bootstrap, hasUsers = false, tracing }: Access, ledger: Ledger) {
+  constructor({ bootstrap, hasUsers = false, tracing, standbyMirror }: Access, ledger: Ledger) {
     this.bootstrap = bootstrap;
     this.tracing = tracing;
+    this.sourceOptions = standbyMirror ? { standbyMirror } : {};
     this.#hasUsers = hasUsers;
     this.#ledger = ledger;
   }
@@ -110,6 +116,10 @@ export class Site {
     await Promise.all([...this.#clients.values()].map((client) => client.close()));
   }
 }
+
+/** True if a planned switch has aborted a transaction, which the manual tells the application to repeat. */
+export const isAbortedBySwitch = (error: unknown): boolean =>
+  /restored or replaced during the transaction/.test(textOf(error));
 
 export function textOf(error: unknown): string {
   const { code, message = JSON.stringify(error) } = Object(error);

@@ -21,7 +21,7 @@ export const restore: Event = async (cell) => {
   cell.ledger.mayLoseItemsAfter(recoveryPointMs);
   cell.ledger.mayRepeatWorkAfter(recoveryPointMs);
   await cell.connect(replacement);
-  await cell.recover('restore');
+  await cell.recover();
 };
 
 /** A bad deployment has handled the items that were waiting for it. The topics return to the moment before it. */
@@ -49,5 +49,5 @@ export const pointInTime: Event = async (cell) => {
     ...(warnings.some((text) => text.includes('--rewind')) ? ['--rewind'] : []),
   );
   cell.ledger.mustRepeatWorkAfter(untilMs);
-  await cell.recover('restore');
+  await cell.recover();
 };

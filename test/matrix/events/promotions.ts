@@ -1,132 +1,139 @@
 /** The application moves to a standby cluster, as docs/operations/site-failover.md describes. */
-import { expect } from 'vitest';
-import type { Admin } from '../../../src/client/node.ts';
+import { expect, onTestFinished, vi } from 'vitest';
+import { withClusters } from '../../../src/cli/mirror/clusters.ts';
+import { silentLogger } from '../../../src/client/cluster/rpc.ts';
+import { runMirror } from '../../../src/connectors/mirror/mirror.ts';
+import type { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
+import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
+import { describeHeldCut } from '../../../src/connectors/mirror/standby/held-cut.ts';
+import type { RequestOf } from '../../../src/protocol/api.ts';
+import { KafkaError } from '../../../src/protocol/errors.ts';
+import { MirrorRecords } from '../../../src/protocol/messages/mirror.ts';
 import type { TestCluster } from '../../../src/testing/index.ts';
-import type { Cell } from '../cell.ts';
 import type { Event } from '../feature.ts';
-import { textOf } from '../site.ts';
-import { type Command, odradek, start } from './commands.ts';
+import { odradek, start } from './commands.ts';
 
-/** A promotion waits for 3 s without writes, and the offsets of groups are copied every 2 s. */
-const PROMOTION_SECONDS = 20;
+const MIRROR = 'default';
+const ALL = { include: ['*'], exclude: [] };
 
-/** Nothing may be lost or repeated, not even the items that are waiting at the switch. */
+const accessTo = ({ bootstrap }: TestCluster) => ({ bootstrap, standbyMirror: MIRROR });
+
+/**
+ * A drill: the running application moves under load, and comes back with items waiting for its stopped readers.
+ * Nothing may be lost or repeated.
+ */
 export const plannedPromotion: Event = async (cell) => {
-  const { primary, standby } = await deployWithStandby(cell);
+  const [home, away] = [await cell.startCluster(), await cell.startCluster()];
+  const link = (from: TestCluster, to: TestCluster) =>
+    start(['mirror', 'run', '--standby', '--from', from.bootstrap, '--bootstrap', to.bootstrap]);
+  const switchOver = async (from: TestCluster, to: TestCluster) => {
+    await odradek(to, 'mirror', 'promote', '--from', from.bootstrap, '--timeout', '30');
+    cell.moveAddress(to.bootstrap);
+  };
+  const outward = link(home, away);
+  await cell.deploy(accessTo(home));
+  await cell.underLoad(() => switchOver(home, away));
+  await outward.done;
   await cell.write();
   await cell.settle();
+
+  await odradek(home, 'mirror', 'reverse', '--from', away.bootstrap);
+  const homeward = link(away, home);
   await cell.stopReaders();
   await cell.write();
   await cell.close();
-  await pauseSchedules(primary, true);
-  const args = ['mirror', 'promote', '--from', primary.bootstrap, '--timeout', `${PROMOTION_SECONDS}`];
-  await odradek(standby, ...args).catch((error) => {
-    cell.ledger.problems.add(textOf(error));
-    return odradek(standby, 'mirror', 'promote', '--force');
-  });
-  await primary.stop();
-  await pauseSchedules(standby, false);
-  await cell.connect(standby);
+  await switchOver(away, home);
+  await homeward.done;
+  await away.stop();
   await cell.startReaders();
   await cell.write();
 };
 
 /**
- * The primary is lost while the standby lags unevenly: most in the offsets of groups, and then in the feature's inputs.
- * A mirror that leaves those out for a while reaches that state in every run.
+ * The primary is lost while the standby lags unevenly. Under load, the copy of the first partition of each input
+ * stalls. The standby still gets all other partitions, with the results of inputs that it lacks.
  */
 export const forcedPromotion: Event = async (cell) => {
-  const { primary, standby, mirror: whole, copiedWorkMs } = await deployWithStandby(cell);
-  await whole.end('SIGTERM');
-  for (const excluded of [[], cell.feature.inputs]) {
-    const mirror = startMirror(primary, standby, excluded);
-    await cell.write();
-    await cell.settle();
-    if (excluded.length > 0) {
-      await cell.stopReaders();
-      await cell.write();
-    }
-    await untilCopied(primary, standby, excluded);
-    await mirror.end('SIGTERM');
-  }
+  const [primary, standby] = [await cell.startCluster(), await cell.startCluster()];
+  const mirror = await startStallingMirror(primary, standby, cell.feature.inputs);
+  await cell.deploy(accessTo(primary));
+  const copiedMs = Date.now();
+  await cell.underLoad(async () => {
+    await mirror.untilCutAfter(copiedMs);
+    mirror.stall();
+  });
   await cell.write();
+  await cell.settle();
+  await cell.stopReaders();
+  await cell.write();
+  await mirror.untilOthersAreCopied();
   await cell.close();
   await primary.stop();
 
-  const { topics } = await odradek<{ topics: { syncedMs: number }[] }>(
-    standby,
-    'mirror',
-    'promote',
-    '--force',
-  );
+  type Promotion = { topics: { syncedMs: number }[] };
+  const { topics } = await odradek<Promotion>(standby, 'mirror', 'promote', '--force');
   const recoveryPointMs = Math.min(...topics.map(({ syncedMs }) => syncedMs));
-  cell.ledger.mayLoseItemsAfter(recoveryPointMs);
-  cell.ledger.mayRepeatWorkAfter(Math.min(copiedWorkMs, recoveryPointMs));
-  await cell.connect(standby);
-  await cell.recover('promotion', recoveryPointMs);
-  // New records reuse the offsets of all lost ones.
-  await cell.write();
+  expect(recoveryPointMs).toBeGreaterThan(copiedMs);
+  // The cut has what was acknowledged in an earlier millisecond.
+  cell.ledger.mayLoseItemsAfter(recoveryPointMs - 1);
+  cell.ledger.mayRepeatWorkAfter(recoveryPointMs - 1);
+  await cell.connect(accessTo(standby));
+  // The id of a tracked job is free once it has finished, so the workers start afterwards.
+  await cell.resend();
+  await cell.startReaders();
+  // Without a gap, new records would reach the offsets of all lost ones.
+  for (let batch = 0; batch < 3; batch++) await cell.write();
 };
 
-async function deployWithStandby(cell: Cell) {
-  const [primary, standby] = [await cell.startCluster(), await cell.startCluster()];
-  const mirror = startMirror(primary, standby);
-  await cell.deploy(primary);
-  if (cell.feature.config?.security?.acls)
-    await standby
-      .client()
-      .admin()
-      .createAcls(await cell.operator.admin.listAcls());
-  const copiedWorkMs = Date.now();
-  await untilCopied(primary, standby);
-  return { primary, standby, mirror, copiedWorkMs };
-}
+/** Runs `mirror run --standby` in this process, where single appends to the standby can be made to fail. */
+async function startStallingMirror(primary: TestCluster, standby: TestCluster, inputs: readonly string[]) {
+  const stop = new AbortController();
+  const options = { name: MIRROR, holder: 'matrix', topics: ALL, groups: ALL, standby: STANDBY_DEFAULTS };
+  const { source, target } = await new Promise<Record<'source' | 'target', RemoteCluster>>(
+    (resolve, reject) => {
+      const ended = withClusters({ from: primary.bootstrap, bootstrap: standby.bootstrap }, (clusters) => {
+        resolve(clusters);
+        return runMirror({ ...clusters, ...options, logger: silentLogger, signal: stop.signal });
+      });
+      ended.catch(reject);
+      onTestFinished(() => {
+        stop.abort();
+        return ended;
+      });
+    },
+  );
+  const isStalled = (topic: string, partition: number) => partition === 0 && inputs.includes(topic);
+  return {
+    untilCutAfter: (sinceMs: number) =>
+      expect
+        .poll(() => describeHeldCut(target, MIRROR), { interval: 100 })
+        .toSatisfy((cut) => cut?.isWhole && cut.timeMs > sinceMs),
 
-/** With `excluded`, the mirror copies neither those topics nor any offsets. */
-function startMirror(primary: TestCluster, standby: TestCluster, excluded?: readonly string[]): Command {
-  const clusters = ['--from', primary.bootstrap, '--bootstrap', standby.bootstrap];
-  const topics = excluded?.flatMap((topic) => ['--exclude-topic', topic]);
-  return start(['mirror', 'run', ...clusters, ...(topics ? [...topics, '--exclude-group', '*'] : [])]);
-}
+    stall(): void {
+      const send = target.send.bind(target);
+      vi.spyOn(target, 'send').mockImplementation(async (nodeId, api, request, ...rest) => {
+        const { topicId, partition, records } = request as RequestOf<typeof MirrorRecords>;
+        const topic = [...target.topics.values()].find((each) => each.topicId === topicId);
+        if (api.key === MirrorRecords.key && records.length > 0 && isStalled(topic?.name ?? '', partition))
+          throw new KafkaError('NOT_ENOUGH_REPLICAS');
+        return send(nodeId, api, request, ...rest);
+      });
+    },
 
-async function pauseSchedules(cluster: TestCluster, isPaused: boolean): Promise<void> {
-  const admin = cluster.client().admin();
-  for (const { name: topic } of await admin.listTopics())
-    if (topic.endsWith('.delayed'))
-      await admin.alterConfigs({ topic }, { 'delay.schedules.paused': `${isPaused}` });
-}
-
-/** Waits until the mirror has copied all that the primary has now, and says so in its recovery point. */
-async function untilCopied(
-  primary: TestCluster,
-  standby: TestCluster,
-  excluded?: readonly string[],
-): Promise<void> {
-  const sinceMs = Date.now();
-  const [source, target] = [primary, standby].map((cluster) => cluster.client().admin());
-  const isCopied = (topic: string) => !topic.startsWith('__') && !excluded?.includes(topic);
-  const topics = (await source.listTopics()).map(({ name }) => name).filter(isCopied);
-  const wanted = excluded ? [] : await offsetsIn(source);
-  const behind = async () => {
-    const ageSeconds = (Date.now() - sinceMs) / 1000;
-    const copies = (await target.describeMirrors()).flatMap((mirror) => mirror.topics);
-    const fresh = copies.filter(({ state, lagSeconds }) => state === 'mirroring' && lagSeconds < ageSeconds);
-    const offsets = new Map((await offsetsIn(target)).map(({ place, offset }) => [place, offset]));
-    return [
-      ...topics.filter((topic) => !fresh.some(({ name }) => name === topic)),
-      ...wanted.filter(({ place, offset }) => (offsets.get(place) ?? 0) < offset).map(({ place }) => place),
-    ];
+    async untilOthersAreCopied(): Promise<void> {
+      await Promise.all([source.refresh(), target.refresh()]);
+      const copies = [...target.topics.values()].flatMap(({ name: topic, topicId, partitions }) =>
+        partitions.map((_, partition) => ({ topic, topicId, partition })),
+      );
+      for (const at of copies.filter(({ topic, partition }) => !isStalled(topic, partition))) {
+        const end = await source.offsetOf(
+          { ...at, topicId: source.topics.get(at.topic)?.topicId ?? '' },
+          'end',
+        );
+        await expect
+          .poll(() => target.offsetOf(at, 'end'), { interval: 50, message: `${at.topic}-${at.partition}` })
+          .toBeGreaterThanOrEqual(end);
+      }
+    },
   };
-  await expect.poll(behind, { interval: 200 }).toEqual([]);
-}
-
-async function offsetsIn(admin: Admin) {
-  const groups = (await admin.listGroups()).map(async ({ groupId, type }) => {
-    const offsets = await (type === 'share' ? admin.fetchShareOffsets(groupId) : admin.fetchOffsets(groupId));
-    return offsets.map(({ topic, partition, offset }) => ({
-      offset,
-      place: `${groupId} ${topic}-${partition}`,
-    }));
-  });
-  return (await Promise.all(groups)).flat();
 }

@@ -74,7 +74,8 @@ testRow('http', {
           const page = await request(site, `?waitMs=200${cursor ? `&cursor=${cursor}` : ''}`);
           if (page.error?.code === 'OFFSET_OUT_OF_RANGE') cursor = undefined;
           else if (page.status === 410) {
-            ledger.problems.add(`the stored cursor is useless: ${page.error?.code}`);
+            if (!ledger.hasLostData || page.error?.code !== 'LOG_TRUNCATED')
+              ledger.problems.add(`the stored cursor is useless: ${page.error?.code}`);
             startOver();
           } else if (page.error) throw page.error;
           else {
@@ -90,8 +91,8 @@ testRow('http', {
         return ledger.exactlyOnce('orders', received);
       },
 
-      afterLoss(_, cause) {
-        wasRestored = cause === 'restore';
+      afterRestore() {
+        wasRestored = true;
         startOver();
       },
 

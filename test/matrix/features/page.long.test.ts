@@ -65,7 +65,8 @@ testRow('page', {
           } catch (error) {
             // Retention has deleted unread notifications.
             if (Object(error).code === 'OFFSET_OUT_OF_RANGE') return follow('earliest');
-            ledger.problems.add(`the stored positions are useless: ${Object(error).code}`);
+            if (!ledger.hasLostData || Object(error).code !== 'LOG_TRUNCATED')
+              ledger.problems.add(`the stored positions are useless: ${Object(error).code}`);
             startOver();
             return from === 'earliest' ? undefined : follow('earliest');
           }
@@ -87,7 +88,7 @@ testRow('page', {
         ];
       },
 
-      afterLoss: startOver,
+      afterRestore: startOver,
 
       async remove({ admin }) {
         startOver();

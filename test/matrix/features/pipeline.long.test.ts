@@ -118,7 +118,7 @@ testRow('pipeline', {
       startWriter: () => (n) => pool.query(transactionsOf(n)),
 
       async startReaders(site) {
-        const capture = await source(site.client('cdc'), config);
+        const capture = await source(site.client('cdc'), { ...config, ...site.sourceOptions });
         site.run('the source', capture.done, () => capture.stop());
         const app = streams(site.client('visits'), { applicationId: 'visits' });
         defineViews(app);
@@ -156,7 +156,7 @@ testRow('pipeline', {
         return problems;
       },
 
-      afterLoss: (site) => resyncSource(site.client('cdc'), config),
+      afterRestore: (site) => resyncSource(site.client('cdc'), config),
 
       async afterNewPartitions(site) {
         await removeViews(site);

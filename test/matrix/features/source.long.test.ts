@@ -42,7 +42,7 @@ testRow('source', {
       },
 
       async startReaders(site) {
-        const running = await source(site.client('cdc'), config);
+        const running = await source(site.client('cdc'), { ...config, ...site.sourceOptions });
         site.run('the source', running.done, () => running.stop());
       },
 
@@ -65,7 +65,7 @@ testRow('source', {
         ];
       },
 
-      afterLoss: (site) => resyncSource(site.client('cdc'), config),
+      afterRestore: (site) => resyncSource(site.client('cdc'), config),
 
       async remove({ admin }) {
         await removeSource(config);

@@ -5,7 +5,7 @@ import { json, text, UnrecoverableError } from '../../../src/client/node.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import { type Ledger, listed } from '../ledger.ts';
 import { testRow } from '../row.ts';
-import type { Site } from '../site.ts';
+import { isAbortedBySwitch, type Site } from '../site.ts';
 
 interface Report {
   readonly n: number;
@@ -55,9 +55,10 @@ testRow('tracked', {
         const [jobId, value] = [`ada/${n}`, { n, apiKey: 'top-secret' }];
         const isGuaranteed = !isTransactional(n) || (await isUpgraded(site));
         const children = [1, 2].map((chapter) => ({ value: { n, chapter } }));
+        const commit = () => producer.transaction((tx) => reports.add(value, { jobId, transaction: tx }));
         if (isFlow(n)) await reports.addFlow({ jobId, value, children });
         else if (isTransactional(n))
-          await producer.transaction((tx) => reports.add(value, { jobId, transaction: tx }));
+          await commit().catch((error) => (isAbortedBySwitch(error) ? commit() : Promise.reject(error)));
         else await reports.add(value, { jobId });
         if (isGuaranteed && !(await reports.getJob(jobId))) ledger.problems.add(NO_STATUS);
         // Under `odradek dev`, nothing is set up.
