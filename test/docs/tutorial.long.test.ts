@@ -1,6 +1,5 @@
 /** Follows the tutorial as its reader does: in one shell, from the installed package, with a database and a browser. */
 
-import { spawn } from 'node:child_process';
 import { mkdtempSync, readFileSync, writeFileSync } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -9,41 +8,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
 import { chromium, launch } from '../browser/support/chromium.ts';
 import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
-import { packBuild, userEnv } from '../package/support.ts';
+import { packBuild } from '../package/support.ts';
+import { Shell } from './shell.ts';
 
 const BLOCK = /^(?:`([\w.]+)`:\n\n)?```(\w+)\n(.*?)^```$/gms;
-
-class Shell {
-  output = '';
-  readonly #home: string;
-  readonly #bash;
-
-  constructor(home: string, variables: Record<string, string>) {
-    this.#home = home;
-    const options = { cwd: home, env: { ...userEnv, ...variables }, detached: true };
-    this.#bash = spawn('bash', ['-e', '-o', 'pipefail'], options);
-    for (const stream of [this.#bash.stdout, this.#bash.stderr])
-      stream.on('data', (chunk) => {
-        this.output += chunk;
-      });
-  }
-
-  async run(commands: string): Promise<void> {
-    const from = this.output.length;
-    // From a file, so that no command reads the following ones as its input.
-    const file = join(this.#home, 'block.sh');
-    writeFileSync(file, commands);
-    this.#bash.stdin.write(`. '${file}' < /dev/null; echo END OF BLOCK\n`);
-    const isDone = () => this.output.includes('END OF BLOCK', from);
-    await expect.poll(() => isDone() || this.#bash.exitCode !== null, { timeout: 300_000 }).toBe(true);
-    if (!isDone()) throw new Error(`${commands}\nfailed:\n${this.output.slice(from)}`);
-  }
-
-  /** Ends the shell and its background jobs. */
-  kill(): void {
-    spawn('kill', ['-KILL', '--', `-${this.#bash.pid}`]);
-  }
-}
 
 test.skipIf(!chromium || !hasPostgres)(
   'the tutorial works from start to end',
