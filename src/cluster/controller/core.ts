@@ -59,6 +59,7 @@ import { alterFreeze, describeFreezes } from './freezes.ts';
 import { alterPartition } from './in-sync-replicas.ts';
 import { electLeaders, rebalanceLeaders } from './leaders.ts';
 import { describeMirrors, mirrorHeartbeat, mirrorPositions, mirrorTopics, promoteMirror } from './mirrors.ts';
+import { checkNotMoved } from './moved-changes.ts';
 import { allocateProducerIds, withOwnership } from './producer-ids.ts';
 import { alterReassignments, listReassignments } from './reassignments.ts';
 import { alterRemoteLog } from './remote-logs.ts';
@@ -180,7 +181,10 @@ export class ControllerCore {
     const decide = this.#deciders.get(api.key);
     if (!decide) throw new KafkaError('UNSUPPORTED_VERSION', `the controller does not serve ${api.name}`);
     const decision = decide(image, request, entropy) as Decision<Response>;
-    if (FREEZABLE.has(api.key)) checkNotFrozen(image, decision.draft.records, 'THROTTLING_QUOTA_EXCEEDED');
+    if (FREEZABLE.has(api.key)) {
+      checkNotFrozen(image, decision.draft.records, 'THROTTLING_QUOTA_EXCEEDED');
+      checkNotMoved(decision.draft, entropy.wallMs);
+    }
     return decision;
   }
 

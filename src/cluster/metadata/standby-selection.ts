@@ -36,6 +36,10 @@ export const isExcludedBy = ({ exclude }: Patterns, name: string): boolean =>
 export const selectsName = (patterns: Patterns, name: string): boolean =>
   HTTP_STATE_TOPICS.includes(name) ? !isExcludedBy(patterns, name) : isSelectedTopic(patterns, name);
 
+/** True if a standby of all topics selects this name. */
+export const isSelectedByDefault = (name: string): boolean =>
+  selectsName({ include: ['*'], exclude: [] }, name);
+
 export function selectionOf(
   image: MetadataImage,
   { topicPatterns, groupPatterns }: StandbyPatterns,

@@ -156,7 +156,9 @@ export class SchemasTopic {
       const decision = this.peek(decide);
       const changes = decision.changes?.flatMap((change) => this.#spellings.expand(change)) ?? [];
       if (changes.length > 0 && !this.#reading) {
-        await this.#create();
+        await this.#create().catch((error: unknown) => {
+          throw unavailable(error);
+        });
         continue;
       }
       let expectedEndOffset = this.#nextOffset;

@@ -216,13 +216,20 @@ function checkRequest(write: PartitionWrite, next: Next): Outcome {
   return problem ? write.reject(problem.code, problem.message) : next(write);
 }
 
+const isTool = (from: RequestContext): boolean =>
+  from.caller.connectionId > 0 && !isApplication(from) && !isPeer(from);
+
 function checkTopic(write: PartitionWrite, next: Next): Outcome {
   const { context, from, topicId, found: topic } = write.shared;
   // A topic that is being restored stays unknown until it is complete.
   if (!topic || topic.restoreId !== undefined) return write.reject(unknownTopic(topicId));
+  const moved = redirectOf(context.image());
   // After a switch, the link may be reversed before a producer has followed the redirect.
-  const moved = topic.isMirrored && isApplication(from) && redirectOf(context.image());
-  if (moved) return write.reject('NOT_ENOUGH_REPLICAS', movedReason(moved));
+  if (moved && topic.isMirrored && isApplication(from))
+    return write.reject('NOT_ENOUGH_REPLICAS', movedReason(moved));
+  // A tool is not redirected, so it would retry in vain.
+  if (moved && isTool(from) && (topic.isMirrored || moved.topics.has(topic.id)))
+    return write.reject('POLICY_VIOLATION', movedReason(moved));
   if (topic.isMirrored) return write.reject('POLICY_VIOLATION', mirroredTopicMessage(topic));
   const isReserved = topic.name === IDEMPOTENCY_TOPIC && from.caller.principal.type !== NODE && !isPeer(from);
   if (isReserved || context.virtualTopics.has(topic.id))

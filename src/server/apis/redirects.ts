@@ -6,20 +6,38 @@
 import { type FreezeImage, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import type { AnyApi } from '../../protocol/api.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
+import { AlterShareGroupOffsets } from '../../protocol/messages/alter-share-group-offsets.ts';
 import { ApiVersions } from '../../protocol/messages/api-versions.ts';
+import { DeleteGroups } from '../../protocol/messages/delete-groups.ts';
+import { DeleteRecords } from '../../protocol/messages/delete-records.ts';
+import { DeleteShareGroupOffsets } from '../../protocol/messages/delete-share-group-offsets.ts';
 import { EndTxn } from '../../protocol/messages/end-txn.ts';
 import { FindCoordinator, type FindCoordinatorResponse } from '../../protocol/messages/find-coordinator.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
+import { OffsetCommit } from '../../protocol/messages/offset-commit.ts';
+import { OffsetDelete } from '../../protocol/messages/offset-delete.ts';
 import { Produce } from '../../protocol/messages/produce.ts';
 import { ProxyConnection } from '../../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
-import { isApplication, type RequestContext } from './request-context.ts';
+import { isApplication, isPeer, type RequestContext } from './request-context.ts';
 import type { ServedApi } from './serves.ts';
 
 const HANDSHAKES: ReadonlySet<number> = new Set(
   [ApiVersions, SaslHandshake, SaslAuthenticate, ProxyConnection].map(({ key }) => key),
+);
+
+/** These would succeed without effect on the other cluster, or be retried in vain. The controller rejects the rest. */
+const PROGRESS_CHANGES: ReadonlySet<number> = new Set(
+  [
+    OffsetCommit,
+    OffsetDelete,
+    DeleteGroups,
+    AlterShareGroupOffsets,
+    DeleteShareGroupOffsets,
+    DeleteRecords,
+  ].map(({ key }) => key),
 );
 
 /** On a new connection, librdkafka sends its pending batches first. The Metadata request behind them must be served. */
@@ -51,9 +69,11 @@ export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedAp
   };
   return (context, request, from) => {
     const freeze = redirectOf(context.image());
-    return freeze && isApplication(from)
-      ? redirect(freeze, context, request, from)
-      : handler(context, request, from);
+    if (freeze && isApplication(from)) return redirect(freeze, context, request, from);
+    // A reversal takes the topics out of the freeze, and the groups are then those of a standby.
+    if (freeze && freeze.topics.size > 0 && PROGRESS_CHANGES.has(api.key) && !isPeer(from))
+      throw new KafkaError('POLICY_VIOLATION', `${movedReason(freeze)}; make the change there`);
+    return handler(context, request, from);
   };
 }
 

@@ -31,7 +31,7 @@ import { type Call, mapInSlices } from './host.ts';
 import { idempotencyIdOf } from './idempotency.ts';
 import { bytesOf, type Services, writeResponse } from './produce.ts';
 import type { Encoder } from './schemas.ts';
-import { ensureTopic } from './topics.ts';
+import { checkNotMoved, ensureTopic } from './topics.ts';
 
 const JOB_FIELDS = [
   'value',
@@ -50,6 +50,7 @@ const JOB_FIELDS = [
 export async function addJobs(call: Call, { writer, schemas }: Services): Promise<HttpResponse> {
   const { name, host } = call;
   checkQueueName(name);
+  checkNotMoved(host);
   const topics = queueTopicNames(name);
   const encoder = await schemas.ofQuery(call, false);
   const expansion = new Expansion(call);

@@ -1,6 +1,7 @@
 /** Retries the HTTP API's requests to partition leaders through a failover. */
 
 import type { Produced } from '../../cluster/metadata/leader-client.ts';
+import { redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import { asError } from '../../platform/as-error.ts';
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
 import type { Logger } from '../../platform/ports.ts';
@@ -145,7 +146,11 @@ export class Leaders {
     return leaders.retry(() => (name() === undefined ? deleted() : attempt()), {
       forMs: RETRY_FOR_MS,
       isFinal: (error) =>
-        error instanceof KafkaError && error.code === 'UNKNOWN_TOPIC_ID' && name() === undefined,
+        error instanceof KafkaError &&
+        ((error.code === 'UNKNOWN_TOPIC_ID' && name() === undefined) ||
+          // A write that has waited during a planned switch can only succeed on the other cluster.
+          (error.code === 'NOT_ENOUGH_REPLICAS' &&
+            redirectOf(context.image())?.topics.has(topicId) === true)),
       onRetry: (error) => {
         meter.counter(HTTP_API_METRICS.retries).add();
         const fields = { topic: name(), partition, reason: asError(error).message };

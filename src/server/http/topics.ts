@@ -2,6 +2,7 @@
 
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { awaitedTopic } from '../../cluster/metadata/queue-topics.ts';
+import { movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
@@ -50,9 +51,28 @@ export const noTopic = (name: string): KafkaError =>
 export const noPartition = (name: string, partition: number): HttpError =>
   new HttpError(404, 'UNKNOWN_PARTITION', `the topic ${name} has no partition ${partition}`);
 
+/**
+ * Rejects a write to a cluster that has moved in a planned switch. The error is retriable, because the same address
+ * usually leads to the new primary soon, and senders of webhooks drop what fails otherwise.
+ */
+export function checkNotMoved({ context }: HttpApiHost): void {
+  const freeze = redirectOf(context.image());
+  if (freeze) throw unavailable(`nothing was written, because ${movedReason(freeze)}`);
+}
+
+/** Rejects a write to a standby's copy. A retry succeeds after the promotion. */
+export function checkNotStandby({ context }: HttpApiHost, { id, name, isMirrored }: TopicImage): void {
+  const { mirrorTopics, standbyCuts } = context.image();
+  if (isMirrored && standbyCuts.has(mirrorTopics.get(id)?.mirror ?? ''))
+    throw unavailable(
+      `nothing was written, because this cluster is a standby, and ${name} is not promoted yet`,
+    );
+}
+
 /** Finds the topic in the path. A missing topic is auto-created as for any other producer. */
 export async function openForWriting(call: Call): Promise<void> {
   const { host, name, from } = call;
+  checkNotMoved(host);
   if (await findTopic(host, name)) return;
   await host.handle(Metadata, { topics: [{ name, topicId: ZERO_UUID }], allowAutoTopicCreation: true }, from);
   if (!host.context.image().topicByName(name)) throw noTopic(name);

@@ -22,7 +22,15 @@ import { at, badRequest, HttpError, invalidRecord, throttled, tooLarge, unavaila
 import type { Call, HttpApiHost } from './host.ts';
 import { fingerprintOf, IdempotencyKeys, idempotencyIdOf } from './idempotency.ts';
 import type { Appended, Leaders } from './leaders.ts';
-import { authorize, denial, findTopic, noPartition, noTopic } from './topics.ts';
+import {
+  authorize,
+  checkNotMoved,
+  checkNotStandby,
+  denial,
+  findTopic,
+  noPartition,
+  noTopic,
+} from './topics.ts';
 import { withTraceContext } from './trace-context.ts';
 
 export interface Written {
@@ -85,6 +93,8 @@ export class RecordWriter {
     const { context, random } = this.#host;
     const id = idempotencyIdOf(call);
     const topics = await checkRecords(call, given);
+    checkNotMoved(this.#host);
+    for (const topic of topics) checkNotStandby(this.#host, topic);
     const isScoped = topics.some(({ name }) => context.access.keyScope(call.from, 'write', name));
     // The clock of a key-scoped writer is not believed, because timestamps decide on retention and the newest record.
     const records = isScoped ? given.map((record) => ({ ...record, timestamp: undefined })) : given;

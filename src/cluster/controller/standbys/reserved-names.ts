@@ -14,7 +14,7 @@ const QUEUE_TOPIC = /^dlq\.(.+?)(?:\.removed)?$|^(.+)\.(?:high|low|delayed|repli
 /** Rejects the creation of a topic whose name a standby may need for a copy. @throws KafkaError */
 export function checkNotReserved(image: MetadataImage, name: string): void {
   for (const { mirror, items } of image.standbyCuts.values()) {
-    const patterns = image.mirrors.get(mirror)?.topicPatterns;
+    const { topicPatterns: patterns, source } = image.mirrors.get(mirror) ?? {};
     if (!patterns || isExcludedBy(patterns, name)) continue;
     const [, dead, queue = dead ?? ''] = QUEUE_TOPIC.exec(name) ?? [];
     const main = isQueue(image, queue) ? image.mirrorTopics.get(image.topicIds.get(queue) ?? '') : undefined;
@@ -25,7 +25,7 @@ export function checkNotReserved(image: MetadataImage, name: string): void {
     if (isReserved)
       throw new KafkaError(
         'POLICY_VIOLATION',
-        `this cluster is a standby, and its mirror ${mirror} selects the name ${name}; create the topic on the source, or add it to --exclude-topic`,
+        `this cluster is a standby, and its mirror ${mirror} selects the name ${name}; create the topic on the source at ${source}, or add it to --exclude-topic`,
       );
   }
 }
