@@ -21,8 +21,8 @@ export type ClientEvents = {
     readonly reason: string;
   };
   /**
-   * The cluster was restored from a backup or replaced by a new cluster. Previously acknowledged records may
-   * be missing. Producers and consumers recover automatically.
+   * The cluster was restored from a backup or replaced by a new cluster. Except in a planned switch, previously
+   * acknowledged records may be missing. Producers and consumers recover automatically.
    */
   readonly clusterReset: {
     /** `restored` if the cluster id is unchanged, and `replaced` if it is new. */

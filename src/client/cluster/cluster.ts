@@ -87,7 +87,11 @@ export class Cluster {
       this.#refresh.resetBackoff(),
     );
     this.#refresh = new MetadataRefresh(this, this.#links);
-    this.events.on('disconnected', ({ node }) => this.#checks.onDisconnected(node));
+    this.events.on('disconnected', ({ node, reason }) => {
+      this.#checks.onDisconnected(node);
+      // After a planned switch, the former primary serves only Metadata, which names the new one.
+      if (reason.includes('has moved')) this.requestUpdate();
+    });
   }
 
   get closed(): boolean {
@@ -117,7 +121,7 @@ export class Cluster {
     const { logger, warnings } = this.runtime;
     (this.events.emit('clusterReset', event) ? logger : warnings).warn(
       event,
-      'The cluster was restored from a backup or replaced; previously acknowledged records may be missing',
+      'The cluster was restored from a backup or replaced; except in a planned switch, acknowledged records may be missing',
     );
     this.#refresh.resetBackoff();
     this.requestUpdate();
