@@ -19,6 +19,7 @@ import {
   MirrorRecords,
   NO_LEASE,
 } from '../../protocol/messages/mirror.ts';
+import { gapsOf, pastGaps } from '../../protocol/offset-gaps.ts';
 import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts';
 import {
   batchesOf,
@@ -222,10 +223,15 @@ export class PartitionCopy {
     this.skippedOffset = startOffset;
     // Queues and streams applications delete the records that they have processed.
     const isPurged = this.#config('queue.group') || this.from.topic.endsWith('-repartition');
+    // The offsets that a forced promotion or a restore has skipped never had records.
+    const lostOffset = pastGaps(
+      gapsOf(this.topic.stored.lineage.origins, this.from.partition),
+      log.endOffset,
+    );
     if (this.syncedMs >= 0 || log.endOffset > 0)
-      if (!isPurged)
+      if (!isPurged && lostOffset < startOffset)
         await this.#warn(
-          `the source deleted the offsets ${log.endOffset} to ${startOffset - 1} before they were copied`,
+          `the source deleted the offsets ${lostOffset} to ${startOffset - 1} before they were copied`,
         );
     // No consumer may see that the gap aborts a transaction, which the source may have committed.
     if (log.openTransactions.length > 0) await this.#write([], log.endOffset);

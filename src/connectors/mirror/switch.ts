@@ -251,6 +251,7 @@ class Switch {
     const { target, name } = this.#sides;
     const cut = await describeHeldCut(target, name);
     const { mirrors, topics, nowMs } = await this.#describeMirror();
+    await this.#checkNoCopies(new Set(topics.map(({ sourceTopicId }) => sourceTopicId)));
     const ageMs = nowMs - (cut?.syncedMs ?? 0);
     const obstacles = [
       ...topics.flatMap(({ name, state, problem }) => {
@@ -265,6 +266,21 @@ class Switch {
         `the standby is ${Math.round(ageMs / 1000)} s behind; check that "odradek mirror run" is running`,
       );
     return obstacles;
+  }
+
+  /** A freeze does not stop another mirror, and a reversal could not adopt its copies. @throws MirrorError */
+  async #checkNoCopies(topicIds: ReadonlySet<string>): Promise<void> {
+    const { source } = this.#sides;
+    const { topics } = await describeMirrors(source, null);
+    const copies = topics.filter(
+      ({ topicId, state }) => topicIds.has(topicId) && state !== MIRROR_STATE.promoted,
+    );
+    const [first] = copies;
+    if (!first) return;
+    const names = copies.slice(0, 5).map(({ name }) => name);
+    throw new MirrorError(
+      `the source has read-only copies of its own (${names.join(', ')}); delete them there, or make them writable with "odradek mirror promote --force --name ${first.mirror} --bootstrap ${source.address}"`,
+    );
   }
 
   async #whyNotFinal(): Promise<string[]> {
