@@ -77,6 +77,10 @@ test('a standby follows users and ACLs, but keeps its mirror and its operator', 
   expect(await standby.describeConfigs({ group: 'mail' })).toEqual(
     await primary.describeConfigs({ group: 'mail' }),
   );
+  expect(await mirror('verify', `--from=${source.bootstrap}`)).toMatchObject({
+    status: 0,
+    stdout: expect.stringContaining('equal'),
+  });
   const as = (username: string, password: string) => target.client({ sasl: { username, password } }).admin();
   expect(await names(as('app', 'of the application'))).toEqual(['orders']);
 
