@@ -329,6 +329,11 @@ export class GroupCoordinatorCore {
     // Normally only classic groups with an expired deadline are visited. If this node was paused or
     // overloaded, visit all of them and extend their deadlines by the length of the pause.
     for (const groupId of this.#classic.due(stalledMs > 0 ? Number.POSITIVE_INFINITY : now.monotonicMs)) {
+      // A standby has replaced the group by a share group of its source.
+      if (image.groups.get(groupId)?.kind === 'share') {
+        due.push({ groupId, evictions: [], records: [], responses: this.reload(image, groupId, now) });
+        continue;
+      }
       let silent: string[] = [];
       const outcome = this.#classic.act(image, groupId, now, (group) => {
         group.extend(stalledMs);

@@ -331,8 +331,7 @@ class Term {
   }
 
   status(): Status {
-    const notes = [this.#follower?.notes ?? [], ...this.#notes.values()]
-      .flat()
+    const notes = [...new Set([this.#follower?.notes ?? [], ...this.#notes.values()].flat())]
       .sort((a, b) => Number(isTopicNote(b)) - Number(isTopicNote(a)))
       .map(shortened);
     if (notes.length > MIRROR_NOTES_MAX)

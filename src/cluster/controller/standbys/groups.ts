@@ -23,9 +23,10 @@ export function ensureGroup(
   const group = draft.image.groups.get(groupId);
   if (group && (group.kind === 'share') !== isShare) {
     if (group.members.size > 0)
-      throw new KafkaError(
-        'NON_EMPTY_GROUP',
-        `group ${groupId}: its members on the standby use it as a ${group.kind} group, unlike the source; stop them`,
+      draft.note(
+        { groupId, kind: group.kind, members: group.members.size },
+        'Removed a group with members, because the source has one of another kind',
+        'warn',
       );
     draft.push({ type: 'RemoveGroup', groupId });
   }
