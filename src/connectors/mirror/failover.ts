@@ -5,6 +5,7 @@
  */
 
 import { forEachConcurrently } from '../../platform/worker-pool.ts';
+import { continuedEnd } from '../../protocol/lineage.ts';
 import { MIRROR_STATE, type MirroredTopic, PromoteMirror } from '../../protocol/messages/mirror.ts';
 import { type RewindableLog, SkipOffsets } from '../../protocol/messages/rewind.ts';
 import { resumeOffsetAfter } from '../../protocol/offset-gaps.ts';
@@ -36,6 +37,25 @@ interface Plan {
 
 const CONCURRENCY = 32;
 const REPLICATION_TIMEOUT_MS = 10_000;
+const NO_CUT: HeldCut = {
+  isSealed: false,
+  isWhole: false,
+  metadataIndex: -1,
+  timeMs: -1,
+  syncedMs: -1,
+  topics: [],
+  itemKeys: [],
+};
+
+/** True for a standby, and for a former primary from its reversal on, even if the mirror has not run yet. */
+export async function isStandby(target: RemoteCluster, name: string): Promise<boolean> {
+  if (await describeHeldCut(target, name)) return true;
+  // Only a reversal makes a topic the copy of its own successor.
+  return (await describeMirrors(target, name)).topics.some(
+    ({ state, lineage, topicId }) =>
+      state !== MIRROR_STATE.promoted && continuedEnd(lineage.origins, topicId, 0) !== undefined,
+  );
+}
 
 /**
  * With `isFinal`, the source is frozen at the cut and has issued no further offsets, so none are skipped.
@@ -52,8 +72,10 @@ export async function promoteStandby(
     );
   // A mistyped pattern must not leave the standby sealed.
   if ((await choose()).length === 0) return { topics: [], notCopied: [] };
-  const cut = await (isDryRun ? describeHeldCut(target, name) : sealStandby(target, name));
-  if (!cut) throw new MirrorError(`the mirror ${name} is no standby`);
+  const held = await describeHeldCut(target, name);
+  if (!held && (isFinal || !(await isStandby(target, name))))
+    throw new MirrorError(`the mirror ${name} is no standby`);
+  const cut = held && !isDryRun ? await sealStandby(target, name) : (held ?? NO_CUT);
   const chosen = (await choose()).map(({ name, topicId }) => ({ name, topicId, endOffsets: null }));
   if (!isDryRun) await target.retry(() => target.sendAny(PromoteMirror, { topics: chosen }));
   const { topics, mirrors, nowMs } = await describeMirrors(target, name);

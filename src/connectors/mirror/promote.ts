@@ -19,13 +19,12 @@ import {
 import { Diverged } from './batches.ts';
 import { chosenTopics, isChosen, type Promotion, pairsOf, type TopicChoice } from './choice.ts';
 import type { SaveOptions } from './diverged-records.ts';
-import { promoteStandby } from './failover.ts';
+import { isStandby, promoteStandby } from './failover.ts';
 import { copyGroupConfigs, type GroupOffsets, readOffsets, skipFinished, writeOffsets } from './groups.ts';
 import { checkMigration, type Findings } from './migration-checks.ts';
 import { describeMirrors } from './mirror.ts';
 import { checkContinuity, type Link, positionIn, sendToCopy } from './partition-copy.ts';
 import { MirrorError } from './remote-cluster.ts';
-import { describeHeldCut } from './standby/held-cut.ts';
 import { isSwitch, type SwitchOptions, switchOver } from './switch.ts';
 import { isSelectedTopic, SCHEMAS_TOPIC, TopicSync } from './topics.ts';
 
@@ -57,7 +56,7 @@ const QUIET_MS = 3_000;
 /** Promotes the chosen topics that are still read-only. @throws MirrorError if they do not catch up in time */
 export async function promote(options: PromoteOptions): Promise<Promotion> {
   const { source, target, name, isDryRun } = options;
-  if (!source && (await describeHeldCut(target, name))) return promoteStandby(options);
+  if (!source && (await isStandby(target, name))) return promoteStandby(options);
   if (source && (await isSwitch({ source, target, name }))) return switchOver({ ...options, source });
   const link = source && { source, target, mirror: name, epoch: NO_LEASE };
   const survey = link && (await awaitQuiet(link, options));
