@@ -13,7 +13,7 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { BatchLimitError } from '../../protocol/record-decoder.ts';
 import { RegistryError, registryErrors } from './errors.ts';
 import { type SchemaLimits, withLimits } from './formats/work-budget.ts';
-import { KeySpellings, readRecord } from './records.ts';
+import { KeySpellings, lastIdRecord, readRecord } from './records.ts';
 import type { Decision } from './registering.ts';
 import { RegistryState } from './state.ts';
 
@@ -36,6 +36,10 @@ const TIMEOUT_MS = 10_000;
  */
 const CATCH_UP_MS = 1_000;
 const UNAVAILABLE = 50002;
+/** A forced promotion skips at least this many offsets, and more the older its cut is. */
+const GAP_OFFSETS = 1e9;
+/** The ids that a lost primary may have issued are skipped too, this many for each `GAP_OFFSETS`. */
+const GAP_IDS = 1_000;
 
 export class SchemasTopic {
   readonly #client: OdradekClient;
@@ -50,6 +54,8 @@ export class SchemasTopic {
   #opening: Promise<boolean> | undefined;
   /** The offset after the last record applied to `#state`. */
   #nextOffset = 0;
+  /** The offset after the last record that was read. It is below `#nextOffset` if the log ends in a gap. */
+  #recordsEndOffset = 0;
   #waiters: Waiter[] = [];
   /** Serializes this node's changes, because concurrent conditional appends would conflict. */
   #lastChange: Promise<unknown> = Promise.resolve();
@@ -155,6 +161,7 @@ export class SchemasTopic {
       await this.refresh();
       const decision = this.peek(decide);
       const changes = decision.changes?.flatMap((change) => this.#spellings.expand(change)) ?? [];
+      const skippedIds = Math.floor((this.#nextOffset - this.#recordsEndOffset) / GAP_OFFSETS) * GAP_IDS;
       if (changes.length > 0 && !this.#reading) {
         await this.#create().catch((error: unknown) => {
           throw unavailable(error);
@@ -163,6 +170,13 @@ export class SchemasTopic {
       }
       let expectedEndOffset = this.#nextOffset;
       try {
+        if (changes.length > 0 && skippedIds > 0) {
+          const skip = lastIdRecord(this.#state.lastIdsAfter(skippedIds));
+          const { offset } = await this.#producer.send({ ...PARTITION, ...skip, expectedEndOffset });
+          this.#logger.info({ topic: TOPIC, skippedIds }, 'Skipped schema ids after a forced promotion');
+          await this.#untilRead(offset + 1);
+          continue;
+        }
         for (const change of changes) {
           const { offset } = await this.#producer.send({ ...PARTITION, ...change, expectedEndOffset });
           expectedEndOffset = offset + 1;
@@ -212,6 +226,7 @@ export class SchemasTopic {
     this.#state = new RegistryState();
     this.#spellings = new KeySpellings();
     this.#nextOffset = 0;
+    this.#recordsEndOffset = 0;
     void this.#read(consumer);
     return true;
   }
@@ -258,6 +273,7 @@ export class SchemasTopic {
       const records = await consumer.poll(POLL_MS);
       if (this.#reading !== consumer) return;
       for (const { key, value, offset } of records) {
+        this.#recordsEndOffset = offset + 1;
         const record = readRecord(key, value);
         if (record && key !== null) {
           this.#state.apply(record);

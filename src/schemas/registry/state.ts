@@ -27,6 +27,9 @@ const scopesOf = (subject: string): string[] =>
     ? [subject]
     : [inContext(GLOBAL_CONTEXT, ''), '', inContext(contextOf(subject), ''), subject];
 
+/** Stands in `lastIds` for the contexts that have no schema yet. No context has this name. */
+const NEW_CONTEXTS = '*';
+
 export class RegistryState {
   /**
    * The versions of each subject, in ascending order. They are kept in an array, because most subjects have
@@ -154,11 +157,17 @@ export class RegistryState {
 
   /** The highest id ever assigned in a context, or 0 if there is none. */
   lastId(context: string): number {
-    return this.#lastIds.get(context) ?? 0;
+    return this.#lastIds.get(context) ?? this.#lastIds.get(NEW_CONTEXTS) ?? 0;
   }
 
   lastIds(): Readonly<Record<string, number>> {
     return Object.fromEntries(this.#lastIds);
+  }
+
+  /** Returns the `lastIds` that leave `count` ids unused in every context. */
+  lastIdsAfter(count: number): Readonly<Record<string, number>> {
+    const contexts = [NEW_CONTEXTS, ...this.#lastIds.keys()];
+    return Object.fromEntries(contexts.map((context) => [context, this.lastId(context) + count]));
   }
 
   /** Resolves a reference. An unqualified subject is looked up in the context of the referrer. */
