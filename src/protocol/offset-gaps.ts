@@ -30,6 +30,9 @@ const GAP_MAX = 100 * STEP;
 export const resumeOffsetAfter = (endOffset: number, lostMs: number): number =>
   Math.ceil((endOffset + Math.min(STEP + Math.max(0, lostMs) * OFFSETS_PER_MS, GAP_MAX)) / STEP) * STEP;
 
+/** True for an offset at which a log can continue or start after a gap. */
+export const isResumeOffset = (offset: number): boolean => offset > 0 && offset % STEP === 0;
+
 /** Returns the gaps that the origins of a topic have left in one partition. */
 export function gapsOf(origins: readonly Origin[], partition: number): OffsetGap[] {
   const gaps: OffsetGap[] = [];

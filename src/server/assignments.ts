@@ -10,6 +10,7 @@ import {
   type TopicImage,
 } from '../cluster/metadata/image.ts';
 import { gapsIn } from '../cluster/metadata/sections/topic-origins.ts';
+import { firstOffsetOf } from '../cluster/metadata/sections/topics.ts';
 import type { Logger } from '../platform/ports.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
 import type { ReplicaManager } from '../storage/replication/replica-manager.ts';
@@ -63,7 +64,7 @@ function changedPartitions(
       isCopying: isCopying(partition, brokerId),
       minInSyncReplicas: minIsrOf(topic, partition),
       logConfig: topic.config,
-      firstOffset: topic.firstOffset,
+      firstOffset: firstOffsetOf(topic, partition.partition),
       // A rewind changes the leader epoch, and a promotion or a restore changes the topic's config.
       rewinds: image.rewinds.get(topic.id)?.get(partition.partition),
       gaps: gapsIn(image, topic.id, partition.partition),

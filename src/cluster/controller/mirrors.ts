@@ -18,6 +18,7 @@ import type { TopicLineage } from '../../protocol/messages/restore.ts';
 import { gapsOf, pastGaps } from '../../protocol/offset-gaps.ts';
 import type { GroupImage, MetadataImage, TopicImage } from '../metadata/image.ts';
 import { inOrder } from '../metadata/in-order.ts';
+import { raiseFloor } from '../metadata/job-offsets.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import { isDeletedCopy } from '../metadata/sections/mirrors.ts';
 import type { ControllerConfig } from './config.ts';
@@ -328,6 +329,11 @@ export function promoteMirror(
     );
     draft.note({ topic: name, topicId, mirror: topic.mirror }, 'Promoted a mirrored topic');
   }
+  const ofStandbys = topics.flatMap(({ topicId, endOffsets, resumeOffsets }) => {
+    const isStandby = image.standbyCuts.has(image.mirrorTopics.get(topicId)?.mirror ?? '');
+    return endOffsets && (isStandby || resumeOffsets?.length) ? topicId : [];
+  });
+  draft.pushAll(raiseFloor(draft.image, ofStandbys));
   const promoted = topics.flatMap(
     ({ topicId, endOffsets }) => (endOffsets && image.mirrorTopics.get(topicId)?.mirror) ?? [],
   );

@@ -10,7 +10,7 @@ import type { DeleteTopicsRequest, DeleteTopicsResponse } from '../../protocol/m
 import { topicNameProblem } from '../../protocol/topic-name.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { type MetadataImage, type TopicImage, targetReplicasOf } from '../metadata/image.ts';
-import { retireOffsets, skipRetiredOffsets } from '../metadata/job-offsets.ts';
+import { retireOffsets, skipLostOffsets, skipUsedOffsets } from '../metadata/job-offsets.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
 import type { RecordOf } from '../metadata/records.ts';
 import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
@@ -171,8 +171,7 @@ export class Topics {
       ...configs,
     );
     // A restore and a mirror bring their own offsets.
-    if (restoreId === undefined && !topic.isMirrored && draft.image.topics.get(topicId)?.config.queueGroup)
-      draft.pushAll(skipRetiredOffsets(draft.image, name, topicId));
+    if (restoreId === undefined && !topic.isMirrored) draft.pushAll(skipUsedOffsets(draft.image, topicId));
     draft.pushAll(assignments.map((replicas, p) => newPartitionRecord(draft.image, topicId, p, replicas)));
     draft.note(
       { topic: name, topicId, partitions: assignments.length },
@@ -189,6 +188,7 @@ export class Topics {
     if (hasJobTargets(configs)) checkStatusPartitions(partitions.length + added.length);
     draft.pushAll(configs);
     applyTopicConfig(draft, existing);
+    if (added.length > 0) draft.pushAll(skipLostOffsets(draft.image, existing));
     draft.pushAll(
       added.map((replicas, p) => newPartitionRecord(draft.image, id, partitions.length + p, replicas)),
     );
@@ -323,6 +323,7 @@ export class Topics {
         allowsOffline: topic.isMirrored ?? false,
       });
     addLoad(budget.clusterLoad, added);
+    draft.pushAll(skipLostOffsets(draft.image, topic));
     draft.pushAll(
       added.map((replicas, i) => newPartitionRecord(draft.image, topic.id, before + i, replicas)),
     );

@@ -1,9 +1,11 @@
-/** Keeps the offsets of a deleted queue, and thus the ids of its jobs, from being used again. */
+/** Keeps the offsets of a deleted queue or a lost primary, and thus the ids of jobs, from being used again. */
 
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
+import { SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
 import { resumeOffsetAfter } from '../../protocol/offset-gaps.ts';
 import type { MetadataImage, TopicImage } from './image.ts';
 import type { MetadataRecord } from './records.ts';
+import { firstOffsetOf } from './sections/topics.ts';
 import { topicConfigOf } from './topic-config.ts';
 
 /** Beyond this many names, those that were retired first are forgotten. */
@@ -16,11 +18,11 @@ export const RETIRED_NAMES_MAX = 10_000;
 export function retireOffsets(image: MetadataImage, topics: readonly TopicImage[]): MetadataRecord[] {
   if (image.featureLevel < FEATURE_LEVEL.standbys) return [];
   const { retiredJobTopics: retired, index } = image;
-  const records = topics.flatMap(({ id, name, configs, firstOffset: start = 0 }) => {
+  const records = topics.flatMap(({ id, name, configs, firstOffset: start = 0, addedFirstOffsets }) => {
     // The effective configs of a mirrored topic lack the mark.
     const { queueGroup } = topicConfigOf(configs);
     if (queueGroup === undefined) return [];
-    let reached = start;
+    let reached = addedFirstOffsets?.at(-1)?.offset ?? start;
     for (const { startOffset, ranges } of image.shareStates.get(queueGroup)?.get(id)?.values() ?? [])
       reached = Math.max(reached, startOffset, ranges.at(-1)?.lastOffset ?? 0);
     for (const { endOffsets, resumeOffsets } of image.topicOrigins.get(id)?.origins ?? [])
@@ -35,10 +37,38 @@ export function retireOffsets(image: MetadataImage, topics: readonly TopicImage[
   return [...oldest.slice(0, excess).map(({ name }) => forget(name)), ...records];
 }
 
-/** Returns the records that let a new job topic start beyond the offsets of its predecessor. */
-export function skipRetiredOffsets(image: MetadataImage, name: string, topicId: string): MetadataRecord[] {
-  const retired = image.retiredJobTopics.get(name);
-  return retired ? [{ type: 'TopicFirstOffset', topicId, offset: retired.firstOffset }, forget(name)] : [];
+/** Returns the records that let a new topic start beyond its predecessors, if its offsets become ids. */
+export function skipUsedOffsets(image: MetadataImage, topicId: string): MetadataRecord[] {
+  const topic = image.topics.get(topicId);
+  // The registry skips ids where it finds a gap.
+  if (!topic || !(topic.config.queueGroup || topic.name === SCHEMAS_TOPIC)) return [];
+  const retired = topic.config.queueGroup ? image.retiredJobTopics.get(topic.name) : undefined;
+  const offset = Math.max(retired?.firstOffset ?? 0, image.offsetFloor);
+  if (offset === 0) return [];
+  return [{ type: 'TopicFirstOffset', topicId, offset }, ...(retired ? [forget(topic.name)] : [])];
+}
+
+/** Returns the record that lets added partitions start beyond those that a lost primary may have added. */
+export function skipLostOffsets(image: MetadataImage, topic: TopicImage): MetadataRecord[] {
+  const { id: topicId, partitions, isMirrored } = topic;
+  const { offsetFloor: offset, topicOrigins } = image;
+  const hasSkipped = topicOrigins.get(topicId)?.origins.some(({ resumeOffsets }) => resumeOffsets?.length);
+  if (isMirrored || !hasSkipped || offset <= (firstOffsetOf(topic, partitions.length) ?? 0)) return [];
+  return [{ type: 'AddedFirstOffset', topicId, fromPartition: partitions.length, offset }];
+}
+
+/**
+ * Returns the record that raises the floor above the gaps of promoted topics. Gaps of earlier promotions count too,
+ * because the origins are all that a cluster learns of the floor of its source.
+ */
+export function raiseFloor(image: MetadataImage, topicIds: readonly string[]): MetadataRecord[] {
+  let highest = 0;
+  for (const topicId of topicIds)
+    for (const { resumeOffsets = [] } of image.topicOrigins.get(topicId)?.origins ?? [])
+      for (const each of resumeOffsets) highest = Math.max(highest, each);
+  // The lost primary may have started a recreated queue at the end of such a gap.
+  const offset = highest > 0 ? resumeOffsetAfter(highest, 0) : 0;
+  return offset > image.offsetFloor ? [{ type: 'OffsetFloor', offset }] : [];
 }
 
 const forget = (name: string): MetadataRecord => ({

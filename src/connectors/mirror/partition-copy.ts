@@ -19,7 +19,7 @@ import {
   MirrorRecords,
   NO_LEASE,
 } from '../../protocol/messages/mirror.ts';
-import { gapsOf, pastGaps } from '../../protocol/offset-gaps.ts';
+import { gapsOf, isResumeOffset, pastGaps } from '../../protocol/offset-gaps.ts';
 import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../protocol/record-batch.ts';
 import {
   batchesOf,
@@ -224,12 +224,12 @@ export class PartitionCopy {
     // Queues and streams applications delete the records that they have processed.
     const isPurged = this.#config('queue.group') || this.from.topic.endsWith('-repartition');
     // The offsets that a forced promotion or a restore has skipped never had records.
-    const lostOffset = pastGaps(
-      gapsOf(this.topic.stored.lineage.origins, this.from.partition),
-      log.endOffset,
-    );
+    const gaps = gapsOf(this.topic.stored.lineage.origins, this.from.partition);
+    const lostOffset = pastGaps(gaps, log.endOffset);
+    // Neither had those below the start of a partition that was added after a forced promotion.
+    const isFirst = log.endOffset === 0 && gaps.length === 0 && isResumeOffset(startOffset);
     if (this.syncedMs >= 0 || log.endOffset > 0)
-      if (!isPurged && lostOffset < startOffset)
+      if (!isPurged && !isFirst && lostOffset < startOffset)
         await this.#warn(
           `the source deleted the offsets ${lostOffset} to ${startOffset - 1} before they were copied`,
         );

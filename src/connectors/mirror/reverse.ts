@@ -149,10 +149,10 @@ export async function reverse(options: ReverseOptions): Promise<Reversal> {
       endOffset: own.endOffset,
     };
     plan.offsets[at.partition] = Math.min(own.rewindOffset, own.endOffset);
-    const resumeOffset = lineage.origins.findLast(({ topicId }) => topicId === at.topicId)?.resumeOffsets?.[
-      at.partition
-    ];
-    if (own.endOffset > Math.max(resumeOffset ?? 0, sharedOffset) && continued !== undefined)
+    const { resumeOffsets = [] } = lineage.origins.findLast(({ topicId }) => topicId === at.topicId) ?? {};
+    // A partition that was added after the promotion starts beyond all gaps.
+    const resumeOffset = resumeOffsets[at.partition] ?? Math.max(0, ...resumeOffsets);
+    if (own.endOffset > Math.max(resumeOffset, sharedOffset) && continued !== undefined)
       warnings.add(
         `both clusters may have issued the same offsets in ${at.topic}, because this one was written far beyond the cut`,
       );

@@ -60,6 +60,12 @@ const records = {
     since: FEATURE_LEVEL.standbys,
     fields: struct({ topicId: uuid(), offset: int64() }),
   },
+  /** The same for the partitions from `fromPartition` on. It is in the entry that adds them. */
+  AddedFirstOffset: {
+    id: 183,
+    since: FEATURE_LEVEL.standbys,
+    fields: struct({ topicId: uuid(), fromPartition: int32(), offset: int64() }),
+  },
   RemoveTopic: { id: 4, fields: struct({ topicId: uuid() }) },
   Partition: {
     id: 5,
@@ -109,6 +115,8 @@ export interface TopicImage extends Omit<FieldsOf<typeof records, 'Topic'>, 'top
   readonly deleteAtMs?: number;
   /** The offset at which the logs of the topic start, if that is not 0. */
   readonly firstOffset?: number;
+  /** Overrides `firstOffset` for added partitions, in ascending order. */
+  readonly addedFirstOffsets?: readonly { readonly fromPartition: number; readonly offset: number }[];
 }
 
 type Topics = PersistentMap<string, TopicImage>;
@@ -181,6 +189,12 @@ export const topics = section({
       const topic = topicIn(topics, record);
       return { topics: topics.set(topic.id, { ...topic, firstOffset: record.offset }) };
     },
+    AddedFirstOffset({ topics }, record) {
+      const topic = topicIn(topics, record);
+      const { fromPartition, offset } = record;
+      const addedFirstOffsets = [...(topic.addedFirstOffsets ?? []), { fromPartition, offset }];
+      return { topics: topics.set(topic.id, { ...topic, addedFirstOffsets }) };
+    },
     RemoveTopic({ topics, topicIds, stagedTopicIds }, record) {
       const { id, name, restoreId } = topicIn(topics, record);
       if (restoreId !== undefined)
@@ -221,6 +235,8 @@ export const topics = section({
       if (topic.isMirrored) yield { type: 'TopicMirrored', topicId, isMirrored: true };
       if (topic.deleteAtMs !== undefined) yield { type: 'HideTopic', topicId, deleteAtMs: topic.deleteAtMs };
       if (topic.firstOffset) yield { type: 'TopicFirstOffset', topicId, offset: topic.firstOffset };
+      for (const added of topic.addedFirstOffsets ?? [])
+        yield { type: 'AddedFirstOffset', topicId, ...added };
       for (const partition of partitions) yield { type: 'Partition', ...partition };
       for (const [name, value] of inOrder(configs)) yield { type: 'Config', topicId, name, value };
     }
@@ -233,6 +249,11 @@ function configured(topic: Omit<TopicImage, 'config'>, defaults: TopicImage['con
   const configs = imposed ? persistentMap([...topic.configs, ...imposed]) : topic.configs;
   return { ...topic, config: topicConfigOf(configs, defaults) };
 }
+
+/** Returns the offset at which the log of a partition starts, if that is not 0. */
+export const firstOffsetOf = (topic: TopicImage, partition: number): number | undefined =>
+  topic.addedFirstOffsets?.findLast(({ fromPartition }) => fromPartition <= partition)?.offset ??
+  topic.firstOffset;
 
 /** Returns the name under which a staged topic will be published. */
 export function publishedNameOf({ name }: Pick<TopicImage, 'name'>): string {

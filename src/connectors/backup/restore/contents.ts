@@ -2,6 +2,7 @@
 
 import { addTo } from '../../../client/grouping.ts';
 import type { MetadataImage } from '../../../cluster/metadata/image.ts';
+import { firstOffsetOf } from '../../../cluster/metadata/sections/topics.ts';
 import { findApps, type StreamsApp } from '../../../cluster/metadata/streams-apps.ts';
 import { forEachConcurrently } from '../../../platform/worker-pool.ts';
 import type { ReadableObjectStore } from '../../../storage/object-store/object-store.ts';
@@ -224,7 +225,7 @@ async function survey(
         backup,
         untilMs,
         expiresBeforeMs,
-        firstOffset: topic.source.firstOffset ?? 0,
+        firstOffset: firstOffsetOf(topic.source, backup.partition) ?? 0,
         earlier: before && before.endOffset <= backup.endOffset ? before : undefined,
       };
       results[index]?.splice(backup.partition, 1, await surveyPartition(context, request));
