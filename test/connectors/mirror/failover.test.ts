@@ -124,6 +124,8 @@ describe('a forced promotion of a standby', () => {
       source.machine.machine.processCrash();
       const after = target.client.queue<string>('q');
       await after.add('new');
+      // The running job keeps its lease for a moment, in case its worker follows.
+      await sleep(5_000);
       expect(await after.describe()).toMatchObject({ waiting: 2, delayed: 1, dead: 1 });
       await after.retry('tracked');
       const ran: string[] = [];
