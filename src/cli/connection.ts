@@ -1,6 +1,7 @@
 /** Connects to the cluster before a command runs, so that an unreachable cluster is reported within seconds. */
 import type { Admin, ClusterDescription, Odradek, OdradekOptions } from '../client/node.ts';
 import type { CloseReason } from '../platform/ports.ts';
+import { CONNECTOR_SOFTWARE_NAME } from '../protocol/messages/api-versions.ts';
 import { CLUSTER_SECRET } from '../security/principal.ts';
 import { CLUSTER_COMMAND } from './cluster-command.ts';
 import { BOOTSTRAP_ENV, ONE_ADDRESS_ENV } from './options.ts';
@@ -13,9 +14,12 @@ export interface Connection {
   readonly cluster: ClusterDescription;
 }
 
+interface ConnectionOptions extends Pick<OdradekOptions, 'logger'> {
+  /** Unlike other commands, sinks and sources are applications, which follow a planned switch to another cluster. */
+  readonly isConnector?: boolean;
+}
+
 const CLIENT_ID = 'odradek-cli';
-/** Unlike other commands, sinks and sources are applications, which follow a planned switch to another cluster. */
-export const CONNECTOR_CLIENT_ID = 'odradek-connector';
 /** Begins the message for a cluster that cannot be reached. */
 export const NO_RESPONSE = 'no node responds at';
 const CONNECT_TIMEOUT_MS = 4000;
@@ -28,20 +32,23 @@ const ADMIN_TIMEOUT_MS = 15_000;
 export async function withConnection<T>(
   bootstrap: string,
   work: (connection: Connection) => Promise<T>,
-  options: Pick<OdradekOptions, 'logger' | 'clientId'> = {},
+  { isConnector, ...options }: ConnectionOptions = {},
 ): Promise<T> {
   const { Odradek, ClientError } = await import('../client/node.ts');
   let client: Odradek;
   try {
     const oneAddress = process.env[ONE_ADDRESS_ENV] === 'true';
-    client = new Odradek({
-      clientId: CLIENT_ID,
-      ...options,
-      bootstrap,
-      oneAddress,
-      json: { numbers: 'exact' },
-      ...credentialsOf(process.env),
-    });
+    client = new Odradek(
+      {
+        clientId: CLIENT_ID,
+        ...options,
+        bootstrap,
+        oneAddress,
+        json: { numbers: 'exact' },
+        ...credentialsOf(process.env),
+      },
+      isConnector ? { softwareName: CONNECTOR_SOFTWARE_NAME } : {},
+    );
   } catch (error) {
     if (error instanceof ClientError) throw new UsageError(`${sourceOf(bootstrap)}: ${error.message}`);
     throw error;

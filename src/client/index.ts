@@ -142,6 +142,8 @@ export interface ClientPorts {
    * time. False in browsers, which throttle the timers of hidden pages.
    */
   readonly hasPunctualTimers?: boolean;
+  /** @internal Replaces the name by which the client introduces its software to the nodes. */
+  readonly softwareName?: string | undefined;
   /** The source of random numbers and bytes. */
   readonly random: Random;
   /** Receives log messages. Without it, only warnings are printed, to the console. */
@@ -212,6 +214,7 @@ export class OdradekClient {
         authenticationClock: realTime.clock,
         url,
         clientId,
+        softwareName: ports.softwareName,
         login,
         onDisconnected,
         mayIdle,

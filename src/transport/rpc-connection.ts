@@ -157,6 +157,7 @@ export class RpcConnection implements Caller, PushChannel {
   #inFlightBytes = 0;
   #reading = true;
   #isDeclaredClient = false;
+  #isConnector = false;
   #closed = false;
   /**
    * Set once another node has declared, with a ProxyConnection request, that it forwards a client's traffic
@@ -208,7 +209,12 @@ export class RpcConnection implements Caller, PushChannel {
     return peers.mustAuthenticate && this.#principal.type !== NODE;
   }
 
-  declareClient(): void {
+  get isConnector(): boolean {
+    return this.#isConnector;
+  }
+
+  declareClient(isConnector: boolean): void {
+    this.#isConnector = isConnector;
     this.#isDeclaredClient = true;
   }
 

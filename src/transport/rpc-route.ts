@@ -21,8 +21,10 @@ export interface Caller {
    * exemptions from limits, even if its client id looks like a node's.
    */
   readonly isClient: boolean;
+  /** True if the caller identified itself as the command `sink` or `source`. */
+  readonly isConnector: boolean;
   /** Records that the caller identified itself as a client in ApiVersions. */
-  declareClient(): void;
+  declareClient(isConnector: boolean): void;
   /** Records the principal after successful authentication. */
   identify(principal: Principal): void;
   /**

@@ -17,7 +17,11 @@ import type {
 } from '../platform/ports.ts';
 import { ERROR_CODE } from '../protocol/errors.ts';
 import { MESSAGE_LIMITS } from '../protocol/message-limits.ts';
-import { ApiVersions, type ApiVersionsResponse } from '../protocol/messages/api-versions.ts';
+import {
+  ApiVersions,
+  type ApiVersionsResponse,
+  CONNECTOR_SOFTWARE_NAME,
+} from '../protocol/messages/api-versions.ts';
 import { PROTOCOL_VERSION } from '../protocol/protocol-version.ts';
 import type { Principal } from '../security/principal.ts';
 import { ConnectionGate, PROBATION_SOCKETS_MAX, type Slot } from './connection-gate.ts';
@@ -477,7 +481,8 @@ export class RpcServer {
           );
           return { ...response, errorCode: ERROR_CODE.REBOOTSTRAP_REQUIRED };
         }
-        if (clientSoftwareName === CLIENT_SOFTWARE_NAME) caller.declareClient();
+        const isConnector = clientSoftwareName === CONNECTOR_SOFTWARE_NAME;
+        if (isConnector || clientSoftwareName === CLIENT_SOFTWARE_NAME) caller.declareClient(isConnector);
         caller.negotiateVersion(catalogueVersion);
         return response;
       },

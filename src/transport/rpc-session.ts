@@ -49,6 +49,8 @@ export interface RpcSessionOptions {
   readonly clientId: string | null;
   /** Declares to the server that this is a client, even if its client id looks like a node's. */
   readonly isClient?: boolean;
+  /** Replaces the `clientSoftwareName`. */
+  readonly softwareName?: string | undefined;
   /** The protocol version to use. Defaults to the newest. */
   readonly catalogueVersion?: number;
   /** The timeout for connecting and completing the handshake, excluding the lookup and the wait for a `CredentialSource`. */
@@ -243,9 +245,9 @@ export class RpcSession {
   }
 
   #sendApiVersions(): void {
-    const { clientId, catalogueVersion, isClient } = this.#options;
+    const { clientId, catalogueVersion, isClient, softwareName } = this.#options;
     const hello = {
-      clientSoftwareName: isClient ? CLIENT_SOFTWARE_NAME : SOFTWARE_NAME,
+      clientSoftwareName: softwareName ?? (isClient ? CLIENT_SOFTWARE_NAME : SOFTWARE_NAME),
       clientSoftwareVersion: String(catalogueVersion),
       catalogueVersion,
     };

@@ -5,7 +5,7 @@ import { kinds } from '../../connectors/sinks/kinds.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import { collectMoreOften } from '../../platform/process/v8-flags.ts';
 import { printableLines } from '../../platform/text/printable.ts';
-import { CONNECTOR_CLIENT_ID, withConnection } from '../connection.ts';
+import { withConnection } from '../connection.ts';
 import {
   configOption,
   type EndpointOptions,
@@ -59,7 +59,7 @@ function run(options: SinkOptions): Promise<void> {
     return withConnection(
       bootstrap,
       ({ client }) => (dryRun ? print : write)(client, settings as unknown as SinkConfig),
-      { clientId: CONNECTOR_CLIENT_ID },
+      { isConnector: true },
     );
   });
 }

@@ -2,7 +2,7 @@ import type { Argv } from 'yargs';
 import type { SourceConfig } from '../../connectors/sources/index.ts';
 import { createLogger } from '../../platform/logging/logger.ts';
 import type { Logger } from '../../platform/ports.ts';
-import { CONNECTOR_CLIENT_ID, withConnection } from '../connection.ts';
+import { withConnection } from '../connection.ts';
 import {
   configOption,
   type EndpointOptions,
@@ -124,7 +124,7 @@ export async function runSource(
       // The source has already aborted what it could, so an unreachable cluster must not delay the exit.
       await running.done.finally(() => client.close({ timeoutMs: CLOSE_TIMEOUT_MS }));
     },
-    { logger, clientId: CONNECTOR_CLIENT_ID },
+    { logger, isConnector: true },
   );
 }
 

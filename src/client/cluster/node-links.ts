@@ -240,6 +240,7 @@ interface RpcLinkOptions {
   readonly authenticationClock?: Clock;
   readonly url: string;
   readonly clientId: string | null;
+  readonly softwareName?: string | undefined;
   readonly connectTimeoutMs: number;
   readonly responseBytesMax: number;
   readonly login?: Login | undefined;

@@ -2,6 +2,9 @@ import type { ResponseOf } from '../api.ts';
 import { api } from '../api.ts';
 import { array, bool, int16, int32, int64, string, struct } from '../schema.ts';
 
+/** The `clientSoftwareName` of the commands `sink` and `source`, whose client id is that of all commands. */
+export const CONNECTOR_SOFTWARE_NAME = 'odradek-connector';
+
 /**
  * The first request on a connection. The client identifies its software, and the server lists its supported
  * API versions.

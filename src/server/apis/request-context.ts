@@ -40,6 +40,8 @@ export interface RequestContext {
      * that.
      */
     readonly isClient?: boolean;
+    /** True for the commands `sink` and `source`, which are applications with the client id of a tool. */
+    readonly isConnector?: boolean;
     /** Sets the principal after successful authentication. */
     identify(principal: Principal): void;
     /**
@@ -95,7 +97,9 @@ const TOOL_IDS: ReadonlySet<string | null> = new Set([
 
 /** True for the clients that follow a planned switch. HTTP requests, which have no connection id, cannot. */
 export const isApplication = (from: RequestContext): boolean =>
-  from.caller.connectionId > 0 && !TOOL_IDS.has(from.clientId) && !isPeer(from);
+  from.caller.connectionId > 0 &&
+  (from.caller.isConnector === true || !TOOL_IDS.has(from.clientId)) &&
+  !isPeer(from);
 
 /**
  * Handles one request. Returning `undefined` sends no response; throwing a `KafkaError` rejects the whole

@@ -6,6 +6,7 @@ import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/followe
 import { cancelSwitch } from '../../../src/connectors/mirror/switch.ts';
 import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
 import { KafkaError } from '../../../src/protocol/errors.ts';
+import { CONNECTOR_SOFTWARE_NAME } from '../../../src/protocol/messages/api-versions.ts';
 import { count, streams } from '../../../src/streams/index.ts';
 import { linkOf } from './links.ts';
 import { between, type sceneOf } from './support.ts';
@@ -13,10 +14,17 @@ import { between, type sceneOf } from './support.ts';
 type Scene = ReturnType<typeof sceneOf>;
 
 /** Returns an application's client that knows only the source. */
-function appClient({ world, source }: Scene, name: string) {
+function appClient(
+  { world, source }: Scene,
+  name: string,
+  {
+    clientId = 'odradek-client',
+    softwareName,
+  }: { clientId?: string; softwareName?: string | undefined } = {},
+) {
   const { network: dialer, clock, timers, random, logger } = world.node(name).platform;
-  const ports = { dialer, clock, timers, random, logger, digests: nodeDigests };
-  return new OdradekClient({ bootstrap: source.cluster.bootstrap }, ports);
+  const ports = { dialer, clock, timers, random, logger, digests: nodeDigests, softwareName };
+  return new OdradekClient({ bootstrap: source.cluster.bootstrap, clientId }, ports);
 }
 
 const nowMs = ({ operator }: Scene) => operator.host.machine.platform.clock.monotonicMs();
@@ -85,6 +93,23 @@ describe('a planned switch', () => {
       const topicId = scene.target.image().topicIds.get('indexed');
       expect(await admin.describeTopics(['indexed'])).toMatchObject([{ topicId }]);
       expect(await reader.get('indexed', 'a')).toMatchObject({ value: 'a' });
+    }),
+  );
+
+  it(
+    'redirects a connector, but not another command with the same client id',
+    between(async (scene) => {
+      await scene.start({ standby: STANDBY_DEFAULTS });
+      const [connector, tool] = [CONNECTOR_SOFTWARE_NAME, undefined].map((softwareName) =>
+        appClient(scene, softwareName ?? 'tool', { clientId: 'odradek-cli', softwareName }),
+      );
+      const producer = connector?.producer({ value: string });
+      await producer?.send({ topic: 't', value: 'a' });
+      const before = await tool?.admin().describeCluster();
+      await scene.promote();
+      await producer?.send({ topic: 't', value: 'b' });
+      expect(await scene.target.lines('t')).toEqual(['0:a', '1:b']);
+      expect((await tool?.admin().describeCluster())?.clusterId).toBe(before?.clusterId);
     }),
   );
 
