@@ -23,11 +23,26 @@ import type { LogState } from './log-state.ts';
 import type { CheckOptions, SentMarker } from './producer-states.ts';
 import { checkRecords, tooFarAhead } from './record-checks.ts';
 
+const SEQUENCE_ERRORS: ReadonlySet<string> = new Set(['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID']);
+
 export interface LeaderAppend {
   readonly baseOffset: number;
   readonly lastOffset: number;
   /** True if the batch is a retry. Nothing was appended, and the offsets are those of the original batch. */
   readonly duplicate: boolean;
+}
+
+/**
+ * A batch behind one that got the `rejection` gets it too. A sequence error would be true, but makes librdkafka bump
+ * its epoch or fail, although it only has to retry both.
+ */
+function checkProducer(state: LogState, header: ReturnType<typeof readBatchHeader>, options: CheckOptions) {
+  try {
+    return state.producers.check(header, options);
+  } catch (error) {
+    const isGap = error instanceof KafkaError && SEQUENCE_ERRORS.has(error.code);
+    throw (isGap && options.rejection) || error;
+  }
 }
 
 /** Appends a produced batch. Only one batch is allowed, because a response has one result per partition. */
@@ -40,7 +55,7 @@ export function appendLeaderBatch(
 ): LeaderAppend {
   const header = checkClientBatch(batch, state.config, nowWallMs);
   const maxTimestamp = checkRecords(header, batch, state.config, nowWallMs, options.decompressor);
-  const before = header.producerId < 0 ? undefined : state.producers.check(header, options);
+  const before = header.producerId < 0 ? undefined : checkProducer(state, header, options);
   if (before !== undefined)
     return { baseOffset: before.baseOffset, lastOffset: before.lastOffset, duplicate: true };
   const { expectedEndOffset = -1, rejection } = options;
