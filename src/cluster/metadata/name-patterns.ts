@@ -24,6 +24,9 @@ export function matches(pattern: string, name: string): boolean {
 export const isSelected = ({ include, exclude }: Patterns, name: string): boolean =>
   include.some((pattern) => matches(pattern, name)) && !exclude.some((pattern) => matches(pattern, name));
 
+export const selectsAll = ({ include, exclude }: Patterns): boolean =>
+  include.includes('*') && exclude.length === 0;
+
 /** Schemas come with any selection. A name that starts with two underscores requires a pattern that does too. */
 export function isSelectedTopic({ include, exclude }: Patterns, name: string): boolean {
   const usable = include.filter((pattern) => !name.startsWith('__') || pattern.startsWith('__'));

@@ -20,7 +20,7 @@ import {
   ReverseMirror,
   type RewindableLog,
 } from '../../protocol/messages/rewind.ts';
-import { DescribeStandbys, RetireStandby } from '../../protocol/messages/standby.ts';
+import { DescribeStandbys } from '../../protocol/messages/standby.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { inRequests } from '../backup/restore/target.ts';
 import { Diverged } from './batches.ts';
@@ -172,8 +172,7 @@ export async function reverse(options: ReverseOptions): Promise<Reversal> {
       target,
       plans.flatMap(({ topic, offsets, cause }) => (cause ? [] : { ...topic, offsets })),
     );
-    // The hold has kept the tails from being compacted until now.
-    if (hold) await target.retry(() => target.sendAny(RetireStandby, { name }));
+    // The hold stays until the reversed mirror starts, which learns from it what this cluster had handed over.
   }
   return {
     topics: plans.map(({ topic: { name }, offsets, cause }) =>

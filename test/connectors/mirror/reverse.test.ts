@@ -6,6 +6,9 @@ import { linkOf, type Scene, type Side, savedIn, valuesIn, withInterruptions } f
 import { between } from './support.ts';
 
 const COMPACTED = { 'cleanup.policy': 'compact', 'segment.ms': 100, 'min.cleanable.dirty.ratio': 0 };
+const WITH_ACLS = {
+  security: { acls: true, clusterSecret: 'known to the nodes alone', superUsers: ['User:ANONYMOUS'] },
+};
 const idOf = ({ image }: Side, topic: string) => image().topicIds.get(topic);
 
 /** Promotes the target by force, after `diverge` has changed the source. Returns the link in the other direction. */
@@ -19,6 +22,64 @@ async function failedOver(scene: Scene, diverge: () => Promise<unknown>, holdMs?
 }
 
 describe('a reversal', () => {
+  test.each(['forced', 'planned'])('follows the access that was revoked since a %s promotion', (kind) =>
+    between(
+      async (scene) => {
+        const { source, target } = scene;
+        const reading = (user: string) =>
+          ({
+            permission: 'allow',
+            principal: `User:${user}`,
+            operation: 'read',
+            resource: 'topic',
+            name: 't',
+          }) as const;
+        const state = ({ image }: Side) => ({
+          users: [...new Set(Array.from(image().scramCredentials.values(), ({ user }) => user))].sort(),
+          acls: Array.from(image().acls.values(), ({ principal }) => principal).sort(),
+          quotas: image().clientQuotas.size,
+          groups: [...image().groups.keys()],
+        });
+        const operating = {
+          ...reading('operator'),
+          operation: 'alter',
+          resource: 'cluster',
+          name: 'kafka-cluster',
+        } as const;
+        for (const user of ['leaver', 'operator', 'stayer']) await source.admin.setPassword(user, 'secret-1');
+        await source.admin.createAcls([reading('leaver'), reading('stayer'), operating]);
+        for (const group of ['old', 'current']) await source.commit(group, 't', 0);
+        await source.admin.alterQuotas({ user: 'leaver' }, { producer_byte_rate: 1_000 });
+        const link = linkOf(scene, source, target);
+        const mirror = await link.run();
+        if (kind === 'forced') await mirror.kill();
+        await (kind === 'forced' ? link.force() : link.switchOver());
+        await scene.sleep(3_000);
+        await target.admin.deleteGroups(['old']);
+        for (const user of ['leaver', 'operator']) await target.admin.deleteUser(user);
+        for (const acl of [reading('leaver'), operating]) await target.admin.deleteAcls(acl);
+        await target.admin.alterQuotas({ user: 'leaver' }, { producer_byte_rate: null });
+
+        const back = linkOf(scene, target, source);
+        await back.reverse();
+        await back.run();
+
+        const expected = {
+          users: ['operator', 'stayer'],
+          acls: ['User:operator', 'User:stayer'],
+          quotas: 0,
+          groups: ['current'],
+        };
+        expect(state(source)).toEqual(expected);
+        expect(source.image().standbys.size).toBe(0);
+        expect(source.image().mirrors.get('default')?.notes.join()).toContain('removal of the user operator');
+        await back.switchOver();
+        expect(state(source)).toEqual(expected);
+      },
+      { source: WITH_ACLS, target: WITH_ACLS },
+    )(),
+  );
+
   test(
     'keeps the topics through forced and planned round trips, and saves each tail',
     between(async (scene) => {
@@ -78,8 +139,9 @@ describe('a reversal', () => {
         await target.write('t', 'b');
         const down = source.cluster.member(2);
         source.cluster.hold(down, 'power');
-        expect(await withInterruptions(back.connect, reverse)).toBeGreaterThanOrEqual(5);
+        expect(await withInterruptions(back.connect, reverse)).toBe(4);
         await back.run();
+        expect(source.image().standbys.size).toBe(0);
         source.cluster.release(down);
         await scene.sleep(5_000);
         source.cluster.hold(source.cluster.member(1), 'power');

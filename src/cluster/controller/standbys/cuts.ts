@@ -13,14 +13,15 @@ import type {
   StoreCutRequest,
   StoreStandbyCut,
 } from '../../../protocol/messages/standby.ts';
-import { groupKey, progressPrefix, USER_PREFIX } from '../../metadata/followed-items.ts';
-import type { MetadataImage } from '../../metadata/image.ts';
+import { changedItems, groupKey, progressPrefix, USER_PREFIX } from '../../metadata/followed-items.ts';
+import { MetadataImage } from '../../metadata/image.ts';
 import { inOrder } from '../../metadata/in-order.ts';
-import { isSelected } from '../../metadata/name-patterns.ts';
+import { isSelected, selectsAll } from '../../metadata/name-patterns.ts';
 import type { RecordOf } from '../../metadata/records.ts';
 import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
 import { partitionsIn } from '../../metadata/sections/standbys.ts';
 import { formerNameOf, isNamed } from '../../metadata/sections/topics.ts';
+import { selectionOf } from '../../metadata/standby-selection.ts';
 import type { ControllerConfig } from '../config.ts';
 import { type Decision, Draft } from '../draft.ts';
 import { attempt } from '../responses.ts';
@@ -56,7 +57,14 @@ export function noteHeartbeat(
 ): void {
   const { image } = draft;
   const cut = image.standbyCuts.get(mirror);
+  const stored = image.mirrors.get(mirror);
+  const sourceClusterId = stored?.sourceClusterId;
+  // After a reversal of the link, the former standby is the source.
+  const isReversed =
+    image.standbys.has(mirror) && image.standbys.get(mirror)?.targetClusterId === sourceClusterId;
   if (!standby) {
+    // An ordinary mirror can also run beside a standby in the other direction.
+    if (isReversed && holdsOnlyCopies(image, mirror)) draft.push({ type: 'RemoveStandby', name: mirror });
     if (!cut) return;
     throw invalid(
       `the mirror ${mirror} keeps a standby; add --standby, or run "odradek mirror retire" first`,
@@ -65,7 +73,6 @@ export function noteHeartbeat(
   requireLevel(image, FEATURE_LEVEL.standbys, 'a standby requires');
   const { deleteDelayMs } = standby;
   if (deleteDelayMs < 0) throw invalid('the delay of deletions cannot be negative');
-  const sourceClusterId = image.mirrors.get(mirror)?.sourceClusterId;
   if (cut && cut.deleteDelayMs !== deleteDelayMs) update(draft, mirror, { deleteDelayMs });
   if (cut) return;
   // A supervisor may restart the mirror after the promotion, which must not make this cluster follow again.
@@ -85,10 +92,27 @@ export function noteHeartbeat(
     sequence: 0,
     keptPrincipals: [],
   });
-  // After a reversal of the link, the former standby is the source.
-  for (const [name, { targetClusterId }] of inOrder(image.standbys))
-    if (targetClusterId === sourceClusterId && name === mirror) draft.push({ type: 'RemoveStandby', name });
+  if (isReversed) draft.push({ type: 'RemoveStandby', name: mirror });
+  // A cluster that keeps other topics may have gained users for them.
+  if (isReversed && stored && selectsAll(stored.topicPatterns)) followHandedOver(draft, mirror, stored);
   draft.note({ mirror, sourceClusterId }, 'Became a standby');
+}
+
+function holdsOnlyCopies({ standbys, topics }: MetadataImage, name: string): boolean {
+  const held = [...(standbys.get(name)?.topics.keys() ?? [])];
+  return held.length > 0 && held.every((topicId) => topics.get(topicId)?.isMirrored);
+}
+
+/**
+ * Stores the users, ACLs, quotas and groups of a former primary as items of its source, which got them from here. The
+ * mirror then removes those that the source has deleted since. `isOwn` keeps that from locking out the operators.
+ */
+function followHandedOver(draft: Draft, mirror: string, patterns: Parameters<typeof selectionOf>[1]): void {
+  const all = changedItems(selectionOf(MetadataImage.EMPTY, patterns), selectionOf(draft.image, patterns));
+  // Progress is replaced when its topic enters the cut.
+  const items = [...all].flatMap((item) => (item && !item.key.startsWith('progress ') ? [item] : []));
+  items.sort((a, b) => (a.key < b.key ? -1 : 1));
+  draft.pushAll(items.map(({ key, data }) => ({ type: 'StandbyItem', mirror, key, isOwn: true, data })));
 }
 
 /** Handles StoreStandbyCut. */
