@@ -20,6 +20,7 @@ import { Rejections } from './apis/logging/rejections.ts';
 import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
 import { OffsetsLog } from './apis/offsets-topic/log.ts';
 import { Subscribers } from './apis/subscribers.ts';
+import { SwitchArrivals } from './apis/switch-arrivals.ts';
 import { DecompressionLimiter } from './apis/validation/decompression-limiter.ts';
 import { SchemaValidator } from './apis/validation/schema-validator.ts';
 import { brokerConfig } from './broker-config.ts';
@@ -93,6 +94,7 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
   return {
     ...ports,
     fetchSessions,
+    arrivals: new SwitchArrivals(ports.clock),
     scheduler: node.scheduler,
     jobs: node.jobs,
     shares: node.shares,

@@ -250,6 +250,7 @@ export class OdradekNode {
       // These use the replicas, which must have their new roles first.
       ...queues.services,
       this.subscribers,
+      context.arrivals,
       this.#tiering,
       hangingTransactions,
       { onApplied: (_, after) => this.#catchUp.onApplied(after) },

@@ -26,6 +26,7 @@ import type { Rejections } from './logging/rejections.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
 import type { RequestContext } from './request-context.ts';
 import type { Subscribers } from './subscribers.ts';
+import type { SwitchArrivals } from './switch-arrivals.ts';
 import type { DecompressionLimiter } from './validation/decompression-limiter.ts';
 import type { SchemaValidator } from './validation/schema-validator.ts';
 import type { VirtualTopic } from './virtual-topics.ts';
@@ -46,6 +47,7 @@ export interface BrokerContext {
   /** The disk that holds the partition logs. */
   readonly disk: Pick<Disk, 'space'>;
   readonly fetchSessions: FetchSessionCache;
+  readonly arrivals: SwitchArrivals;
   readonly decompression: DecompressionLimiter;
   readonly schemaValidator: SchemaValidator;
   readonly shares: ShareService;

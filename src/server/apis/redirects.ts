@@ -67,14 +67,27 @@ export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedAp
     if (api.key === Metadata.key) return movedMetadata(freeze, response as MetadataResponse, from);
     return isLookup ? movedCoordinators(freeze, response as FindCoordinatorResponse, from) : response;
   };
+  const lookUp = async (...[context, request, from]: Parameters<typeof handler>) => {
+    const response = (await handler(context, request, from)) as FindCoordinatorResponse | undefined;
+    return response && context.arrivals.isFirstLookup(from.caller) ? withoutCoordinators(response) : response;
+  };
   return (context, request, from) => {
     const freeze = redirectOf(context.image());
     if (freeze && isApplication(from)) return redirect(freeze, context, request, from);
     // A reversal takes the topics out of the freeze, and the groups are then those of a standby.
     if (freeze && freeze.topics.size > 0 && PROGRESS_CHANGES.has(api.key) && !isPeer(from))
       throw new KafkaError('POLICY_VIOLATION', `${movedReason(freeze)}; make the change there`);
-    return handler(context, request, from);
+    const isKafkaLookup = api.key === FindCoordinator.key && from.caller.encoding === 'kafka';
+    return (isKafkaLookup ? lookUp : handler)(context, request, from);
   };
+}
+
+function withoutCoordinators(own: FindCoordinatorResponse): FindCoordinatorResponse {
+  const failed = <Found extends { readonly errorCode?: number }>(found: Found): Found =>
+    found.errorCode === ERROR_CODE.NONE
+      ? { ...found, errorCode: ERROR_CODE.COORDINATOR_NOT_AVAILABLE, nodeId: -1, host: '', port: -1 }
+      : found;
+  return { ...failed(own), coordinators: own.coordinators.map(failed) };
 }
 
 /** Returns the other cluster's nodes, at the listener with the name of the caller's. */

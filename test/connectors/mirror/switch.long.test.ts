@@ -2,6 +2,7 @@
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
+import { withConnection } from '../../../src/cli/connection.ts';
 import { entriesOf } from '../../../src/client/admin/roles.ts';
 import { string } from '../../../src/client/index.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
@@ -68,6 +69,9 @@ test.runIf(hasJava && hasKcat)('Java and librdkafka follow a switch', { timeout:
     'kcat',
   ]);
   const writer = started('kcat', [...kcat, '-P', '-t', 'kcat', '-X', 'enable.idempotence=true']);
+  onTestFailed(() =>
+    console.info(writer.output(), reader.output().replaceAll(/^(read|% Reached) .*\n/gm, '')),
+  );
   let written = 0;
   // kcat reads its input in blocks of 1 KiB.
   const timer = setInterval(() => writer.child.stdin.write(`${`${written++}`.padEnd(1023)}\n`), 50);
@@ -91,10 +95,21 @@ test.runIf(hasJava && hasKcat)('Java and librdkafka follow a switch', { timeout:
   const [, sent, longestMs] = /^sent (\d+) (\d+)/m.exec(java.output()) ?? [];
   console.info(`${promoted.stderr}${promoted.stdout}Java's longest send took ${longestMs} ms`);
   expect(Number(longestMs)).toBeLessThan(10_000);
-  // Kafka's consumers can fetch from the new cluster before they rejoin, and then read those records again.
-  await eventually(() => [...new Set(java.numbers('read'))]).toEqual(upTo(Number(sent)));
-  await eventually(() => [...new Set(reader.numbers('read'))]).toEqual(upTo(written));
+  await eventually(() => new Set(java.numbers('read')).size).toBe(Number(sent));
+  await eventually(() => new Set(reader.numbers('read')).size).toBe(written);
+  // A consumer repeats records once it has rejoined its group, and commits only after that.
   const admin = target.client().admin();
+  for (const [group, count] of [
+    ['java', Number(sent)],
+    ['kcat', written],
+  ] as const)
+    await eventually(async () =>
+      (await admin.fetchOffsets(group)).reduce((sum, { offset }) => sum + offset, 0),
+    ).toBe(count);
+  expect({ java: java.numbers('read'), kcat: reader.numbers('read') }).toEqual({
+    java: upTo(Number(sent)),
+    kcat: upTo(written),
+  });
   for (const [topic, count] of [
     ['java', Number(sent)],
     ['kcat', written],
@@ -105,6 +120,36 @@ test.runIf(hasJava && hasKcat)('Java and librdkafka follow a switch', { timeout:
     );
     expect(ends.reduce((sum, { offset }) => sum + offset, 0)).toBe(count);
   }
+});
+
+test('a connector has the client id of all commands, and follows a switch', {
+  timeout: 240_000,
+}, async () => {
+  await using source = await startCluster({ nodes: 1, topics: [{ name: 't', partitions: 1 }] });
+  await using target = await startCluster({ nodes: 1 });
+  const command = commandOf(source, target);
+  await eventually(started('env', command('run', '--standby')).output).toContain('Mirroring');
+  await withConnection(
+    String(source.bootstrap),
+    async ({ client, admin }) => {
+      const consumer = client.consumer({ group: 'g' });
+      consumer.subscribe('t');
+      await consumer.poll(1_000);
+      await eventually(async () => (await admin.describeGroups(['g']))[0]?.members).toMatchObject([
+        { clientId: 'odradek-cli' },
+      ]);
+      await consumer.close();
+      expect(await run('env', command('promote'))).toMatchObject({ status: 0 });
+      await client.producer({ value: string }).send({ topic: 't', value: 'after' });
+    },
+    { isConnector: true },
+  );
+  expect(
+    await target
+      .client()
+      .admin()
+      .listOffsets([{ topic: 't', partition: 0 }], 'latest'),
+  ).toMatchObject([{ offset: 1 }]);
 });
 
 test('the standby role is enough for a switch, and a subscription follows it', {

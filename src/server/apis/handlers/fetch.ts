@@ -90,9 +90,10 @@ async function read(
     ? fetchWithVirtualTopics(context, requested, reserve)
     : replicas.fetch(requested, reserve));
   from.afterSent?.(() => release(context.slabs, fetched));
-  const mayWithhold = context.image().freezes.size > 0 && isApplication(from);
+  const arriving = from.caller.encoding === 'kafka' ? context.arrivals.topicIds() : undefined;
+  const mayWithhold = (context.image().freezes.size > 0 || Boolean(arriving?.size)) && isApplication(from);
   const delivered = mayWithhold
-    ? await withoutWithheld(context, fetched.responses, request.maxWaitMs)
+    ? await withoutWithheld(context, fetched.responses, request.maxWaitMs, arriving)
     : fetched.responses;
   const found = isAtLeast(from, ZSTD_SINCE) ? delivered : delivered.map(upToZstd);
   const leaders = new Set<number>();
@@ -118,10 +119,11 @@ async function withoutWithheld(
   { image, timers }: BrokerContext,
   responses: TopicResponse[],
   maxWaitMs: number,
+  arriving: ReadonlySet<string> | undefined,
 ): Promise<TopicResponse[]> {
   const hasRecords = ({ partitions }: TopicResponse) => partitions.some(({ records }) => records.length > 0);
   const left = responses.map((topic) =>
-    isWithheld(image(), topic.topicId)
+    isWithheld(image(), topic.topicId) || arriving?.has(topic.topicId)
       ? { ...topic, partitions: topic.partitions.map((partition) => ({ ...partition, records: [] })) }
       : topic,
   );

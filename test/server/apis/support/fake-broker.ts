@@ -26,6 +26,7 @@ import { Rejections } from '../../../../src/server/apis/logging/rejections.ts';
 import { OffsetsLog } from '../../../../src/server/apis/offsets-topic/log.ts';
 import type { RequestContext } from '../../../../src/server/apis/request-context.ts';
 import { brokerRoutes } from '../../../../src/server/apis/routes.ts';
+import { SwitchArrivals } from '../../../../src/server/apis/switch-arrivals.ts';
 import { DecompressionLimiter } from '../../../../src/server/apis/validation/decompression-limiter.ts';
 import { SchemaValidator } from '../../../../src/server/apis/validation/schema-validator.ts';
 import {
@@ -203,6 +204,7 @@ export function resetWorld(): void {
     keyLookups: {
       serve: () => Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE', 'the fake broker has no logs')),
     },
+    arrivals: new SwitchArrivals({ monotonicMs: () => 0, wallMs: () => 0 }),
     fetchSessions: new FetchSessionCache(fakeRandom),
     virtualTopics: new Map([[OFFSETS_TOPIC_ID, new OffsetsLog(() => world.image, time)]]),
     catchUp: { until: () => undefined, confirm: async () => {} },
