@@ -1,0 +1,51 @@
+/**
+ * The fixture was written by the first release with feature level 19. Never regenerate it. It has the files of a primary
+ * and of its standby, after a forced promotion that lost the record `lost`, a reversal, a planned switch back and another
+ * reversal. The primary has since deleted two topics and two queues, of which the standby has recovered `shown`, and
+ * `again` exists again. The standby has the record `beyond`, but no cut with it.
+ */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { gunzipSync } from 'node:zlib';
+import { expect, test } from 'vitest';
+// Modules load in real time, which a simulated world does not wait for.
+import '../../src/client/security.ts';
+import { linkOf, savedIn, valuesIn } from '../connectors/mirror/links.ts';
+import { sceneOf } from '../connectors/mirror/support.ts';
+import { startFrom } from '../storage/tiering/data-copies.ts';
+
+const fixture: { writtenAtMs: number } & Record<'source' | 'target', Record<string, string>> = JSON.parse(
+  gunzipSync(readFileSync(join(import.meta.dirname, 'standby-1.json.gz'))).toString(),
+);
+
+test('a primary and its standby keep their cut, hold, rewinds, gaps, freeze and deleted topics', async () => {
+  const scene = sceneOf({ seed: 2 });
+  const { world } = scene;
+  await world.run(fixture.writtenAtMs);
+  for (const side of ['source', 'target'] as const) {
+    const files = Object.entries(fixture[side]).map(
+      ([name, text]) => [name, new Uint8Array(Buffer.from(text, 'base64'))] as const,
+    );
+    await startFrom(scene[side].cluster, scene[side].cluster.member(1), new Map(files));
+  }
+  const [primary, standby] = [scene.source, scene.target].map((side) => ({ ...side, ...side.toolOf() }));
+  const check = async () => {
+    expect(primary.image().standbys.get('default')?.topics.size).toBeGreaterThan(0);
+    expect([primary.image().rewinds.size, standby.image().freezes.size]).toEqual([1, 1]);
+    expect(await primary.lines('t')).toEqual(['0:a', '2000000000:b', '2000000001:c', '2000000002:beyond']);
+    const diverged = (await primary.admin.listTopics()).find(({ name }) => name.startsWith('__diverged.'));
+    expect(await savedIn(primary, diverged?.name)).toEqual(['t@1:lost']);
+    for (const name of ['again', 'retired'])
+      expect((await primary.client.queue(name).add('newer')).id).toMatch(/-\d{10}$/);
+
+    const mirrors = await standby.admin.describeMirrors();
+    expect(mirrors.flatMap(({ deletedTopics = [] }) => deletedTopics)).toMatchObject([{ name: 'hidden' }]);
+    expect(await valuesIn(standby, 'shown.recovered')).toEqual(['shown']);
+    const { failover } = await linkOf(scene, primary, standby).force();
+    expect(await savedIn(standby, failover?.saved.topic)).toEqual(['t@2000000002:beyond']);
+    expect(await valuesIn(standby, 't')).toEqual(['a', 'b', 'c']);
+    expect(await standby.offsetOf('g')).toBe(1);
+    expect(await standby.admin.listUsers()).toMatchObject([{ user: 'ada' }]);
+  };
+  await world.settle(check());
+});
