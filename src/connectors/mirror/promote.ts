@@ -60,6 +60,7 @@ export async function promote(options: PromoteOptions): Promise<Promotion> {
   if (source && (await isSwitch({ source, target, name }))) return switchOver({ ...options, source });
   const link = source && { source, target, mirror: name, epoch: NO_LEASE };
   const survey = link && (await awaitQuiet(link, options));
+  if (source && !survey) return switchOver({ ...options, source });
   const chosen = survey?.topics ?? (await chosenTopics(options)).topics.filter(isReadOnly);
   const advance = async (endsOf: (topicId: string) => number[] | null) => {
     const topics = chosen.map(({ name, topicId }) => ({ name, topicId, endOffsets: endsOf(topicId) }));
@@ -118,8 +119,8 @@ export async function promote(options: PromoteOptions): Promise<Promotion> {
 
 const isReadOnly = ({ state }: MirroredTopic) => state !== MIRROR_STATE.promoted;
 
-/** Waits until the copies are complete, and the source has been unchanged for `QUIET_MS`. */
-async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey> {
+/** Waits until the copies are complete, and the source has been unchanged for `QUIET_MS`. Returns undefined for a standby. */
+async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey | undefined> {
   const { clock, timers } = link.target.runtime;
   const deadlineMs = clock.monotonicMs() + options.timeoutMs;
   let quiet: { readonly marks: Survey['marks']; readonly sinceMs: number } | undefined;
@@ -130,6 +131,8 @@ async function awaitQuiet(link: Link, options: PromoteOptions): Promise<Survey> 
     const startMs = clock.monotonicMs();
     let obstacles: readonly string[];
     try {
+      // A reversed link becomes a standby only with the first heartbeat of its process, which may just be starting.
+      if (await describeHeldCut(link.target, link.mirror)) return undefined;
       const survey = await surveyOf(link, sync, options);
       const changes = [...survey.marks].filter(([what, mark]) => quiet && quiet.marks.get(what) !== mark);
       if (!quiet || changes.length > 0) quiet = { marks: survey.marks, sinceMs: clock.monotonicMs() };

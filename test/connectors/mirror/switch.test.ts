@@ -80,6 +80,19 @@ function promoteUntil({ operator }: Scene, requestsMax: number): Promise<boolean
 
 describe('a planned switch', () => {
   it(
+    'freezes the source even if the process of a reversed link starts after the command',
+    between(async (scene) => {
+      const { source, target, sleep } = scene;
+      const [out, back] = [linkOf(scene, source, target), linkOf(scene, target, source)];
+      await out.run();
+      await out.switchOver();
+      await back.reverse();
+      await Promise.all([back.switchOver(), sleep(1_000).then(() => back.run())]);
+      expect(target.image().freezes.size).toBe(1);
+    }),
+  );
+
+  it(
     'moves clients that only describe topics or look up keys',
     between(async (scene) => {
       const { source } = scene;
