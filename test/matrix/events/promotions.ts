@@ -122,7 +122,8 @@ async function startStallingMirror(primary: TestCluster, standby: TestCluster, i
 
     async untilOthersAreCopied(): Promise<void> {
       await Promise.all([source.refresh(), target.refresh()]);
-      const copies = [...target.topics.values()].flatMap(({ name: topic, topicId, partitions }) =>
+      const topics = [...target.topics.values()].filter(({ isInternal }) => !isInternal);
+      const copies = topics.flatMap(({ name: topic, topicId, partitions }) =>
         partitions.map((_, partition) => ({ topic, topicId, partition })),
       );
       for (const at of copies.filter(({ topic, partition }) => !isStalled(topic, partition))) {
