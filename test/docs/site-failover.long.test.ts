@@ -132,7 +132,8 @@ test('the runbook leads through a drill, the loss of the primary, and a failback
     const sinceMs = Date.now();
     const lead = async () => {
       const elapsedSeconds = (Date.now() - sinceMs) / 1000;
-      await using client = new Odradek({ bootstrap: west.bootstrap });
+      // After a switch, the standby redirects every other client to the primary.
+      await using client = new Odradek({ bootstrap: west.bootstrap, clientId: 'odradek-cli' });
       const [mirror] = await client.admin().describeMirrors();
       return elapsedSeconds - (mirror?.standby?.recoveryPointSeconds ?? Number.POSITIVE_INFINITY);
     };
