@@ -25,6 +25,7 @@ import { checkMigration, type Findings } from './migration-checks.ts';
 import { describeMirrors } from './mirror.ts';
 import { checkContinuity, type Link, positionIn, sendToCopy } from './partition-copy.ts';
 import { MirrorError } from './remote-cluster.ts';
+import { describeHeldCut } from './standby/held-cut.ts';
 import { isSwitch, type SwitchOptions, switchOver } from './switch.ts';
 import { isSelectedTopic, SCHEMAS_TOPIC, TopicSync } from './topics.ts';
 
