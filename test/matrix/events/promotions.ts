@@ -107,7 +107,7 @@ async function startStallingMirror(primary: TestCluster, standby: TestCluster, i
     untilCutAfter: (sinceMs: number) =>
       expect
         .poll(() => describeHeldCut(target, MIRROR), { interval: 100 })
-        .toSatisfy((cut) => cut?.isWhole && cut.timeMs > sinceMs),
+        .toSatisfy((cut) => cut?.isWhole && cut.syncedMs > sinceMs),
 
     stall(): void {
       const send = target.send.bind(target);
