@@ -1,5 +1,6 @@
 /** Sends rejected records to the dead-letter topic, exactly once. */
 
+import { lineageOf } from '../../client/cluster/lineage.ts';
 import { ensureTopic } from '../../client/ensure-topic.ts';
 import { hasCode, sendFitted } from '../../client/fitted-send.ts';
 import type { Consumer, Odradek, ProducerRecord, TransactionalProducer } from '../../client/node.ts';
@@ -81,6 +82,14 @@ export class DeadLetters {
     const sent = this.#last.then(() => this.#send(partition, rejected, next, mark));
     this.#last = sent.catch(() => {});
     return sent;
+  }
+
+  /** True if the topic may have lost letters in the restore or promotion at this time. */
+  async mayHaveLost(restoredMs: number): Promise<boolean> {
+    const { client } = this.#ports;
+    const topic = (await client.admin().listTopics()).find(({ name }) => name === this.#topic);
+    if (!topic) return true;
+    return (await lineageOf(client.internalCluster(), topic.name, topic.topicId)).restoredMs >= restoredMs;
   }
 
   async #send(

@@ -7,13 +7,21 @@ import { lineageOf } from '../../client/cluster/lineage.ts';
 import { isRetriable } from '../../client/errors.ts';
 import type { Consumer, Odradek, TopicPartition } from '../../client/node.ts';
 import { ClientError } from '../../client/node.ts';
-import { DEFERRED_PREFIX, deferredOf, FAILURE_PREFIX, SINK_COMMIT } from '../../client/sink-commits.ts';
+import {
+  DEFERRED_PREFIX,
+  deferredOf,
+  FAILURE_PREFIX,
+  isSinkCommit,
+  NEXT_FILE_PREFIX,
+  SINK_COMMIT,
+} from '../../client/sink-commits.ts';
 import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Logger, Meter } from '../../platform/ports.ts';
 import { nodeClock } from '../../platform/time/clock.ts';
 import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
+import type { TopicLineage } from '../../protocol/messages/restore.ts';
 import { shortened } from '../runtime/records.ts';
 import { DeadLetters, markOf } from './dead-letters.ts';
 import { Decoder } from './decoding.ts';
@@ -57,6 +65,8 @@ interface AssignedPartition extends SinkPartition {
    * offset is ahead of the offset kept in the destination (see `markOf`).
    */
   mark: string | null;
+  /** The destination has the records before this offset, so they are read only for their dead letters. */
+  readonly recheckEnd: number;
 }
 
 export interface SinkPorts {
@@ -192,8 +202,10 @@ export class Sink {
       };
     });
     const cluster = client.internalCluster();
+    const lineages = new Map<string, TopicLineage>();
     for (const [topic, topicId] of new Map(sinkPartitions.map(({ topic, topicId }) => [topic, topicId]))) {
       const lineage = await this.#retrying(() => lineageOf(cluster, topic, topicId));
+      lineages.set(topicId, lineage);
       for (const [index, at] of sinkPartitions.entries())
         if (at.topicId === topicId) this.#store.assign(at, lineage, committed[index]?.offset);
     }
@@ -206,7 +218,13 @@ export class Sink {
       const group = committed[index];
       const mark = markOf(own);
       const isAfterDeadLetters = mark !== null && group?.metadata === mark;
-      const offset = isAfterDeadLetters ? group?.offset : (own ?? group?.offset);
+      const recheck = await this.#recheckOf(partition, lineages.get(at.topicId), own, group);
+      if (recheck)
+        logger.info(
+          { topic, partition, ...recheck },
+          'The destination is ahead of the restored topic; reading these offsets again for their dead letters',
+        );
+      const offset = recheck?.start ?? (isAfterDeadLetters ? group?.offset : (own ?? group?.offset));
       if (offset !== undefined) this.#consumer.seek({ topic, partition, offset });
       // `from: latest` applies only to a topic's first assignment. Added partitions and recreated topics are
       // read from the start.
@@ -220,10 +238,33 @@ export class Sink {
         committed: group?.metadata && !group.metadata.startsWith(FAILURE_PREFIX) ? group.offset : -1,
         committedDeferred: deferredOf(group?.metadata),
         mark: isAfterDeadLetters ? mark : null,
+        recheckEnd: recheck?.end ?? 0,
       });
       logger.info({ topic, partition, offset }, 'The sink was assigned a partition');
     }
     for (const { topic } of partitions) this.#topics.add(topic);
+  }
+
+  /**
+   * Dead letters are committed with the group's offset, so a restore or a forced promotion sets both back, while the
+   * destination stays ahead. Returns the offsets in between, whose letters may be lost.
+   */
+  async #recheckOf(
+    partition: number,
+    lineage: TopicLineage | undefined,
+    end: number | undefined,
+    group: { readonly offset: number; readonly metadata?: string | null } | null | undefined,
+  ): Promise<{ start: number; end: number } | undefined> {
+    const start = group?.offset ?? 0;
+    const restoredEnd = lineage?.origins.at(-1)?.endOffsets[partition] ?? 0;
+    if (!lineage || end === undefined || start >= end || end > restoredEnd) return undefined;
+    // An operator has chosen any other offset. A file ends before a rejected record, so it never hides one.
+    const metadata = group?.metadata ?? '';
+    const isOwnStart = group
+      ? isSinkCommit(metadata) && !metadata.startsWith(NEXT_FILE_PREFIX)
+      : this.#settings.from !== 'latest';
+    const mayHaveLost = async () => this.#deadLetters?.mayHaveLost(lineage.restoredMs);
+    return isOwnStart && (await this.#retrying(mayHaveLost)) ? { start, end } : undefined;
   }
 
   async #onRevoked(partitions: readonly TopicPartition[]): Promise<void> {
@@ -282,7 +323,8 @@ export class Sink {
         // If the store has buffered records, call it even without new ones, so that it can flush on time.
         if (sources.length === 0 && owned.stored === owned.read) return;
         try {
-          await this.#write(owned, await this.#retrying(() => decoder.decode(sources)));
+          const records = await this.#retrying(() => decoder.decode(sources));
+          await this.#write(owned, await this.#recheck(owned, records));
         } catch (error) {
           if (!hasLostMembership(error)) throw error;
           this.#warn(error, 'The group rebalanced without this process, rejoining');
@@ -290,6 +332,20 @@ export class Sink {
         }
       }),
     );
+  }
+
+  /** Sends the dead letters of the records that the destination has passed, and returns the other records. */
+  async #recheck(
+    owned: AssignedPartition,
+    records: readonly (SinkRecord | RejectedRecord)[],
+  ): Promise<readonly (SinkRecord | RejectedRecord)[]> {
+    if (owned.stored >= owned.recheckEnd) return records;
+    const passed = records.filter(({ source }) => source.offset < owned.recheckEnd);
+    const stored = Math.min(owned.read, owned.recheckEnd);
+    const rejected = passed.filter(isRejected);
+    if (rejected[0]) await this.#reject(owned, rejected[0], { stored, rejected });
+    owned.stored = stored;
+    return records.slice(passed.length);
   }
 
   async #write(owned: AssignedPartition, records: readonly (SinkRecord | RejectedRecord)[]): Promise<void> {
@@ -346,7 +402,9 @@ export class Sink {
     const { deadLetterTopic } = this.#settings;
     const log = { topic, partition, offset, records: rejected.length, reason, deadLetterTopic };
     logger.warn(log, 'Records were rejected');
-    const mark = markOf(await this.#retrying(() => this.#store.position(owned)));
+    // A mark would make the next owner resume before the destination's position.
+    const isBehind = stored <= owned.recheckEnd;
+    const mark = isBehind ? null : markOf(await this.#retrying(() => this.#store.position(owned)));
     await this.#retrying(async () => this.#deadLetters?.send(owned, rejected, stored, mark));
     meter.counter(SINK_METRICS.rejected, topic).add(rejected.length);
     Object.assign(owned, { mark, stored, committed: stored, committedDeferred: 0 });

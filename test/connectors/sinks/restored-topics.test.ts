@@ -2,7 +2,7 @@
 import { inspect } from 'node:util';
 import { expect, onTestFinished, test } from 'vitest';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import type { Odradek } from '../../../src/client/node.ts';
+import { type Odradek, string } from '../../../src/client/node.ts';
 import { createBackup } from '../../../src/connectors/backup/create.ts';
 import type { RestoreOptions } from '../../../src/connectors/backup/restore/options.ts';
 import { planRestore, runRestore } from '../../../src/connectors/backup/restore/restore.ts';
@@ -112,6 +112,54 @@ test('files, tables and indexes keep each record once across two restores', asyn
   await write(third, 10);
   await drain(third, 10);
   expectStored([1, 2, 3, 4, 5, 6, 7, 8, 9, 10]);
+});
+
+test.each([
+  { title: 'a new cluster', isWhole: true },
+  { title: 'the original cluster, without the dead letters', isWhole: false },
+])('each malformed record has one dead letter after a restore into $title', async ({ isWhole }) => {
+  const [table, backups] = [new SharedData(), new BackupStore()];
+  const write = (client: Odradek, partition: number, ...values: string[]) =>
+    client.producer().sendMany(values.map((value) => ({ topic, partition, value })));
+  const drain = async (client: Odradek, ...last: number[]) => {
+    const settings = checkedSettings({}, { topics: topic, group: 'table', deadLetterTopic: 'rejected' });
+    const store = new SharedStore(table);
+    const sink = new Sink(settings, { client, store, logger: silentLogger, meter: silentMeter });
+    const done = sink.run();
+    await expect.poll(() => table.values.map(Number)).toEqual(expect.arrayContaining(last));
+    sink.stop();
+    await done;
+  };
+  await using original = await startCluster({ nodes: 1 });
+  const first = original.client();
+  await first.admin().createTopic({ name: topic, partitions: 2 });
+  await write(first, 0, '{a', '1');
+  // The backup has the dead letter of the last record of this partition.
+  await write(first, 1, '2', '{b');
+  await drain(first, 1, 2);
+  await write(first, 0, '3', '{c', '4', '{d', '5');
+  await createBackup({ cluster: first.internalCluster(), store: backups });
+  await drain(first, 5);
+
+  await using replacement = isWhole ? await startCluster({ nodes: 1 }) : undefined;
+  if (!isWhole) await first.admin().deleteTopics([topic]);
+  const client = (replacement ?? original).client();
+  const plan = await planRestore(client.internalCluster(), backups, isWhole ? {} : { topics: [topic] });
+  await runRestore(client.internalCluster(), plan);
+  await write(client, 0, '6');
+  await write(client, 1, '7');
+  await drain(client, 6, 7);
+  expect(table.values.map(Number).sort()).toEqual([1, 2, 3, 4, 5, 6, 7]);
+  await using consumer = client.consumer({
+    value: string,
+    from: 'earliest',
+    isolationLevel: 'read_committed',
+  });
+  const [{ partitions }] = await client.admin().describeTopics(['rejected']);
+  await consumer.assign(partitions.map(({ partition }) => ({ topic: 'rejected', partition })));
+  const letters: unknown[] = [];
+  for await (const { value } of consumer.untilEnd()) letters.push(value);
+  expect(letters.sort()).toEqual(['{a', '{b', '{c', '{d']);
 });
 
 test('after a failback, the position in a topic is not that of its earlier self', async () => {
