@@ -5,6 +5,7 @@ import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { SchemaRegistryError } from '../../schemas/serdes/registry-client.ts';
 import { RpcError } from '../../transport/rpc-error.ts';
 import { ValueError } from '../../values/errors.ts';
+import { LostPosition } from '../apis/validation/continued-positions.ts';
 
 export class HttpError extends Error {
   override readonly name = 'HttpError';
@@ -61,6 +62,7 @@ const STATUS: Partial<Record<ErrorName, number>> = {
 /** Returns undefined for an unexpected error, which indicates a bug. */
 export function httpErrorOf(error: unknown): HttpError | undefined {
   if (error instanceof HttpError) return error;
+  if (error instanceof LostPosition) return new HttpError(410, 'LOG_TRUNCATED', error.message);
   if (error instanceof KafkaError)
     return new HttpError(STATUS[error.code] ?? (error.retriable ? 503 : 422), error.code, error.message);
   if (error instanceof RpcError) return unavailable(`another node did not respond (${error.code})`);
