@@ -15,6 +15,7 @@ import type { ClientThrottle } from './apis/client-quotas/throttle.ts';
 import type { BrokerContext } from './apis/context.ts';
 import { FetchSessionCache } from './apis/fetch-sessions/cache.ts';
 import { KeyLookups } from './apis/key-lookups.ts';
+import { KeyedWrites } from './apis/keyed-writes.ts';
 import { Audit, type EndUserLines } from './apis/logging/audit.ts';
 import { Rejections } from './apis/logging/rejections.ts';
 import type { MetadataCatchUp } from './apis/metadata-catch-up.ts';
@@ -95,6 +96,7 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
     ...ports,
     fetchSessions,
     arrivals: new SwitchArrivals(ports.clock),
+    keyedWrites: new KeyedWrites(ports.clock, ports.timers),
     scheduler: node.scheduler,
     jobs: node.jobs,
     shares: node.shares,

@@ -5,15 +5,17 @@
 
 import { isRetriable } from '../../client/errors.ts';
 import { asError } from '../../platform/as-error.ts';
-import { sleep } from '../../platform/time/retry.ts';
+import { atMost, sleep } from '../../platform/time/retry.ts';
 import type { RequestOf } from '../../protocol/api.ts';
 import {
   AlterFreeze,
   ConfirmFrozen,
   DescribeFreezes,
+  DrainKeyedWrites,
   FREEZE_STATE,
   type FreezeDescription,
   type FreezesDescription,
+  KEYED_WRITES_DRAIN_MS,
   NO_FREEZE_ID,
   THAW,
   THAW_BY_FORCE,
@@ -159,6 +161,7 @@ class Switch {
         await this.#advance(FREEZE_STATE.draining);
       }
       const { topicIds } = await this.#describeStandby();
+      await this.#drainKeyedWrites();
       frozenAtMs = this.#nowMs;
       await this.#advance(FREEZE_STATE.frozen, topicIds);
       onStep?.('writes are frozen');
@@ -174,6 +177,19 @@ class Switch {
     await sleep(source.runtime.timers, Math.max(0, (frozenAtMs ?? -Infinity) + FROZEN_MS_MIN - this.#nowMs));
     await this.#advance(FREEZE_STATE.released);
     return frozenAtMs;
+  }
+
+  /** A node that fails here does not hold up the switch, because an interrupted write is never repeated blindly. */
+  async #drainKeyedWrites(): Promise<void> {
+    const { source, onStep } = this.#sides;
+    const pending = new Set(source.nodeIds);
+    const drains = source.nodeIds.map(async (nodeId) => {
+      const { unfinished } = await source.send(nodeId, DrainKeyedWrites, {});
+      if (unfinished === 0) pending.delete(nodeId);
+    });
+    await atMost(source.runtime.timers, KEYED_WRITES_DRAIN_MS, Promise.allSettled(drains));
+    for (const nodeId of pending)
+      onStep?.(`node ${nodeId} may have unfinished HTTP writes, whose retries will fail with status 410`);
   }
 
   #isDraining(): boolean {

@@ -121,6 +121,18 @@ export const ConfirmFrozen = api({
   response: struct({ throttleTimeMs: int32() }),
 });
 
+/** The longest time for which a node waits in DrainKeyedWrites. */
+export const KEYED_WRITES_DRAIN_MS = 2_000;
+
+/** Has a node finish its HTTP writes with an Idempotency-Key, and hold back new ones for a few seconds. */
+export const DrainKeyedWrites = api({
+  ...common,
+  key: 10173,
+  name: 'DrainKeyedWrites',
+  request: struct({}),
+  response: struct({ throttleTimeMs: int32(), unfinished: int32() }),
+});
+
 export type FreezesDescription = ResponseOf<typeof DescribeFreezes>;
 export type FreezeDescription = FreezesDescription['freezes'][number];
 

@@ -21,6 +21,7 @@ import type { AccessControl } from './auth/access-control.ts';
 import type { Authenticator } from './auth/authenticator.ts';
 import type { FetchSessionCache } from './fetch-sessions/cache.ts';
 import type { KeyLookups } from './key-lookups.ts';
+import type { KeyedWrites } from './keyed-writes.ts';
 import type { Audit } from './logging/audit.ts';
 import type { Rejections } from './logging/rejections.ts';
 import type { MetadataCatchUp } from './metadata-catch-up.ts';
@@ -48,6 +49,7 @@ export interface BrokerContext {
   readonly disk: Pick<Disk, 'space'>;
   readonly fetchSessions: FetchSessionCache;
   readonly arrivals: SwitchArrivals;
+  readonly keyedWrites: KeyedWrites;
   readonly decompression: DecompressionLimiter;
   readonly schemaValidator: SchemaValidator;
   readonly shares: ShareService;

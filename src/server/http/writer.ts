@@ -106,14 +106,11 @@ export class RecordWriter {
       topics: topics.map((topic) => layoutOf(topic, Math.floor(random.float() * topic.partitions.length))),
     };
     if (id !== undefined)
-      return this.#writeOnce(
-        call,
-        { ...options, id, fingerprints: this.#fingerprintsOf(given, options) },
-        records,
-        traced,
-        layout,
-        topics[0] as TopicImage,
-      );
+      return context.keyedWrites.run(() => {
+        checkNotMoved(this.#host);
+        const attempt = { ...options, id, fingerprints: this.#fingerprintsOf(given, options) };
+        return this.#writeOnce(call, attempt, records, traced, layout, topics[0] as TopicImage);
+      });
     const batches = batchesOf(records, layout, traced);
     const results = await this.#append(call, batches);
     // After a failure the id may be fenced.

@@ -2,12 +2,22 @@
 
 import { isFrozen } from '../../../cluster/metadata/sections/freezes.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
-import { AlterFreeze, ConfirmFrozen, DescribeFreezes } from '../../../protocol/messages/freeze.ts';
+import {
+  AlterFreeze,
+  ConfirmFrozen,
+  DescribeFreezes,
+  DrainKeyedWrites,
+} from '../../../protocol/messages/freeze.ts';
 import { forwardedToController } from '../forward.ts';
 import { serves } from '../serves.ts';
 
 export const alterFreeze = forwardedToController(AlterFreeze);
 export const describeFreezes = forwardedToController(DescribeFreezes);
+
+export const drainKeyedWrites = serves(DrainKeyedWrites, async ({ keyedWrites }) => ({
+  throttleTimeMs: 0,
+  unfinished: await keyedWrites.drain(),
+}));
 
 export const confirmFrozen = serves(ConfirmFrozen, async ({ image, catchUp, replicas }, request) => {
   await catchUp.until(({ index }) => index >= request.metadataIndex);

@@ -30,8 +30,9 @@ const UNAUDITED: ReadonlySet<string> = new Set([
   'StoreStandbyCut',
   'DescribeHeldCut',
   'SkipOffsets',
-  // It changes nothing.
+  // They store nothing.
   'ConfirmFrozen',
+  'DrainKeyedWrites',
 ]);
 
 /**

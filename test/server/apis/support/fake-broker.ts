@@ -21,6 +21,7 @@ import { AccessControl } from '../../../../src/server/apis/auth/access-control.t
 import { Authenticator } from '../../../../src/server/apis/auth/authenticator.ts';
 import { BROKER_DEFAULTS, type BrokerContext } from '../../../../src/server/apis/context.ts';
 import { FetchSessionCache } from '../../../../src/server/apis/fetch-sessions/cache.ts';
+import { KeyedWrites } from '../../../../src/server/apis/keyed-writes.ts';
 import { Audit } from '../../../../src/server/apis/logging/audit.ts';
 import { Rejections } from '../../../../src/server/apis/logging/rejections.ts';
 import { OffsetsLog } from '../../../../src/server/apis/offsets-topic/log.ts';
@@ -205,6 +206,7 @@ export function resetWorld(): void {
       serve: () => Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE', 'the fake broker has no logs')),
     },
     arrivals: new SwitchArrivals({ monotonicMs: () => 0, wallMs: () => 0 }),
+    keyedWrites: new KeyedWrites({ monotonicMs: () => 0 }, timers),
     fetchSessions: new FetchSessionCache(fakeRandom),
     virtualTopics: new Map([[OFFSETS_TOPIC_ID, new OffsetsLog(() => world.image, time)]]),
     catchUp: { until: () => undefined, confirm: async () => {} },
