@@ -1,8 +1,8 @@
 /**
  * The fixture was written by the first release with feature level 19. Never regenerate it. It has the files of a primary
- * and of its standby, after a forced promotion that lost the record `lost`, a reversal, a planned switch back and another
- * reversal. The primary has since deleted two topics and two queues, of which the standby has recovered `shown`, and
- * `again` exists again. The standby has the record `beyond`, but no cut with it.
+ * and of its standby, after a cancelled switch, a forced promotion that lost the record `lost`, a reversal, a planned switch
+ * back and another reversal. The primary has since added a partition to `wide`, and deleted two topics and two queues, of
+ * which the standby has recovered `shown`, and `again` exists again. The standby has the record `beyond`, but no cut with it.
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,6 +10,9 @@ import { gunzipSync } from 'node:zlib';
 import { expect, test } from 'vitest';
 // Modules load in real time, which a simulated world does not wait for.
 import '../../src/client/security.ts';
+import { decodeRecords, RECORDS } from '../../src/cluster/metadata/records.ts';
+import { decodeFrame } from '../../src/cluster/raft/wal-format.ts';
+import { FEATURE_LEVEL } from '../../src/protocol/feature-levels.ts';
 import { linkOf, savedIn, valuesIn } from '../connectors/mirror/links.ts';
 import { sceneOf } from '../connectors/mirror/support.ts';
 import { startFrom } from '../storage/tiering/data-copies.ts';
@@ -18,7 +21,21 @@ const fixture: { writtenAtMs: number } & Record<'source' | 'target', Record<stri
   gunzipSync(readFileSync(join(import.meta.dirname, 'standby-1.json.gz'))).toString(),
 );
 
-test('a primary and its standby keep their cut, hold, rewinds, gaps, freeze and deleted topics', async () => {
+test('the fixture has every record type of its feature level', () => {
+  const stored = new Set<string>();
+  for (const files of [fixture.source, fixture.target]) {
+    const wal = Buffer.from(files['/data/raft/0000000001.wal'], 'base64');
+    for (let frame = decodeFrame(wal, 1, 0); frame; frame = decodeFrame(wal, 1, frame.end))
+      for (const record of frame.records)
+        if (record.kind === 'entry' && record.entry.payload.length > 0)
+          for (const { type } of decodeRecords(record.entry.payload)) stored.add(type);
+  }
+  const types = Object.keys(RECORDS).filter((type) => RECORDS[type].since === FEATURE_LEVEL.standbys);
+  expect(types).toContain('StandbyCut');
+  expect(types.filter((type) => !stored.has(type))).toEqual([]);
+});
+
+test('a primary and its standby keep their cut, hold, rewinds, gaps, floor, freeze and deleted topics', async () => {
   const scene = sceneOf({ seed: 2 });
   const { world } = scene;
   await world.run(fixture.writtenAtMs);
@@ -31,12 +48,19 @@ test('a primary and its standby keep their cut, hold, rewinds, gaps, freeze and 
   const [primary, standby] = [scene.source, scene.target].map((side) => ({ ...side, ...side.toolOf() }));
   const check = async () => {
     expect(primary.image().standbys.get('default')?.topics.size).toBeGreaterThan(0);
-    expect([primary.image().rewinds.size, standby.image().freezes.size]).toEqual([1, 1]);
+    expect([primary.image().rewinds.size, standby.image().freezes.size]).toEqual([2, 1]);
     expect(await primary.lines('t')).toEqual(['0:a', '2000000000:b', '2000000001:c', '2000000002:beyond']);
     const diverged = (await primary.admin.listTopics()).find(({ name }) => name.startsWith('__diverged.'));
     expect(await savedIn(primary, diverged?.name)).toEqual(['t@1:lost']);
-    for (const name of ['again', 'retired'])
-      expect((await primary.client.queue(name).add('newer')).id).toMatch(/-\d{10}$/);
+    const offsetOfJob = async (queue: string) =>
+      Number((await primary.client.queue(queue).add('newer')).id.split('-').at(-1));
+    const offsets = await Promise.all(['fresh', 'retired', 'again'].map(offsetOfJob));
+    expect(offsets).toEqual([3e9, 4e9, 4e9 + 1]);
+    expect(primary.image().topicByName('wide')?.addedFirstOffsets).toEqual([
+      { fromPartition: 1, offset: 3e9 },
+    ]);
+    const sent = await primary.producer.send({ topic: 'wide', partition: 1, key: 'k', value: 'first' });
+    expect(sent.offset).toBe(3e9);
 
     const mirrors = await standby.admin.describeMirrors();
     expect(mirrors.flatMap(({ deletedTopics = [] }) => deletedTopics)).toMatchObject([{ name: 'hidden' }]);
