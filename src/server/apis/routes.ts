@@ -24,7 +24,7 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   const served: readonly ServedApi[] = Object.values(apis);
   return served.map(({ api, handler, isForwarded, authorizesItself }) => {
     const checked = authorizesItself ? handler : guarded(api, handler);
-    const permitted = redirected(api, authenticated(api, deduplicated(api, audited(api, checked))));
+    const permitted = authenticated(api, redirected(api, deduplicated(api, audited(api, checked))));
     return {
       api,
       handler: async (request, from) => {
