@@ -2,7 +2,6 @@
 
 import { KafkaError } from '../../protocol/errors.ts';
 import { DescribeCluster } from '../../protocol/messages/describe-cluster.ts';
-import { DescribeQuorum } from '../../protocol/messages/describe-quorum.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import {
   EARLIEST_TIMESTAMP,
@@ -17,7 +16,6 @@ import { abortable } from '../waiting.ts';
 import { AdminCalls, BEST_EFFORT_TIMEOUT_MS } from './calls.ts';
 import { alterConfigs, describeConfigs } from './configs.ts';
 import { alterGroupOffsets, committedOffsets, deleteGroup, describeGroup, listGroups } from './groups.ts';
-import { deleteRecords } from './logs.ts';
 import type {
   BackupStatus,
   ClusterHealth,
@@ -246,12 +244,7 @@ export class Admin {
 
   /** Returns the leader, voters and observers of the metadata quorum, and the cluster's feature level. */
   async describeQuorum(): Promise<QuorumDescription> {
-    return this.#calls.retry(async (attempt) => {
-      const response = await this.#cluster.sendAny(DescribeQuorum, {}, attempt);
-      const { errorCode, errorMessage, topics, nodes, ...quorum } = response;
-      check(response);
-      return quorum;
-    });
+    return (await operations()).describeQuorum(this.#calls);
   }
 
   /**
@@ -385,6 +378,7 @@ export class Admin {
       const message = `deleteRecords: the offset must be a non-negative integer, not ${wrong.offset}`;
       throw new ClientError('INVALID_CONFIG', message);
     }
+    const { deleteRecords } = await operations();
     return this.#calls.sendToLeaders(wanted, async (requested, metadata) => {
       const offset = await deleteRecords(this.#cluster, requested, metadata);
       return { topic: requested.topic, partition: requested.partition, offset };
@@ -393,15 +387,16 @@ export class Admin {
 
   /** Returns a group's committed offsets, sorted by topic and partition. */
   fetchOffsets(groupId: string): Promise<CommittedOffset[]> {
-    return this.#calls.retry(() => committedOffsets(this.#cluster, groupId));
+    return this.#calls.retry(() =>
+      this.#cluster.acrossSwitch(() => committedOffsets(this.#cluster, groupId)),
+    );
   }
 
   /** Sets a group's committed offsets. A group with members fails with `NON_EMPTY_GROUP`. */
   alterOffsets(groupId: string, offsets: readonly PartitionOffset[]): Promise<void> {
-    return abortable(
-      alterGroupOffsets(this.#cluster, groupId, offsets, this.#calls.limits().deadlineMs),
-      this.#calls.signal,
-    );
+    const { deadlineMs, signal } = this.#calls.limits();
+    const alter = () => alterGroupOffsets(this.#cluster, groupId, offsets, deadlineMs);
+    return abortable(this.#cluster.acrossSwitch(alter), signal);
   }
 
   /**

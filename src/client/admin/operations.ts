@@ -8,6 +8,7 @@ export { electLeaders } from './elections.ts';
 export { groupLag } from './group-lag.ts';
 export { describeHealth } from './health/cluster-health.ts';
 export { describeLogDirs } from './log-dirs.ts';
+export { deleteRecords } from './logs.ts';
 export { describeMirrors } from './mirrors.ts';
 export { planOffsetReset } from './offset-reset.ts';
 export { alterQuotas, describeQuotas } from './quotas.ts';
@@ -17,4 +18,4 @@ export { alterShareOffsets, deleteShareOffsets, fetchShareOffsets, findShareGrou
 export { describeStreamsGroup, resetStreamsGroup } from './streams-groups.ts';
 export { metadataOfMovedOffset } from './streams-semantics.ts';
 export { abortTransaction, describeTransaction, listTransactions } from './transactions.ts';
-export { addVoter, removeVoter, unregisterBroker } from './voters.ts';
+export { addVoter, describeQuorum, removeVoter, unregisterBroker } from './voters.ts';

@@ -10,7 +10,7 @@ import { unknownOptions } from '../unknown-options.ts';
 import type { AdminCalls } from './calls.ts';
 import { configText } from './configs.ts';
 import { check, isUnknownTopic, only } from './retry.ts';
-import { describeTopics } from './topics.ts';
+import { describeTopics, successorOf } from './topics.ts';
 import type { NewTopic } from './types.ts';
 
 /**
@@ -74,7 +74,15 @@ export async function deleteTopic(calls: AdminCalls, name: string): Promise<void
   };
   try {
     const topicId = await topicIdOf(calls, name);
-    await calls.change('UNKNOWN_TOPIC_ID', (attempt) => attempted({ topicId }, attempt));
+    await calls.change('UNKNOWN_TOPIC_ID', (attempt, maybeDone) =>
+      attempted({ topicId }, attempt).catch(async (error) => {
+        if (!maybeDone || !isUnknownTopic(error)) throw error;
+        // The connection may have been closed by a planned switch, after which the topic has another id.
+        const successor = await successorOf(calls, name, topicId);
+        if (successor === undefined) throw error;
+        await attempted({ topicId: successor }, attempt);
+      }),
+    );
   } catch (error) {
     if (!isUnknownTopic(error)) throw error;
     await calls.changeOnce((attempt) => attempted({ name }, attempt));

@@ -5,6 +5,7 @@ import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import { continues } from '../cluster/lineage.ts';
 import type { AdminCalls } from './calls.ts';
 import { topicDescription, topicListing } from './responses.ts';
 import type { DescribeOptions, TopicDescription, TopicListing } from './types.ts';
@@ -56,6 +57,20 @@ export async function describeTopics(
         topic[options.purpose ?? 'errorMessage'] ?? `topic ${name}: ${errorFor(topic.errorCode).message}`,
       );
     return topicDescription(name, topic);
+  });
+}
+
+/** Returns the id of the restored or promoted copy that has taken the place of a topic, if there is one. */
+export async function successorOf(
+  calls: AdminCalls,
+  name: string,
+  formerId: string,
+): Promise<string | undefined> {
+  return calls.retry(async () => {
+    const [topic] = await requestTopics(calls.cluster, [name], {});
+    if (topic?.errorCode !== ERROR_CODE.NONE || topic.topicId === formerId) return undefined;
+    const { topicId } = topic;
+    return (await continues(calls.cluster, { name, topicId }, formerId)) ? topicId : undefined;
   });
 }
 

@@ -1,4 +1,4 @@
-/** Changes the voters of the metadata quorum, one at a time, and unregisters brokers. */
+/** Describes the metadata quorum, changes its voters, one at a time, and unregisters brokers. */
 
 import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
@@ -7,8 +7,9 @@ import { DescribeQuorum, type DescribeQuorumResponse } from '../../protocol/mess
 import { RemoveRaftVoter } from '../../protocol/messages/remove-raft-voter.ts';
 import { UnregisterBroker } from '../../protocol/messages/unregister-broker.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import type { AdminCalls } from './calls.ts';
 import { check, retryChange } from './retry.ts';
-import type { VoterKey } from './types.ts';
+import type { QuorumDescription, VoterKey } from './types.ts';
 
 const OBSERVER_WAIT_MS = 5000;
 const OBSERVER_POLL_MS = 250;
@@ -17,6 +18,15 @@ interface VoterCallOptions {
   /** The time at which retries stop, on the monotonic clock. */
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
+}
+
+export function describeQuorum(calls: AdminCalls): Promise<QuorumDescription> {
+  return calls.retry(async (attempt) => {
+    const response = await calls.cluster.sendAny(DescribeQuorum, {}, attempt);
+    const { errorCode, errorMessage, topics, nodes, ...quorum } = response;
+    check(response);
+    return quorum;
+  });
 }
 
 /** Makes an observer a voter. Resolves once the node holds the metadata log and the change is committed. */

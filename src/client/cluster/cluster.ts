@@ -90,8 +90,13 @@ export class Cluster {
     this.events.on('disconnected', ({ node, reason }) => {
       this.#checks.onDisconnected(node);
       // After a planned switch, the former primary serves only Metadata, which names the new one.
-      if (reason.includes('has moved')) this.requestUpdate();
+      if (reason.includes('has moved')) this.#onRedirect();
     });
+  }
+
+  #onRedirect(): void {
+    this.#links.isRedirected = true;
+    this.requestUpdate();
   }
 
   get closed(): boolean {
@@ -286,7 +291,7 @@ export class Cluster {
     request: Request,
     isHurried = false,
   ): Promise<Response> {
-    const candidates = this.#links.candidates(this.metadata.brokers);
+    const candidates = this.#links.candidates(this.metadata.brokers, isHurried);
     const { timers } = this.runtime;
     return new Promise<Response>((resolve, reject) => {
       let next = 0;
@@ -310,21 +315,20 @@ export class Cluster {
         const goOn = (error?: unknown) => {
           running--;
           if (settled) return;
+          // Only a refresh can find the way back if the cluster that has taken over is gone.
+          if (this.#links.isRedirected && isRetriable(error)) this.requestUpdate();
           if (next < candidates.length) tryNextNode();
           else if (running === 0 || (outdated && next > candidates.length))
             settle(outdated ?? (() => reject(error)));
         };
         this.#unlessSuperseded(url, () => this.#links.send(url, api, request, options)).then((response) => {
-          if (isHurried || (response as { controllerId?: number }).controllerId !== -1)
-            return settle(() => resolve(response));
+          const { controllerId, metadataOffset, brokers } = response as MetadataResponse;
+          // A cluster that has moved in a planned switch names the nodes of its successor, and describes no topic.
+          const hasMoved = metadataOffset === 0 && brokers.length > 0 && controllerId === -1;
+          if (hasMoved) this.#onRedirect();
+          if (isHurried || controllerId !== -1) return settle(() => resolve(response));
+          if (hasMoved) return goOn(new KafkaError('BROKER_NOT_AVAILABLE', 'the cluster has moved'));
           outdated = () => resolve(response);
-          // A cluster that has moved in a planned switch names the nodes of its successor.
-          const { metadataOffset, brokers } = response as MetadataResponse;
-          if (metadataOffset === 0) {
-            this.#refresh.request();
-            const urls = this.#links.candidates(brokers.map((each) => ({ ...each, id: each.nodeId })));
-            candidates.push(...urls.filter((each) => !candidates.includes(each)));
-          }
           goOn();
         }, goOn);
       };
@@ -378,6 +382,15 @@ export class Cluster {
       },
     );
     return abortable(result, signal);
+  }
+
+  /** Repeats an idempotent call if another cluster has taken over meanwhile, because that has other topic ids. */
+  async acrossSwitch<T>(call: () => Promise<T>): Promise<T> {
+    const before = this.metadata.history;
+    const outcome = call();
+    await outcome.catch(() => {});
+    const { resets, clusterId } = this.metadata.history;
+    return resets === before.resets || clusterId === before.clusterId ? outcome : this.acrossSwitch(call);
   }
 
   close(): void {

@@ -1,4 +1,4 @@
-/** Looks up which topics a restored or promoted topic continues. Pages load this module on demand. */
+/** Looks up which topics a restored or promoted topic continues. */
 
 import { KafkaError } from '../../protocol/errors.ts';
 import { continuedEnd } from '../../protocol/lineage.ts';
@@ -15,6 +15,15 @@ export async function lineageOf(cluster: Cluster, topic: string, topicId: string
       return { restoredMs: 0, origins: [] };
     throw error;
   }
+}
+
+/** Returns whether a topic is a restored or promoted copy of the one that had `formerId`. */
+export async function continues(
+  cluster: Cluster,
+  { name, topicId }: { readonly name: string; readonly topicId: string },
+  formerId: string,
+): Promise<boolean> {
+  return (await lineageOf(cluster, name, topicId)).origins.some((origin) => origin.topicId === formerId);
 }
 
 interface SwitchedPartition {

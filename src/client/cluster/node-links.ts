@@ -33,6 +33,8 @@ interface SlowRequestWatch {
 }
 
 export class NodeLinks {
+  /** True after a planned switch. The bootstrap addresses may then serve nothing but the redirect. */
+  isRedirected = false;
   readonly #bootstrap: readonly string[];
   readonly #runtime: ClientRuntime;
   readonly #events: Emitter<ClientEvents>;
@@ -105,11 +107,18 @@ export class NodeLinks {
   }
 
   /**
-   * Returns all known addresses: healthy ones first, in random order, then failed ones, oldest failure first.
+   * Returns all known addresses: healthy ones first, in random order, then failed ones, oldest failure first. After a
+   * redirect, the bootstrap addresses are only the last resort of a metadata refresh.
    */
-  candidates(brokers: readonly BrokerAddress[]): string[] {
+  candidates(brokers: readonly BrokerAddress[], isRefresh = false): string[] {
+    if (!this.isRedirected || brokers.length === 0) return this.#byHealth(this.#addresses(brokers));
+    const urls = this.#byHealth(brokers.map((broker) => this.urlOf(broker)));
+    return [...new Set(isRefresh ? [...urls, ...this.#bootstrap] : urls)];
+  }
+
+  #byHealth(urls: readonly string[]): string[] {
     const { random } = this.#runtime;
-    return this.#addresses(brokers)
+    return urls
       .map((url) => ({ url, failedAtMs: this.#failedAt(url), draw: random.float() }))
       .sort((a, b) =>
         a.failedAtMs === b.failedAtMs ? a.draw - b.draw : a.failedAtMs < b.failedAtMs ? -1 : 1,

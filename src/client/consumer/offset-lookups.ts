@@ -32,10 +32,21 @@ export class OffsetLookups {
     this.#positions = positions;
   }
 
-  async committed(
+  committed(
     partitions: readonly TopicPartition[],
     deadlineMs: number,
     signal: AbortSignal | undefined,
+  ): Promise<(PartitionOffset | undefined)[]> {
+    let runs = 0;
+    return this.#cluster.acrossSwitch(() => this.#committed(partitions, deadlineMs, signal, runs++ > 0));
+  }
+
+  /** Right after a planned switch, the assigned partitions still have the topic ids of the former primary. */
+  async #committed(
+    partitions: readonly TopicPartition[],
+    deadlineMs: number,
+    signal: AbortSignal | undefined,
+    hasSwitched: boolean,
   ): Promise<(PartitionOffset | undefined)[]> {
     const { group } = this.#settings;
     if (group === undefined)
@@ -45,7 +56,8 @@ export class OffsetLookups {
       for (const each of partitions.slice(ids.length)) {
         // For an assigned partition, use the id of the topic that is being consumed. A lookup by name would
         // return a different id if the topic has been deleted and recreated.
-        const known = this.#positions.get(each) ?? (await this.#cluster.topic(each.topic, deadlineMs));
+        const assigned = hasSwitched ? undefined : this.#positions.get(each);
+        const known = assigned ?? (await this.#cluster.topic(each.topic, deadlineMs));
         ids.push({ topicId: known.topicId, partition: each.partition });
       }
       return fetchCommitted(this.#cluster, group, ids);

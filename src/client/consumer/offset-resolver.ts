@@ -11,6 +11,7 @@ import { OffsetForLeaderEpoch } from '../../protocol/messages/offset-for-leader-
 import type { OffsetGap } from '../../protocol/offset-gaps.ts';
 import { listOffsetsRequest } from '../../protocol/read-requests.ts';
 import type { Cluster } from '../cluster/cluster.ts';
+import { formerEndOf } from '../cluster/lineage.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import { addTo } from '../grouping.ts';
 import type { FetchPositions } from './fetch-positions.ts';
@@ -77,7 +78,7 @@ export class OffsetResolver {
         fetched.then(async (committed) => {
           const found = committed.get(`${state.topicId}:${state.partition}`);
           if (!found && state.formerTopicId) {
-            const end = await (await import('./runner.ts')).formerEndOf(this.#cluster, state);
+            const end = await formerEndOf(this.#cluster, state);
             if (end !== undefined) return () => this.#positions.onRestoredEnd(state, end);
           }
           return () => this.#positions.onCommitted(state, found ?? { offset: -1, leaderEpoch: -1 });

@@ -17,9 +17,6 @@ import { type OrderedTask, OrderedTasks } from './ordered-tasks.ts';
 import type { OffsetAndEpoch, PartitionState, RecordsInProgress } from './partition-state.ts';
 import { type ConsumerMode, type RecordLoop, YIELD_INTERVAL_MS } from './record-loop.ts';
 
-// A chunk of its own would make the part that every page loads larger.
-export { formerEndOf } from '../cluster/lineage.ts';
-
 /** The interval at which an idle runner checks for handlers that hang. */
 const POLL_MS = 1_000;
 /** The parts of a drain's timeout in which handlers may start and run. The rest is left for the commit. */

@@ -174,12 +174,17 @@ export class Lookups {
         await connection.backOff(Math.min(failures - 1, 2));
         // A node that closes the connection may have moved to another cluster, whose nodes its metadata names.
         if (cause.code === 'NETWORK_EXCEPTION') await connection.connect().catch(() => {});
-        if (isOver) throw error;
+        if (isOver || cause.code === 'UNKNOWN_TOPIC_ID') throw error;
         // The home node may be cut off from the others.
         if (failures % 3 === 0 && cause.code === 'BROKER_NOT_AVAILABLE' && losses === connection.losses)
           connection.move(cause.message);
       },
     };
+    // The pages of one search must come from one topic, and a planned switch changes its id.
+    const search = (): Promise<T> =>
+      find(lookup).catch((error) =>
+        !isOver && error.code === 'UNKNOWN_TOPIC_ID' ? search() : Promise.reject(error),
+      );
     return new Promise((resolve, reject) => {
       if (connection.closed) throw closedError('client');
       const deadline = connection.deadlines.set(timeoutMs, () => {
@@ -188,7 +193,7 @@ export class Lookups {
         reject(new ClientError('TIMED_OUT', message, { cause, retriable: true }));
       });
       const cancel = () => connection.deadlines.cancel(deadline);
-      const finding = find(lookup);
+      const finding = search();
       finding.then(cancel, cancel);
       finding.then(resolve, reject);
     });

@@ -263,9 +263,9 @@ export class StatusTopic {
     for (let at = 0; at < ids.length; at += LOOKUP_KEYS_MAX) {
       const keys = ids.slice(at, at + LOOKUP_KEYS_MAX).map(textBytes);
       const records = await this.#calls.retry(() =>
-        findNewest(lookup, keys).catch((error) =>
-          isUnknownTopic(error) ? keys.map(() => undefined) : Promise.reject(error),
-        ),
+        this.#calls.cluster
+          .acrossSwitch(() => findNewest(lookup, keys))
+          .catch((error) => (isUnknownTopic(error) ? keys.map(() => undefined) : Promise.reject(error))),
       );
       found.push(...records);
     }

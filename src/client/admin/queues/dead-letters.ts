@@ -154,10 +154,19 @@ export async function removeDeadLetters(
     // The job may have fitted only because its producer compressed it, or because it had no id header.
     else if (!(await tryRemove(batch, 'compressed')) && !(await tryRemove(batch, 'bare'))) result.skipped++;
   };
-  for await (const batch of inBatches(scan(calls, await log.read(), matcher), isRemovable)) {
-    await remove(batch);
-    if (!targets) await owners.onPurged(batch.map(({ letter }) => letter));
-    onProgress?.(result.count);
+  const partitions = await log.read();
+  try {
+    for await (const batch of inBatches(scan(calls, partitions, matcher), isRemovable)) {
+      await remove(batch);
+      if (!targets) await owners.onPurged(batch.map(({ letter }) => letter));
+      onProgress?.(result.count);
+    }
+  } catch (error) {
+    if (!(await log.isOutdated().catch(() => false))) throw error;
+    // A planned switch has aborted the transaction. The new primary has all earlier ones.
+    const options = { onProgress: (count: number) => onProgress?.(result.count + count) };
+    const rest = await removeDeadLetters(calls, queue, action, selection, options, tokens);
+    return { ...rest, count: result.count + rest.count };
   }
   await Promise.all([log.freeSpace(), targets && owners.applied()]);
   return result;

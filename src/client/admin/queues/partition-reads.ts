@@ -16,6 +16,7 @@ import {
   splitBatches,
 } from '../../../protocol/record-batch.ts';
 import { decodeRecords, type RecordData } from '../../../protocol/record-decoder.ts';
+import { continues } from '../../cluster/lineage.ts';
 import type { PartitionMetadata } from '../../cluster/metadata-cache.ts';
 import { verifyFetched } from '../../cluster/verify-fetched.ts';
 import { EARLIEST_TIMESTAMP, LATEST_TIMESTAMP, listOffset } from '../../consumer/offset-resolver.ts';
@@ -50,16 +51,17 @@ export async function findTopic(
 export const partitionsOf = (topic: TopicDescription | undefined): PartitionRef[] =>
   topic?.partitions.map(({ partition }) => ({ topic: topic.name, topicId: topic.topicId, partition })) ?? [];
 
-/** Sends a request to the leader of a partition, with retries. */
+/** Sends a request to the leader of a partition, with retries. After a planned switch, `send` gets the topic's new id. */
 export async function atLeader<T>(
   calls: AdminCalls,
   of: PartitionRef,
-  send: (leaderId: number, metadata: PartitionMetadata) => Promise<T>,
+  send: (leaderId: number, metadata: PartitionMetadata, topicId: string) => Promise<T>,
 ): Promise<T> {
-  const results = await calls.sendToLeaders([of], (_, metadata) => {
-    if (calls.cluster.metadata.topic(of.topic)?.topicId !== of.topicId)
+  const results = await calls.sendToLeaders([of], async (_, metadata) => {
+    const topic = calls.cluster.metadata.topic(of.topic);
+    if (!topic || (topic.topicId !== of.topicId && !(await continues(calls.cluster, topic, of.topicId))))
       throw new KafkaError('UNKNOWN_TOPIC_ID', `the topic ${of.topic} was deleted and recreated`);
-    return send(metadata.leaderId ?? -1, metadata);
+    return send(metadata.leaderId ?? -1, metadata, topic.topicId);
   });
   return only(results);
 }
@@ -90,8 +92,8 @@ export async function* readCommitted(
   skip: (offset: number) => number,
 ): AsyncGenerator<RecordData> {
   for (let offset = skip(0); offset < end; ) {
-    const fetched = await atLeader(calls, of, (leaderId, { leaderEpoch }) =>
-      fetchAt(calls, of, offset, leaderId, leaderEpoch),
+    const fetched = await atLeader(calls, of, (leaderId, { leaderEpoch }, topicId) =>
+      fetchAt(calls, { ...of, topicId }, offset, leaderId, leaderEpoch),
     );
     const aborted = new AbortedBatches(fetched.abortedTransactions ?? []);
     offset = skip(Math.max(offset, fetched.logStartOffset));

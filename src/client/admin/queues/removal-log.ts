@@ -19,6 +19,7 @@ import type { AdminCalls } from '../calls.ts';
 import { deleteRecords } from '../logs.ts';
 import { only } from '../retry.ts';
 import { createTopic } from '../topic-changes.ts';
+import { successorOf } from '../topics.ts';
 import type { TopicDescription } from '../types.ts';
 import {
   atLeader,
@@ -83,6 +84,13 @@ export class RemovalLog {
     const name = removalTopicOf(queue);
     const dead = await findTopic(calls, queueTopicNames(queue).dead);
     return dead && new RemovalLog(calls, name, dead, await findTopic(calls, name));
+  }
+
+  /** Returns whether a promoted or restored copy has replaced the dead-letter topic. `update` fails from then on. */
+  async isOutdated(): Promise<boolean> {
+    const { name, topicId } = this.#dead;
+    if (this.#calls.cluster.metadata.topic(name)?.topicId === topicId) return false;
+    return (await successorOf(this.#calls, name, topicId)) !== undefined;
   }
 
   /** Returns the committed state, without waiting for an open transaction. */
@@ -177,6 +185,9 @@ export class RemovalLog {
     });
     try {
       await producer.begin();
+      // The plan refers to dead letters that a forced promotion may have lost.
+      if ((await this.#currentId()) !== this.#dead.topicId)
+        throw new KafkaError('UNKNOWN_TOPIC_ID', `the topic ${this.#dead.name} was restored or promoted`);
       const [end, current] = await calls.retry(async () => {
         const offset = await offsetOf(calls, own, 'end');
         await this.#checkStable(own, offset);
@@ -200,6 +211,10 @@ export class RemovalLog {
     } finally {
       await producer.close();
     }
+  }
+
+  #currentId(): Promise<string> {
+    return atLeader(this.#calls, only(partitionsOf(this.#dead)), async (_, __, topicId) => topicId);
   }
 
   async #checkStable(own: PartitionRef, offset: number): Promise<void> {
@@ -236,9 +251,10 @@ export class RemovalLog {
     } catch (error) {
       throw this.#unreadable(asError(error).message, false);
     }
-    if (storedId !== topicId) {
+    const currentId = storedId === topicId ? topicId : await this.#currentId();
+    if (storedId !== currentId) {
       // The state holds for the dead letters that a promoted topic has from its source, and for none of a recreated one.
-      const { origins } = await lineageOf(this.#calls.cluster, topic, topicId);
+      const { origins } = await lineageOf(this.#calls.cluster, topic, currentId);
       stored = stored
         .slice(0, partitions.length)
         .map((removed, partition) => removed.below(continuedEnd(origins, storedId, partition) ?? 0));
