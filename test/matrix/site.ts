@@ -119,7 +119,7 @@ export class Site {
 
 /** True if a planned switch has aborted a transaction, which the manual tells the application to repeat. */
 export const isAbortedBySwitch = (error: unknown): boolean =>
-  /restored or replaced during the transaction/.test(textOf(error));
+  /restored or replaced during the transaction|as after a planned switch/.test(textOf(error));
 
 export function textOf(error: unknown): string {
   const { code, message = JSON.stringify(error) } = Object(error);

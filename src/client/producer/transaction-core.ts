@@ -170,7 +170,11 @@ export class TransactionCore {
     }
     const isAbortable = error.code === 'TRANSACTION_ABORTABLE' || error.code === 'INVALID_TXN_STATE';
     this.#phase = step === 'commit' && isAbortable ? 'failed' : 'fenced';
-    this.#cause = error;
+    // The response has no message, and the standard text of this code suggests a fault of the caller.
+    const isGone = step === 'commit' && error.code === 'INVALID_TXN_STATE';
+    this.#cause = isGone
+      ? new KafkaError(error.code, 'it is no longer open at the coordinator, as after a planned switch')
+      : error;
     return this.#illegal();
   }
 

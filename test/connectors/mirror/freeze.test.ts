@@ -84,7 +84,10 @@ describe('a freeze', () => {
       await sleep(1_500);
       await advance(FREEZE_STATE.sealed);
       await advance(THAW);
-      await expect(producer.commit()).rejects.toMatchObject({ code: 'TRANSACTION_FAILED' });
+      await expect(producer.commit()).rejects.toMatchObject({
+        code: 'TRANSACTION_FAILED',
+        message: expect.stringContaining('planned switch'),
+      });
       await producer.abort();
       await producer.transaction((tx) => tx.send({ topic: 't', key: 'k', value: 'next' }));
       expect((await source.read('t')).map(({ value }) => value)).toEqual(['next']);

@@ -51,14 +51,23 @@ testRow('tracked', {
       const client = site.client('web');
       const reports = client.queue<Report, number>('reports');
       const producer = client.producer({ transactionalId: 'reports.web' });
+      let switches = 0;
+      client.on('clusterReset', () => switches++);
+      /** A switch can abort two transactions: one that is open at the freeze, and one that begins during it. */
+      const repeated = async (commit: () => Promise<unknown>) => {
+        const again = (error: unknown) => (isAbortedBySwitch(error) ? commit() : Promise.reject(error));
+        await commit().catch(async (error) => {
+          await again(error).catch(again);
+          if (switches === 0) throw error;
+        });
+      };
       return async (n) => {
         const [jobId, value] = [`ada/${n}`, { n, apiKey: 'top-secret' }];
         const isGuaranteed = !isTransactional(n) || (await isUpgraded(site));
         const children = [1, 2].map((chapter) => ({ value: { n, chapter } }));
         const commit = () => producer.transaction((tx) => reports.add(value, { jobId, transaction: tx }));
         if (isFlow(n)) await reports.addFlow({ jobId, value, children });
-        else if (isTransactional(n))
-          await commit().catch((error) => (isAbortedBySwitch(error) ? commit() : Promise.reject(error)));
+        else if (isTransactional(n)) await repeated(commit);
         else await reports.add(value, { jobId });
         if (isGuaranteed && !(await reports.getJob(jobId))) ledger.problems.add(NO_STATUS);
         // Under `odradek dev`, nothing is set up.
