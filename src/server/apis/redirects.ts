@@ -1,6 +1,7 @@
 /**
  * Sends clients to the cluster that has taken over in a planned switch. Metadata and FindCoordinator name its nodes,
- * and any other request closes the connection, upon which every client asks for metadata.
+ * and any other request closes the connection, upon which a client asks for metadata. librdkafka does that only if it
+ * has a second connection, so Kafka's clients first get NOT_LEADER_OR_FOLLOWER where the request allows it.
  */
 
 import { type FreezeImage, movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
@@ -12,11 +13,14 @@ import { DeleteGroups } from '../../protocol/messages/delete-groups.ts';
 import { DeleteRecords } from '../../protocol/messages/delete-records.ts';
 import { DeleteShareGroupOffsets } from '../../protocol/messages/delete-share-group-offsets.ts';
 import { EndTxn } from '../../protocol/messages/end-txn.ts';
+import { Fetch, type FetchRequest } from '../../protocol/messages/fetch.ts';
 import { FindCoordinator, type FindCoordinatorResponse } from '../../protocol/messages/find-coordinator.ts';
+import { ListOffsets } from '../../protocol/messages/list-offsets.ts';
 import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { OffsetCommit } from '../../protocol/messages/offset-commit.ts';
 import { OffsetDelete } from '../../protocol/messages/offset-delete.ts';
-import { Produce } from '../../protocol/messages/produce.ts';
+import { OffsetForLeaderEpoch } from '../../protocol/messages/offset-for-leader-epoch.ts';
+import { Produce, type ProduceResponse } from '../../protocol/messages/produce.ts';
 import { ProxyConnection } from '../../protocol/messages/proxy-connection.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
 import { SaslHandshake } from '../../protocol/messages/sasl-handshake.ts';
@@ -40,14 +44,28 @@ const PROGRESS_CHANGES: ReadonlySet<number> = new Set(
   ].map(({ key }) => key),
 );
 
-/** On a new connection, librdkafka sends its pending batches first. The Metadata request behind them must be served. */
+const LEADER_READS: ReadonlySet<number> = new Set(
+  [Fetch, ListOffsets, OffsetForLeaderEpoch].map(({ key }) => key),
+);
+
+/** Leaves time for the retries and the Metadata request that follow a rejection. */
 const CLOSE_DELAY_MS = 300;
+/** librdkafka asks for metadata 250 ms after NOT_LEADER_OR_FOLLOWER, and only on a connection that is open then. */
+const KAFKA_CLOSE_DELAY_MS = 2_000;
 
 /** Wraps the handler of an API, including its authorization. */
 export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
   if (HANDSHAKES.has(api.key)) return handler;
   const redirect = async (freeze: FreezeImage, ...[context, request, from]: Parameters<typeof handler>) => {
     const close = () => from.caller.close(movedReason(freeze));
+    const isKafka = from.caller.encoding === 'kafka';
+    const closeLater = () => context.timers.set(isKafka ? KAFKA_CLOSE_DELAY_MS : CLOSE_DELAY_MS, close);
+    // Java's consumer, which uses fetch sessions, would repeat a rejected fetch at once, and needs only the close.
+    const hasSession = api.key === Fetch.key && ((request as FetchRequest).sessionEpoch ?? -1) >= 0;
+    if (isKafka && LEADER_READS.has(api.key) && !hasSession) {
+      closeLater();
+      throw new KafkaError('NOT_LEADER_OR_FOLLOWER', movedReason(freeze));
+    }
     // A retry learns here whether its first attempt succeeded, which the other cluster cannot know.
     const isRetry = api.key === Produce.key || api.key === EndTxn.key;
     const isLookup = api.key === Metadata.key || api.key === FindCoordinator.key;
@@ -62,8 +80,9 @@ export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedAp
       return close();
     }
     // Kafka's clients keep using a connection for its node id, even if that node has a new address.
-    if (isLookup && from.caller.encoding === 'kafka') from.afterSent?.(close);
-    if (isRetry) context.timers.set(CLOSE_DELAY_MS, close);
+    if (isLookup && isKafka) from.afterSent?.(close);
+    if (isRetry) closeLater();
+    if (isKafka && api.key === Produce.key) return withoutLeaders(response as ProduceResponse);
     if (api.key === Metadata.key) return movedMetadata(freeze, response as MetadataResponse, from);
     return isLookup ? movedCoordinators(freeze, response as FindCoordinatorResponse, from) : response;
   };
@@ -80,6 +99,19 @@ export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedAp
     const isKafkaLookup = api.key === FindCoordinator.key && from.caller.encoding === 'kafka';
     return (isKafkaLookup ? lookUp : handler)(context, request, from);
   };
+}
+
+/** Replaces the error of a frozen partition, which Kafka's clients retry without refreshing their metadata. */
+function withoutLeaders(own: ProduceResponse): ProduceResponse {
+  const responses = own.responses.map((topic) => ({
+    ...topic,
+    partitionResponses: topic.partitionResponses.map((each) =>
+      each.errorCode === ERROR_CODE.NOT_ENOUGH_REPLICAS
+        ? { ...each, errorCode: ERROR_CODE.NOT_LEADER_OR_FOLLOWER }
+        : each,
+    ),
+  }));
+  return { ...own, responses };
 }
 
 function withoutCoordinators(own: FindCoordinatorResponse): FindCoordinatorResponse {

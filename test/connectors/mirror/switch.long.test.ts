@@ -122,6 +122,47 @@ test.runIf(hasJava && hasKcat)('Java and librdkafka follow a switch', { timeout:
   }
 });
 
+test.runIf(hasKcat).each([1, 3] as const)(
+  'librdkafka clients with a single connection follow a switch to %i nodes',
+  { timeout: 240_000 },
+  async (nodes) => {
+    const names = ['plain', 'idempotent'];
+    await using source = await startCluster({
+      nodes: 1,
+      topics: names.map((name) => ({ name, partitions: 1 })),
+    });
+    await using target = await startCluster({ nodes });
+    const command = commandOf(source, target);
+    await eventually(started('env', command('run', '--standby')).output).toContain('Mirroring');
+    const clients = names.map((name) => {
+      const kcat = ['-b', source.kafkaBootstrap, '-E', '-t', name];
+      return {
+        writer: started('kcat', [...kcat, '-P', '-X', `enable.idempotence=${name === 'idempotent'}`]),
+        reader: started('kcat', [...kcat, '-C', '-o', 'beginning', '-u', '-q', '-f', 'read %s\n']),
+      };
+    });
+    let written = 0;
+    const timer = setInterval(() => {
+      const line = `${`${written++}`.padEnd(1023)}\n`;
+      for (const { writer } of clients) writer.child.stdin.write(line);
+    }, 200);
+    onTestFinished(() => clearInterval(timer));
+    for (const { reader } of clients)
+      await eventually(() => reader.numbers('read').length).toBeGreaterThan(2);
+
+    expect(await run('env', command('promote'))).toMatchObject({ status: 0 });
+
+    clearInterval(timer);
+    for (const { writer } of clients) writer.child.stdin.end();
+    const ends = names.map((topic) => ({ topic, partition: 0 }));
+    const admin = target.client().admin();
+    await eventually(() => admin.listOffsets(ends, 'latest')).toMatchObject(
+      names.map(() => ({ offset: written })),
+    );
+    for (const { reader } of clients) await eventually(() => reader.numbers('read')).toEqual(upTo(written));
+  },
+);
+
 test('a connector has the client id of all commands, and follows a switch', {
   timeout: 240_000,
 }, async () => {
