@@ -7,14 +7,12 @@ import type { RegisteredSchema } from './schema.ts';
 export class RegistryError extends Error {
   override readonly name = 'RegistryError';
   readonly errorCode: number;
+  readonly status: number;
 
-  constructor(errorCode: number, message: string) {
+  constructor(errorCode: number, message: string, status = Number(String(errorCode).slice(0, 3))) {
     super(message);
     this.errorCode = errorCode;
-  }
-
-  get status(): number {
-    return Number(String(this.errorCode).slice(0, 3));
+    this.status = status;
   }
 }
 

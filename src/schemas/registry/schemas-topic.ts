@@ -317,6 +317,16 @@ const isTooLarge = (error: unknown): error is ClientError =>
 
 function unavailable(error: unknown): RegistryError {
   if (error instanceof RegistryError) return error;
+  // A standby, a mirror's target and a former primary reject writes only until they are promoted.
+  const rejection = [error, asError(error).cause].find(
+    (each): each is KafkaError => each instanceof KafkaError && each.code === 'POLICY_VIOLATION',
+  );
+  if (rejection)
+    return new RegistryError(
+      UNAVAILABLE,
+      `The schemas cannot be written here now: ${rejection.message}`,
+      503,
+    );
   return new RegistryError(
     UNAVAILABLE,
     `The schemas cannot be read or written now: ${asError(error).message}`,
