@@ -15,10 +15,12 @@ import {
   THAW,
   THAW_BY_FORCE,
 } from '../../protocol/messages/freeze.ts';
+import { isRecoveryMirror } from '../../protocol/messages/standby.ts';
 import { transactionsIn } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { inOrder } from '../metadata/in-order.ts';
-import { type FreezeImage, freezeOf, storedFreeze } from '../metadata/sections/freezes.ts';
+import { selectsAll } from '../metadata/name-patterns.ts';
+import { type FreezeImage, freezeOf, redirectOf, storedFreeze } from '../metadata/sections/freezes.ts';
 import { type Decision, Draft } from './draft.ts';
 
 type Request = RequestOf<typeof AlterFreeze>;
@@ -106,6 +108,25 @@ function thaw(draft: Draft, { freezeId, state, address }: FreezeImage, isForced:
     'Cancelled a planned switch',
     'warn',
   );
+}
+
+/** Makes a former primary serve clients again, if `mirror` has brought its topics back and is being promoted. */
+export function endRedirect(draft: Draft, mirror: string): void {
+  const freeze = redirectOf(draft.image);
+  const stored = draft.base.mirrors.get(mirror);
+  if (!freeze || !stored || isRecoveryMirror(mirror)) return;
+  const isSameSource = stored.sourceClusterId === freeze.clusterId;
+  // The link may have been set up again under another name, or from the successor of the new primary.
+  const isWayBack = selectsAll(stored.topicPatterns)
+    ? isSameSource || draft.base.standbyCuts.has(mirror)
+    : isSameSource && mirror === freeze.mirror;
+  if (!isWayBack) return;
+  draft.push(
+    freeze.topics.size > 0
+      ? { type: 'Freeze', ...storedFreeze(freeze), isWhole: false }
+      : { type: 'RemoveFreeze', freezeId: freeze.freezeId },
+  );
+  draft.note({ mirror, from: freeze.address }, 'Stopped redirecting clients');
 }
 
 /** Returns the ids of the topics to freeze. Copies and staged topics take no writes from clients anyway. */

@@ -23,6 +23,7 @@ import type { MetadataRecord } from '../metadata/records.ts';
 import { isDeletedCopy } from '../metadata/sections/mirrors.ts';
 import type { ControllerConfig } from './config.ts';
 import { type Decision, Draft } from './draft.ts';
+import { endRedirect } from './freezes.ts';
 import { attempt, type Outcome, unknownPartition, unknownTopic } from './responses.ts';
 import { admitGroup, ORIGINS_MAX } from './restores.ts';
 import { afterPromotion, describeStandbyCuts, noteHeartbeat } from './standbys/cuts.ts';
@@ -337,7 +338,10 @@ export function promoteMirror(
   const promoted = topics.flatMap(
     ({ topicId, endOffsets }) => (endOffsets && image.mirrorTopics.get(topicId)?.mirror) ?? [],
   );
-  if (draft.records.length > 0) for (const mirror of new Set(promoted)) afterPromotion(draft, mirror);
+  for (const mirror of new Set(draft.records.length > 0 ? promoted : [])) {
+    endRedirect(draft, mirror);
+    afterPromotion(draft, mirror);
+  }
   return { draft, reply: () => ({ throttleTimeMs: 0 }) };
 }
 

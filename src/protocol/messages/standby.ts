@@ -236,6 +236,12 @@ export type HeldCut = ResponseOf<typeof SealStandby>;
 export type CutPosition = HeldCut['topics'][number]['partitions'][number];
 export type StoreCutRequest = RequestOf<typeof StoreStandbyCut>;
 
+const RECOVERY_SUFFIX = '.recovered';
+
+/** Returns the name of the mirror, without a process, that holds the recovered topics of a standby. */
+export const recoveryMirrorOf = (mirror: string): string => mirror.slice(0, 90) + RECOVERY_SUFFIX;
+export const isRecoveryMirror = (mirror: string): boolean => mirror.endsWith(RECOVERY_SUFFIX);
+
 /** Splits items into pages of about `bytesMax`. There is always a page, and a larger item has its own. */
 export function pagesOf(all: readonly CutItem[], bytesMax: number): CutItem[][] {
   const pages: CutItem[][] = [[]];

@@ -74,6 +74,9 @@ export function noteHeartbeat(
   const { deleteDelayMs } = standby;
   if (deleteDelayMs < 0) throw invalid('the delay of deletions cannot be negative');
   if (cut && cut.deleteDelayMs !== deleteDelayMs) update(draft, mirror, { deleteDelayMs });
+  // The mirror of the former direction registers again if it takes one more cut before it notices the promotion.
+  if (cut && isReversed && stored && (selectsAll(stored.topicPatterns) || holdsOnlyCopies(image, mirror)))
+    draft.push({ type: 'RemoveStandby', name: mirror });
   if (cut) return;
   // A supervisor may restart the mirror after the promotion, which must not make this cluster follow again.
   const hasPromoted = image.mirrorTopics.find((each) => each.mirror === mirror && each.endOffsets.length > 0);

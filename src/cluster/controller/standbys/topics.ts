@@ -6,7 +6,7 @@
 import type { RequestOf, ResponseOf } from '../../../protocol/api.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
-import type { RecoverTopic } from '../../../protocol/messages/standby.ts';
+import { type RecoverTopic, recoveryMirrorOf } from '../../../protocol/messages/standby.ts';
 import { topicNameProblem } from '../../../protocol/topic-name.ts';
 import type { MetadataImage, TopicImage } from '../../metadata/image.ts';
 import type { StandbyCutImage } from '../../metadata/sections/standby-cuts.ts';
@@ -91,7 +91,7 @@ export function recoverTopic(
       'TOPIC_ALREADY_EXISTS',
       `the topic ${newName} exists already; choose another name with --as`,
     );
-  const mirror = `${copy.mirror.slice(0, 90)}.recovered`;
+  const mirror = recoveryMirrorOf(copy.mirror);
   const draft = new Draft(image);
   if (!image.mirrors.has(mirror))
     draft.push({ type: 'Mirror', ...former, name: mirror, holder: '', notes: [] });

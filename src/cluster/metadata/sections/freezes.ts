@@ -53,13 +53,8 @@ export const freezes = section({
     }),
     RemoveFreeze: ({ freezes }, { freezeId }) => ({ freezes: freezes.delete(freezeId) }),
     RemoveTopic: (state, { topicId }) => withoutTopic(state, topicId),
-    // A reversed link turns frozen topics into copies. Once a copy is promoted, this cluster serves clients again.
-    TopicMirrored: (state, { topicId, isMirrored }) =>
-      isMirrored
-        ? withoutTopic(state, topicId)
-        : changed(state, (freeze) =>
-            freeze.state === FREEZE_STATE.moved ? { ...freeze, isWhole: false } : freeze,
-          ),
+    // A reversed link turns frozen topics into copies.
+    TopicMirrored: (state, { topicId, isMirrored }) => (isMirrored ? withoutTopic(state, topicId) : {}),
   },
 
   *recordsOf({ freezes }) {
