@@ -24,7 +24,7 @@ import { copyGroupConfigs, type GroupOffsets, readOffsets, skipFinished, writeOf
 import { checkMigration, type Findings } from './migration-checks.ts';
 import { describeMirrors } from './mirror.ts';
 import { checkContinuity, type Link, positionIn, sendToCopy } from './partition-copy.ts';
-import { MirrorError } from './remote-cluster.ts';
+import { MirrorError, type RemoteCluster } from './remote-cluster.ts';
 import { describeHeldCut } from './standby/held-cut.ts';
 import { isSwitch, type SwitchOptions, switchOver } from './switch.ts';
 import { isSelectedTopic, SCHEMAS_TOPIC, TopicSync } from './topics.ts';
@@ -56,12 +56,34 @@ const QUIET_MS = 3_000;
 
 /** Promotes the chosen topics that are still read-only. @throws MirrorError if they do not catch up in time */
 export async function promote(options: PromoteOptions): Promise<Promotion> {
+  const { target, name, topics: patterns } = options;
+  if (!patterns || patterns.includes(SCHEMAS_TOPIC) || !isChosen(options, SCHEMAS_TOPIC))
+    return promoteChosen(options);
+  // A wildcard does not take the registry, which other topics on the source may share, unless its promotion has begun.
+  const schemas = (await describeMirrors(target, name)).topics.find((each) => each.name === SCHEMAS_TOPIC);
+  if (schemas && schemas.state >= MIRROR_STATE.promoting) return promoteChosen(options);
+  const promotion = await promoteChosen({ ...options, keepsSchemas: true });
+  const warning = `${SCHEMAS_TOPIC} stays a read-only copy, because no --topic names it. After the last topic, run "odradek mirror promote --topic ${SCHEMAS_TOPIC}"`;
+  return schemas ? { ...promotion, warnings: [...(promotion.warnings ?? []), warning] } : promotion;
+}
+
+function switchFrom(source: RemoteCluster, options: PromoteOptions): Promise<Promotion> {
+  const { timeoutMs } = options;
+  return switchOver({
+    ...options,
+    source,
+    promoteOnSource: (name, topics) =>
+      promote({ target: source, source: undefined, name, topics, timeoutMs }),
+  });
+}
+
+async function promoteChosen(options: PromoteOptions): Promise<Promotion> {
   const { source, target, name, isDryRun } = options;
   if (!source && (await isStandby(target, name))) return promoteStandby(options);
-  if (source && (await isSwitch({ source, target, name }))) return switchOver({ ...options, source });
+  if (source && (await isSwitch({ source, target, name }))) return switchFrom(source, options);
   const link = source && { source, target, mirror: name, epoch: NO_LEASE };
   const survey = link && (await awaitQuiet(link, options));
-  if (source && !survey) return switchOver({ ...options, source });
+  if (source && !survey) return switchFrom(source, options);
   const chosen = survey?.topics ?? (await chosenTopics(options)).topics.filter(isReadOnly);
   const advance = async (endsOf: (topicId: string) => number[] | null) => {
     const topics = chosen.map(({ name, topicId }) => ({ name, topicId, endOffsets: endsOf(topicId) }));

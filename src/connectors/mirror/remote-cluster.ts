@@ -90,6 +90,12 @@ export class RemoteCluster {
     return this.#bootstrap.map((url) => new URL(url).host).join(',');
   }
 
+  /** The first bootstrap address as a command takes it, without any credentials or query. */
+  get url(): string {
+    const { protocol, host, pathname } = new URL(this.#bootstrap[0] as string);
+    return `${protocol}//${host}${pathname === '/' ? '' : pathname}`;
+  }
+
   /** True if the cluster is reached with Kafka's protocol. */
   get isKafka(): boolean {
     return this.#bootstrap.some((url) => url.startsWith('kafka:'));

@@ -4,6 +4,7 @@
  */
 
 import { isRetriable } from '../../client/errors.ts';
+import { addTo } from '../../client/grouping.ts';
 import { asError } from '../../platform/as-error.ts';
 import { atMost, sleep } from '../../platform/time/retry.ts';
 import type { RequestOf } from '../../protocol/api.ts';
@@ -20,7 +21,13 @@ import {
   THAW,
   THAW_BY_FORCE,
 } from '../../protocol/messages/freeze.ts';
-import { DescribeMirrors, isTopicNote, MIRROR_STATE } from '../../protocol/messages/mirror.ts';
+import {
+  DescribeMirrors,
+  isTopicNote,
+  MIRROR_STATE,
+  type MirroredTopic,
+} from '../../protocol/messages/mirror.ts';
+import { isRecoveryMirror } from '../../protocol/messages/standby.ts';
 import { chosenTopics, type Promotion, type SwitchReport, type TopicChoice } from './choice.ts';
 import type { SaveOptions } from './diverged-records.ts';
 import { promoteStandby } from './failover.ts';
@@ -44,6 +51,8 @@ interface SwitchSides extends SwitchOptions {
   readonly timeoutMs: number;
   readonly isDryRun?: boolean;
   readonly onWaiting?: (reasons: readonly string[]) => void;
+  /** Forces the promotion of copies that the source itself holds. */
+  readonly promoteOnSource: (mirror: string, topics: readonly string[]) => Promise<unknown>;
 }
 
 /** Longer than the default interval of automatic commits, which is 5 s in Kafka's clients too. */
@@ -124,6 +133,11 @@ class Switch {
         throw new MirrorError(`nothing was frozen or promoted, because ${asError(cause).message}`, { cause });
       });
     const request = await this.#describeStandby();
+    if (!request.isWhole)
+      onStep?.(
+        "the standby has --topic or --exclude-topic, so the source redirects no client: writes to its topics fail from the switch on, until their applications use the standby's address",
+      );
+    if (!resumed) await this.#promoteRecovered();
     if (isDryRun) {
       await promote(true);
       return { pauseMs: null, redirectsClients: request.isWhole, runningJobs: 0 };
@@ -267,7 +281,7 @@ class Switch {
     const { target, name } = this.#sides;
     const cut = await describeHeldCut(target, name);
     const { mirrors, topics, nowMs } = await this.#describeMirror();
-    await this.#checkNoCopies(new Set(topics.map(({ sourceTopicId }) => sourceTopicId)));
+    await this.#recoveredCopies();
     const ageMs = nowMs - (cut?.syncedMs ?? 0);
     const obstacles = [
       ...topics.flatMap(({ name, state, problem }) => {
@@ -284,19 +298,37 @@ class Switch {
     return obstacles;
   }
 
-  /** A freeze does not stop another mirror, and a reversal could not adopt its copies. @throws MirrorError */
-  async #checkNoCopies(topicIds: ReadonlySet<string>): Promise<void> {
+  /**
+   * Returns the selected topics that are recovered copies on the source.
+   * @throws MirrorError for any other copy, whose mirror would go on writing to the cluster that its readers have left
+   */
+  async #recoveredCopies(): Promise<MirroredTopic[]> {
     const { source } = this.#sides;
-    const { topics } = await describeMirrors(source, null);
-    const copies = topics.filter(
-      ({ topicId, state }) => topicIds.has(topicId) && state !== MIRROR_STATE.promoted,
+    const selected = new Set((await this.#describeMirror()).topics.map(({ sourceTopicId }) => sourceTopicId));
+    const copies = (await describeMirrors(source, null)).topics.filter(
+      ({ topicId, state }) => selected.has(topicId) && state !== MIRROR_STATE.promoted,
     );
-    const [first] = copies;
-    if (!first) return;
-    const names = copies.slice(0, 5).map(({ name }) => name);
+    const other = copies.find(
+      ({ mirror, state }) => state === MIRROR_STATE.mirroring || !isRecoveryMirror(mirror),
+    );
+    if (!other) return copies;
+    const names = copies.flatMap(({ name, mirror }) => (mirror === other.mirror ? name : [])).slice(0, 5);
     throw new MirrorError(
-      `the source has read-only copies of its own (${names.join(', ')}); delete them there, or make them writable with "odradek mirror promote --force --name ${first.mirror} --bootstrap ${source.address}"`,
+      `the source is the target of the mirror ${other.mirror} (${names.join(', ')}), which would not follow the switch; delete those copies, or finish that mirror with "odradek mirror promote --name ${other.mirror} --from SOURCE --bootstrap ${source.url}"`,
     );
+  }
+
+  /** Only writable topics can be frozen, and later reversed. The switch would make these writable in any case. */
+  async #promoteRecovered(): Promise<void> {
+    const { isDryRun, onStep, promoteOnSource } = this.#sides;
+    const byMirror = new Map<string, string[]>();
+    for (const { mirror, name } of await this.#recoveredCopies()) addTo(byMirror, mirror, name);
+    for (const [mirror, names] of byMirror) {
+      onStep?.(
+        `these recovered topics ${isDryRun ? 'would ' : ''}become writable, and subject to their retention: ${names.join(', ')}`,
+      );
+      if (!isDryRun) await promoteOnSource(mirror, names);
+    }
   }
 
   async #whyNotFinal(): Promise<string[]> {

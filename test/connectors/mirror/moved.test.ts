@@ -1,13 +1,15 @@
 /** A former primary accepts nothing that belongs to the new one, and sends new clients there. */
 import { describe, expect, it } from 'vitest';
 import { OdradekClient } from '../../../src/client/index.ts';
+import { redirectOf } from '../../../src/cluster/metadata/sections/freezes.ts';
 import { runMirror } from '../../../src/connectors/mirror/mirror.ts';
 import { promote } from '../../../src/connectors/mirror/promote.ts';
 import { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
 import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
 import { describeHeldCut } from '../../../src/connectors/mirror/standby/held-cut.ts';
 import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
-import { RecoverTopic } from '../../../src/protocol/messages/standby.ts';
+import { MirrorHeartbeat, MirrorTopics, NO_LEASE } from '../../../src/protocol/messages/mirror.ts';
+import { RecoverTopic, TakeStandbyCut } from '../../../src/protocol/messages/standby.ts';
 import { startCluster, type TestCluster } from '../../../src/testing/index.ts';
 import { http, originOf } from '../../server/http/support.ts';
 import { linkOf, type Scene, valuesIn } from './links.ts';
@@ -40,7 +42,56 @@ async function switchOver(scene: Scene): Promise<string> {
   return link.connect().target.address;
 }
 
+/** Gives the source an empty copy that belongs to the mirror `other` of a third cluster. */
+async function copyInto({ operator }: Scene, name: string): Promise<void> {
+  const { source } = operator.connect();
+  const patterns = { include: [name], exclude: [] };
+  await source.sendAny(MirrorHeartbeat, {
+    mirror: 'other',
+    epoch: NO_LEASE,
+    holder: 'test',
+    release: false,
+    source: 'third:9092',
+    sourceClusterId: 'third',
+    topicPatterns: patterns,
+    groupPatterns: patterns,
+    replicationFactor: -1,
+    notes: [],
+    topics: [],
+  });
+  const lineage = { restoredMs: 0, origins: [] };
+  const topic = { name, sourceTopicId: 'AAAAAAAAAAAAAAAAAAAABw', numPartitions: 1, configs: [], lineage };
+  const { topics } = await source.sendAny(MirrorTopics, {
+    mirror: 'other',
+    epoch: NO_LEASE,
+    topics: [topic],
+  });
+  expect(topics).toMatchObject([{ errorMessage: null }]);
+}
+
 describe('a cluster that has moved', () => {
+  it(
+    'keeps redirecting after the promotion of a recovered or unrelated copy',
+    between(async (scene) => {
+      const { source, target, sleep } = scene;
+      await switchOver(scene);
+      const back = linkOf(scene, target, source);
+      await back.reverse();
+      await target.admin.createTopic({ name: 'del' });
+      await back.run();
+      await target.admin.deleteTopics(['del']);
+      await sleep(3_000);
+      await back.connect().target.sendAny(RecoverTopic, { topic: 'del', newName: 'del.recovered' });
+      await copyInto(scene, 'imported');
+      for (const name of ['default.recovered', 'other']) {
+        expect((await back.force({ name })).topics).toHaveLength(1);
+        expect.soft(redirectOf(source.image()), name).toBeDefined();
+      }
+      await back.force();
+      expect(source.image().freezes.size).toBe(0);
+    }),
+  );
+
   it(
     'rejects the changes of tools, also after the reversal, and can be switched back',
     between(
@@ -146,13 +197,13 @@ describe('a cluster that has moved', () => {
     const connect = () => ({ source: remote(east), target: remote(west), name: 'default' });
     const post = (cluster: TestCluster, path: string) =>
       http(`${originOf(cluster)}/v1/${path}`, { value: 1 }, { 'idempotency-key': 'k' });
-    const register = async (cluster: TestCluster) => {
-      const response = await fetch(`${originOf(cluster)}/registry/subjects/s/versions`, {
+    const register = async (cluster: TestCluster, subject = 's') => {
+      const response = await fetch(`${originOf(cluster)}/registry/subjects/${subject}/versions`, {
         method: 'POST',
         headers: { 'content-type': 'application/json' },
         body: JSON.stringify({ schema: '"string"' }),
       });
-      return response.text();
+      return `${response.status} ${await response.text()}`;
     };
     const first = await post(east, 'topics/t/records');
     const [sides, stop, all] = [connect(), new AbortController(), { include: ['*'], exclude: [] }];
@@ -167,14 +218,19 @@ describe('a cluster that has moved', () => {
     try {
       await expect.poll(async () => (await describeHeldCut(sides.target, 'default'))?.isWhole).toBe(true);
       expect.soft((await post(west, 'topics/t/records')).status).toBe(503);
-      expect.soft(await register(west)).toContain('this cluster is a standby');
+      expect.soft(await register(west)).toMatch(/^503 .*this cluster is a standby/);
+      expect(await register(east)).toMatch(/^200 /);
+      await expect
+        .poll(async () => (await fetch(`${originOf(west)}/registry/subjects`)).json())
+        .toEqual(['s']);
+      expect.soft(await register(west, 'other')).toMatch(/^503 .*read-only mirror/);
       await promote({ ...sides, timeoutMs: 10_000 });
     } finally {
       stop.abort();
       await running;
     }
     const moved = `the cluster has moved to ${sides.target.address}`;
-    expect.soft(await register(east)).toContain(moved);
+    expect.soft(await register(east, 'other')).toMatch(new RegExp(`^503 .*${moved}`));
     for (const path of ['topics/new/records', 'queues/q/jobs', 'topics/t/records']) {
       const { status, body } = await post(east, path);
       expect([status, body.error?.message]).toEqual([503, `nothing was written, because ${moved}`]);
@@ -185,7 +241,7 @@ describe('a cluster that has moved', () => {
 
 describe('a failback', () => {
   it(
-    'freezes nothing while the source has a recovered copy, and names the remedy',
+    'takes a recovered copy along',
     between(async (scene) => {
       const { source, target, sleep } = scene;
       await source.admin.createTopic({ name: 'del' });
@@ -199,13 +255,53 @@ describe('a failback', () => {
       const back = linkOf(scene, target, source);
       await back.reverse();
       await back.run();
-      await expect(back.switchOver()).rejects.toThrow(
-        /^nothing was frozen.*\(del\.recovered\).*promote --force --name default\.recovered/,
-      );
-      await link.force({ name: 'default.recovered' });
-      await sleep(2_000);
+      await promote({ ...back.connect(), timeoutMs: 10_000, isDryRun: true });
+      expect(target.image().topicByName('del.recovered')?.isMirrored).toBe(true);
       await back.switchOver();
-      expect(await valuesIn(source.toolOf(), 'del.recovered')).toEqual(['a']);
+      await source.toolOf().write('del.recovered', 'b');
+      await link.reverse();
+      await link.run();
+      expect(await valuesIn(target.toolOf(), 'del.recovered')).toEqual(['a', 'b']);
+      expect(await link.differences()).toEqual([]);
+    }),
+  );
+
+  it(
+    'freezes nothing while another mirror writes to the source, and names the remedy',
+    between(async (scene) => {
+      const { source, target } = scene;
+      const link = linkOf(scene, source, target);
+      await link.run();
+      await copyInto(scene, 'imported');
+      await scene.sleep(3_000);
+      await expect(link.switchOver()).rejects.toThrow(
+        /^nothing was frozen.*other.*\(imported\).*promote --name other --from SOURCE --bootstrap wss?:\/\/\w/,
+      );
+      expect(source.image().freezes.size).toBe(0);
+    }),
+  );
+
+  it(
+    'leaves no hold on the former primary if the first mirror takes one more cut',
+    between(async (scene) => {
+      const { source, target } = scene;
+      await switchOver(scene);
+      const back = linkOf(scene, target, source);
+      await back.reverse();
+      await back.run();
+      const all = { include: ['*'], exclude: [] };
+      const sides = scene.operator.connect();
+      await sides.target.refresh();
+      await sides.source.sendAny(TakeStandbyCut, {
+        name: 'default',
+        targetClusterId: sides.target.clusterId,
+        holdMs: STANDBY_DEFAULTS.holdMs,
+        topicPatterns: all,
+        groupPatterns: all,
+        baseId: '',
+      });
+      await scene.sleep(2_000);
+      expect([source, target].map(({ image }) => image().standbys.size)).toEqual([0, 1]);
     }),
   );
 

@@ -251,6 +251,18 @@ describe('a planned switch', () => {
     }),
   );
 
+  it.each([false, true])('says first that a partial standby gets no clients (dry run: %s)', (isDryRun) =>
+    between(async (scene) => {
+      await scene.start({ standby: STANDBY_DEFAULTS, topics: { include: ['*'], exclude: ['logs'] } });
+      const steps: [string, number][] = [];
+      await scene.promote({
+        isDryRun,
+        onStep: (step) => steps.push([step, scene.source.image().freezes.size]),
+      });
+      expect(steps[0]).toEqual([expect.stringMatching(/--exclude-topic.*no client/), 0]);
+    })(),
+  );
+
   it(
     'is not cancelled after a forced promotion',
     between(async (scene) => {
