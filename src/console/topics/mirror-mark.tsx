@@ -1,9 +1,9 @@
-import type { MirrorStatus } from '../../client/admin/operation-types.ts';
 import { Feed, useFeeds } from '../feed.ts';
 import { nodes } from '../feeds.ts';
 import { allows } from '../permissions.ts';
 import { admin } from '../session.ts';
 import { counted, duration } from '../text/format.ts';
+import { standbyText } from './topic-rows.ts';
 
 /** The read-only topics, by name. */
 export const mirrored = new Feed(async () => {
@@ -23,17 +23,6 @@ export function MirrorTag({ topic }: { readonly topic: string }) {
   const { state, mirror } = status;
   if (state === 'stopped' || !mirror.activeProcess) return <span class="tag state bad">mirror stopped</span>;
   return <span class={`tag ${state === 'retrying' ? 'warning' : ''}`}>mirror</span>;
-}
-
-function standbyText({
-  recoveryPointSeconds: seconds,
-  problem,
-}: NonNullable<MirrorStatus['standby']>): string {
-  const point =
-    seconds === null
-      ? ' The standby holds no consistent cut.'
-      : ` Recovery point of the standby: ${duration(Math.max(1, seconds) * 1000)}.`;
-  return problem ? `${point} No newer cut: ${problem}.` : point;
 }
 
 /** Shows the source and the lag of a mirrored topic. */

@@ -1,4 +1,5 @@
 import { tierTotals } from '../../client/admin/health/partition-health.ts';
+import type { MirrorStatus } from '../../client/admin/operation-types.ts';
 import type { TopicDescription } from '../../client/index.ts';
 import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { LogEnds, Rates } from '../cluster/throughput.ts';
@@ -109,4 +110,16 @@ export function meaningOf({
   if (!(number >= 10_000) || number > Number.MAX_SAFE_INTEGER) return undefined;
   if (name.endsWith('.ms')) return duration(number);
   return name.endsWith('.bytes') ? bytes(number) : undefined;
+}
+
+/** Describes the cut of a standby, to follow another sentence. */
+export function standbyText({
+  recoveryPointSeconds: seconds,
+  problem,
+}: Pick<NonNullable<MirrorStatus['standby']>, 'recoveryPointSeconds' | 'problem'>): string {
+  const point =
+    seconds === null
+      ? ' The standby holds no consistent cut.'
+      : ` Recovery point of the standby: ${duration(Math.max(1, seconds) * 1000)}.`;
+  return problem ? `${point} No newer cut: ${problem}.` : point;
 }

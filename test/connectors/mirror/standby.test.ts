@@ -13,6 +13,7 @@ import {
   sealStandby,
 } from '../../../src/connectors/mirror/standby/held-cut.ts';
 import { DescribeStandbys, RecoverTopic, RetireStandby } from '../../../src/protocol/messages/standby.ts';
+import { count as counted, streams } from '../../../src/streams/index.ts';
 import { between, type sceneOf } from './support.ts';
 
 type Scene = ReturnType<typeof sceneOf>;
@@ -220,6 +221,22 @@ describe('the metadata', () => {
       const configs = (image: MetadataImage) => image.groupConfigs.get('emails')?.overrides.toJS();
       expect(configs(target.image())).toEqual(configs(source.image()) ?? expect.fail());
       await expect(target.admin.createTopic({ name: 'emails.low' })).rejects.toThrow('is a standby');
+    }),
+  );
+
+  test(
+    'has the topology of a streams application',
+    between(async ({ source, target, start, sleep }) => {
+      const app = streams(source.machine.client(), { applicationId: 'app' });
+      app.stream('t').groupByKey().aggregate('counts', counted());
+      await Promise.race([app.run(), sleep(3_000)]);
+      // Nothing is committed yet, so only the topology ties the application to its input.
+      await start(only('t'));
+      const topologyIn = ({ image }: Scene['source']) => image().groups.get('app')?.topology;
+      expect(topologyIn(target)?.subtopologies).toMatchObject([{ sourceTopics: ['t'] }]);
+      expect(topologyIn(target)).toEqual(topologyIn(source));
+      expect(namesIn(target.image())).toEqual(namesIn(source.image()));
+      await app.close();
     }),
   );
 
