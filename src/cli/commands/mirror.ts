@@ -233,7 +233,7 @@ const reverseOptions = (command: Argv<CommonOptions>) =>
 
 const promoteOptions = (command: Argv<CommonOptions>) =>
   saveOptions(sourceOptions(command))
-    .option('topic', patterns('Promote only these topics; a wildcard does not match _schemas'))
+    .option('topic', patterns('Promote only these topics'))
     .option('source-registry', sourceRegistry)
     .option('strict', { type: 'boolean', describe: 'Promote nothing while there is a warning' })
     .option('timeout', {

@@ -5,7 +5,7 @@ import type { SavedRecords } from './diverged-records.ts';
 import type { Migration } from './migration-checks.ts';
 import { describeMirrors } from './mirror.ts';
 import { MirrorError, type PartitionName, type RemoteCluster } from './remote-cluster.ts';
-import { matches, SCHEMAS_TOPIC } from './topics.ts';
+import { matches } from './topics.ts';
 
 /** Names some topics of a mirror. */
 export interface TopicChoice {
@@ -15,8 +15,6 @@ export interface TopicChoice {
   readonly name: string;
   /** Patterns, each of which must match. The default is all topics. */
   readonly topics?: readonly string[] | undefined;
-  /** True if `_schemas` is not chosen, even if a pattern matches it. */
-  readonly keepsSchemas?: boolean;
   readonly readRegistry?: Migration['readRegistry'];
 }
 
@@ -78,8 +76,8 @@ export const pairsOf = (topics: readonly MirroredTopic[]): PartitionPair[] =>
     })),
   );
 
-export const isChosen = ({ topics, keepsSchemas }: TopicChoice, name: string) =>
-  !(keepsSchemas && name === SCHEMAS_TOPIC) && (topics?.some((pattern) => matches(pattern, name)) ?? true);
+export const isChosen = ({ topics }: TopicChoice, name: string) =>
+  topics?.some((pattern) => matches(pattern, name)) ?? true;
 
 /** Returns the mirror and the chosen topics, with fresh metadata of both clusters. @throws MirrorError */
 export async function chosenTopics(

@@ -54,19 +54,6 @@ const POLL_MS = 500;
 /** The source must be unchanged for this long, since a lag of zero may be the pause between two writes. */
 const QUIET_MS = 3_000;
 
-/** Promotes the chosen topics that are still read-only. @throws MirrorError if they do not catch up in time */
-export async function promote(options: PromoteOptions): Promise<Promotion> {
-  const { target, name, topics: patterns } = options;
-  if (!patterns || patterns.includes(SCHEMAS_TOPIC) || !isChosen(options, SCHEMAS_TOPIC))
-    return promoteChosen(options);
-  // A wildcard does not take the registry, which other topics on the source may share, unless its promotion has begun.
-  const schemas = (await describeMirrors(target, name)).topics.find((each) => each.name === SCHEMAS_TOPIC);
-  if (schemas && schemas.state >= MIRROR_STATE.promoting) return promoteChosen(options);
-  const promotion = await promoteChosen({ ...options, keepsSchemas: true });
-  const warning = `${SCHEMAS_TOPIC} stays a read-only copy, because no --topic names it. After the last topic, run "odradek mirror promote --topic ${SCHEMAS_TOPIC}"`;
-  return schemas ? { ...promotion, warnings: [...(promotion.warnings ?? []), warning] } : promotion;
-}
-
 function switchFrom(source: RemoteCluster, options: PromoteOptions): Promise<Promotion> {
   const { timeoutMs } = options;
   return switchOver({
@@ -77,7 +64,8 @@ function switchFrom(source: RemoteCluster, options: PromoteOptions): Promise<Pro
   });
 }
 
-async function promoteChosen(options: PromoteOptions): Promise<Promotion> {
+/** Promotes the chosen topics that are still read-only. @throws MirrorError if they do not catch up in time */
+export async function promote(options: PromoteOptions): Promise<Promotion> {
   const { source, target, name, isDryRun } = options;
   if (!source && (await isStandby(target, name))) return promoteStandby(options);
   if (source && (await isSwitch({ source, target, name }))) return switchFrom(source, options);

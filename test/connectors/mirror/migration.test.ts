@@ -1,7 +1,6 @@
 /** What a migration leaves behind although every record is copied. */
 
 import { describe, expect, test } from 'vitest';
-import { STANDBY_DEFAULTS } from '../../../src/connectors/mirror/standby/follower.ts';
 import { verifyMigration } from '../../../src/connectors/mirror/verify.ts';
 import { between } from './support.ts';
 
@@ -75,27 +74,6 @@ describe('in a migration in two waves', () => {
       await second.stop();
       await expect(start(only('payments'))).rejects.toThrow(conflict);
     }),
-  );
-
-  test.each([
-    ['planned', 't'],
-    ['planned', '*'],
-    ['forced', 't'],
-    ['forced', '*'],
-    ['forced standby', '*'],
-  ])('a %s promotion of --topic %s leaves the registry until it is named', (kind, pattern) =>
-    between(async ({ source, start, promote }) => {
-      await source.admin.createTopic({ name: '_schemas' });
-      await start(kind === 'forced standby' ? { standby: STANDBY_DEFAULTS } : {});
-      const force = kind === 'planned' ? {} : { source: undefined };
-      expect(await promote({ ...force, topics: [pattern] })).toMatchObject({
-        topics: [{ name: 't' }],
-        warnings: pattern === '*' ? [expect.stringContaining('promote --topic _schemas')] : [],
-      });
-      expect((await promote({ ...force, topics: ['_schemas'] })).topics).toMatchObject([
-        { name: '_schemas' },
-      ]);
-    })(),
   );
 
   test(
