@@ -1,13 +1,15 @@
-import type { GroupImage } from '../../src/cluster/metadata/image.ts';
+import type { GroupImage, MetadataImage } from '../../src/cluster/metadata/image.ts';
+import { awaitsCut } from './log-starts.ts';
 import { InvariantViolation } from './violation.ts';
 
-/** Checks a group's committed state and the transition from its previous state. */
-export function checkGroup(before: GroupImage | undefined, after: GroupImage): void {
+/** Checks a group's committed state and the transition from its state in the `previous` image. */
+export function checkGroup(previous: MetadataImage, after: GroupImage): void {
+  const before = previous.groups.get(after.id);
   // The members of a share group share its partitions (KIP-932).
   if (after.kind !== 'share') checkOwners(after);
   checkNames(after);
   if (before !== undefined) checkEpochs(before, after);
-  if (before !== undefined && before.members.size > 0) checkOffsets(before, after);
+  if (before !== undefined && before.members.size > 0) checkOffsets(previous, before, after);
 }
 
 /** Each partition has at most one owner, counting partitions pending revocation (KIP-848). */
@@ -53,10 +55,12 @@ function checkEpochs(before: GroupImage, after: GroupImage): void {
 }
 
 /** Committed offsets must not decrease, because group members in the workloads never seek. */
-function checkOffsets(before: GroupImage, after: GroupImage): void {
+function checkOffsets(previous: MetadataImage, before: GroupImage, after: GroupImage): void {
   for (const [topicId, partitions] of after.offsets) {
     const known = before.offsets.get(topicId);
     if (known === undefined || known === partitions) continue;
+    // The first cut after a reversal undoes the commits that the failover has lost, while dead members are still listed.
+    if (awaitsCut(previous, topicId)) continue;
     for (const [partition, { offset }] of partitions) {
       const { offset: knownOffset = -1 } = known.get(partition) ?? {};
       if (offset < knownOffset)

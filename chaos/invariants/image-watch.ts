@@ -64,8 +64,7 @@ export class ImageWatch {
       : deltaOf(before.topics, after.topics).changed) {
       checkTopic(before, after, topic);
     }
-    for (const group of deltaOf(before.groups, after.groups).changed)
-      checkGroup(before.groups.get(group.id), group);
+    for (const group of deltaOf(before.groups, after.groups).changed) checkGroup(before, group);
   }
 }
 
