@@ -42,6 +42,8 @@ const commandOf =
   ];
 
 test.runIf(hasJava && hasKcat)('Java and librdkafka follow a switch', { timeout: 240_000 }, async () => {
+  // The first call runs Maven, and blocks this process, in which the clusters run.
+  const classPath = kafkaClassPath();
   const topics = ['java', 'kcat'].map((name) => ({ name, partitions: 2 }));
   await using source = await startCluster({ nodes: 1, topics });
   await using target = await startCluster({ nodes: 1 });
@@ -52,10 +54,11 @@ test.runIf(hasJava && hasKcat)('Java and librdkafka follow a switch', { timeout:
   const java = started('java', [
     '-XX:TieredStopAtLevel=1',
     '-cp',
-    kafkaClassPath(),
+    classPath,
     'test/connectors/mirror/Relay.java',
     source.kafkaBootstrap,
   ]);
+  onTestFailed(() => console.info(java.output().replaceAll(/^read .*\n/gm, '')));
   const kcat = ['-b', source.kafkaBootstrap, '-E'];
   const reader = started('kcat', [
     ...kcat,
