@@ -94,7 +94,7 @@ export const MIRROR_BUGS: readonly PlantedBug[] = [
     row: 'a job id consists of the topic, partition and offset',
     file: 'src/connectors/mirror/failover.ts',
     replace: 'resumeOffsetAfter(keptOffset, cut.timeMs < 0 ? Number.POSITIVE_INFINITY : lostMs)',
-    by: 'keptOffset + 1',
+    by: 'keptOffset',
     scenario: 'standbyFailovers',
     seedsMax: 20,
     trips: 'id reused',
