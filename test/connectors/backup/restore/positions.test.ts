@@ -98,7 +98,7 @@ test('cursors and event ids continue, unless their position was lost', async () 
   for (const topic of ['kept', 'lost', 'lost', 'wide']) await write(replacement, topic, '"x"');
   const pages = await Promise.all(resumed.map(async (path) => (await http(url(replacement, path))).body));
   const continued = { records: [{ value: 'x' }] };
-  const error = { code: 'UNKNOWN_TOPIC_ID', message: expect.stringContaining('partition 0 from offset 1') };
+  const error = { code: 'LOG_TRUNCATED', message: expect.stringContaining('partition 0 from offset 1') };
   expect(pages).toMatchObject([continued, continued, { error }]);
   const next = await follow(url(replacement, 'wide/events'), { 'last-event-id': id });
   expect(await next()).toMatchObject({ value: 'x' });
