@@ -16,7 +16,7 @@ import { EndTxn } from '../../protocol/messages/end-txn.ts';
 import { Fetch, type FetchRequest } from '../../protocol/messages/fetch.ts';
 import { FindCoordinator, type FindCoordinatorResponse } from '../../protocol/messages/find-coordinator.ts';
 import { ListOffsets } from '../../protocol/messages/list-offsets.ts';
-import { Metadata, type MetadataResponse } from '../../protocol/messages/metadata.ts';
+import { Metadata, type MetadataRequest, type MetadataResponse } from '../../protocol/messages/metadata.ts';
 import { OffsetCommit } from '../../protocol/messages/offset-commit.ts';
 import { OffsetDelete } from '../../protocol/messages/offset-delete.ts';
 import { OffsetForLeaderEpoch } from '../../protocol/messages/offset-for-leader-epoch.ts';
@@ -52,6 +52,8 @@ const LEADER_READS: ReadonlySet<number> = new Set(
 const CLOSE_DELAY_MS = 300;
 /** librdkafka asks for metadata 250 ms after NOT_LEADER_OR_FOLLOWER, and only on a connection that is open then. */
 const KAFKA_CLOSE_DELAY_MS = 2_000;
+/** kafkajs does not name its software. librdkafka skips this version, and Java has used later ones since Kafka 2.1. */
+const KAFKAJS_METADATA_VERSION = 6;
 
 /** Wraps the handler of an API, including its authorization. */
 export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedApi['handler'] {
@@ -83,7 +85,12 @@ export function redirected(api: AnyApi, handler: ServedApi['handler']): ServedAp
     if (isLookup && isKafka) from.afterSent?.(close);
     if (isRetry) closeLater();
     if (isKafka && api.key === Produce.key) return withoutLeaders(response as ProduceResponse);
-    if (api.key === Metadata.key) return movedMetadata(freeze, response as MetadataResponse, from);
+    if (api.key === Metadata.key) {
+      const moved = movedMetadata(freeze, response as MetadataResponse, from);
+      return isKafka && from.apiVersion === KAFKAJS_METADATA_VERSION
+        ? withoutErrors(moved, request as MetadataRequest, response as MetadataResponse)
+        : moved;
+    }
     return isLookup ? movedCoordinators(freeze, response as FindCoordinatorResponse, from) : response;
   };
   const lookUp = async (...[context, request, from]: Parameters<typeof handler>) => {
@@ -145,6 +152,28 @@ function movedMetadata(freeze: FreezeImage, own: MetadataResponse, from: Request
     registrations: [],
     topics,
   };
+}
+
+/**
+ * kafkajs discards a response with any error, including its brokers. It asks again for a topic that is merely omitted,
+ * and then at a new node. librdkafka would take that topic for deleted. A listing of all topics is not requested again,
+ * so it keeps this cluster's topics.
+ */
+function withoutErrors(
+  moved: MetadataResponse,
+  request: MetadataRequest,
+  own: MetadataResponse,
+): MetadataResponse {
+  const topics = (request.topics === null ? own.topics : []).map((topic) => ({
+    ...topic,
+    partitions: topic.partitions.map((partition) => ({
+      ...partition,
+      errorCode: ERROR_CODE.NONE,
+      leaderId: -1,
+    })),
+  }));
+  // Every node forwards requests to the controller.
+  return { ...moved, controllerId: moved.brokers[0]?.nodeId ?? -1, topics };
 }
 
 /** Names any node of the other cluster. Unless it is the coordinator, the client asks again. */

@@ -1,6 +1,7 @@
 /** Runs `odradek mirror promote` on standbys, while clients that know only the source keep working. */
 
 import { type ChildProcessWithoutNullStreams, spawn } from 'node:child_process';
+import { Kafka, logLevel, Partitioners } from 'kafkajs';
 import { expect, onTestFailed, onTestFinished, test } from 'vitest';
 import { withConnection } from '../../../src/cli/connection.ts';
 import { entriesOf } from '../../../src/client/admin/roles.ts';
@@ -165,6 +166,58 @@ test.runIf(hasKcat).each([1, 3] as const)(
     for (const { reader } of clients) await eventually(() => reader.numbers('read')).toEqual(upTo(written));
   },
 );
+
+test.for([1, 3] as const)('kafkajs follows a switch to %i nodes', { timeout: 240_000 }, async (nodes) => {
+  const names = ['plain', 'idempotent'];
+  await using source = await startCluster({
+    nodes: 1,
+    topics: names.map((name) => ({ name, partitions: 2 })),
+  });
+  await using target = await startCluster({ nodes });
+  const command = commandOf(source, target);
+  await eventually(started('env', command('run', '--standby')).output).toContain('Mirroring');
+  const kafka = new Kafka({ brokers: source.kafkaBootstrap.split(','), logLevel: logLevel.NOTHING });
+  const connected = async <Client extends Record<'connect' | 'disconnect', () => Promise<void>>>(
+    client: Client,
+  ) => {
+    await client.connect();
+    return Object.assign(client, { [Symbol.asyncDispose]: () => client.disconnect() });
+  };
+  const producerOf = (options = {}) =>
+    connected(kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, ...options }));
+  await using plain = await producerOf();
+  await using idempotent = await producerOf({ idempotent: true, retry: { retries: 10 } });
+  await using admin = await connected(kafka.admin());
+  // A fetch that waits delays the heartbeats, and the shutdown.
+  await using consumer = await connected(kafka.consumer({ groupId: 'g', maxWaitTimeInMs: 200 }));
+  const read: string[] = [];
+  await consumer.subscribe({ topics: names, fromBeginning: true });
+  await consumer.run({
+    eachMessage: async ({ topic, message }) => void read.push(`${topic} ${message.value}`),
+  });
+  const sent: string[] = [];
+  const send = async (producer: typeof plain, topic: string, value: string) => {
+    await producer.send({ topic, messages: [{ value }] });
+    sent.push(`${topic} ${value}`);
+  };
+  const sendBoth = (value: string) =>
+    Promise.all([send(plain, 'plain', value), send(idempotent, 'idempotent', value)]);
+  await sendBoth('before');
+  await admin.listTopics();
+  await eventually(() => read).toHaveLength(2);
+
+  expect(await run('env', command('promote', '--drain=1'))).toMatchObject({ status: 0 });
+
+  await sendBoth('after');
+  expect(await admin.listTopics()).toEqual(expect.arrayContaining(names));
+  expect(await admin.createTopics({ topics: [{ topic: 'later' }] })).toBe(true);
+  await using late = await producerOf();
+  await send(late, 'plain', 'new client');
+  await using lateAdmin = await connected(kafka.admin());
+  expect(await lateAdmin.fetchTopicOffsets('plain')).toHaveLength(2);
+  expect(await lateAdmin.listTopics()).toContain('later');
+  await eventually(() => read.toSorted()).toEqual(sent.toSorted());
+});
 
 test('a connector has the client id of all commands, and follows a switch', {
   timeout: 240_000,
