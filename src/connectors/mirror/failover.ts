@@ -14,7 +14,7 @@ import { divergedTopicOf, type SaveOptions, saveTails } from './diverged-records
 import { describeMirrors } from './mirror.ts';
 import { sendToCopy } from './partition-copy.ts';
 import { MirrorError, type PartitionName, type RemoteCluster } from './remote-cluster.ts';
-import { describeRewind, rewindTopics } from './rewind.ts';
+import { describeRewind, describeRewinds, rewindTopics } from './rewind.ts';
 import { describeHeldCut, type HeldCut, isCommittedIn, positionIn, sealStandby } from './standby/held-cut.ts';
 import { SCHEMAS_TOPIC } from './topics.ts';
 
@@ -137,10 +137,18 @@ async function plansOf(
   const plans = new Map(
     topics.map((topic): [string, Plan] => [topic.topicId, { topic, steps: [], warnings: new Set() }]),
   );
-  await forEachConcurrently(pairsOf(topics), CONCURRENCY, async ({ topic, to: at }) => {
+  const partitions = pairsOf(topics).map(({ topic, to: at }) => ({
+    topic,
+    at,
+    position: positionIn(cut, at.topicId, at.partition),
+  }));
+  const logs = await describeRewinds(
+    target,
+    partitions.map(({ at, position }) => ({ ...at, offset: position.endOffset })),
+  );
+  for (const [index, { topic, at, position }] of partitions.entries()) {
     const { steps, warnings } = plans.get(topic.topicId) as Plan;
-    const position = positionIn(cut, at.topicId, at.partition);
-    const log = await describeRewind(target, at, position.endOffset);
+    const log = logs[index] as RewindableLog;
     const isNewer = cut.isWhole && topic.createdMs >= cut.syncedMs;
     const obstacle =
       (!held.has(topic.topicId) && !isNewer && 'it is in no cut') ||
@@ -157,7 +165,7 @@ async function plansOf(
     // Before its first cut, a copy may lag by any number of offsets.
     const resumeOffset = resumeOffsetAfter(keptOffset, cut.timeMs < 0 ? Number.POSITIVE_INFINITY : lostMs);
     steps[at.partition] = { at, log, position, keptOffset, resumeOffset, aborted: [] };
-  });
+  }
   return [...plans.values()];
 }
 
@@ -196,12 +204,9 @@ async function open(target: RemoteCluster, plans: readonly Plan[], hasSkipped: b
   }));
   await target.retry(() => target.sendAny(PromoteMirror, { topics }));
   // Clients do not retry the rejection of a leader that has not learned of the promotion yet.
-  await forEachConcurrently(
-    plans.flatMap(({ steps }) => steps),
-    CONCURRENCY,
-    async ({ at, keptOffset }) => {
-      await describeRewind(target, at, keptOffset);
-    },
+  await describeRewinds(
+    target,
+    plans.flatMap(({ steps }) => steps.map(({ at, keptOffset }) => ({ ...at, offset: keptOffset }))),
   );
 }
 

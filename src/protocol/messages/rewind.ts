@@ -20,25 +20,32 @@ const common = {
 
 const done = struct({ throttleTimeMs: int32() });
 
-/** Asks a partition's leader how far its log can be rewound. The leader first applies all committed metadata. */
+/** Asks a leader how far its logs can be rewound. The leader first applies all committed metadata. */
 export const DescribeRewind = api({
   ...common,
   key: 10150,
   name: 'DescribeRewind',
-  access: [{ operation: 'describe', on: 'topic', named: 'topic', isWhole: true }],
-  request: struct({ topic: string(), topicId: uuid(), partition: int32(), offset: int64() }),
+  access: [{ operation: 'describe', on: 'topic', named: 'partitions.topic', isWhole: true }],
+  request: struct({
+    partitions: array(struct({ topic: string(), topicId: uuid(), partition: int32(), offset: int64() })),
+  }),
   response: struct({
-    startOffset: int64(),
-    /** The log end offset, which the high watermark may not have reached yet. */
-    endOffset: int64(),
-    /** Compaction may have removed the records that a record below this offset replaces. */
-    compactedOffset: int64(),
-    /** `delete.retention.ms`, or -1 if the log is not compacted. */
-    deleteRetentionMs: int64(),
-    /** The records below this offset may be deleted by retention at any time. */
-    retainedOffset: int64(),
-    /** `offset`, or the start of the tiered object that contains it. */
-    rewindOffset: int64(),
+    /** In the order of the request. */
+    logs: array(
+      struct({
+        startOffset: int64(),
+        /** The log end offset, which the high watermark may not have reached yet. */
+        endOffset: int64(),
+        /** Compaction may have removed the records that a record below this offset replaces. */
+        compactedOffset: int64(),
+        /** `delete.retention.ms`, or -1 if the log is not compacted. */
+        deleteRetentionMs: int64(),
+        /** The records below this offset may be deleted by retention at any time. */
+        retainedOffset: int64(),
+        /** `offset`, or the start of the tiered object that contains it. */
+        rewindOffset: int64(),
+      }),
+    ),
   }),
 });
 
@@ -96,5 +103,5 @@ export const ReverseMirror = api({
   response: done,
 });
 
-export type RewindableLog = ResponseOf<typeof DescribeRewind>;
+export type RewindableLog = ResponseOf<typeof DescribeRewind>['logs'][number];
 export type ReversedTopic = RequestOf<typeof ReverseMirror>['topics'][number];

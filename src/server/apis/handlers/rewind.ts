@@ -7,6 +7,7 @@ import { RESTORE_OFFSETS_MAX } from '../../../protocol/messages/restore.ts';
 import {
   DescribeRewind,
   ReverseMirror,
+  type RewindableLog,
   RewindMirror,
   SkipOffsets,
 } from '../../../protocol/messages/rewind.ts';
@@ -22,24 +23,25 @@ import { serves } from '../serves.ts';
 export const rewindMirror = forwardedToController(RewindMirror);
 export const reverseMirror = forwardedToController(ReverseMirror);
 
-export const describeRewind = serves(
-  DescribeRewind,
-  async (context, { topic, topicId, partition, offset }) => {
-    await context.catchUp.confirm();
+export const describeRewind = serves(DescribeRewind, async (context, { partitions }) => {
+  await context.catchUp.confirm();
+  const logs: RewindableLog[] = [];
+  for (const { topic, topicId, partition, offset } of partitions) {
     if (context.image().topicIds.get(topic) !== topicId) throw new KafkaError('UNKNOWN_TOPIC_ID');
     const log = ledLog(context, topicId, partition);
     const { isCompacted, deleteRetentionMs } = log.config;
     const retainedOffset = await retainedOffsetOf(log, context.clock.wallMs());
-    return {
+    logs.push({
       startOffset: log.logStartOffset,
       endOffset: log.logEndOffset,
       compactedOffset: isCompacted ? log.compactedOffset : 0,
       deleteRetentionMs: isCompacted ? Math.min(deleteRetentionMs, Number.MAX_SAFE_INTEGER) : -1,
       retainedOffset,
       rewindOffset: rewindOffsetIn(remoteLogIn(context.image(), topicId, partition), offset),
-    };
-  },
-);
+    });
+  }
+  return { logs };
+});
 
 export const skipOffsets = serves(SkipOffsets, async (context, request) => {
   const { image, replicas, catchUp } = context;

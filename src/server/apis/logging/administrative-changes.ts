@@ -47,6 +47,13 @@ export const administrativeRuleOf = ({ access, name }: AnyApi): Rule | undefined
 /** Returns a change for each item of the request that the response does not reject. */
 export function changesIn(rule: Rule, request: Fields, response: Fields): Change[] {
   if (request.validateOnly === true) return [];
+  // The lists of AlterFreeze only describe its one change, and would be logged again with each poll.
+  if ('freezeId' in request)
+    return changesIn(
+      rule,
+      { state: request.state, mirror: request.mirror, address: request.address },
+      { errorCode: response.errorCode },
+    );
   const items = listsIn(request).flat();
   const results = listsIn(response).flat().filter(isFields);
   const byName = new Map<string, Fields>();
