@@ -160,14 +160,15 @@ export function mirrorTopics(
       freeName(draft, request.mirror, wanted, entropy.wallMs);
       const topic = draft.image.topicByName(name);
       if (!topic) return create(wanted, entropy.topicIds[index] as string);
-      if (
-        !mayWrite(image, request, topic.id) ||
-        image.mirrorTopics.get(topic.id)?.sourceTopicId !== sourceTopicId
-      )
+      const copy = image.mirrorTopics.get(topic.id);
+      if (!mayWrite(image, request, topic.id) || copy?.sourceTopicId !== sourceTopicId)
         throw new KafkaError(
           'TOPIC_ALREADY_EXISTS',
           'the target has another topic of this name; check which cluster is the source, and then exclude or delete it',
         );
+      // The original was itself a copy, and has been promoted. A reversal pairs topics by the time of that promotion.
+      if (wanted.lineage.restoredMs > copy.lineage.restoredMs)
+        draft.push({ type: 'MirrorTopic', ...copy, lineage: wanted.lineage });
       if (numPartitions > topic.partitions.length) creator.grow(draft, name, numPartitions, entropy.start);
       setConfigs(draft, name, configs, config);
     });

@@ -83,6 +83,7 @@ export function differenceOf(
       known?.name !== topic.name ||
       known.configs !== topic.configs ||
       known.partitions.length !== topic.partitions.length ||
+      lineageOf(old.image, topic.id).restoredMs !== lineageOf(image, topic.id).restoredMs ||
       old.topics.has(topic.id) !== topics.has(topic.id) ||
       old.image.topicDefaults !== image.topicDefaults
     );

@@ -79,7 +79,10 @@ export class Copies {
       const copy = this.#stored.get(original.name);
       if (this.#isLeftOut(original)) return false;
       if (copy?.sourceTopicId !== original.topicId) return true;
-      return copy.state === MIRROR_STATE.mirroring && copy.partitions < original.partitions;
+      const isPromotedSince = copy.lineage.restoredMs < original.lineage.restoredMs;
+      return (
+        copy.state === MIRROR_STATE.mirroring && (copy.partitions < original.partitions || isPromotedSince)
+      );
     });
     const failures = new Map<string, string>();
     for (const some of inRequests(lacking, ({ partitions }) => partitions))
