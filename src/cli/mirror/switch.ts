@@ -47,11 +47,12 @@ export function switchLines(
     ? `The source ${isDryRun ? 'would redirect' : 'redirects'} its clients to this cluster.`
     : `The standby has only some topics, so the source ${isDryRun ? 'would redirect' : 'redirects'} no client: restart their applications with this cluster's address.`;
   if (isDryRun) return [clients];
+  const jobs = redirectsClients
+    ? 'They continue if their workers follow within 3 s.'
+    : 'They run again on this cluster.';
   return [
     ...(pauseMs === null ? [] : [`Writes were frozen for ${(pauseMs / 1000).toFixed(1)} s.`]),
-    ...(runningJobs > 0
-      ? [`Jobs that were still running: ${runningJobs}. They continue if their workers follow within 3 s.`]
-      : []),
+    ...(runningJobs > 0 ? [`Jobs that were still running: ${runningJobs}. ${jobs}`] : []),
     clients,
     'The topics stay read-only on the source; "odradek mirror reverse" makes it the standby.',
   ];

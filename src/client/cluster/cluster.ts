@@ -73,11 +73,13 @@ export class Cluster {
   readonly runtime: ClientRuntime;
   readonly coordinators = new Coordinators(this);
   readonly #warned = new Set<string>();
-  readonly #resetListeners = new Set<() => void>();
+  readonly #resetListeners = new Set<(isSwitch: boolean) => void>();
   readonly #checks = new NodeChecks(this);
   readonly #links: NodeLinks;
   readonly #refresh: MetadataRefresh;
   #closed = false;
+  /** The id of the cluster to which a planned switch is redirecting this client. */
+  #successorId: string | null = null;
 
   constructor(bootstrap: readonly string[], limits: ClusterLimits, runtime: ClientRuntime) {
     this.limits = limits;
@@ -112,7 +114,7 @@ export class Cluster {
    * Calls `listener` when the cluster has been restored or replaced, until the returned function is called.
    * The listener must discard all state that came from the old cluster: positions, epochs and producer ids.
    */
-  onReset(listener: () => void): () => void {
+  onReset(listener: (isSwitch: boolean) => void): () => void {
     this.#resetListeners.add(listener);
     return () => this.#resetListeners.delete(listener);
   }
@@ -121,13 +123,18 @@ export class Cluster {
   announceReset(): void {
     const reason = this.metadata.takeReset();
     if (reason === undefined || this.#closed) return;
-    for (const listener of [...this.#resetListeners]) listener();
     const event = { reason, clusterId: this.metadata.history.clusterId ?? '' };
+    const isSwitch = event.clusterId === this.#successorId;
+    this.#successorId = null;
+    for (const listener of [...this.#resetListeners]) listener(isSwitch);
     const { logger, warnings } = this.runtime;
-    (this.events.emit('clusterReset', event) ? logger : warnings).warn(
-      event,
-      'The cluster was restored from a backup or replaced; except in a planned switch, acknowledged records may be missing',
-    );
+    const hasListener = this.events.emit('clusterReset', event);
+    if (isSwitch) logger.info(event, 'The client follows a planned switch');
+    else
+      (hasListener ? logger : warnings).warn(
+        event,
+        'The cluster was restored from a backup or replaced; previously acknowledged records may be missing',
+      );
     this.#refresh.resetBackoff();
     this.requestUpdate();
   }
@@ -322,10 +329,11 @@ export class Cluster {
             settle(outdated ?? (() => reject(error)));
         };
         this.#unlessSuperseded(url, () => this.#links.send(url, api, request, options)).then((response) => {
-          const { controllerId, metadataOffset, brokers } = response as MetadataResponse;
+          const { controllerId, metadataOffset, brokers, clusterId } = response as MetadataResponse;
           // A cluster that has moved in a planned switch names the nodes of its successor, and describes no topic.
           const hasMoved = metadataOffset === 0 && brokers.length > 0 && controllerId === -1;
           if (hasMoved) this.#onRedirect();
+          if (hasMoved && clusterId !== this.metadata.history.clusterId) this.#successorId = clusterId;
           if (isHurried || controllerId !== -1) return settle(() => resolve(response));
           if (hasMoved) return goOn(new KafkaError('BROKER_NOT_AVAILABLE', 'the cluster has moved'));
           outdated = () => resolve(response);

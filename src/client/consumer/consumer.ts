@@ -120,7 +120,7 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     this.#workAlarm = new Alarm(cluster.runtime, onChange);
     this.#stopListening = [
       cluster.onUpdate(() => this.#onMetadata()),
-      cluster.onReset(() => this.#onClusterReset()),
+      cluster.onReset((isSwitch) => this.#onClusterReset(isSwitch)),
     ];
   }
 
@@ -526,8 +526,8 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     this.#telemetry.events.emit('truncated', { topic, partition, offset, divergentOffset });
   }
 
-  #onClusterReset(): void {
-    (this.#subscription.membership ?? this.#positions).onClusterReset();
+  #onClusterReset(isSwitch: boolean): void {
+    (this.#subscription.membership ?? this.#positions).onClusterReset(isSwitch);
     this.#onChange();
   }
 

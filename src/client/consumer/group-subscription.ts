@@ -99,9 +99,9 @@ export class GroupSubscription {
     throw new ClientError('MAX_POLL_INTERVAL_EXCEEDED', message, { retriable: true });
   }
 
-  onClusterReset(): void {
-    this.#rebalancer.onClusterReset();
-    this.member.onClusterReset(this.#cluster.runtime.realTime.clock.monotonicMs());
+  onClusterReset(isSwitch: boolean): void {
+    this.#rebalancer.onClusterReset(isSwitch);
+    this.member.onClusterReset(this.#cluster.runtime.realTime.clock.monotonicMs(), isSwitch);
     this.#heartbeats.pump();
   }
 

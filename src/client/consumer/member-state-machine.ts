@@ -250,9 +250,9 @@ export class MemberStateMachine {
   }
 
   /** Marks all partitions as lost and rejoins, because a restored cluster has different members and offsets. */
-  onClusterReset(nowMs: number): void {
+  onClusterReset(nowMs: number, isSwitch = false): void {
     if (this.#phase !== 'joining' && this.#phase !== 'member') return;
-    this.lossReason = 'the cluster was restored or replaced';
+    this.lossReason = isSwitch ? 'a planned switch' : 'the cluster was restored or replaced';
     this.#lose(nowMs);
   }
 

@@ -7,6 +7,7 @@ import type { FetchPositions } from './fetch-positions.ts';
 import type { MemberStateMachine, PartitionId, ReconciliationStep } from './member-state-machine.ts';
 import type { NewPartitions } from './new-partitions.ts';
 import type { RebalanceListener, StartFrom, TopicPartition } from './options.ts';
+import type { PartitionState } from './partition-state.ts';
 import type { ConsumerTelemetry } from './stats.ts';
 
 type NamedPartition = PartitionId & TopicPartition;
@@ -26,6 +27,8 @@ export class Rebalancer {
   /** Partitions that were lost when the cluster was restored or replaced, and have not been reassigned yet. */
   readonly #lostInReset = new Set<string>();
   #hasChanged = false;
+  /** True if the next loss is due to a planned switch, before which everything was committed. */
+  #isCleanSwitch = false;
   listener: RebalanceListener = {};
 
   constructor(
@@ -72,8 +75,10 @@ export class Rebalancer {
   }
 
   /** Suspends all partitions until the restored cluster reassigns them with its own committed offsets. */
-  onClusterReset(): void {
-    for (const state of this.#positions.all()) {
+  onClusterReset(isSwitch: boolean): void {
+    const states = [...this.#positions.all()];
+    this.#isCleanSwitch = isSwitch && states.length > 0 && states.every(isCommitted);
+    for (const state of states) {
       this.#positions.suspend(state);
       this.#lostInReset.add(keyOf(state.topicId, state.partition));
     }
@@ -143,7 +148,9 @@ export class Rebalancer {
     const hasListener = this.#telemetry.events.emit(kind === 'lost' ? 'lost' : 'revoked', {
       partitions: named,
     });
-    if (kind === 'lost') this.#warnOfLoss(named, hasListener || this.listener.onLost !== undefined);
+    if (kind === 'lost' && !this.#isCleanSwitch)
+      this.#warnOfLoss(named, hasListener || this.listener.onLost !== undefined);
+    this.#isCleanSwitch = false;
     try {
       if (kind === 'lost') {
         for (const { inProgress } of states) inProgress?.abandon();
@@ -159,3 +166,6 @@ export class Rebalancer {
     }
   }
 }
+
+/** True if the group's offset covers every record that the application has received. */
+const isCommitted = ({ next, committed }: PartitionState): boolean => next.offset === committed;

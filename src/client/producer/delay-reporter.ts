@@ -104,7 +104,8 @@ export class DelayReporter {
       ...wait,
       ...(waits.length > 1 && { partitions: waits.length }),
       error: error.message,
-      ...(advice && { advice }),
+      // The advice for missing replicas does not apply to a freeze, which has the same error code.
+      ...(advice && !error.message.includes('planned switch') && { advice }),
     };
     (hadListeners.includes(true) ? logger : warnings).warn(fields, 'Records are waiting to be written');
   }

@@ -30,6 +30,8 @@ export class Instance {
   readonly #stop: AbortController;
   #fatal: Error | undefined;
   #topicsMissingSinceMs: number | undefined;
+  /** Set from a reset of the cluster until the member learns that its group no longer knows it. */
+  #resetCause: string | undefined;
 
   constructor(context: Context, stop: AbortController) {
     this.#context = context;
@@ -42,9 +44,12 @@ export class Instance {
     const member = this.#createMember(userEndpoint);
     this.member = member;
     let wasReset = false;
-    const stopListening = cluster.onReset(() => {
+    const stopListening = cluster.onReset((isSwitch) => {
       wasReset = true;
-      this.session?.fail(new RestartError('the cluster was restored or replaced'));
+      this.#resetCause = isSwitch
+        ? 'the cluster has moved in a planned switch'
+        : 'the cluster was restored or replaced';
+      this.session?.fail(new RestartError(this.#resetCause));
     });
     try {
       await this.#recovering(() => abortable(checkStartup(this.#context, signal), signal));
@@ -116,13 +121,10 @@ export class Instance {
       }),
       onStatus: (status) => this.#onStatus(status),
       onChange: () => {
-        if (!this.member?.isLost) this.session?.wake();
-        else
-          this.session?.fail(
-            new RestartError(
-              'the instance was removed from its group, because it was unreachable or its event loop was blocked',
-            ),
-          );
+        if (!this.member?.isLost) return this.session?.wake();
+        const cause = this.#resetCause ?? 'it was unreachable or its event loop was blocked';
+        this.#resetCause = undefined;
+        this.session?.fail(new RestartError(`the instance was removed from its group, because ${cause}`));
       },
       onRetry: (error, failures) =>
         telemetry[failures < QUIET_FAILURES ? 'info' : 'warn'](

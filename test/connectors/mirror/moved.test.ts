@@ -218,7 +218,9 @@ describe('a cluster that has moved', () => {
     try {
       await expect.poll(async () => (await describeHeldCut(sides.target, 'default'))?.isWhole).toBe(true);
       expect.soft((await post(west, 'topics/t/records')).status).toBe(503);
-      expect.soft(await register(west)).toMatch(/^503 .*this cluster is a standby/);
+      expect
+        .soft(await register(west))
+        .toMatch(/^503 .*is a standby.*register schemas on the source at [^ ]+$/);
       expect(await register(east)).toMatch(/^200 /);
       await expect
         .poll(async () => (await fetch(`${originOf(west)}/registry/subjects`)).json())
@@ -259,7 +261,9 @@ describe('a failback', () => {
       expect(target.image().topicByName('del.recovered')?.isMirrored).toBe(true);
       await back.switchOver();
       await source.toolOf().write('del.recovered', 'b');
-      await link.reverse();
+      expect((await link.reverse()).topics).toContainEqual(
+        expect.objectContaining({ name: 'del.recovered', outcome: 'continued', offsets: [1] }),
+      );
       await link.run();
       expect(await valuesIn(target.toolOf(), 'del.recovered')).toEqual(['a', 'b']);
       expect(await link.differences()).toEqual([]);

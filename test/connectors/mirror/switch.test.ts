@@ -1,4 +1,5 @@
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { switchLines } from '../../../src/cli/mirror/switch.ts';
 import { OdradekClient, string } from '../../../src/client/index.ts';
 import { promote } from '../../../src/connectors/mirror/promote.ts';
 import type { RemoteCluster } from '../../../src/connectors/mirror/remote-cluster.ts';
@@ -7,6 +8,8 @@ import { cancelSwitch } from '../../../src/connectors/mirror/switch.ts';
 import { nodeDigests } from '../../../src/platform/crypto/digests.ts';
 import { KafkaError } from '../../../src/protocol/errors.ts';
 import { CONNECTOR_SOFTWARE_NAME } from '../../../src/protocol/messages/api-versions.ts';
+import { AlterFreeze } from '../../../src/protocol/messages/freeze.ts';
+import { administrativeRuleOf, changesIn } from '../../../src/server/apis/logging/administrative-changes.ts';
 import { count, streams } from '../../../src/streams/index.ts';
 import { linkOf } from './links.ts';
 import { between, type sceneOf } from './support.ts';
@@ -20,9 +23,21 @@ function appClient(
   {
     clientId = 'odradek-client',
     softwareName,
-  }: { clientId?: string; softwareName?: string | undefined } = {},
+    onWarning,
+  }: { clientId?: string; softwareName?: string | undefined; onWarning?: (text: string) => void } = {},
 ) {
-  const { network: dialer, clock, timers, random, logger } = world.node(name).platform;
+  const { network: dialer, clock, timers, random, logger: own } = world.node(name).platform;
+  const ignore = () => {};
+  const warn = (fields: unknown, message?: string) => onWarning?.(`${message} ${JSON.stringify(fields)}`);
+  const capturing: typeof own = {
+    ...own,
+    debug: ignore,
+    info: ignore,
+    warn,
+    error: warn,
+    child: () => capturing,
+  };
+  const logger = onWarning ? capturing : own;
   const ports = { dialer, clock, timers, random, logger, digests: nodeDigests, softwareName };
   return new OdradekClient({ bootstrap: source.cluster.bootstrap, clientId }, ports);
 }
@@ -132,7 +147,9 @@ describe('a planned switch', () => {
       async (scene) => {
         const { source, target, sleep } = scene;
         await source.admin.createTopics([{ name: 'events', partitions: 3 }, { name: 'counts' }]);
-        const client = appClient(scene, 'app');
+        const warnings: string[] = [];
+        const onWarning = (text: string) => warnings.push(text);
+        const client = appClient(scene, 'app', { onWarning });
         const producer = client.producer({ key: string, value: string });
         const consumed: number[] = [];
         const consumer = client.consumer({ group: 'g', value: string, autoOffsetReset: 'earliest' });
@@ -148,7 +165,7 @@ describe('a planned switch', () => {
           },
           { concurrency: 10 },
         );
-        const app = streams(appClient(scene, 'streams'), { applicationId: 'counter' });
+        const app = streams(appClient(scene, 'streams', { onWarning }), { applicationId: 'counter' });
         app
           .stream('events', { value: string })
           .groupBy(() => 'all')
@@ -180,6 +197,8 @@ describe('a planned switch', () => {
         expect(sorted(done.delayed ?? [])).toEqual(upTo(delayed?.count ?? 0));
         expect(sorted(done.tracked ?? [])).toEqual(upTo(tracked?.count ?? 0));
         expect((await target.read('counts')).at(-1)?.value).toBe(`${sent?.count}`);
+        const misleading = /restored|missing|processed again|unreachable|min\.insync/;
+        expect(warnings.filter((text) => misleading.test(text))).toEqual([]);
         stop.abort();
         await Promise.all([counting, client.close(), consuming]);
       },
@@ -261,6 +280,48 @@ describe('a planned switch', () => {
       });
       expect(steps[0]).toEqual([expect.stringMatching(/--exclude-topic.*no client/), 0]);
     })(),
+  );
+
+  it('does not say that the workers of a partial standby follow', () => {
+    const lines = switchLines({ pauseMs: 1, redirectsClients: false, runningJobs: 1 }, false);
+    expect(lines[1]).toBe('Jobs that were still running: 1. They run again on this cluster.');
+  });
+
+  it(
+    'sends no request per partition',
+    between(async (scene) => {
+      await scene.source.admin.createTopics(upTo(10).map((n) => ({ name: `t${n}`, partitions: 10 })));
+      await scene.start({ standby: STANDBY_DEFAULTS });
+      await scene.sleep(3_000);
+      const sides = scene.operator.connect();
+      const sends = [sides.source, sides.target].map((cluster) => vi.spyOn(cluster, 'send'));
+      await promote({ ...sides, timeoutMs: 10_000 });
+      expect(sends.flatMap(({ mock }) => mock.calls).length).toBeLessThan(10);
+    }),
+  );
+
+  it('is audited by request, and not by topic', () => {
+    const request = { freezeId: 1, state: 1, topicIds: ['a', 'b'], endpoints: [{ nodeId: 1 }] };
+    const rule = administrativeRuleOf(AlterFreeze) ?? expect.unreachable();
+    expect(changesIn(rule, request, { freezes: [{ freezeId: 1 }] })).toMatchObject([
+      { resourceType: 'cluster', detail: { state: 1 }, outcome: 'done' },
+    ]);
+  });
+
+  it(
+    'does not advise a waiting producer to change its replication',
+    between(async (scene) => {
+      await scene.start({ standby: STANDBY_DEFAULTS });
+      await promoteUntil(scene, 3);
+      const warnings: string[] = [];
+      const producer = appClient(scene, 'app', { onWarning: (text) => warnings.push(text) }).producer();
+      const sent = producer.send({ topic: 't', value: 'a' });
+      await scene.sleep(6_000);
+      await scene.promote();
+      await sent;
+      expect(warnings.join()).toContain('frozen for a planned switch');
+      expect(warnings.join()).not.toContain('min.insync');
+    }),
   );
 
   it(

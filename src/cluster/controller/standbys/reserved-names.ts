@@ -1,6 +1,7 @@
 /** Keeps the clients of a standby from creating a topic that would block a copy. */
 
 import { KafkaError } from '../../../protocol/errors.ts';
+import { SCHEMAS_TOPIC } from '../../../protocol/internal-topics.ts';
 import { MIRROR_STATE } from '../../../protocol/messages/mirror.ts';
 import { groupKey } from '../../metadata/followed-items.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
@@ -22,10 +23,14 @@ export function checkNotReserved(image: MetadataImage, name: string): void {
       main?.mirror === mirror
         ? main.state !== MIRROR_STATE.promoted
         : selectsName(patterns, name) || appOfTopic(name, (id) => items.has(groupKey(id))) !== undefined;
+    const remedy =
+      name === SCHEMAS_TOPIC
+        ? `register schemas on the source at ${source}`
+        : `create the topic on the source at ${source}, or add it to --exclude-topic`;
     if (isReserved)
       throw new KafkaError(
         'POLICY_VIOLATION',
-        `this cluster is a standby, and its mirror ${mirror} selects the name ${name}; create the topic on the source at ${source}, or add it to --exclude-topic`,
+        `this cluster is a standby, and its mirror ${mirror} selects the name ${name}; ${remedy}`,
       );
   }
 }
