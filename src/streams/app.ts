@@ -39,7 +39,7 @@ export class StreamsApp extends StreamsBuilder {
 
   /** @internal Use `streams()`. */
   constructor(client: OdradekClient, settings: Settings) {
-    super(settings.applicationId);
+    super(settings.applicationId, settings);
     this.#settings = settings;
     this.#cluster = client.attach(this);
     useClient(this, this.#cluster.runtime);

@@ -10,8 +10,8 @@ import { Graph } from '../topology/graph.ts';
 import type { Node, Operator, Source } from '../topology/node.ts';
 import type { Topology } from '../topology/types.ts';
 import type { GlobalTable, Stream, Table } from './api.ts';
-import { StreamChain } from './chain.ts';
-import { checkOptions, serdeRules } from './options.ts';
+import { checkOptions, serdeRules, type ViewOptions, viewModeOf } from './options.ts';
+import { StreamChain } from './stream-chain.ts';
 
 /** How to read a topic as a table. */
 export interface TableSourceOptions<V, K = Key> extends SourceOptions<V, K> {
@@ -51,8 +51,8 @@ export class StreamsBuilder {
   readonly #graph: Graph;
 
   /** Creates an empty topology. The application ID prefixes the names of its internal topics. */
-  constructor(applicationId: string) {
-    this.#graph = new Graph(applicationId);
+  constructor(applicationId: string, options: ViewOptions = {}) {
+    this.#graph = new Graph(applicationId, viewModeOf(options));
     graphs.set(this, this.#graph);
   }
 

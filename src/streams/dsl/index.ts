@@ -49,6 +49,13 @@ export type {
 } from './api.ts';
 export { StreamsBuilder, type TableSourceOptions } from './builder.ts';
 export { type CalendarOptions, calendar } from './calendar.ts';
-export type { ClosingOptions, Duration, HoppingOptions, TimeUnits, WindowOptions } from './options.ts';
+export type {
+  ClosingOptions,
+  Duration,
+  HoppingOptions,
+  TimeUnits,
+  ViewOptions,
+  WindowOptions,
+} from './options.ts';
 export { hopping, session, sliding, tumbling } from './options.ts';
 export { TestDriver, type TestDriverOptions, type TestInput, type TestOutput } from './test-driver.ts';

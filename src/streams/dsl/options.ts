@@ -1,9 +1,10 @@
 /** Durations and windows, and the checks of the DSL's arguments. */
 
-import { checkedLater, object, type Rule, type Rules, rule } from '../../client/option-rules.ts';
+import { checkedLater, object, ofType, type Rule, type Rules, rule } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import type { Timing } from '../operators/event-clock.ts';
 import type { Window } from '../operators/windows.ts';
+import type { ViewMode } from '../topology/types.ts';
 
 /** A length of time. The units add up. */
 export interface TimeUnits {
@@ -121,4 +122,23 @@ export function sliding(options: WindowOptions): Window<'sliding'> {
 /** Creates sessions. A session ends when its key has no record for longer than the given time. */
 export function session(options: WindowOptions): Window<'session'> {
   return windowOf('session', options);
+}
+
+/** The options of `streams()` and `TestDriver` that change what tables mean. */
+export interface ViewOptions {
+  /**
+   * Makes every table a materialized view: its outputs equal the current query, also after the query has changed, an
+   * unchanged result is not written again, and groups follow SQL. Default false.
+   */
+  readonly views?: boolean;
+  /** Makes views show only states that their source database had, at the cost of latency. Implies `views`. Default false. */
+  readonly consistent?: boolean;
+}
+
+export const VIEW_RULES = { views: ofType('boolean'), consistent: ofType('boolean') };
+
+export function viewModeOf({ consistent = false, views = consistent }: ViewOptions): ViewMode {
+  if (consistent && !views)
+    throw new TopologyError('the option consistent requires views; remove views: false');
+  return { views, consistent };
 }

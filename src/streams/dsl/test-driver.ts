@@ -17,10 +17,17 @@ import { UNKNOWN } from '../topology/clocks.ts';
 import { savedClocksOf } from '../topology/time.ts';
 import type { RawRecord, Subtopology, Task, TaskHost, Topology } from '../topology/types.ts';
 import { StreamsBuilder, topologyOf, useClient } from './builder.ts';
-import { checkOptions, type Duration, msOf, SEMANTICS_RULE } from './options.ts';
+import {
+  checkOptions,
+  type Duration,
+  msOf,
+  SEMANTICS_RULE,
+  VIEW_RULES,
+  type ViewOptions,
+} from './options.ts';
 
 /** The options of a `TestDriver`. */
-export interface TestDriverOptions {
+export interface TestDriverOptions extends ViewOptions {
   /** The partition count of every topic. The default is 1. */
   readonly partitions?: number;
   /** The initial wall clock in milliseconds since the epoch. The default is 0. */
@@ -96,7 +103,7 @@ export class TestDriver extends StreamsBuilder {
 
   /** Creates a driver with an empty topology. */
   constructor(options: TestDriverOptions = {}) {
-    super('test');
+    super('test', options);
     checkOptions('TestDriver', options, {
       partitions: (value, path) => integer(1)(value ?? 1, path),
       now: checkedLater,
@@ -105,6 +112,7 @@ export class TestDriver extends StreamsBuilder {
       timestampAheadMsMax: integer(0),
       semantics: SEMANTICS_RULE,
       json: jsonOptions,
+      ...VIEW_RULES,
     });
     this.#client = { json: options.json };
     useClient(this, this.#client);

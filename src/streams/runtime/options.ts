@@ -15,7 +15,7 @@ import {
   withMethods,
 } from '../../client/option-rules.ts';
 import { COMPRESSION, type CompressionName } from '../../protocol/compression.ts';
-import { SEMANTICS_RULE } from '../dsl/options.ts';
+import { SEMANTICS_RULE, VIEW_RULES, type ViewOptions } from '../dsl/options.ts';
 import type { QueryTransport } from '../queries/transport.ts';
 import type { StateStorage } from './storage.ts';
 
@@ -51,7 +51,7 @@ export type StreamsLimits = {
 };
 
 /** The options of `streams()`, in addition to the numeric options in `StreamsLimits`. */
-export interface StreamsOptions extends Partial<StreamsLimits> {
+export interface StreamsOptions extends Partial<StreamsLimits>, ViewOptions {
   /** The group id, and the prefix of internal topics and transactional ids (Kafka: `application.id`). */
   readonly applicationId: string;
   /** Where a stream without committed offsets starts. Tables always start at the beginning. Default `earliest`. */
@@ -121,6 +121,7 @@ const RULES: Rules<Omit<StreamsOptions, keyof StreamsLimits>> = {
   ),
   acceptChanges: rule('a list of names', (value) => Array.isArray(value) && value.every(isName)),
   semantics: SEMANTICS_RULE,
+  ...VIEW_RULES,
   compression: keyOf(COMPRESSION),
   storage: unlessAbsent(withMethods('lmdb({ directory })', 'open')),
   queries: unlessAbsent(withMethods('httpQueries({ host, secret })', 'listen')),
@@ -142,7 +143,10 @@ export function settingsOf(options: StreamsOptions): Settings {
     semantics,
     storage,
     queries,
+    consistent = false,
+    views = consistent,
   } = options;
+  checkOption(views || !consistent, 'consistent requires views; remove views: false');
   const timeoutMsMin = 2 * (options.commitIntervalMs ?? LIMITS.commitIntervalMs);
   const defaults = { ...LIMITS, transactionTimeoutMs: Math.max(LIMITS.transactionTimeoutMs, timeoutMsMin) };
   const limits = withLimits('streams', defaults, options, {
@@ -162,6 +166,8 @@ export function settingsOf(options: StreamsOptions): Settings {
     compression,
     storage,
     queries,
+    views,
+    consistent,
     limitsTimestamps: options.timestampAheadMsMax !== undefined,
   };
 }

@@ -6,7 +6,15 @@ import { lineagesOf } from './lineage.ts';
 import type { Node, Port } from './node.ts';
 import { OperatorTask } from './task.ts';
 import { TimePlan } from './time-plan.ts';
-import type { GlobalTableSpec, InternalTopic, Lineage, StoreSpec, Subtopology, Topology } from './types.ts';
+import type {
+  GlobalTableSpec,
+  InternalTopic,
+  Lineage,
+  StoreSpec,
+  Subtopology,
+  Topology,
+  ViewMode,
+} from './types.ts';
 
 /** Checks a name that is, or becomes part of, a topic name. */
 export function checkName(what: string, name: string): string {
@@ -35,6 +43,9 @@ function disjoint(sets: readonly (readonly string[])[]): string[][] {
 
 export class Graph {
   readonly applicationId: string;
+  /** See `ViewMode`. */
+  readonly views: boolean;
+  readonly consistent: boolean;
   readonly globalTables: GlobalTableSpec[] = [];
   /** The defaults and the logger of the JSON serdes in the topology. It is set before any node is added. */
   client: JsonContext = {};
@@ -45,7 +56,9 @@ export class Graph {
   readonly #names = new Set<string>();
   #topology: Topology | undefined;
 
-  constructor(applicationId: string) {
+  constructor(applicationId: string, { views, consistent }: ViewMode) {
+    this.views = views;
+    this.consistent = consistent;
     this.applicationId = checkName('applicationId', applicationId);
   }
 
@@ -113,6 +126,8 @@ export class Graph {
     const lineages = lineagesOf(nodes);
     this.#topology ??= {
       applicationId: this.applicationId,
+      views: this.views,
+      consistent: this.consistent,
       subtopologies: [...this.components()].map(([id, members]) =>
         this.#subtopology(id, members, plan, lineages),
       ),

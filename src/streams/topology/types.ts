@@ -93,7 +93,13 @@ export interface Subtopology {
   createTask(host: TaskHost): Task;
 }
 
-export interface Topology {
+/** The options `views` and `consistent`, with their defaults. `consistent` implies `views`. */
+export interface ViewMode {
+  readonly views: boolean;
+  readonly consistent: boolean;
+}
+
+export interface Topology extends ViewMode {
   readonly applicationId: string;
   readonly subtopologies: readonly Subtopology[];
   readonly globalTables: readonly GlobalTableSpec[];

@@ -1,0 +1,116 @@
+/** Adds the nodes of a join whose left side is a stream. */
+
+import { checkedLater, oneOf } from '../../client/option-rules.ts';
+import { TopologyError } from '../errors.ts';
+import { toIds } from '../operators/key-conversion.ts';
+import { currentRowJoin, sortedTableJoin, tableLookupJoin } from '../operators/lookup-join.ts';
+import { type JoinKind, streamJoin } from '../operators/stream-join.ts';
+import type { Lookup } from '../operators/tables.ts';
+import type { JoinWindow, TableJoinOptions } from './api.ts';
+import { CLOSING_RULES, type ClosingOptions, checkOptions, msOf, timingOf } from './options.ts';
+import { TableChain } from './table-chain.ts';
+import {
+  accumulated,
+  byKey,
+  type Flow,
+  type JoinArguments,
+  joinerOf,
+  output,
+  resultOf,
+  selectorOf,
+  step,
+  type Traits,
+  typesOf,
+} from './traits.ts';
+
+/** Joins a stream with a table or a global table. */
+export function joinTable(flow: Flow, kind: JoinKind, args: JoinArguments): Flow {
+  const { graph } = flow;
+  const [name, other, , options = {}] = args;
+  const types = typesOf(flow);
+  const joiner = joinerOf(types, args);
+  if (kind === 'outerJoin')
+    throw new TopologyError('outerJoin of a stream requires another stream; use leftJoin with a table');
+  const label = `${kind}: ${name}`;
+  if (other instanceof TableChain) {
+    if (options.on)
+      throw new TopologyError('a stream joins a table by key; call keyBy() first, or use a global table');
+    checkOptions('a join of a stream and a table', options, {
+      table: oneOf('as-of', 'loaded'),
+      ...CLOSING_RULES,
+    });
+    const { table: mode, grace, idle } = options as TableJoinOptions;
+    const join = { name, kind, table: other.lookup, joiner };
+    const inputs = [byKey(flow, name, types), other.versions];
+    if (other.order === 'sorted' && mode !== 'loaded') {
+      const store = graph.store(name, 'join with an ordered table');
+      const operator = sortedTableJoin(join, timingOf(options as ClosingOptions));
+      return resultOf(flow, graph.add({ label, inputs, store, keyed: true, operator }), types, {
+        order: accumulated(flow.traits.order) === 'timing' ? 'timing' : 'sorted',
+      });
+    }
+    if (idle !== undefined)
+      throw new TopologyError(
+        'the option idle applies only to an as-of join with a table that follows ordered()',
+      );
+    const operator = tableLookupJoin(
+      join,
+      other.order,
+      mode,
+      grace === undefined ? undefined : msOf('grace', grace),
+    );
+    return resultOf(flow, graph.add({ label, inputs, keyed: true, operator }), types);
+  }
+  const table = graph.globalTables.find((spec) => spec === other);
+  if (!table)
+    throw new TopologyError(`${kind} requires a stream, table or global table of the same application`);
+  checkOptions('a join with a global table', options, { on: checkedLater });
+  // A global table changes outside the task, so its rows must not be cached.
+  const lookup: Lookup = (context) => (key) => context.store(table.name).getCommitted(key);
+  const operator = currentRowJoin(
+    { name, kind, table: lookup, joiner },
+    options.on && selectorOf(types, options.on),
+  );
+  const inputs = [step(graph, flow.port, toIds(types))];
+  const port = graph.add({ label, inputs, globalTopic: table.topic, operator });
+  return resultOf(flow, port, types, { partitioned: flow.traits.partitioned });
+}
+
+/** Returns the results of a join of two streams, and a function that returns its late records. */
+export function joinStreams(
+  flow: Flow,
+  other: Flow,
+  kind: JoinKind,
+  args: JoinArguments,
+): [Flow, () => Flow] {
+  const { graph } = flow;
+  const [name, , , options = {}] = args;
+  const window = options as JoinWindow;
+  const types = (kind === 'outerJoin' && typesOf(other)) || typesOf(flow);
+  const joiner = joinerOf(types, args);
+  checkOptions('a join of two streams', window, { within: checkedLater, ...CLOSING_RULES });
+  if (window.within === undefined)
+    throw new TopologyError('a join of two streams requires a window, as in { within: { minutes: 5 } }');
+  const withinMs = msOf('within', window.within);
+  const port = graph.add({
+    label: kind,
+    store: graph.store(name, `${kind} of streams within ${withinMs} ms`),
+    inputs: [
+      byKey(flow, `${name}-left`, types, name),
+      // Only an outer join emits the keys of its right side.
+      kind === 'outerJoin'
+        ? byKey(other, `${name}-right`, types, name)
+        : byKey(other, `${name}-right`, typesOf(other)),
+    ],
+    outputs: 2,
+    operator: streamJoin(name, kind, joiner, withinMs, timingOf(window)),
+  });
+  const [a, b] = [flow.traits, other.traits];
+  const traits: Partial<Traits> = {
+    order: a.order === 'sorted' || b.order === 'sorted' ? 'timing' : a.order,
+    isShuffled: true,
+    isUnstable: a.isUnstable || b.isUnstable,
+    hasOrigins: false,
+  };
+  return [resultOf(flow, port, types, traits), () => resultOf(flow, output(port, 1), types, traits)];
+}
