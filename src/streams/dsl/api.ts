@@ -243,12 +243,25 @@ export interface WindowedAggregate<V, R, Deleted, K = string> {
   late(): Stream<V, K>;
 }
 
+/** How to write a table to a topic. The options beside the serializers require `views`. */
+export interface TableSinkOptions<V, K = string> extends SinkOptions<V, K> {
+  /** Also deletes the rows that other writers, or a version without `views`, have left in the topic. Default false. */
+  readonly exclusive?: boolean;
+  /** Tells several tables apart that write the same topic. The default is the name of the topic. */
+  readonly name?: string;
+}
+
 /** The current value of each key. Its functions must be pure, because they also run on old values. */
 export interface Table<V, K = string> {
   /** Replaces each value. Null or undefined deletes the row. */
   map<R>(map: (value: V, key: K) => R): Table<NonNullable<R>, K>;
   /** Keeps the rows for which the function returns a truthy value, and deletes the others. */
   filter<R>(keep: (value: V, key: K) => Synchronous<R>): Table<V, K>;
+  /**
+   * Gives each row a new key, and deletes it under the key that it had before. A row with a null key is left out. If
+   * several rows have the same new key, the one with the smallest old key is visible, and `keysDuplicated` counts it.
+   */
+  keyBy<N extends Key>(name: string, select: (value: V, key: K) => N): Table<V, NonNullable<SelectedKey<N>>>;
   /** Groups the rows by a new key. A changed row is subtracted from its old group and added to its new one. */
   groupBy<N extends Key>(select: (value: V, key: K) => N): Grouped<V, NonNullable<SelectedKey<N>>>;
   /** Joins the rows that have the same key, or, with `on`, by a foreign key. The result has this table's keys. */
@@ -273,8 +286,8 @@ export interface Table<V, K = string> {
   ): Table<NonNullable<R>, K | L>;
   /** Returns the changes. Null is a deletion. */
   toStream(): Stream<V | null, K>;
-  /** Writes the changes to a topic, which `client.table` can read. */
-  to(topic: string, options?: SinkOptions<V, K>): void;
+  /** Writes the changes to a topic, which `client.table` can read. With `views`, the topic is kept equal to the table. */
+  to(topic: string, options?: TableSinkOptions<V, K>): void;
 }
 
 /** A table that every instance holds in full, so that a stream can look up any key without repartitioning. */

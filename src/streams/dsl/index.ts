@@ -43,6 +43,7 @@ export type {
   Synchronous,
   Table,
   TableJoinOptions,
+  TableSinkOptions,
   Windowed,
   WindowedAggregate,
   WindowedStream,

@@ -12,6 +12,7 @@ import {
 } from '../operators/foreign-key-join.ts';
 import { toIds, toTokens } from '../operators/key-conversion.ts';
 import type { Order } from '../operators/lookup-join.ts';
+import { claimedValue, claimOf, rekeyed } from '../operators/rekey.ts';
 import { repartition } from '../operators/repartition.ts';
 import type { JoinKind } from '../operators/stream-join.ts';
 import {
@@ -27,9 +28,11 @@ import {
 import type { SinkOptions } from '../operators/topics.ts';
 import { type Key, KeyTypes, keyFrom, textTokenOf } from '../state/keys.ts';
 import { keyValueReader } from '../state/queries.ts';
-import type { Graph } from '../topology/graph.ts';
+import { checkName, type Graph, refilled } from '../topology/graph.ts';
 import { bySemantics, type Port } from '../topology/node.ts';
-import type { Table } from './api.ts';
+import { refreshing, type TableView } from '../topology/refresh.ts';
+import { storeOf } from '../topology/task-time.ts';
+import type { Table, TableSinkOptions } from './api.ts';
 import { checkFunction, checkOptions } from './options.ts';
 import {
   checkJoin,
@@ -43,6 +46,7 @@ import {
   step,
   type Traits,
 } from './traits.ts';
+import { tableExit, writeView } from './views.ts';
 
 /** The argument of `aggregate` for each semantics. Both forms have the same signature, and read each other's state. */
 export type AggregateForms = readonly [first: object, second: object];
@@ -108,6 +112,10 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
     this.lookup = lookup;
   }
 
+  get view(): TableView {
+    return { store: storeOf(this.versions.node), lookup: this.lookup };
+  }
+
   map(map: RowFunction): TableChain {
     checkFunction('map', map);
     return this.#derive('map', (value, key) => synchronous(map(value, key)));
@@ -116,6 +124,29 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
   filter(keep: RowFunction): TableChain {
     checkFunction('filter', keep);
     return this.#derive('filter', (value, key) => (synchronous(keep(value, key)) ? value : null));
+  }
+
+  keyBy(name: string, select: RowFunction<Key>): TableChain {
+    checkName('the name of keyBy', name);
+    checkFunction('keyBy', select);
+    const graph = this.#graph;
+    const selectKey = selectorOf(this.types, select);
+    const store = graph.viewStore(name, 'table with new keys', keyValueReader('', claimedValue));
+    const claims = tableExit(graph, this, name, store.signature, (value, id, partition) => {
+      const token = textTokenOf(selectKey(value, id));
+      return token === null ? null : [token, claimOf(value, id, partition)];
+    });
+    const types = new KeyTypes();
+    const inputs = [step(graph, claims, toIds(types, name))];
+    const port = graph.add({ label: 'keyBy', inputs, store, operator: rekeyed(name) });
+    return new TableChain(graph, port, storeLookup(name, claimedValue), {
+      types,
+      hasWindows: false,
+      order: 'timing',
+      isUnstable: true,
+      untimedTombstones: this.untimedTombstones,
+      streamOf: this.streamOf,
+    });
   }
 
   groupBy(select: RowFunction<Key>): object {
@@ -177,8 +208,10 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
     });
   }
 
-  to(topic: string, options?: SinkOptions<unknown, unknown>): void {
-    this.toStream().to(topic, options);
+  to(topic: string, options?: TableSinkOptions<unknown, unknown>): void {
+    if (this.#graph.views) writeView(this.#graph, this, topic, options);
+    else if (options?.exclusive) throw new TopologyError('the option exclusive requires views: true');
+    else this.toStream().to(topic, options);
   }
 
   #derive(label: string, derive: RowFunction): TableChain {
@@ -202,13 +235,22 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
     const types = this.types ?? (kind === 'outerJoin' ? other.types : undefined);
     const joiner = joinerOf(types, args);
     const on = options.on && selectorOf(types, options.on);
+    const store = this.#graph.store(
+      name,
+      `${kind} of tables by ${on ? 'foreign key' : 'key'}`,
+      keyValueReader(),
+    );
+    const isView = this.#graph.views && !on;
+    const byKey = tableJoin(name, kind, this.lookup, other.lookup, joiner);
     const port = this.#graph.add({
       label: kind,
-      store: this.#graph.store(name, `${kind} of tables by ${on ? 'foreign key' : 'key'}`, keyValueReader()),
+      store: isView ? refilled(store) : store,
       inputs: on ? this.#subscribe(kind, name, other, on) : [this.port, other.port],
       operator: on
         ? resolveResponses(name, kind, this.lookup, on, joiner)
-        : tableJoin(name, kind, this.lookup, other.lookup, joiner),
+        : isView
+          ? refreshing(byKey, kind === 'outerJoin' ? [this.view, other.view] : [this.view], name)
+          : byKey,
     });
     // A task interleaves two tables by time only if it reads them directly, and typed keys are repartitioned.
     const isInOrder = !on && [this, other].every((table) => table.order === 'log' && !table.types);

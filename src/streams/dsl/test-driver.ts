@@ -2,12 +2,13 @@
 
 import type { Semantics } from '../../client/admin/streams-semantics.ts';
 import { type JsonContext, type JsonOptions, jsonOptions } from '../../client/json-options.ts';
-import { checkedLater, integer } from '../../client/option-rules.ts';
+import { checkedLater, integer, ofType, rule } from '../../client/option-rules.ts';
 import { type Deserializer, forClient, json, type Serializer, string } from '../../client/serde.ts';
 import { murmur2 } from '../../protocol/murmur2.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { ProcessingError, TopologyError } from '../errors.ts';
 import { keyBytesOf } from '../operators/topics.ts';
+import { VIEW_HEADER } from '../operators/view-output.ts';
 import type { KeyedRow } from '../queries/store-view.ts';
 import { MemoryBackend, MemoryBudget } from '../state/backend.ts';
 import { idOf, type Key, keyFrom, tokenOf } from '../state/keys.ts';
@@ -24,7 +25,9 @@ import {
   SEMANTICS_RULE,
   VIEW_RULES,
   type ViewOptions,
+  viewModeOf,
 } from './options.ts';
+import { TestTopics } from './test-topics.ts';
 
 /** The options of a `TestDriver`. */
 export interface TestDriverOptions extends ViewOptions {
@@ -42,6 +45,10 @@ export interface TestDriverOptions extends ViewOptions {
   readonly semantics?: Semantics;
   /** The defaults of all JSON serdes, as the option `json` of a client sets them. */
   readonly json?: JsonOptions;
+  /** A driver whose topics and state this one continues with, as a new version of an application does. */
+  readonly previous?: TestDriver;
+  /** Discards the state of `previous` and processes its input again, as `odradek streams reset` does. Default false. */
+  readonly reset?: boolean;
 }
 
 /** A record for `TestDriver.send`. */
@@ -76,12 +83,18 @@ interface Running {
   task: Task;
 }
 
+function restore({ backend, rows }: { backend: MemoryBackend; rows: Map<string, Uint8Array> }): void {
+  backend.clear();
+  for (const [key, value] of rows) backend.put(key, unpackState(value));
+}
+
 /** Tests a topology synchronously. Define it on the driver as on an application, then `send` and `read`. */
 export class TestDriver extends StreamsBuilder {
   /** The failures that `onError: 'skip'` has skipped. */
   readonly errors: ProcessingError[] = [];
   readonly #partitions: number;
   readonly #skips: boolean;
+  readonly #continues: boolean;
   readonly #semantics: Semantics;
   readonly #client: JsonContext;
   readonly #budget: MemoryBudget;
@@ -92,7 +105,7 @@ export class TestDriver extends StreamsBuilder {
   readonly #backends = new Map<string, MemoryBackend>();
   /** The compacted contents of each changelog partition. */
   readonly #changelogs = new Map<string, { backend: MemoryBackend; rows: Map<string, Uint8Array> }>();
-  readonly #offsets = new Map<string, number>();
+  readonly #topics: TestTopics;
   readonly #outputs = new Map<string, RawRecord[]>();
   readonly #readers = new Map<string, Running>();
   readonly #running: Running[] = [];
@@ -112,15 +125,24 @@ export class TestDriver extends StreamsBuilder {
       timestampAheadMsMax: integer(0),
       semantics: SEMANTICS_RULE,
       json: jsonOptions,
+      previous: rule('a TestDriver', (value) => value instanceof TestDriver),
+      reset: ofType('boolean'),
       ...VIEW_RULES,
     });
     this.#client = { json: options.json };
     useClient(this, this.#client);
     this.#semantics = options.semantics ?? 2;
-    this.#partitions = options.partitions ?? 1;
-    this.#now = options.now ?? 0;
+    const { previous, reset = false } = options;
+    if (previous) previous.#saveClocks();
+    this.#partitions = options.partitions ?? (previous ? previous.#partitions : 1);
+    this.#now = options.now ?? (previous ? previous.#now : 0);
     this.#timestampAheadMsMax = options.timestampAheadMsMax ?? Number.POSITIVE_INFINITY;
     this.#skips = options.onError === 'skip';
+    this.#topics = new TestTopics(
+      { partitions: this.#partitions, views: viewModeOf(options).views, skips: this.#skips, reset },
+      previous ? previous.#topics : undefined,
+    );
+    this.#continues = previous !== undefined;
     this.#budget = new MemoryBudget(options.stateBytesMax ?? Number.POSITIVE_INFINITY);
   }
 
@@ -168,7 +190,10 @@ export class TestDriver extends StreamsBuilder {
     if (!records) throw new TopologyError(`the topology does not write the topic ${JSON.stringify(topic)}`);
     const keys = forClient(serdes.key ?? string, this.#client);
     const values = forClient(serdes.value ?? json<V>(), this.#client);
-    return records.splice(0).map(({ key, value, timestamp, headers }) => ({
+    const unmarked = records
+      .splice(0)
+      .map((record) => ({ ...record, headers: record.headers.filter(({ key }) => key !== VIEW_HEADER) }));
+    return unmarked.map(({ key, value, timestamp, headers }) => ({
       key: key && keys.deserialize(key, topic, headers),
       value: value && values.deserialize(value, topic, headers),
       timestamp,
@@ -222,15 +247,20 @@ export class TestDriver extends StreamsBuilder {
   restart(): void {
     if (this.#isPending())
       throw new TopologyError('calls of mapAsync are pending; await settle() before restart()');
-    for (const { backend, rows } of this.#changelogs.values()) {
-      backend.clear();
-      for (const [key, value] of rows) backend.put(key, unpackState(value));
-    }
+    for (const changelog of this.#changelogs.values()) restore(changelog);
+    this.#saveClocks();
     for (const running of this.#running) {
-      for (const [topic, time] of running.task.times) running.saved.set(topic, savedClocksOf(time));
       running.task.close();
       running.task = running.subtopology.createTask(running.host);
     }
+  }
+
+  #saveClocks(): void {
+    for (const { task, saved, host } of this.#running)
+      for (const [topic, time] of task.times) {
+        saved.set(topic, savedClocksOf(time));
+        this.#topics.clocks.set(`${topic}/${host.partition}`, saved.get(topic));
+      }
   }
 
   #isPending(): boolean {
@@ -247,19 +277,34 @@ export class TestDriver extends StreamsBuilder {
           ...subtopology.sourceTopics,
           ...subtopology.repartitionSourceTopics.map(({ name }) => name),
         ];
-        const saved = new Map<string, string | undefined>(topics.map((topic) => [topic, undefined]));
+        for (const store of subtopology.stores) {
+          const changelog = {
+            backend: this.#backend(store.name, partition),
+            rows: this.#topics.changelogOf(store, partition),
+          };
+          this.#changelogs.set(`${store.changelog.name}/${partition}`, changelog);
+          restore(changelog);
+        }
+        const saved = new Map(
+          topics.map((topic) => [topic, this.#topics.clocks.get(`${topic}/${partition}`)]),
+        );
         const host = this.#hostOf(partition, saved);
         const running = { subtopology, host, saved, task: subtopology.createTask(host) };
         this.#running.push(running);
         for (const topic of topics) this.#readers.set(`${topic}/${partition}`, running);
-        for (const { name, changelog } of subtopology.stores)
-          this.#changelogs.set(`${changelog.name}/${partition}`, {
-            backend: this.#backend(name, partition),
-            rows: new Map(),
-          });
       }
     }
+    if (this.#continues) this.#catchUp(this.#topology);
     return this.#topology;
+  }
+
+  #catchUp({ globalTables, subtopologies }: Topology): void {
+    for (const { topic } of globalTables)
+      for (const record of this.#topics.recordsOf(topic)) this.#applyGlobally(record);
+    for (const { tableTopics, sourceTopics } of subtopologies)
+      for (const topic of new Set([...tableTopics, ...sourceTopics]))
+        for (const record of this.#topics.takeBacklog(topic)) this.#enqueue(record);
+    this.#run();
   }
 
   #hostOf(partition: number, inputs: TaskHost['inputs']): TaskHost {
@@ -267,6 +312,7 @@ export class TestDriver extends StreamsBuilder {
       partition,
       inputs,
       semantics: this.#semantics,
+      views: this.#topics,
       isMigrated: false,
       timestampAheadMsMax: this.#timestampAheadMsMax,
       partitionCount: () => this.#partitions,
@@ -312,30 +358,54 @@ export class TestDriver extends StreamsBuilder {
   #append(...[topic, key, value, timestamp, headers, target]: Parameters<TaskHost['send']>): RawRecord {
     const partition = target ?? (key === null ? 0 : (murmur2(key) & 0x7fffffff) % this.#partitions);
     const id = `${topic}/${partition}`;
-    const record = { topic, partition, offset: this.#offsets.get(id) ?? 0, timestamp, key, value, headers };
-    this.#offsets.set(id, record.offset + 1);
+    const record = {
+      topic,
+      partition,
+      offset: this.#topics.offsets.get(id) ?? 0,
+      timestamp,
+      key,
+      value,
+      headers,
+    };
+    this.#topics.offsets.set(id, record.offset + 1);
+    const reader = this.#readers.get(id);
+    if (!reader?.subtopology.repartitionSourceTopics.some(({ name }) => name === topic))
+      this.#topics.append(record, reader !== undefined);
+    this.#applyGlobally(record);
+    this.#enqueue(record);
+    return record;
+  }
+
+  #applyGlobally(record: RawRecord): void {
     for (const table of this.#start().globalTables) {
       try {
-        if (table.topic === topic) table.apply(this.#backend(table.name, 0), record);
+        if (table.topic === record.topic) table.apply(this.#backend(table.name, 0), record);
       } catch (error) {
         this.#fail(error);
       }
     }
+  }
+
+  #enqueue(record: RawRecord): void {
+    const id = `${record.topic}/${record.partition}`;
     const reader = this.#readers.get(id);
-    if (!reader) return record;
+    if (!reader) return;
     this.#queue.push([reader, record]);
     this.#lags.set(id, (this.#lags.get(id) ?? 0) + 1);
-    return record;
   }
 
   #run(): void {
     try {
       for (const { task } of this.#running) task.resume();
+      let isRefreshed: boolean;
       do {
+        isRefreshed = true;
+        for (const { task } of this.#running) if (!task.blocked && !task.refresh()) isRefreshed = false;
         for (const [running, record] of this.#takeQueue()) this.#process(running, record);
         this.#followPeers();
         for (const { task } of this.#running) if (task.advance() && task.flush(true)) task.committed();
-      } while (this.#queue.length > 0);
+      } while (this.#queue.length > 0 || !isRefreshed || (!this.#isPending() && this.#topics.serveReads()));
+      this.#topics.onCommitted();
     } finally {
       this.#lags.clear();
     }

@@ -1,6 +1,6 @@
 /** Operators that maintain or read tables. A table emits each change with the old value; null is a missing row. */
 
-import { copy } from '../state/codec.ts';
+import { copy, encodeState } from '../state/codec.ts';
 import { idOf, type Key } from '../state/keys.ts';
 import type { Row } from '../state/store.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
@@ -69,10 +69,15 @@ export const keptChanges: Operator = (_, emit) => [
   },
 ];
 
-/** Returns a writer for the result of a join, which ignores the deletion of a missing row. */
+/** Returns a writer for the result of a join, which ignores the deletion of a missing row, and with views any unchanged row. */
 export function resultWriter(context: TaskContext, name: string, emit: Emit): Emit {
   const store = context.store(name);
   const write = tableWriter(context, name, emit);
+  if (context.host.views.isOn)
+    return (key, value, timestamp) => {
+      if (encodeState(value) !== encodeState(store.get(key as string)?.[1] ?? null))
+        write(key, value, timestamp);
+    };
   return (key, value, timestamp) => {
     if (value !== null || store.get(key as string) !== null) write(key, value, timestamp);
   };
@@ -101,7 +106,7 @@ export function computeRow<T>(
   try {
     return compute() ?? null;
   } catch (error) {
-    context.operatorFailed(error, key, input, timestamp);
+    context.rowFailed(error, key, input, timestamp);
     return null;
   }
 }
@@ -126,8 +131,12 @@ export function derivedTable(
       const get = parent(context);
       return (key) => {
         const row = get(key);
-        const value = row && reapply(() => apply(row[1], key));
-        return row === null || value === null ? null : [row[0], value];
+        if (row === null) return null;
+        // A refresh may be the first time that this version of the function sees the row.
+        const value = context.isRefreshing
+          ? computeRow(context, key, row[1], row[0], () => apply(row[1], key))
+          : reapply(() => apply(row[1], key));
+        return value === null ? null : [row[0], value];
       };
     },
   ];

@@ -18,7 +18,7 @@ import { keyValueReader } from '../state/queries.ts';
 import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
 import { checkName } from '../topology/graph.ts';
 import type { Node, Port, Source } from '../topology/node.ts';
-import type { GlobalTableSpec } from '../topology/types.ts';
+import type { GlobalTableSpec, TaskHost } from '../topology/types.ts';
 
 /** How to read a topic. */
 export interface SourceOptions<V, K = Key> {
@@ -130,13 +130,17 @@ function groupOf(key: string): Uint8Array | undefined {
   return end < 0 ? undefined : utf8(key.slice(0, end));
 }
 
-/** @param hasWindows True if keys may be those of windows, which semantics 2 partitions by the key of their group */
+/**
+ * @param hasWindows True if keys may be those of windows, which semantics 2 partitions by the key of their group
+ * @param target Receives the encoded records instead of the host
+ */
 export function sinkNode(
   input: Port,
   topic: string,
   options: SinkOptions<unknown, unknown>,
   hasWindows: boolean,
   client: JsonContext,
+  target?: Pick<TaskHost, 'send'>,
 ): Node {
   const defaults = forClient(json(), client);
   const values = forClient(options.value, client) ?? defaults;
@@ -172,7 +176,7 @@ export function sinkNode(
         const group = hasWindows && key !== null && semantics === 2 ? groupOf(key) : undefined;
         try {
           const partition = group && partitionOfKey(group, context.host.partitionCount(topic));
-          context.host.send(topic, keyBytes, valueBytes, timestamp, headers, partition);
+          (target ?? context.host).send(topic, keyBytes, valueBytes, timestamp, headers, partition);
         } catch (error) {
           context.abort(error);
         }

@@ -13,6 +13,7 @@ import { awaitSchema, type Context, reportOrStop } from './context.ts';
 import type { GroupProgress, Signals } from './group-progress.ts';
 import { type Input, savedTimeOf } from './input.ts';
 import type { TaskParts } from './takeover.ts';
+import { ViewUpkeep } from './view-upkeep.ts';
 import type { Writer } from './writer.ts';
 
 /** A task processes records for this long before other tasks get a turn. */
@@ -42,6 +43,7 @@ export class ActiveTask {
   readonly #signals: Signals;
   readonly #catchUps = new Map<Route, CatchUp>();
   readonly #isMigrated: boolean;
+  readonly #upkeep: ViewUpkeep;
   #turnEndsAtMs = 0;
   /** The position of each changelog, including the open transaction. */
   readonly #changelogOffsets: number[];
@@ -79,6 +81,7 @@ export class ActiveTask {
       });
       this.#changelogs.set(topic, delivery);
     }
+    this.#upkeep = new ViewUpkeep(context, parts, inputs, group, signals);
     this.task = parts.subtopology.createTask(this.#host());
     for (const input of inputs) input.time = this.task.times.get(input.topic);
   }
@@ -108,8 +111,27 @@ export class ActiveTask {
     return false;
   }
 
-  /** Processes queued records in timestamp order for one turn. */
+  /** True until the task has re-evaluated its tables and compared them with their outputs. */
+  get isRefreshing(): boolean {
+    return this.#upkeep.isBusy;
+  }
+
+  /** Gives stored rows one turn if they need it, and queued records another. */
   process(): Pause {
+    const { task } = this;
+    const upkeep = this.#upkeep;
+    if (!upkeep.isBusy) return this.#processRecords();
+    const wasRefreshed = upkeep.isRefreshed;
+    this.#startTurn();
+    const isDone = !task.blocked && task.advance() && upkeep.step(task);
+    // Other tasks learn of the refresh from a commit.
+    this.#hasWritten ||= upkeep.isOn && upkeep.isRefreshed && !wasRefreshed;
+    const pause = this.#processRecords();
+    return isDone || task.blocked || typeof pause !== 'string' ? pause : 'runnable';
+  }
+
+  /** Processes queued records in timestamp order for one turn. */
+  #processRecords(): Pause {
     const { task } = this;
     this.#startTurn();
     this.#stepCatchUps();
@@ -147,6 +169,7 @@ export class ActiveTask {
       this.#parts.subtopology,
       this.#changelogOffsets,
       this.#context.semantics,
+      this.#upkeep.isOn && this.#upkeep.isRefreshed,
     );
     return this.inputs.map((input) => {
       const { topic, topicId, partition, offset, leaderEpoch } = input;
@@ -314,6 +337,7 @@ export class ActiveTask {
     const { cluster, settings, state, telemetry, semantics } = this.#context;
     return {
       semantics,
+      views: this.#upkeep,
       partition: this.#parts.partition,
       budget: state.budget,
       inputs: new Map(

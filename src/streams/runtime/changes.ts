@@ -3,6 +3,7 @@
 import { Consumer } from '../../client/consumer/consumer.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
 import { ChangeSignal } from '../../client/waiting.ts';
+import { viewNameOf } from '../topology/graph.ts';
 import type { Lineage, Topology } from '../topology/types.ts';
 import { type CommitMetadata, hashOf } from './commit-metadata.ts';
 import { type Context, READER_OPTIONS } from './context.ts';
@@ -35,7 +36,8 @@ const redefinedIn = (commit: Committed, { subtopologies }: Topology): string[] =
   subtopologies
     .flatMap(({ stores }) => stores)
     .filter(
-      ({ name, signature }) => ![undefined, hashOf(signature)].includes(entryOf(name, commit)?.signature),
+      ({ name, id = name, signature }) =>
+        ![undefined, hashOf(signature)].includes(entryOf(id, commit)?.signature),
     )
     .map(({ name }) => name);
 
@@ -44,6 +46,7 @@ const redefinedIn = (commit: Committed, { subtopologies }: Topology): string[] =
  * task's own stores, so for their commits it must do that any task has listed the store.
  */
 function problemOf(lineage: Lineage, topology: Topology, all: readonly Committed[]): Problem | undefined {
+  if (lineage.isRefilled) return undefined;
   const { subtopologies } = topology;
   const name = hashOf(lineage.store);
   const entryIn = (commit: Committed) => entryOf(lineage.store, commit);
@@ -138,6 +141,19 @@ function isRemoved(context: Context, topic: string): boolean {
   );
 }
 
+/** A view may change its tables, but two tasks must not write its store or its output at the same time. */
+function movedViewOf({ subtopologies }: Topology, commit: Committed): string | undefined {
+  for (const subtopology of subtopologies)
+    for (const { name, id = name, signature, refills, isOutput } of subtopology.stores) {
+      const hasMoved = refills && entryOf(id, commit) && !inputTopicsOf(subtopology).includes(commit.topic);
+      const hasRival = commit.metadata?.stores.some(
+        (entry) => entry.signature === hashOf(signature) && entry.name !== hashOf(id),
+      );
+      if (hasMoved || (isOutput && hasRival)) return name;
+    }
+  return undefined;
+}
+
 /** Returns why the instance that made a commit must not process further records, if its topology differs so. */
 function conflictOf(context: Context, commit: Committed): string | undefined {
   const { settings, topology } = context;
@@ -150,12 +166,17 @@ function conflictOf(context: Context, commit: Committed): string | undefined {
   const isUnaccepted = (store: string) => !settings.acceptChanges.includes(store);
   const redefined = redefinedIn(commit, topology).at(0);
   if (redefined) return `writes the store "${redefined}" under another definition. Stop all instances first`;
+  const moved = movedViewOf(topology, commit);
+  if (moved) return `computes the store "${moved}" from other tables. Stop all instances first`;
   const unfed = topology.subtopologies
     .filter(({ sourceTopics }) => metadata?.feeds && sourceTopics.includes(topic))
     .flatMap(({ feeds }) => feeds)
     .find(
-      ({ store, inputs, topics }) =>
-        topics.has(topic) && isUnaccepted(store) && metadata?.feeds?.get(hashOf(store)) !== hashOf(inputs),
+      ({ store, inputs, topics, isRefilled }) =>
+        !isRefilled &&
+        topics.has(topic) &&
+        isUnaccepted(store) &&
+        metadata?.feeds?.get(hashOf(store)) !== hashOf(inputs),
     );
   return (
     unfed &&
@@ -201,7 +222,11 @@ export async function checkRunningInstances(
 
 /** @throws StreamsError if a repartition topic that the topology no longer has holds unprocessed records */
 export async function checkRemovedTopics(context: Context, all: readonly Committed[]): Promise<void> {
-  const removed = all.filter(({ topic }) => isRemoved(context, topic));
+  const stores = context.topology.subtopologies.flatMap((subtopology) => subtopology.stores);
+  // When views are turned on, a grouped table is aggregated again from its rows, which reflect these records.
+  const isSuperseded = (topic: string) =>
+    stores.some(({ id }) => id === viewNameOf(repartitionNameOf(context, topic)));
+  const removed = all.filter(({ topic }) => isRemoved(context, topic) && !isSuperseded(topic));
   const topic = removed.length > 0 && (await firstUnprocessed(context, removed));
   if (!topic) return;
   throw new StreamsError(

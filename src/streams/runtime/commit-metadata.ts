@@ -15,6 +15,9 @@ const FORMAT = 'streams/1';
 /** Starts the word that lists `feeds`. Earlier releases take a word that they do not know for a removed store. */
 const FEEDS = '>';
 
+/** Says that the task has re-evaluated its tables since it started. */
+const REFRESHED = '+refreshed';
+
 export interface CommitMetadata {
   /** The member id of the task's owner, or an empty string if the owner released the task. */
   readonly owner: string;
@@ -22,6 +25,7 @@ export interface CommitMetadata {
   readonly stores: readonly { readonly name: string; readonly signature: string; readonly offset: number }[];
   /** The hashed inputs of each store that the task feeds, by hashed name. Earlier releases did not record them. */
   readonly feeds: ReadonlyMap<string, string> | undefined;
+  readonly isRefreshed: boolean;
 }
 
 export const hashOf = (text: string): string => (murmur2(string.serialize(text, '')) >>> 0).toString(36);
@@ -32,9 +36,10 @@ export function encodeMetadata(
   subtopology: Subtopology,
   offsets: readonly number[],
   semantics: Semantics,
+  isRefreshed = false,
 ): string {
   const entries = subtopology.stores.map(
-    ({ name, signature }, i) => `${hashOf(name)}:${hashOf(signature)}:${offsets[i]}`,
+    ({ name, id = name, signature }, i) => `${hashOf(id)}:${hashOf(signature)}:${offsets[i]}`,
   );
   const feeds = subtopology.feeds.map(({ store, inputs }) => `${hashOf(store)}=${hashOf(inputs)}`);
   return [
@@ -42,6 +47,7 @@ export function encodeMetadata(
     owner,
     ...entries,
     FEEDS + feeds.join(),
+    ...(isRefreshed ? [REFRESHED] : []),
     ...(semantics === 1 ? [SEMANTICS_1_WORD] : []),
   ].join(' ');
 }
@@ -60,18 +66,25 @@ export function decodeMetadata(text: string | null): CommitMetadata | undefined 
     .find((word) => word.startsWith(FEEDS))
     ?.slice(1)
     .split(',');
-  return { owner, stores, feeds: feeds && new Map(feeds.map((pair) => pair.split('=') as [string, string])) };
+  return {
+    owner,
+    stores,
+    isRefreshed: words.includes(REFRESHED),
+    feeds: feeds && new Map(feeds.map((pair) => pair.split('=') as [string, string])),
+  };
 }
 
 type Commits = readonly (CommitMetadata | undefined)[];
 
 function entriesOf(store: StoreSpec, commits: Commits): CommitMetadata['stores'] {
-  const hash = hashOf(store.name);
+  const hash = hashOf(store.id ?? store.name);
   return commits.flatMap((commit) => commit?.stores.filter(({ name }) => name === hash) ?? []);
 }
 
-const remedyOf = (applicationId: string): string =>
-  `To start the store empty, give it a new name and list that in acceptChanges. To rebuild it, ${resetAdvice(applicationId)}`;
+const remedyOf = (applicationId: string, { refills }: StoreSpec): string =>
+  refills
+    ? `To fill it again from its tables, give its operator a new name, or ${resetAdvice(applicationId)}`
+    : `To start the store empty, give it a new name and list that in acceptChanges. To rebuild it, ${resetAdvice(applicationId)}`;
 
 /** @throws StreamsError if the store has state that was written under another definition */
 export function checkSignature(
@@ -90,7 +103,7 @@ export function checkSignature(
   throw new StreamsError(
     'INCOMPATIBLE_CHANGE',
     `the store "${store.name}" is now defined as ${store.signature}, but its state was written under another ` +
-      `definition. Undo the change. ${remedyOf(applicationId)}`,
+      `definition. Undo the change. ${remedyOf(applicationId, store)}`,
   );
 }
 
@@ -107,13 +120,14 @@ export function checkChangelog(
 ): void {
   checkSignature(applicationId, store, commits, gaps);
   const entries = entriesOf(store, commits);
-  const remedy = remedyOf(applicationId);
+  const remedy = remedyOf(applicationId, store);
   if (entries.some(({ offset }) => offset > endOffset))
     throw new StreamsError(
       'STATE_LOST',
       `${store.changelog.name} was deleted or truncated, so the store "${store.name}" cannot be restored. ${remedy}`,
     );
   const wasMovedByOperator = commits.includes(undefined);
+  if (store.refills === 'outdated') return;
   const hasState = countOffsets(gaps, 0, endOffset) > 0;
   if (hasState && entries.length === 0 && !wasMovedByOperator && !acceptChanges.includes(store.name))
     throw new StreamsError(

@@ -8,7 +8,7 @@ import { keyOf } from '../../client/topic-partition.ts';
 import { type ClockReport, NEVER, SourceClock, UNKNOWN } from '../topology/clocks.ts';
 import { type Peer, savedClockOf } from '../topology/time.ts';
 import type { Subtopology } from '../topology/types.ts';
-import { decodeMetadata } from './commit-metadata.ts';
+import { decodeMetadata, hashOf } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { isRecoverable, reasonOf } from './failures.ts';
 import { type Input, savedTimeOf } from './input.ts';
@@ -76,6 +76,16 @@ export class GroupProgress {
     if (local) return local.committedOffset;
     this.#isAwaited = true;
     return this.#remote(topic, partition)?.offset ?? 0;
+  }
+
+  /** True if all tasks that read a topic have committed a refresh, in a version that has this store. */
+  hasRefreshed(topic: string, store: string): boolean {
+    this.#isAwaited = true;
+    for (let partition = 0; partition < this.partitionCount(topic); partition++) {
+      const metadata = decodeMetadata(this.#remote(topic, partition)?.metadata ?? null);
+      if (!metadata?.isRefreshed || !metadata.feeds?.has(hashOf(store))) return false;
+    }
+    return true;
   }
 
   /** Combines the peers of a source in one partition: the lowest floor, and the highest settled time. */

@@ -140,6 +140,7 @@ export class Session {
       role,
       lag: active && sumIfKnown(active.inputs.map(({ lag }) => lag)),
       ...(active?.eventTime !== undefined && { eventTime: active.eventTime }),
+      ...(active?.isRefreshing && { isRefreshing: true }),
       restoreLag: sumIfKnown(
         replicas.map(
           ({ endOffset, checkpoint, gaps }) => endOffset && countOffsets(gaps, checkpoint.offset, endOffset),

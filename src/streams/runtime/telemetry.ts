@@ -60,6 +60,8 @@ export interface TaskMetrics {
   readonly lag: number | undefined;
   /** The lowest event time of the inputs that feed time-based operators, or undefined while one of them has none. */
   readonly eventTime?: number | undefined;
+  /** True until a task that has started has re-evaluated its tables, and compared them with their output topics. */
+  readonly isRefreshing?: boolean;
   /** The number of changelog offsets left to restore, or undefined while it is unknown. */
   readonly restoreLag: number | undefined;
 }

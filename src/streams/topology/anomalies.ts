@@ -12,6 +12,12 @@ export interface RecordCounts {
   keysMisplaced: number;
   /** The records whose key an earlier release rounded, so that they miss any state which that release stored for them. */
   keysRounded: number;
+  /** The times that `keyBy` has given a row of a table the key of another, so that one of them is hidden. */
+  keysDuplicated: number;
+  /** The rows that were deleted from an output topic, because they stem from before a reset or from another table. */
+  rowsSwept: number;
+  /** The rows of other writers that were found in an output topic, and left there. Each task counts at most 1,000. */
+  rowsForeign: number;
 }
 
 export const noRecordCounts = (): RecordCounts => ({
@@ -20,6 +26,9 @@ export const noRecordCounts = (): RecordCounts => ({
   joinMisses: 0,
   keysMisplaced: 0,
   keysRounded: 0,
+  keysDuplicated: 0,
+  rowsSwept: 0,
+  rowsForeign: 0,
 });
 
 const IGNORED = { counter: 'recordsDropped', warning: 'An operator ignored a record' } as const;
@@ -50,6 +59,28 @@ const KINDS = {
     counter: 'joinMisses',
     warning:
       'A join dropped a record, because the table has no row for its key. Use leftJoin to keep such records',
+  },
+  'duplicate-key': {
+    counter: 'keysDuplicated',
+    warning:
+      'keyBy has given several rows of a table the same key, so only the one with the smallest old key is visible. ' +
+      'Include the old key in the new one, or use groupBy',
+  },
+  'failed-row': {
+    counter: 'recordsDropped',
+    warning:
+      "A function has failed on a stored row of a table, so that row is missing from the results. Set onError to 'stop' " +
+      'to see the error. The row returns when the function accepts it',
+  },
+  'stray-row': {
+    counter: 'rowsSwept',
+    warning: 'Rows that the table no longer has were deleted from its output topic',
+  },
+  'foreign-row': {
+    counter: 'rowsForeign',
+    warning:
+      'An output topic has rows of another writer, or of a version without views, and they were left there. If the ' +
+      'topic should hold only this table, write it with to(topic, { exclusive: true })',
   },
   'joined-null': { counter: 'joinMisses' },
   'newer-row': {

@@ -51,6 +51,10 @@ export class TaskContext {
   readonly hooks: Hooks[] = [];
   /** The in-memory indexes of the stores, which count toward the memory limit. */
   readonly indexes: { store: string; index: { readonly bytes: number }; chargedBytes: number }[] = [];
+  /** The work of `Task.refresh`, in order. Each step handles one row. */
+  readonly chores: Iterator<void>[] = [];
+  /** True during one of these steps. */
+  isRefreshing = false;
   /** The input record being processed, or the last one. */
   record: RawRecord;
   /** True while emitting results that do not stem from `record`, such as closed windows. */
@@ -173,6 +177,14 @@ export class TaskContext {
         }
       : this.record;
     this.fail('OPERATOR_FAILED', cause, letter);
+  }
+
+  /** Reports that a function of a table has failed. A stored row fails at every start, so it makes no dead letter. */
+  rowFailed(cause: unknown, key: string | null, value: unknown, timestamp: number): void {
+    this.throwIfAborted();
+    if (this.isRefreshing && !this.host.views.stopsOnError && !(cause instanceof InvariantError))
+      this.host.dropped('failed-row', this.record.topic);
+    else this.operatorFailed(cause, key, value, timestamp);
   }
 
   /** Reports a failure. A record that fails in several branches in a row is reported once. */

@@ -26,6 +26,12 @@ export function checkName(what: string, name: string): string {
 /** The label of a step that the application did not ask for, and that `describe` leaves out. */
 export const HIDDEN = '';
 
+/** Marks a store that its operator brings up to date from tables whenever a task starts. */
+export const refilled = (store: StoreSpec): StoreSpec => ({ ...store, refills: 'outdated' });
+
+/** Names the topics of a store that an exit fills. They differ from those that the same name has without views. */
+export const viewNameOf = (name: string): string => `${name}-view`;
+
 const distinct = (names: readonly string[]): string[] => [...new Set(names)].sort();
 
 /** Merges the sets that overlap. */
@@ -51,6 +57,8 @@ export class Graph {
   client: JsonContext = {};
   /** See `Topology.unordered`. */
   readonly unordered: string[] = [];
+  /** The topics that tables write with the option `views`. */
+  readonly viewOutputs: { topic: string; name: string; isExclusive: boolean }[] = [];
   /** Every node in order of creation, with the topics that feed it within its subtopology. */
   readonly #upstream = new Map<Node, readonly string[]>();
   readonly #names = new Set<string>();
@@ -82,6 +90,13 @@ export class Graph {
     // Expired windows get tombstones. Retention by time could delete a window that is still open in event time.
     const changelog = { name: this.#topicName(name, 'changelog'), configs: { 'cleanup.policy': 'compact' } };
     return { name, signature, changelog, ...(query && { query }) };
+  }
+
+  /** Returns a store that receives the rows of an exit, which fills it when both are new. */
+  viewStore(name: string, signature: string, query?: StoreSpec['query']): StoreSpec {
+    this.#claim('store', name);
+    const id = viewNameOf(name);
+    return { ...this.store(id, signature, query), name, id, refills: 'empty' };
   }
 
   repartitionTopic(name: string, partitions?: number): InternalTopic {

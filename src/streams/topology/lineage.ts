@@ -34,16 +34,18 @@ export function lineagesOf(nodes: readonly Node[]): Lineage[] {
     const stores = [...new Set(inputs.flatMap((input) => input.stores))];
     const texts = inputs.map(({ text }) => text);
     if (store) {
+      const id = store.id ?? store.name;
       const subtracts = node.subtracts ? stores : [];
       const joins = inputs.length > 1 ? stores : [];
       lineages.push({
-        store: store.name,
+        store: id,
+        isRefilled: store.refills !== undefined,
         inputs: texts.join(' '),
         topics: new Set(topics),
         subtracts,
         joins,
       });
-      traces.set(node, { text: store.name, topics, stores: [store.name] });
+      traces.set(node, { text: id, topics, stores: [id] });
       continue;
     }
     const merged = [...new Set(texts.flatMap((text) => text.split('+')))].sort().join('+');

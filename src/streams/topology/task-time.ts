@@ -22,7 +22,7 @@ interface Announcer {
 }
 
 /** A derived table has the store of the table that it is derived from. */
-const storeOf = (node: Node): string => node.store?.name ?? storeOf(node.inputs[0].node);
+export const storeOf = (node: Node): string => node.store?.name ?? storeOf(node.inputs[0].node);
 
 export class TaskTime {
   readonly inputs = new Map<string, InputTime>();

@@ -10,6 +10,9 @@ import type { InputTime } from './time.ts';
 import type { TimePlan } from './time-plan.ts';
 import type { RawRecord, StoreSpec, Task, TaskHost } from './types.ts';
 
+/** The most rows that one turn re-evaluates, however fast they are. */
+const REFRESH_ROWS_MAX = 2_000;
+
 interface Reader {
   readonly source: Source;
   readonly emit: Emit;
@@ -183,6 +186,19 @@ export class OperatorTask implements Task {
     }
     context.throwIfAborted();
     return true;
+  }
+
+  refresh(): boolean {
+    const context = this.#context;
+    const { chores, host } = context;
+    context.detached = context.isRefreshing = true;
+    for (let rows = 0; chores.length > 0 && rows < REFRESH_ROWS_MAX && !this.blocked; rows++) {
+      if (chores[0].next().done) chores.shift();
+      else if (host.shouldYield()) break;
+    }
+    context.detached = context.isRefreshing = false;
+    context.throwIfAborted();
+    return chores.length === 0;
   }
 
   resume(): void {

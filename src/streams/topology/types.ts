@@ -46,6 +46,12 @@ export interface StoreSpec {
   /** Describes the layout of the state. State that was written under another signature is unusable. */
   readonly signature: string;
   readonly changelog: InternalTopic;
+  /** Identifies the state in commits, if the name does not. */
+  readonly id?: string;
+  /** Set if the store is computed from tables, so it may start empty. With `outdated`, it may also have missed changes. */
+  readonly refills?: 'empty' | 'outdated';
+  /** True for the memory of an output. Two of them with the same signature write the same rows. */
+  readonly isOutput?: boolean;
   /** Reads committed rows in key order. The internal stores of joins have no such method. */
   readonly query?: (backend: StoreBackend, query: StoreQuery) => StoreRow[];
 }
@@ -64,6 +70,8 @@ export interface GlobalTableSpec {
 /** Where the records of a store come from. */
 export interface Lineage {
   readonly store: string;
+  /** True if the store is computed from tables, so it need not have seen their input. */
+  readonly isRefilled: boolean;
   /** Describes the inputs of the store. It ends at the nearest stores, and omits the stateless steps of streams. */
   readonly inputs: string;
   /** The topics whose records reach the store, including repartition topics. */
@@ -113,10 +121,35 @@ export interface Topology extends ViewMode {
   prepare(): Promise<void>;
 }
 
+/** A request to read an output topic, once it reflects all records that have entered a route. */
+export interface OutputRead {
+  readonly topic: string;
+  /** The memory of the output. */
+  readonly store: string;
+  readonly route: Route;
+  /** Receives the committed records of each partition in order. After a failure, they start again. */
+  visit(record: RawRecord): void;
+  end(): void;
+}
+
+/** What the views of a task need from its surroundings. */
+export interface ViewHost {
+  /** The option `views`. */
+  readonly isOn: boolean;
+  readonly stopsOnError: boolean;
+  /** Returns a word that is the same in all tasks, and changes when the application is reset. */
+  generationOf(store: string): string;
+  /** False if the task has last run without this store. */
+  isCurrent(store: string): boolean;
+  /** Returns a function that cancels the request. */
+  readOutput(read: OutputRead): () => void;
+}
+
 /** What a task needs from its surroundings. An exception from any method is fatal to the task. */
 export interface TaskHost {
   readonly partition: number;
   readonly semantics: Semantics;
+  readonly views: ViewHost;
   readonly budget: MemoryBudget;
   /** The topics of which the task has a partition, with the clocks that were saved with their offsets. */
   readonly inputs: ReadonlyMap<string, string | undefined>;
@@ -179,6 +212,8 @@ export interface Task {
   advance(): boolean;
   /** Returns false for a watermark. */
   process(record: RawRecord): boolean;
+  /** Re-evaluates stored rows for one turn, and returns false if some are left. Call it only when `process` may be called. */
+  refresh(): boolean;
   /** Forwards the settled results of `mapAsync` in input order. */
   resume(): void;
   /** Makes the next `advance` fire wall-clock timers and close idle windows. */

@@ -1,0 +1,181 @@
+/** What a task does for its views beside processing records: it re-evaluates its tables, and reads its outputs back. */
+
+import { Consumer } from '../../client/consumer/consumer.ts';
+import { abortable, ChangeSignal } from '../../client/waiting.ts';
+import { KafkaError } from '../../protocol/errors.ts';
+import type { OutputRead, Task, ViewHost } from '../topology/types.ts';
+import { CatchUp } from './catch-up.ts';
+import { decodeMetadata, hashOf } from './commit-metadata.ts';
+import { type Context, READER_OPTIONS } from './context.ts';
+import { isRecoverable, reasonOf } from './failures.ts';
+import type { GroupProgress, Signals } from './group-progress.ts';
+import type { Input } from './input.ts';
+import type { TaskParts } from './takeover.ts';
+
+/** The time between two looks at the progress of other tasks, and between two attempts to read an output. */
+const CHECK_MS = 100;
+const RETRY_MS = 1_000;
+
+interface Waiting {
+  readonly read: OutputRead;
+  readonly signal: AbortSignal;
+  catchUp?: CatchUp;
+}
+
+export class ViewUpkeep implements ViewHost {
+  readonly isOn: boolean;
+  readonly stopsOnError: boolean;
+  /** True once the task has re-evaluated all of its rows. */
+  isRefreshed = false;
+  readonly #context: Context;
+  readonly #parts: TaskParts;
+  readonly #inputs: readonly Input[];
+  readonly #group: GroupProgress;
+  readonly #signals: Signals;
+  readonly #waiting = new Set<Waiting>();
+  /** The outputs that have been requested and not yet read. */
+  #unread = 0;
+  #hasChores: boolean;
+  #checkAtMs = 0;
+
+  constructor(
+    context: Context,
+    parts: TaskParts,
+    inputs: readonly Input[],
+    group: GroupProgress,
+    signals: Signals,
+  ) {
+    this.isOn = context.topology.views;
+    this.stopsOnError = context.settings.onError === 'stop';
+    this.#hasChores = this.isOn || parts.subtopology.stores.some(({ refills }) => refills);
+    this.#context = context;
+    this.#parts = parts;
+    this.#inputs = inputs;
+    this.#group = group;
+    this.#signals = signals;
+  }
+
+  get isBusy(): boolean {
+    return this.#hasChores || this.#unread > 0;
+  }
+
+  generationOf(store: string): string {
+    // A reset deletes the changelog, and its successor has another topic id.
+    return hashOf(this.#parts.replicas.find(({ name }) => name === store)?.checkpoint.topicId ?? '');
+  }
+
+  isCurrent(store: string): boolean {
+    const hash = hashOf(store);
+    return this.#inputs.every(
+      ({ startMetadata }) => decodeMetadata(startMetadata)?.stores.some(({ name }) => name === hash) ?? true,
+    );
+  }
+
+  readOutput(read: OutputRead): () => void {
+    const controller = new AbortController();
+    this.#unread++;
+    this.#waiting.add({ read, signal: controller.signal });
+    return () => controller.abort();
+  }
+
+  /** Works for one turn. Returns false if work is left that needs no waiting. */
+  step(task: Task): boolean {
+    if (this.#waiting.size > 0 && this.isRefreshed) this.#checkWaiting();
+    this.#hasChores = !task.refresh();
+    if (this.#hasChores) return false;
+    if (!this.isRefreshed && this.isOn)
+      this.#context.telemetry.info(
+        { subtopology: this.#parts.subtopology.id, partition: this.#parts.partition },
+        'A task has re-evaluated its tables',
+      );
+    this.isRefreshed = true;
+    return true;
+  }
+
+  /** A row that is merely on its way must not be deleted, so all tasks before the output must have done their work. */
+  #checkWaiting(): void {
+    const { clock, realTime } = this.#context.cluster.runtime;
+    if (realTime.clock.monotonicMs() < this.#checkAtMs) return;
+    this.#checkAtMs = realTime.clock.monotonicMs() + CHECK_MS;
+    for (const waiting of this.#waiting) {
+      const { read, signal } = waiting;
+      if (!waiting.catchUp) {
+        const lineage = this.#parts.subtopology.feeds.find(({ store }) => store === read.store);
+        if (![...(lineage?.topics ?? [])].every((topic) => this.#group.hasRefreshed(topic, read.store)))
+          continue;
+        const route = read.route.map(({ topic }) => ({ topic, isRemote: true }));
+        waiting.catchUp = new CatchUp(this.#context, this.#group, this.#signals, route, this.#inputs);
+        waiting.catchUp.coversTime(clock.wallMs());
+      }
+      if (!waiting.catchUp.step(true)) continue;
+      this.#waiting.delete(waiting);
+      this.#readPersistently(read, signal).catch((error: unknown) => {
+        if (!signal.aborted) this.#signals.fail(error);
+      });
+    }
+  }
+
+  async #readPersistently(read: OutputRead, signal: AbortSignal): Promise<void> {
+    const { telemetry } = this.#context;
+    const { topic } = read;
+    for (;;) {
+      try {
+        await this.#read(read, signal);
+        read.end();
+        this.#hasChores = true;
+        telemetry.info(
+          { topic, partition: this.#parts.partition },
+          'A task has compared its output with its table',
+        );
+        break;
+      } catch (error) {
+        signal.throwIfAborted();
+        const fields = { topic, reason: reasonOf(error) };
+        if (error instanceof KafkaError && error.code === 'TOPIC_AUTHORIZATION_FAILED') {
+          telemetry.warn(
+            fields,
+            'The application may not read its output topic, so rows from before a reset stay there. Grant it read access, and restart it',
+          );
+          break;
+        }
+        if (!isRecoverable(error)) throw error;
+        telemetry.warn(fields, 'An output topic could not be read, and will be read again');
+        await this.#sleep(RETRY_MS, signal);
+      }
+    }
+    this.#unread--;
+    this.#signals.wake();
+  }
+
+  async #read({ topic, visit }: OutputRead, signal: AbortSignal): Promise<void> {
+    const { admin, cluster } = this.#context;
+    const length = this.#group.partitionCount(topic);
+    const partitions = Array.from({ length }, (_, partition) => ({ topic, partition }));
+    const endsOf = (isolationLevel: 'read_committed' | 'read_uncommitted') =>
+      abortable(admin.listOffsets(partitions, 'latest', { isolationLevel }), signal);
+    // Committed rows may follow a transaction that is still open.
+    const ends = await endsOf('read_uncommitted');
+    while ((await endsOf('read_committed')).some(({ offset }, i) => offset < ends[i].offset))
+      await this.#sleep(CHECK_MS, signal);
+    const consumer = new Consumer(cluster, { ...READER_OPTIONS, autoOffsetReset: 'earliest' });
+    const consume = async (): Promise<void> => {
+      await consumer.assign(partitions);
+      for await (const record of consumer.untilEnd()) {
+        signal.throwIfAborted();
+        visit(record);
+      }
+    };
+    try {
+      await abortable(consume(), signal);
+    } finally {
+      await consumer.close();
+    }
+    signal.throwIfAborted();
+  }
+
+  async #sleep(ms: number, signal: AbortSignal): Promise<void> {
+    const { runtime } = this.#context.cluster;
+    await new ChangeSignal(runtime).next(runtime.clock.monotonicMs() + ms, signal);
+    signal.throwIfAborted();
+  }
+}
