@@ -7,6 +7,7 @@ import { CLUSTER_NAME, NODE_TRANSACTION_PREFIX, WILDCARD } from '../../protocol/
 import { HTTP_STATE_TOPICS, SCHEMAS_TOPIC } from '../../protocol/internal-topics.ts';
 import { DIVERGED_PREFIX } from '../../protocol/messages/rewind.ts';
 import { deadEventsOf, inboxOf, REQUESTS_SUFFIX, requestsOf, topicOf } from '../../protocol/nest-names.ts';
+import { progressTopicOf } from '../../protocol/progress.ts';
 import { topicNameProblem } from '../../protocol/topic-name.ts';
 import { checkQueueName, jobTargetsOf, PRIORITIES, queueTopicNames } from '../queue/names.ts';
 import { semanticsTopicOf } from './streams-semantics.ts';
@@ -98,6 +99,9 @@ function worker(name: string, options: Partial<Options>): Permission[] {
 
 const byKey = (permissions: readonly Permission[], patterns: readonly string[]): Permission[] =>
   patterns.flatMap((keys) => permissions.map((permission) => ({ ...permission, keys })));
+
+const progressOf = (names: readonly string[] = []) =>
+  names.filter((name) => name !== WILDCARD).map(progressTopicOf);
 
 const CONNECTOR = ['read', 'write', 'create', 'describeConfigs'] as const;
 const source = (name: string, write: readonly string[] = []): Permission[] => [
@@ -203,6 +207,8 @@ export const ROLES = {
       const named = internal?.flatMap((each) => [`${name}-${each}-changelog`, `${name}-${each}-repartition`]);
       return [
         ...topics(['read'], read),
+        ...topics(['read'], progressOf(read)),
+        ...topics(['write', 'create', 'describeConfigs'], progressOf(write)),
         // The application shortens an error text to the size that its dead letter topic allows.
         ...topics(['write', 'create', 'describeConfigs'], write),
         ...topics(
@@ -220,6 +226,7 @@ export const ROLES = {
     options: ['write'],
     permissions: (name, { write }) => [
       ...source(name, write),
+      ...topics(['write', 'create', 'describeConfigs'], progressOf(write)),
       ...topics(CONNECTOR, write ? [] : [`${name}.`], true),
     ],
   },

@@ -60,6 +60,8 @@ const table = z.object({
   hasOutdatedKeys: z.boolean().optional(),
   shape: shape.optional(),
   snapshot: snapshot.optional(),
+  /** The watermark at the end of the last snapshot. */
+  snapshotEndMicros: z.number().optional(),
   /** Why the topic requires a snapshot that has not been started yet. */
   outdated: z.object({ cause: z.string(), message: z.string() }).optional(),
   /** The rows whose current state the topic lacks. A row with a `reason` was rejected; the others will be read. */
@@ -77,6 +79,8 @@ const schema = z.object({
       timeline: z.number(),
       /** Every transaction whose commit record starts before this LSN has been written. */
       lsn,
+      /** The watermark of the topics, in microseconds. Every later transaction gets a later time. */
+      watermarkMicros: z.number().optional(),
       /** The part of the next transaction that has been written. The LSN of a row does not identify it. */
       partial: z.object({ commitLsn: lsn, changes: z.number() }).optional(),
       /** The last transaction that has been written, even in part. Without `micros`, only a bound for it is known. */

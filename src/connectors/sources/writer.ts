@@ -13,6 +13,7 @@ import { atMost } from '../../platform/time/retry.ts';
 import { nodeTimers } from '../../platform/time/timers.ts';
 import { withErrorFitted } from '../../protocol/dead-letter-size.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import { PROGRESS_CONFIGS, progressTopicOf } from '../../protocol/progress.ts';
 import { type RecordHeader, sizeAsBatch } from '../../protocol/record-batch-builder.ts';
 import { ValueError } from '../../values/errors.ts';
 import { REASON_HEADER, shortened } from '../runtime/records.ts';
@@ -20,7 +21,9 @@ import type { OutboxStatus } from '../runtime/status.ts';
 import { SourceError } from './errors.ts';
 import { fatalOf } from './failures.ts';
 import { SOURCE_METRICS } from './metrics.ts';
+import type { SourceProgress, TopicState } from './progress.ts';
 import type { Settings, TableSettings } from './settings.ts';
+import { endOffsets } from './topic-keys.ts';
 
 export interface SourceContext {
   readonly client: Odradek;
@@ -33,6 +36,13 @@ export interface SourceContext {
 
 export type SourceRecord = ProducerRecord<TextOrBytes, TextOrBytes>;
 
+/** The progress of the captured tables, and the state of their snapshots. */
+interface Stamping {
+  readonly progress: SourceProgress;
+  isInSnapshot(topic: string): boolean;
+  states(): TopicState[];
+}
+
 /** `max.message.bytes` of new table and dead-letter topics. An update holds its row twice. */
 const MESSAGE_BYTES_MAX = 32 * 2 ** 20;
 /** The time for which a new topic in the `debezium` format keeps every event. */
@@ -40,6 +50,8 @@ const HISTORY_MS = 7 * 86_400_000;
 /** An upper bound for the framing of a batch with one record. */
 const FRAMING_BYTES = 100;
 const HEADER_FRAMING_BYTES = 6;
+/** An upper bound for the header with the commit time. */
+const STAMP_BYTES = 44;
 const UNACKNOWLEDGED_BYTES_MAX = 2 * 2 ** 20;
 const UNACKNOWLEDGED_JOBS_MAX = 1_000;
 const SLOW_FLUSH_MS = 3_000;
@@ -76,6 +88,9 @@ export class Writer {
   /** The number of records in the open transaction, by topic. */
   readonly #counts = new Map<string, number>();
   readonly #topicIds = new Map<string, string>();
+  /** Whether the source may write each progress topic. */
+  readonly #progressTopics = new Map<string, Promise<boolean>>();
+  #stamping: Stamping | undefined;
   #hasFenced = false;
   #jobs: Promise<unknown>[] = [];
   #jobBytes = 0;
@@ -143,6 +158,32 @@ export class Writer {
     for (const { name, topicId } of described) this.#topicIds.set(name, topicId);
   }
 
+  /** Gives the records of the tables their commit times, and adds their progress to each commit. */
+  stampWith(stamping: Stamping): void {
+    this.#stamping = stamping;
+  }
+
+  /** The ACLs of an earlier release may not cover a progress topic, which must not stop the source. */
+  #createProgressTopic(name: string): Promise<boolean> {
+    const create = async (): Promise<boolean> => {
+      try {
+        await this.#create(name, 1, PROGRESS_CONFIGS);
+      } catch (error) {
+        this.#progressTopics.delete(name);
+        if (!(error instanceof SourceError)) throw error;
+        this.#context.logger.warn(
+          { topic: name, reason: error.message },
+          'Streams applications cannot wait for the snapshots and commits of this source. Grant the role source again, and restart the source',
+        );
+        return false;
+      }
+      return this.watchTopic(name);
+    };
+    const created = this.#progressTopics.get(name) ?? create();
+    this.#progressTopics.set(name, created);
+    return created;
+  }
+
   /** Returns the id of the topic. */
   async createTableTopic({ topic, format }: TableSettings): Promise<string> {
     const { client, settings, logger } = this.#context;
@@ -154,7 +195,10 @@ export class Writer {
       rows: { ...compacted, 'key.index.enable': true },
       debezium: { ...compacted, 'min.compaction.lag.ms': HISTORY_MS, 'delete.retention.ms': HISTORY_MS },
     };
+    // An application that finds the topic must also find its progress.
+    const isPublished = this.#stamping && (await this.#createProgressTopic(progressTopicOf(topic)));
     const policy = await this.#create(topic, settings.partitions, configs[format]);
+    this.#stamping?.progress.track(topic, isPublished ? await endOffsets(client, topic) : undefined);
     if (format === 'rows' && policy.includes('delete'))
       logger.warn(
         { topic },
@@ -228,7 +272,7 @@ export class Writer {
     const { bytesMax = 0, isCompacted = false } = this.#limits.get(topic) ?? {};
     if (isCompacted && (key ?? null) === null)
       throw new ValueError('key', `the compacted topic ${topic} requires a key`);
-    let framing = FRAMING_BYTES;
+    let framing = FRAMING_BYTES + (this.#stamping?.progress.has(topic) ? STAMP_BYTES : 0);
     // The headers of a row are a list of bytes with ASCII names.
     if (Array.isArray(headers))
       for (const header of headers as RecordHeader[])
@@ -246,7 +290,14 @@ export class Writer {
   write(record: SourceRecord): void {
     if (this.#failure) throw this.#failure;
     this.#count(record.topic);
-    this.#producer.write(record, nodeClock.wallMs(), this.#deliveryTo(record.topic));
+    this.#producer.write(this.#stamped(record), nodeClock.wallMs(), this.#deliveryTo(record.topic));
+  }
+
+  #stamped(record: SourceRecord): SourceRecord {
+    const { topic } = record;
+    if (!this.#stamping?.progress.has(topic)) return record;
+    const stamp = this.#stamping.progress.headerOf(topic, this.#stamping.isInSnapshot(topic));
+    return { ...record, headers: [...((record.headers as RecordHeader[] | undefined) ?? []), stamp] };
   }
 
   #deliveryTo(topic: string): Delivery {
@@ -257,8 +308,9 @@ export class Writer {
         this.#failure ??= error;
       };
       const isState = topic === this.#context.settings.stateTopic;
-      const delivered: Delivery['delivered'] = (_tag, _topic, _partition, offset) => {
+      const delivered: Delivery['delivered'] = (_tag, _topic, partition, offset) => {
         if (isState) this.stateOffset = Math.max(this.stateOffset, offset);
+        else this.#stamping?.progress.onDelivered(topic, partition, offset);
       };
       delivery = { delivered, failed };
       this.#deliveries.set(topic, delivery);
@@ -322,13 +374,17 @@ export class Writer {
     const { settings, meter } = this.#context;
     for (const [key, value] of entries) this.write({ topic: settings.stateTopic, partition: 0, key, value });
     await this.flush();
+    // The progress names the offsets of the records that it covers.
+    const progress = this.#stamping?.progress.take(this.#stamping.states()) ?? [];
+    for (const record of progress) this.write(record);
+    if (progress.length > 0) await this.flush();
     assert(this.#jobs.length === 0, 'no job is added between the flush and the commit');
     if (this.#failure) throw this.#failure;
     await this.#producer.commit();
     for (const [topic, count] of this.#counts) {
       if (topic === settings.deadLetterTopic)
         meter.counter(SOURCE_METRICS.deadLetters, settings.name).add(count);
-      else if (topic !== settings.stateTopic)
+      else if (topic !== settings.stateTopic && !this.#progressTopics.has(topic))
         meter.counter(SOURCE_METRICS.records, settings.name, topic).add(count);
     }
     this.#counts.clear();

@@ -27,6 +27,7 @@ import {
   type ViewOptions,
   viewModeOf,
 } from './options.ts';
+import { TestSource } from './test-source.ts';
 import { TestTopics } from './test-topics.ts';
 
 /** The options of a `TestDriver`. */
@@ -110,6 +111,7 @@ export class TestDriver extends StreamsBuilder {
   readonly #readers = new Map<string, Running>();
   readonly #running: Running[] = [];
   readonly #queue: [Running, RawRecord][] = [];
+  readonly #source: TestSource<Running>;
   readonly #waiting: (() => void)[] = [];
   #topology: Topology | undefined;
   #now: number;
@@ -138,6 +140,7 @@ export class TestDriver extends StreamsBuilder {
     this.#now = options.now ?? (previous ? previous.#now : 0);
     this.#timestampAheadMsMax = options.timestampAheadMsMax ?? Number.POSITIVE_INFINITY;
     this.#skips = options.onError === 'skip';
+    this.#source = new TestSource(previous ? previous.#source : undefined);
     this.#topics = new TestTopics(
       { partitions: this.#partitions, views: viewModeOf(options).views, skips: this.#skips, reset },
       previous ? previous.#topics : undefined,
@@ -155,9 +158,7 @@ export class TestDriver extends StreamsBuilder {
     records: TestInput<V> | TestInput<V>[],
     serdes: { key?: Serializer<never>; value?: Serializer<V> } = {},
   ): void {
-    const { globalTables } = this.#start();
-    if (!this.#readers.has(`${topic}/0`) && !globalTables.some((table) => table.topic === topic))
-      throw new TopologyError(`the topology does not read the topic ${JSON.stringify(topic)}`);
+    this.#checkInput(topic);
     const defaults = forClient(json(), this.#client);
     const keys = forClient(serdes.key, this.#client);
     const values = forClient(serdes.value, this.#client) ?? defaults;
@@ -166,7 +167,22 @@ export class TestDriver extends StreamsBuilder {
       const keyBytes =
         token === null ? null : (keys?.serialize(key as never, topic) ?? keyBytesOf(token, topic, defaults));
       const bytes = value === null ? null : values.serialize(value, topic);
-      this.#append(topic, keyBytes, bytes, timestamp, headers);
+      this.#append(topic, keyBytes, bytes, timestamp, this.#source.stamped(topic, timestamp, headers));
+    }
+    this.#run();
+  }
+
+  /**
+   * Plays the source that writes these topics, for an application with `views`. `time` promises that all transactions
+   * up to that commit time have been sent. `snapshot` starts a snapshot, which the next `time` ends. After the first
+   * call, the timestamps of `send` are commit times, and must not decrease.
+   */
+  progress(topics: string | readonly string[], state: { time: number } | { snapshot: true }): void {
+    if (!this.#start().views) throw new TopologyError('progress() requires the option views');
+    for (const topic of [topics].flat()) {
+      this.#checkInput(topic);
+      const endOf = (_: unknown, partition: number) => this.#topics.offsets.get(`${topic}/${partition}`) ?? 0;
+      this.#source.publish(topic, Array.from({ length: this.#partitions }, endOf), state);
     }
     this.#run();
   }
@@ -263,6 +279,12 @@ export class TestDriver extends StreamsBuilder {
       }
   }
 
+  #checkInput(topic: string): void {
+    const { globalTables } = this.#start();
+    if (!this.#readers.has(`${topic}/0`) && !globalTables.some((table) => table.topic === topic))
+      throw new TopologyError(`the topology does not read the topic ${JSON.stringify(topic)}`);
+  }
+
   #isPending(): boolean {
     return this.#running.some(({ task }) => task.pending > 0);
   }
@@ -317,7 +339,8 @@ export class TestDriver extends StreamsBuilder {
       timestampAheadMsMax: this.#timestampAheadMsMax,
       partitionCount: () => this.#partitions,
       shouldYield: () => false,
-      isCaughtUp: () => true,
+      progress: this.#source.table,
+      isCaughtUp: (route) => !this.#source.table.sourcesOf(route).isInSnapshot,
       budget: this.#budget,
       backend: (store) => this.#backend(store, partition),
       wallMs: () => this.#now,
@@ -397,11 +420,16 @@ export class TestDriver extends StreamsBuilder {
   #run(): void {
     try {
       for (const { task } of this.#running) task.resume();
+      const fresh = this.#queue.splice(0);
+      for (const [, record] of this.#source.parked.splice(0)) this.#enqueue(record);
+      for (const entry of fresh) this.#queue.push(entry);
+      this.#source.follow(this.#running, this.#queue);
       let isRefreshed: boolean;
       do {
         isRefreshed = true;
         for (const { task } of this.#running) if (!task.blocked && !task.refresh()) isRefreshed = false;
         for (const [running, record] of this.#takeQueue()) this.#process(running, record);
+        this.#source.follow(this.#running, this.#queue);
         this.#followPeers();
         for (const { task } of this.#running) if (task.advance() && task.flush(true)) task.committed();
       } while (this.#queue.length > 0 || !isRefreshed || (!this.#isPending() && this.#topics.serveReads()));
@@ -414,7 +442,7 @@ export class TestDriver extends StreamsBuilder {
 
   /** Takes the queued records, except those that wait for a table which other queued records may change. */
   #takeQueue(): [Running, RawRecord][] {
-    const queued = this.#queue.splice(0);
+    const queued = this.#queue.splice(0).filter((entry) => !this.#source.park(entry));
     const topics = new Set(queued.map(([, { topic }]) => topic));
     const waits = ([{ task }, { topic }]: [Running, RawRecord]): boolean =>
       task.times.get(topic)?.waits.some(({ route }) => route.some((stage) => topics.has(stage.topic))) ??
@@ -443,7 +471,7 @@ export class TestDriver extends StreamsBuilder {
         for (const source of sources)
           for (const peer of source?.peers ?? [])
             for (let partition = 0; partition < this.#partitions; partition++)
-              if (peer.isRemote || partition === host.partition)
+              if (peer.leadsQuiet || partition === host.partition)
                 source?.clock.follow(newestOf(peer.topic, peer.reader, partition));
       }
   }

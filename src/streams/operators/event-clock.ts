@@ -84,7 +84,14 @@ export class EventClock {
     const quietSince = context.register(store, 'quietSince', UNKNOWN);
     this.#newest = context.register(store, 'newest', UNKNOWN);
     if (quietSince.value === UNKNOWN) this.observe(this.watermark + this.#graceMs);
+    let inputTime = lowestTime(this.#inputs);
     const noteActivity = (): void => {
+      // A filter may leave few records of a busy input, whose time can advance more slowly than the wall clock.
+      if (time.followsInputs && lowestTime(this.#inputs) > inputTime) {
+        const isFirst = inputTime === UNKNOWN;
+        inputTime = lowestTime(this.#inputs);
+        if (!isFirst && inputTime < NEVER) this.observe(inputTime);
+      }
       if (this.#isActive) quietSince.value = host.wallMs();
       this.#isActive = false;
     };

@@ -1,7 +1,7 @@
 /** Joins each record of a stream with a row of a table. The table's changes emit nothing. */
 
 import { idOf } from '../state/keys.ts';
-import { lowestTime, NEVER } from '../topology/clocks.ts';
+import { lowestTime, NEVER, UNKNOWN } from '../topology/clocks.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
 import { bySemantics, DISCARD, type Operator } from '../topology/node.ts';
 import { EventClock, type Timing, timed } from './event-clock.ts';
@@ -65,10 +65,19 @@ function streamInput(
   };
 }
 
-function versionsIn({ host }: TaskContext, history: TableHistory, name: string, acceptsNewer: boolean): Find {
+function versionsIn(
+  { host, time }: TaskContext,
+  history: TableHistory,
+  name: string,
+  acceptsNewer: boolean,
+): Find {
+  const route = time.routeTo(1);
   return (key, timestamp) => {
     const { value, isExact, hasExpired } = history.at(key, timestamp);
     if (isExact) return value;
+    // A snapshot shows that a row exists, but not since when. Its first version stands for all earlier ones.
+    const snapshotEnd = host.progress?.sourcesOf(route).snapshotEnd ?? UNKNOWN;
+    if (!hasExpired && timestamp < snapshotEnd && history.firstTimeOf(key) <= snapshotEnd) return value;
     if (hasExpired) host.dropped('late', name);
     else if (value !== null) host.dropped('newer-row', name);
     return hasExpired || acceptsNewer ? value : null;

@@ -15,6 +15,8 @@ import { wasRounded } from './rounded-keys.ts';
 const ORIGIN_HEADER = '__in';
 /** Holds the token of a key if it differs from the ID, which is the key of the record. */
 const KEY_HEADER = '__streams.key';
+/** Holds the microseconds of a commit time, which the timestamp of a record lacks. */
+const MICROS_HEADER = '__us';
 
 interface RepartitionOptions {
   readonly partitions?: number | undefined;
@@ -22,7 +24,7 @@ interface RepartitionOptions {
   readonly partitionOf?: (value: unknown) => number | undefined;
 }
 
-type Received = RawRecord & Repartitioned & { token?: string };
+type Received = RawRecord & Repartitioned & { token?: string; micros?: number };
 
 export function repartition(graph: Graph, input: Port, name: string, options: RepartitionOptions = {}): Port {
   const internal = graph.repartitionTopic(name, options.partitions);
@@ -49,6 +51,12 @@ function writer(topic: string, { partitionOf }: RepartitionOptions): Operator {
       const bytes = value === null ? null : packState(encodeState(value));
       const origin = context.detached ? null : originOf(context.record);
       let { headers } = context;
+      const wholeMs = Math.floor(timestamp);
+      if (wholeMs !== timestamp)
+        headers = plus(headers, {
+          key: MICROS_HEADER,
+          value: utf8(`${Math.round((timestamp - wholeMs) * 1000)}`),
+        });
       if (origin) headers = plus(headers, { key: ORIGIN_HEADER, value: origin });
       if (id !== token) headers = plus(headers, { key: KEY_HEADER, value: utf8(token as string) });
       try {
@@ -56,7 +64,7 @@ function writer(topic: string, { partitionOf }: RepartitionOptions): Operator {
           topic,
           id === null ? null : utf8(id),
           bytes,
-          timestamp,
+          wholeMs,
           headers,
           partitionOf?.(value),
         );
@@ -74,6 +82,8 @@ function unwrap(record: Received): void {
   if (own > 0 && headers[own - 1].key === KEY_HEADER)
     record.token = textOf(headers[--own].value as Uint8Array);
   record.origin = own > 0 && headers[own - 1].key === ORIGIN_HEADER ? headers[--own].value : null;
+  if (own > 0 && headers[own - 1].key === MICROS_HEADER)
+    record.micros = Number(textOf(headers[--own].value as Uint8Array));
   (record as { headers: unknown }).headers = own === 0 ? NO_HEADERS : headers.slice(0, own);
 }
 
@@ -82,6 +92,6 @@ function decode(record: Received): ReturnType<Source['decode']> {
   return {
     key: record.token ?? (record.key && textOf(record.key)),
     value: record.value && decodeState(unpackState(record.value)),
-    timestamp: record.timestamp,
+    timestamp: record.micros ? (record.timestamp * 1000 + record.micros) / 1000 : record.timestamp,
   };
 }

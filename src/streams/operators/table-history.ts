@@ -94,6 +94,12 @@ export class TableHistory {
     };
   }
 
+  /** Returns the time at which the first known version of a row was written, or Infinity. */
+  firstTimeOf(key: string): number {
+    const first = this.#base(key)?.[1][0] ?? this.#versions.of(key)[0]?.start ?? this.#current(key)?.[0];
+    return first ?? Number.POSITIVE_INFINITY;
+  }
+
   /** Returns the time of the oldest version in the index, or Infinity. */
   oldest(): number {
     return this.#versions.oldest?.start ?? Number.POSITIVE_INFINITY;

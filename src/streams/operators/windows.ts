@@ -229,7 +229,8 @@ export function windowAggregate(name: string, window: Window, aggregator: AnyAgg
         if (key === null) return context.host.dropped('null-key', name);
         if (value === null && window.kind === 'sliding') return context.host.dropped('null-value', name);
         windows.clock.observe(timestamp);
-        if (assign(key, value, timestamp)) return;
+        // The bounds of windows are whole milliseconds, and a commit time has a fraction.
+        if (assign(key, value, Math.floor(timestamp))) return;
         context.host.dropped('late', name);
         late(key, value, timestamp);
       },

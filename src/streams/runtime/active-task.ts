@@ -5,6 +5,7 @@ import type { Delivery } from '../../client/producer/accumulator.ts';
 import type { ConsumerTracer, ProcessSpan } from '../../client/tracing.ts';
 import type { ProcessingError } from '../errors.ts';
 import { isWatermark, lowestTime, NEVER, type Progress } from '../topology/clocks.ts';
+import type { ProgressTable } from '../topology/progress-table.ts';
 import type { InputTime, Route } from '../topology/time.ts';
 import type { RawRecord, Task, TaskHost } from '../topology/types.ts';
 import { CatchUp } from './catch-up.ts';
@@ -12,6 +13,7 @@ import { decodeMetadata, encodeMetadata } from './commit-metadata.ts';
 import { awaitSchema, type Context, reportOrStop } from './context.ts';
 import type { GroupProgress, Signals } from './group-progress.ts';
 import { type Input, savedTimeOf } from './input.ts';
+import type { OutputProgress } from './output-progress.ts';
 import type { TaskParts } from './takeover.ts';
 import { ViewUpkeep } from './view-upkeep.ts';
 import type { Writer } from './writer.ts';
@@ -29,6 +31,12 @@ const LONG_TURN_MS = 5_000;
  */
 type Pause = 'idle' | 'runnable' | 'lagging' | Promise<void>;
 
+/** With `views`, the watermarks that a task receives from the writers of its inputs, and those that it publishes. */
+export interface TopicTimes {
+  readonly inputs: ProgressTable;
+  readonly outputs: OutputProgress;
+}
+
 export class ActiveTask {
   readonly task: Task;
   readonly inputs: readonly Input[];
@@ -41,6 +49,7 @@ export class ActiveTask {
   readonly #writer: Writer;
   readonly #group: GroupProgress;
   readonly #signals: Signals;
+  readonly #topicTimes: TopicTimes | undefined;
   readonly #catchUps = new Map<Route, CatchUp>();
   readonly #isMigrated: boolean;
   readonly #upkeep: ViewUpkeep;
@@ -61,7 +70,9 @@ export class ActiveTask {
     writer: Writer,
     group: GroupProgress,
     signals: Signals,
+    topicTimes: TopicTimes | undefined,
   ) {
+    this.#topicTimes = topicTimes;
     this.#group = group;
     this.#signals = signals;
     this.#isMigrated = inputs.some(
@@ -89,6 +100,7 @@ export class ActiveTask {
   get hasChanges(): boolean {
     return (
       this.#hasWritten ||
+      this.#topicTimes?.outputs.hasChanges ||
       this.inputs.some(
         (input) =>
           input.offset !== input.committedOffset ||
@@ -137,7 +149,7 @@ export class ActiveTask {
     this.#stepCatchUps();
     for (const { time } of this.inputs) time?.repartition?.suspend(this.#group.hasOlderRelease);
     const floors = this.inputs.map(({ time, partition }) =>
-      (time?.sources ?? []).map((source) => source && this.#group.reportOf(source.peers, partition).floor),
+      (time?.sources ?? []).map((source) => source && this.#group.floorOf(source.peers, partition)),
     );
     while (!task.blocked) {
       const loading = this.#peek();
@@ -160,6 +172,14 @@ export class ActiveTask {
   flush(): boolean {
     this.#startTurn();
     return this.task.flush(this.#group.maySendWatermarks);
+  }
+
+  /** Writes the progress of the outputs, and returns whether there was any. The writer must be flushed. */
+  publishProgress(): boolean {
+    const outputs = this.#topicTimes?.outputs;
+    if (!outputs?.hasChanges) return false;
+    outputs.publish();
+    return true;
   }
 
   /** Returns the offsets to commit. The writer must be flushed. */
@@ -218,8 +238,10 @@ export class ActiveTask {
 
   /** Finds the event time of the next record of each input. Returns a promise if one of them needs a schema first. */
   #peek(): Promise<void> | undefined {
+    const progress = this.#topicTimes?.inputs;
     for (const input of this.inputs) {
       const { head } = input;
+      if (progress) input.time?.writer?.follow(progress, input.position);
       if (head === undefined || input.headTimestamp !== undefined) continue;
       const loading = this.task.prepare(head);
       if (loading) return this.#awaitSchema(loading, input, head);
@@ -256,10 +278,13 @@ export class ActiveTask {
   #mustWait(input: Input, timestamp: number, floors: readonly (number | undefined)[]): boolean {
     const { sources, waits } = input.time as InputTime;
     let isWaiting = false;
-    for (const { route, waitMs, covers } of waits) {
+    for (const { route, waitMs, isAsOfRecords, covers } of waits) {
       if (timestamp < 0 || covers(timestamp)) continue;
       const delayMs = Math.min(waitMs, this.#context.settings.idleTimeoutMs);
-      if (!this.#catchUp(route).coversHead(input, delayMs)) isWaiting = true;
+      const catchUp = this.#catchUp(route);
+      if (isAsOfRecords && !catchUp.coversCommit(timestamp)) isWaiting = true;
+      else if (!(isAsOfRecords && catchUp.hasOnlyCommits) && !catchUp.coversHead(input, delayMs))
+        isWaiting = true;
     }
     for (const source of sources) if (source) source.clock.isWaiting = isWaiting;
     let isAhead = false;
@@ -291,7 +316,14 @@ export class ActiveTask {
   #catchUp(route: Route): CatchUp {
     let catchUp = this.#catchUps.get(route);
     if (!catchUp) {
-      catchUp = new CatchUp(this.#context, this.#group, this.#signals, route, this.inputs);
+      catchUp = new CatchUp(
+        this.#context,
+        this.#group,
+        this.#signals,
+        route,
+        this.inputs,
+        this.#topicTimes?.inputs,
+      );
       this.#catchUps.set(route, catchUp);
     }
     return catchUp;
@@ -335,9 +367,12 @@ export class ActiveTask {
 
   #host(): TaskHost {
     const { cluster, settings, state, telemetry, semantics } = this.#context;
+    const outputs = this.#topicTimes?.outputs;
     return {
       semantics,
       views: this.#upkeep,
+      progress: this.#topicTimes?.inputs,
+      promise: outputs && ((topic, time) => outputs.promise(topic, time)),
       partition: this.#parts.partition,
       budget: state.budget,
       inputs: new Map(
@@ -356,13 +391,15 @@ export class ActiveTask {
         return replica.store;
       },
       wallMs: () => cluster.runtime.clock.wallMs(),
-      send: (topic, key, value, timestamp, serializedHeaders, partition) => {
+      send: (topic, key, value, timestamp, headers, partition) => {
+        const delivery = outputs?.deliveryTo(topic);
+        const serializedHeaders = outputs && delivery ? outputs.stamped(topic, timestamp, headers) : headers;
         const record = { topic, partition, key, value, serializedHeaders };
         this.#hasWritten = true;
         this.#writer.write(
           record,
-          timestamp,
-          partition === undefined ? undefined : this.#changelogs.get(topic),
+          Math.floor(timestamp),
+          delivery ?? (partition === undefined ? undefined : this.#changelogs.get(topic)),
         );
       },
       fail: (error, record) => this.#fail(error, record),

@@ -43,6 +43,7 @@ export class GroupProgress {
   #lookedUpAtMs = UNKNOWN;
   #isLookingUp = false;
   #isAwaited = false;
+  #hasQuietInput = false;
   #olderReleaseSinceMs = NEVER;
 
   constructor(
@@ -88,9 +89,20 @@ export class GroupProgress {
     return true;
   }
 
-  /** Combines the peers of a source in one partition: the lowest floor, and the highest settled time. */
-  reportOf(peers: readonly Peer[], partition: number): ClockReport {
-    return combine(peers.map((peer) => (peer.isRemote ? this.#ofAll(peer) : this.#ofOne(peer, partition))));
+  /** Returns the time of the slowest peer of a source in one partition. */
+  floorOf(peers: readonly Peer[], partition: number): number {
+    const limiting = peers.filter(({ limitsLead }) => limitsLead);
+    return combine(
+      limiting.map((peer) => (peer.isRemote ? this.#ofAll(peer) : this.#ofOne(peer, partition, false))),
+    ).floor;
+  }
+
+  /** Returns the time that a quiet partition of a source may adopt from its peers. */
+  settledOf(peers: readonly Peer[], partition: number): number {
+    this.#hasQuietInput ||= peers.some(({ leadsQuiet }) => leadsQuiet);
+    return combine(
+      peers.map((peer) => (peer.leadsQuiet ? this.#ofAll(peer) : this.#ofOne(peer, partition, false))),
+    ).settled;
   }
 
   /** Makes the next lookup come soon, because a task is paused until another one advances. */
@@ -104,7 +116,9 @@ export class GroupProgress {
     this.#reports.clear();
     const nowMs = cluster.runtime.realTime.clock.monotonicMs();
     const isDue = nowMs >= this.#lookedUpAtMs + (this.#isAwaited ? INTERVAL_MS.waiting : this.#intervalMs);
-    if (this.#isLookingUp || !isDue || !(topology.hasWatermarks || this.#isAwaited)) return;
+    if (this.#isLookingUp || !isDue || !(topology.hasWatermarks || this.#isAwaited || this.#hasQuietInput))
+      return;
+    this.#hasQuietInput = false;
     this.#isLookingUp = true;
     this.#isAwaited = false;
     fetchCommitted(cluster, settings.applicationId, null, undefined, false)
@@ -152,12 +166,12 @@ export class GroupProgress {
     const id = `${peer.reader} ${peer.topic}`;
     const report =
       this.#reports.get(id) ??
-      combine(Array.from({ length: this.partitionCount(peer.topic) }, (_, i) => this.#ofOne(peer, i)));
+      combine(Array.from({ length: this.partitionCount(peer.topic) }, (_, i) => this.#ofOne(peer, i, true)));
     this.#reports.set(id, report);
     return report;
   }
 
-  #ofOne({ topic, reader, isRemote }: Peer, partition: number): ClockReport {
+  #ofOne({ topic, reader }: Peer, partition: number, isRemote: boolean): ClockReport {
     const local = this.#localInput(topic, partition)?.time?.sources[reader]?.clock;
     if (local) return local;
     if (!isRemote || this.hasOlderRelease) return combine([]);

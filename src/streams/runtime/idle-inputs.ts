@@ -1,6 +1,6 @@
 /** Lets a partition that is read to its end and has no new records adopt the event time of its peers. */
 
-import type { SourceClock } from '../topology/clocks.ts';
+import { NEVER, type SourceClock } from '../topology/clocks.ts';
 import type { Context } from './context.ts';
 import { isRecoverable } from './failures.ts';
 import type { GroupProgress, Signals } from './group-progress.ts';
@@ -37,8 +37,9 @@ export class IdleInputs {
         const { clock, peers } = source;
         clock.sample(wallMs, input.offset, input.endOffset, settings.idleTimeoutMs);
         if (input.lag !== 0 || !clock.isQuiet(wallMs, settings.idleTimeoutMs)) continue;
-        const time = this.#group.reportOf(peers, input.partition).settled;
-        if (time > clock.time) candidates.push({ input, clock, time });
+        if (!clock.isBehind(NEVER)) continue;
+        const time = this.#group.settledOf(peers, input.partition);
+        if (clock.isBehind(time)) candidates.push({ input, clock, time });
       }
     if (candidates.length > 0 && !this.#isLookingUp) void this.#confirm(candidates);
   }
@@ -61,6 +62,6 @@ export class IdleInputs {
       else if (ends[i].offset <= input.offset && clock.isQuiet(time.wallMs(), settings.idleTimeoutMs))
         clock.follow(peersTime);
     }
-    if (ends?.some((_, i) => candidates[i].clock.time === candidates[i].time)) this.#signals.wake();
+    if (ends && candidates.some(({ clock, time }) => !clock.isBehind(time))) this.#signals.wake();
   }
 }

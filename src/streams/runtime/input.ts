@@ -60,6 +60,11 @@ export class Input implements TopicPartition {
     return this.#next < this.#queue.length ? this.#queue[this.#next] : undefined;
   }
 
+  /** The offset below which all records have been processed. */
+  get position(): number {
+    return this.head?.offset ?? this.offset;
+  }
+
   get lag(): number | undefined {
     return this.unpolled === undefined ? undefined : this.unpolled + this.#queue.length - this.#next;
   }

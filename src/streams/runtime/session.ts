@@ -8,13 +8,15 @@ import { type PolledRecord, TaskLoop } from '../../client/task-loop.ts';
 import { abortable, ChangeSignal } from '../../client/waiting.ts';
 import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
-import { ActiveTask } from './active-task.ts';
+import { ActiveTask, type TopicTimes } from './active-task.ts';
 import { type Context, lookupDeadline, READER_OPTIONS } from './context.ts';
 import { RestartError, reasonOf, StreamsError } from './failures.ts';
 import { GroupProgress } from './group-progress.ts';
 import { IdleInputs } from './idle-inputs.ts';
 import type { Input } from './input.ts';
+import { InputProgress } from './input-progress.ts';
 import type { AssignedTask, Assignment, Member, Role } from './member.ts';
+import { createProgressTopics, OutputProgress } from './output-progress.ts';
 import { Restorer } from './restorer.ts';
 import { inputTopicsOf, type TaskParts, takeOver } from './takeover.ts';
 import type { TaskMetrics } from './telemetry.ts';
@@ -35,6 +37,7 @@ interface Slot extends TaskParts {
   readonly released: AbortController;
   /** Set once an active task is restored. */
   inputs?: readonly Input[];
+  topicTimes?: TopicTimes;
   active?: ActiveTask;
 }
 
@@ -50,6 +53,9 @@ export class Session {
   readonly #restorer: Restorer;
   readonly #group: GroupProgress;
   readonly #idle: IdleInputs;
+  /** Undefined without `views`. */
+  readonly #progress: InputProgress | undefined;
+  #progressTopics: ReadonlySet<string> = new Set();
   readonly #slots = new Map<string, Slot>();
   /** Fires with the first failure as its reason. */
   readonly #ended = new AbortController();
@@ -75,6 +81,7 @@ export class Session {
       this.#loop.get({ topic, partition }),
     );
     this.#idle = new IdleInputs(context, this.#group, this);
+    this.#progress = settings.views ? new InputProgress(context, this) : undefined;
     this.#restorer = new Restorer(context);
     this.#changes = new ChangeSignal(cluster.runtime.realTime);
     this.#maintainAtMs = this.#nowMs() + MAINTENANCE_INTERVAL_MS;
@@ -88,7 +95,10 @@ export class Session {
       const { deadLetters } = this.#context;
       const tables = this.#context.topology.globalTables.map((table) => this.#loadGlobalTable(table));
       await abortable(
-        abortable(Promise.all([this.#writer.begin(), deadLetters?.adjust(), ...tables]), signal),
+        abortable(
+          Promise.all([this.#writer.begin(), this.#startProgress(), deadLetters?.adjust(), ...tables]),
+          signal,
+        ),
         stop,
       );
       this.hasGlobalTables = true;
@@ -153,11 +163,22 @@ export class Session {
     this.#readers.push(restorer.run(this.#ended.signal).catch((error: unknown) => this.fail(error)));
   }
 
+  async #startProgress(): Promise<void> {
+    if (!this.#progress) return;
+    const { signal } = this.#ended;
+    this.#readers.push(this.#progress.run(signal));
+    [this.#progressTopics] = await Promise.all([
+      createProgressTopics(this.#context),
+      this.#progress.ready(signal),
+    ]);
+  }
+
   async #loadGlobalTable(table: GlobalTableSpec): Promise<void> {
     const { cluster, state } = this.#context;
     const { signal } = this.#ended;
     const restorer = new Restorer(this.#context, table);
     this.#startReader(restorer);
+    if (this.#progress) await this.#progress.ready(signal, table.topic);
     const { partitions } = await cluster.topic(table.topic, lookupDeadline(cluster));
     signal.throwIfAborted();
     const replicas = state.openGlobal(table.name, table.topic, partitions.length);
@@ -216,12 +237,18 @@ export class Session {
 
   async #restore(slot: Slot): Promise<void> {
     const { signal } = slot.released;
-    if (slot.role === 'active')
-      [slot.inputs] = await Promise.all([
+    if (slot.role === 'active') {
+      const [inputs] = await Promise.all([
         takeOver(this.#context, slot, this.#writer, this.#restorer, signal),
         this.#group.loadTopics(slot.subtopology),
       ]);
-    else await Promise.all(slot.replicas.map((replica) => this.#restorer.follow(replica, signal)));
+      if (this.#progress) {
+        const outputs = new OutputProgress(this.#context, slot, this.#writer, this.#group);
+        await outputs.load(this.#progressTopics);
+        slot.topicTimes = { inputs: this.#progress.table, outputs };
+      }
+      slot.inputs = inputs;
+    } else await Promise.all(slot.replicas.map((replica) => this.#restorer.follow(replica, signal)));
     this.wake();
   }
 
@@ -231,7 +258,15 @@ export class Session {
     for (const slot of slots) {
       if (!slot.inputs) continue;
       for (const replica of slot.replicas) this.#restorer.unfollow(replica);
-      slot.active = new ActiveTask(this.#context, slot, slot.inputs, this.#writer, this.#group, this);
+      slot.active = new ActiveTask(
+        this.#context,
+        slot,
+        slot.inputs,
+        this.#writer,
+        this.#group,
+        this,
+        slot.topicTimes,
+      );
       this.#active.push(slot.active);
       added.push(...slot.inputs);
     }
@@ -264,6 +299,7 @@ export class Session {
     if (isTick) {
       this.#tickAtMs = this.#nowMs() + TICK_MS;
       this.#idle.tick(inputs);
+      this.#progress?.check(inputs);
       for (const { task } of this.#active) task.tick();
     }
     const commitAtMs = this.#nowMs() + this.#context.settings.commitIntervalMs;
@@ -319,6 +355,8 @@ export class Session {
     const records = changed.reduce((sum, active) => sum + active.records, 0);
     if (changed.length > 0) {
       await this.#writer.flush(signal);
+      // A promise names the offsets of the records that it covers.
+      if (changed.filter((active) => active.publishProgress()).length > 0) await this.#writer.flush(signal);
       signal.throwIfAborted();
       const commits = changed.flatMap((active) =>
         active.commits(released.includes(active) ? '' : this.#member.id),

@@ -56,9 +56,12 @@ export class Writer {
   }
 
   /** Returns a receiver for `write` that reports the offsets of acknowledged records, and their errors. */
-  delivery(onOffset: (offset: number) => void, onError?: (error: Error) => void): Delivery {
+  delivery(
+    onOffset: (offset: number, partition: number) => void,
+    onError?: (error: Error) => void,
+  ): Delivery {
     return {
-      delivered: (_tag, _topic, _partition, offset) => onOffset(offset),
+      delivered: (_tag, _topic, partition, offset) => onOffset(offset, partition),
       failed: (_tag, error) => {
         this.#failure ??= error;
         onError?.(error);

@@ -18,7 +18,7 @@ export interface Slot {
 const SLOT_BYTES = 200;
 const NONE: readonly Slot[] = [];
 
-/** Writes a natural number after a letter that gives its length, so that text order is numeric order. */
+/** Writes a number after a letter that gives its length, so that the text order of natural numbers is numeric order. */
 function sortable(number: number): string {
   const digits = `${number}`;
   return String.fromCharCode(96 + digits.length) + digits;
@@ -80,7 +80,10 @@ export class Timeline<V = unknown> {
   /** Returns a new array of the slots of a key with `from <= start <= to`. */
   between(key: string, from: number, to: number): Slot[] {
     const slots = this.of(key);
-    return slots.slice(positionIn(slots, from, 0), positionIn(slots, to + 1, 0));
+    return slots.slice(
+      positionIn(slots, from, 0),
+      firstIndex(slots, ({ start }) => start > to),
+    );
   }
 
   find(key: string, start: number, end: number): Slot | undefined {

@@ -41,7 +41,10 @@ const STEP = { records: 1024, bytes: 524_288 };
 const LEAD_STEPS_MAX = 48;
 const SAMPLES_PER_TIMEOUT = 100;
 
-/** The event time of one source in one partition: its largest timestamp, or that of its peers while it is idle. */
+/**
+ * The event time of one source in one partition: its largest timestamp, or that of its peers while it is idle. If the
+ * writer of the topic publishes a watermark, that applies instead.
+ */
 export class SourceClock implements Progress, ClockReport {
   time: number;
   readonly held = NEVER;
@@ -52,6 +55,10 @@ export class SourceClock implements Progress, ClockReport {
   /** True while the partition waits for a table. Pausing others for its sake could then block that table. */
   isWaiting = false;
   #newest: number;
+  /** The time that the partition would have without a promise. */
+  #own: number;
+  #promised: number | undefined;
+  readonly #extractsTime: boolean;
   #isActive = false;
   /** The records below this offset are old enough to count for `settled`. */
   #settledOffset = 0;
@@ -61,10 +68,12 @@ export class SourceClock implements Progress, ClockReport {
   #stepRecords = 0;
   #stepBytes = 0;
 
-  constructor(saved: string | undefined, wallMs: number) {
+  constructor(saved: string | undefined, wallMs: number, extractsTime = false) {
     const [time = UNKNOWN, newest = UNKNOWN, settled = UNKNOWN, activeAtMs = wallMs] = numbersOf(saved);
     this.time = time;
     this.#newest = newest;
+    this.#own = Math.max(time, newest);
+    this.#extractsTime = extractsTime;
     this.settled = settled;
     this.activeAtMs = Math.floor(activeAtMs);
   }
@@ -91,7 +100,7 @@ export class SourceClock implements Progress, ClockReport {
     this.#isActive = true;
     if (timestamp > this.#newest) {
       this.#newest = timestamp;
-      if (timestamp > this.time) this.time = timestamp;
+      this.follow(timestamp);
       if (offset < this.#settledOffset) this.settled = timestamp;
     }
     this.#stepBytes += value?.length ?? 0;
@@ -131,7 +140,31 @@ export class SourceClock implements Progress, ClockReport {
 
   /** Adopts the time of the peers. The caller has checked that the partition is quiet and has no unread record. */
   follow(time: number): void {
-    this.time = Math.max(this.time, time);
+    if (time > this.#own) this.#own = time;
+    this.#update();
+  }
+
+  /** True if the time of the peers would move the clock. */
+  isBehind(time: number): boolean {
+    return this.#timeAt(Math.max(this.#own, time)) > this.time;
+  }
+
+  /** Sets the watermark of the topic's writer, or undefined if it publishes none. */
+  promise(time: number | undefined): void {
+    this.#promised = time;
+    this.#update();
+  }
+
+  #update(): void {
+    const time = this.#timeAt(this.#own);
+    if (time > this.time) this.time = time;
+  }
+
+  /** A time from the value may be on another scale than the writer's watermark, which therefore only holds it back. */
+  #timeAt(own: number): number {
+    const promised = this.#promised;
+    if (promised === undefined) return own;
+    return this.#extractsTime || promised === NEVER ? Math.min(own, promised) : promised;
   }
 }
 

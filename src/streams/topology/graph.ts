@@ -137,7 +137,7 @@ export class Graph {
     const nodes = [...this.#upstream.keys()];
     if (nodes.length === 0)
       throw new TopologyError('the application reads no topic; call stream() or table() first');
-    const plan = new TimePlan(nodes);
+    const plan = new TimePlan(nodes, this.views);
     const lineages = lineagesOf(nodes);
     this.#topology ??= {
       applicationId: this.applicationId,
@@ -173,6 +173,7 @@ export class Graph {
       repartitionSourceTopics: sources.flatMap((source) => source.internal ?? []),
       repartitionSinkTopics: topics(sinks.filter((sink) => sink.internal)),
       sinkTopics: topics(sinks.filter((sink) => !sink.internal)),
+      promisedTopics: topics(sinks.filter((sink) => plan.isPromised(sink.topic))),
       tableTopics: topics(sources.filter((source) => source.isTable)),
       copartitionGroups: disjoint(keyed.map((node) => this.#topicsOf(node))).filter(
         (group) => group.length > 1,

@@ -14,6 +14,7 @@ import type { Node, Port } from './node.ts';
 import { type InputTime, type OperatorTime, savedClockOf, type TableWait } from './time.ts';
 import type { TimePlan } from './time-plan.ts';
 import type { TaskHost } from './types.ts';
+import { WriterClock } from './writer-clock.ts';
 
 interface Announcer {
   readonly topic: string;
@@ -30,6 +31,8 @@ export class TaskTime {
   readonly #operators = new Map<Node, OperatorTime>();
   readonly #clocks = new Map<Node, Progress>();
   readonly #announcers: Announcer[] = [];
+  /** The clocks and buffers before each output topic whose watermark is published. */
+  readonly #outputs = new Map<string, readonly Progress[]>();
 
   constructor(nodes: readonly Node[], plan: TimePlan, host: TaskHost) {
     this.#host = host;
@@ -40,6 +43,7 @@ export class TaskTime {
         inputs,
         output,
         isFull: false,
+        followsInputs: plan.views,
         routeTo: (input) => plan.routeTo(input === undefined ? node.inputs : [node.inputs[input]]),
         storeOf: (input) => storeOf(node.inputs[input].node),
       };
@@ -51,15 +55,24 @@ export class TaskTime {
           inputs: inputs[0],
           sent: { time: UNKNOWN, held: NEVER },
         });
+      if (node.sink && plan.isPromised(node.sink.topic))
+        this.#outputs.set(node.sink.topic, [...(this.#outputs.get(node.sink.topic) ?? []), ...inputs.flat()]);
       const use = node.operator.time;
       if (use?.kind !== 'lookup' || (use.isDefault && host.semantics === 1)) continue;
       const wait: TableWait = {
         route: time.routeTo(1),
         waitMs: use.waitMs,
+        isAsOfRecords: use.isAsOf && !plan.extractsTime(node.inputs[1]),
         // The rows of a table are often in no order, so its watermark counts only where memory requires that.
         covers: (timestamp) => time.isFull && lowestTime(inputs[1]) - use.graceMs > timestamp,
       };
       for (const topic of plan.topicsWaitingFor(node)) this.inputs.get(topic)?.waits.push(wait);
+    }
+    for (const { source } of plan.views ? nodes : []) {
+      const input = source && !source.internal ? this.inputs.get(source.topic) : undefined;
+      if (!source || !input) continue;
+      const clocks = input.sources.flatMap((each) => each?.clock ?? []);
+      input.writer ??= new WriterClock(source.topic, host.partition, clocks);
     }
   }
 
@@ -82,8 +95,18 @@ export class TaskTime {
     }
   }
 
+  /** Reports the watermark of each output topic. */
+  promiseOutputs(): void {
+    for (const [topic, inputs] of this.#outputs) this.#host.promise?.(topic, lowestTime(inputs));
+  }
+
   #addSource(node: Node, topic: string, plan: TimePlan): void {
-    const input = this.inputs.get(topic) ?? { sources: [], repartition: undefined, waits: [] };
+    const input = this.inputs.get(topic) ?? {
+      sources: [],
+      repartition: undefined,
+      writer: undefined,
+      waits: [],
+    };
     this.inputs.set(topic, input);
     const saved = this.#host.inputs.get(topic);
     // Merged topics may differ in their partition counts, so a task may lack an input.
@@ -92,7 +115,11 @@ export class TaskTime {
       input.repartition = new RepartitionClock(saved);
       this.#clocks.set(node, input.repartition);
     } else {
-      const clock = new SourceClock(savedClockOf(saved, input.sources.length), this.#host.wallMs());
+      const clock = new SourceClock(
+        savedClockOf(saved, input.sources.length),
+        this.#host.wallMs(),
+        node.source?.extractsTime,
+      );
       input.sources.push({ clock, peers: plan.peersOf(node) });
       this.#clocks.set(node, clock);
     }

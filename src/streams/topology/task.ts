@@ -9,6 +9,7 @@ import { TaskTime } from './task-time.ts';
 import type { InputTime } from './time.ts';
 import type { TimePlan } from './time-plan.ts';
 import type { RawRecord, StoreSpec, Task, TaskHost } from './types.ts';
+import { takeStamp, type WriterClock } from './writer-clock.ts';
 
 /** The most rows that one turn re-evaluates, however fast they are. */
 const REFRESH_ROWS_MAX = 2_000;
@@ -17,6 +18,7 @@ interface Reader {
   readonly source: Source;
   readonly emit: Emit;
   readonly clock: SourceClock | undefined;
+  readonly writer: WriterClock | undefined;
   /** The record that `peek` has decoded ahead of `process`. */
   peeked: RawRecord | undefined;
   decoded: DecodedRecord | undefined;
@@ -49,6 +51,14 @@ const withoutUndefined =
   (operator: Emit): Emit =>
   (key, value, timestamp, old, oldTimestamp) =>
     operator(key, value ?? null, timestamp, old, oldTimestamp);
+
+/** The time in the stamp replaces the timestamp of the record, which for a source is the time of writing. */
+function decodeStamped(source: Source, record: RawRecord): DecodedRecord {
+  const timestamp = takeStamp(record)?.time;
+  if (timestamp === undefined) return source.decode(record);
+  const decoded = source.decode(source.extractsTime ? { ...record, timestamp } : record);
+  return source.extractsTime && decoded.value !== null ? decoded : { ...decoded, timestamp };
+}
 
 export class OperatorTask implements Task {
   readonly #context: TaskContext;
@@ -91,6 +101,7 @@ export class OperatorTask implements Task {
         source,
         emit: handlers[0],
         clock,
+        writer: this.times.get(source.topic)?.writer,
         peeked: undefined,
         decoded: undefined,
         rejection: undefined,
@@ -134,6 +145,7 @@ export class OperatorTask implements Task {
   peek(record: RawRecord): number {
     const readers = this.#readersOf(record);
     if (readers[0].source.internal && isWatermark(record)) return -1;
+    readers[0].writer?.observe(takeStamp(record), record.offset);
     let newest = -1;
     for (const reader of readers) {
       try {
@@ -220,6 +232,7 @@ export class OperatorTask implements Task {
     context.mayFire = true;
     assert(this.pending === 0, 'no record is inside mapAsync when watermarks and state are written');
     if (withWatermarks) this.#time.sendWatermarks();
+    this.#time.promiseOutputs();
     for (const hooks of context.hooks) hooks.save?.();
     for (const entry of context.indexes) {
       host.budget.charge(entry.store, entry.index.bytes - entry.chargedBytes);
@@ -256,7 +269,7 @@ export class OperatorTask implements Task {
   #decode(reader: Reader, record: RawRecord): DecodedRecord {
     if (reader.peeked !== record) {
       const { source } = reader;
-      reader.decoded = source.decode(record);
+      reader.decoded = reader.writer ? decodeStamped(source, record) : source.decode(record);
       reader.peeked = record;
       reader.rejection = source.internal ? undefined : this.#rejectionOf(reader.decoded.timestamp, record);
     }

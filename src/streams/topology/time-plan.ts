@@ -16,6 +16,8 @@ function clockInputsOf({ operator: { time }, inputs }: Node): (readonly Port[])[
 export class TimePlan {
   /** True if any task sends watermarks to another. */
   readonly hasWatermarks: boolean;
+  /** True if times and watermarks cross the topics of the application. */
+  readonly views: boolean;
   readonly #sources: readonly Node[];
   readonly #writers = new Map<string, Node>();
   /** The source nodes in the same task that feed each node. */
@@ -24,9 +26,13 @@ export class TimePlan {
   readonly #remote = new Map<Node, readonly Node[]>();
   readonly #peers = new Map<Node, Map<Node, boolean>>();
   readonly #waiting = new Map<Node, string[]>();
+  /** The sources whose time matters only to an output topic. */
+  readonly #passive = new Set<Node>();
+  readonly #promised = new Set<string>();
 
   /** @param nodes Each node comes after its inputs, and each repartition topic is written before it is read. */
-  constructor(nodes: readonly Node[]) {
+  constructor(nodes: readonly Node[], views = false) {
+    this.views = views;
     this.#sources = nodes.filter((node) => node.source);
     for (const node of nodes) {
       if (node.sink?.internal) this.#writers.set(node.sink.topic, node);
@@ -35,6 +41,7 @@ export class TimePlan {
       if (writer) this.#remote.set(node, [...this.#remoteOf(writer.inputs), ...this.#localOf(writer.inputs)]);
       for (const ports of clockInputsOf(node)) this.#join(ports);
     }
+    if (views) this.#planOutputs(nodes.filter(({ sink }) => sink && !sink.internal));
     this.hasWatermarks = [...this.#peers.keys()].some((node) => node.source?.internal);
     this.#planWaits(nodes.filter(({ operator }) => operator.time?.kind === 'lookup'));
   }
@@ -48,11 +55,23 @@ export class TimePlan {
     return this.#sources.some((node) => topicOf(node) === topic && this.isTimed(node));
   }
 
+  /** True if the application publishes the watermark of an output topic. */
+  isPromised(topic: string): boolean {
+    return this.#promised.has(topic);
+  }
+
+  /** True if any source that feeds a port takes its time from the values. */
+  extractsTime(port: Port): boolean {
+    return this.#feedersOf([port]).some(({ source }) => source?.extractsTime);
+  }
+
   peersOf(source: Node): Peer[] {
     return [...(this.#peers.get(source) ?? [])].map(([peer, isRemote]) => ({
       topic: topicOf(peer),
       reader: this.#sources.filter((other) => topicOf(other) === topicOf(peer)).indexOf(peer),
       isRemote,
+      leadsQuiet: isRemote || this.views,
+      limitsLead: !this.#passive.has(source),
     }));
   }
 
@@ -78,11 +97,30 @@ export class TimePlan {
     return [...new Set(this.#localOf(ports).flatMap((node) => this.#remote.get(node) ?? []))];
   }
 
+  #feedersOf(ports: readonly Port[]): Node[] {
+    return [...this.#remoteOf(ports), ...this.#localOf(ports)];
+  }
+
+  /** A topic that feeds itself has no watermark to wait for. Outputs add no peers to the sources of operators. */
+  #planOutputs(sinks: readonly Node[]): void {
+    const writersOf = (topic: string) => sinks.filter(({ sink }) => sink?.topic === topic);
+    const feedersOf = (topic: string) => this.#feedersOf(writersOf(topic).flatMap(({ inputs }) => inputs));
+    for (const topic of new Set(sinks.flatMap(({ sink }) => sink?.topic ?? []))) {
+      const upstream = new Set(feedersOf(topic).map(topicOf));
+      for (const each of upstream) for (const node of feedersOf(each)) upstream.add(topicOf(node));
+      if (upstream.has(topic)) continue;
+      this.#promised.add(topic);
+      const ports = writersOf(topic).flatMap(({ inputs }) => inputs);
+      for (const node of feedersOf(topic)) if (!this.isTimed(node)) this.#passive.add(node);
+      this.#join(ports, (node) => this.#passive.has(node));
+    }
+  }
+
   /** Makes peers of the sources that feed these ports. */
-  #join(ports: readonly Port[]): void {
+  #join(ports: readonly Port[], gainsPeers: (source: Node) => boolean = () => true): void {
     const remote = this.#remoteOf(ports);
-    const sources = [...remote, ...this.#localOf(ports)];
-    for (const source of sources) {
+    const sources = this.#feedersOf(ports);
+    for (const source of sources.filter(gainsPeers)) {
       const peers = this.#peers.get(source) ?? new Map<Node, boolean>();
       this.#peers.set(source, peers);
       for (const peer of sources)

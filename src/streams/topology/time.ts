@@ -1,6 +1,7 @@
 /** What operators and the runtime see of the event time of a task. */
 
 import type { Progress, RepartitionClock, SourceClock } from './clocks.ts';
+import type { WriterClock } from './writer-clock.ts';
 
 /** A source whose partitions meet those of another at a time-based operator. */
 export interface Peer {
@@ -9,6 +10,10 @@ export interface Peer {
   readonly reader: number;
   /** False if only the partition of the same task matters. */
   readonly isRemote: boolean;
+  /** True if a quiet partition follows all partitions of this source, although they feed other tasks. */
+  readonly leadsQuiet: boolean;
+  /** False if they meet only in an output topic, so that nothing is buffered while one of them is ahead. */
+  readonly limitsLead: boolean;
 }
 
 /** The topics that records pass on their way to an operator, upstream first. */
@@ -22,6 +27,8 @@ export interface OperatorTime {
   readonly output: Progress;
   /** Set by an as-of join that has no room for more versions, so that its stream must catch up with the table. */
   isFull: boolean;
+  /** True with `views`: a busy input keeps the operator from being idle, even if no record reaches it. */
+  readonly followsInputs: boolean;
   /** Returns the route to one input, or to all. */
   routeTo(input?: number): Route;
   /** Returns the name of the store of an input that is a table. */
@@ -33,6 +40,8 @@ export interface TableWait {
   readonly route: Route;
   /** How long to wait for changes of the table that have yet to be written. */
   readonly waitMs: number;
+  /** True if the join is as of the timestamps of the table's records, which may be the commit times of a source. */
+  readonly isAsOfRecords: boolean;
   /** True if a record with this timestamp may go ahead, however many changes of the table are unread. */
   covers(timestamp: number): boolean;
 }
@@ -42,6 +51,8 @@ export interface InputTime {
   /** One entry for each source that reads the topic, or undefined if its time matters to no operator. */
   readonly sources: ({ readonly clock: SourceClock; readonly peers: readonly Peer[] } | undefined)[];
   repartition: RepartitionClock | undefined;
+  /** Set for the source topics of an application with `views`. */
+  writer: WriterClock | undefined;
   readonly waits: TableWait[];
 }
 

@@ -6,6 +6,7 @@ import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import type { ProcessingError } from '../errors.ts';
 import type { MemoryBudget, StoreBackend } from '../state/backend.ts';
 import type { Anomaly } from './anomalies.ts';
+import type { ProgressTable } from './progress-table.ts';
 import type { RawRecord } from './raw-record.ts';
 import type { InputTime, Route } from './time.ts';
 
@@ -90,6 +91,8 @@ export interface Subtopology {
   readonly repartitionSourceTopics: readonly InternalTopic[];
   readonly repartitionSinkTopics: readonly string[];
   readonly sinkTopics: readonly string[];
+  /** The sink topics whose watermarks the application publishes. */
+  readonly promisedTopics: readonly string[];
   /** The inputs that feed tables. They go first among records with equal timestamps. */
   readonly tableTopics: readonly string[];
   /** Disjoint sets of input topics that must have equal partition counts. */
@@ -158,6 +161,10 @@ export interface TaskHost {
   readonly timestampAheadMsMax: number;
   /** Returns the partition count of a topic that the task reads or writes. */
   readonly partitionCount: (topic: string) => number;
+  /** With `views`, what the writers of the source topics have published. */
+  readonly progress?: ProgressTable | undefined;
+  /** Publishes the watermark of one of the `promisedTopics` with the next commit. */
+  readonly promise?: ((topic: string, time: number) => void) | undefined;
   /** True if the task's turn is over. */
   shouldYield(): boolean;
   /**
@@ -168,7 +175,7 @@ export interface TaskHost {
   /** Returns this partition of a store, or a global table. */
   backend(store: string): StoreBackend;
   wallMs(): number;
-  /** Writes a record. Without `partition`, the default partitioner applies. */
+  /** Writes a record. Without `partition`, the default partitioner applies. The timestamp may have a fraction. */
   send(
     topic: string,
     key: Uint8Array | null,

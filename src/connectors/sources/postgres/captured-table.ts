@@ -141,12 +141,13 @@ export class CapturedTable {
     if (this.entry) this.#store.set({ ...this.entry, snapshot });
   }
 
-  finish(): void {
+  finish(snapshotEndMicros: number): void {
     const { entry, settings } = this;
     if (!entry) return;
     this.#store.set({
       ...entry,
       snapshot: undefined,
+      snapshotEndMicros,
       excluded: settings.exclude,
       hidden: entry.hidden?.filter((each) => staysHidden(each, settings)),
       hasOutdatedKeys: undefined,

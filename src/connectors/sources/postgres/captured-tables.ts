@@ -79,6 +79,11 @@ export class CapturedTables {
     return this.#server?.walEnd ?? '0/0';
   }
 
+  /** The server's time at the last poll, before it read `walEnd`. */
+  get polledMicros(): number {
+    return this.#server?.nowMicros ?? 0;
+  }
+
   get searchPath(): string {
     return searchPathOf(this.all.flatMap(({ table }) => table ?? []));
   }

@@ -29,6 +29,8 @@ export interface Server {
   readonly hasGuard: boolean;
   /** Null on a standby. */
   readonly walEnd: string | null;
+  /** The server's clock before it read `walEnd`. */
+  readonly nowMicros: number;
   /** The text of `pg_current_snapshot()`. */
   readonly snapshot: string;
   readonly publication: {
@@ -59,6 +61,7 @@ export async function readServer(database: Connection, { slot }: Settings): Prom
       current_setting('is_superuser')::bool AS "isSuperuser", pg_current_snapshot()::text AS snapshot,
       EXISTS (SELECT FROM pg_event_trigger WHERE evtname = $1 AND evtenabled <> 'D') AS "hasGuard",
       CASE WHEN NOT pg_is_in_recovery() THEN pg_current_wal_lsn() END AS "walEnd",
+      (extract(epoch FROM statement_timestamp()) * 1000000)::int8 AS "nowMicros",
       (SELECT json_build_object('oid', p.oid::int8, 'isOwned', pg_has_role(pubowner, 'usage'),
           'hasAllTables', puballtables,
           'hasOptions', pubinsert AND pubupdate AND pubdelete AND pubtruncate AND pubviaroot

@@ -7,6 +7,7 @@ import { backoffMs, sleep } from '../../../platform/time/retry.ts';
 import { nodeTimers } from '../../../platform/time/timers.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
 import type { OutboxRelay } from '../outbox-relay.ts';
+import type { SourceProgress } from '../progress.ts';
 import type { Position } from '../state.ts';
 import type { StateStore } from '../state-store.ts';
 import type { SourceContext, Writer } from '../writer.ts';
@@ -35,6 +36,8 @@ import { TableReads } from './table-reads.ts';
 const BATCH_MS = 100;
 /** How often a position without records is stored, so that writes to other tables do not retain WAL. */
 const IDLE_COMMIT_MS = 1_000;
+/** The watermark of an idle database stays this far behind its clock, so that a commit in progress keeps its own time. */
+const IDLE_MARGIN_MICROS = 100_000;
 const VERIFY_MS = 10_000;
 const TICK_MS = 250;
 /** The tick while tables are being read or published. */
@@ -54,6 +57,7 @@ export interface Session {
   readonly writer: Writer;
   readonly tables: CapturedTables;
   readonly publisher: Publisher;
+  readonly progress: SourceProgress;
   readonly store: StateStore;
   readonly status: StatusReport;
   readonly signal: AbortSignal;
@@ -81,6 +85,8 @@ export class Pipeline {
   /** The window whose watermark is in the current transaction. */
   #window: ReadWindow | undefined;
   #visible: Visibility | undefined;
+  /** The server's clock at a position that the stream has yet to reach. */
+  #serverTime: { readonly lsn: bigint; readonly micros: number } | undefined;
   #isBackgroundBusy = false;
   #backgroundFailure: Error | undefined;
   #tickMs = BUSY_TICK_MS;
@@ -89,7 +95,7 @@ export class Pipeline {
   #verifiedAtMs = nodeClock.monotonicMs();
 
   constructor(context: SourceContext, session: Session, outbox: OutboxRelay) {
-    const { database, writer, tables, store, signal } = session;
+    const { database, writer, tables, progress, store, signal } = session;
     assert(store.position !== undefined, 'a session has a position');
     this.#context = context;
     this.#session = session;
@@ -109,6 +115,7 @@ export class Pipeline {
       encoders: this.#encoders,
       reads: this.#reads,
       commits,
+      progress,
       signal,
     });
     this.#lsn = lsnOf(store.position.lsn);
@@ -143,6 +150,7 @@ export class Pipeline {
         this.#committedChanges =
           partial && lsnOf(partial.commitLsn) === message.commitLsn ? partial.changes : 0;
         if (this.#replay.onBegin(message)) this.#committedChanges = Number.POSITIVE_INFINITY;
+        else this.#session.progress.begin(message.micros);
         return undefined;
       }
       case 'commit': {
@@ -153,6 +161,7 @@ export class Pipeline {
         this.#lsn = message.endLsn;
         this.#last = transaction;
         if (this.#window) return this.#onWatermark(this.#window, transaction);
+        this.#session.progress.end();
         return this.#writer.ageMs > BATCH_MS || this.#outbox.isIsolating
           ? this.#betweenTransactions()
           : undefined;
@@ -182,7 +191,7 @@ export class Pipeline {
   }
 
   async #betweenTransactions(): Promise<void> {
-    const { tables, store, status } = this.#session;
+    const { tables, progress, store, status } = this.#session;
     const nowMs = nodeClock.monotonicMs();
     const hasAdvanced = this.#lsn > lsnOf(this.#position.lsn);
     if (!this.#writer.isEmpty || (hasAdvanced && nowMs > this.#committedAtMs + IDLE_COMMIT_MS))
@@ -192,6 +201,13 @@ export class Pipeline {
       // Transaction ids wrap around, so an old result must not be used.
       this.#visible = tables.visible;
       if (this.#visible) this.#reads.forgetVisible(this.#visible);
+      this.#serverTime ??= { lsn: lsnOf(tables.walEnd), micros: tables.polledMicros - IDLE_MARGIN_MICROS };
+    }
+    // Without a transaction to show that time passes, the watermark follows the clock of the server.
+    const isAtServerTime = this.#serverTime && this.#lsn >= this.#serverTime.lsn && !this.#position.partial;
+    if (this.#serverTime && isAtServerTime) {
+      progress.advance(this.#serverTime.micros);
+      this.#serverTime = undefined;
     }
     if (nowMs > this.#reportedAtMs + TICK_MS) this.#updateStatus();
     if (nowMs > this.#verifiedAtMs + VERIFY_MS) {
@@ -205,7 +221,8 @@ export class Pipeline {
       this.#startBackgroundWork();
       await this.#rows.completeSnapshots();
     }
-    if (store.hasChanges || status.isDue || !this.#writer.isEmpty) await this.#commit();
+    const isTimeDue = isAtServerTime && progress.hasAdvanced;
+    if (store.hasChanges || status.isDue || isTimeDue || !this.#writer.isEmpty) await this.#commit();
   }
 
   #startBackgroundWork(): void {
@@ -288,6 +305,7 @@ export class Pipeline {
     assert(!this.#transaction, 'rows are written between database transactions');
     this.#window = undefined;
     await this.#rows.onWatermark(window, watermark);
+    this.#session.progress.end();
     this.#reads.close(window);
     // The next query runs during the commit.
     this.#startBackgroundWork();
@@ -304,7 +322,7 @@ export class Pipeline {
 
   /** Commits the records with their position, and only then confirms it. `reason` explains a split transaction. */
   async #commit(reason?: string): Promise<void> {
-    const { store, confirmations, tables, status } = this.#session;
+    const { store, confirmations, progress, tables, status } = this.#session;
     const { settings, logger, meter } = this.#context;
     const position = this.#position;
     assert(this.#lsn >= lsnOf(position.lsn), 'the stored position never decreases', position);
@@ -318,6 +336,8 @@ export class Pipeline {
       logger.warn({ ...position.partial, reason }, 'Committing a part of a database transaction');
     }
     if (this.#last) position.last = { commitLsn: lsnText(this.#last.commitLsn), micros: this.#last.micros };
+    if (!this.#transaction && !position.partial) progress.end();
+    position.watermarkMicros = progress.micros;
     for (const captured of tables.all) captured.save();
     if (store.hasChanges || status.isDue) this.#updateStatus();
     await this.#writer.commitWith([...(status.isDue ? [status.take()] : []), ...store.takeChanges()]);

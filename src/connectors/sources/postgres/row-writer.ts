@@ -8,6 +8,7 @@ import { stateOf } from '../../postgres/sql-states.ts';
 import { SourceError } from '../errors.ts';
 import { KeySweep, type StaleKey } from '../key-sweep.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
+import type { SourceProgress } from '../progress.ts';
 import { hasLostKeys, liveKeys } from '../topic-keys.ts';
 import type { SourceContext, SourceRecord, Writer } from '../writer.ts';
 import { type CapturedTable, idOf } from './captured-table.ts';
@@ -36,6 +37,7 @@ export interface Parts {
   readonly encoders: Encoders;
   readonly reads: TableReads;
   readonly commits: Commits;
+  readonly progress: SourceProgress;
   readonly signal: AbortSignal;
 }
 
@@ -289,7 +291,7 @@ export class RowWriter {
         if (!keys.isDone) continue;
         this.#sweep = undefined;
       }
-      captured.finish();
+      captured.finish(this.#parts.progress.micros);
       logger.info({ table: captured.name, rows: snapshot?.rows }, 'Snapshot complete');
     }
   }

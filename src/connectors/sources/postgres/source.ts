@@ -9,6 +9,7 @@ import { SourceError } from '../errors.ts';
 import { fatalOf, isRecordRejection } from '../failures.ts';
 import { SOURCE_METRICS } from '../metrics.ts';
 import { OutboxRelay } from '../outbox-relay.ts';
+import { SourceProgress } from '../progress.ts';
 import { runSessions } from '../sessions.ts';
 import { StateStore } from '../state-store.ts';
 import { TopicRejections } from '../topic-rejections.ts';
@@ -135,6 +136,17 @@ export class PostgresSource {
     await writer.fence();
     const { store, from, position } = await resume(context, writer, database, replication, this.#status);
     await writer.createTopics();
+    const progress = new SourceProgress(settings.name, position.watermarkMicros);
+    writer.stampWith({
+      progress,
+      isInSnapshot: (topic) => store.get(topic)?.snapshot !== undefined,
+      states: () =>
+        store.tables.map(({ topic, snapshot, snapshotEndMicros }) => ({
+          topic,
+          isInSnapshot: snapshot !== undefined,
+          snapshotEndMicros,
+        })),
+    });
     const background = settings.tables.length > 0 ? await this.#connect(signal) : database;
     const memory = {
       warnings: this.#warnings,
@@ -166,6 +178,7 @@ export class PostgresSource {
       writer,
       tables,
       publisher,
+      progress,
       store,
       status,
       signal,
