@@ -48,6 +48,21 @@ export class Decimal {
     return scale < 0 ? new Decimal(unscaled * 10n ** BigInt(-scale), 0) : new Decimal(unscaled, scale);
   }
 
+  /**
+   * Converts a number, a bigint or the text of a number. A number counts as the digits that it prints.
+   * @throws TypeError for any other value, including NaN and the infinities
+   */
+  static from(value: number | bigint | string | Decimal): Decimal {
+    if (value instanceof Decimal) return value;
+    if (typeof value === 'bigint' || Number.isSafeInteger(value)) return new Decimal(BigInt(value), 0);
+    const parsed = (typeof value === 'string' || typeof value === 'number') && Decimal.parse(`${value}`);
+    if (parsed) return parsed;
+    const type = typeof value === 'string' ? 'other text' : `a value of type ${typeof value}`;
+    throw new TypeError(
+      `expected a finite number, a bigint, a Decimal or text such as "19.90", but got ${typeof value === 'number' || value == null ? value : type}`,
+    );
+  }
+
   /** Reads big-endian two's complement, as Avro, Parquet and Kafka Connect store decimals. */
   static fromBytes(bytes: Uint8Array, scale: number): Decimal {
     if (bytes.length > DIGITS_MAX) throw new RangeError(`a decimal is longer than ${DIGITS_MAX} bytes`);
@@ -59,6 +74,31 @@ export class Decimal {
   /** The number of digits of the unscaled value. */
   get precision(): number {
     return String(this.unscaled < 0n ? -this.unscaled : this.unscaled).length;
+  }
+
+  /** Adds exactly. The result has the larger of the two scales. */
+  plus(other: number | bigint | string | Decimal): Decimal {
+    const term = Decimal.from(other);
+    const scale = Math.max(this.scale, term.scale);
+    const [a, b] = [this.withScale(scale), term.withScale(scale)] as Decimal[];
+    return new Decimal(a.unscaled + b.unscaled, scale);
+  }
+
+  /** Subtracts exactly. The result has the larger of the two scales. */
+  minus(other: number | bigint | string | Decimal): Decimal {
+    const { unscaled, scale } = Decimal.from(other);
+    return this.plus(new Decimal(-unscaled, scale));
+  }
+
+  /** Multiplies exactly. The scale of the result is the sum of the two scales. */
+  times(other: number | bigint | string | Decimal): Decimal {
+    const { unscaled, scale } = Decimal.from(other);
+    return new Decimal(this.unscaled * unscaled, this.scale + scale);
+  }
+
+  /** Returns -1 if this number is smaller than the other, 0 if they are equal, and otherwise 1. */
+  compare(other: number | bigint | string | Decimal): number {
+    return Math.sign(Number(this.minus(other).unscaled));
   }
 
   /** Returns the same number with another scale, or undefined if digits would be lost. */

@@ -5,6 +5,7 @@ import type { Processor } from '../operators/processor.ts';
 import type { SinkOptions } from '../operators/topics.ts';
 import type { Window } from '../operators/windows.ts';
 import type { Key, ScalarKey } from '../state/keys.ts';
+import type { Rank } from '../state/sort-keys.ts';
 import type { ClosingOptions, Duration } from './options.ts';
 
 /** A function of a record. The timestamp is its event time in milliseconds since the epoch. */
@@ -26,8 +27,11 @@ export type SelectedKey<N> = N extends null | undefined ? null : N extends Scala
 
 /** The window of a join between two streams. */
 export interface JoinWindow extends ClosingOptions {
-  /** The largest difference between the timestamps of two records that match. */
-  readonly within: Duration;
+  /**
+   * The largest difference between the timestamps of two records that match. With `before` and `after`, which default
+   * to 0, it says how long before and after the left record the right one may be.
+   */
+  readonly within: Duration | { readonly before?: Duration; readonly after?: Duration };
 }
 
 /** Which version of a row a stream is joined with. */
@@ -125,7 +129,7 @@ export interface Stream<V, K = string | null> {
   ordered(name: string, options?: ClosingOptions): Stream<V, K>;
   /** Sends the records through an internal topic, partitioned by key. */
   repartition(name: string, options?: { partitions?: number }): Stream<V, K>;
-  /** Groups the records by a new key. Records without a key are dropped. */
+  /** Groups the records by a new key. Records without one are dropped, or with `views` form the group null. */
   groupBy<N extends Key>(select: RecordFunction<V, K, N>): GroupedStream<V, NonNullable<SelectedKey<N>>>;
   /** Groups the records by their key. Records without a key are dropped. */
   groupByKey(): GroupedStream<V, NonNullable<K>>;
@@ -204,6 +208,26 @@ export interface Grouped<V, K = string> {
   ): Table<AggregateResult<R, A>, K>;
 }
 
+/** The rows of a table with keys of type `K`, grouped by a key of type `G`. */
+export interface GroupedTable<V, G = string, K = string> extends Grouped<V, G> {
+  /** Like `Table.top`, but for each group. The keys of the result are `GROUP/POSITION`. Requires `views`. */
+  top(
+    name: string,
+    limit: number,
+    rank: (value: V, key: K) => Rank | null | undefined,
+  ): Table<Ranked<V, K> & { readonly group: G }>;
+}
+
+/** A row at a position of `top`. */
+export interface Ranked<V, K = string> {
+  /** The position, from 1. Rows with equal ranks have different positions. */
+  readonly rank: number;
+  /** The key of the row. */
+  readonly key: K;
+  /** The row. */
+  readonly value: V;
+}
+
 /** The records of a stream, grouped by key. */
 export interface GroupedStream<V, K = string> extends Grouped<V, K> {
   /** Divides each group into windows of event time. */
@@ -235,7 +259,7 @@ export interface Windowed<R, K = string> {
 
 /** The outputs of a windowed aggregation. An application may use several of them. */
 export interface WindowedAggregate<V, R, Deleted, K = string> {
-  /** Emits each window once, when it closes. */
+  /** Emits each window once, when it closes. With `views`, the timestamp is the last millisecond of the window. */
   final(): Stream<Windowed<R, K>, string>;
   /** Emits a window whenever it changes. A session that is replaced gets a tombstone. */
   updates(): Stream<Windowed<R, K> | Deleted, string>;
@@ -262,8 +286,16 @@ export interface Table<V, K = string> {
    * several rows have the same new key, the one with the smallest old key is visible, and `keysDuplicated` counts it.
    */
   keyBy<N extends Key>(name: string, select: (value: V, key: K) => N): Table<V, NonNullable<SelectedKey<N>>>;
-  /** Groups the rows by a new key. A changed row is subtracted from its old group and added to its new one. */
-  groupBy<N extends Key>(select: (value: V, key: K) => N): Grouped<V, NonNullable<SelectedKey<N>>>;
+  /**
+   * Groups the rows by a new key. A changed row is subtracted from its old group and added to its new one. With
+   * `views`, the rows without a key form the group null, and a group that loses all its rows is deleted.
+   */
+  groupBy<N extends Key>(select: (value: V, key: K) => N): GroupedTable<V, NonNullable<SelectedKey<N>>, K>;
+  /**
+   * Maintains a table of the `limit` rows with the largest ranks, whose keys are the positions '1', '2' and so on. The
+   * keys of the rows break ties. Requires `views`.
+   */
+  top(name: string, limit: number, rank: (value: V, key: K) => Rank | null | undefined): Table<Ranked<V, K>>;
   /** Joins the rows that have the same key, or, with `on`, by a foreign key. The result has this table's keys. */
   join<W, R, L = string>(
     name: string,

@@ -109,5 +109,5 @@ const periods = new WeakMap<object, string>();
 /** Describes the bounds of a window. The text is part of the signature of its store. */
 export function labelOf({ kind, sizeMs, stepMs, boundsOf }: Window): string {
   if (boundsOf) return `${kind} ${periods.get(boundsOf)}`;
-  return `${kind} ${sizeMs} ms${kind === 'hopping' ? ` every ${stepMs} ms` : ''}`;
+  return `${kind} ${sizeMs} ms${kind === 'hopping' || kind === 'cumulating' ? ` every ${stepMs} ms` : ''}`;
 }

@@ -1,17 +1,21 @@
 /** The public names of the DSL. */
 
 export type { Semantics } from '../../client/admin/streams-semantics.ts';
+export { Decimal } from '../../values/numbers.ts';
 export { ProcessingError, StateLimitError, TopologyError } from '../errors.ts';
 export type {
   AggregateResult,
   Aggregates,
   Aggregator,
   Fold,
+  MeanResult,
   NumericResult,
+  SelectedResult,
 } from '../operators/aggregator.ts';
 export {
   collect,
   count,
+  countDistinct,
   first,
   fold,
   last,
@@ -21,11 +25,14 @@ export {
   min,
   minBy,
   sum,
+  top,
 } from '../operators/aggregator.ts';
 export type { Processor, ProcessorContext, Timer } from '../operators/processor.ts';
 export type { SinkOptions, SourceOptions } from '../operators/topics.ts';
+export { decimal, type Summable } from '../operators/totals.ts';
 export type { Window } from '../operators/windows.ts';
 export type { Key, ScalarKey } from '../state/keys.ts';
+export { type Ascending, ascending, type Comparable, type Rank } from '../state/sort-keys.ts';
 export type { RecordCounts } from '../topology/anomalies.ts';
 export type { StoreRow } from '../topology/types.ts';
 export type {
@@ -33,10 +40,12 @@ export type {
   GlobalTable,
   Grouped,
   GroupedStream,
+  GroupedTable,
   JoinedStream,
   JoinedTable,
   JoinOn,
   JoinWindow,
+  Ranked,
   RecordFunction,
   SelectedKey,
   Stream,
@@ -58,5 +67,5 @@ export type {
   ViewOptions,
   WindowOptions,
 } from './options.ts';
-export { hopping, session, sliding, tumbling } from './options.ts';
+export { cumulating, hopping, session, sliding, tumbling } from './options.ts';
 export { TestDriver, type TestDriverOptions, type TestInput, type TestOutput } from './test-driver.ts';

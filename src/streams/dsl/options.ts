@@ -37,9 +37,9 @@ export interface ClosingOptions {
 /** The length of a window, and when it closes. */
 export interface WindowOptions extends TimeUnits, ClosingOptions {}
 
-/** The options of `hopping`. */
+/** The options of `hopping` and `cumulating`. */
 export interface HoppingOptions extends WindowOptions {
-  /** The distance between the starts of two windows. */
+  /** The distance between the starts of two hopping windows, or the ends of two cumulating ones. */
   readonly every: Duration;
 }
 
@@ -111,6 +111,18 @@ export function hopping(options: HoppingOptions): Window<'hopping'> {
     throw new TopologyError(
       'every must not exceed the length of a hopping window, or records would be in no window',
     );
+  return { ...window, stepMs };
+}
+
+/**
+ * Creates windows that start with their period and grow by `every`, such as the day so far at each hour. Periods are
+ * aligned to the epoch. A window includes its start and excludes its end.
+ */
+export function cumulating(options: HoppingOptions): Window<'cumulating'> {
+  const window = windowOf('cumulating', options, { every: checkedLater });
+  const stepMs = msOf('every', options.every, Math.ceil(window.sizeMs / WINDOWS_PER_RECORD_MAX));
+  if (window.sizeMs % stepMs !== 0)
+    throw new TopologyError('the length of a cumulating window must be a multiple of every');
   return { ...window, stepMs };
 }
 

@@ -5,6 +5,7 @@ import { TopologyError } from '../errors.ts';
 import { aggregatorOf, commutativeOf } from '../operators/aggregator.ts';
 import { type AsyncMapper, coalesce, mapAsync, synchronous } from '../operators/buffers.ts';
 import { distinct, type Identified } from '../operators/distinct.ts';
+import { groupTokenOf, type StreamAggregates, streamAggregates } from '../operators/groups.ts';
 import { toWindowTokens } from '../operators/key-conversion.ts';
 import type { Order } from '../operators/lookup-join.ts';
 import { ordered } from '../operators/ordered.ts';
@@ -21,6 +22,7 @@ import { checkName, type Graph, HIDDEN } from '../topology/graph.ts';
 import { bySemantics, type Operator, type Port } from '../topology/node.ts';
 import type { DistinctOptions, RecordFunction, Stream } from './api.ts';
 import { labelOf } from './calendar.ts';
+import { aggregateRecords } from './groups.ts';
 import {
   CLOSING_RULES,
   type ClosingOptions,
@@ -138,7 +140,10 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
 
   keyBy(select: Callback<Key>, options: { keepType?: boolean } = {}): StreamChain {
     checkOptions('keyBy', options, { keepType: ofType('boolean') });
-    const convert = options.keepType ? tokenOf : textTokenOf;
+    return this.#keyBy(select, options.keepType ? tokenOf : textTokenOf);
+  }
+
+  #keyBy(select: Callback<Key>, convert: (key: unknown) => string | null): StreamChain {
     return this.#each(
       'keyBy',
       select,
@@ -263,21 +268,18 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
 
   groupBy(select: Callback<Key>): object {
     checkFunction('groupBy', select);
-    return this.keyBy(select).groupByKey();
+    return this.#keyBy(select, this.#graph.views ? groupTokenOf : textTokenOf).groupByKey();
   }
 
   groupByKey(): object {
     return {
       aggregate: (name: string, given: object) => {
         const traits = this.#tableTraits(accumulated(this.#traits.order));
-        return aggregateTable(
-          this.#graph,
-          byKey(this.#flow, name, traits.types, name),
-          name,
-          this.#aggregates(name, given),
-          'values',
-          traits,
-        );
+        const graph = this.#graph;
+        const input = byKey(this.#flow, name, traits.types, name);
+        const forms = this.#aggregates(name, given);
+        if (!graph.views) return aggregateTable(graph, input, name, forms, 'values', traits);
+        return new TableChain(graph, ...aggregateRecords(graph, input, name, given), traits);
       },
       window: (window: Window) => ({
         aggregate: (name: string, given: object) => this.#windowed(window, name, given),
@@ -350,11 +352,15 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
   #windowed(window: Window, name: string, given: object): object {
     if (window?.kind === undefined)
       throw new TopologyError(
-        'window requires the result of tumbling(), hopping(), sliding(), session() or calendar()',
+        'window requires the result of tumbling(), hopping(), cumulating(), sliding(), session() or calendar()',
       );
-    const [first, aggregator] = this.#aggregates(name, given).map((form) =>
-      aggregatorOf(form, window.kind === 'session' ? 'merge' : undefined),
-    );
+    const { views } = this.#graph;
+    const needs = window.kind === 'session' ? 'merge' : undefined;
+    const [first, aggregator] = this.#aggregates(name, given).map((form): StreamAggregates => {
+      if (views) return streamAggregates(given, needs);
+      const plain = aggregatorOf(form, needs);
+      return { ...plain, bind: () => plain };
+    });
     const label = labelOf(window);
     const store = this.#graph.store(
       name,
@@ -362,8 +368,8 @@ export class StreamChain implements Record<keyof Stream<unknown>, unknown> {
       windowReader(WINDOW_PREFIX, aggregator.result),
     );
     const operator = bySemantics(
-      windowAggregate(name, window, first),
-      windowAggregate(name, window, aggregator),
+      windowAggregate(name, window, (context) => first.bind(context, name), views),
+      windowAggregate(name, window, (context) => aggregator.bind(context, name), views),
     );
     const types = typesOf(this.#flow);
     const port = this.#graph.add({

@@ -4,10 +4,17 @@ import { checkedLater, oneOf } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { toIds } from '../operators/key-conversion.ts';
 import { currentRowJoin, sortedTableJoin, tableLookupJoin } from '../operators/lookup-join.ts';
-import { type JoinKind, streamJoin } from '../operators/stream-join.ts';
+import { type JoinInterval, type JoinKind, streamJoin } from '../operators/stream-join.ts';
 import type { Lookup } from '../operators/tables.ts';
 import type { JoinWindow, TableJoinOptions } from './api.ts';
-import { CLOSING_RULES, type ClosingOptions, checkOptions, msOf, timingOf } from './options.ts';
+import {
+  CLOSING_RULES,
+  type ClosingOptions,
+  checkOptions,
+  type Duration,
+  msOf,
+  timingOf,
+} from './options.ts';
 import { TableChain } from './table-chain.ts';
 import {
   accumulated,
@@ -76,6 +83,19 @@ export function joinTable(flow: Flow, kind: JoinKind, args: JoinArguments): Flow
   return resultOf(flow, port, types, { partitioned: flow.traits.partitioned });
 }
 
+function intervalOf(window: JoinWindow): JoinInterval {
+  checkOptions('a join of two streams', window, { within: checkedLater, ...CLOSING_RULES });
+  const { within } = window;
+  if (within === undefined)
+    throw new TopologyError('a join of two streams requires a window, as in { within: { minutes: 5 } }');
+  if (typeof within !== 'object' || within === null || !('before' in within || 'after' in within)) {
+    const withinMs = msOf('within', within as Duration);
+    return [withinMs, withinMs];
+  }
+  checkOptions('within', within, { before: checkedLater, after: checkedLater });
+  return [msOf('before', within.before ?? 0), msOf('after', within.after ?? 0)];
+}
+
 /** Returns the results of a join of two streams, and a function that returns its late records. */
 export function joinStreams(
   flow: Flow,
@@ -88,13 +108,12 @@ export function joinStreams(
   const window = options as JoinWindow;
   const types = (kind === 'outerJoin' && typesOf(other)) || typesOf(flow);
   const joiner = joinerOf(types, args);
-  checkOptions('a join of two streams', window, { within: checkedLater, ...CLOSING_RULES });
-  if (window.within === undefined)
-    throw new TopologyError('a join of two streams requires a window, as in { within: { minutes: 5 } }');
-  const withinMs = msOf('within', window.within);
+  const interval = intervalOf(window);
+  const [beforeMs, afterMs] = interval;
+  const span = beforeMs === afterMs ? `within ${afterMs}` : `from -${beforeMs} to ${afterMs}`;
   const port = graph.add({
     label: kind,
-    store: graph.store(name, `${kind} of streams within ${withinMs} ms`),
+    store: graph.store(name, `${kind} of streams ${span} ms`),
     inputs: [
       byKey(flow, `${name}-left`, types, name),
       // Only an outer join emits the keys of its right side.
@@ -103,7 +122,7 @@ export function joinStreams(
         : byKey(other, `${name}-right`, typesOf(other)),
     ],
     outputs: 2,
-    operator: streamJoin(name, kind, joiner, withinMs, timingOf(window)),
+    operator: streamJoin(name, kind, joiner, interval, timingOf(window)),
   });
   const [a, b] = [flow.traits, other.traits];
   const traits: Partial<Traits> = {

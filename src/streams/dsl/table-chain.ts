@@ -33,6 +33,7 @@ import { bySemantics, type Port } from '../topology/node.ts';
 import { refreshing, type TableView } from '../topology/refresh.ts';
 import { storeOf } from '../topology/task-time.ts';
 import type { Table, TableSinkOptions } from './api.ts';
+import { aggregateRows, type GroupTable, type TopArguments, topRows } from './groups.ts';
 import { checkFunction, checkOptions } from './options.ts';
 import {
   checkJoin,
@@ -152,6 +153,13 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
   groupBy(select: RowFunction<Key>): object {
     checkFunction('groupBy', select);
     const graph = this.#graph;
+    const top = (...args: TopArguments) => this.#groups(topRows(graph, this, select, ...args));
+    if (graph.views)
+      return {
+        aggregate: (name: string, given: object) =>
+          this.#groups(aggregateRows(graph, this, select, name, given)),
+        top,
+      };
     const { streamOf } = this;
     const selectKey = selectorOf(this.types, select);
     // `regroup` emits IDs, and the task that aggregates them must learn their types from tokens.
@@ -166,6 +174,7 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
       toTokens(selected),
     );
     return {
+      top,
       aggregate(name: string, given: object) {
         const types = new KeyTypes();
         const input = step(graph, repartition(graph, changes, name), toIds(types, name));
@@ -179,6 +188,10 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
         });
       },
     };
+  }
+
+  top(...args: TopArguments): TableChain {
+    return this.#groups(topRows(this.#graph, this, undefined, ...args));
   }
 
   join(...args: JoinArguments): TableChain {
@@ -212,6 +225,17 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
     if (this.#graph.views) writeView(this.#graph, this, topic, options);
     else if (options?.exclusive) throw new TopologyError('the option exclusive requires views: true');
     else this.toStream().to(topic, options);
+  }
+
+  #groups({ port, lookup, types }: GroupTable): TableChain {
+    return new TableChain(this.#graph, port, lookup, {
+      types,
+      hasWindows: false,
+      order: 'timing',
+      isUnstable: true,
+      untimedTombstones: false,
+      streamOf: this.streamOf,
+    });
   }
 
   #derive(label: string, derive: RowFunction): TableChain {

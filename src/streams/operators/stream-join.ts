@@ -10,19 +10,24 @@ import { EventClock, type Timing, timed } from './event-clock.ts';
 export type JoinKind = 'join' | 'leftJoin' | 'outerJoin';
 export type Joiner = (left: unknown, right: unknown, key: string | null) => unknown;
 
+/** How long before and after a left record its partners may be. */
+export type JoinInterval = readonly [beforeMs: number, afterMs: number];
+
 /** The outputs are the results and the records that are too late to be retained. */
 export function streamJoin(
   name: string,
   kind: JoinKind,
   joiner: Joiner,
-  withinMs: number,
+  [beforeMs, afterMs]: JoinInterval,
   timing: Timing,
 ): Operator {
   // A record whose window is still open can match a partner that is one more window older.
-  const retentionMs = withinMs + Math.max(withinMs, 1);
+  const retentionMs = Math.max(beforeMs, afterMs) + Math.max(Math.min(beforeMs, afterMs), 1);
   const operator: Operator = (context, emit, late) => {
     const sideOf = (prefix: string, outer: boolean, join: Joiner) => ({
       outer,
+      beforeMs: prefix === 'l' ? beforeMs : afterMs,
+      afterMs: prefix === 'l' ? afterMs : beforeMs,
       records: context.timeline(name, prefix, 'start'),
       unmatched: context.timeline(name, prefix.toUpperCase(), 'start'),
       newest: context.register(name, prefix, 0),
@@ -35,12 +40,12 @@ export function streamJoin(
     type Side = typeof left;
     const sequence = context.register(name, 'sequence', 0);
     const oldestOf = (side: Side) => side.unmatched.oldest?.start ?? NEVER;
-    const oldestUnmatched = () => Math.min(oldestOf(left), oldestOf(right));
+    const dueOf = (side: Side) => oldestOf(side) + side.afterMs + 1;
     const clock = new EventClock(context, name, timing, {
-      nextDue: () => oldestUnmatched() + withinMs + 1,
-      held: oldestUnmatched,
+      nextDue: () => Math.min(dueOf(left), dueOf(right)),
+      held: () => Math.min(oldestOf(left), oldestOf(right)),
       fire() {
-        const side = oldestOf(left) < oldestOf(right) ? left : right;
+        const side = dueOf(left) < dueOf(right) ? left : right;
         const slot = side.unmatched.oldest as Slot;
         const [timestamp, value] = side.unmatched.get(slot);
         side.unmatched.remove(slot);
@@ -62,7 +67,7 @@ export function streamJoin(
         if (key === null)
           return own.outer ? own.emit(key, value, timestamp) : context.host.dropped('null-key', name);
         const row = [timestamp, copy(value)] as const;
-        const partners = other.records.between(key, timestamp - withinMs, timestamp + withinMs);
+        const partners = other.records.between(key, timestamp - own.beforeMs, timestamp + own.afterMs);
         for (const slot of partners) {
           const waiting = other.outer && other.unmatched.find(key, slot.start, slot.end);
           if (waiting) other.unmatched.remove(waiting);
@@ -70,12 +75,12 @@ export function streamJoin(
         }
         const number = sequence.value++;
         if (own.outer && partners.length === 0) {
-          if (timestamp + withinMs < clock.watermark) own.emit(key, value, timestamp);
+          if (timestamp + own.afterMs < clock.watermark) own.emit(key, value, timestamp);
           else own.unmatched.add(key, timestamp, number, row);
         }
-        const mayMissPartners = timestamp - withinMs <= expiredOf(other);
+        const mayMissPartners = timestamp - own.beforeMs <= expiredOf(other);
         const mayBeReportedMissing =
-          other.outer && partners.length > 0 && partners[0].start + withinMs < clock.watermark;
+          other.outer && partners.length > 0 && partners[0].start + other.afterMs < clock.watermark;
         if (mayMissPartners || mayBeReportedMissing || timestamp <= expired)
           context.host.dropped('late', name);
         if (timestamp > expired) return own.records.add(key, timestamp, number, row);

@@ -210,7 +210,13 @@ export function selectedKeys(
 export function regroup(select: KeySelector): Operator {
   return (context, emit) => [
     (key, value, timestamp, old) => {
-      const [to, from] = selectedKeys(context, select, key, value, timestamp, old);
+      const from = old === null ? null : reapply(() => idOf(select(old, key)));
+      const groupOfValue = (): string | null => {
+        const group = idOf(select(value, key));
+        if (group === null) context.host.dropped('null-key', 'groupBy');
+        return group;
+      };
+      const to = value === null ? null : computeRow(context, key, value, timestamp, groupOfValue);
       if (from !== null && from !== to) emit(from, [null, old], timestamp);
       if (to !== null) emit(to, [value, from === to ? old : null], timestamp);
     },

@@ -12,7 +12,7 @@ import {
 import { partitionOfKey } from '../../protocol/murmur2.ts';
 import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
-import { idOfToken, isEncoded, type Key, keyFrom, tokenOf, wellFormed } from '../state/keys.ts';
+import { idOfToken, isEncoded, type Key, keyFrom, NULL_TEXT, tokenOf, wellFormed } from '../state/keys.ts';
 import { textOf } from '../state/packing.ts';
 import { keyValueReader } from '../state/queries.ts';
 import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
@@ -100,6 +100,7 @@ export function keyBytesOf(token: string, topic: string, objects: Serializer<unk
   if (!isEncoded(token)) return utf8(token);
   const key = keyFrom(token);
   if (key instanceof Uint8Array) return key;
+  if (key === null) return utf8(NULL_TEXT);
   return typeof key === 'object' ? objects.serialize(key, topic) : utf8(`${key}`);
 }
 

@@ -1,4 +1,4 @@
-/** Aggregations over tumbling, hopping, sliding (KIP-450) and session (KIP-94) windows. */
+/** Aggregations over tumbling, hopping, cumulating, sliding (KIP-450) and session (KIP-94) windows. */
 
 import { firstIndex } from '../../platform/binary-search.ts';
 import { copy } from '../state/codec.ts';
@@ -7,16 +7,18 @@ import type { Slot, Timeline } from '../state/timeline.ts';
 import { NEVER } from '../topology/clocks.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
 import { DISCARD, type Operator } from '../topology/node.ts';
-import type { AnyAggregator } from './aggregator.ts';
 import { EventClock, timed } from './event-clock.ts';
+import type { BoundAggregator } from './groups.ts';
 
-/** A way to divide event time. Create one with `tumbling`, `hopping`, `sliding` or `session`. */
-export interface Window<Kind extends string = 'tumbling' | 'hopping' | 'sliding' | 'session' | 'calendar'> {
+/** A way to divide event time. Create one with `tumbling`, `hopping`, `cumulating`, `sliding` or `session`. */
+export interface Window<
+  Kind extends string = 'tumbling' | 'hopping' | 'cumulating' | 'sliding' | 'session' | 'calendar',
+> {
   /** The kind of window. */
   readonly kind: Kind;
   /** The length of a window, or the gap that ends a session. */
   readonly sizeMs: number;
-  /** The distance between the starts of hopping windows. It equals `sizeMs` for the other kinds. */
+  /** The distance between the starts of hopping windows, or the ends of cumulating ones. It equals `sizeMs` for the other kinds. */
   readonly stepMs: number;
   /** How long a window accepts out-of-order records after its end. */
   readonly graceMs: number;
@@ -34,7 +36,7 @@ const windowKey = (key: string, start: number, end: number): string => `${key}@$
 class OpenWindows {
   readonly rows: Timeline;
   readonly clock: EventClock;
-  readonly aggregator: AnyAggregator;
+  readonly aggregator: BoundAggregator;
   readonly #updates: Emit;
   /** How far the watermark must pass the end of a window to close it. */
   readonly #closeAfterMs: number;
@@ -43,32 +45,41 @@ class OpenWindows {
     context: TaskContext,
     name: string,
     window: Window,
-    aggregator: AnyAggregator,
+    aggregator: BoundAggregator,
     updates: Emit,
     finals: Emit,
+    isTimedByEnd: boolean,
   ) {
     const rows = context.timeline(name, WINDOW_PREFIX, 'end');
     this.rows = rows;
     this.aggregator = aggregator;
     this.#updates = updates;
-    this.#closeAfterMs = { tumbling: 0, hopping: 0, calendar: 0, sliding: 1, session: window.sizeMs + 1 }[
-      window.kind
-    ];
+    this.#closeAfterMs = {
+      tumbling: 0,
+      hopping: 0,
+      cumulating: 0,
+      calendar: 0,
+      sliding: 1,
+      session: window.sizeMs + 1,
+    }[window.kind];
+    const lastMsOf = ({ end }: Slot): number => (this.#closeAfterMs === 0 ? end - 1 : end);
+    const holdsEnd = window.kind === 'session' || (isTimedByEnd && updates === DISCARD);
     this.clock = new EventClock(context, name, window, {
       nextDue: () => (rows.oldest?.end ?? NEVER) + this.#closeAfterMs,
-      // A result has the largest timestamp of its window, which for a session is the end.
-      held: () => rows.oldest?.[window.kind === 'session' ? 'end' : 'start'] ?? NEVER,
+      // Unless it is timed by the end, a result has the largest timestamp of its window, which for a session is the end.
+      held: () => (rows.oldest === undefined ? NEVER : holdsEnd ? lastMsOf(rows.oldest) : rows.oldest.start),
       fire() {
         const slot = rows.oldest as Slot;
-        const row = finals === DISCARD ? null : rows.get(slot);
+        const row = finals === DISCARD && !aggregator.discard ? null : rows.get(slot);
         rows.remove(slot);
         if (row === null) return;
+        aggregator.discard?.(row[1]);
         const { key, start, end } = slot;
         context.emitDetached(
           finals,
           windowKey(key, start, end),
           { key, start, end, value: aggregator.result(row[1]) },
-          row[0],
+          isTimedByEnd ? lastMsOf(slot) : row[0],
         );
       },
     });
@@ -136,6 +147,28 @@ function fixedWindows(
   };
 }
 
+/** The windows of a period share its start, and each is one step longer than the one before. */
+function cumulatingWindows(
+  windows: OpenWindows,
+  { sizeMs, stepMs }: Window,
+  context: TaskContext,
+  name: string,
+): Assign {
+  return (key, value, timestamp) => {
+    const start = Math.floor(timestamp / sizeMs) * sizeMs;
+    if (!windows.isOpen(start + sizeMs)) return false;
+    const endAfter = (time: number): number => (Math.floor(time / stepMs) + 1) * stepMs;
+    const firstEnd = endAfter(Math.max(timestamp, windows.clock.watermark));
+    for (let end = firstEnd; end <= start + sizeMs; end += stepMs) {
+      const slot = windows.rows.find(key, start, end);
+      if (slot) windows.update(slot, value, timestamp);
+      else windows.create(key, start, end, windows.plus(null, value, timestamp));
+    }
+    if (firstEnd > endAfter(timestamp)) context.host.dropped('late', name);
+    return true;
+  };
+}
+
 function calendarWindows(windows: OpenWindows, window: Window): Assign {
   const calendar = window as Required<Window>;
   return (key, value, timestamp) => {
@@ -149,6 +182,14 @@ function calendarWindows(windows: OpenWindows, window: Window): Assign {
 }
 
 function sessionWindows(windows: OpenWindows, { sizeMs: gapMs }: Window): Assign {
+  const merge = (sessions: readonly Slot[], value: unknown, timestamp: number): Row => {
+    let merged = null as Row | null;
+    for (const slot of sessions) {
+      const row = windows.rows.get(slot);
+      merged = merged === null ? row : [row[0], windows.aggregator.merge?.(merged[1], row[1])];
+    }
+    return windows.plus(merged, value, timestamp);
+  };
   return (key, value, timestamp) => {
     // The sessions of a key do not overlap, so they are ordered by end as well as by start.
     const sessions = windows.rows.of(key);
@@ -163,12 +204,8 @@ function sessionWindows(windows: OpenWindows, { sizeMs: gapMs }: Window): Assign
       windows.update(near[0], value, timestamp);
       return true;
     }
-    let merged = null as Row | null;
-    for (const slot of near) {
-      const row = windows.rows.get(slot);
-      merged = merged === null ? row : [row[0], windows.aggregator.merge?.(merged[1], row[1])];
-    }
-    const row = windows.plus(merged, value, timestamp);
+    const { atomically } = windows.aggregator;
+    const row = atomically ? atomically(() => merge(near, value, timestamp)) : merge(near, value, timestamp);
     for (const slot of near) windows.retract(slot);
     windows.create(key, start, end, row);
     return true;
@@ -198,7 +235,8 @@ function slidingWindows(
   return (key, value, timestamp) => {
     if (!windows.isOpen(timestamp + sizeMs)) return false;
     // A value that the aggregate rejects must fail before it is retained, or it would fail later windows too.
-    windows.plus(null, copy(value), timestamp);
+    const [, trial] = windows.plus(null, copy(value), timestamp);
+    windows.aggregator.discard?.(trial);
     records.removeThrough(windows.clock.watermark - sizeMs - 2);
     const previous = records.between(key, timestamp - sizeMs - 1, timestamp - 1).at(-1);
     records.add(key, timestamp, sequence.value++, [timestamp, copy(value)]);
@@ -214,15 +252,32 @@ function slidingWindows(
 const ASSIGNERS = {
   tumbling: fixedWindows,
   hopping: fixedWindows,
+  cumulating: cumulatingWindows,
   calendar: calendarWindows,
   sliding: slidingWindows,
   session: sessionWindows,
 };
 
-/** The outputs are the updates, the final results and the late records. */
-export function windowAggregate(name: string, window: Window, aggregator: AnyAggregator): Operator {
+/**
+ * The outputs are the updates, the final results and the late records.
+ * @param isTimedByEnd Gives a final result the last millisecond of its window, instead of the time of its newest record
+ */
+export function windowAggregate(
+  name: string,
+  window: Window,
+  aggregatorOf: (context: TaskContext) => BoundAggregator,
+  isTimedByEnd: boolean,
+): Operator {
   const operator: Operator = (context, updates, finals, late) => {
-    const windows = new OpenWindows(context, name, window, aggregator, updates, finals);
+    const windows = new OpenWindows(
+      context,
+      name,
+      window,
+      aggregatorOf(context),
+      updates,
+      finals,
+      isTimedByEnd,
+    );
     const assign = ASSIGNERS[window.kind](windows, window, context, name);
     return [
       (key, value, timestamp) => {

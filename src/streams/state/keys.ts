@@ -34,6 +34,11 @@ export const INTERNAL_IDS = { from: '\uFDD1', to: '\uFDD2' } as const;
 /** The row in which a store remembers the types of its keys. Encoded state never starts with this word. */
 export const SHAPE_ID = `${MARK}shape`;
 
+/** The ID and the token of the group whose key is null. Application code sees null. */
+export const NULL_ID = `${MARK}null`;
+/** The key of that group in a topic, where compaction requires one. PostgreSQL's COPY writes null like this. */
+export const NULL_TEXT = '\\N';
+
 const LONE_SURROGATE = /\p{Surrogate}/u;
 
 /** False if the token is a string key as it is. */
@@ -65,10 +70,13 @@ export const idOf = (key: unknown): string | null =>
   textTokenOf(typeof key === 'object' ? canonical(key, 0) : key);
 
 export const idOfToken = (token: string): string =>
-  isEncoded(token) ? (idOf(keyFrom(token)) as string) : token;
+  isEncoded(token) ? (idOf(keyFrom(token)) ?? NULL_ID) : token;
 
 /** Returns an ID as readable text, for the keys of windows. */
-export const textOfId = (id: string): string => (isEncoded(id) ? id.slice(1) : id);
+export function textOfId(id: string): string {
+  if (!isEncoded(id)) return id;
+  return id.startsWith(NULL_ID) ? NULL_TEXT + id.slice(NULL_ID.length) : id.slice(1);
+}
 
 const isScalar = (key: unknown): key is number | bigint | boolean =>
   typeof key === 'number' || typeof key === 'bigint' || typeof key === 'boolean';
@@ -183,14 +191,14 @@ export class KeyTypes {
     const key = keyFrom(token);
     this.#shape = shapeOf(key, this.#shape);
     this.#lastToken = token;
-    this.#lastId = idOf(key) as string;
+    this.#lastId = idOf(key) ?? NULL_ID;
     return this.#lastId;
   }
 
   /** Returns the token for a result that has this ID. */
   restoreToken(id: string | null): string | null {
     if (id === this.#lastId) return this.#lastToken;
-    return id === null || this.#shape === null ? id : tokenOf(this.restoreKey(id));
+    return id === null || this.#shape === null ? id : (tokenOf(this.restoreKey(id)) ?? NULL_ID);
   }
 
   /** Returns the key that application code sees for this ID. */

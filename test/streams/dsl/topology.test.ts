@@ -80,9 +80,11 @@ test('types flow through a chain without annotations', () => {
     on: (flight) => flight.origin,
   }) satisfies Stream<number>;
   totals.toStream().filter((total) => total !== null) satisfies Stream<number, string>;
-  const originOf = (flight: Flight) => flight.origin;
-  // @ts-expect-error: A string cannot be summed.
-  sum(originOf);
+  const isLate = (flight: Flight) => flight.delay > 0;
+  // @ts-expect-error: A boolean cannot be summed.
+  sum(isLate);
+  expectTypeOf(sum((row: { price: string }) => row.price).result).returns.toEqualTypeOf<string>();
+  expectTypeOf(sum((row: { n?: number }) => row.n).result).returns.toEqualTypeOf<number | null>();
   // @ts-expect-error: A promise is not a key.
   flights.keyBy(async (flight) => flight.origin);
 });

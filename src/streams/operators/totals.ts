@@ -1,0 +1,82 @@
+/** Exact sums and means. A number counts as the digits that it prints, so 0.1 + 0.2 is 0.3. */
+
+import { Decimal } from '../../values/numbers.ts';
+
+/** A value that can be added exactly. Text must be a number, such as "19.90". */
+export type Summable = number | bigint | string | Decimal;
+
+/**
+ * Converts a value to a `Decimal`, for exact arithmetic with `plus`, `minus`, `times` and `compare`.
+ * @throws TypeError if the value is not a finite number
+ */
+export function decimal(value: Summable): Decimal {
+  return Decimal.from(value);
+}
+
+/**
+ * A sum, and how many of its terms have each type and scale, as in `{ s2: 5 }` for five texts with two decimal places.
+ * The type and scale of a result therefore depend only on the current terms.
+ */
+export type Total = readonly [sum: Decimal, terms: Readonly<Record<string, number>>];
+
+export const NO_TERMS: Total = [new Decimal(0n, 0), {}];
+
+/** Adds a term, or with a sign of -1 removes one. */
+export function withTerm([sum, terms]: Total, term: Summable, sign: 1 | -1): Total {
+  const exact = decimal(term);
+  // The letters are those of number, bigint, string and object.
+  const kind = `${(typeof term)[0]}${exact.scale}`;
+  const next = sign > 0 ? sum.plus(exact) : sum.minus(exact);
+  const count = (terms[kind] ?? 0) + sign;
+  if (count !== 0) return [next, { ...terms, [kind]: count }];
+  const { [kind]: _, ...rest } = terms;
+  const scale = Math.max(0, ...Object.keys(rest).map((other) => Number(other.slice(1))));
+  return [next.withScale(scale) ?? next, rest];
+}
+
+export function mergeTotals(a: Total, b: Total): Total {
+  const terms = { ...a[1] };
+  for (const kind in b[1]) terms[kind] = (terms[kind] ?? 0) + b[1][kind];
+  return [a[0].plus(b[0]), terms];
+}
+
+function has(terms: Total[1], type: 'b' | 's' | 'o'): boolean {
+  for (const kind in terms) if (kind[0] === type) return true;
+  return false;
+}
+
+/** Returns the sum in the most exact type among its terms, or null if it has none. */
+export function sumOf([sum, terms]: Total): Summable | null {
+  if (Object.keys(terms).length === 0) return null;
+  if (has(terms, 'o')) return sum;
+  if (has(terms, 's')) return `${sum}`;
+  return has(terms, 'b') && sum.scale === 0 ? sum.unscaled : Number(`${sum}`);
+}
+
+/** Rounds half away from zero. */
+function divided({ unscaled, scale: given }: Decimal, count: number, scale: number): Decimal {
+  const twice = (2n * unscaled * 10n ** BigInt(scale - given)) / BigInt(count);
+  return new Decimal((twice + (twice < 0n ? -1n : 1n)) / 2n, scale);
+}
+
+/** Returns the position and the value of a number's first digit in base 10,000. */
+function leadingOf(number: Decimal): [position: number, digit: number] {
+  if (number.unscaled === 0n) return [0, 0];
+  const digits = `${number.unscaled}`.replace('-', '');
+  const exponent = digits.length - number.scale - 1;
+  const position = Math.floor(exponent / 4);
+  return [position, Number(`${digits}000`.slice(0, exponent - 4 * position + 1))];
+}
+
+/** Enough further digits that converting the quotient of any count to a number is the only rounding that shows. */
+const NUMBER_GUARD_DIGITS = 40;
+
+/** The mean of decimals has the decimal places of PostgreSQL's `avg`, which gives at least 16 significant digits. */
+export function meanOf([sum, terms]: Total, count: number): Summable {
+  if (!has(terms, 'o') && !has(terms, 's'))
+    return Number(`${divided(sum, count, sum.scale + NUMBER_GUARD_DIGITS)}`);
+  const [a, b] = [leadingOf(sum), leadingOf(decimal(count))];
+  const position = a[0] - b[0] - (a[1] <= b[1] ? 1 : 0);
+  const mean = divided(sum, count, Math.max(16 - 4 * position, sum.scale));
+  return has(terms, 'o') ? mean : `${mean}`;
+}
