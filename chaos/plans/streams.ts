@@ -32,4 +32,8 @@ export const STREAMS = {
   eventOrder: aPlan(fc.constant([])).map(
     (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { eventOrder: 1 } }),
   ),
+  /** A source and two applications pass watermarks through topics, while each of them is down for a time. */
+  commitTimes: aPlan(fc.constant([])).map(
+    (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { commitTimes: 1 } }),
+  ),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

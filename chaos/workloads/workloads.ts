@@ -19,6 +19,7 @@ import { noEviction, progress } from './progress.ts';
 import { QUEUE_WORKLOADS } from './queues/index.ts';
 import type { Recorder } from './recorder.ts';
 import { staleMembers } from './stale-member.ts';
+import { commitTimes } from './streams/commit-times.ts';
 import { streamProcessing } from './streams/index.ts';
 import { SUBSCRIPTION_WORKLOADS } from './subscriptions/index.ts';
 import { TIER_WORKLOADS } from './tiers/index.ts';
@@ -38,6 +39,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   streamProcessing,
   eventTime,
   eventOrder,
+  commitTimes,
   ...QUEUE_WORKLOADS,
   ...SUBSCRIPTION_WORKLOADS,
   lookups,

@@ -4,6 +4,7 @@ const WRONG_RESULTS = { scenario: 'streamInstances', seedsMax: 40, trips: 'diffe
 
 const EARLY_WATERMARK = { ...WRONG_RESULTS, scenario: 'eventTime', seedsMax: 12 } as const;
 const EARLY_RELEASE = { ...EARLY_WATERMARK, scenario: 'eventOrder' } as const;
+const EARLY_PROMISE = { ...EARLY_WATERMARK, scenario: 'commitTimes' } as const;
 
 /** Bugs that break exactly-once stream processing, and one for each place that holds back a watermark. */
 export const STREAM_BUGS: readonly PlantedBug[] = [
@@ -55,6 +56,30 @@ export const STREAM_BUGS: readonly PlantedBug[] = [
     replace: 'this.#upstream.push({ time: UNKNOWN, held: NEVER });',
     by: 'this.#upstream.push({ time, held: NEVER });',
     ...EARLY_WATERMARK,
+  },
+  {
+    name: 'progress: a promise applies before its records are read',
+    row: 'the watermark of a writer covers only the offsets that it names',
+    file: 'src/streams/topology/writer-clock.ts',
+    replace: 'if (end <= position) this.#raise(task, time);',
+    by: 'if (end <= Infinity) this.#raise(task, time);',
+    ...EARLY_PROMISE,
+  },
+  {
+    name: 'progress: a source keeps commit times that are out of order',
+    row: 'the time of a transaction follows the commit order',
+    file: 'src/connectors/sources/progress.ts',
+    replace: 'Math.max(commitMicros, this.#micros + 1)',
+    by: 'commitMicros',
+    ...EARLY_PROMISE,
+  },
+  {
+    name: 'progress: a watermark passes a running snapshot',
+    row: 'a join must wait for the end of a snapshot',
+    file: 'src/streams/topology/progress-table.ts',
+    replace: 'if (!promise) continue;',
+    by: 'if (!promise || promise.isInSnapshot) continue;',
+    ...EARLY_PROMISE,
   },
   {
     name: 'watermarks: the faster input sets the time',

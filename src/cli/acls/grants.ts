@@ -141,7 +141,9 @@ async function warnOfPrefixes(admin: Admin, entries: readonly AclEntry[], role: 
   )?.name;
   if (prefix === undefined) return;
   const isOwn =
-    role === 'streams' ? /-(changelog|repartition|streams-semantics-1)$/ : /\.(source-state|dead-letters)$/;
+    role === 'streams'
+      ? /-(changelog|repartition|streams-semantics-1)$/
+      : /\.(source-state|dead-letters|stream-progress)$/;
   const others = (await admin.listTopics())
     .map(({ name }) => name)
     .filter(

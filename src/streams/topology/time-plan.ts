@@ -71,7 +71,8 @@ export class TimePlan {
       reader: this.#sources.filter((other) => topicOf(other) === topicOf(peer)).indexOf(peer),
       isRemote,
       leadsQuiet: isRemote || this.views,
-      limitsLead: !this.#passive.has(source),
+      // The watermark of the application's own output may depend on the source that would pause for it.
+      limitsLead: !this.#passive.has(source) && !this.#promised.has(topicOf(peer)),
     }));
   }
 

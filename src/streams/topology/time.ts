@@ -12,7 +12,7 @@ export interface Peer {
   readonly isRemote: boolean;
   /** True if a quiet partition follows all partitions of this source, although they feed other tasks. */
   readonly leadsQuiet: boolean;
-  /** False if they meet only in an output topic, so that nothing is buffered while one of them is ahead. */
+  /** True if a partition pauses while it is far ahead of this source. */
   readonly limitsLead: boolean;
 }
 
