@@ -101,8 +101,8 @@ export class TestTopics implements ViewHost {
     return reads.length > 0;
   }
 
-  generationOf(): string {
-    return `${this.#resets}`;
+  generationOf(store: string): string {
+    return `${store}/${this.#resets}`;
   }
 
   isCurrent(store: string): boolean {

@@ -3,11 +3,12 @@
 import { Consumer } from '../../client/consumer/consumer.ts';
 import type { TopicPartition } from '../../client/topic-partition.ts';
 import { ChangeSignal } from '../../client/waiting.ts';
+import { KafkaError } from '../../protocol/errors.ts';
 import { viewNameOf } from '../topology/graph.ts';
-import type { Lineage, Topology } from '../topology/types.ts';
-import { type CommitMetadata, hashOf } from './commit-metadata.ts';
+import type { Lineage, StoreSpec, Topology } from '../topology/types.ts';
+import { type CommitMetadata, hashOf, withoutStores } from './commit-metadata.ts';
 import { type Context, READER_OPTIONS } from './context.ts';
-import { resetAdvice, StreamsError } from './failures.ts';
+import { RestartError, resetAdvice, StreamsError } from './failures.ts';
 import { inputTopicsOf } from './takeover.ts';
 
 /** A committed offset of the application's group. */
@@ -141,17 +142,47 @@ function isRemoved(context: Context, topic: string): boolean {
   );
 }
 
+/** Returns the entries of a commit for stores that have written the same output as this one, from another table. */
+const rivalsOf = ({ name, signature, isOutput }: StoreSpec, { metadata }: Committed) =>
+  (isOutput ? (metadata?.stores ?? []) : []).filter(
+    (entry) => entry.signature === hashOf(signature) && entry.name !== hashOf(name),
+  );
+
 /** A view may change its tables, but two tasks must not write its store or its output at the same time. */
 function movedViewOf({ subtopologies }: Topology, commit: Committed): string | undefined {
   for (const subtopology of subtopologies)
-    for (const { name, id = name, signature, refills, isOutput } of subtopology.stores) {
+    for (const store of subtopology.stores) {
+      const { name, id = name, refills } = store;
       const hasMoved = refills && entryOf(id, commit) && !inputTopicsOf(subtopology).includes(commit.topic);
-      const hasRival = commit.metadata?.stores.some(
-        (entry) => entry.signature === hashOf(signature) && entry.name !== hashOf(id),
-      );
-      if (hasMoved || (isOutput && hasRival)) return name;
+      if (hasMoved || rivalsOf(store, commit).length > 0) return name;
     }
   return undefined;
+}
+
+/**
+ * Removes the previous writers of each output from the commits. The commits of a topic that is no longer read stay as
+ * they are, so after a rollback such a writer would trust its memory of rows that have since been replaced.
+ */
+export async function retireRivals(
+  { admin, settings, topology }: Context,
+  all: readonly Committed[],
+): Promise<void> {
+  const stores = topology.subtopologies.flatMap((subtopology) => subtopology.stores);
+  const changed = all.flatMap((commit) => {
+    const { topic, partition, offset, text } = commit;
+    const rivals = stores.flatMap((store) => rivalsOf(store, commit));
+    if (rivals.length === 0) return [];
+    return { topic, partition, offset, metadata: withoutStores(text as string, rivals) };
+  });
+  if (changed.length === 0) return;
+  try {
+    await admin.alterOffsets(settings.applicationId, changed);
+  } catch (cause) {
+    if (!(cause instanceof KafkaError && cause.code === 'NON_EMPTY_GROUP')) throw cause;
+    throw new RestartError('another table takes an output over, so all other instances must stop first', {
+      cause,
+    });
+  }
 }
 
 /** Returns why the instance that made a commit must not process further records, if its topology differs so. */

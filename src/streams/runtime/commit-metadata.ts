@@ -74,6 +74,12 @@ export function decodeMetadata(text: string | null): CommitMetadata | undefined 
   };
 }
 
+export const withoutStores = (text: string, stores: CommitMetadata['stores']): string =>
+  text
+    .split(' ')
+    .filter((word) => !stores.some(({ name }) => word.startsWith(`${name}:`)))
+    .join(' ');
+
 type Commits = readonly (CommitMetadata | undefined)[];
 
 function entriesOf(store: StoreSpec, commits: Commits): CommitMetadata['stores'] {

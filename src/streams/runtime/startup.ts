@@ -6,7 +6,13 @@ import { DEAD_LETTER_BYTES_MAX } from '../../protocol/dead-letter-headers.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { Topology as WireTopology } from '../../protocol/messages/streams-group-heartbeat.ts';
 import type { InternalTopic, Subtopology } from '../topology/types.ts';
-import { type Committed, checkLineages, checkRemovedTopics, checkRunningInstances } from './changes.ts';
+import {
+  type Committed,
+  checkLineages,
+  checkRemovedTopics,
+  checkRunningInstances,
+  retireRivals,
+} from './changes.ts';
 import { checkSignature, decodeMetadata } from './commit-metadata.ts';
 import { type Context, lookupDeadline } from './context.ts';
 import { StreamsError } from './failures.ts';
@@ -65,6 +71,7 @@ export async function checkStartup(context: Context, signal: AbortSignal): Promi
   await checkRemovedTopics(context, offsets);
   if (decision.isChange) await checkWindowTopics(context, decision.semantics);
   await adoptSemantics(context, decision);
+  await retireRivals(context, offsets);
   if (topology.unordered.length > 0)
     context.telemetry.warn(
       { operators: topology.unordered },

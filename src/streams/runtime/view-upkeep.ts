@@ -66,9 +66,9 @@ export class ViewUpkeep implements ViewHost {
 
   isCurrent(store: string): boolean {
     const hash = hashOf(store);
-    return this.#inputs.every(
-      ({ startMetadata }) => decodeMetadata(startMetadata)?.stores.some(({ name }) => name === hash) ?? true,
-    );
+    const commits = this.#inputs.flatMap(({ startMetadata }) => decodeMetadata(startMetadata) ?? []);
+    // A reset keeps the changelog of a store that the last version did not have.
+    return commits.length > 0 && commits.every(({ stores }) => stores.some(({ name }) => name === hash));
   }
 
   readOutput(read: OutputRead): () => void {
