@@ -218,6 +218,23 @@ describe('the partition count', () => {
     ]);
   });
 
+  it('is not 0 for the topics of a cycle that is entered before its input', () => {
+    create('lines', 3);
+    const reads = (...names: string[]) => ({ repartitionSourceTopics: names.map((name) => internal(name)) });
+    const subtopologies = [
+      subtopology('0', { ...reads('other'), stateChangelogTopics: [internal('counts')] }),
+      subtopology('1', {
+        sourceTopics: ['lines'],
+        ...reads('back'),
+        repartitionSinkTopics: ['out', 'other'],
+      }),
+      subtopology('2', { ...reads('out'), repartitionSinkTopics: ['back'] }),
+    ];
+    expect(resolved({ epoch: 0, subtopologies }).missing.map(({ partitions }) => partitions)).toEqual([
+      3, 3, 3, 3,
+    ]);
+  });
+
   it('is computed without looping forever on a cyclic topology', () => {
     const loop = subtopology('0', {
       repartitionSinkTopics: ['loop'],

@@ -161,7 +161,7 @@ class Partitions {
    */
   copartition(): string[] {
     this.#decideRepartitionTopics();
-    return this.#subtopologies.flatMap((subtopology) =>
+    const uneven = this.#subtopologies.flatMap((subtopology) =>
       subtopology.copartitionGroups.flatMap((group) => {
         const internal = at(subtopology.repartitionSourceTopics, group.repartitionSourceTopics);
         const fixed = [
@@ -175,6 +175,18 @@ class Partitions {
         return [];
       }),
     );
+    this.#decideCycles();
+    return uneven;
+  }
+
+  /**
+   * In a cycle of subtopologies, the traversal can reach a topic before any input of its writer has a count. Such topics
+   * get the largest count of all inputs. This comes last, so that no count changes on which an application relies.
+   */
+  #decideCycles(): void {
+    const widest = this.#widest(this.#subtopologies.flatMap(sourcesOf));
+    for (const name of this.#repartition)
+      if (this.#count(name) === 0 && this.#writers.has(name)) this.#decided.set(name, widest);
   }
 
   /** Returns the repartition and changelog topics with their partition counts. */
