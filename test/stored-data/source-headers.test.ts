@@ -87,3 +87,12 @@ test.each([
     expect(hasOtherForm(keyOf(table, settings).form, numeric, settings)).toBe(true);
   },
 );
+
+test('a key without a constraint is named if the record key has a template', () => {
+  const { table, columns, settings } = tableOf('rows');
+  const declared = { ...table, keyConstraint: null, settings: { ...table.settings, key: 'a/{column0}' } };
+  const encoder = new TableEncoder(declared, { columns, types: TYPES, excluded: [] }, settings, 'db');
+  const event = { op: 'c', lsn: '1', before: undefined, after: ['7', null, null] };
+  const [record] = encoder.records(...([event, {}, 0] as unknown as Parameters<TableEncoder['records']>));
+  expect(textsOf(record?.headers)[0]).toMatch(/^odradek.columns=rows;\d+;int4,timestamp:3\[\],jsonb;;0$/);
+});

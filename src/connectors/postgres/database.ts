@@ -33,8 +33,8 @@ export class Database {
     return this.#using(async (client) => (await client.query(text, values)).rows);
   }
 
-  /** Runs a `DO` block in a transaction, passing `value` to it through a transaction-local setting. */
-  runBlock(block: string, setting: string, value: string): Promise<void> {
+  /** Runs a `DO` block in a transaction, passing `value` to it through a transaction-local setting. Returns the value that the block leaves in the setting `result`. */
+  runBlock(block: string, setting: string, value: string, result?: string): Promise<string | undefined> {
     return this.#using(async (client) => {
       const naming = this.#name ? `; SET LOCAL application_name = '${this.#name}'` : '';
       await client.query(`BEGIN ISOLATION LEVEL READ COMMITTED${naming}`);
@@ -42,7 +42,9 @@ export class Database {
         await client.query('SELECT set_config($1, $2, true) IS NULL', [setting, value]);
         // Send the `DO` block and COMMIT in one message. If they were separate and the sink process froze
         // between them, the open transaction would keep its locks and block other writers.
-        await client.query(`${block}; COMMIT`);
+        const reading = result ? `; SELECT current_setting('${result}') AS result` : '';
+        const responses = await client.query(`${block}${reading}; COMMIT`);
+        return [responses].flat()[1]?.rows[0]?.result;
       } catch (error) {
         if (isUsableAfter(error)) await client.query('ROLLBACK');
         throw error;

@@ -1,9 +1,4 @@
-/** The record conventions that sources and sinks share: key templates, placeholders and dead letters. */
-
-/** Holds the template of the key. */
-export const KEY_TEMPLATE_HEADER = 'odradek.key.template';
-/** Marks the tombstone of a key that may have an earlier form. Its row may still exist under a new key. */
-export const OUTDATED_KEY_HEADER = 'odradek.key.outdated';
+/** The record conventions that sources and sinks share: key templates and dead letters. */
 
 /** Splits a template into its columns, and the literal texts around them. */
 export function parseTemplate(template: string): { columns: string[]; literals: string[] } {
@@ -14,12 +9,6 @@ export function parseTemplate(template: string): { columns: string[]; literals: 
 /** Percent-encodes the separator, so that keys stay unique, and the rows of `a/b` are not under the prefix `a/`. */
 export const escapedKeyPart = (part: string, separator: string): string =>
   part.replaceAll('%', '%25').replaceAll(separator, `%${separator.charCodeAt(0).toString(16).toUpperCase()}`);
-
-/**
- * The placeholder that Debezium writes for an unchanged TOAST value (the default of
- * `unavailable.value.placeholder`).
- */
-export const PLACEHOLDER = '__debezium_unavailable_value';
 
 /**
  * The maximum length, in characters, of the error message attached to a dead letter. A message may quote a

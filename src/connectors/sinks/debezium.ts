@@ -1,12 +1,12 @@
 /** `unwrap: debezium`: replaces a change event with the row after the change, and a delete with a tombstone. */
 
 import { base64Of } from '../../values/base64.ts';
+import { PLACEHOLDER } from '../../values/column-headers.ts';
 import { fieldsByName } from '../../values/conform.ts';
 import { ValueError } from '../../values/errors.ts';
 import { excerpt } from '../../values/json.ts';
 import { ANY, nullable, type RecordType, type Type, withoutNull } from '../../values/type.ts';
 import { bare, type Fields, isFields, isList, type Value } from '../../values/value.ts';
-import { PLACEHOLDER } from '../runtime/records.ts';
 import { connectValueOf, variableScaleDecimalOf, withConnectSchema } from './connect-json.ts';
 import type { SinkValue } from './store.ts';
 

@@ -30,6 +30,13 @@ export const SINK_METRICS = {
     help: 'Tombstones among the records that the store has accepted',
     worry: 'it grows in `mode: insert`, which skips them',
   },
+  unmatched: {
+    name: 'odradek_sink_unmatched_deletes_total',
+    type: 'counter',
+    labels: ['topic'],
+    help: 'Deletes in `mode: upsert` that found no row or document',
+    worry: 'it grows other than while a compacted topic is read from its start',
+  },
   conflicts: {
     name: 'odradek_sink_version_conflicts_total',
     type: 'counter',

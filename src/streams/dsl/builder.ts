@@ -10,6 +10,12 @@ import { Graph } from '../topology/graph.ts';
 import type { Node, Operator, Source } from '../topology/node.ts';
 import type { Topology } from '../topology/types.ts';
 import type { GlobalTable, Stream, Table } from './api.ts';
+import {
+  type CapturedOptions,
+  type CapturedStreamOptions,
+  capturedStreamOf,
+  capturedTableOf,
+} from './captured.ts';
 import { checkOptions, serdeRules, type ViewOptions, viewModeOf } from './options.ts';
 import { StreamChain } from './stream-chain.ts';
 
@@ -88,6 +94,27 @@ export class StreamsBuilder {
   table<V>(topic: string, options: TableSourceOptions<V, unknown> = {}): unknown {
     const source = { ...checkedSource(this.#graph, 'table', topic, options, 'name'), isTable: true };
     return this.#read(source, options, true).toTable(options.name ?? topic);
+  }
+
+  /**
+   * Reads the topic of a PostgreSQL source as a table, in either format and with any key template. The key is the
+   * primary key: the text of one column, or an object of several. Values are encoded as in `format: rows`.
+   */
+  captured<Row = Record<string, unknown>, K = string>(
+    topic: string,
+    options?: CapturedOptions<Row>,
+  ): Table<Row, K>;
+  captured<Row>(topic: string, options: CapturedOptions<Row> = {}): unknown {
+    return capturedTableOf(this.#graph, topic, options);
+  }
+
+  /** Reads the inserts, updates and snapshot rows of a PostgreSQL source as a stream, with the keys and values of `captured`. */
+  capturedStream<Row = Record<string, unknown>, K = string>(
+    topic: string,
+    options?: CapturedStreamOptions<Row>,
+  ): Stream<Row, K>;
+  capturedStream<Row>(topic: string, options: CapturedStreamOptions<Row> = {}): unknown {
+    return capturedStreamOf(this.#graph, topic, options);
   }
 
   /** Reads a topic as a table that every instance loads in full before it starts processing. */

@@ -59,6 +59,7 @@ export type {
 } from './api.ts';
 export { StreamsBuilder, type TableSourceOptions } from './builder.ts';
 export { type CalendarOptions, calendar } from './calendar.ts';
+export type { CapturedOptions, CapturedStreamOptions } from './captured.ts';
 export type {
   ClosingOptions,
   Duration,

@@ -33,6 +33,7 @@ import { bySemantics, type Port } from '../topology/node.ts';
 import { refreshing, type TableView } from '../topology/refresh.ts';
 import { storeOf } from '../topology/task-time.ts';
 import type { Table, TableSinkOptions } from './api.ts';
+import { foreignKeyView } from './foreign-key-view.ts';
 import { aggregateRows, type GroupTable, type TopArguments, topRows } from './groups.ts';
 import { checkFunction, checkOptions } from './options.ts';
 import {
@@ -259,12 +260,22 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
     const types = this.types ?? (kind === 'outerJoin' ? other.types : undefined);
     const joiner = joinerOf(types, args);
     const on = options.on && selectorOf(types, options.on);
+    if (on && this.#graph.views) {
+      const result = foreignKeyView(this.#graph, kind, [this, other], on, args);
+      return new TableChain(this.#graph, result.port, storeLookup(name), {
+        ...this,
+        types: result.types,
+        order: 'timing',
+        isUnstable: true,
+        untimedTombstones: this.untimedTombstones || other.untimedTombstones,
+      });
+    }
     const store = this.#graph.store(
       name,
       `${kind} of tables by ${on ? 'foreign key' : 'key'}`,
       keyValueReader(),
     );
-    const isView = this.#graph.views && !on;
+    const isView = this.#graph.views;
     const byKey = tableJoin(name, kind, this.lookup, other.lookup, joiner);
     const port = this.#graph.add({
       label: kind,
@@ -304,7 +315,7 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
       label: 'respond',
       inputs,
       store,
-      operator: serveSubscriptions(store.name, other.lookup),
+      operator: serveSubscriptions(store.name, name, other.lookup),
     });
     return [
       repartition(graph, responses, `${name}-responses`, { partitionOf: partitionOfResponse }),

@@ -7,6 +7,7 @@ import { type Deserializer, forClient, json, type Serializer, string } from '../
 import { murmur2 } from '../../protocol/murmur2.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { ProcessingError, TopologyError } from '../errors.ts';
+import { SINK_HEADERS } from '../operators/key-headers.ts';
 import { keyBytesOf } from '../operators/topics.ts';
 import { VIEW_HEADER } from '../operators/view-output.ts';
 import type { KeyedRow } from '../queries/store-view.ts';
@@ -208,7 +209,10 @@ export class TestDriver extends StreamsBuilder {
     const values = forClient(serdes.value ?? json<V>(), this.#client);
     const unmarked = records
       .splice(0)
-      .map((record) => ({ ...record, headers: record.headers.filter(({ key }) => key !== VIEW_HEADER) }));
+      .map((record) => ({
+        ...record,
+        headers: record.headers.filter(({ key }) => key !== VIEW_HEADER && !SINK_HEADERS.includes(key)),
+      }));
     return unmarked.map(({ key, value, timestamp, headers }) => ({
       key: key && keys.deserialize(key, topic, headers),
       value: value && values.deserialize(value, topic, headers),

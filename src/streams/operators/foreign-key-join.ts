@@ -5,7 +5,9 @@
  */
 
 import { idOf } from '../state/keys.ts';
+import type { Emit, TaskContext } from '../topology/context.ts';
 import type { Operator } from '../topology/node.ts';
+import { JoinMonitor } from './join-monitor.ts';
 import type { Joiner, JoinKind } from './stream-join.ts';
 import { computeRow, type KeySelector, type Lookup, reapply, resultWriter, selectedKeys } from './tables.ts';
 
@@ -19,6 +21,42 @@ export const partitionOfResponse = (response: unknown): number | undefined =>
 
 /** The approximate memory of a subscription in the index. */
 const SUBSCRIPTION_BYTES = 120;
+/** A right row with more subscribers than this responds in steps. */
+const AT_ONCE_MAX = 1_000;
+
+/**
+ * Returns a function that runs a step for each left key, between which the task can yield. The steps end before the
+ * next record and the next commit, because earlier releases could not read them from the store.
+ */
+function stepwise(
+  context: TaskContext,
+): (leftKeys: ReadonlySet<string>, timestamp: number, step: Emit) => void {
+  const queue: { leftKeys: Iterator<string>; timestamp: number; step: Emit }[] = [];
+  const run = (): boolean => {
+    while (queue.length > 0) {
+      const [{ leftKeys, timestamp, step }] = queue;
+      const next = leftKeys.next();
+      if (next.done) queue.shift();
+      else context.emitDetached(step, next.value, null, timestamp);
+      if (context.host.shouldYield()) break;
+    }
+    return queue.length === 0;
+  };
+  context.on({
+    advance: run,
+    release() {
+      if (run()) return true;
+      context.host.wake();
+      return false;
+    },
+  });
+  return (leftKeys, timestamp, step) => {
+    if (queue.length > 0 || leftKeys.size > AT_ONCE_MAX)
+      queue.push({ leftKeys: leftKeys.values(), timestamp, step });
+    // Sorting makes the order of results independent of restores.
+    else for (const leftKey of [...leftKeys].sort()) step(leftKey, null, timestamp);
+  };
+}
 
 /** The outputs are the requests, and local responses for rows that refer to no right row. */
 export function subscribe(kind: JoinKind, on: KeySelector): Operator {
@@ -37,10 +75,12 @@ export function subscribe(kind: JoinKind, on: KeySelector): Operator {
 }
 
 /** The inputs are the requests and the changes of the right table. */
-export function serveSubscriptions(name: string, right: Lookup): Operator {
+export function serveSubscriptions(name: string, join: string, right: Lookup): Operator {
   return (context, respond) => {
     const store = context.store<number | null>(name);
     const getRight = right(context);
+    const monitor = new JoinMonitor(context, join);
+    const forEach = stepwise(context);
     const subscribers = new Map<string, Set<string>>();
     const index = { bytes: 0 };
     context.indexes.push({ store: name, index, chargedBytes: 0 });
@@ -64,6 +104,7 @@ export function serveSubscriptions(name: string, right: Lookup): Operator {
           store.set(id, subscribed ? [timestamp, partition] : null);
         if (action === 'move') return;
         const row = getRight(foreignKey);
+        if (subscribed) monitor.onLeft(foreignKey, row !== null);
         respond(
           leftKey,
           subscribed ? [foreignKey, row?.[1] ?? null, partition] : [null, null, partition],
@@ -71,9 +112,12 @@ export function serveSubscriptions(name: string, right: Lookup): Operator {
         );
       },
       (key, value, timestamp) => {
-        // Sorting makes the order of results independent of restores.
-        for (const leftKey of [...(subscribers.get(key as string) ?? [])].sort())
-          respond(leftKey, [key, value, store.require(JSON.stringify([key, leftKey]))[1]], timestamp);
+        const leftKeys = subscribers.get(key as string);
+        if (value !== null) monitor.onRight(key as string, leftKeys !== undefined);
+        if (leftKeys)
+          forEach(leftKeys, timestamp, (leftKey) =>
+            respond(leftKey, [key, value, store.require(JSON.stringify([key, leftKey]))[1]], timestamp),
+          );
       },
     ];
   };

@@ -35,7 +35,7 @@ export function toIds(types: KeyTypes | undefined, storeName?: string): Operator
 
 export const toTokens =
   (types: KeyTypes): Operator =>
-  (_, emit) => [(id, value, timestamp) => emit(types.restoreToken(id), value, timestamp)];
+  (_, emit) => [(id, value, timestamp, old) => emit(types.restoreToken(id), value, timestamp, old)];
 
 /** Restores the key in the value of a window. The key of its record stays text. */
 export const toWindowTokens =

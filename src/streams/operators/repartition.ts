@@ -9,6 +9,7 @@ import { NO_HEADERS, utf8 } from '../topology/context.ts';
 import type { Graph } from '../topology/graph.ts';
 import type { Operator, Port, Source } from '../topology/node.ts';
 import type { RawRecord } from '../topology/types.ts';
+import { inheritedHeaders } from './key-headers.ts';
 import { wasRounded } from './rounded-keys.ts';
 
 /** Names the input record, for errors. Nearly every record has it, so the name is short. */
@@ -50,7 +51,7 @@ function writer(topic: string, { partitionOf }: RepartitionOptions): Operator {
         context.host.dropped('rounded-key', topic);
       const bytes = value === null ? null : packState(encodeState(value));
       const origin = context.detached ? null : originOf(context.record);
-      let { headers } = context;
+      let headers = inheritedHeaders(context, token, value !== null);
       const wholeMs = Math.floor(timestamp);
       if (wholeMs !== timestamp)
         headers = plus(headers, {

@@ -6,6 +6,7 @@ import type { Row } from '../state/store.ts';
 import type { Emit, TaskContext } from '../topology/context.ts';
 import { DISCARD, type Operator } from '../topology/node.ts';
 import type { AnyAggregator } from './aggregator.ts';
+import { JoinMonitor } from './join-monitor.ts';
 import type { Joiner, JoinKind } from './stream-join.ts';
 
 /** Gives a task access to the current rows of a table. The caller owns the values that it gets. */
@@ -233,9 +234,13 @@ export function tableJoin(
   return (context, emit) => {
     const write = resultWriter(context, name, emit);
     const [getLeft, getRight] = [left(context), right(context)];
+    // An outer join also serves as the union of tables that have no key in common.
+    const monitor = kind === 'outerJoin' ? undefined : new JoinMonitor(context, name);
     const changed: Emit = (key, input, timestamp) => {
       const a = getLeft(key as string);
       const b = getRight(key as string);
+      if (a) monitor?.onLeft(key as string, b !== null);
+      else if (b) monitor?.onRight(key as string, false);
       const exists = kind === 'join' ? a && b : kind === 'leftJoin' ? a : (a ?? b);
       const value =
         exists &&

@@ -19,6 +19,7 @@ import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
 import { checkName } from '../topology/graph.ts';
 import type { Node, Port, Source } from '../topology/node.ts';
 import type { GlobalTableSpec, TaskHost } from '../topology/types.ts';
+import { inheritedHeaders, keyFieldsHeader, WINDOW_BOUNDS, windowHeader } from './key-headers.ts';
 
 /** How to read a topic. */
 export interface SourceOptions<V, K = Key> {
@@ -40,8 +41,6 @@ export interface SinkOptions<V, K = string> {
 
 /** The largest time that a Date can hold. */
 const TIME_MAX = 8.64e15;
-/** The end of the key of a window. */
-const WINDOW_BOUNDS = /@\d+\/\d+$/;
 
 export function timeOf(time: number | Date): number {
   const ms = time instanceof Date ? time.getTime() : time;
@@ -163,18 +162,23 @@ export function sinkNode(
       prepare: () => Promise.all([keys?.prepare?.(topic), values.prepare?.(topic)]),
     },
     operator: (context) => [
-      (key, value, timestamp) => {
+      (key, value, timestamp, old) => {
         const { semantics } = context.host;
         const keyBytes = key === null ? null : keyBytesFrom(key);
         const valueBytes =
           value === null || value === undefined
             ? null
             : serialized('value', values, value, topic, semantics === 1);
-        let { headers } = context;
+        let headers = inheritedHeaders(context, key, valueBytes !== null, keyBytes);
         if (headers.length > 0) headers = headers.filter(stillApplies);
         if (keyBytes && keys?.headersFor) headers = keys.headersFor(topic, headers);
         if (valueBytes && values.headersFor) headers = values.headersFor(topic, headers);
         const group = hasWindows && key !== null && semantics === 2 ? groupOf(key) : undefined;
+        // The rows of a view have the header too, because a later version may have to delete them from the topic alone.
+        if (key !== null && (valueBytes === null || target)) {
+          const own = group ? windowHeader(key) : keyFieldsHeader(key, valueBytes ? value : old);
+          if (own) headers = [...headers.filter((header) => header.key !== own.key), own];
+        }
         try {
           const partition = group && partitionOfKey(group, context.host.partitionCount(topic));
           (target ?? context.host).send(topic, keyBytes, valueBytes, timestamp, headers, partition);

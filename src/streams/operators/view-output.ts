@@ -3,10 +3,11 @@
  * When that memory is new, as after a reset, it reads the topic once and deletes the marked rows that the table lacks.
  */
 
-import { javascriptDigests } from '../../platform/crypto/sha256.ts';
 import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
+import { KEY_FIELDS_HEADER } from '../../values/column-headers.ts';
+import { digestOf } from '../state/digest.ts';
 import { INTERNAL_IDS, idOf, type KeyTypes } from '../state/keys.ts';
 import type { Store } from '../state/store.ts';
 import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
@@ -18,7 +19,6 @@ export const VIEW_HEADER = 'odradek.view';
 const MARK = /^(\S+ \S+) (\S+)(?: (.*))?$/s;
 
 const STATUS_ID = `${INTERNAL_IDS.from}status`;
-const DIGEST_BYTES = 15;
 /** The approximate memory of a row that waits to be deleted, without its key and headers. */
 const STRAY_BYTES = 300;
 /** The number of other writers' rows that one task counts. */
@@ -35,8 +35,8 @@ export interface ViewOutput {
   readonly types: KeyTypes | undefined;
 }
 
-/** The key is base64, or null if it is the row's ID as UTF-8. */
-type Written = readonly [digest: string, key: string | null];
+/** The key is base64, or null if it is the row's ID as UTF-8. A tombstone gets `fields` as a header. */
+type Written = readonly [digest: string, key: string | null, fields?: string];
 
 /** The epoch grows when others may have written in this output's place. `swept` says whose rows were deleted since. */
 type Status = readonly [epoch: number, swept: 'none' | 'own' | 'all'];
@@ -90,7 +90,9 @@ class Output {
     const headers = given.filter((header) => header.key !== VIEW_HEADER);
     if (before && (value === null || before[1] !== storedKey)) {
       const oldKey = before[1] === null ? utf8(id) : (bytesOfBase64(before[1]) as Uint8Array);
-      this.#write(oldKey, null, timestamp, headers, partition);
+      const others = headers.filter((header) => header.key !== KEY_FIELDS_HEADER);
+      if (before[2]) others.push({ key: KEY_FIELDS_HEADER, value: utf8(before[2]) });
+      this.#write(oldKey, null, timestamp, others, partition);
       this.#store.set(id, null);
     }
     if (value === null) {
@@ -99,8 +101,10 @@ class Output {
         this.#write(key, null, timestamp, headers, partition);
       return;
     }
-    const digest = base64Of(javascriptDigests.hash('sha256', value).subarray(0, DIGEST_BYTES));
-    const written: Written = [`${digest}${this.#status[0]}`, storedKey];
+    const digest = digestOf(value);
+    const fields = headers.find((header) => header.key === KEY_FIELDS_HEADER)?.value;
+    const version = `${digest}${this.#status[0]}`;
+    const written: Written = fields ? [version, storedKey, lenient.decode(fields)] : [version, storedKey];
     if (before?.[0] === written[0] && before[1] === storedKey) return;
     this.#store.set(id, [timestamp, written]);
     const mark = `${this.#spec.owner} ${this.#generation}${storedKey === null ? '' : ` ${id}`}`;

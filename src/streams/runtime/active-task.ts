@@ -403,7 +403,7 @@ export class ActiveTask {
         );
       },
       fail: (error, record) => this.#fail(error, record),
-      dropped: (reason, operator) => telemetry.countAnomaly(reason, operator),
+      dropped: (reason, operator, details) => telemetry.countAnomaly(reason, operator, details),
       wake: () => this.#signals.wake(),
       isolate: cluster.runtime.captureContext?.(),
       inTrace: this.#tracer?.within.bind(this.#tracer),

@@ -120,10 +120,10 @@ export class Telemetry {
     this.events.emit('state', { state });
   }
 
-  countAnomaly(reason: Anomaly, operator: string): void {
+  countAnomaly(reason: Anomaly, operator: string, details?: object): void {
     const { counter, warning } = ANOMALIES[reason];
     const count = counter && { [counter]: ++this.counts[counter] };
-    if (warning) this.warn({ reason, operator, ...count }, warning);
+    if (warning) this.warn({ reason, operator, ...details, ...count }, warning);
   }
 
   info(fields: object, message: string): void {

@@ -12,6 +12,10 @@ export interface RecordCounts {
   keysMisplaced: number;
   /** The records whose key an earlier release rounded, so that they miss any state which that release stored for them. */
   keysRounded: number;
+  /** The tasks in which a join of two tables has seen rows on both sides, but no match, for 10 s after its start. */
+  joinsUnmatched: number;
+  /** The columns that are missing from rows of a captured table, because an update omitted them as unchanged. */
+  columnsMissing: number;
   /** The times that `keyBy` has given a row of a table the key of another, so that one of them is hidden. */
   keysDuplicated: number;
   /** The rows that were deleted from an output topic, because they stem from before a reset or from another table. */
@@ -26,6 +30,8 @@ export const noRecordCounts = (): RecordCounts => ({
   joinMisses: 0,
   keysMisplaced: 0,
   keysRounded: 0,
+  joinsUnmatched: 0,
+  columnsMissing: 0,
   keysDuplicated: 0,
   rowsSwept: 0,
   rowsForeign: 0,
@@ -83,6 +89,19 @@ const KINDS = {
       'topic should hold only this table, write it with to(topic, { exclusive: true })',
   },
   'joined-null': { counter: 'joinMisses' },
+  'no-match': {
+    counter: 'joinsUnmatched',
+    warning:
+      'A join of two tables has matched no row in this partition. Compare the forms of the keys in leftKey and ' +
+      'rightKey, where x is a word and 9 a number: the fields of an object must have the same names and types. ' +
+      'Read the topic of a PostgreSQL source with captured()',
+  },
+  'missing-column': {
+    counter: 'columnsMissing',
+    warning:
+      'A row of a captured table lacks a column, because an update omitted it as unchanged, and no earlier row is ' +
+      'known. Set unchangedToast of the source to reread or require',
+  },
   'newer-row': {
     warning:
       "A record is older than the table's first row for its key, so an as-of join does not find that row. If the " +

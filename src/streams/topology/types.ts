@@ -186,8 +186,8 @@ export interface TaskHost {
   ): void;
   /** Applies the error policy: throws to stop, or returns to continue. `record` is the dead letter. */
   fail(error: ProcessingError, record: RawRecord): void;
-  /** Counts a record that an operator has ignored or could not fully use. */
-  dropped(reason: Anomaly, operator: string): void;
+  /** Counts a record that an operator has ignored or could not fully use. `details` go into the warning. */
+  dropped(reason: Anomaly, operator: string, details?: object): void;
   /** Reports that an asynchronous call has settled, so `resume` has work to do. */
   wake(): void;
   /** If the client traces, calls `action` in the trace context of these headers. */

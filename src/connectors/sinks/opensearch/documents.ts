@@ -65,8 +65,9 @@ export class Documents {
     const id = this.#settings.valueTypes === 'legacy' ? legacyIdOf(key) : logicalIdOf(key);
     const bytes = Buffer.byteLength(id);
     const fits = bytes > 0 && bytes <= ID_BYTES_MAX;
-    // The key of a table may be empty text, or consist of all its columns.
-    if (!fits && isFromSource(record)) return `sha256:${createHash('sha256').update(id).digest('hex')}`;
+    // The key of a table may be empty text, or consist of all its columns. A tombstone may have lost the headers of its row.
+    if (!fits && (isFromSource(record) || !record.typedValue))
+      return `sha256:${createHash('sha256').update(id).digest('hex')}`;
     if (!fits)
       throw new ValueError(
         '',

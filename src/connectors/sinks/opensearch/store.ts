@@ -4,6 +4,7 @@ import type { Logger, Meter } from '../../../platform/ports.ts';
 import { SinkError } from '../errors.ts';
 import { SINK_METRICS } from '../metrics.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
+import { UnmatchedDeletes } from '../unmatched-deletes.ts';
 import { Bulk } from './bulk.ts';
 import { type Operation, operationOf, type Target } from './operations.ts';
 import { failureOf, isConflict, verdictOf } from './responses.ts';
@@ -24,6 +25,7 @@ export class OpenSearchStore implements Store {
   readonly forwardsJson = true;
   readonly #ports: Ports;
   readonly #bulk: Bulk;
+  readonly #unmatched: UnmatchedDeletes;
   readonly #target: Target;
   readonly #batchRecords: number;
   /** For each partition, the offsets in the current batch that are already written. A retry skips them. */
@@ -38,6 +40,11 @@ export class OpenSearchStore implements Store {
   constructor(ports: Ports, { batchRecords, ...target }: Target & { readonly batchRecords: number }) {
     this.#ports = ports;
     this.#bulk = new Bulk(ports.client);
+    this.#unmatched = new UnmatchedDeletes(
+      ports.logger,
+      ports.meter,
+      'check that the documents were written with the same keys and valueTypes settings',
+    );
     this.#target = target;
     this.#batchRecords = batchRecords;
   }
@@ -60,9 +67,12 @@ export class OpenSearchStore implements Store {
     const failed = new Map<Operation, Error>();
     const conflicts = new Map<Operation, string | undefined>();
     const applied: Operation[] = [];
+    const unmatched: SinkRecord[] = [];
     const rest = operations.filter(({ record }) => !written.has(record.offset));
     await this.#bulk.send(rest, (operation, result) => {
       const verdict = result instanceof Error ? result : verdictOf(result);
+      if (verdict === undefined && !(result instanceof Error) && result.status === 404)
+        unmatched.push(operation.record);
       if (verdict instanceof Error) failed.set(operation, verdict);
       else if (verdict !== undefined) rejected.push({ source: operation.record.source, reason: verdict });
       else if (result instanceof Error || !isConflict(result)) applied.push(operation);
@@ -77,6 +87,8 @@ export class OpenSearchStore implements Store {
     // Report version conflicts only in upsert mode. In insert and stream mode, a conflict just means that the
     // same record was already written.
     if (this.#target.mode === 'upsert') this.#report(conflicts);
+    if (this.#target.mode === 'upsert')
+      this.#unmatched.report(records, withoutOvertakers(unmatched, operations));
     const failures = [...failed.values()];
     const [failure] = failures;
     if (failure) {
@@ -159,6 +171,18 @@ function supersededAmong(operations: readonly Operation[], applied: readonly Ope
   for (const each of applied)
     latest.set(documentOf(each), Math.max(each.record.offset, latest.get(documentOf(each)) ?? -1));
   return operations.filter((each) => each.record.offset < (latest.get(documentOf(each)) ?? -1));
+}
+
+/** Bulk requests run in parallel, so a delete can find nothing because it has overtaken its own document. */
+function withoutOvertakers(deletes: readonly SinkRecord[], operations: readonly Operation[]): SinkRecord[] {
+  if (deletes.length === 0) return [];
+  const unmatched = new Set(deletes);
+  const earlier = new Set<string>();
+  return operations.flatMap(({ record, id }) => {
+    const isFirst = !earlier.has(id);
+    earlier.add(id);
+    return isFirst && unmatched.has(record) ? [record] : [];
+  });
 }
 
 const keyOf = ({ topicId, partition }: SinkPartition): string => `${topicId}/${partition}`;

@@ -29,6 +29,8 @@ export interface Batch {
   /** The number of input records that the batch covers. */
   readonly count: number;
   readonly json: string;
+  /** The record of each row in `json`. */
+  readonly records: readonly SinkRecord[];
   readonly shapes: readonly Shape[];
   /** The first row, used to diagnose an error once the batch has been narrowed to one record. */
   readonly first: Row | undefined;
@@ -45,7 +47,8 @@ const DEFERRED: Row = { action: 'defer', literals: [], unchanged: [], newColumns
 /** True if the record may wait in `odradek_deferred`. */
 export const isDeferrable = (record: SinkRecord, settings: RowSettings): boolean =>
   record.source.key !== null &&
-  (settings.mode === 'copy' || (settings.mode === 'upsert' && hasSourceHeaders(record, settings)));
+  (settings.mode === 'copy' ||
+    (settings.mode === 'upsert' && (settings.keyColumn !== undefined || hasSourceHeaders(record, settings))));
 
 /**
  * Builds a batch from the leading records. It stops at a size limit, or before a record that is invalid or
@@ -61,10 +64,17 @@ export function batchOf(
   const countMax = settings.mode === 'insert' ? records.length : UPSERTS_MAX;
   const shapes = new Shapes(table);
   const texts: string[] = [];
+  const written: SinkRecord[] = [];
   let characters = 0;
   let count = 0;
   let first: Row | undefined;
-  const batch = (): Batch => ({ count, json: `[${texts.join()}]`, shapes: shapes.all, first });
+  const batch = (): Batch => ({
+    count,
+    json: `[${texts.join()}]`,
+    records: written,
+    shapes: shapes.all,
+    first,
+  });
   for (const record of records) {
     if (count === countMax || characters > CHARACTERS_MAX || shapes.all.length === SHAPES_MAX) break;
     let row: Row | undefined;
@@ -95,6 +105,7 @@ export function batchOf(
       : '';
     const text = jsonOf(row, shapes.numberOf(row), labels, more);
     texts.push(text);
+    written.push(record);
     characters += text.length;
   }
   return batch();

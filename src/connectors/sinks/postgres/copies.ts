@@ -5,9 +5,9 @@
  */
 
 import { createHash } from 'node:crypto';
+import { printTypes, type SourceType } from '../../../values/column-headers.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { type Database, quoted } from '../../postgres/database.ts';
-import { printTypes, type SourceType } from '../../runtime/column-headers.ts';
 import { SinkError } from '../errors.ts';
 import { isSourceDelete } from '../source-keys.ts';
 import type { SinkRecord } from '../store.ts';

@@ -9,7 +9,7 @@ import { passwordKeys } from '../../postgres/password.ts';
 import { loadPeerDependency } from '../../runtime/errors.ts';
 import { SinkError } from '../errors.ts';
 import { kindOf } from '../kind.ts';
-import { isSourceDelete } from '../source-keys.ts';
+import { isSourceDelete, streamKeyOf } from '../source-keys.ts';
 import type { SinkRecord, SinkValue } from '../store.ts';
 import { RecordFields, VALUE_COLUMN } from './fields.ts';
 import { isTombstone } from './rows.ts';
@@ -42,6 +42,11 @@ const keys = {
   primaryKey: names
     .optional()
     .describe('For `upsert`: the columns that identify a row; defaults to the primary key of the table'),
+  keyColumn: nameWithout(exactNameFault)
+    .optional()
+    .describe(
+      'For `upsert`: a text column that stores the record key, so that a tombstone finds its row whatever the primary key is',
+    ),
   columns: names.optional().describe('The fields to write; defaults to all fields'),
   valueTypes: z
     .enum(['auto', 'logical', 'legacy'])
@@ -62,6 +67,8 @@ export const postgres = kindOf({
         'INVALID_CONFIG',
         'mode: copy reads the headers of the source; remove unwrap, primaryKey and values',
       );
+    if (settings.keyColumn !== undefined && mode !== 'upsert')
+      throw new SinkError('INVALID_CONFIG', 'keyColumn requires mode: upsert');
     const { default: pg } = await loadPeerDependency('pg', () => import('pg'));
     const database = new Database(new ClientFactory(pg.Client, settings), logger);
     const store = new PostgresStore(database, settings, logger, meter);
@@ -93,6 +100,10 @@ function previewLine(record: SinkRecord, settings: TableSettings): string {
     for (const [name, { value }] of fields) if (columns?.includes(name) ?? true) row.set(name, value);
     return `${table}: ${printJson(row, { numbers: 'bare' })}\n`;
   }
+  if (settings.keyColumn !== undefined && record.source.key) {
+    row.set(settings.keyColumn, Buffer.from(record.source.key).toString());
+    if (isDeleted) return `${table}: delete ${printJson(row)}\n`;
+  }
   const add = (given: SinkValue | null, scalarName: string): void => {
     const fields = given && new RecordFields(given, scalarName);
     for (const [field, value] of fields?.values ?? []) {
@@ -105,7 +116,7 @@ function previewLine(record: SinkRecord, settings: TableSettings): string {
   if (!isDeleted) add(record.typedValue, VALUE_COLUMN);
   try {
     if (mode === 'upsert' && (isDeleted || primaryKey.some((name) => (row.get(name) ?? null) === null)))
-      add(record.typedKey(), primaryKey[0] ?? 'key');
+      add((isDeleted && streamKeyOf(record, primaryKey)) || record.typedKey(), primaryKey[0] ?? 'key');
   } catch (error) {
     if (!(error instanceof ValueError)) throw error;
     return `${record.topic}-${record.partition} at offset ${record.offset} would be rejected: ${error.message}\n`;

@@ -1,14 +1,16 @@
 /** Converts a record to a row of a table. The result depends on the record and the table alone, never on other records. */
 
+import { isUtf8 } from 'node:buffer';
+import { text } from '../../../client/node.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { excerpt } from '../../../values/json.ts';
-import { ANY } from '../../../values/type.ts';
+import { ANY, type Type } from '../../../values/type.ts';
 import { bare, isFields, type Value } from '../../../values/value.ts';
 import { quoted } from '../../postgres/database.ts';
 import { UNAVAILABLE } from '../debezium.ts';
 import type { LegacyValues } from '../files/legacy-values.ts';
 import type { CommonSettings } from '../settings.ts';
-import { isFromSource, isSourceDelete, templateKeyOf } from '../source-keys.ts';
+import { isFromSource, isSourceDelete, KEY_COLUMN_HINT, streamKeyOf, templateKeyOf } from '../source-keys.ts';
 import type { SinkRecord, SinkValue } from '../store.ts';
 import { isGuessable, newColumnType } from './column-types.ts';
 import { copyRowOf } from './copies.ts';
@@ -32,6 +34,7 @@ export type RowSettings = TableSettings &
     readonly legacy?: LegacyValues | undefined;
   };
 
+const STRING: Type = { kind: 'string' };
 const NONE: readonly never[] = [];
 /**
  * Matches a text key that is probably serialized data: it starts like a JSON object or string, or with the
@@ -62,7 +65,8 @@ export function rowOf(record: SinkRecord, table: Table, settings: RowSettings): 
   const fields = value && isRow ? sourceRowOf(record, settings.unwrap !== undefined) : undefined;
   row.isExact = value ? fields !== undefined : isDescribed;
   if (value) row.addValue(fields ? row.described(fields) : value, record);
-  if (table.primaryKey.length > 0) row.addKey(record);
+  if (table.keyColumn !== undefined) row.addRecordKey(table.keyColumn, record);
+  if (table.primaryKey.length > 0 && (value || table.keyColumn === undefined)) row.addKey(record);
   return row;
 }
 
@@ -124,15 +128,28 @@ class RowBuilder implements Row {
     if (given.unavailable) this.#keep(given.unavailable);
   }
 
+  /** Stores the whole key of the record in a column. */
+  addRecordKey(name: string, { source: { key } }: SinkRecord): void {
+    if (!key || !isUtf8(key))
+      throw new ValueError(name, 'keyColumn requires a record key that is UTF-8 text');
+    const value = text(key);
+    const column = this.#columnFor(new RecordFields({ value, type: STRING }, name), name, value) as Column;
+    this.literals[column.index] = literalOf(value, column.type, false, name);
+  }
+
   /**
    * Copies fields of the record key into the columns that the record value did not set. A text or bytes key
    * is decoded only if a primary key column is still missing.
    */
   addKey(record: SinkRecord): void {
     const { keys } = this.#settings;
+    const { primaryKey } = this.#table;
     const isComplete = this.#missingKey() === undefined;
     if (isComplete && (keys === 'text' || keys === 'bytes')) return;
-    const ofTemplate = this.action === 'delete' ? templateKeyOf(record, this.#table.primaryKey) : undefined;
+    const ofTemplate =
+      this.action === 'delete'
+        ? (streamKeyOf(record, primaryKey) ?? templateKeyOf(record, primaryKey))
+        : undefined;
     const ofSource =
       this.action === 'delete' && this.isExact
         ? sourceKeyOf(record, this.#table, keys === 'json')
@@ -154,7 +171,8 @@ class RowBuilder implements Row {
       const hint = isFromSource(record)
         ? 'mode: copy accepts any key of the source'
         : `the key is read with keys: ${keys}`;
-      throw new ValueError(error.path, `${error.reason} (${hint})`);
+      const more = this.action === 'delete' ? `; ${KEY_COLUMN_HINT}` : '';
+      throw new ValueError(error.path, `${error.reason} (${hint})${more}`);
     }
     // The key looks like JSON or schema-encoded data but was read as text, so the `keys` setting is probably
     // wrong and the key may match no row. Make the delete fail in that case instead of silently doing
@@ -201,8 +219,10 @@ class RowBuilder implements Row {
     const ofOneof = this.#find(fields.oneofOf(field) ?? '');
     if (ofOneof) return ofOneof;
     const { columns: listed } = this.#settings;
-    const { name: table, origin, primaryKey, columns } = this.#table;
-    const configured = names.find((name) => primaryKey.includes(name) || listed?.includes(name));
+    const { name: table, origin, primaryKey, keyColumn, columns } = this.#table;
+    const configured = names.find(
+      (name) => primaryKey.includes(name) || name === keyColumn || listed?.includes(name),
+    );
     const name = configured ?? (listed ? undefined : names.at(-1));
     const type = newColumnType({ value, type: fields.typeOf(field) });
     if (name === undefined || !type) return undefined;

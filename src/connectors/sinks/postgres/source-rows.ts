@@ -1,11 +1,6 @@
 /** Reads the rows and keys that the PostgreSQL source describes in its headers, with the types of their columns. */
 
 import { text } from '../../../client/node.ts';
-import { ValueError } from '../../../values/errors.ts';
-import { parseJson } from '../../../values/json.ts';
-import { integerOf, isNumeric } from '../../../values/numbers.ts';
-import { type TimeKind, TimeValue } from '../../../values/times.ts';
-import { type Fields, isFields, isList, type Value } from '../../../values/value.ts';
 import {
   COLUMNS_HEADER,
   type Description,
@@ -14,7 +9,12 @@ import {
   parseTypes,
   type SourceType,
   TEXTS_HEADER,
-} from '../../runtime/column-headers.ts';
+} from '../../../values/column-headers.ts';
+import { ValueError } from '../../../values/errors.ts';
+import { parseJson } from '../../../values/json.ts';
+import { integerOf, isNumeric } from '../../../values/numbers.ts';
+import { type TimeKind, TimeValue } from '../../../values/times.ts';
+import { type Fields, isFields, isList, type Value } from '../../../values/value.ts';
 import { headerOf } from '../source-keys.ts';
 import type { SinkRecord } from '../store.ts';
 import type { ColumnType } from './column-types.ts';

@@ -54,6 +54,8 @@ export interface PositionUpdate {
 export const SHAPE = 's';
 /** A `DO` block cannot have parameters, so the rows are passed in this transaction-local setting. */
 export const ROWS_SETTING = 'odradek.rows';
+/** The block leaves the positions of the deletes that have matched no row in this setting, separated by commas. */
+export const UNMATCHED_SETTING = 'odradek.unmatched';
 /**
  * The SQLSTATE raised if the partition's offset in `odradek_positions` is not the one that this process
  * expects.
@@ -70,6 +72,8 @@ export const CONFLICTS = ['23505', '23P01'];
 export const ROW_FAULTS = [OUT_OF_ORDER, '22000', '23000', '54000', 'P0000'];
 
 const ROW = 'odradek_row';
+const NOTE_UNMATCHED =
+  ' IF NOT FOUND THEN odradek_unmatched := odradek_unmatched || (odradek_at - 1); END IF;';
 
 export const stringOf = (text: string): string => `E'${text.replace(/['\\]/g, '$&$&')}'`;
 
@@ -93,11 +97,12 @@ export function blockFor(
     move &&
     `${positionUpdateSql(move)}; ${rejectIf('NOT FOUND', 'another process has moved the position', OVERTAKEN)}`;
   const body = `#variable_conflict use_column
-    DECLARE ${ROW} record;
+    DECLARE ${ROW} record; odradek_at integer := 0; odradek_unmatched integer[] := '{}';
     BEGIN
       SET CONSTRAINTS ALL IMMEDIATE;
       ${fence ?? ''}
       ${shapes.length > 0 ? rowWritesSql(table, shapes, deferral) : ''}
+      PERFORM set_config('${UNMATCHED_SETTING}', array_to_string(odradek_unmatched, ','), true);
     END`;
   return `DO ${stringOf(body)}`;
 }
@@ -125,12 +130,16 @@ function rowWritesSql(table: Table, shapes: readonly Shape[], deferral: Deferral
   const [only] = shapes;
   const isBulk =
     shapes.length === 1 && table.primaryKey.length === 0 && !table.hasTriggers && guards.length === 0;
-  const branches = shapes.map((shape, number) => `WHEN ${number} THEN ${statementOf(table, shape)}`);
+  const branches = shapes.map(
+    (shape, number) =>
+      `WHEN ${number} THEN ${statementOf(table, shape)}${shape.action === 'delete' ? NOTE_UNMATCHED : ''}`,
+  );
   const write = `${guards.join('\n')} CASE ${ROW}.${SHAPE} ${branches.join('\n')} END CASE;`;
   const writes =
     isBulk && only
       ? `${insertOf(table, only.columns, 'r')} FROM ${rows} r (${fields});`
       : `FOR ${ROW} IN SELECT * FROM ${rows} r (${fields}) LOOP
+          odradek_at := odradek_at + 1;
           ${deferral ? withDeferral(write, table, deferral) : write}
         END LOOP;`;
   return `${writes}
@@ -162,10 +171,13 @@ function withDeferral(write: string, table: Table, deferral: Deferral): string {
     END;`;
   // Rows that exchange a unique value would wait for each other forever, so the outdated row makes room. With a
   // trigger or a foreign key, that delete could have effects that the later insert does not undo.
-  const eviction = `IF SQLSTATE IN (${CONFLICTS.map(stringOf)}) AND NOT ${ROW}.d_partial THEN
+  // With a key column, the same goes for record keys that exchange their primary keys.
+  const blocking = table.keyColumn === undefined ? CONFLICTS : [...CONFLICTS, OUT_OF_ORDER];
+  const eviction = `IF SQLSTATE IN (${blocking.map(stringOf)}) AND NOT ${ROW}.d_partial THEN
     ${statementOf(table, { action: 'delete', isExact: true, columns: [] })} END IF;`;
   const defersConflicts = states.some((state) => state.startsWith('23'));
-  const mayEvict = defersConflicts && !table.hasDependents && table.origin !== 'planned';
+  const mayEvict =
+    (defersConflicts || table.keyColumn !== undefined) && !table.hasDependents && table.origin !== 'planned';
   // The lock fences a stalled process: the partition's owner replaces a deferred record before it writes the row.
   return `PERFORM FROM ${deferred} WHERE ${own} FOR UPDATE;
     CONTINUE WHEN NOT FOUND;
@@ -182,8 +194,9 @@ function statementOf(table: Table, { action, isExact, columns }: Shape): string 
   const isKey = (column: Column): boolean => primaryKey.includes(column.name);
   const equation = (column: Column): string => `${quoted(column.name)} = ${fieldOf(column, ROW)}`;
   const equal = table.columns.filter(isKey).map(equation).join(' AND ');
+  const keyColumn = table.keyColumn === undefined ? undefined : table.byName.get(table.keyColumn);
   const sameText = table.columns
-    .filter((column) => isExact && column.isLoose && isKey(column))
+    .filter((column) => isExact && !keyColumn && column.isLoose && isKey(column))
     .map(
       (column) =>
         `${quoted(column.name)}::text COLLATE "C" = ${fieldOf(column, ROW)}::${column.declared}::text`,
@@ -194,7 +207,10 @@ function statementOf(table: Table, { action, isExact, columns }: Shape): string 
   const identities = columns.filter((column) => !isKey(column) && column.generated === 'identity');
   const sameIdentity = identities.map(equation).join(' AND ');
   const others = columns.filter((column) => !isKey(column) && !identities.includes(column));
-  const deletion = `DELETE FROM ${name} t WHERE ${where};`;
+  const deletion = `DELETE FROM ${name} t WHERE ${keyColumn ? equation(keyColumn) : where};`;
+  // A row that moves to another record key must leave its old one first, or that key's tombstone could come too late.
+  const owner = keyColumn && !isKey(keyColumn) ? keyColumn : undefined;
+  const isOwn = owner && `COALESCE(t.${equation(owner)}, true)`;
   switch (action) {
     case 'delete':
       return deletion;
@@ -210,7 +226,7 @@ function statementOf(table: Table, { action, isExact, columns }: Shape): string 
         .filter((column) => !columns.includes(column))
         .map((column) => column.name);
       const reason = `${lacking.join(', ')}: there is no such row, and ${UNAVAILABLE}`;
-      return `${update} WHERE ${where}${sameIdentity && ` AND ${sameIdentity}`}; ${rejectIf('NOT FOUND', reason, OUT_OF_ORDER)}`;
+      return `${update} WHERE ${where}${isOwn ? ` AND ${isOwn}` : ''}${sameIdentity && ` AND ${sameIdentity}`}; ${rejectIf('NOT FOUND', reason, OUT_OF_ORDER)}`;
     }
     default: {
       const sets = others
@@ -219,8 +235,17 @@ function statementOf(table: Table, { action, isExact, columns }: Shape): string 
       const conflict = `ON CONFLICT (${primaryKey.map(quoted).join(', ')})`;
       const reason = 'the table still has a row whose key is equal but is written differently';
       return [
+        keyColumn &&
+          primaryKey.join() !== keyColumn.name &&
+          `DELETE FROM ${name} t WHERE ${equation(keyColumn)} AND NOT (${equal});`,
         sameIdentity && `DELETE FROM ${name} t WHERE ${where} AND NOT (${sameIdentity});`,
-        `${insertOf(table, columns, ROW)} ${conflict} DO ${sets ? `UPDATE SET ${sets}` : 'NOTHING'};`,
+        `${insertOf(table, columns, ROW)} ${conflict} DO ${sets ? `UPDATE SET ${sets}` : 'NOTHING'}${isOwn ? ` WHERE ${isOwn}` : ''};`,
+        isOwn &&
+          rejectIf(
+            'NOT FOUND',
+            'the row with this primary key still belongs to another record key',
+            OUT_OF_ORDER,
+          ),
         // Only after the upsert is the row locked, and visible even if another partition has just inserted it.
         sameText &&
           rejectIf(
@@ -228,7 +253,9 @@ function statementOf(table: Table, { action, isExact, columns }: Shape): string 
             reason,
             OUT_OF_ORDER,
           ),
-      ].join(' ');
+      ]
+        .filter(Boolean)
+        .join(' ');
     }
   }
 }

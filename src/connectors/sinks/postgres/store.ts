@@ -6,7 +6,9 @@ import { Decoder } from '../decoding.ts';
 import { SinkError } from '../errors.ts';
 import { LegacyValues } from '../files/legacy-values.ts';
 import type { CommonSettings } from '../settings.ts';
+import { KEY_COLUMN_HINT } from '../source-keys.ts';
 import type { RejectedRecord, SinkPartition, SinkRecord, Store, Written } from '../store.ts';
+import { UnmatchedDeletes } from '../unmatched-deletes.ts';
 import { type Batch, batchOf, isDeferrable } from './batch.ts';
 import { follow, type Layout } from './copies.ts';
 import { createMissingTable } from './create-table.ts';
@@ -23,6 +25,7 @@ import {
   ROW_FAULTS,
   ROWS_SETTING,
   TABLE_CHANGED,
+  UNMATCHED_SETTING,
 } from './statement.ts';
 import type { Row, Table, TableSettings } from './table.ts';
 import { Tables } from './tables.ts';
@@ -44,6 +47,7 @@ export class PostgresStore implements Store {
   readonly #topicIds = new Map<string, Set<string>>();
   readonly #tables: Tables;
   readonly #deferred: DeferredRecords;
+  readonly #unmatched: UnmatchedDeletes;
   readonly #deferredStates: readonly string[];
   /**
    * The batch size limit of each partition. It is halved after a failure, to isolate the record that
@@ -57,6 +61,7 @@ export class PostgresStore implements Store {
     this.#database = database;
     this.#settings = settings;
     this.#logger = logger;
+    this.#unmatched = new UnmatchedDeletes(logger, meter, KEY_COLUMN_HINT);
     this.#tables = new Tables(database, settings, new LongNames(database, settings.group, logger), (topic) =>
       this.#hasWritten(topic),
     );
@@ -286,7 +291,12 @@ export class PostgresStore implements Store {
       to,
     };
     try {
-      await this.#database.runBlock(blockFor(move, table, batch.shapes, deferral), ROWS_SETTING, batch.json);
+      const block = blockFor(move, table, batch.shapes, deferral);
+      // A copy finds its rows by the record key itself.
+      const result = this.#settings.mode === 'upsert' ? UNMATCHED_SETTING : undefined;
+      const unmatched = await this.#database.runBlock(block, ROWS_SETTING, batch.json, result);
+      const records = unmatched?.match(/\d+/g)?.flatMap((at) => batch.records[Number(at)] ?? []);
+      if (result) this.#unmatched.report(batch.records, records ?? []);
     } catch (error) {
       if (stateOf(error) !== OVERTAKEN) throw error;
       const position = (await this.position(partition)) ?? 0;

@@ -8,6 +8,7 @@ export interface TableSettings {
   readonly table?: string | undefined;
   readonly mode: 'insert' | 'upsert' | 'copy';
   readonly primaryKey?: readonly string[] | undefined;
+  readonly keyColumn?: string | undefined;
   readonly columns?: readonly string[] | undefined;
   readonly valueTypes: 'auto' | 'logical' | 'legacy';
 }
@@ -52,6 +53,8 @@ export interface Table {
   readonly byName: ReadonlyMap<string, Column>;
   /** The names of the columns that identify a row for upserts. The list is empty in `mode: insert`. */
   readonly primaryKey: readonly string[];
+  /** The column that holds the record key, by which a tombstone finds its row. */
+  readonly keyColumn?: string | undefined;
   /**
    * The origin of the table. A `planned` table does not exist yet. A `sink` table was created by the sink,
    * which may add columns. A `foreign` table gets no columns from the values of records.

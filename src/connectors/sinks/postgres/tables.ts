@@ -118,7 +118,10 @@ export class Tables {
    */
   async extend(topic: string, table: Table, columns: readonly Column[]): Promise<void> {
     const { name, origin, primaryKey } = table;
-    const definitions = columns.map((column) => `${quoted(column.name)} ${column.declared}`);
+    const definitions = columns.map(
+      (column) =>
+        `${quoted(column.name)} ${column.declared}${column.name === table.keyColumn && primaryKey.join() !== column.name ? ' UNIQUE' : ''}`,
+    );
     const comments = columns
       .filter(({ type }) => isJson(type) && this.#settings.valueTypes !== 'legacy')
       .map((column) => `; COMMENT ON COLUMN ${name}.${quoted(column.name)} IS '${LOGICAL}'`)
@@ -192,7 +195,7 @@ export class Tables {
   }
 
   async #existing(name: string, found: CatalogTable): Promise<Table> {
-    const { mode, valueTypes, columns: listed } = this.#settings;
+    const { mode, valueTypes, keyColumn, columns: listed } = this.#settings;
     const { hasTriggers, hasDependents, fingerprint } = found;
     const origin = found.comment === SINK_TABLE_COMMENT ? 'sink' : 'foreign';
     const keys = found.columns.filter(({ isKey }) => isKey).map((column) => column.name);
@@ -208,7 +211,7 @@ export class Tables {
         `the table ${name} has no primary key: name the columns in primaryKey. For the topic of a PostgreSQL source, set mode: copy`,
       );
     const own = found.columns.filter(
-      ({ name }) => !listed || listed.includes(name) || primaryKey.includes(name),
+      ({ name }) => !listed || listed.includes(name) || primaryKey.includes(name) || name === keyColumn,
     );
     const catalog = await this.#types(own.map(({ oid }) => oid));
     const columns = own.map((column, index): Column => {
@@ -232,6 +235,7 @@ export class Tables {
     });
     const byName = new Map(columns.map((column) => [column.name, column]));
     const required = [...primaryKey, ...(origin === 'foreign' && !copy ? (listed ?? []) : [])];
+    if (keyColumn !== undefined && origin === 'foreign') required.push(keyColumn);
     const missing = required.find((column) => !byName.has(column));
     if (missing !== undefined) throw fatalError(`the table ${name} has no column ${quoted(missing)}`);
     return {
@@ -241,6 +245,7 @@ export class Tables {
       columns,
       byName,
       primaryKey,
+      keyColumn,
       origin,
       hasTriggers,
       hasDependents,
@@ -262,13 +267,17 @@ export class Tables {
   }
 }
 
-function plannedTable(name: string, { mode, primaryKey = [] }: TableSettings): Table {
+function plannedTable(
+  name: string,
+  { mode, keyColumn, primaryKey = keyColumn === undefined ? [] : [keyColumn] }: TableSettings,
+): Table {
   return {
     oid: 0,
     name,
     columns: [],
     byName: new Map(),
     primaryKey: mode === 'upsert' ? primaryKey : [],
+    keyColumn,
     origin: 'planned',
     hasTriggers: false,
     hasDependents: false,

@@ -1,6 +1,6 @@
 /** Describes the types of columns for the headers of records. */
 
-import type { SourceType } from '../../runtime/column-headers.ts';
+import type { SourceType } from '../../../values/column-headers.ts';
 import type { Column } from './pgoutput.ts';
 import type { DataType } from './values.ts';
 

@@ -2,7 +2,7 @@
 
 import { createHash } from 'node:crypto';
 import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
-import { OUTDATED_KEY_HEADER } from '../../runtime/records.ts';
+import { OUTDATED_KEY_HEADER } from '../../../values/column-headers.ts';
 import type { Settings } from '../settings.ts';
 import type { TableState } from '../state.ts';
 import type { Table } from './row-key.ts';

@@ -1,18 +1,20 @@
 /** Converts the rows and changes of one table to records, for one layout of its columns. It performs no I/O. */
 
 import type { RecordHeader } from '../../../protocol/record-batch-builder.ts';
-import { ValueError } from '../../../values/errors.ts';
-import { printJson } from '../../../values/json.ts';
-import type { Value } from '../../../values/value.ts';
 import {
   COLUMNS_HEADER,
   type Description,
   KEY_HEADER,
+  KEY_TEMPLATE_HEADER,
+  PLACEHOLDER,
   printDescription,
   printTypes,
   TEXTS_HEADER,
-} from '../../runtime/column-headers.ts';
-import { escapedKeyPart, KEY_TEMPLATE_HEADER, PLACEHOLDER, parseTemplate } from '../../runtime/records.ts';
+} from '../../../values/column-headers.ts';
+import { ValueError } from '../../../values/errors.ts';
+import { printJson } from '../../../values/json.ts';
+import type { Value } from '../../../values/value.ts';
+import { escapedKeyPart, parseTemplate } from '../../runtime/records.ts';
 import type { Settings } from '../settings.ts';
 import type { SourceRecord } from '../writer.ts';
 import { holdsJson, keyTypeOf, sourceTypeOf } from './column-types.ts';
@@ -134,13 +136,14 @@ export class TableEncoder {
     else if (hasTextKey(table)) this.#keyLiterals = ['', ''];
     this.#deleteHeaders = deleteHeadersOf(table, columns);
     const included = this.#fields.flatMap(({ at }) => columns[at] ?? []);
-    // A key without a constraint may consist of columns that cannot be indexed.
-    const positions =
-      table.keyConstraint === null ? [] : table.primaryKey.map((name) => this.included.indexOf(name));
+    const found = table.primaryKey.map((name) => this.included.indexOf(name));
+    const positions = found.includes(-1) ? [] : found;
     this.#description = {
       format,
       types: included.map(({ type, modifier }) => sourceTypeOf(types, type, modifier)),
-      key: positions.includes(-1) ? [] : positions,
+      // A key without a constraint may consist of columns that cannot be indexed.
+      key: table.keyConstraint === null ? [] : positions,
+      identity: table.keyConstraint === null && key !== undefined ? positions : undefined,
     };
     this.#ambiguous = this.#fields.filter(
       ({ strict }) => strict || table.settings.unchangedToast === 'placeholder',

@@ -47,6 +47,16 @@ describe('documents', () => {
   }
   const documents = () => Object.fromEntries(server.documents);
 
+  test('that a delete does not find are counted, and the first is logged', async () => {
+    const store = await open({ mode: 'upsert' });
+    await store.write(partition, [recordAt(0, '{}', 'a'), recordAt(1, null, 'a'), recordAt(2, null, 'b')]);
+    await store.write(partition, [recordAt(3, null, 'c')]);
+    expect(count.mock.calls).toEqual(Array(2).fill(['odradek_sink_unmatched_deletes_total', 1]));
+    expect(warn.mock.calls).toEqual([
+      [expect.objectContaining({ offset: 2, key: '"b"' }), expect.stringContaining('found no row')],
+    ]);
+  });
+
   test('have the id of their record, so that a repeated batch changes nothing', async () => {
     const records = [recordAt(0, '{"n":1}'), recordAt(1, null), recordAt(2, '{"n":3}')];
     const store = await open();

@@ -1,9 +1,9 @@
 /**
- * The headers with which the PostgreSQL source describes its records to a sink. Each record describes itself,
- * because compaction may remove any other, and partitions have no common order. A reader ignores further parts.
+ * The headers with which the PostgreSQL source describes its records to sinks and streams. Each record describes
+ * itself, because compaction may remove any other, and partitions have no common order. A reader ignores further parts.
  */
 
-/** On a row: `FORMAT;VERSION;TYPES;KEY`, such as `rows;1798580000000;int4,varchar:24,text[];0`. */
+/** On a row: `FORMAT;VERSION;TYPES;KEY[;IDENTITY]`, such as `rows;1798580000000;int4,varchar:24,text[];0`. */
 export const COLUMNS_HEADER = 'odradek.columns';
 /** On a delete whose key has no template: `FORM;TYPES`, where the form is a format for a JSON object, or `text`. */
 export const KEY_HEADER = 'odradek.key';
@@ -12,6 +12,23 @@ export const KEY_HEADER = 'odradek.key';
  * for each column that holds a placeholder.
  */
 export const TEXTS_HEADER = 'odradek.texts';
+
+/** Holds the template of the key. */
+export const KEY_TEMPLATE_HEADER = 'odradek.key.template';
+/** Marks the tombstone of a key that may have an earlier form. Its row may still exist under a new key. */
+export const OUTDATED_KEY_HEADER = 'odradek.key.outdated';
+/** The headers that mark a delete of the source, and explain its key. */
+export const DELETE_HEADERS: readonly string[] = [KEY_HEADER, KEY_TEMPLATE_HEADER, OUTDATED_KEY_HEADER];
+/** On a tombstone of streams: a JSON object with the fields of the deleted row whose text occurs in the key. */
+export const KEY_FIELDS_HEADER = 'odradek.key.fields';
+/** On the tombstone of a window that shares a partition with the others of its group: `{ key, start, end }` as JSON. */
+export const KEY_WINDOW_HEADER = 'odradek.key.window';
+
+/**
+ * The placeholder that Debezium writes for an unchanged TOAST value (the default of
+ * `unavailable.value.placeholder`).
+ */
+export const PLACEHOLDER = '__debezium_unavailable_value';
 
 /** The type of a column, in terms of the types that every database has. */
 export interface SourceType {
@@ -30,6 +47,8 @@ export interface Description {
   readonly types: readonly SourceType[];
   /** The positions of the primary key's fields. */
   readonly key: readonly number[];
+  /** The positions of the fields that identify a row, if no constraint does, and the record key has a template. */
+  readonly identity?: readonly number[] | undefined;
 }
 
 export const printTypes = (types: readonly SourceType[]): string =>
@@ -45,16 +64,17 @@ export const parseTypes = (text: string): SourceType[] =>
     return { name, modifier: Number(modifier), isArray: brackets !== undefined };
   });
 
-export const printDescription = ({ format, version, types, key }: Description): string =>
-  [format, version, printTypes(types), key].join(';');
+export const printDescription = ({ format, version, types, key, identity }: Description): string =>
+  [format, version, printTypes(types), key, ...(identity ? [identity] : [])].join(';');
 
 export function parseDescription(text: string): Description | undefined {
-  const [format, version = '', types = '', key = ''] = text.split(';');
+  const [format, version = '', types = '', key = '', identity = ''] = text.split(';');
   if ((format !== 'rows' && format !== 'debezium') || !/^\d{1,15}$/.test(version)) return undefined;
   return {
     format,
     version: Number(version),
     types: parseTypes(types),
     key: key.match(/\d+/g)?.map(Number) ?? [],
+    identity: identity.match(/\d+/g)?.map(Number),
   };
 }

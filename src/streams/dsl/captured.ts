@@ -1,0 +1,89 @@
+/** Adds the topic of a PostgreSQL source to a graph, as a table or a stream that has the table's primary key. */
+
+import { checkedLater, ofType, rule } from '../../client/option-rules.ts';
+import {
+  byPrimaryKey,
+  capturedEvents,
+  capturedTable,
+  withoutSourceHeaders,
+} from '../operators/captured-rows.ts';
+import { capturedSourceOf } from '../operators/captured-source.ts';
+import { toIds } from '../operators/key-conversion.ts';
+import { repartition } from '../operators/repartition.ts';
+import { storeLookup } from '../operators/tables.ts';
+import { KeyTypes } from '../state/keys.ts';
+import { keyValueReader } from '../state/queries.ts';
+import type { Graph } from '../topology/graph.ts';
+import { checkOptions } from './options.ts';
+import { StreamChain } from './stream-chain.ts';
+import { TableChain } from './table-chain.ts';
+import { step } from './traits.ts';
+
+/** How to read the topic of a PostgreSQL source as a table. */
+export interface CapturedOptions<Row> {
+  /** The name of the store. The default is the name of the topic. */
+  readonly name?: string;
+  /**
+   * The column or columns that identify a row. The default is the primary key that the records name. Records of
+   * earlier releases that have a key template require this option.
+   */
+  readonly primaryKey?: (keyof Row & string) | readonly (keyof Row & string)[];
+}
+
+/** How to read the topic of a PostgreSQL source as a stream. */
+export interface CapturedStreamOptions<Row> extends Pick<CapturedOptions<Row>, 'primaryKey'> {
+  /** Returns the event time of a row. The default is the time of its record. */
+  readonly timestamp?: (row: Row, recordTimestamp: number) => number | Date;
+}
+
+const primaryKey = rule('the name of a column, or a list of names', (value) => {
+  const names = [value].flat();
+  return names.length > 0 && names.every((name) => typeof name === 'string');
+});
+
+export function capturedTableOf<Row>(graph: Graph, topic: string, options: CapturedOptions<Row>): TableChain {
+  checkOptions('captured', options, { name: checkedLater, primaryKey });
+  const { name = topic } = options;
+  const source = { ...capturedSourceOf(topic, options, graph.client), isTable: true };
+  const identity = options.primaryKey ? ` by ${[options.primaryKey].flat().toSorted()}` : '';
+  const store = graph.store(name, `captured table${identity}`, keyValueReader());
+  const keys = graph.store(`${name}-keys`, 'primary keys');
+  const changes = graph.add({
+    label: 'primary key',
+    inputs: [graph.add({ label: 'source', inputs: [], source, operator: withoutSourceHeaders })],
+    store: keys,
+    operator: byPrimaryKey(keys.name, source),
+  });
+  const types = new KeyTypes();
+  const inputs = [step(graph, repartition(graph, changes, name), toIds(types, name))];
+  const port = graph.add({ label: 'table', inputs, store, operator: capturedTable(name) });
+  return new TableChain(graph, port, storeLookup(name), {
+    types,
+    hasWindows: false,
+    order: 'timestamps',
+    isUnstable: false,
+    untimedTombstones: false,
+    streamOf: (at, traits) => new StreamChain(graph, at, traits),
+  });
+}
+
+export function capturedStreamOf<Row>(
+  graph: Graph,
+  topic: string,
+  options: CapturedStreamOptions<Row>,
+): StreamChain {
+  checkOptions('capturedStream', options, { primaryKey, timestamp: ofType('function') });
+  const source = capturedSourceOf(topic, options, graph.client);
+  const records = graph.add({ label: 'source', inputs: [], source, operator: withoutSourceHeaders });
+  return new StreamChain(graph, step(graph, records, capturedEvents(topic)), {
+    partitioned: false,
+    typed: true,
+    windows: false,
+    filtered: false,
+    order: 'log',
+    isShuffled: false,
+    isUnstable: false,
+    hasOrigins: true,
+    untimedTombstones: false,
+  });
+}
