@@ -140,7 +140,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 ##@ Measure
 
 BENCHMARKS = throughput background backups browser compaction console end-users failover fanout figures groups idempotency idle keys \
-	limits logins members mirror mirror-idle partitions profile queues reconnects recovery registry sends sinks small-writes sources standby streams tiers transactions validation
+	limits logins members mirror mirror-idle partitions profile queues reconnects recovery registry sends sinks small-writes sources standby streams tiers transactions validation views
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
 limits.file = coordinator-limits
@@ -165,6 +165,7 @@ reconnects.args = $(READERS)
 sends.args = $(or $(RECORDS),1000) $(BEFORE)
 sinks.args = '$(or $(STORE),$(filter-out sinks,$(ONLY)))'
 small-writes.args = $(BEFORE)
+views.args = $(ROUNDS)
 
 define benchmark
 	@[ -n "$(filter $(1),$(BENCHMARKS))" ] || { echo ONLY is one of: $(BENCHMARKS); exit 2; }

@@ -36,4 +36,8 @@ export const STREAMS = {
   commitTimes: aPlan(fc.constant([])).map(
     (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { commitTimes: 1 } }),
   ),
+  /** Consistent views of transfers between accounts, while instances, leaders and controllers fail. */
+  transfers: QUEUES.queueFailovers.map(
+    (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { transfers: 300 } }),
+  ),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

@@ -24,6 +24,7 @@ import { streamProcessing } from './streams/index.ts';
 import { SUBSCRIPTION_WORKLOADS } from './subscriptions/index.ts';
 import { TIER_WORKLOADS } from './tiers/index.ts';
 import { trackedJobs } from './tracked-jobs.ts';
+import { transfers } from './transfers/index.ts';
 import type { Workload, WorkloadContext, WorkloadKind, WorkTopic } from './workload.ts';
 
 const DEFAULT_CONFIGS = { 'min.insync.replicas': '2', 'segment.bytes': '4096' };
@@ -40,6 +41,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   eventTime,
   eventOrder,
   commitTimes,
+  transfers,
   ...QUEUE_WORKLOADS,
   ...SUBSCRIPTION_WORKLOADS,
   lookups,

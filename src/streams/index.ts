@@ -13,4 +13,10 @@ export { StreamsError } from './runtime/failures.ts';
 export { type LmdbOptions, lmdb } from './runtime/lmdb.ts';
 export type { StreamsLimits, StreamsOptions } from './runtime/options.ts';
 export type { StateStorage } from './runtime/storage.ts';
-export type { StreamsEvents, StreamsMetrics, StreamsState, TaskMetrics } from './runtime/telemetry.ts';
+export type {
+  StreamsEvents,
+  StreamsMetrics,
+  StreamsState,
+  TaskMetrics,
+  ViewMetrics,
+} from './runtime/telemetry.ts';

@@ -6,6 +6,12 @@ const EARLY_WATERMARK = { ...WRONG_RESULTS, scenario: 'eventTime', seedsMax: 12 
 const EARLY_RELEASE = { ...EARLY_WATERMARK, scenario: 'eventOrder' } as const;
 const EARLY_PROMISE = { ...EARLY_WATERMARK, scenario: 'commitTimes' } as const;
 
+const TORN_VIEW = {
+  scenario: 'transfers',
+  seedsMax: 8,
+  trips: 'a state that the database never had',
+} as const;
+
 /** Bugs that break exactly-once stream processing, and one for each place that holds back a watermark. */
 export const STREAM_BUGS: readonly PlantedBug[] = [
   {
@@ -176,5 +182,21 @@ export const STREAM_BUGS: readonly PlantedBug[] = [
     replace: 'lowestTime(time.inputs[0]) - graceMs',
     by: 'lowestTime(time.inputs[1]) - graceMs',
     ...EARLY_WATERMARK,
+  },
+  {
+    name: 'consistent: a record overtakes a slower upstream task',
+    row: 'a record waits until no input can have an earlier one',
+    file: 'src/streams/topology/consistent-task.ts',
+    replace: 'const record = next.time <= this.time && next.take();',
+    by: 'const record = this.#channels.find(({ length }) => length > 0)?.take();',
+    ...TORN_VIEW,
+  },
+  {
+    name: 'consistent: a watermark overtakes the records that it covers',
+    row: 'a watermark applies only once its partition is read to its offset',
+    file: 'src/streams/topology/channels.ts',
+    replace: 'if (position >= this.#goalOffset)',
+    by: 'if (position >= 0)',
+    ...TORN_VIEW,
   },
 ];

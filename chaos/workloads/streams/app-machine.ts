@@ -3,7 +3,9 @@
 import { json } from '../../../src/client/index.ts';
 import { type StreamsApp, streams } from '../../../src/streams/app.ts';
 import { count, type Stream, session, sum, tumbling } from '../../../src/streams/dsl/index.ts';
+import type { StreamsOptions } from '../../../src/streams/runtime/options.ts';
 import { GRACE_MS, JOIN_MS, type Sale, SESSION_GAP_MS, WINDOW_MS } from '../../checker/stream-results.ts';
+import type { Prng } from '../../sim/prng.ts';
 import type { ClientMachine } from '../client-machine.ts';
 import type { WorkloadContext } from '../workload.ts';
 
@@ -81,7 +83,19 @@ function defineTopology(app: StreamsApp, lookUp: () => Promise<void>, onCommitti
   publish('region', regions.filter((total) => total !== 0).toStream());
 }
 
+/** An application, which calls `onCommitting` whenever a commit is near. */
+export interface Application {
+  options(random: Prng): Omit<StreamsOptions, 'applicationId'>;
+  define(app: StreamsApp, lookUp: () => Promise<void>, onCommitting: () => void): void;
+}
+
+const SALES: Application = {
+  options: (random) => ({ commitIntervalMs: random.pick([20, 100, 200]) }),
+  define: defineTopology,
+};
+
 export class AppMachine {
+  readonly #application: Application;
   readonly #context: WorkloadContext;
   readonly #client: ClientMachine;
   readonly #standbyReplicas: number;
@@ -90,7 +104,8 @@ export class AppMachine {
   /** A fault that waits for the next commit, so that it strikes uncommitted work. */
   #ambush: (() => void) | undefined;
 
-  constructor(context: WorkloadContext, name: string, standbyReplicas: number) {
+  constructor(context: WorkloadContext, name: string, standbyReplicas: number, application = SALES) {
+    this.#application = application;
     this.#context = context;
     this.#client = context.machine(name);
     this.#standbyReplicas = standbyReplicas;
@@ -157,11 +172,11 @@ export class AppMachine {
     const app = streams(this.#client.client(), {
       applicationId: APPLICATION_ID,
       standbyReplicas: this.#standbyReplicas,
-      commitIntervalMs: random.pick([20, 100, 200]),
+      ...this.#application.options(random),
     });
     const { incarnation, platform } = this.#client.machine;
     const lookUp = () => new Promise<void>((resolve) => platform.timers.set(random.exponential(3), resolve));
-    defineTopology(app, lookUp, () => {
+    this.#application.define(app, lookUp, () => {
       if (this.#ambush) world.schedule(random.exponential(COMMIT_MS), 'ambush', this.#ambush);
       this.#ambush = undefined;
     });

@@ -36,6 +36,7 @@ import type { Table, TableSinkOptions } from './api.ts';
 import { foreignKeyView } from './foreign-key-view.ts';
 import { aggregateRows, type GroupTable, type TopArguments, topRows } from './groups.ts';
 import { checkFunction, checkOptions } from './options.ts';
+import { copyOf } from './table-copy.ts';
 import {
   checkJoin,
   forward,
@@ -48,7 +49,7 @@ import {
   step,
   type Traits,
 } from './traits.ts';
-import { tableExit, writeView } from './views.ts';
+import { gated, tableExit, writeView } from './views.ts';
 
 /** The argument of `aggregate` for each semantics. Both forms have the same signature, and read each other's state. */
 export type AggregateForms = readonly [first: object, second: object];
@@ -208,7 +209,8 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
   }
 
   toStream(): ReturnType<TableTraits['streamOf']> {
-    const { types, port } = this;
+    const { types } = this;
+    const port = this.#graph.consistent ? gated(this.#graph, this) : this.port;
     return this.streamOf(types ? step(this.#graph, port, toTokens(types)) : port, {
       partitioned: true,
       typed: types !== undefined,
@@ -239,6 +241,11 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
     });
   }
 
+  #copy(name: string): TableChain {
+    const { port, lookup, types } = copyOf(this.#graph, this, name);
+    return new TableChain(this.#graph, port, lookup, { ...this, types, order: 'timing', isUnstable: true });
+  }
+
   #derive(label: string, derive: RowFunction): TableChain {
     const [operator, lookup] = derivedTable(this.lookup, (value, id) => derive(value, keyIn(this.types, id)));
     return new TableChain(
@@ -257,6 +264,14 @@ export class TableChain implements Record<keyof Table<unknown>, unknown> {
         `${kind} of a table requires another table; use toTable() or toStream() on one side`,
       );
     checkOptions(`${kind} of two tables`, options, kind === 'outerJoin' ? {} : { on: checkedLater });
+    if (this.#graph.consistent) {
+      const [, , joiner] = args;
+      const relation = this.#graph.relationOf(other.port, this.port);
+      if (relation === 'upstream' || (relation === 'same' && options.on))
+        return this.#join(kind, name, other.#copy(`${name}-copy`), joiner, options);
+      if (!options.on && this.#graph.relationOf(this.port, other.port) === 'upstream')
+        return this.#copy(`${name}-copy`).#join(kind, ...args);
+    }
     const types = this.types ?? (kind === 'outerJoin' ? other.types : undefined);
     const joiner = joinerOf(types, args);
     const on = options.on && selectorOf(types, options.on);

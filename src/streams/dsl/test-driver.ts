@@ -28,6 +28,7 @@ import {
   type ViewOptions,
   viewModeOf,
 } from './options.ts';
+import { TestInputs } from './test-inputs.ts';
 import { TestSource } from './test-source.ts';
 import { TestTopics } from './test-topics.ts';
 
@@ -113,6 +114,7 @@ export class TestDriver extends StreamsBuilder {
   readonly #running: Running[] = [];
   readonly #queue: [Running, RawRecord][] = [];
   readonly #source: TestSource<Running>;
+  readonly #inputs: TestInputs;
   readonly #waiting: (() => void)[] = [];
   #topology: Topology | undefined;
   #now: number;
@@ -142,6 +144,7 @@ export class TestDriver extends StreamsBuilder {
     this.#timestampAheadMsMax = options.timestampAheadMsMax ?? Number.POSITIVE_INFINITY;
     this.#skips = options.onError === 'skip';
     this.#source = new TestSource(previous ? previous.#source : undefined);
+    this.#inputs = new TestInputs(previous && !reset ? previous.#inputs : undefined);
     this.#topics = new TestTopics(
       { partitions: this.#partitions, views: viewModeOf(options).views, skips: this.#skips, reset },
       previous ? previous.#topics : undefined,
@@ -289,6 +292,11 @@ export class TestDriver extends StreamsBuilder {
       throw new TopologyError(`the topology does not read the topic ${JSON.stringify(topic)}`);
   }
 
+  /** True if the outputs have all rows of their tables. */
+  #isComplete(): boolean {
+    return !this.#isPending() && this.#running.every(({ task }) => task.cuts?.isShowing !== false);
+  }
+
   #isPending(): boolean {
     return this.#running.some(({ task }) => task.pending > 0);
   }
@@ -432,11 +440,14 @@ export class TestDriver extends StreamsBuilder {
       do {
         isRefreshed = true;
         for (const { task } of this.#running) if (!task.blocked && !task.refresh()) isRefreshed = false;
-        for (const [running, record] of this.#takeQueue()) this.#process(running, record);
+        for (const [running, record] of this.#takeQueue())
+          if (running.task.cuts) this.#inputs.add(record);
+          else this.#process(running, record);
+        for (const { task, host } of this.#running) if (task.cuts) this.#inputs.feed(task, host.partition);
         this.#source.follow(this.#running, this.#queue);
         this.#followPeers();
         for (const { task } of this.#running) if (task.advance() && task.flush(true)) task.committed();
-      } while (this.#queue.length > 0 || !isRefreshed || (!this.#isPending() && this.#topics.serveReads()));
+      } while (this.#queue.length > 0 || !isRefreshed || (this.#isComplete() && this.#topics.serveReads()));
       this.#topics.onCommitted();
     } finally {
       this.#lags.clear();

@@ -3,10 +3,12 @@
 import { ofType } from '../../client/option-rules.ts';
 import { TopologyError } from '../errors.ts';
 import { exit, type RowRoute } from '../operators/exits.ts';
+import { gate } from '../operators/gate.ts';
 import { repartition } from '../operators/repartition.ts';
 import { type SinkOptions, sinkNode } from '../operators/topics.ts';
 import { viewOutput } from '../operators/view-output.ts';
 import type { KeyTypes } from '../state/keys.ts';
+import { STREAM_GATE } from '../topology/consistent-plan.ts';
 import { checkName, type Graph, refilled, viewNameOf } from '../topology/graph.ts';
 import type { Port } from '../topology/node.ts';
 import { refreshing, type TableView } from '../topology/refresh.ts';
@@ -15,7 +17,7 @@ import { checkOptions, serdeRules } from './options.ts';
 import { forward, step } from './traits.ts';
 
 /** What an exit needs of a table. */
-interface ExitSource {
+export interface ExitSource {
   readonly port: Port;
   readonly view: TableView;
   readonly types: KeyTypes | undefined;
@@ -37,6 +39,17 @@ export function tableExit(
   const operator = refreshing(exit(store.name, signature, route), [table.view], store.name);
   const changes = graph.add({ label: 'send', inputs: [table.port], store, operator });
   return repartition(graph, changes, viewNameOf(name));
+}
+
+/**
+ * Returns the changes of a table of a consistent application, from one state of the database to another.
+ * @param memory The store of the output that receives them, or undefined if they become a stream
+ */
+export function gated(graph: Graph, table: ExitSource, memory?: string): Port {
+  const name = graph.unusedStoreName(`${memory ?? table.view.store}-pending`);
+  const store = refilled(graph.store(name, 'changes since the last cut'));
+  const label = memory === undefined ? STREAM_GATE : 'gate';
+  return graph.add({ label, inputs: [table.port], store, operator: gate(name, table.view, memory) });
 }
 
 /** Writes a table to a topic, with the option `views`. */
@@ -63,7 +76,9 @@ export function writeView(
   // The memory belongs to the tasks of one table. If another table takes the output over, it starts with its own.
   const storeName = `${table.view.store}-to-${checkName('the option name', name)}`;
   const store = refilled(graph.store(storeName, `rows written to ${topic} as ${name}`));
-  const rows = step(graph, table.port, refreshing(forward, [table.view], storeName));
+  const rows = graph.consistent
+    ? gated(graph, table, storeName)
+    : step(graph, table.port, refreshing(forward, [table.view], storeName));
   const sinkOf = (target?: Parameters<typeof sinkNode>[5]) =>
     sinkNode(rows, topic, options as SinkOptions<unknown, unknown>, table.hasWindows, graph.client, target);
   const owner = `${graph.applicationId} ${name}`;

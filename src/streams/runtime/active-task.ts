@@ -15,6 +15,7 @@ import type { GroupProgress, Signals } from './group-progress.ts';
 import { type Input, savedTimeOf } from './input.ts';
 import type { OutputProgress } from './output-progress.ts';
 import type { TaskParts } from './takeover.ts';
+import { ViewProgress } from './view-progress.ts';
 import { ViewUpkeep } from './view-upkeep.ts';
 import type { Writer } from './writer.ts';
 
@@ -40,6 +41,8 @@ export interface TopicTimes {
 export class ActiveTask {
   readonly task: Task;
   readonly inputs: readonly Input[];
+  /** Set in a consistent application. */
+  readonly view: ViewProgress | undefined;
   /** The number of records processed since the last commit. */
   records = 0;
   /** True if an input was paused in the last turn, because it is too far ahead of its peers. */
@@ -95,6 +98,12 @@ export class ActiveTask {
     this.#upkeep = new ViewUpkeep(context, parts, inputs, group, signals);
     this.task = parts.subtopology.createTask(this.#host());
     for (const input of inputs) input.time = this.task.times.get(input.topic);
+    this.view = this.task.cuts && new ViewProgress(context, this.task.cuts, parts.partition);
+  }
+
+  /** True if a reader or another task waits for the next commit. */
+  get hasResults(): boolean {
+    return this.#hasWritten || this.records > 0 || this.task.cuts?.hasNews === true;
   }
 
   get hasChanges(): boolean {
@@ -147,6 +156,7 @@ export class ActiveTask {
     const { task } = this;
     this.#startTurn();
     this.#stepCatchUps();
+    this.view?.check();
     for (const { time } of this.inputs) time?.repartition?.suspend(this.#group.hasOlderRelease);
     const floors = this.inputs.map(({ time, partition }) =>
       (time?.sources ?? []).map((source) => source && this.#group.floorOf(source.peers, partition)),
@@ -242,6 +252,7 @@ export class ActiveTask {
     for (const input of this.inputs) {
       const { head } = input;
       if (progress) input.time?.writer?.follow(progress, input.position);
+      input.time?.cuts?.follow(input.topic, input.position);
       if (head === undefined || input.headTimestamp !== undefined) continue;
       const loading = this.task.prepare(head);
       if (loading) return this.#awaitSchema(loading, input, head);
@@ -260,7 +271,7 @@ export class ActiveTask {
     for (let i = 0; i < inputs.length; i++) {
       const input = inputs[i];
       const { headTimestamp, time } = input;
-      if (headTimestamp === undefined) isLagging ||= input.unpolled !== 0;
+      if (headTimestamp === undefined) isLagging ||= input.unpolled !== 0 && !this.view;
       if (headTimestamp === undefined || this.#mustWait(input, headTimestamp, floors[i])) continue;
       // A repartition topic is not in order, so only its watermark says how far it has been read.
       // With semantics 1, the order of the inputs decides which row a join sees, so it must not depend on watermarks.
@@ -276,7 +287,13 @@ export class ActiveTask {
   }
 
   #mustWait(input: Input, timestamp: number, floors: readonly (number | undefined)[]): boolean {
-    const { sources, waits } = input.time as InputTime;
+    const { sources, waits, cuts } = input.time as InputTime;
+    if (cuts) {
+      if (!cuts.mayProcess(input.topic)) return true;
+      const isAhead = cuts.isAheadOf(input.topic, () => this.#group.slowestCommitTime());
+      this.isAhead ||= isAhead;
+      return isAhead;
+    }
     let isWaiting = false;
     for (const { route, waitMs, isAsOfRecords, covers } of waits) {
       if (timestamp < 0 || covers(timestamp)) continue;

@@ -6,6 +6,7 @@
 import { fetchCommitted } from '../../client/consumer/offset-resolver.ts';
 import { keyOf } from '../../client/topic-partition.ts';
 import { type ClockReport, NEVER, SourceClock, UNKNOWN } from '../topology/clocks.ts';
+import { savedCommitTimeOf } from '../topology/consistent-task.ts';
 import { type Peer, savedClockOf } from '../topology/time.ts';
 import type { Subtopology } from '../topology/types.ts';
 import { decodeMetadata, hashOf } from './commit-metadata.ts';
@@ -38,6 +39,7 @@ export class GroupProgress {
   readonly #topics = new Map<string, { readonly topicId: string; readonly partitions: number }>();
   /** The reports over all partitions of a source, for one turn of all tasks. */
   readonly #reports = new Map<string, ClockReport>();
+  #slowestCommitTime: number | undefined;
   #committed: Committed = new Map();
   #intervalMs = 0;
   #lookedUpAtMs = UNKNOWN;
@@ -105,6 +107,21 @@ export class GroupProgress {
     ).settled;
   }
 
+  /** Returns the commit time that every task of a consistent application has reached. */
+  slowestCommitTime(): number {
+    if (this.#slowestCommitTime !== undefined) return this.#slowestCommitTime;
+    let slowest = NEVER;
+    for (const topic of this.#context.topology.subtopologies.flatMap(inputTopicsOf))
+      for (let partition = 0; partition < this.partitionCount(topic); partition++) {
+        const time =
+          this.#localInput(topic, partition)?.time?.cuts?.time ??
+          savedCommitTimeOf(savedTimeOf(this.#remote(topic, partition)?.metadata)?.clocks);
+        slowest = Math.min(slowest, time);
+      }
+    this.#slowestCommitTime = slowest;
+    return slowest;
+  }
+
   /** Makes the next lookup come soon, because a task is paused until another one advances. */
   expectProgress(): void {
     this.#isAwaited = true;
@@ -114,6 +131,7 @@ export class GroupProgress {
   refresh(): void {
     const { cluster, settings, topology, telemetry } = this.#context;
     this.#reports.clear();
+    this.#slowestCommitTime = undefined;
     const nowMs = cluster.runtime.realTime.clock.monotonicMs();
     const isDue = nowMs >= this.#lookedUpAtMs + (this.#isAwaited ? INTERVAL_MS.waiting : this.#intervalMs);
     if (this.#isLookingUp || !isDue || !(topology.hasWatermarks || this.#isAwaited || this.#hasQuietInput))

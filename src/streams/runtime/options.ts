@@ -23,7 +23,10 @@ import type { StateStorage } from './storage.ts';
 export type StreamsLimits = {
   /** The topology epoch (KIP-1071). Add 1 to roll out new topics or stores while old instances run. Default 0. */
   version: number;
-  /** The time between two transactions, in milliseconds (Kafka: `commit.interval.ms`). Default 100. */
+  /**
+   * The time between two transactions, in milliseconds (Kafka: `commit.interval.ms`). Default 100. If it is not set, an
+   * application with `views` also commits as soon as it has nothing more to do.
+   */
   commitIntervalMs: number;
   /**
    * The longest transaction in milliseconds, including its `mapAsync` calls (Kafka: `transaction.timeout.ms`).
@@ -86,6 +89,8 @@ export interface StreamsOptions extends Partial<StreamsLimits>, ViewOptions {
 export type Settings = Required<StreamsOptions> & {
   /** False if `timestampAheadMsMax` is the default, which does not apply with semantics 1. */
   readonly limitsTimestamps: boolean;
+  /** True with `views`, unless the application has chosen its `commitIntervalMs`. */
+  readonly commitsEarly: boolean;
 };
 
 const LIMITS: StreamsLimits = {
@@ -169,5 +174,6 @@ export function settingsOf(options: StreamsOptions): Settings {
     views,
     consistent,
     limitsTimestamps: options.timestampAheadMsMax !== undefined,
+    commitsEarly: views && options.commitIntervalMs === undefined,
   };
 }

@@ -10,6 +10,7 @@ import { countOffsets } from '../../protocol/offset-gaps.ts';
 import type { GlobalTableSpec } from '../topology/types.ts';
 import { ActiveTask, type TopicTimes } from './active-task.ts';
 import { type Context, lookupDeadline, READER_OPTIONS } from './context.ts';
+import { EarlyCommits } from './early-commits.ts';
 import { RestartError, reasonOf, StreamsError } from './failures.ts';
 import { GroupProgress } from './group-progress.ts';
 import { IdleInputs } from './idle-inputs.ts';
@@ -56,6 +57,7 @@ export class Session {
   /** Undefined without `views`. */
   readonly #progress: InputProgress | undefined;
   #progressTopics: ReadonlySet<string> = new Set();
+  readonly #early: EarlyCommits | undefined;
   readonly #slots = new Map<string, Slot>();
   /** Fires with the first failure as its reason. */
   readonly #ended = new AbortController();
@@ -83,6 +85,7 @@ export class Session {
     this.#idle = new IdleInputs(context, this.#group, this);
     this.#progress = settings.views ? new InputProgress(context, this) : undefined;
     this.#restorer = new Restorer(context);
+    this.#early = settings.commitsEarly ? new EarlyCommits(settings.commitIntervalMs) : undefined;
     this.#changes = new ChangeSignal(cluster.runtime.realTime);
     this.#maintainAtMs = this.#nowMs() + MAINTENANCE_INTERVAL_MS;
   }
@@ -151,6 +154,7 @@ export class Session {
       lag: active && sumIfKnown(active.inputs.map(({ lag }) => lag)),
       ...(active?.eventTime !== undefined && { eventTime: active.eventTime }),
       ...(active?.isRefreshing && { isRefreshing: true }),
+      ...(active?.view && { view: active.view.metrics() }),
       restoreLag: sumIfKnown(
         replicas.map(
           ({ endOffset, checkpoint, gaps }) => endOffset && countOffsets(gaps, checkpoint.offset, endOffset),
@@ -326,7 +330,14 @@ export class Session {
       break;
     }
     for (const input of inputs) this.#applyBackpressure(input);
-    if (dirtyKeys >= DIRTY_KEYS_MAX || isAwaited) await this.#commit();
+    if (dirtyKeys >= DIRTY_KEYS_MAX || isAwaited || this.#mayCommitEarly()) await this.#commit();
+  }
+
+  /** True if results wait for a commit, and no task has anything to add to them. */
+  #mayCommitEarly(): boolean {
+    if (!this.#early || this.#pollMs === POLL_MS.runnable) return false;
+    const isDone = this.#active.every(({ task }) => task.pending === 0);
+    return isDone && this.#active.some(({ hasResults }) => hasResults) && this.#early.take(this.#nowMs());
   }
 
   #yield(): Promise<void> {

@@ -50,6 +50,18 @@ export type StreamsEvents = {
   };
 };
 
+/** The progress of a task of a consistent application. */
+export interface ViewMetrics {
+  /** The commit time of the state that the task's outputs show, in milliseconds since the epoch. Undefined before the first. */
+  readonly time: number | undefined;
+  /** The milliseconds since the task last advanced. The watermarks of an idle source keep it near 1,000 or below. */
+  readonly stalledMs: number;
+  /** The input topic that is furthest behind. */
+  readonly slowestInput: string;
+  /** The number of records that wait in the task's stores for a slower input. */
+  readonly buffered: number;
+}
+
 /** The progress of one task. */
 export interface TaskMetrics {
   /** The subtopology and the partition, such as `flights_3`. */
@@ -62,6 +74,8 @@ export interface TaskMetrics {
   readonly eventTime?: number | undefined;
   /** True until a task that has started has re-evaluated its tables, and compared them with their output topics. */
   readonly isRefreshing?: boolean;
+  /** The progress of an active task of a consistent application. */
+  readonly view?: ViewMetrics;
   /** The number of changelog offsets left to restore, or undefined while it is unknown. */
   readonly restoreLag: number | undefined;
 }

@@ -80,7 +80,7 @@ export class ViewUpkeep implements ViewHost {
 
   /** Works for one turn. Returns false if work is left that needs no waiting. */
   step(task: Task): boolean {
-    if (this.#waiting.size > 0 && this.isRefreshed) this.#checkWaiting();
+    if (this.#waiting.size > 0 && this.isRefreshed && task.cuts?.isShowing !== false) this.#checkWaiting();
     this.#hasChores = !task.refresh();
     if (this.#hasChores) return false;
     if (!this.isRefreshed && this.isOn)

@@ -2,6 +2,7 @@
 
 import type { JsonContext } from '../../client/json-options.ts';
 import { TopologyError } from '../errors.ts';
+import { checkAcyclic, checkConsistent, consistentSubtopology, reaches } from './consistent-plan.ts';
 import { lineagesOf } from './lineage.ts';
 import type { Node, Port } from './node.ts';
 import { OperatorTask } from './task.ts';
@@ -89,7 +90,9 @@ export class Graph {
     this.#claim('store', name);
     // Expired windows get tombstones. Retention by time could delete a window that is still open in event time.
     const changelog = { name: this.#topicName(name, 'changelog'), configs: { 'cleanup.policy': 'compact' } };
-    return { name, signature, changelog, ...(query && { query }) };
+    // Records that wait in buffers would be lost without the option, and those of other versions have no commit time.
+    const full = this.consistent ? `${signature}, consistent` : signature;
+    return { name, signature: full, changelog, ...(query && { query }) };
   }
 
   /** Returns a store that receives the rows of an exit, which fills it when both are new. */
@@ -121,6 +124,20 @@ export class Graph {
     return false;
   }
 
+  /** Says whether two points are in one subtopology, or whether the records of the first one's reach the second one's. */
+  relationOf(from: Port, to: Port): 'same' | 'upstream' | undefined {
+    const components = [...this.components().values()];
+    if (components.some((nodes) => nodes.includes(from.node) && nodes.includes(to.node))) return 'same';
+    return reaches(components, from.node, to.node) ? 'upstream' : undefined;
+  }
+
+  /** Returns the name, with a number if a store has it. */
+  unusedStoreName(name: string): string {
+    let unused = name;
+    for (let n = 2; this.#names.has(`store "${unused}"`); n++) unused = `${name}-${n}`;
+    return unused;
+  }
+
   /** Returns the nodes of each subtopology by its ID. */
   components(): Map<string, Node[]> {
     const nodes = [...this.#upstream.keys()];
@@ -143,9 +160,7 @@ export class Graph {
       applicationId: this.applicationId,
       views: this.views,
       consistent: this.consistent,
-      subtopologies: [...this.components()].map(([id, members]) =>
-        this.#subtopology(id, members, plan, lineages),
-      ),
+      subtopologies: this.#subtopologies(nodes, plan, lineages),
       hasWatermarks: plan.hasWatermarks,
       globalTables: this.globalTables,
       unordered: this.unordered,
@@ -155,6 +170,18 @@ export class Graph {
       },
     };
     return this.#topology;
+  }
+
+  #subtopologies(nodes: readonly Node[], plan: TimePlan, lineages: readonly Lineage[]): Subtopology[] {
+    const all = [...this.components()].map(([id, members]) => this.#subtopology(id, members, plan, lineages));
+    if (!this.consistent) return all;
+    checkConsistent(nodes);
+    checkAcyclic(all);
+    const bufferOf = (topic: string): StoreSpec => {
+      const name = topic.slice(this.applicationId.length + 1, -'-repartition'.length);
+      return refilled(this.store(`${name}-buffer`, 'records in commit order'));
+    };
+    return all.map((subtopology) => consistentSubtopology(subtopology, bufferOf));
   }
 
   #subtopology(

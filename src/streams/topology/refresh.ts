@@ -32,7 +32,7 @@ function* keysOf(backend: StoreBackend): Generator<string> {
 
 const isRow = (id: string): boolean => id !== SHAPE_ID && !id.startsWith(INTERNAL_IDS.from);
 
-function* scan(
+export function* scan(
   context: TaskContext,
   tables: readonly TableView[],
   ownStore: string | undefined,

@@ -46,6 +46,29 @@ export interface TableWait {
   covers(timestamp: number): boolean;
 }
 
+/** What the runtime sees of a task of a consistent application. Times are commit times in microseconds. */
+export interface TaskCuts {
+  /** The task has applied all earlier records. */
+  readonly time: number;
+  /** The outputs show the transactions before this time. */
+  readonly shown: number;
+  readonly buffered: number;
+  readonly slowestInput: string;
+  /** True if the next flush tells downstream tasks of a new position. */
+  readonly hasNews: boolean;
+  /** False until the task has been at a cut since it started. Until then, its outputs may lack rows of its tables. */
+  readonly isShowing: boolean;
+  /** Applies the newest watermark of an input. All records below `position` must have been processed. */
+  follow(topic: string, position: number): void;
+  /** Returns what the writer of an input has published, or undefined for a repartition topic. */
+  sourceStateOf(topic: string): 'unpublished' | 'snapshot' | 'live' | undefined;
+  /** True if it is the turn of the record that was peeked last in this topic. Call `advance` first. */
+  mayProcess(topic: string): boolean;
+  /** True if a source topic must pause, because the buffers of slower tasks would grow. */
+  isAheadOf(topic: string, slowestTime: () => number): boolean;
+  encode(): string;
+}
+
 /** The event time of one input partition. */
 export interface InputTime {
   /** One entry for each source that reads the topic, or undefined if its time matters to no operator. */
@@ -54,11 +77,13 @@ export interface InputTime {
   /** Set for the source topics of an application with `views`. */
   writer: WriterClock | undefined;
   readonly waits: TableWait[];
+  /** In a consistent application, this takes the place of all the above. */
+  readonly cuts?: TaskCuts;
 }
 
 /** Returns what an input must store with its offset. `TaskHost.inputs` gives it back. */
-export const savedClocksOf = ({ sources, repartition }: InputTime): string =>
-  repartition?.encode() ?? sources.map((source) => source?.clock.encode() ?? '').join(';');
+export const savedClocksOf = ({ sources, repartition, cuts }: InputTime): string =>
+  (cuts ?? repartition)?.encode() ?? sources.map((source) => source?.clock.encode() ?? '').join(';');
 
 export const savedClockOf = (saved: string | undefined, reader: number): string | undefined =>
   saved?.split(';')[reader];

@@ -8,7 +8,7 @@ import type { MemoryBudget, StoreBackend } from '../state/backend.ts';
 import type { Anomaly } from './anomalies.ts';
 import type { ProgressTable } from './progress-table.ts';
 import type { RawRecord } from './raw-record.ts';
-import type { InputTime, Route } from './time.ts';
+import type { InputTime, Route, TaskCuts } from './time.ts';
 
 export type { RawRecord };
 
@@ -172,6 +172,8 @@ export interface TaskHost {
    * If that is not known yet, the host finds out and ticks the task.
    */
   isCaughtUp(route: Route, sinceMs: number): boolean;
+  /** In a consistent application: true while the tables of the task are in a state that the database had. */
+  readonly isAtCut?: () => boolean;
   /** Returns this partition of a store, or a global table. */
   backend(store: string): StoreBackend;
   wallMs(): number;
@@ -206,6 +208,8 @@ export interface Task {
   readonly released: number;
   /** The clocks of each input topic. */
   readonly times: ReadonlyMap<string, InputTime>;
+  /** Set in a consistent application. */
+  readonly cuts?: TaskCuts;
   /** The number of keys changed since the last flush. */
   readonly dirtyKeys: number;
   /** Returns a promise if a deserializer must load a schema before it can decode the record. */
