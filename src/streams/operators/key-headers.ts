@@ -6,7 +6,7 @@ import { DELETE_HEADERS, KEY_FIELDS_HEADER, KEY_WINDOW_HEADER } from '../../valu
 import { Decimal } from '../../values/numbers.ts';
 import { TimeValue } from '../../values/times.ts';
 import { decodeState } from '../state/codec.ts';
-import { idOfToken, isEncoded, keyFrom } from '../state/keys.ts';
+import { idOfToken, isEncoded, keyFrom, NULL_TEXT } from '../state/keys.ts';
 import { type TaskContext, utf8 } from '../topology/context.ts';
 
 export const SINK_HEADERS: readonly string[] = [KEY_FIELDS_HEADER, KEY_WINDOW_HEADER];
@@ -84,8 +84,10 @@ const unescaped = (key: string): string =>
 export function windowHeader(key: string): RecordHeader | undefined {
   const bounds = WINDOW_BOUNDS.exec(key);
   if (!bounds) return undefined;
+  const group = key.slice(0, bounds.index);
   const window = {
-    key: groupKeyOf(key.slice(0, bounds.index)),
+    // The value of a null group's window has no key, so a sink has stored the whole record key for it.
+    key: group === NULL_TEXT ? key : groupKeyOf(group),
     start: Number(bounds[1]),
     end: Number(bounds[2]),
   };

@@ -199,6 +199,45 @@ describe.skipIf(!hasPostgres)('keys from a source through streams to a sink (nee
     await expectView(4);
   });
 
+  test('null groups, composite groups and the sessions of a null group delete their rows', async () => {
+    const f = await fixture(`${ORDERS} CREATE TABLE scalar (owner text PRIMARY KEY, n int);
+      CREATE TABLE sessions (key text, start bigint, "end" bigint, value int, PRIMARY KEY (key, start))`);
+    const p = pipeline(f);
+    await Promise.all([f.follow(), p.create('scalar', 'composite', 'clicks', 'sessions')]);
+    const groupOf = ({ owner }: Order) => (owner === 'cy' ? null : owner);
+    p.run(true, (app) => {
+      const orders = app.captured<Order>(p.input);
+      orders.groupBy(groupOf).aggregate('scalar', { n: count() }).to(p.topic('scalar'));
+      orders
+        .groupBy((order) => ({ owner: groupOf(order), odd: order.n % 2 }))
+        .aggregate('composite', { n: count() })
+        .to(p.topic('composite'));
+      app
+        .stream<number>(p.topic('clicks'), { timestamp: (time) => time })
+        .groupBy(() => null)
+        .window(session({ ms: 10, grace: 100 }))
+        .aggregate('sessions', count())
+        .updates()
+        .to(p.topic('sessions'));
+    });
+    await Promise.all([p.sink('scalar'), p.sink('composite', { keyColumn: 'k' }), p.sink('sessions')]);
+    await f.client
+      .producer()
+      .sendMany(['20', '5', '12'].map((value) => ({ topic: p.topic('clicks'), key: 'a', value })));
+    for (const change of ['SELECT', "DELETE FROM t WHERE owner = 'cy'"]) {
+      await f.sql(change);
+      await p.expectRows(
+        'SELECT n FROM scalar ORDER BY 1',
+        'SELECT count(*) FROM t GROUP BY owner ORDER BY 1',
+      );
+      await p.expectRows(
+        'SELECT n FROM composite ORDER BY 1',
+        'SELECT count(*) FROM t GROUP BY owner, n % 2 ORDER BY 1',
+      );
+    }
+    await p.expectRows('SELECT start, "end", value FROM sessions', ['5|20|3']);
+  });
+
   test('with keyColumn, a row that changes its record key survives any order of the partitions', async () => {
     const f = await fixture('CREATE TABLE moved (id int PRIMARY KEY, k text UNIQUE)');
     const p = pipeline(f);
