@@ -1,6 +1,6 @@
 /** Exact sums and means. A number counts as the digits that it prints, so 0.1 + 0.2 is 0.3. */
 
-import { Decimal } from '../../values/numbers.ts';
+import { compactInteger, Decimal } from '../../values/numbers.ts';
 
 /** A value that can be added exactly. Text must be a number, such as "19.90". */
 export type Summable = number | bigint | string | Decimal;
@@ -21,11 +21,16 @@ export type Total = readonly [sum: Decimal, terms: Readonly<Record<string, numbe
 
 export const NO_TERMS: Total = [new Decimal(0n, 0), {}];
 
+/** The first letter of number, bigint, string or object, or `f` for a float that is too large to be an exact integer. */
+type TermType = 'n' | 'b' | 's' | 'o' | 'f';
+
+const typeOf = (term: Summable): TermType =>
+  typeof term === 'number' && Math.abs(term) > Number.MAX_SAFE_INTEGER ? 'f' : ((typeof term)[0] as TermType);
+
 /** Adds a term, or with a sign of -1 removes one. */
 export function withTerm([sum, terms]: Total, term: Summable, sign: 1 | -1): Total {
   const exact = decimal(term);
-  // The letters are those of number, bigint, string and object.
-  const kind = `${(typeof term)[0]}${exact.scale}`;
+  const kind = `${typeOf(term)}${exact.scale}`;
   const next = sign > 0 ? sum.plus(exact) : sum.minus(exact);
   const count = (terms[kind] ?? 0) + sign;
   if (count !== 0) return [next, { ...terms, [kind]: count }];
@@ -40,7 +45,7 @@ export function mergeTotals(a: Total, b: Total): Total {
   return [a[0].plus(b[0]), terms];
 }
 
-function has(terms: Total[1], type: 'b' | 's' | 'o'): boolean {
+function has(terms: Total[1], type: TermType): boolean {
   for (const kind in terms) if (kind[0] === type) return true;
   return false;
 }
@@ -50,7 +55,9 @@ export function sumOf([sum, terms]: Total): Summable | null {
   if (Object.keys(terms).length === 0) return null;
   if (has(terms, 'o')) return sum;
   if (has(terms, 's')) return `${sum}`;
-  return has(terms, 'b') && sum.scale === 0 ? sum.unscaled : Number(`${sum}`);
+  if (sum.scale === 0 && has(terms, 'b')) return sum.unscaled;
+  // A column of long integers arrives as numbers while each fits one, although their sum may not.
+  return sum.scale === 0 && !has(terms, 'f') ? compactInteger(sum.unscaled) : Number(`${sum}`);
 }
 
 /** Rounds half away from zero. */

@@ -193,6 +193,11 @@ test('a deleted value leaves no trace in the sum of a table', () => {
   expect(over('table', sum(x), [LONG, 2], 1)).toBe(2);
 });
 
+test('the integers of a table add up to a bigint if a number would round them', () => {
+  expect(over('table', sum(x), [Number.MAX_SAFE_INTEGER, 2])).toBe(2n ** 53n + 1n);
+  expect(over('table', sum(x), [3.4e38, 1])).toBe(3.4e38);
+});
+
 test('a row that an aggregate rejects is in no aggregate, until it is corrected', () => {
   const driver = new TestDriver({ views: true, onError: 'skip' });
   driver
