@@ -7,7 +7,6 @@ import {
   ascending,
   count,
   decimal,
-  json,
   mean,
   min,
   type StreamsBuilder,
@@ -56,7 +55,7 @@ function defineViews(app: StreamsBuilder): void {
   const table = <N extends Name>(name: N) => app.table<Row<N>>(name);
   const [nations, suppliers, customers] = [table('nations'), table('suppliers'), table('customers')];
   const [parts, orders, lines] = [table('parts'), table('orders'), table('lines')];
-  const offers = app.table('offers', { key: json<{ part: number; supplier: number }>(), value: json<Row<'offers'>>() });
+  const offers = app.captured<Row<'offers'>, object>('offers', { primaryKey: ['part', 'supplier'] });
   const net = (l: Line) => decimal(1).minus(l.discount).times(l.price);
 
   // q1
