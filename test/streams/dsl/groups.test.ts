@@ -162,7 +162,7 @@ function over(source: 'table' | 'stream', of: Aggregator<Cell, unknown>, xs: unk
 const x = (cell: Cell) => cell.x;
 const LONG = 1798540000123456789n;
 
-// The means of decimals are what PostgreSQL 15 returns for avg.
+// real-data/leaderboard.long.test.ts compares the means of decimals with PostgreSQL's.
 test.each<[string, Aggregator<Cell, unknown>, unknown[], unknown]>([
   ['sum of decimal text', sum(x), ['0.10', null, '0.20'], '0.30'],
   ['sum of text and numbers', sum(x), [1, '19.90', 0.005], '20.905'],
