@@ -6,10 +6,10 @@ import { aPlan } from './scenario-parts.ts';
 /** Long enough for a paused instance to lose its tasks and resume while input still arrives. */
 const RUN_MS = 20_000;
 
-const withStreams = (plans: fc.Arbitrary<Plan>, pauseMs: number) =>
+const withStreams = (plans: fc.Arbitrary<Plan>, pauseMs: number, workload = 'streams') =>
   plans.map((plan): Plan => {
     const { moves = 0, voters = 0 } = plan.pausesMs;
-    return { ...plan, forMs: RUN_MS, pausesMs: { streams: pauseMs, moves, voters } };
+    return { ...plan, forMs: RUN_MS, pausesMs: { [workload]: pauseMs, moves, voters } };
   });
 
 /** The scenarios that run a stream processing application. In all of them, instances fail and are added. */
@@ -24,6 +24,10 @@ export const STREAMS = {
   streamHandovers: withStreams(QUEUES.queueHandovers, 500),
   /** Requests are duplicated, reordered, interrupted or late. */
   streamNetwork: withStreams(QUEUES.queueNetwork, 500),
+  /** The query of an application with views changes, with and without resets. */
+  views: withStreams(aPlan(fc.constant([])), 700, 'views'),
+  /** Likewise, while leaders and controllers fail. */
+  viewFailovers: withStreams(QUEUES.queueFailovers, 700, 'views'),
   /** Random topologies run live and as a backlog, while their instances are restarted. */
   eventTime: aPlan(fc.constant([])).map(
     (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { eventTime: 1 } }),

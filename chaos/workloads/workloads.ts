@@ -21,6 +21,7 @@ import type { Recorder } from './recorder.ts';
 import { staleMembers } from './stale-member.ts';
 import { commitTimes } from './streams/commit-times.ts';
 import { streamProcessing } from './streams/index.ts';
+import { views } from './streams/views.ts';
 import { SUBSCRIPTION_WORKLOADS } from './subscriptions/index.ts';
 import { TIER_WORKLOADS } from './tiers/index.ts';
 import { trackedJobs } from './tracked-jobs.ts';
@@ -38,6 +39,7 @@ export const WORKLOAD_KINDS: readonly WorkloadKind[] = [
   ...MIRROR_WORKLOADS,
   standbys,
   streamProcessing,
+  views,
   eventTime,
   eventOrder,
   commitTimes,

@@ -2,6 +2,8 @@ import type { PlantedBug } from '../planted-bug.ts';
 
 const WRONG_RESULTS = { scenario: 'streamInstances', seedsMax: 40, trips: 'differ from the batch' } as const;
 
+const WRONG_VIEWS = { scenario: 'views', seedsMax: 20, trips: 'differ from the query' } as const;
+
 const EARLY_WATERMARK = { ...WRONG_RESULTS, scenario: 'eventTime', seedsMax: 12 } as const;
 const EARLY_RELEASE = { ...EARLY_WATERMARK, scenario: 'eventOrder' } as const;
 const EARLY_PROMISE = { ...EARLY_WATERMARK, scenario: 'commitTimes' } as const;
@@ -46,6 +48,22 @@ export const STREAM_BUGS: readonly PlantedBug[] = [
     replace: 'active?.task.close();',
     by: 'active?.task.committed(); active?.task.close();',
     ...WRONG_RESULTS,
+  },
+  {
+    name: 'views: a refresh skips the rows that a filter now excludes',
+    row: 'a narrower filter must delete the rows that it has let through before',
+    file: 'src/streams/topology/refresh.ts',
+    replace: 'handler(id, row?.[1] ?? null,',
+    by: 'if (row) handler(id, row?.[1] ?? null,',
+    ...WRONG_VIEWS,
+  },
+  {
+    name: 'views: rows from before a reset count as current',
+    row: 'a reset leaves output topics as they are, so the application must delete its old rows',
+    file: 'src/streams/operators/view-output.ts',
+    replace: 'writer === owner && generation === this.#generation',
+    by: 'writer === owner',
+    ...WRONG_VIEWS,
   },
   {
     name: 'watermarks: the fastest upstream task sets the time',

@@ -85,6 +85,8 @@ function defineTopology(app: StreamsApp, lookUp: () => Promise<void>, onCommitti
 
 /** An application, which calls `onCommitting` whenever a commit is near. */
 export interface Application {
+  /** True while no instance may start. */
+  readonly isSuspended?: boolean;
   options(random: Prng): Omit<StreamsOptions, 'applicationId'>;
   define(app: StreamsApp, lookUp: () => Promise<void>, onCommitting: () => void): void;
 }
@@ -112,6 +114,10 @@ export class AppMachine {
     this.#app = this.#start();
   }
 
+  get isRunning(): boolean {
+    return this.#client.machine.running;
+  }
+
   stop(): void {
     this.#ambush = undefined;
   }
@@ -119,7 +125,9 @@ export class AppMachine {
   waitingFor(): string[] {
     const { state, tasks } = this.#app.metrics();
     const isDone =
-      this.#isUp && state === 'running' && tasks.every(({ lag, restoreLag }) => !lag && !restoreLag);
+      this.#isUp &&
+      state === 'running' &&
+      tasks.every(({ lag, restoreLag, isRefreshing }) => !lag && !restoreLag && !isRefreshing);
     return isDone ? [] : [`${this.#client.processName} is ${state} with the tasks ${JSON.stringify(tasks)}`];
   }
 
@@ -135,10 +143,20 @@ export class AppMachine {
     if (!machine.running) return;
     if (random.chance(0.7)) machine.processCrash();
     else machine.powerLoss();
-    world.schedule(random.between(1, DOWN_MS_MAX), 'instance is back', () => {
-      machine.restart();
-      this.#app = this.#start();
-    });
+    const comeBack = (): void => {
+      world.schedule(random.between(1, DOWN_MS_MAX), 'instance is back', () => {
+        if (this.#application.isSuspended) return comeBack();
+        machine.restart();
+        this.#app = this.#start();
+      });
+    };
+    comeBack();
+  }
+
+  /** Ends the process, gracefully if possible, so that it returns with the current version of the application. */
+  restart(): void {
+    if (this.#isUp) void this.close().then(() => this.crash());
+    else this.crash();
   }
 
   /** Kills, pauses or gracefully restarts the instance. */

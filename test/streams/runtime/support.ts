@@ -2,6 +2,7 @@
 
 import { expect } from 'vitest';
 import { string } from '../../../src/client/index.ts';
+import type { NodeConfigInput } from '../../../src/server/config.ts';
 import {
   count,
   type QueryHandler,
@@ -20,9 +21,14 @@ export const KEYS = [...'abcdefgh'];
 export const each = (value: unknown): Record<string, unknown> =>
   Object.fromEntries(KEYS.map((key) => [key, value]));
 
-export async function setUp(topics: Record<string, number> = { in: 2, out: 1 }, nodes: 1 | 3 = 1) {
+export async function setUp(
+  topics: Record<string, number> = { in: 2, out: 1 },
+  nodes: 1 | 3 = 1,
+  config: Partial<NodeConfigInput> = {},
+) {
   const sim = await simulated(nodes, 1, {
     topicDefaults: { replicationFactor: nodes, minInsyncReplicas: 1 },
+    ...config,
   });
   const { world, program, run } = sim;
   const { client } = program('test');

@@ -1,7 +1,10 @@
 /** Deployments of an application with `views`, on real nodes. */
 
-import { expect, test } from 'vitest';
-import { count, type StreamsApp, type StreamsOptions } from '../../../src/streams/index.ts';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { count, lmdb, type StreamsApp, type StreamsOptions } from '../../../src/streams/index.ts';
 import { each, KEYS, setUp } from './support.ts';
 
 type Build = (app: StreamsApp) => void;
@@ -22,8 +25,8 @@ const counted =
       .aggregate('counts', count())
       .to('out');
 
-async function history() {
-  const t = await setUp({ in: 2, out: 3, copy: 1 });
+async function history(config?: Parameters<typeof setUp>[2]) {
+  const t = await setUp({ in: 2, out: 3, copy: 1 }, 1, config);
   await t.send();
   const start = async (build: Build, options?: Partial<StreamsOptions>) => {
     const instance = t.launch(build, { views: true, ...options });
@@ -137,6 +140,31 @@ test('an application turns views on, and aggregates its table again', async () =
       .to('out', { exclusive: true }),
   );
   expect(await t.rows()).toEqual({ ...each(1), h: undefined });
+});
+
+test('an application that may not read its output warns, and sweeps once it may', async () => {
+  const t = await history({ security: { acls: true, allowEveryoneIfNoAclFound: true } });
+  const acl = { permission: 'allow', principal: 'User:*', resource: 'topic', name: 'out' } as const;
+  await t.deploy(before('z'));
+  await t.reset();
+  await t.run(t.admin.createAcls([{ ...acl, operation: 'write' }]));
+  const { warnings } = await t.deploy(before('c'));
+  expect(warnings.at(-1)?.message).toMatch(/may not read its output/);
+  await t.run(t.admin.createAcls([{ ...acl, operation: 'read' }]));
+  expect(await t.rows()).toEqual(each(1));
+  await t.deploy(before('c'));
+  expect(await t.rows()).toEqual({ a: 1, b: 1 });
+});
+
+test('a table on disk is re-evaluated over several turns', async () => {
+  const t = await history();
+  const directory = mkdtempSync(join(tmpdir(), 'odradek-views-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  await t.send(Array.from({ length: 2_400 }, (_, i) => `k${i}`));
+  await t.deploy(before('z'));
+  const opened = await lmdb({ directory }).open('app', 0);
+  await t.deploy(before('c'), { storage: { open: async () => opened } });
+  expect(await t.rows()).toEqual({ a: 1, b: 1 });
 });
 
 test('a duplicate key is reported, but a swap is not', async () => {
