@@ -144,7 +144,7 @@ export class ActiveTask {
     if (!upkeep.isBusy) return this.#processRecords();
     const wasRefreshed = upkeep.isRefreshed;
     this.#startTurn();
-    const isDone = !task.blocked && task.advance() && upkeep.step(task);
+    const isDone = !task.blocked && task.advance() && upkeep.step(task, this.#topicTimes?.inputs);
     // Other tasks learn of the refresh from a commit.
     this.#hasWritten ||= upkeep.isOn && upkeep.isRefreshed && !wasRefreshed;
     const pause = this.#processRecords();

@@ -3,6 +3,7 @@
 import { Consumer } from '../../client/consumer/consumer.ts';
 import { abortable, ChangeSignal } from '../../client/waiting.ts';
 import { KafkaError } from '../../protocol/errors.ts';
+import type { ProgressTable } from '../topology/progress-table.ts';
 import type { OutputRead, Task, ViewHost } from '../topology/types.ts';
 import { CatchUp } from './catch-up.ts';
 import { decodeMetadata, hashOf } from './commit-metadata.ts';
@@ -20,6 +21,8 @@ interface Waiting {
   readonly read: OutputRead;
   readonly signal: AbortSignal;
   catchUp?: CatchUp;
+  /** The wall-clock time at which all tasks before the output had refreshed. */
+  sinceMs?: number;
 }
 
 export class ViewUpkeep implements ViewHost {
@@ -79,8 +82,9 @@ export class ViewUpkeep implements ViewHost {
   }
 
   /** Works for one turn. Returns false if work is left that needs no waiting. */
-  step(task: Task): boolean {
-    if (this.#waiting.size > 0 && this.isRefreshed && task.cuts?.isShowing !== false) this.#checkWaiting();
+  step(task: Task, progress: ProgressTable | undefined): boolean {
+    if (this.#waiting.size > 0 && this.isRefreshed && task.cuts?.isShowing !== false)
+      this.#checkWaiting(progress);
     this.#hasChores = !task.refresh();
     if (this.#hasChores) return false;
     if (!this.isRefreshed && this.isOn)
@@ -93,7 +97,7 @@ export class ViewUpkeep implements ViewHost {
   }
 
   /** A row that is merely on its way must not be deleted, so all tasks before the output must have done their work. */
-  #checkWaiting(): void {
+  #checkWaiting(progress: ProgressTable | undefined): void {
     const { clock, realTime } = this.#context.cluster.runtime;
     if (realTime.clock.monotonicMs() < this.#checkAtMs) return;
     this.#checkAtMs = realTime.clock.monotonicMs() + CHECK_MS;
@@ -104,10 +108,18 @@ export class ViewUpkeep implements ViewHost {
         if (![...(lineage?.topics ?? [])].every((topic) => this.#group.hasRefreshed(topic, read.store)))
           continue;
         const route = read.route.map(({ topic }) => ({ topic, isRemote: true }));
-        waiting.catchUp = new CatchUp(this.#context, this.#group, this.#signals, route, this.#inputs);
-        waiting.catchUp.coversTime(clock.wallMs());
+        waiting.catchUp = new CatchUp(
+          this.#context,
+          this.#group,
+          this.#signals,
+          route,
+          this.#inputs,
+          progress,
+        );
       }
-      if (!waiting.catchUp.step(true)) continue;
+      waiting.sinceMs ??= clock.wallMs();
+      waiting.catchUp.step(true);
+      if (!waiting.catchUp.coversTime(waiting.sinceMs)) continue;
       this.#waiting.delete(waiting);
       this.#readPersistently(read, signal).catch((error: unknown) => {
         if (!signal.aborted) this.#signals.fail(error);
