@@ -41,12 +41,12 @@ const APPLICATIONS: Record<string, (app: StreamsApp) => void> = {
       .stream<Payment>(PAYMENTS)
       .keyBy(({ product }) => product)
       .leftJoin('priced', app.table<number>(PRICES), ({ id }, cents) => ({ id, cents }))
-      .keyBy(({ id }) => id)
+      .keyBy(({ id }) => id % 5)
       .to(PRICED),
   counting: (app) =>
     app
       .stream<Payment>(PRICED)
-      .groupBy(({ id }) => id % 2)
+      .groupByKey()
       .window(tumbling({ ms: WINDOW_MS }))
       .aggregate('counts', count())
       .final()
@@ -243,7 +243,7 @@ class Till {
     for (const { key, value, timestamp } of priced) {
       add(`${value}`, 1);
       const start = timestamp - (timestamp % WINDOW_MS);
-      add(`${Number(key) % 2}@${start}/${start + WINDOW_MS}`, -1);
+      add(`${key}@${start}/${start + WINDOW_MS}`, -1);
     }
     for (const { key, value } of counted) add(`${key}`, Number(value));
     return [...balance].flatMap(([text, n]) => (n === 0 ? [] : `${n < 0 ? 'missing' : 'surplus'} ${text}`));

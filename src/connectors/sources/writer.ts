@@ -169,15 +169,18 @@ export class Writer {
       try {
         await this.#create(name, 1, PROGRESS_CONFIGS);
       } catch (error) {
-        this.#progressTopics.delete(name);
-        if (!(error instanceof SourceError)) throw error;
+        if (!(error instanceof SourceError)) {
+          this.#progressTopics.delete(name);
+          throw error;
+        }
         this.#context.logger.warn(
           { topic: name, reason: error.message },
           'Streams applications cannot wait for the snapshots and commits of this source. Grant the role source again, and restart the source',
         );
         return false;
       }
-      return this.watchTopic(name);
+      await this.watchTopic(name);
+      return true;
     };
     const created = this.#progressTopics.get(name) ?? create();
     this.#progressTopics.set(name, created);

@@ -2,7 +2,7 @@
 
 import { Consumer } from '../../client/consumer/consumer.ts';
 import type { PolledRecord } from '../../client/task-loop.ts';
-import { ChangeSignal } from '../../client/waiting.ts';
+import { abortable, ChangeSignal } from '../../client/waiting.ts';
 import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import {
@@ -115,8 +115,11 @@ export class InputProgress {
   async #read(topic: string, signal: AbortSignal): Promise<void> {
     const { cluster, admin } = this.#context;
     const partition = { topic, partition: 0 };
-    const [{ topicId }] = await admin.describeTopics([topic]);
-    const [end] = await admin.listOffsets([partition], 'latest', { isolationLevel: 'read_committed' });
+    const [{ topicId }] = await abortable(admin.describeTopics([topic]), signal);
+    const [end] = await abortable(
+      admin.listOffsets([partition], 'latest', { isolationLevel: 'read_committed' }),
+      signal,
+    );
     const consumer = new Consumer(cluster, READER_OPTIONS);
     try {
       await consumer.assign([partition], { signal });

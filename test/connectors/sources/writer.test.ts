@@ -1,9 +1,12 @@
 import { expect, test } from 'vitest';
+import { entriesOf } from '../../../src/client/admin/roles.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
-import { string, text } from '../../../src/client/node.ts';
+import { Odradek, string, text } from '../../../src/client/node.ts';
+import { SourceProgress } from '../../../src/connectors/sources/progress.ts';
 import { settingsOf } from '../../../src/connectors/sources/settings.ts';
 import { Writer } from '../../../src/connectors/sources/writer.ts';
 import { silentMeter } from '../../../src/platform/metrics/silent-meter.ts';
+import { stampOf } from '../../../src/protocol/progress.ts';
 import { startCluster } from '../../../src/testing/index.ts';
 
 test('a long reason is shortened, so that a dead letter keeps its content and a reference fits', async () => {
@@ -85,4 +88,38 @@ test('nothing that a stopped session still writes or commits joins the transacti
   await closed;
   expect(await client.get(settings.stateTopic, 'status')).toMatchObject({ value: 'stopped' });
   expect(await client.get('t', 'late')).toBeUndefined();
+});
+
+test.each([
+  ['this release', 'change', 0],
+  ['a release without progress topics', 'unpublished', 1],
+])('a source writes with the role that %s grants for named topics', async (_, kind, warnings) => {
+  const topic = 'orders';
+  const tables = [{ table: topic, topic }];
+  const settings = settingsOf({ kind: 'postgres', name: 'shop', url: 'postgres://127.0.0.1/unused', tables });
+  const security = { acls: true, superUsers: ['User:ANONYMOUS'], clusterSecret: 's'.repeat(32) };
+  await using cluster = await startCluster({ config: { security } });
+  const admin = cluster.client().admin();
+  const sasl = { username: 'cdc', password: 'a password for tests' };
+  await admin.setPassword(sasl.username, sasl.password);
+  const entries = entriesOf('User:cdc', { role: 'source', name: 'shop', write: [topic] });
+  await admin.createAcls(entries.filter(({ name }) => kind === 'change' || !name.endsWith('progress')));
+  await using client = new Odradek({ bootstrap: cluster.bootstrap, sasl });
+  const logged: string[] = [];
+  const logger = { ...silentLogger, warn: (_: object, message: string) => void logged.push(message) };
+  const writer = new Writer({ client, settings, logger, meter: silentMeter });
+  const states = () => [{ topic, isInSnapshot: false }];
+  writer.stampWith({ progress: new SourceProgress('shop'), isInSnapshot: () => false, states });
+  await writer.fence();
+  await writer.createTableTopic(settings.tables[0]);
+  writer.write({ topic, key: '1', value: '{}' });
+  await writer.commitWith([]);
+  await writer.close();
+
+  const consumer = cluster.client().consumer({ autoOffsetReset: 'earliest' });
+  await consumer.assign(topic);
+  const kinds = [];
+  for await (const record of consumer.untilEnd()) kinds.push(stampOf(record)?.kind);
+  expect(kinds).toEqual([kind]);
+  expect(logged).toHaveLength(warnings);
 });
