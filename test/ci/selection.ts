@@ -45,6 +45,7 @@ const ALSO_SELECTED: Readonly<Record<string, readonly string[]>> = {
   'test/deploy/api-server.': ['config/kubernetes'],
   'test/platform/other-systems.': ['src/cli/cluster/'],
   'test/releases/': ['src/client/', 'src/streams/'],
+  'test/streams/views/': ['src/connectors/'],
   'test/releases/tracked-jobs.': ['src/queues/'],
   ...Object.fromEntries(
     Object.entries(MATRIX_ROWS).map(([row, directories]) => [
