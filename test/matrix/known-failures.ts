@@ -12,33 +12,7 @@ interface KnownFailure {
   readonly cause: string;
 }
 
-export const KNOWN_FAILURES: readonly KnownFailure[] = [
-  {
-    cells: ['pipeline/*'],
-    symptom: /^owned on the page: unexpected/,
-    cause: 'A table cannot change its key, so a row that moves to another owner stays with the former one.',
-  },
-  {
-    cells: ['pipeline/*'],
-    symptom: /^totals in the sink: unexpected \(1\): eve/,
-    cause: 'A group that has lost all its rows stays, with the count 0.',
-  },
-  {
-    cells: ['pipeline/*'],
-    symptom: /^(the sink of large stopped: RECORD_REJECTED|large in the sink)/,
-    cause: "A filter's tombstone lacks the header with the key template.",
-  },
-  {
-    cells: ['pipeline/*'],
-    symptom: /^paid: missing/,
-    cause: 'A foreign key matches no row of a table that has a key template.',
-  },
-  {
-    cells: ['pipeline/*'],
-    symptom: /^priced: (wrong|missing)/,
-    cause: 'A change has the time at which the source wrote it, instead of the time and order of its commit.',
-  },
-];
+export const KNOWN_FAILURES: readonly KnownFailure[] = [];
 
 export function symptomsOf(cell: string): RegExp[] {
   const row = cell.replace(/\/.*/, '/*');

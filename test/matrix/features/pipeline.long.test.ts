@@ -7,7 +7,7 @@ import {
   type SourceConfig,
   source,
 } from '../../../src/connectors/sources/index.ts';
-import { count, type StreamsBuilder, streams, sum } from '../../../src/streams/index.ts';
+import { count, min, type StreamsBuilder, streams, sum } from '../../../src/streams/index.ts';
 import { startDatabase } from '../database.ts';
 import { END_USER_CONFIG, grantOwnKeys, openPage } from '../end-users.ts';
 import { sameRows } from '../ledger.ts';
@@ -24,9 +24,12 @@ const SCHEMA = [...TABLES, 'large'].map(
     ALTER TABLE ${table} REPLICA IDENTITY FULL;`,
 );
 
+const TOTALS = `SELECT customer || '/total' AS key, json_build_object('orders', count(*), 'cents', sum(cents)) FROM orders GROUP BY 1`;
+
 /** The query of each view, whose first column is the key. */
 const VIEWS = {
-  totals: `SELECT customer || '/total' AS key, json_build_object('orders', count(*), 'cents', sum(cents)) FROM orders GROUP BY 1`,
+  totals: TOTALS,
+  plain: TOTALS,
   large: `SELECT customer || '/' || id AS key, to_json(orders) FROM orders WHERE cents >= 500`,
   owned: `SELECT customer || '/' || id AS key, cents FROM payments`,
   paid: 'SELECT id::text AS key, orders.cents FROM payments JOIN orders USING (id)',
@@ -40,29 +43,49 @@ const IN_SINKS = {
 };
 
 function defineViews(app: StreamsBuilder): void {
-  const [orders, payments, prices] = INPUTS.map((topic) => app.table<Row>(topic));
+  const [orders, payments, prices] = INPUTS.map((topic) => app.captured<Row>(topic));
+  const ownerAndId = ({ customer, id }: Row) => `${customer}/${id}`;
   orders
     .groupBy(({ customer }) => `${customer}/total`)
     .aggregate('totals', { orders: count(), cents: sum(({ cents }) => cents) })
     .to('totals');
-  orders.filter(({ cents }) => cents >= 500).to('large');
-  payments.join('paid', orders, (_, order) => order.cents, { on: ({ id }) => id }).to('paid');
-  const changes = payments.toStream().flatMap((payment) => (payment ? [payment] : []));
-  changes
-    .keyBy(({ customer, id }) => `${customer}/${id}`)
+  orders
+    .filter(({ cents }) => cents >= 500)
+    .keyBy('large', ownerAndId)
+    .to('large');
+  payments
+    .keyBy('owned', ownerAndId)
     .map(({ cents }) => cents)
     .to('owned');
-  // A payment has the price that its product had at the time.
-  changes
+  payments.join('paid', orders, (_, order) => order.cents, { on: ({ id }) => id }).to('paid');
+  // A payment has the price that its product had at the time. Its later changes see higher prices.
+  app
+    .capturedStream<Row>(INPUTS[1])
     .keyBy(() => 0)
     .join('priced', prices, ({ id }, { cents }) => ({ id, cents }))
-    .keyBy(({ id }) => id)
-    .map(({ cents }) => cents)
+    .groupBy(({ id }) => id)
+    .aggregate(
+      'lowest',
+      min(({ cents }) => cents),
+    )
     .to('priced');
 }
 
-/** Each item adds an order, pays it, and raises the price. It also changes, moves or deletes earlier orders. */
+/** An application without the option `views` must keep working with the source's topics. */
+function defineReleasedTotals(app: StreamsBuilder): void {
+  app
+    .table<Row>(INPUTS[0])
+    .groupBy(({ customer }) => `${customer}/total`)
+    .aggregate('totals', { orders: count(), cents: sum(({ cents }) => cents) })
+    .filter(({ orders }) => orders > 0)
+    .to('plain');
+}
+
+/** Each item raises the price, adds an order and pays it. It also changes, moves or deletes earlier orders. */
 const transactionsOf = (n: number) => `
+  BEGIN;
+  UPDATE prices SET cents = cents + 1;
+  COMMIT;
   BEGIN;
   INSERT INTO orders VALUES (${n}, '${n % 12 === 2 ? 'eve' : n % 3 === 0 ? 'bob' : 'ada'}', ${100 * (n % 10)});
   INSERT INTO payments SELECT ${n}, orders.customer, prices.cents FROM orders, prices WHERE orders.id = ${n};
@@ -70,8 +93,7 @@ const transactionsOf = (n: number) => `
   UPDATE orders SET customer = 'bob' WHERE id = ${n - 4} AND id % 6 = 1;
   UPDATE payments SET customer = 'bob' WHERE id = ${n - 4} AND id % 6 = 1;
   DELETE FROM orders WHERE id = ${n - 2} AND id % 6 = 2;
-  COMMIT;
-  UPDATE prices SET cents = cents + 1;`;
+  COMMIT;`;
 
 async function createViews(site: Site): Promise<void> {
   await site.admin.createTopics(
@@ -87,6 +109,7 @@ testRow('pipeline', {
   grants: [
     { user: 'cdc', role: 'source', name: 'shop' },
     { user: 'visits', role: 'streams', name: 'visits', read: INPUTS, write: NAMES },
+    { user: 'released', role: 'streams', name: 'released', read: [INPUTS[0]], write: ['plain'] },
     ...Object.keys(IN_SINKS).map(
       (view) => ({ user: 'sink', role: 'sink', name: view, read: [view] }) as const,
     ),
@@ -107,8 +130,11 @@ testRow('pipeline', {
       tables,
     };
     let page: Table<unknown>[];
+    /** A snapshot shows these payments, but not the prices of their time. */
+    let resynced = new Set<string>();
     const removeViews = async ({ admin }: Site) => {
       await admin.resetStreamsGroup('visits');
+      await admin.resetStreamsGroup('released');
       await admin.deleteTopics(NAMES);
       await pool.query('TRUNCATE totals, large');
     };
@@ -120,9 +146,12 @@ testRow('pipeline', {
       async startReaders(site) {
         const capture = await source(site.client('cdc'), { ...config, ...site.sourceOptions });
         site.run('the source', capture.done, () => capture.stop());
-        const app = streams(site.client('visits'), { applicationId: 'visits' });
+        const app = streams(site.client('visits'), { applicationId: 'visits', views: true });
         defineViews(app);
         site.run('the application', app.run(), () => app.close());
+        const released = streams(site.client('released'), { applicationId: 'released' });
+        defineReleasedTotals(released);
+        site.run('the application without views', released.run(), () => released.close());
         for (const view of Object.keys(IN_SINKS)) {
           const running = await sink(site.client('sink'), {
             kind: 'postgres',
@@ -148,15 +177,20 @@ testRow('pipeline', {
           problems.push(
             ...sameRows(`${view} in the sink`, await rows(IN_SINKS[view]), await rows(VIEWS[view])),
           );
-        for (const view of ['paid', 'priced'] as const) {
+        for (const view of ['paid', 'priced', 'plain'] as const) {
           const records = (await site.read(view)).map(({ key, value }) => [`${key}`, value] as const);
           const present = [...new Map(records)].filter(([, value]) => value !== null);
-          problems.push(...sameRows(view, present, await rows(VIEWS[view])));
+          const known = ([key, value]: readonly [string, unknown]) =>
+            [key, view === 'priced' && resynced.has(key) ? 'any price' : value] as const;
+          problems.push(...sameRows(view, present.map(known), (await rows<string>(VIEWS[view])).map(known)));
         }
         return problems;
       },
 
-      afterRestore: (site) => resyncSource(site.client('cdc'), config),
+      async afterRestore(site) {
+        resynced = new Set((await rows<string>(VIEWS.priced)).map(([key]) => key));
+        await resyncSource(site.client('cdc'), config);
+      },
 
       async afterNewPartitions(site) {
         await removeViews(site);
