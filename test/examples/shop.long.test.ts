@@ -8,7 +8,7 @@ import { hasPostgres, Postgres } from '../counterparts/postgres.ts';
 const executablePath = ['/usr/bin/chromium', '/usr/bin/google-chrome'].find(existsSync) ?? '';
 
 test.skipIf(!hasPostgres || !executablePath)(
-  "an order runs an e-mail job, updates the revenue and appears only on its customer's page (needs PostgreSQL and chromium)",
+  "an order runs an e-mail job, updates the views, and appears only on its customer's page (needs PostgreSQL and chromium)",
   async () => {
     const postgres = await Postgres.start();
     onTestFinished(() => postgres.stop());
@@ -31,7 +31,7 @@ test.skipIf(!hasPostgres || !executablePath)(
     await ada.getByRole('button', { name: 'Thread' }).click();
     await expect
       .poll(() => ada.locator('#orders tr').allInnerTexts())
-      .toEqual(['#3\tThread\tconfirmed\t€3.50', '#1\tSpool\tconfirmed\t€12.00']);
+      .toEqual(['#3\tThread\tconfirmed\tCancel\t€3.50', '#1\tSpool\tconfirmed\tCancel\t€12.00']);
     const revenue = async () =>
       (await bob.locator('#revenue td:last-child').allInnerTexts()).reduce(
         (sum, text) => sum + Number(text.replace(/\D/g, '')),
@@ -40,8 +40,21 @@ test.skipIf(!hasPostgres || !executablePath)(
     await expect.poll(revenue).toBe(Number(await postgres.sql('SELECT sum(cents) FROM shop_orders')));
     await expect
       .poll(() => bob.locator('#orders tr').allInnerTexts())
-      .toEqual(['#2\tCogs\tconfirmed\t€24.99']);
+      .toEqual(['#2\tCogs\tconfirmed\tCancel\t€24.99']);
     expect(output.match(/E-mail to/g)).toHaveLength(3);
+
+    const views = async () => ({
+      balances: await Promise.all([ada, bob].map((page) => page.locator('#balance').textContent())),
+      leaders: await ada.locator('#leaders tr').allInnerTexts(),
+    });
+    await expect.poll(views).toEqual({
+      balances: ['€84.50', '€75.01'],
+      leaders: ['1. bob\t1 ordered\t€24.99', '2. ada\t2 ordered\t€15.50'],
+    });
+    await bob.getByRole('button', { name: 'Cancel' }).click();
+    await expect
+      .poll(views)
+      .toEqual({ balances: ['€84.50', '€100.00'], leaders: ['1. ada\t2 ordered\t€15.50'] });
 
     shop.stdin.write('\n');
     expect(await once(shop, 'close')).toEqual([0, null]);

@@ -1,8 +1,8 @@
 // Requires Odradek, `npm install pg jose`, and PostgreSQL with wal_level=logical: POSTGRES=postgres://... node server.mjs
 // In a clone, `make shop` runs this example with a temporary database.
 //
-// The shop writes only to its database. Each commit runs an e-mail job, updates the revenue per minute, and appears
-// on the page of its customer.
+// The shop writes only to its database. Each commit runs an e-mail job, updates the revenue per minute, the customer's
+// balance and the leaderboard, and appears on the page of its customer.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -12,12 +12,13 @@ import { SignJWT } from 'jose';
 import { json } from 'odradek';
 import { outbox } from 'odradek/outbox';
 import { removeSource, source } from 'odradek/sources';
-import { streams, sum } from 'odradek/streams';
+import { count, streams, sum } from 'odradek/streams';
 import { startCluster } from 'odradek/testing';
 import pg from 'pg';
 
 const { POSTGRES: url = 'postgres://postgres:secret@127.0.0.1/postgres' } = process.env;
 const USERS = ['ada', 'bob'];
+const CREDIT = 10_000; // Each customer starts with these cents.
 const PRICES = new Map([['Thread', 350], ['Spool', 1200], ['Cogs', 2499]]);
 const pool = new pg.Pool({ connectionString: url }).on('error', ({ message }) => console.error(message));
 await pool.query(`
@@ -43,6 +44,8 @@ async function placeOrder(customer, item) {
   }
 }
 
+const cancelOrder = (customer, id) => pool.query('DELETE FROM shop_orders WHERE customer = $1 AND id = $2', [customer, id]);
+
 const web = createServer().listen(0, '127.0.0.1');
 await once(web, 'listening');
 const origin = `http://127.0.0.1:${web.address().port}`;
@@ -65,29 +68,43 @@ const config = {
 await removeSource(config); // The cluster is temporary, so a slot from an earlier run is of no use.
 const running = await source(client, config);
 const readable = (name, keys) => ({ permission: 'allow', principal: 'User:*', resource: 'topic', operation: 'read', name, keys });
-await client.admin().createAcls([readable('orders', '{sub}/*'), readable('revenue', 'minute/*')]);
+await client.admin().createAcls([
+  readable('orders', '{sub}/*'),
+  readable('balances', '{sub}'),
+  readable('leaders', undefined), // All keys
+  readable('revenue', 'minute/*'),
+]);
 
 client.queue('emails').work(async ({ value: { order, to } }) => {
   console.log(`E-mail to ${to}: order ${order} is confirmed`);
   await pool.query("UPDATE shop_orders SET state = 'confirmed' WHERE id = $1", [order]);
 });
 
-await client.admin().createTopic({ name: 'revenue', partitions: 1, configs: { 'cleanup.policy': 'compact' } });
-const app = streams(client, { applicationId: 'revenue' });
+const configs = { 'cleanup.policy': 'compact' };
+await client.admin().createTopics(['revenue', 'balances', 'leaders'].map((name) => ({ name, partitions: 1, configs })));
+const app = streams(client, { applicationId: 'shop', views: true });
 app
   .stream('sales')
   .groupBy((order) => `minute/${order.placed.slice(0, 16)}Z`)
   .aggregate('per-minute', { cents: sum((order) => order.cents) })
-  .toStream()
   .to('revenue');
+
+// These views follow the table, so a cancelled order leaves them again.
+const spending = app
+  .captured('orders')
+  .groupBy((order) => order.customer)
+  .aggregate('spending', { orders: count(), cents: sum((order) => order.cents) });
+spending.map(({ cents }) => ({ cents: CREDIT - cents })).to('balances');
+spending.top('leaders', 3, ({ cents }) => cents).to('leaders');
 const processing = app.run();
 
 async function respond(method, { pathname, searchParams }) {
   // A real application takes the user from its own session, never from the URL.
-  const [user, item] = [searchParams.get('user'), searchParams.get('item')];
+  const [user, item, id] = ['user', 'item', 'id'].map((name) => searchParams.get(name));
+  if (method === 'DELETE' && USERS.includes(user)) return ['text/plain', `${(await cancelOrder(user, id)).rowCount}`];
   if (method === 'POST' && USERS.includes(user) && PRICES.has(item)) return ['text/plain', await placeOrder(user, item)];
   if (pathname === '/token' && USERS.includes(user)) return ['text/plain', await tokenOf(user)];
-  if (pathname === '/shop') return ['application/json', JSON.stringify({ bootstrap: cluster.bootstrap, prices: [...PRICES] })];
+  if (pathname === '/shop') return ['application/json', JSON.stringify({ bootstrap: cluster.bootstrap, credit: CREDIT, prices: [...PRICES] })];
   if (pathname === '/') return ['text/html', await readFile(new URL('index.html', import.meta.url))];
   return ['text/javascript', await readFile(new URL(`../browser${pathname}`, import.meta.resolve('odradek')))];
 }
