@@ -42,6 +42,6 @@ export const STREAMS = {
   ),
   /** Consistent views of transfers between accounts, while instances, leaders and controllers fail. */
   transfers: QUEUES.queueFailovers.map(
-    (plan): Plan => ({ ...plan, forMs: RUN_MS, pausesMs: { transfers: 300 } }),
+    (plan): Plan => ({ ...plan, forMs: 8_000, pausesMs: { transfers: 800 } }),
   ),
 } as const satisfies Record<string, fc.Arbitrary<Plan>>;

@@ -16,7 +16,7 @@ const WARM_UPS = 5;
 const SAMPLES = Number(process.argv[2]) || 50;
 /** The pause before a sample varies, so that the commits do not fall into step with a timer. */
 const PAUSE_MS = { min: 500, spread: 500 };
-const TIMEOUT_MS = 60_000;
+const TIMEOUT_MS = 120_000;
 const TOPICS = { orders: 'shop.public.orders', customers: 'shop.public.customers' };
 
 const { cluster } = await temporaryCluster([], 1);
@@ -26,6 +26,7 @@ const postgres = await Postgres.start();
 const db = new pg.Client(postgres.url);
 await db.connect();
 await db.query(`CREATE TABLE customers (id int PRIMARY KEY, region text);
+  ALTER TABLE customers REPLICA IDENTITY FULL;
   CREATE TABLE orders (id serial PRIMARY KEY, customer int, cents int);
   INSERT INTO customers SELECT i, 'eu' FROM generate_series(0, 99) i;
   INSERT INTO orders (customer, cents) SELECT i % 100, 1 FROM generate_series(1, ${ORDERS}) i`);
@@ -70,7 +71,11 @@ async function measure(name: string, consistent: boolean): Promise<Record<string
         queueMicrotask(check);
       }),
       running,
-      sleep(TIMEOUT_MS).then(() => Promise.reject(new Error(`the page does not show ${total}`))),
+      sleep(TIMEOUT_MS).then(() =>
+        Promise.reject(
+          new Error(`the page does not show ${total}: ${JSON.stringify(app.metrics())}\n${source.log}`),
+        ),
+      ),
     ]);
   try {
     await shown();

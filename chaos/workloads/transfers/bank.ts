@@ -1,10 +1,11 @@
 /** A database of accounts and owners whose transactions keep the total, its views, and the check of their outputs. */
 
-import { count, type StreamsBuilder, sum } from '../../../src/streams/dsl/index.ts';
+import { count, type StreamsBuilder, sum, type Table } from '../../../src/streams/dsl/index.ts';
 import type { Prng } from '../../sim/prng.ts';
 
 export const TABLES = { accounts: 'bank.accounts', owners: 'bank.owners' } as const;
-export const VIEWS = ['total', 'regions', 'rich', 'seats', 'shares'] as const;
+export const TOTALS = ['total', 'regions'] as const;
+export const VIEWS = [...TOTALS, 'rich', 'seats', 'shares'] as const;
 export type View = (typeof VIEWS)[number];
 
 interface Account {
@@ -29,15 +30,11 @@ const OWNERS = 4;
 const BALANCE = 1_000;
 const REGIONS = ['north', 'south', 'west'];
 
-/** `Bank.#query` computes the same rows. */
-export function defineViews(app: StreamsBuilder): void {
-  const accounts = app.table<Account>(TABLES.accounts);
-  const owners = app.table<Owner>(TABLES.owners);
-  const balance = sum((row: { balance: number }) => row.balance);
-  const seats = accounts.keyBy('seats', ({ seat }) => seat);
-  seats.map((account) => account.balance).to('seats');
+const balance = sum((row: { balance: number }) => row.balance);
 
-  const located = seats.join('located', owners, (account, { region }) => ({ ...account, region }), {
+/** Defines the views `TOTALS`: a foreign-key join, a group, and a group of groups. */
+export function defineTotals(accounts: Table<Account, string>, owners: Table<Owner, string>) {
+  const located = accounts.join('located', owners, (account, { region }) => ({ ...account, region }), {
     on: ({ owner }) => owner,
   });
   const regions = located
@@ -48,6 +45,16 @@ export function defineViews(app: StreamsBuilder): void {
     .groupBy(() => 'all')
     .aggregate('total', balance)
     .to('total');
+  return located;
+}
+
+/** Defines all `VIEWS`. `Bank` computes the same rows. */
+export function defineViews(app: StreamsBuilder): void {
+  const accounts = app.table<Account>(TABLES.accounts);
+  const owners = app.table<Owner>(TABLES.owners);
+  const seats = accounts.keyBy('seats', ({ seat }) => seat);
+  seats.map((account) => account.balance).to('seats');
+  const located = defineTotals(seats, owners);
 
   // Both joins lead back to a task that their input has passed.
   const wealth = located.groupBy(({ owner }) => owner).aggregate('wealth', { balance });

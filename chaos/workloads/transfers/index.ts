@@ -3,6 +3,7 @@
  * killed, paused and restarted. Every value that is ever committed to an output must be one that the database had.
  */
 
+import { string } from '../../../src/client/index.ts';
 import { SourceProgress } from '../../../src/connectors/sources/progress.ts';
 import { PROGRESS_CONFIGS, progressTopicOf } from '../../../src/protocol/progress.ts';
 import { InvariantViolation } from '../../invariants/violation.ts';
@@ -12,19 +13,22 @@ import { persist } from '../queues/queue-run.ts';
 import { type Application, AppMachine } from '../streams/app-machine.ts';
 import { readFinalLogs } from '../subscriptions/final-logs.ts';
 import type { Workload, WorkloadContext, WorkloadKind } from '../workload.ts';
-import { Bank, type Change, defineViews, TABLES, VIEWS } from './bank.ts';
+import { Bank, type Change, defineTotals, TABLES, TOTALS } from './bank.ts';
 
 const PARTITIONS = 2;
 const INSTANCES_MAX = 3;
-const DISTURB_MS = 4_000;
+const DISTURB_MS = 2_500;
 const CHECK_MS = 500;
 const CATCH_UP_MS_MAX = 90_000;
 const SNAPSHOT_ROWS_PER_STEP = 4;
 
+const TORN = 'a view shows a state that the database never had';
+
 const BANK: Application = {
   options: () => ({ consistent: true }),
   define(app, _lookUp, onCommitting) {
-    defineViews(app);
+    // Each store and repartition is a topic to replicate, so the further views run only on the test driver.
+    defineTotals(app.table(TABLES.accounts), app.table(TABLES.owners));
     app.on('commit', onCommitting);
   },
 };
@@ -87,11 +91,11 @@ class Transfers implements Workload {
   /** Returns the views that do not show the last state yet. */
   async #checkOutputs(): Promise<string[]> {
     const outdated: string[] = [];
-    for (const view of VIEWS) {
+    for (const view of TOTALS) {
       const logs = await readFinalLogs(this.#context, view);
       const records = logs.flatMap((log) => log.records).filter(({ isAborted }) => !isAborted);
       const fault = this.#bank.faultOf(view, records);
-      if (fault) throw new InvariantViolation('a view shows a state that the database never had', fault);
+      if (fault) throw new InvariantViolation(TORN, fault);
       const rows = [...new Map(records.map(({ key, value }) => [key, value]))].filter(
         ([, value]) => value !== null,
       );
@@ -106,6 +110,7 @@ class Transfers implements Workload {
     const { random, pauseMs } = this.#context;
     await this.#createTopics();
     this.#startInstances();
+    this.#watchTotal().catch((error: unknown) => this.#context.recorder.unexpected.push(error as Error));
     for (const topic of Object.values(TABLES)) this.#progress.track(topic, new Array(PARTITIONS).fill(0));
     for (const rows = this.#bank.snapshot(); rows.length > 0; ) {
       await this.#write(rows.splice(0, SNAPSHOT_ROWS_PER_STEP), true);
@@ -123,6 +128,25 @@ class Transfers implements Workload {
       await this.#write([], false);
       await this.#publish(false);
       await this.#owner.sleep(1_000);
+    }
+  }
+
+  /** Follows the total as a page does, so that a wrong value ends the run at once. */
+  async #watchTotal(): Promise<void> {
+    const options = {
+      from: 'earliest',
+      isolationLevel: 'read_committed',
+      key: string,
+      value: string,
+    } as const;
+    const consumer = this.#owner.client().consumer(options);
+    await persist(this.#owner, () => consumer.assign('total'));
+    for await (const record of consumer) {
+      const fault = this.#bank.faultOf('total', [record]);
+      if (fault)
+        this.#context.world.schedule(0, 'wrong total', () => {
+          throw new InvariantViolation(TORN, fault);
+        });
     }
   }
 
@@ -158,7 +182,7 @@ class Transfers implements Workload {
     const { cluster, image } = this.#context;
     const admin = this.#owner.client().admin();
     const topics = [
-      ...[...Object.values(TABLES), ...VIEWS].map((name) => ({ name, partitions: PARTITIONS })),
+      ...[...Object.values(TABLES), ...TOTALS].map((name) => ({ name, partitions: PARTITIONS })),
       { name: progressTopicOf(TABLES.accounts), partitions: 1, configs: PROGRESS_CONFIGS },
     ];
     await Promise.all(
