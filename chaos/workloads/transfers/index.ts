@@ -19,6 +19,7 @@ const PARTITIONS = 2;
 const INSTANCES_MAX = 3;
 const DISTURB_MS = 2_500;
 const CHECK_MS = 500;
+const IDLE_WATERMARK_MS = 1_000;
 const CATCH_UP_MS_MAX = 90_000;
 const SNAPSHOT_ROWS_PER_STEP = 4;
 
@@ -49,7 +50,6 @@ class Transfers implements Workload {
   #disturbing: ActionLoop | undefined;
   #isStopped = false;
   #isWriting = true;
-  #isOver = false;
 
   constructor(context: WorkloadContext) {
     this.#context = context;
@@ -77,11 +77,13 @@ class Transfers implements Workload {
     const deadlineMs = world.nowMs + CATCH_UP_MS_MAX;
     let outdated: string[];
     do {
-      await this.#owner.sleep(CHECK_MS);
+      // A restarted task waits for the next watermark of the idle source. Earlier, that would keep replicas from converging.
+      await this.#write([], false);
+      await this.#publish(false);
+      await this.#owner.sleep(IDLE_WATERMARK_MS);
       this.waitingFor();
       outdated = await this.#checkOutputs();
     } while (outdated.length > 0 && world.nowMs < deadlineMs);
-    this.#isOver = true;
     const waits = this.killable.flatMap((machine) => machine.waitingFor());
     await Promise.all(this.killable.map((machine) => machine.close()));
     if (outdated.length > 0)
@@ -123,12 +125,6 @@ class Transfers implements Workload {
     }
     await this.#publish(false);
     this.#isWriting = false;
-    // An idle source still publishes a watermark every second.
-    while (!this.#isOver) {
-      await this.#write([], false);
-      await this.#publish(false);
-      await this.#owner.sleep(1_000);
-    }
   }
 
   /** Follows the total as a page does, so that a wrong value ends the run at once. */
