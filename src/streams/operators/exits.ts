@@ -7,7 +7,7 @@ import type { Operator } from '../topology/node.ts';
 import { computeRow } from './tables.ts';
 
 /** The token of the key to which a row goes, and what is sent there. The payload is not null. */
-export type Sent = readonly [token: string, payload: unknown];
+type Sent = readonly [token: string, payload: unknown];
 
 /** Returns null for a row that goes nowhere. */
 export type RowRoute = (value: unknown, id: string, partition: number) => Sent | null;

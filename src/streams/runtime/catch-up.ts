@@ -6,7 +6,7 @@
 import type { TopicPartition } from '../../client/topic-partition.ts';
 import { NEVER, UNKNOWN } from '../topology/clocks.ts';
 import type { ProgressTable, SourceState } from '../topology/progress-table.ts';
-import type { Route } from '../topology/time.ts';
+import type { Route } from '../topology/route.ts';
 import type { Context } from './context.ts';
 import { isRecoverable, reasonOf } from './failures.ts';
 import type { GroupProgress, Signals } from './group-progress.ts';

@@ -1,7 +1,8 @@
 /** What a task does for its views beside processing records: it re-evaluates its tables, and reads its outputs back. */
 
 import { Consumer } from '../../client/consumer/consumer.ts';
-import { abortable, ChangeSignal } from '../../client/waiting.ts';
+import { abortable } from '../../client/waiting.ts';
+import { sleep } from '../../platform/time/retry.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import type { ProgressTable } from '../topology/progress-table.ts';
 import type { OutputRead, Task, ViewHost } from '../topology/types.ts';
@@ -128,7 +129,7 @@ export class ViewUpkeep implements ViewHost {
   }
 
   async #readPersistently(read: OutputRead, signal: AbortSignal): Promise<void> {
-    const { telemetry } = this.#context;
+    const { cluster, telemetry } = this.#context;
     const { topic } = read;
     for (;;) {
       try {
@@ -152,7 +153,8 @@ export class ViewUpkeep implements ViewHost {
         }
         if (!isRecoverable(error)) throw error;
         telemetry.warn(fields, 'An output topic could not be read, and will be read again');
-        await this.#sleep(RETRY_MS, signal);
+        await sleep(cluster.runtime.timers, RETRY_MS, signal);
+        signal.throwIfAborted();
       }
     }
     this.#unread--;
@@ -167,8 +169,10 @@ export class ViewUpkeep implements ViewHost {
       abortable(admin.listOffsets(partitions, 'latest', { isolationLevel }), signal);
     // Committed rows may follow a transaction that is still open.
     const ends = await endsOf('read_uncommitted');
-    while ((await endsOf('read_committed')).some(({ offset }, i) => offset < ends[i].offset))
-      await this.#sleep(CHECK_MS, signal);
+    while ((await endsOf('read_committed')).some(({ offset }, i) => offset < ends[i].offset)) {
+      await sleep(cluster.runtime.timers, CHECK_MS, signal);
+      signal.throwIfAborted();
+    }
     const consumer = new Consumer(cluster, { ...READER_OPTIONS, autoOffsetReset: 'earliest' });
     const consume = async (): Promise<void> => {
       await consumer.assign(partitions);
@@ -182,12 +186,6 @@ export class ViewUpkeep implements ViewHost {
     } finally {
       await consumer.close();
     }
-    signal.throwIfAborted();
-  }
-
-  async #sleep(ms: number, signal: AbortSignal): Promise<void> {
-    const { runtime } = this.#context.cluster;
-    await new ChangeSignal(runtime).next(runtime.clock.monotonicMs() + ms, signal);
     signal.throwIfAborted();
   }
 }

@@ -2,7 +2,7 @@
 
 import type { SourceTime, TopicProgress } from '../../protocol/progress.ts';
 import { NEVER, UNKNOWN } from './clocks.ts';
-import type { Route } from './time.ts';
+import type { Route } from './route.ts';
 
 /** No record that one task of a writer adds beyond `ends` is as old as `time`. */
 export interface WriterPromise {

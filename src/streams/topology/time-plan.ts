@@ -1,7 +1,8 @@
 /** Derives from a topology which inputs need watermarks, which share their time, and which wait for tables. */
 
 import type { Node, Port, Source } from './node.ts';
-import type { Peer, Route } from './time.ts';
+import type { Route } from './route.ts';
+import type { Peer } from './time.ts';
 
 /** The result of a table join has the time of its stream. */
 const timeInputsOf = ({ operator, inputs }: Node): readonly Port[] =>

@@ -1,6 +1,7 @@
 /** What operators and the runtime see of the event time of a task. */
 
 import type { Progress, RepartitionClock, SourceClock } from './clocks.ts';
+import type { Route } from './route.ts';
 import type { WriterClock } from './writer-clock.ts';
 
 /** A source whose partitions meet those of another at a time-based operator. */
@@ -15,9 +16,6 @@ export interface Peer {
   /** True if a partition pauses while it is far ahead of this source. */
   readonly limitsLead: boolean;
 }
-
-/** The topics that records pass on their way to an operator, upstream first. */
-export type Route = readonly { readonly topic: string; readonly isRemote: boolean }[];
 
 /** The place of an operator in the flow of event time. */
 export interface OperatorTime {

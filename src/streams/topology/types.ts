@@ -8,7 +8,8 @@ import type { MemoryBudget, StoreBackend } from '../state/backend.ts';
 import type { Anomaly } from './anomalies.ts';
 import type { ProgressTable } from './progress-table.ts';
 import type { RawRecord } from './raw-record.ts';
-import type { InputTime, Route, TaskCuts } from './time.ts';
+import type { Route } from './route.ts';
+import type { InputTime, TaskCuts } from './time.ts';
 
 export type { RawRecord };
 
