@@ -177,6 +177,8 @@ testRow('pipeline', {
           problems.push(
             ...sameRows(`${view} in the sink`, await rows(IN_SINKS[view]), await rows(VIEWS[view])),
           );
+        // Reading topics takes CPU time from an application that is still catching up.
+        if (problems.length > 0) return problems;
         for (const view of ['paid', 'priced', 'plain'] as const) {
           const records = (await site.read(view)).map(({ key, value }) => [`${key}`, value] as const);
           const present = [...new Map(records)].filter(([, value]) => value !== null);
