@@ -52,6 +52,8 @@ export interface TestDriverOptions extends ViewOptions {
   readonly previous?: TestDriver;
   /** Discards the state of `previous` and processes its input again, as `odradek streams reset` does. Default false. */
   readonly reset?: boolean;
+  /** Keeps all input and output records for a later driver. The default is true with `views`, and else that of `previous`, or false. */
+  readonly keepRecords?: boolean;
 }
 
 /** A record for `TestDriver.send`. */
@@ -132,12 +134,14 @@ export class TestDriver extends StreamsBuilder {
       json: jsonOptions,
       previous: rule('a TestDriver', (value) => value instanceof TestDriver),
       reset: ofType('boolean'),
+      keepRecords: ofType('boolean'),
       ...VIEW_RULES,
     });
     this.#client = { json: options.json };
     useClient(this, this.#client);
     this.#semantics = options.semantics ?? 2;
-    const { previous, reset = false } = options;
+    const { previous, reset = false, keepRecords } = options;
+    const { views } = viewModeOf(options);
     if (previous) previous.#saveClocks();
     this.#partitions = options.partitions ?? (previous ? previous.#partitions : 1);
     this.#now = options.now ?? (previous ? previous.#now : 0);
@@ -146,7 +150,7 @@ export class TestDriver extends StreamsBuilder {
     this.#source = new TestSource(previous ? previous.#source : undefined);
     this.#inputs = new TestInputs(previous && !reset ? previous.#inputs : undefined);
     this.#topics = new TestTopics(
-      { partitions: this.#partitions, views: viewModeOf(options).views, skips: this.#skips, reset },
+      { partitions: this.#partitions, views, skips: this.#skips, reset, keepRecords },
       previous ? previous.#topics : undefined,
     );
     this.#continues = previous !== undefined;
@@ -210,12 +214,10 @@ export class TestDriver extends StreamsBuilder {
     if (!records) throw new TopologyError(`the topology does not write the topic ${JSON.stringify(topic)}`);
     const keys = forClient(serdes.key ?? string, this.#client);
     const values = forClient(serdes.value ?? json<V>(), this.#client);
-    const unmarked = records
-      .splice(0)
-      .map((record) => ({
-        ...record,
-        headers: record.headers.filter(({ key }) => key !== VIEW_HEADER && !SINK_HEADERS.includes(key)),
-      }));
+    const unmarked = records.splice(0).map((record) => ({
+      ...record,
+      headers: record.headers.filter(({ key }) => key !== VIEW_HEADER && !SINK_HEADERS.includes(key)),
+    }));
     return unmarked.map(({ key, value, timestamp, headers }) => ({
       key: key && keys.deserialize(key, topic, headers),
       value: value && values.deserialize(value, topic, headers),

@@ -9,6 +9,12 @@ interface Changelog {
   readonly partitions: Map<string, Uint8Array>[];
 }
 
+interface Log {
+  /** The number of records before `records` that a driver without `keepRecords` has discarded. */
+  discarded: number;
+  records: RawRecord[];
+}
+
 export class TestTopics implements ViewHost {
   readonly isOn: boolean;
   readonly stopsOnError: boolean;
@@ -18,8 +24,9 @@ export class TestTopics implements ViewHost {
   readonly clocks: Map<string, string | undefined>;
   readonly #partitions: number;
   readonly #resets: number;
+  readonly #keepsRecords: boolean;
   /** The records of input and output topics. */
-  readonly #logs: Map<string, RawRecord[]>;
+  readonly #logs: Map<string, Log>;
   /** The number of records of each topic that have been processed. */
   readonly #positions: Map<string, number>;
   readonly #changelogs: Map<string, Changelog>;
@@ -29,7 +36,13 @@ export class TestTopics implements ViewHost {
   readonly #reads = new Set<OutputRead>();
 
   constructor(
-    options: { partitions: number; views: boolean; skips: boolean; reset: boolean },
+    options: {
+      partitions: number;
+      views: boolean;
+      skips: boolean;
+      reset: boolean;
+      keepRecords?: boolean | undefined;
+    },
     previous: TestTopics | undefined,
   ) {
     const kept = options.reset ? undefined : previous;
@@ -39,9 +52,16 @@ export class TestTopics implements ViewHost {
     this.stopsOnError = !options.skips;
     this.#partitions = options.partitions;
     this.#resets = (previous ? previous.#resets : 0) + Number(options.reset);
+    this.#keepsRecords =
+      options.keepRecords ?? (options.views || (previous ? previous.#keepsRecords : false));
     this.offsets = new Map(previous?.offsets);
     this.clocks = new Map(kept?.clocks);
-    this.#logs = new Map([...(previous ? previous.#logs : [])].map(([topic, log]) => [topic, [...log]]));
+    this.#logs = new Map(
+      [...(previous ? previous.#logs : [])].map(([topic, log]) => [
+        topic,
+        { ...log, records: [...log.records] },
+      ]),
+    );
     this.#positions = new Map(kept ? kept.#positions : []);
     this.#current = kept ? kept.#stores : this.#stores;
     this.#changelogs = new Map(
@@ -68,20 +88,29 @@ export class TestTopics implements ViewHost {
   }
 
   append(record: RawRecord, isProcessed: boolean): void {
-    const log = this.#logs.get(record.topic) ?? [];
+    const log = this.#logs.get(record.topic) ?? { discarded: 0, records: [] };
     this.#logs.set(record.topic, log);
-    log.push(record);
-    if (isProcessed) this.#positions.set(record.topic, log.length);
+    log.records.push(record);
+    if (isProcessed) this.#positions.set(record.topic, log.discarded + log.records.length);
+    if (!this.#keepsRecords) log.discarded += log.records.splice(0).length;
   }
 
-  recordsOf(topic: string): readonly RawRecord[] {
-    return this.#logs.get(topic) ?? [];
+  /** @throws TopologyError if some of the records from this position on were not kept */
+  recordsOf(topic: string, from = 0): readonly RawRecord[] {
+    const { discarded, records } = this.#logs.get(topic) ?? { discarded: 0, records: [] };
+    if (from < discarded)
+      throw new TopologyError(
+        `the topology must read the earlier records of the topic ${JSON.stringify(topic)}, but they were not kept; ` +
+          'create each driver that has received or written them with keepRecords: true',
+      );
+    return records.slice(from - discarded);
   }
 
   /** Returns the records that no previous driver has processed. */
   takeBacklog(topic: string): readonly RawRecord[] {
-    const backlog = this.recordsOf(topic).slice(this.#positions.get(topic) ?? 0);
-    this.#positions.set(topic, this.recordsOf(topic).length);
+    const position = this.#positions.get(topic) ?? 0;
+    const backlog = this.recordsOf(topic, position);
+    this.#positions.set(topic, position + backlog.length);
     return backlog;
   }
 

@@ -229,9 +229,31 @@ describe('a changed query', () => {
   });
 });
 
+describe('a driver without views', () => {
+  test('keeps its state for the next driver, but no records', () => {
+    const app = started(above(0), { views: false });
+    app.deploy(above(0), { views: false });
+    app.set({ 1: null });
+    expect(app.page()).toEqual({ 2: 20, 3: 30 });
+    app.deploy(above(15), { views: false, reset: true });
+    expect(() => app.written()).toThrow(/earlier records of the topic "orders".*keepRecords: true/);
+  });
+
+  test('keeps records with keepRecords, which the next driver inherits', () => {
+    const app = started(above(0), { views: false, keepRecords: true });
+    app.deploy(above(0), { views: false });
+    app.set({ 4: { amount: 40 } });
+    app.deploy(above(25), { views: false, reset: true });
+    expect(app.written()).toEqual([
+      ['3', 30],
+      ['4', 40],
+    ]);
+  });
+});
+
 describe('other writers', () => {
   test('rows from before views are reported and kept, until the output is exclusive', () => {
-    const app = started(above(0), { views: false });
+    const app = started(above(0), { views: false, keepRecords: true });
     app.deploy(above(15));
     expect(app.page()).toEqual({ 1: 10, 2: 20, 3: 30 });
     expect(app.driver.metrics()).toMatchObject({ rowsForeign: 1, rowsSwept: 0 });
@@ -241,7 +263,7 @@ describe('other writers', () => {
 
   test('a grouped table is aggregated again when views are turned on', () => {
     const query = totals(({ owner }) => owner);
-    const app = started(query, { views: false });
+    const app = started(query, { views: false, keepRecords: true });
     app.deploy(query);
     app.set({ 1: null });
     expect(app.page()).toEqual({ ada: 20, bob: 30 });
