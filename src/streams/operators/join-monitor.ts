@@ -41,12 +41,12 @@ export class JoinMonitor {
     const { host } = context;
     let sinceMs: number | undefined;
     context.on({
-      advance: (isTick) => {
-        if (!isTick || this.#isDone || this.#wanted === undefined || this.#present === undefined) return true;
+      tick: () => {
+        if (this.#isDone || this.#wanted === undefined || this.#present === undefined) return;
         sinceMs ??= host.wallMs();
-        if (host.wallMs() < sinceMs + WAIT_MS) return true;
+        if (host.wallMs() < sinceMs + WAIT_MS) return;
         const [leftKey, rightKey] = [shapeOf(this.#wanted), shapeOf(this.#present)];
-        if (leftKey === rightKey && this.#misses < MISSES_MIN) return true;
+        if (leftKey === rightKey && this.#misses < MISSES_MIN) return;
         this.#isDone = true;
         host.dropped('no-match', name, {
           partition: host.partition,
@@ -54,7 +54,6 @@ export class JoinMonitor {
           leftKey,
           rightKey,
         });
-        return true;
       },
     });
   }

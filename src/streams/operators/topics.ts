@@ -12,7 +12,16 @@ import {
 import { partitionOfKey } from '../../protocol/murmur2.ts';
 import { ProcessingError } from '../errors.ts';
 import { encodeState } from '../state/codec.ts';
-import { idOfToken, isEncoded, type Key, keyFrom, NULL_TEXT, tokenOf, wellFormed } from '../state/keys.ts';
+import {
+  idOfToken,
+  isEncoded,
+  type Key,
+  keyFrom,
+  NULL_TEXT,
+  tokenOf,
+  tokenOfWellFormed,
+  wellFormed,
+} from '../state/keys.ts';
 import { textOf } from '../state/packing.ts';
 import { keyValueReader } from '../state/queries.ts';
 import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
@@ -66,16 +75,20 @@ export function sourceOf<V>(topic: string, options: SourceOptions<V, unknown>, c
   const keys = forClient(options.key ?? textKeys, client);
   const values = forClient(options.value ?? json<V>(), client);
   const extract = options.timestamp;
+  const loadsSchemas = Boolean(keys.prepareFor ?? values.prepareFor);
+  const toToken = options.key ? tokenOf : (key: unknown) => tokenOfWellFormed(key as string);
   return {
     topic: checkName('a topic name', topic),
     extractsTime: extract !== undefined,
-    prepare({ key, value, headers }) {
+    prepare(record) {
+      if (!loadsSchemas) return undefined;
+      const { key, value, headers } = record;
       const forKey = key && keys.prepareFor?.(key, topic, headers);
       const forValue = value && values.prepareFor?.(value, topic, headers);
       return forKey || forValue ? Promise.all([forKey, forValue]) : undefined;
     },
     decode(record) {
-      const key = record.key && tokenOf(keys.deserialize(record.key, topic, record.headers));
+      const key = record.key && toToken(keys.deserialize(record.key, topic, record.headers));
       const value = record.value && (values.deserialize(record.value, topic, record.headers) ?? null);
       const time = extract && value !== null ? extract(value, record.timestamp) : record.timestamp;
       return { key, value, timestamp: timeOf(time) };
@@ -86,10 +99,17 @@ export function sourceOf<V>(topic: string, options: SourceOptions<V, unknown>, c
 /** Reports each record that the default partitioner would have written to another partition. */
 export function checkingPartitions(context: TaskContext, topic: string, emit: Emit): Emit {
   const { host } = context;
+  // Metadata changes only between two turns.
+  let count: number | undefined;
+  context.on({
+    resume() {
+      count = undefined;
+    },
+  });
   return (key, value, timestamp) => {
     const bytes = context.record.key;
-    if (bytes && partitionOfKey(bytes, host.partitionCount(topic)) !== host.partition)
-      host.dropped('misplaced-key', topic);
+    count ??= host.partitionCount(topic);
+    if (bytes && partitionOfKey(bytes, count) !== host.partition) host.dropped('misplaced-key', topic);
     emit(key, value, timestamp);
   };
 }

@@ -85,6 +85,10 @@ class OpenWindows {
     });
   }
 
+  get emitsUpdates(): boolean {
+    return this.#updates !== DISCARD;
+  }
+
   isOpen(end: number): boolean {
     return end + this.#closeAfterMs > this.clock.watermark;
   }
@@ -200,7 +204,9 @@ function sessionWindows(windows: OpenWindows, { sizeMs: gapMs }: Window): Assign
     const start = Math.min(timestamp, near.at(0)?.start ?? timestamp);
     const end = Math.max(timestamp, near.at(-1)?.end ?? timestamp);
     if (!windows.isOpen(end)) return false;
-    if (near.length === 1 && start === end) {
+    const isSame = near.length === 1 && near[0].start === start && near[0].end === end;
+    // Updates show a session as deleted and created again. Without them, changing its row is enough, and cheaper.
+    if (isSame && (start === end || !windows.emitsUpdates)) {
       windows.update(near[0], value, timestamp);
       return true;
     }

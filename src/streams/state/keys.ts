@@ -53,9 +53,12 @@ export function wellFormed(what: string, text: string): string {
 /** Converts a key to its token. A string that starts with a reserved character is encoded too. */
 export function tokenOf(key: unknown): string | null {
   if (key === null || key === undefined) return null;
-  if (typeof key === 'string' && (wellFormed('key', key).charCodeAt(0) & ~1) !== MARK_CODE) return key;
-  return MARK + encodeState(key);
+  return typeof key === 'string' ? tokenOfWellFormed(wellFormed('key', key)) : MARK + encodeState(key);
 }
+
+/** Like `tokenOf`, for text that cannot have a lone surrogate because it was decoded from UTF-8. */
+export const tokenOfWellFormed = (key: string): string =>
+  (key.charCodeAt(0) & ~1) === MARK_CODE ? MARK + encodeState(key) : key;
 
 /** Like `tokenOf`, but a scalar becomes a string. */
 export const textTokenOf = (key: unknown): string | null => (isScalar(key) ? `${key}` : tokenOf(key));

@@ -5,7 +5,6 @@
 
 import { string } from '../../client/serde.ts';
 import { readUint32, writeInt32 } from '../../protocol/bytes.ts';
-import { readUtf8 } from '../../protocol/utf8.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
 import { HEX_BYTES_MAX } from './codec.ts';
 
@@ -13,13 +12,21 @@ import { HEX_BYTES_MAX } from './codec.ts';
 const RAW = 0xff;
 const HEADER_BYTES = 5;
 const SHORT_BYTES_MAX = 16;
+/** A reusable argument list for each short length. */
+const UNITS = Array.from({ length: SHORT_BYTES_MAX + 1 }, (_, length) => Array.from({ length }, () => 0));
 const BASE64 = /(?<=\{"\$":\["base64",")([^"]*)/;
 
 /** Decodes UTF-8 strictly. For a short key or number, the call of a TextDecoder costs more than the decoding. */
 export function textOf(bytes: Uint8Array): string {
-  let bits = bytes.length > SHORT_BYTES_MAX ? 0x80 : 0;
-  for (let i = 0; bits < 0x80 && i < bytes.length; i++) bits |= bytes[i];
-  return bits < 0x80 ? readUtf8(bytes) : string.deserialize(bytes, '');
+  const { length } = bytes;
+  if (length > SHORT_BYTES_MAX) return string.deserialize(bytes, '');
+  const units = UNITS[length];
+  let bits = 0;
+  for (let i = 0; i < length; i++) {
+    units[i] = bytes[i];
+    bits |= bytes[i];
+  }
+  return bits < 0x80 ? String.fromCharCode.apply(undefined, units) : string.deserialize(bytes, '');
 }
 
 export function packState(text: string): Uint8Array {

@@ -32,6 +32,8 @@ export interface Schedule {
 export interface Hooks {
   /** Follows the time of the inputs, and also the wall clock if `isTick`. Returns false if due work is left. */
   advance?(isTick: boolean): boolean;
+  /** Follows only the wall clock. Unlike `advance`, it costs nothing per record. */
+  tick?(): void;
   resume?(): void;
   /** Emits held results. Returns false if some are left. */
   release?(): boolean;

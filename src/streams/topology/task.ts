@@ -169,7 +169,9 @@ export class OperatorTask implements Task {
       const isTick = context.tickAgain && context.mayFire;
       if (isTick) context.tickAgain = false;
       for (const hooks of this.#advancing) if (!hooks.advance?.(isTick)) isDone = false;
-      if (isTick && !isDone) context.tickAgain = true;
+      if (!isTick) continue;
+      for (const hooks of context.hooks) hooks.tick?.();
+      if (!isDone) context.tickAgain = true;
     } while (context.tickAgain && context.mayFire && isDone);
     context.throwIfAborted();
     return isDone;
