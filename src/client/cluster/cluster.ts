@@ -101,6 +101,14 @@ export class Cluster {
     this.requestUpdate();
   }
 
+  /** A cluster that has moved in a planned switch names the nodes of its successor, and describes no topic. */
+  #noteMove({ controllerId, metadataOffset, brokers, clusterId }: MetadataResponse): boolean {
+    if (metadataOffset !== 0 || brokers.length === 0 || controllerId !== -1) return false;
+    this.#onRedirect();
+    if (clusterId !== this.metadata.history.clusterId) this.#successorId = clusterId;
+    return true;
+  }
+
   get closed(): boolean {
     return this.#closed;
   }
@@ -282,7 +290,11 @@ export class Cluster {
     }
     const url = this.#links.urlOf(address);
     const { timeoutMs = this.limits.requestTimeoutMs } = options;
-    const check = this.#checks.before(url, () => this.#sendTo(url, Metadata, NO_TOPICS, { timeoutMs }));
+    const check = this.#checks.before(url, async () => {
+      const response = await this.#sendTo(url, Metadata, NO_TOPICS, { timeoutMs });
+      this.#noteMove(response);
+      return response;
+    });
     if (check !== undefined) await check;
     return this.#sendTo(url, api, request, { ...options, nodeId });
   }
@@ -329,11 +341,8 @@ export class Cluster {
             settle(outdated ?? (() => reject(error)));
         };
         this.#unlessSuperseded(url, () => this.#links.send(url, api, request, options)).then((response) => {
-          const { controllerId, metadataOffset, brokers, clusterId } = response as MetadataResponse;
-          // A cluster that has moved in a planned switch names the nodes of its successor, and describes no topic.
-          const hasMoved = metadataOffset === 0 && brokers.length > 0 && controllerId === -1;
-          if (hasMoved) this.#onRedirect();
-          if (hasMoved && clusterId !== this.metadata.history.clusterId) this.#successorId = clusterId;
+          const hasMoved = this.#noteMove(response as MetadataResponse);
+          const { controllerId } = response as MetadataResponse;
           if (isHurried || controllerId !== -1) return settle(() => resolve(response));
           if (hasMoved) return goOn(new KafkaError('BROKER_NOT_AVAILABLE', 'the cluster has moved'));
           outdated = () => resolve(response);
