@@ -76,3 +76,18 @@ test('the window of a stream', () => {
     "<FDD1>{sequence" [0,1]"
   `);
 });
+
+test('special numbers and timestamps', () => {
+  const prices = ['NaN', 'Infinity', '-Infinity'];
+  const [row] = storedRows((driver) =>
+    driver
+      .table<Sale>('sales')
+      .groupBy(() => 'all')
+      .aggregate('totals', {
+        ...Object.fromEntries(prices.map((price) => [price, sum(() => price)])),
+        time: min(() => '2026-01-01T10:00:00.500Z'),
+      }),
+  );
+  for (const part of ['{"?0":2}', '{"+0":2}', '{"-0":2}', '"E2026-01-01T10:00:00.5 '])
+    expect(row).toContain(part);
+});

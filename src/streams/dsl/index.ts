@@ -29,7 +29,7 @@ export {
 } from '../operators/aggregator.ts';
 export type { Processor, ProcessorContext, Timer } from '../operators/processor.ts';
 export type { SinkOptions, SourceOptions } from '../operators/topics.ts';
-export { decimal, type Summable } from '../operators/totals.ts';
+export { decimal, type Summable, trimScale } from '../operators/totals.ts';
 export type { Window } from '../operators/windows.ts';
 export type { Key, ScalarKey } from '../state/keys.ts';
 export { type Ascending, ascending, type Comparable, type Rank } from '../state/sort-keys.ts';

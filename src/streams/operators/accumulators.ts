@@ -27,6 +27,7 @@ import { synchronous } from './buffers.ts';
 import { compare, type Numeric, plus, quotient } from './mixed-numbers.ts';
 import {
   decimal,
+  isSpecial,
   meanOf,
   mergeTotals,
   NO_TERMS,
@@ -80,7 +81,7 @@ function adder(select: Select, isExact: boolean): Accumulator<Sum, Summable> {
     initial: null,
     term(value) {
       const term = select(value) as Summable | null;
-      if (term !== null && !Number.isFinite(term)) decimal(term);
+      if (term !== null && !Number.isFinite(term) && !isSpecial(term)) decimal(term);
       return term;
     },
     add: (sum, term) =>

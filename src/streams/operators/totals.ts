@@ -2,15 +2,38 @@
 
 import { compactInteger, Decimal } from '../../values/numbers.ts';
 
-/** A value that can be added exactly. Text must be a number, such as "19.90". */
+/** A value that can be added exactly. Text must be a number, such as "19.90". `sum` and `mean` also take "NaN", "Infinity" and "-Infinity". */
 export type Summable = number | bigint | string | Decimal;
+
+/** PostgreSQL's special numbers, and their entries in the terms of a `Total`. */
+const SPECIAL_KINDS: ReadonlyMap<unknown, string> = new Map([
+  ['NaN', '?0'],
+  ['Infinity', '+0'],
+  ['-Infinity', '-0'],
+]);
+
+export const isSpecial = (value: unknown): boolean => SPECIAL_KINDS.has(value);
 
 /**
  * Converts a value to a `Decimal`, for exact arithmetic with `plus`, `minus`, `times` and `compare`.
  * @throws TypeError if the value is not a finite number
  */
 export function decimal(value: Summable): Decimal {
-  return Decimal.from(value);
+  if (!isSpecial(value)) return Decimal.from(value);
+  throw new TypeError(
+    `decimal() cannot convert "${value}"; return that text unchanged, which sum and mean accept, or filter out the row`,
+  );
+}
+
+/**
+ * Returns the text of a number without trailing zeros, like PostgreSQL's `trim_scale`, so that "1.5" and "1.50" are
+ * the same key or distinct value. Null and undefined give null.
+ * @throws TypeError if the value is not a number
+ */
+export function trimScale(value: Summable | null | undefined): string | null {
+  if (value === null || value === undefined) return null;
+  const text = `${isSpecial(value) ? value : decimal(value)}`;
+  return text.includes('.') ? text.replace(/\.?0+$/, '') : text;
 }
 
 /**
@@ -29,8 +52,9 @@ const typeOf = (term: Summable): TermType =>
 
 /** Adds a term, or with a sign of -1 removes one. */
 export function withTerm([sum, terms]: Total, term: Summable, sign: 1 | -1): Total {
-  const exact = decimal(term);
-  const kind = `${typeOf(term)}${exact.scale}`;
+  const special = SPECIAL_KINDS.get(term);
+  const exact = decimal(special ? 0 : term);
+  const kind = special ?? `${typeOf(term)}${exact.scale}`;
   const next = sign > 0 ? sum.plus(exact) : sum.minus(exact);
   const count = (terms[kind] ?? 0) + sign;
   if (count !== 0) return [next, { ...terms, [kind]: count }];
@@ -50,9 +74,17 @@ function has(terms: Total[1], type: TermType): boolean {
   return false;
 }
 
+/** Returns the sum, which is also the mean, if a term is not finite. */
+function specialOf(terms: Total[1]): string | undefined {
+  const present = [...SPECIAL_KINDS].filter(([, kind]) => kind in terms);
+  return present.length > 1 ? 'NaN' : (present[0]?.[0] as string | undefined);
+}
+
 /** Returns the sum in the most exact type among its terms, or null if it has none. */
 export function sumOf([sum, terms]: Total): Summable | null {
   if (Object.keys(terms).length === 0) return null;
+  const special = specialOf(terms);
+  if (special) return special;
   if (has(terms, 'o')) return sum;
   if (has(terms, 's')) return `${sum}`;
   if (sum.scale === 0 && has(terms, 'b')) return sum.unscaled;
@@ -80,6 +112,8 @@ const NUMBER_GUARD_DIGITS = 40;
 
 /** The mean of decimals has the decimal places of PostgreSQL's `avg`, which gives at least 16 significant digits. */
 export function meanOf([sum, terms]: Total, count: number): Summable {
+  const special = specialOf(terms);
+  if (special) return special;
   if (!has(terms, 'o') && !has(terms, 's'))
     return Number(`${divided(sum, count, sum.scale + NUMBER_GUARD_DIGITS)}`);
   const [a, b] = [leadingOf(sum), leadingOf(decimal(count))];

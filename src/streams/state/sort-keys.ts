@@ -9,7 +9,7 @@ import { Decimal } from '../../values/numbers.ts';
 import { TimeValue } from '../../values/times.ts';
 import { decodeState, encodeState } from './codec.ts';
 
-/** A value that has an order. Text such as "19.90" is ordered as a number, and before all other text. */
+/** A value that has an order. Text such as "19.90" is ordered as a number, and before all other text. ISO 8601 timestamps are ordered by their instant. */
 export type Comparable = number | bigint | string | boolean | Date | Decimal | TimeValue;
 
 /** A field of a rank in which the smallest value comes first. Create one with `ascending`. */
@@ -31,6 +31,7 @@ export type Rank = Comparable | Ascending | readonly (Comparable | Ascending | n
 
 /** Text with an exponent is more often a hash than a number, and a leading zero marks a code. */
 const DECIMAL_TEXT = /^-?(0|[1-9]\d*)(\.\d+)?$/;
+const ZONED_TIME = /^\d{4}-\d\d-\d\dT[\d:.]+[Z+-]/;
 const NUMBER = /^(-?)(\d+)\.?(\d*)(?:e(.+))?$/;
 const EXPONENT_BIAS = 5_000_000_000;
 /** It sorts before every field, and encoded state never contains it. */
@@ -62,10 +63,17 @@ function textField(text: string): string {
   return `E${escaped} `;
 }
 
+/** Rewrites a timestamp in UTC, without trailing zeros and without its zone, which would sort after a further digit. */
+function inTimeOrder(text: string): string {
+  const time = ZONED_TIME.test(text) ? TimeValue.parse(text) : undefined;
+  return time ? `${time}`.slice(0, -1).replace(/(\.\d*?)0+$/, '$1') : text;
+}
+
 function ascendingField(value: unknown): string {
   // PostgreSQL's other special numbers, "Infinity" and "NaN", already have their order as text.
   if (value === '-Infinity') return 'A';
-  if (typeof value === 'string') return DECIMAL_TEXT.test(value) ? numberField(value) : textField(value);
+  if (typeof value === 'string')
+    return DECIMAL_TEXT.test(value) ? numberField(value) : textField(inTimeOrder(value));
   if (typeof value === 'bigint' || value instanceof Decimal) return numberField(`${value}`);
   if (value instanceof TimeValue) return numberField(`${value.nanos}`);
   const number = value instanceof Date || typeof value === 'boolean' ? Number(value) : value;

@@ -204,7 +204,7 @@ test('a row that an aggregate rejects is in no aggregate, until it is corrected'
     .table<Cell>('in')
     .groupBy(() => 1)
     .aggregate('result', { rows: count(), sum: sum(x), max: max(x) });
-  const results = ['1', 'NaN', '3'].map((x, i) => {
+  const results = ['1', 'two', '3'].map((x, i) => {
     driver.send('in', { key: Math.min(i, 1), value: { x } });
     return driver.rows('result')[0].value;
   });
