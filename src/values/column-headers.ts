@@ -3,7 +3,7 @@
  * itself, because compaction may remove any other, and partitions have no common order. A reader ignores further parts.
  */
 
-/** On a row: `FORMAT;VERSION;TYPES;KEY[;IDENTITY]`, such as `rows;1798580000000;int4,varchar:24,text[];0`. */
+/** On a row: `FORMAT;VERSION;TYPES;KEY[;IDENTITY[;CASELESS]]`, such as `rows;1798580000000;int4,varchar:24,text[];0`. */
 export const COLUMNS_HEADER = 'odradek.columns';
 /** On a delete whose key has no template: `FORM;TYPES`, where the form is a format for a JSON object, or `text`. */
 export const KEY_HEADER = 'odradek.key';
@@ -23,6 +23,8 @@ export const DELETE_HEADERS: readonly string[] = [KEY_HEADER, KEY_TEMPLATE_HEADE
 export const KEY_FIELDS_HEADER = 'odradek.key.fields';
 /** On the tombstone of a window that shares a partition with the others of its group: `{ key, start, end }` as JSON. */
 export const KEY_WINDOW_HEADER = 'odradek.key.window';
+/** On a row or tombstone of streams whose group, or a field of it, is null: `all` if that is the whole key, or `part`. */
+export const KEY_NULL_HEADER = 'odradek.key.null';
 
 /**
  * The placeholder that Debezium writes for an unchanged TOAST value (the default of
@@ -49,6 +51,8 @@ export interface Description {
   readonly key: readonly number[];
   /** The positions of the fields that identify a row, if no constraint does, and the record key has a template. */
   readonly identity?: readonly number[] | undefined;
+  /** The positions of the `citext` fields, if there are any. Their type is `text`. */
+  readonly caseless?: readonly number[] | undefined;
 }
 
 export const printTypes = (types: readonly SourceType[]): string =>
@@ -64,11 +68,17 @@ export const parseTypes = (text: string): SourceType[] =>
     return { name, modifier: Number(modifier), isArray: brackets !== undefined };
   });
 
-export const printDescription = ({ format, version, types, key, identity }: Description): string =>
-  [format, version, printTypes(types), key, ...(identity ? [identity] : [])].join(';');
+export const printDescription = ({ format, version, types, key, identity, caseless }: Description): string =>
+  [
+    format,
+    version,
+    printTypes(types),
+    key,
+    ...(caseless ? [identity ?? '', caseless] : identity ? [identity] : []),
+  ].join(';');
 
 export function parseDescription(text: string): Description | undefined {
-  const [format, version = '', types = '', key = '', identity = ''] = text.split(';');
+  const [format, version = '', types = '', key = '', identity = '', caseless = ''] = text.split(';');
   if ((format !== 'rows' && format !== 'debezium') || !/^\d{1,15}$/.test(version)) return undefined;
   return {
     format,
@@ -76,5 +86,6 @@ export function parseDescription(text: string): Description | undefined {
     types: parseTypes(types),
     key: key.match(/\d+/g)?.map(Number) ?? [],
     identity: identity.match(/\d+/g)?.map(Number),
+    caseless: caseless.match(/\d+/g)?.map(Number),
   };
 }

@@ -22,6 +22,7 @@ const TYPES = new Map([
   [1114, builtIn('timestamp')],
   [1115, builtIn('_timestamp', 1114)],
   [3802, builtIn('jsonb')],
+  [20_000, { ...builtIn(''), isCaseless: true }],
 ]);
 
 function tableOf(format: 'rows' | 'debezium', keyType = 23) {
@@ -60,6 +61,18 @@ test('the headers of a row and of a delete keep their form', () => {
   expect(textsOf(sweepHeadersOf(table, false))).toEqual(['odradek.key=text']);
   expect(textsOf(sweepHeadersOf(tableOf('debezium', 1114).table, false))).toEqual([
     'odradek.key=debezium;timestamp',
+  ]);
+});
+
+test('a citext column is text, and the sixth part has its position', () => {
+  const { table, columns, settings } = tableOf('rows', 20_000);
+  const encoder = new TableEncoder(table, { columns, types: TYPES, excluded: [] }, settings, 'db');
+  const event = { op: 'c', lsn: '1', before: undefined, after: ['Ada', null, null] };
+  const [record] = encoder.records(
+    ...([event, {}, 9_000_000_000_000] as unknown as Parameters<TableEncoder['records']>),
+  );
+  expect(textsOf(record?.headers)).toEqual([
+    expect.stringMatching(/^odradek\.columns=rows;\d+;text,timestamp:3\[\],jsonb;0;;0$/),
   ]);
 });
 

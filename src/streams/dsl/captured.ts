@@ -1,12 +1,7 @@
 /** Adds the topic of a PostgreSQL source to a graph, as a table or a stream that has the table's primary key. */
 
 import { checkedLater, ofType, rule } from '../../client/option-rules.ts';
-import {
-  byPrimaryKey,
-  capturedEvents,
-  capturedTable,
-  withoutSourceHeaders,
-} from '../operators/captured-rows.ts';
+import { byPrimaryKey, capturedEvents, capturedRecords, capturedTable } from '../operators/captured-rows.ts';
 import { capturedSourceOf } from '../operators/captured-source.ts';
 import { toIds } from '../operators/key-conversion.ts';
 import { repartition } from '../operators/repartition.ts';
@@ -50,7 +45,7 @@ export function capturedTableOf<Row>(graph: Graph, topic: string, options: Captu
   const keys = graph.store(`${name}-keys`, 'primary keys');
   const changes = graph.add({
     label: 'primary key',
-    inputs: [graph.add({ label: 'source', inputs: [], source, operator: withoutSourceHeaders })],
+    inputs: [graph.add({ label: 'source', inputs: [], source, operator: capturedRecords })],
     store: keys,
     operator: byPrimaryKey(keys.name, source),
   });
@@ -74,7 +69,7 @@ export function capturedStreamOf<Row>(
 ): StreamChain {
   checkOptions('capturedStream', options, { primaryKey, timestamp: ofType('function') });
   const source = capturedSourceOf(topic, options, graph.client);
-  const records = graph.add({ label: 'source', inputs: [], source, operator: withoutSourceHeaders });
+  const records = graph.add({ label: 'source', inputs: [], source, operator: capturedRecords });
   return new StreamChain(graph, step(graph, records, capturedEvents(topic)), {
     partitioned: false,
     typed: true,

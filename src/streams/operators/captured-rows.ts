@@ -19,8 +19,24 @@ const SOURCE_HEADERS = [
   '__debezium.newkey',
 ];
 
+/** Reports each ambiguous column once, because no operator can tell which columns a function has used for a key. */
+function reportingAmbiguities(context: TaskContext, emit: Emit): Emit {
+  const reported = new Set<string>();
+  return (key, value, timestamp) => {
+    for (const [column, reason] of (value as CapturedRow | null)?.ambiguous ?? []) {
+      if (!reported.has(column)) context.host.dropped(reason, context.record.topic, { column });
+      reported.add(column);
+    }
+    emit(key, value, timestamp);
+  };
+}
+
+/** Receives the decoded records of the source. */
+export const capturedRecords: Operator = (context, emit) =>
+  withoutSourceHeaders(context, reportingAmbiguities(context, emit));
+
 /** The headers of the source describe its own key and value, so the results must not inherit them. */
-export const withoutSourceHeaders: Operator = (context, emit) => [
+const withoutSourceHeaders: Operator = (context, emit) => [
   (key, value, timestamp) => {
     const { record } = context;
     const { topic, partition, offset } = record;

@@ -27,7 +27,11 @@ export interface CapturedRow {
   readonly row: Fields;
   /** The columns that an update has omitted as unchanged. They are null in `row`. */
   readonly unchanged: readonly string[];
+  /** The columns whose value PostgreSQL considers equal to one with a simpler text. */
+  readonly ambiguous: readonly Ambiguity[];
 }
+
+type Ambiguity = readonly [column: string, reason: 'unscaled-column' | 'caseless-column'];
 
 interface Decoded extends Omit<CapturedRow, 'token'> {
   readonly primaryKey: readonly string[];
@@ -76,6 +80,19 @@ function namesOf(row: Fields, bytes: Uint8Array, isEvent: boolean): string[] {
   return isFields(fields) ? [...fields.keys()] : names;
 }
 
+function ambiguitiesOf(row: Fields, names: readonly string[], { types, caseless }: Description): Ambiguity[] {
+  const found: Ambiguity[] = [];
+  for (const [at, { name, modifier }] of types.entries()) {
+    const value = row[names[at]];
+    if (typeof value !== 'string') continue;
+    if (name === 'numeric' && modifier < 0 && value.endsWith('0') && value.includes('.'))
+      found.push([names[at], 'unscaled-column']);
+    else if (caseless?.includes(at) && value !== value.toLowerCase())
+      found.push([names[at], 'caseless-column']);
+  }
+  return found;
+}
+
 function rowReader(values: Deserializer<unknown>): Deserializer<Decoded | null> {
   /** Consecutive records have the same description. */
   let header: string | undefined;
@@ -109,7 +126,12 @@ function rowReader(values: Deserializer<unknown>): Deserializer<Decoded | null> 
       if (known)
         for (const [at, convert] of converters.entries())
           if (convert) row[names[at]] = convert(row[names[at]]);
-      return { row, unchanged, primaryKey: (known?.identity ?? known?.key ?? []).map((at) => names[at]) };
+      return {
+        row,
+        unchanged,
+        ambiguous: known ? ambiguitiesOf(row, names, known) : [],
+        primaryKey: (known?.identity ?? known?.key ?? []).map((at) => names[at]),
+      };
     },
   };
 }
@@ -149,9 +171,12 @@ export function capturedSourceOf(topic: string, options: Options, client: JsonCo
       const decoded = source.decode(record);
       if (decoded.key === null) throw new TypeError('the record of a captured table has no key');
       if (decoded.value === null) return decoded;
-      const { row, unchanged, primaryKey: named } = decoded.value as Decoded;
+      const { row, unchanged, ambiguous, primaryKey: named } = decoded.value as Decoded;
       const token = textTokenOf(keyOf(row, given ?? (named.length > 0 ? named : shownBy(decoded.key, row))));
-      return { ...decoded, value: { token: token as string, row, unchanged } satisfies CapturedRow };
+      return {
+        ...decoded,
+        value: { token: token as string, row, unchanged, ambiguous } satisfies CapturedRow,
+      };
     },
     idOfPlainKey(recordKey) {
       const fields = fieldsOf(recordKey);

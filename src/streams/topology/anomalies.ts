@@ -16,6 +16,8 @@ export interface RecordCounts {
   joinsUnmatched: number;
   /** The columns that are missing from rows of a captured table, because an update omitted them as unchanged. */
   columnsMissing: number;
+  /** The captured columns in which equal values may have different texts, such as 1.5 and 1.50. Each task counts a column once. */
+  columnsAmbiguous: number;
   /** The times that `keyBy` has given a row of a table the key of another, so that one of them is hidden. */
   keysDuplicated: number;
   /** The rows that were deleted from an output topic, because they stem from before a reset or from another table. */
@@ -32,6 +34,7 @@ export const noRecordCounts = (): RecordCounts => ({
   keysRounded: 0,
   joinsUnmatched: 0,
   columnsMissing: 0,
+  columnsAmbiguous: 0,
   keysDuplicated: 0,
   rowsSwept: 0,
   rowsForeign: 0,
@@ -101,6 +104,18 @@ const KINDS = {
     warning:
       'A row of a captured table lacks a column, because an update omitted it as unchanged, and no earlier row is ' +
       'known. Set unchangedToast of the source to reread or require',
+  },
+  'unscaled-column': {
+    counter: 'columnsAmbiguous',
+    warning:
+      'A captured numeric column has no fixed scale, and 1.5 and 1.50 differ as keys. If you group, join or count ' +
+      'distinct values by it, pass it through trimScale(), or give the column a scale',
+  },
+  'caseless-column': {
+    counter: 'columnsAmbiguous',
+    warning:
+      'A captured citext column has capital letters, and keys are case-sensitive. If you group, join or count distinct ' +
+      'values by it, call toLowerCase() on it, and change the key of the joined table likewise with keyBy',
   },
   'newer-row': {
     warning:

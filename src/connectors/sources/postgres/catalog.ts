@@ -84,7 +84,7 @@ export async function readTypes(
   for (let wanted = columns.map(({ type }) => type); wanted.length > 0; ) {
     const found = await database.objects<DataType & { readonly oid: number }>(
       `SELECT oid::int8, CASE WHEN typnamespace = 'pg_catalog'::regnamespace THEN typname ELSE '' END AS name,
-        typbasetype::int8 AS base, typdelim AS delimiter,
+        typname = 'citext' AS "isCaseless", typbasetype::int8 AS base, typdelim AS delimiter,
         CASE WHEN oid = 'money'::regtype THEN scale(0::money::numeric) ELSE typtypmod END AS modifier,
         CASE WHEN typoutput = 'array_out'::regproc THEN typelem::int8 ELSE 0 END AS element,
         ARRAY(SELECT json_build_object('name', attname, 'type', atttypid::int8, 'modifier', atttypmod)

@@ -28,6 +28,11 @@ export function keyTypeOf(column: Column | undefined): SourceType {
   return name ? named(name, column.modifier) : named('');
 }
 
+export function isCaseless(types: Types, oid: number): boolean {
+  const type = types.get(oid);
+  return type?.base ? isCaseless(types, type.base) : type?.isCaseless === true;
+}
+
 export function holdsJson(types: Types, oid: number): boolean {
   const { name = '', base = 0, element = 0, attributes = [] } = types.get(oid) ?? {};
   const inner = [base, element, ...attributes.map(({ type }) => type)];

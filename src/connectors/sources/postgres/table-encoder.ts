@@ -17,7 +17,7 @@ import type { Value } from '../../../values/value.ts';
 import { escapedKeyPart, parseTemplate } from '../../runtime/records.ts';
 import type { Settings } from '../settings.ts';
 import type { SourceRecord } from '../writer.ts';
-import { holdsJson, keyTypeOf, sourceTypeOf } from './column-types.ts';
+import { holdsJson, isCaseless, keyTypeOf, sourceTypeOf } from './column-types.ts';
 import type { Begin, Column, RowChange, Tuple } from './pgoutput.ts';
 import type { Table } from './row-key.ts';
 import { type DataType, type Decoder, decoderOf } from './values.ts';
@@ -138,12 +138,14 @@ export class TableEncoder {
     const included = this.#fields.flatMap(({ at }) => columns[at] ?? []);
     const found = table.primaryKey.map((name) => this.included.indexOf(name));
     const positions = found.includes(-1) ? [] : found;
+    const caseless = included.flatMap(({ type }, at) => (isCaseless(types, type) ? at : []));
     this.#description = {
       format,
       types: included.map(({ type, modifier }) => sourceTypeOf(types, type, modifier)),
       // A key without a constraint may consist of columns that cannot be indexed.
       key: table.keyConstraint === null ? [] : positions,
       identity: table.keyConstraint === null && key !== undefined ? positions : undefined,
+      caseless: caseless.length > 0 ? caseless : undefined,
     };
     this.#ambiguous = this.#fields.filter(
       ({ strict }) => strict || table.settings.unchangedToast === 'placeholder',

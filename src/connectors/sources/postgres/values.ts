@@ -10,6 +10,8 @@ import type { Column } from './pgoutput.ts';
 export interface DataType {
   /** The name of a built-in type. It is empty for other types. */
   readonly name: string;
+  /** True for `citext`. */
+  readonly isCaseless?: boolean;
   /** The base type of a domain, or 0. */
   readonly base: number;
   /** The modifier of a domain's base type, or the scale of `money`. */
