@@ -64,3 +64,35 @@ test('the headers of tombstones keep their form', () => {
     'odradek.key.window={"key":"ada","start":1,"end":1}',
   ]);
 });
+
+test('the headers of null groups keep their form', () => {
+  const t = tasksOf((app) => {
+    const orders = app.table('orders');
+    orders
+      .groupBy(() => null)
+      .aggregate('all', count())
+      .toStream()
+      .to('out');
+    orders
+      .groupBy(() => ({ a: null }))
+      .aggregate('part', count())
+      .map((n) => ({ a: null, n }))
+      .toStream()
+      .to('other');
+  }, true);
+  t.input('orders', '7', 1);
+  t.settle();
+  t.input('orders', '7', null);
+  t.settle();
+  const headersOf = (name: string) =>
+    t.written
+      .filter(({ topic }) => topic === name)
+      .flatMap(({ headers }) => headers.map(({ key, value }) => `${key}=${text(value)}`))
+      .filter((line) => line.startsWith('odradek.key'));
+  expect(headersOf('out')).toEqual(['odradek.key.null=all', 'odradek.key.null=all']);
+  expect(headersOf('other')).toEqual([
+    'odradek.key.null=part',
+    'odradek.key.null=part',
+    'odradek.key.fields={"a":null}',
+  ]);
+});

@@ -6,6 +6,7 @@ import { checkedLater, integer, ofType, rule } from '../../client/option-rules.t
 import { type Deserializer, forClient, json, type Serializer, string } from '../../client/serde.ts';
 import { murmur2 } from '../../protocol/murmur2.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
+import { KEY_NULL_HEADER } from '../../values/column-headers.ts';
 import { ProcessingError, TopologyError } from '../errors.ts';
 import { SINK_HEADERS } from '../operators/key-headers.ts';
 import { keyBytesOf } from '../operators/topics.ts';
@@ -216,7 +217,9 @@ export class TestDriver extends StreamsBuilder {
     const values = forClient(serdes.value ?? json<V>(), this.#client);
     const unmarked = records.splice(0).map((record) => ({
       ...record,
-      headers: record.headers.filter(({ key }) => key !== VIEW_HEADER && !SINK_HEADERS.includes(key)),
+      headers: record.headers.filter(
+        ({ key }) => key !== VIEW_HEADER && key !== KEY_NULL_HEADER && !SINK_HEADERS.includes(key),
+      ),
     }));
     return unmarked.map(({ key, value, timestamp, headers }) => ({
       key: key && keys.deserialize(key, topic, headers),

@@ -2,15 +2,20 @@
 
 import { stringifyExact } from '../../client/exact-json.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
-import { DELETE_HEADERS, KEY_FIELDS_HEADER, KEY_WINDOW_HEADER } from '../../values/column-headers.ts';
+import {
+  DELETE_HEADERS,
+  KEY_FIELDS_HEADER,
+  KEY_NULL_HEADER,
+  KEY_WINDOW_HEADER,
+} from '../../values/column-headers.ts';
 import { Decimal } from '../../values/numbers.ts';
 import { TimeValue } from '../../values/times.ts';
 import { decodeState } from '../state/codec.ts';
-import { idOfToken, isEncoded, keyFrom, NULL_TEXT } from '../state/keys.ts';
+import { idOfToken, isEncoded, keyFrom, NULL_ID, NULL_TEXT } from '../state/keys.ts';
 import { type TaskContext, utf8 } from '../topology/context.ts';
 
 export const SINK_HEADERS: readonly string[] = [KEY_FIELDS_HEADER, KEY_WINDOW_HEADER];
-const KEY_HEADERS = new Set([...DELETE_HEADERS, ...SINK_HEADERS]);
+const KEY_HEADERS = new Set([...DELETE_HEADERS, ...SINK_HEADERS, KEY_NULL_HEADER]);
 /** The end of the key of a window. */
 export const WINDOW_BOUNDS = /@(\d+)\/(\d+)$/;
 
@@ -47,6 +52,18 @@ export function inheritedHeaders(
   );
 }
 
+/** The start of the key of a window or a ranking of the null group. */
+const NULL_GROUP = /^\\N[@/]/;
+const NULL_FIELD = /":null[,}]/;
+const ALL_NULL: RecordHeader = { key: KEY_NULL_HEADER, value: utf8('all') };
+const PART_NULL: RecordHeader = { key: KEY_NULL_HEADER, value: utf8('part') };
+
+/** Returns the header by which a sink distinguishes a null group from the text that stands for it. */
+export function nullHeader(token: string): RecordHeader | undefined {
+  if (token === NULL_ID) return ALL_NULL;
+  return NULL_GROUP.test(token) || NULL_FIELD.test(token) ? PART_NULL : undefined;
+}
+
 function textOfField(value: unknown): string | undefined {
   if (value instanceof Date) return value.toJSON() ?? undefined;
   const hasText = ['string', 'number', 'bigint', 'boolean'].includes(typeof value);
@@ -56,10 +73,12 @@ function textOfField(value: unknown): string | undefined {
 /**
  * Returns the fields of a row whose text occurs in its key, or undefined if a sink needs none because one is the key.
  * The other fields stay out, so that a tombstone keeps no data beyond its key.
+ * @param hasNull True if a part of the key is null
  */
-export function keyFieldsHeader(token: string, row: unknown): RecordHeader | undefined {
+export function keyFieldsHeader(token: string, row: unknown, hasNull: boolean): RecordHeader | undefined {
   if (typeof row !== 'object' || row === null || Array.isArray(row) || ArrayBuffer.isView(row))
     return undefined;
+  if (token === NULL_ID) return undefined;
   const key = textOfKey(token);
   // Templates encode their separators, and JSON escapes quotes.
   const forms = /[%\\]/.test(key) ? [key, unescaped(key)] : [key];
@@ -67,6 +86,7 @@ export function keyFieldsHeader(token: string, row: unknown): RecordHeader | und
   for (const [name, value] of Object.entries(row)) {
     const text = textOfField(value);
     if (text === key) return undefined;
+    if (value === null && hasNull) fields.push([name, null]);
     if (text === undefined) continue;
     if (forms.some((form) => form.includes(text)) || (forms[1] && key.includes(JSON.stringify(text))))
       fields.push([name, typeof value === 'object' ? text : value]);
@@ -81,13 +101,12 @@ const unescaped = (key: string): string =>
     lenient.decode(Uint8Array.from(run.split('%').slice(1), (hex) => Number.parseInt(hex, 16))),
   );
 
-export function windowHeader(key: string): RecordHeader | undefined {
+export function windowHeader(key: string, hasNull: boolean): RecordHeader | undefined {
   const bounds = WINDOW_BOUNDS.exec(key);
   if (!bounds) return undefined;
   const group = key.slice(0, bounds.index);
   const window = {
-    // The value of a null group's window has no key, so a sink has stored the whole record key for it.
-    key: group === NULL_TEXT ? key : groupKeyOf(group),
+    key: hasNull && group === NULL_TEXT ? null : groupKeyOf(group),
     start: Number(bounds[1]),
     end: Number(bounds[2]),
   };

@@ -28,7 +28,7 @@ import { type Emit, type TaskContext, utf8 } from '../topology/context.ts';
 import { checkName } from '../topology/graph.ts';
 import type { Node, Port, Source } from '../topology/node.ts';
 import type { GlobalTableSpec, TaskHost } from '../topology/types.ts';
-import { inheritedHeaders, keyFieldsHeader, WINDOW_BOUNDS, windowHeader } from './key-headers.ts';
+import { inheritedHeaders, keyFieldsHeader, nullHeader, WINDOW_BOUNDS, windowHeader } from './key-headers.ts';
 
 /** How to read a topic. */
 export interface SourceOptions<V, K = Key> {
@@ -194,9 +194,14 @@ export function sinkNode(
         if (keyBytes && keys?.headersFor) headers = keys.headersFor(topic, headers);
         if (valueBytes && values.headersFor) headers = values.headersFor(topic, headers);
         const group = hasWindows && key !== null && semantics === 2 ? groupOf(key) : undefined;
+        const ofNull = key !== null && context.host.views.isOn ? nullHeader(key) : undefined;
+        if (ofNull) headers = [...headers.filter((header) => header.key !== ofNull.key), ofNull];
         // The rows of a view have the header too, because a later version may have to delete them from the topic alone.
         if (key !== null && (valueBytes === null || target)) {
-          const own = group ? windowHeader(key) : keyFieldsHeader(key, valueBytes ? value : old);
+          const hasNull = ofNull !== undefined;
+          const own = group
+            ? windowHeader(key, hasNull)
+            : keyFieldsHeader(key, valueBytes ? value : old, hasNull);
           if (own) headers = [...headers.filter((header) => header.key !== own.key), own];
         }
         try {

@@ -200,8 +200,8 @@ describe.skipIf(!hasPostgres)('keys from a source through streams to a sink (nee
   });
 
   test('null groups, composite groups and the sessions of a null group delete their rows', async () => {
-    const f = await fixture(`${ORDERS} CREATE TABLE scalar (owner text PRIMARY KEY, n int);
-      CREATE TABLE sessions (key text, start bigint, "end" bigint, value int, PRIMARY KEY (key, start))`);
+    const f = await fixture(`${ORDERS} CREATE TABLE scalar (owner text UNIQUE NULLS NOT DISTINCT, n int);
+      CREATE TABLE sessions (key text, start bigint, "end" bigint, value int, UNIQUE NULLS NOT DISTINCT (key, start))`);
     const p = pipeline(f);
     await Promise.all([f.follow(), p.create('scalar', 'composite', 'clicks', 'sessions')]);
     const groupOf = ({ owner }: Order) => (owner === 'cy' ? null : owner);
@@ -220,7 +220,11 @@ describe.skipIf(!hasPostgres)('keys from a source through streams to a sink (nee
         .updates()
         .to(p.topic('sessions'));
     });
-    await Promise.all([p.sink('scalar'), p.sink('composite', { keyColumn: 'k' }), p.sink('sessions')]);
+    await Promise.all([
+      p.sink('scalar', { primaryKey: ['owner'] }),
+      p.sink('composite', { keyColumn: 'k' }),
+      p.sink('sessions', { primaryKey: ['key', 'start'] }),
+    ]);
     await f.client
       .producer()
       .sendMany(['20', '5', '12'].map((value) => ({ topic: p.topic('clicks'), key: 'a', value })));
@@ -236,6 +240,18 @@ describe.skipIf(!hasPostgres)('keys from a source through streams to a sink (nee
       );
     }
     await p.expectRows('SELECT start, "end", value FROM sessions', ['5|20|3']);
+  });
+
+  test('an application reports a citext column of the source, also under a domain', async () => {
+    const f = await fixture(
+      `CREATE EXTENSION citext; CREATE DOMAIN email AS citext; CREATE TABLE t (id int PRIMARY KEY, a citext, b email, c text);
+      ALTER TABLE t REPLICA IDENTITY FULL; INSERT INTO t VALUES (1, 'Ada', 'Ada', 'Ada')`,
+      { tables: ['t'] },
+    );
+    const p = pipeline(f);
+    await Promise.all([f.follow(), p.create('out')]);
+    const app = p.run(true, (app) => app.captured(p.input).to(p.topic('out')));
+    await expect.poll(() => app.metrics().columnsAmbiguous).toBe(2);
   });
 
   test('with keyColumn, a row that changes its record key survives any order of the partitions', async () => {

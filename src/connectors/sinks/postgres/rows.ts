@@ -2,6 +2,7 @@
 
 import { isUtf8 } from 'node:buffer';
 import { text } from '../../../client/node.ts';
+import { KEY_NULL_HEADER } from '../../../values/column-headers.ts';
 import { ValueError } from '../../../values/errors.ts';
 import { excerpt } from '../../../values/json.ts';
 import { ANY, type Type } from '../../../values/type.ts';
@@ -10,7 +11,14 @@ import { quoted } from '../../postgres/database.ts';
 import { UNAVAILABLE } from '../debezium.ts';
 import type { LegacyValues } from '../files/legacy-values.ts';
 import type { CommonSettings } from '../settings.ts';
-import { isFromSource, isSourceDelete, KEY_COLUMN_HINT, streamKeyOf, templateKeyOf } from '../source-keys.ts';
+import {
+  headerOf,
+  isFromSource,
+  isSourceDelete,
+  KEY_COLUMN_HINT,
+  streamKeyOf,
+  templateKeyOf,
+} from '../source-keys.ts';
 import type { SinkRecord, SinkValue } from '../store.ts';
 import { isGuessable, newColumnType } from './column-types.ts';
 import { copyRowOf } from './copies.ts';
@@ -35,6 +43,10 @@ export type RowSettings = TableSettings &
   };
 
 const STRING: Type = { kind: 'string' };
+const NULL_KEY: SinkValue = { value: null, type: ANY };
+const NULL_GROUP =
+  'the record belongs to a null group, but this column of the primary key cannot be NULL. Replace the primary key with ' +
+  'UNIQUE NULLS NOT DISTINCT on nullable columns and list them in primaryKey, or set keyColumn, or filter out the null group';
 const NONE: readonly never[] = [];
 /**
  * Matches a text key that is probably serialized data: it starts like a JSON object or string, or with the
@@ -144,7 +156,9 @@ class RowBuilder implements Row {
   addKey(record: SinkRecord): void {
     const { keys } = this.#settings;
     const { primaryKey } = this.#table;
-    const isComplete = this.#missingKey() === undefined;
+    const nulls = headerOf(record, KEY_NULL_HEADER);
+    // Unless the key has a null, it replaces a null of the value.
+    const isComplete = this.#missingKey((column) => nulls !== undefined && column.takesNullKey) === undefined;
     if (isComplete && (keys === 'text' || keys === 'bytes')) return;
     const ofTemplate =
       this.action === 'delete'
@@ -156,18 +170,26 @@ class RowBuilder implements Row {
         : undefined;
     let key: SinkValue | null;
     try {
-      key = ofTemplate ?? (ofSource ? this.described(ofSource) : record.typedKey());
+      key =
+        nulls === 'all'
+          ? NULL_KEY
+          : (ofTemplate ?? (ofSource ? this.described(ofSource) : record.typedKey()));
     } catch (error) {
       if (isComplete) return;
       throw error;
     }
     try {
-      if (key) this.#fillFrom(key);
-      const missing = this.#missingKey();
-      if (missing !== undefined)
-        throw new ValueError(missing, 'neither the value nor the key has this column of the primary key');
+      if (key) this.#fillFrom(key, nulls !== undefined);
+      const missing = this.#missingKey((column) => column.takesNullKey);
+      if (missing !== undefined) {
+        const isNull = nulls === 'all' || (nulls && this.literals[this.#find(missing)?.index ?? -1] === null);
+        throw new ValueError(
+          missing,
+          isNull ? NULL_GROUP : 'neither the value nor the key has this column of the primary key',
+        );
+      }
     } catch (error) {
-      if (!(error instanceof ValueError)) throw error;
+      if (!(error instanceof ValueError) || error.reason === NULL_GROUP) throw error;
       const hint = isFromSource(record)
         ? 'mode: copy accepts any key of the source'
         : `the key is read with keys: ${keys}`;
@@ -181,7 +203,7 @@ class RowBuilder implements Row {
       this.action = 'delete-existing';
   }
 
-  #fillFrom(key: SinkValue): void {
+  #fillFrom(key: SinkValue, hasNull: boolean): void {
     const { primaryKey } = this.#table;
     const fields = new RecordFields(key, primaryKey[0] ?? VALUE_COLUMN);
     for (const [name, value] of fields.values) {
@@ -189,15 +211,17 @@ class RowBuilder implements Row {
       if (!isKey && this.action === 'delete') continue;
       const column = this.#columnFor(fields, name, value);
       const present = column && this.literals[column.index];
-      if (column && (present === undefined || (present === null && isKey)))
+      if (column && (present === undefined || (present === null && isKey && !(hasNull && fields.isScalar))))
         this.#set(column, name, fields.valueFor(column, name, value));
     }
   }
 
-  #missingKey(): string | undefined {
-    return this.#table.primaryKey.find(
-      (name) => typeof this.literals[this.#find(name)?.index ?? -1] !== 'string',
-    );
+  #missingKey(mayBeNull: (column: Column) => boolean | undefined): string | undefined {
+    return this.#table.primaryKey.find((name) => {
+      const column = this.#find(name);
+      const literal = column && this.literals[column.index];
+      return literal === null ? !mayBeNull(column as Column) : literal === undefined;
+    });
   }
 
   #find(name: string): Column | undefined {

@@ -193,13 +193,19 @@ function statementOf(table: Table, { action, isExact, columns }: Shape): string 
   if (primaryKey.length === 0) return `${insertOf(table, columns, ROW)};`;
   const isKey = (column: Column): boolean => primaryKey.includes(column.name);
   const equation = (column: Column): string => `${quoted(column.name)} = ${fieldOf(column, ROW)}`;
-  const equal = table.columns.filter(isKey).map(equation).join(' AND ');
+  // No index serves IS NOT DISTINCT FROM.
+  const match = (column: Column): string =>
+    column.takesNullKey
+      ? `(${equation(column)} OR ${quoted(column.name)} IS NULL AND ${ROW}.c${column.index} IS NULL)`
+      : equation(column);
+  const keys = table.columns.filter(isKey);
+  const equal = keys.map(match).join(' AND ');
   const keyColumn = table.keyColumn === undefined ? undefined : table.byName.get(table.keyColumn);
   const sameText = table.columns
     .filter((column) => isExact && !keyColumn && column.isLoose && isKey(column))
     .map(
       (column) =>
-        `${quoted(column.name)}::text COLLATE "C" = ${fieldOf(column, ROW)}::${column.declared}::text`,
+        `${quoted(column.name)}::text COLLATE "C" IS NOT DISTINCT FROM ${fieldOf(column, ROW)}::${column.declared}::text`,
     )
     .join(' AND ');
   const where = sameText ? `${equal} AND ${sameText}` : equal;
@@ -235,9 +241,10 @@ function statementOf(table: Table, { action, isExact, columns }: Shape): string 
       const conflict = `ON CONFLICT (${primaryKey.map(quoted).join(', ')})`;
       const reason = 'the table still has a row whose key is equal but is written differently';
       return [
+        // A row with NULL in its primary key is replaced too, because the insert may not conflict with it.
         keyColumn &&
           primaryKey.join() !== keyColumn.name &&
-          `DELETE FROM ${name} t WHERE ${equation(keyColumn)} AND NOT (${equal});`,
+          `DELETE FROM ${name} t WHERE ${equation(keyColumn)} AND (${keys.map(equation).join(' AND ')}) IS NOT TRUE;`,
         sameIdentity && `DELETE FROM ${name} t WHERE ${where} AND NOT (${sameIdentity});`,
         `${insertOf(table, columns, ROW)} ${conflict} DO ${sets ? `UPDATE SET ${sets}` : 'NOTHING'}${isOwn ? ` WHERE ${isOwn}` : ''};`,
         isOwn &&

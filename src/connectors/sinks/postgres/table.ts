@@ -29,6 +29,8 @@ export interface Column {
   readonly isLegacy?: boolean;
   /** True if two values can be equal although their texts differ, as with `citext`, or 1.0 and 1.00. */
   readonly isLoose?: boolean;
+  /** True for a column of the primary key in which NULL still identifies one row. */
+  readonly takesNullKey?: boolean;
   /** For a `GENERATED ALWAYS` column, whether it is an identity column or is computed from an expression. */
   readonly generated?: 'identity' | 'expression' | undefined;
 }

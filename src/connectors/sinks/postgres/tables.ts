@@ -19,13 +19,17 @@ const LOOSE_KINDS = /^(other|numeric|float|interval|jsonb|array|composite)|range
 
 /**
  * The query for a table's columns and the hash of their definitions. One query reads both, so that they are
- * consistent.
+ * consistent. It reads `indnullsnotdistinct` through JSON, because that column does not exist before PostgreSQL 15.
  */
 const TABLE = `
   SELECT c.oid, ${stateCommentOf('$1')} AS state, c.relhastriggers AS "hasTriggers", obj_description(c.oid, 'pg_class') AS comment,
     ${fingerprintOf('$1')} AS fingerprint,
     EXISTS (SELECT FROM pg_trigger WHERE tgrelid = c.oid AND NOT tgisinternal)
       OR EXISTS (SELECT FROM pg_constraint WHERE confrelid = c.oid) AS "hasDependents",
+    (SELECT COALESCE(json_agg(ARRAY(SELECT attname FROM pg_attribute
+        WHERE attrelid = c.oid AND attnum = ANY ((indkey::int2[])[0:indnkeyatts - 1]))), '[]')
+      FROM pg_index i WHERE indrelid = c.oid AND indisunique AND indisvalid AND indpred IS NULL AND indexprs IS NULL
+        AND to_json(i) ->> 'indnullsnotdistinct' = 'true') AS "nullSafeIndexes",
     (SELECT COALESCE(json_agg(a ORDER BY a.attnum), '[]') FROM (
       SELECT attnum, attname AS name, atttypid::text AS oid, atttypmod AS modifier,
         col_description(attrelid, attnum) AS comment,
@@ -66,6 +70,8 @@ interface CatalogColumn extends Pick<Column, 'name' | 'declared' | 'hasDefault'>
 
 interface CatalogTable extends Pick<Table, 'oid' | 'hasTriggers' | 'hasDependents' | 'fingerprint'> {
   readonly state: string | null;
+  /** The columns of each unique index with `NULLS NOT DISTINCT`. */
+  readonly nullSafeIndexes: readonly (readonly string[])[];
   readonly comment: string | null;
   readonly columns: readonly CatalogColumn[];
 }
@@ -214,6 +220,11 @@ export class Tables {
       ({ name }) => !listed || listed.includes(name) || primaryKey.includes(name) || name === keyColumn,
     );
     const catalog = await this.#types(own.map(({ oid }) => oid));
+    const identifiesNull =
+      keyColumn !== undefined ||
+      found.nullSafeIndexes.some(
+        (names) => names.length === primaryKey.length && names.every((name) => primaryKey.includes(name)),
+      );
     const columns = own.map((column, index): Column => {
       const { name, declared, generated, oid, modifier, comment } = column;
       const type = columnTypeOf(catalog, oid, modifier);
@@ -230,6 +241,7 @@ export class Tables {
         hasDefault,
         isLegacy,
         isLoose,
+        takesNullKey: mode === 'upsert' && identifiesNull && !column.isRequired && primaryKey.includes(name),
         generated: generated ?? undefined,
       };
     });
