@@ -48,9 +48,17 @@ test.skipIf(!hasPostgres)('the guide to live views runs as written (needs Postgr
   });
   await expect
     .poll(views)
-    .toEqual({ page: 'ada/1 ada/2', sink: ['DE|2|20.00', 'FR|1|35.00'], leaders: [3, 1, 2] });
+    .toEqual({ page: '1/1 1/2', sink: ['DE|2|20.00', 'FR|1|35.00'], leaders: [3, 1, 2] });
   await postgres.sql('UPDATE orders SET customer = 2, price = 40 WHERE id = 1');
-  await expect.poll(views).toEqual({ page: 'ada/2', sink: ['DE|1|0.10', 'FR|2|75.00'], leaders: [1, 3, 2] });
+  await expect.poll(views).toEqual({ page: '1/2', sink: ['DE|1|0.10', 'FR|2|75.00'], leaders: [1, 3, 2] });
   await postgres.sql('DELETE FROM orders WHERE id = 2');
   await expect.poll(views).toEqual({ page: '', sink: ['FR|2|75.00'], leaders: [1, 3, undefined] });
+  await postgres.sql(
+    "INSERT INTO customers VALUES (10, '1/x', NULL); INSERT INTO orders VALUES (4, 10, NULL)",
+  );
+  const ofNull = () => postgres.sql('SELECT orders FROM revenue WHERE country IS NULL AND total IS NULL');
+  await expect.poll(ofNull).toEqual(['1']);
+  expect(await views()).toMatchObject({ page: '', leaders: [1, 3, undefined] });
+  await postgres.sql('DELETE FROM orders WHERE id = 4');
+  await expect.poll(ofNull).toEqual([]);
 });
