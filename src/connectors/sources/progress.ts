@@ -32,6 +32,7 @@ export class SourceProgress {
   readonly #published = new Map<string, number>();
   #micros: number;
   #openMicros: number | undefined;
+  #limitMicros = Number.POSITIVE_INFINITY;
 
   /** @param micros The time that was stored with the last commit */
   constructor(name: string, micros = 0) {
@@ -47,6 +48,16 @@ export class SourceProgress {
   /** True if the watermark has moved since the last `take`. */
   get hasAdvanced(): boolean {
     return [...this.#published.values()].some((micros) => micros < this.#micros);
+  }
+
+  /** True if `take` would publish less than the watermark. */
+  get isLimited(): boolean {
+    return this.#limitMicros < this.#micros;
+  }
+
+  /** Until the next call, `take` publishes no later watermark than the current one. */
+  limit(): void {
+    this.#limitMicros = this.#micros;
   }
 
   /** @param ends The end offsets of the topic, or undefined to publish no progress for it */
@@ -100,7 +111,8 @@ export class SourceProgress {
   /** Returns the records for the open transaction of the cluster, whose other records must have been acknowledged. */
   take(states: Iterable<TopicState>): ProgressRecord[] {
     const writer = this.#name;
-    const time = this.#micros / 1000;
+    const limited = Math.min(this.#micros, this.#limitMicros);
+    const time = limited / 1000;
     const records: ProgressRecord[] = [];
     for (const { topic, isInSnapshot, snapshotEndMicros = 0 } of states) {
       const tracked = this.#topics.get(topic);
@@ -122,8 +134,8 @@ export class SourceProgress {
     }
     // A reader applies the time to the offsets that it has, so those come first.
     for (const [topic, micros] of this.#published) {
-      if (micros < this.#micros) records.push(sourceTimeRecord(topic, { writer, time }));
-      this.#published.set(topic, this.#micros);
+      if (micros < limited) records.push(sourceTimeRecord(topic, { writer, time }));
+      this.#published.set(topic, limited);
     }
     return records;
   }

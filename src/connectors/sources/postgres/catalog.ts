@@ -112,6 +112,24 @@ export async function readVisibility(database: Connection): Promise<Visibility> 
   return visibilityOf(await database.text('SELECT pg_current_snapshot()'));
 }
 
+/**
+ * Returns a digest that changes if one of the tables or their partitions is rewritten, attached, detached or dropped,
+ * and the transactions that it reflects. It is cheap enough for each commit, and takes no lock on the tables.
+ */
+export async function readStorageDigest(
+  database: Connection,
+  oids: readonly number[],
+): Promise<{ digest: string; visible: Visibility }> {
+  const [[digest, snapshot] = []] = await database.rows(
+    `WITH RECURSIVE tree(id) AS (SELECT unnest($1::oid[])
+      UNION SELECT inhrelid FROM tree JOIN pg_inherits ON inhparent = id)
+    SELECT sum(hashtextextended((SELECT concat_ws('.', oid, xmin) FROM pg_class WHERE oid = id), 0)),
+      pg_current_snapshot() FROM tree`,
+    [oids],
+  );
+  return { digest: digest ?? '', visible: visibilityOf(snapshot ?? '') };
+}
+
 export function visibilityOf(snapshot: string): Visibility {
   const [xmin = 0n, ...others] = snapshot.match(/\d+/g)?.map(BigInt) ?? [];
   const [xmax = 0, ...running] = others.map((xid) => Number(BigInt.asUintN(32, xid)));

@@ -12,7 +12,7 @@ import type { Position } from '../state.ts';
 import type { StateStore } from '../state-store.ts';
 import type { SourceContext, Writer } from '../writer.ts';
 import type { CapturedTables } from './captured-tables.ts';
-import { readVisibility, type Visibility } from './catalog.ts';
+import { readStorageDigest, readVisibility, type Visibility } from './catalog.ts';
 import type { Confirmations } from './confirmations.ts';
 import type { Connection } from './connection.ts';
 import { Encoders } from './encoders.ts';
@@ -43,6 +43,8 @@ const TICK_MS = 250;
 /** The tick while tables are being read or published. */
 const BUSY_TICK_MS = 20;
 const SLOW_COMMIT_ATTEMPTS = 12;
+/** A commit is streamed a moment before queries see it. One that waits for a standby must not stop the source. */
+const DIGEST_ATTEMPTS = 6;
 
 /** The resources of an active instance. They are discarded together after any failure. */
 export interface Session {
@@ -87,6 +89,9 @@ export class Pipeline {
   #visible: Visibility | undefined;
   /** The server's clock at a position that the stream has yet to reach. */
   #serverTime: { readonly lsn: bigint; readonly micros: number } | undefined;
+  #storageDigest: string | undefined;
+  /** The last transaction that ended after the last check for migrations. */
+  #uncheckedXid: number | undefined;
   #isBackgroundBusy = false;
   #backgroundFailure: Error | undefined;
   #tickMs = BUSY_TICK_MS;
@@ -102,6 +107,7 @@ export class Pipeline {
     this.#writer = writer;
     this.#outbox = outbox;
     this.#position = store.position;
+    progress.limit();
     this.#encoders = new Encoders(context, database, tables, (xid) => this.#untilVisible(xid));
     this.#reads = new TableReads(context, session.background, tables);
     const commits = {
@@ -160,6 +166,7 @@ export class Pipeline {
         if (message.endLsn <= this.#lsn) return undefined;
         this.#lsn = message.endLsn;
         this.#last = transaction;
+        this.#uncheckedXid = transaction.xid;
         if (this.#window) return this.#onWatermark(this.#window, transaction);
         this.#session.progress.end();
         return this.#writer.ageMs > BATCH_MS || this.#outbox.isIsolating
@@ -171,7 +178,7 @@ export class Pipeline {
         this.#replay.onProgress(message.lsn);
         if (message.lsn > this.#lsn) this.#lsn = message.lsn;
         // A server that shuts down waits until its last position is confirmed.
-        return message.wantsReply ? this.#commit() : undefined;
+        return message.wantsReply ? this.#checkAndCommit() : undefined;
       case 'type':
         this.#encoders.onType(message);
         return undefined;
@@ -195,14 +202,8 @@ export class Pipeline {
     const nowMs = nodeClock.monotonicMs();
     const hasAdvanced = this.#lsn > lsnOf(this.#position.lsn);
     if (!this.#writer.isEmpty || (hasAdvanced && nowMs > this.#committedAtMs + IDLE_COMMIT_MS))
-      await this.#commit();
-    if (tables.isPollDue) {
-      await tables.poll();
-      // Transaction ids wrap around, so an old result must not be used.
-      this.#visible = tables.visible;
-      if (this.#visible) this.#reads.forgetVisible(this.#visible);
-      this.#serverTime ??= { lsn: lsnOf(tables.walEnd), micros: tables.polledMicros - IDLE_MARGIN_MICROS };
-    }
+      await this.#checkAndCommit();
+    if (tables.isPollDue) await this.#poll();
     // Without a transaction to show that time passes, the watermark follows the clock of the server.
     const isAtServerTime = this.#serverTime && this.#lsn >= this.#serverTime.lsn && !this.#position.partial;
     if (this.#serverTime && isAtServerTime) {
@@ -222,7 +223,45 @@ export class Pipeline {
       await this.#rows.completeSnapshots();
     }
     const isTimeDue = isAtServerTime && progress.hasAdvanced;
-    if (store.hasChanges || status.isDue || isTimeDue || !this.#writer.isEmpty) await this.#commit();
+    if (store.hasChanges || status.isDue || isTimeDue || !this.#writer.isEmpty) await this.#checkAndCommit();
+  }
+
+  async #poll(): Promise<void> {
+    const { tables } = this.#session;
+    await tables.poll();
+    // Transaction ids wrap around, so an old result must not be used.
+    this.#visible = tables.visible;
+    if (this.#visible) this.#reads.forgetVisible(this.#visible);
+    this.#serverTime ??= { lsn: lsnOf(tables.walEnd), micros: tables.polledMicros - IDLE_MARGIN_MICROS };
+  }
+
+  /**
+   * Commits between transactions, which alone publishes a later watermark. A migration before that watermark starts its
+   * snapshot in the same commit, so no reader takes the outdated rows for a state of the database.
+   */
+  async #checkAndCommit(): Promise<void> {
+    const { progress } = this.#session;
+    const { partial } = this.#position;
+    if (!partial || lsnOf(partial.commitLsn) < this.#lsn) progress.end();
+    if (progress.isLimited && (await this.#hasStorageChanged())) await this.#poll();
+    progress.limit();
+    await this.#commit();
+  }
+
+  /** The stream does not show a rewrite, and sends no Relation message when a partition leaves. */
+  async #hasStorageChanged(): Promise<boolean> {
+    const { database, tables } = this.#session;
+    const oids = tables.all.flatMap(({ table }) => table?.oid ?? []);
+    const [known, xid] = [this.#storageDigest, this.#uncheckedXid];
+    this.#uncheckedXid = undefined;
+    if (oids.length === 0) return false;
+    for (let attempt = 0; attempt < DIGEST_ATTEMPTS; attempt++) {
+      if (attempt > 0) await sleep(nodeTimers, backoffMs(attempt, 1, BUSY_TICK_MS));
+      const { digest, visible } = await readStorageDigest(database, oids);
+      this.#storageDigest = digest;
+      if (xid === undefined || visible.includes(xid)) break;
+    }
+    return this.#storageDigest !== known;
   }
 
   #startBackgroundWork(): void {
