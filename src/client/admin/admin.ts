@@ -335,7 +335,8 @@ export class Admin {
   /**
    * Deletes the internal topics and the group of a stream processing application, so that it starts over.
    * With `dryRun`, it only returns the topics. Requires feature level 13.
-   * @throws KafkaError `NON_EMPTY_GROUP` if an instance is running, or `GROUP_ID_NOT_FOUND`
+   * @throws KafkaError `NON_EMPTY_GROUP` if an instance is running, or `GROUP_ID_NOT_FOUND`. If the caller may not
+   * delete the group or one of the topics, it fails with an authorization error before it deletes anything.
    */
   async resetStreamsGroup(
     groupId: string,

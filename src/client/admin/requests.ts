@@ -5,6 +5,7 @@ import type {
   ClusterDescription,
   CommittedOffset,
   ConfigDescription,
+  DescribeOptions,
   ListedOffset,
   LogDirDescription,
   NewTopic,
@@ -22,7 +23,7 @@ export interface AdminRequests {
   describeCluster(): Promise<ClusterDescription>;
   describeQuorum(): Promise<QuorumDescription>;
   listTopics(): Promise<TopicListing[]>;
-  describeTopics(names: readonly string[]): Promise<TopicDescription[]>;
+  describeTopics(names: readonly string[], options?: DescribeOptions): Promise<TopicDescription[]>;
   describeConfigs(of: { topic: string } | { broker: number }): Promise<ConfigDescription[]>;
   describeLogDirs(broker: number, of: readonly TopicPartition[] | null): Promise<LogDirDescription[]>;
   listPartitionReassignments(): Promise<OngoingReassignment[]>;

@@ -1,5 +1,6 @@
 /** Describes and resets stream processing applications, each of which is a streams group (KIP-1071). */
 
+import { OPERATION } from '../../protocol/access.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import {
   type DescribedStreamsGroup,
@@ -57,7 +58,7 @@ export async function resetStreamsGroup(
   groupId: string,
   { dryRun = false },
 ): Promise<StreamsReset> {
-  const group = await fetchGroup(calls, groupId);
+  const group = await fetchGroup(calls, groupId, true);
   if (group.members.length > 0)
     throw new KafkaError('NON_EMPTY_GROUP', `${groupId} is running: stop all of its instances first`);
   const subtopologies = subtopologiesOf(group);
@@ -72,6 +73,7 @@ export async function resetStreamsGroup(
     .filter((name) => name.startsWith(`${groupId}-`) && !inputs.has(name));
   const deletedTopics = prefixed.filter((name) => internal.has(name));
   if (!dryRun) {
+    await checkDeletable(admin, group, deletedTopics);
     // An application that has only run on an early release has nothing but its commits to show its semantics.
     const commits = (await admin.bestEffort((each) => each.fetchOffsets(groupId))) ?? [];
     const read = commits.filter(({ topic }) => inputs.has(topic) || internal.has(topic));
@@ -84,12 +86,37 @@ export async function resetStreamsGroup(
   return { deletedTopics, keptTopics };
 }
 
-function fetchGroup(calls: AdminCalls, groupId: string): Promise<DescribedStreamsGroup> {
+/** An application that has lost only a part of its state cannot start, so a reset must not stop halfway. */
+async function checkDeletable(
+  admin: AdminRequests,
+  { groupId, authorizedOperations = -1 }: DescribedStreamsGroup,
+  names: readonly string[],
+): Promise<void> {
+  const topics =
+    names.length > 0 ? await admin.describeTopics(names, { includeAuthorizedOperations: true }) : [];
+  const denied = topics
+    .filter((topic) => topic.authorizedOperations?.includes('delete') === false)
+    .map(({ name }) => `--topic ${name}`);
+  const isGroupDenied = authorizedOperations >= 0 && (authorizedOperations & (1 << OPERATION.delete)) === 0;
+  if (isGroupDenied) denied.unshift(`--group ${groupId}`);
+  if (denied.length === 0) return;
+  const commands = denied.map((each) => `odradek acls allow PRINCIPAL delete ${each}`);
+  throw new KafkaError(
+    isGroupDenied ? 'GROUP_AUTHORIZATION_FAILED' : 'TOPIC_AUTHORIZATION_FAILED',
+    `nothing was deleted, because a reset of ${groupId} requires delete on its group and internal topics; reset it as an administrator, or run: ${commands.join('; ')}`,
+  );
+}
+
+function fetchGroup(
+  calls: AdminCalls,
+  groupId: string,
+  includeAuthorizedOperations = false,
+): Promise<DescribedStreamsGroup> {
   return calls.retry(async () => {
     const response = await calls.cluster.coordinators.send(
       groupId,
       StreamsGroupDescribe,
-      { groupIds: [groupId] },
+      { groupIds: [groupId], ...(includeAuthorizedOperations && { includeAuthorizedOperations }) },
       ({ groups }) => groups[0]?.errorCode ?? ERROR_CODE.NONE,
     );
     const group = only(response.groups);
