@@ -12,17 +12,20 @@ export interface Packet {
 /** Rules that drop packets. TCP retransmits a dropped packet, so it blocks its direction until the rule ends. */
 export class Firewall {
   readonly #rules = new Set<(packet: Packet) => boolean>();
-  readonly #onChange: () => void;
+  readonly #onAdded: () => void;
+  readonly #onRemoved: () => void;
 
-  constructor(onChange: () => void) {
-    this.#onChange = onChange;
+  constructor(onAdded: () => void, onRemoved: () => void) {
+    this.#onAdded = onAdded;
+    this.#onRemoved = onRemoved;
   }
 
   /** Drops the matching packets until the returned function is called. */
   add(rule: (packet: Packet) => boolean): () => void {
     this.#rules.add(rule);
+    this.#onAdded();
     return () => {
-      if (this.#rules.delete(rule)) this.#onChange();
+      if (this.#rules.delete(rule)) this.#onRemoved();
     };
   }
 

@@ -44,9 +44,14 @@ export class SimNetwork implements PipeNetwork {
     windowBytes: 256 * 1024,
   };
   readonly links = new Links();
-  readonly firewall = new Firewall(() => {
-    for (const pipe of this.#pipes) pipe.cutsChanged();
-  });
+  readonly firewall = new Firewall(
+    () => {
+      for (const pipe of this.#pipes) pipe.expectKeepalive();
+    },
+    () => {
+      for (const pipe of this.#pipes) pipe.cutsChanged();
+    },
+  );
   readonly names = new NameServer();
   readonly nodes: ReadonlyMap<string, Machine>;
   readonly #disturbances = new Disturbances(this.conditions);

@@ -8,6 +8,9 @@ import { reliesOnOrder } from './push-messages.ts';
 import type { Timeline } from './timeline.ts';
 import { checksum, concatenate } from './trace.ts';
 
+/** The period of a node's keepalives to its subscribers (docs/internals/keepalives.md). */
+const KEEPALIVE_MS = 2_000;
+
 /** The network that a connection runs through. */
 export interface PipeNetwork {
   readonly conditions: LinkConditions;
@@ -188,6 +191,22 @@ export class SimPipe {
     for (const end of [this.#a, this.#b]) {
       if (end.outgoing.length > 0) this.#schedulePump(end, this.#delayMs(0));
     }
+  }
+
+  /** A quiet subscriber sends no frames that a new firewall rule could stop, but it has keepalives. */
+  expectKeepalive(): void {
+    if (this.#losesKeepalives())
+      this.#timeline.schedule(KEEPALIVE_MS, 'keepalive', () => this.#watchSilence(), this.#a.side?.owner);
+  }
+
+  /** TCP stops sending keepalives if their acknowledgements are dropped, so either direction suffices. */
+  #losesKeepalives(): boolean {
+    const { firewall } = this.#options.network;
+    if (!firewall.hasRules || this.#a.handlers?.use?.() !== 'subscribed') return false;
+    const [client, server] = [this.#a.nodeName, this.#b.nodeName];
+    const drops = (from: string, to: string): boolean =>
+      firewall.drops({ from, to, server, bytes: 0, isSyn: false });
+    return drops(client, server) || drops(server, client);
   }
 
   #opened(end: End): void {
@@ -371,7 +390,12 @@ export class SimPipe {
       const node = this.#options.network.nodes.get(peer.nodeName);
       // Pings and pongs queue behind a dropped frame.
       const cut = this.#options.network.isCut(peer.nodeName, end.nodeName) || end.isStuck || peer.isStuck;
-      const silent = this.#isForgotten || cut || node?.powered === false || node?.paused === true;
+      const silent =
+        this.#isForgotten ||
+        cut ||
+        this.#losesKeepalives() ||
+        node?.powered === false ||
+        node?.paused === true;
       if (silent === end.silent && end.silence > 0) continue;
       end.silent = silent;
       end.silence += 1;

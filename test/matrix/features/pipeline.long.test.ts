@@ -130,8 +130,6 @@ testRow('pipeline', {
       tables,
     };
     let page: Table<unknown>[];
-    /** A snapshot shows these payments, but not the prices of their time. */
-    let resynced = new Set<string>();
     const removeViews = async ({ admin }: Site) => {
       await admin.resetStreamsGroup('visits');
       await admin.resetStreamsGroup('released');
@@ -182,17 +180,12 @@ testRow('pipeline', {
         for (const view of ['paid', 'priced', 'plain'] as const) {
           const records = (await site.read(view)).map(({ key, value }) => [`${key}`, value] as const);
           const present = [...new Map(records)].filter(([, value]) => value !== null);
-          const known = ([key, value]: readonly [string, unknown]) =>
-            [key, view === 'priced' && resynced.has(key) ? 'any price' : value] as const;
-          problems.push(...sameRows(view, present.map(known), (await rows<string>(VIEWS[view])).map(known)));
+          problems.push(...sameRows(view, present, await rows(VIEWS[view])));
         }
         return problems;
       },
 
-      async afterRestore(site) {
-        resynced = new Set((await rows<string>(VIEWS.priced)).map(([key]) => key));
-        await resyncSource(site.client('cdc'), config);
-      },
+      afterRestore: (site) => resyncSource(site.client('cdc'), config),
 
       async afterNewPartitions(site) {
         await removeViews(site);
