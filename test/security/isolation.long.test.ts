@@ -33,8 +33,10 @@ const WITHOUT_RECORDS = [
   'DescribeGroups',
   'JoinGroup',
   'ReadBackupMetadata',
+  'ReadStandbyCut',
   'SaslAuthenticate',
   'SyncGroup',
+  'TakeStandbyCut',
 ];
 
 const READING_APIS = APIS.filter(

@@ -13,6 +13,8 @@ export async function lineageOf(cluster: Cluster, topic: string, topicId: string
     // A cluster with an older node cannot have stored origins.
     if (error instanceof KafkaError && error.code === 'UNSUPPORTED_VERSION')
       return { restoredMs: 0, origins: [] };
+    // The topic may have been recreated, and a retry would then get the same id from the cache.
+    cluster.requestUpdate();
     throw error;
   }
 }

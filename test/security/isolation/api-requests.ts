@@ -99,6 +99,7 @@ export const VARIANTS: Readonly<Record<string, readonly object[]>> = {
       })),
     },
   ],
+  ListDelayedRecords: [{ schedules: false, afterDueMs: -1, afterOffset: -1, retries: false, ids: undefined }],
   Fetch: [{ replicaState: { replicaId: 2, replicaEpoch: -1 } }],
 };
 
