@@ -104,6 +104,8 @@ export const FEATURE_LEVEL = {
   jobRecords: 18,
   /** Standby clusters: consistent cuts, planned switches and reversed links. */
   standbys: 19,
+  /** Cluster-wide defaults for groups and for more topic configs, and switches such as `delete.topic.enable`. */
+  clusterDefaults: 20, // An older node would ignore them.
 };
 
 /** The start of a message, such as "backups require". */
