@@ -1,6 +1,6 @@
 /** Finds the topics that the configs in a request refer to, for access rules with `inConfigs`. */
 
-import { DEAD_LETTER_TOPIC_CONFIG } from '../cluster/metadata/group-config.ts';
+import { canonicalGroupConfig, DEAD_LETTER_TOPIC_CONFIG } from '../cluster/metadata/group-config.ts';
 import { itemsOf } from '../cluster/metadata/topic-config-definition.ts';
 import type { ConfigReference } from '../protocol/access.ts';
 
@@ -30,7 +30,10 @@ interface Resolver {
 
 const deadLetterTopics = ({ resourceType, configs }: Configured): string[] =>
   resourceType === CONFIGS_OF_GROUP
-    ? configs.flatMap(({ name, value }) => (name === DEAD_LETTER_TOPIC_CONFIG && value ? [value] : []))
+    ? configs.flatMap(
+        ({ name, value }) =>
+          (name === DEAD_LETTER_TOPIC_CONFIG && canonicalGroupConfig(name, value ?? '')) || [],
+      )
     : [];
 
 export const CONFIG_REFERENCES: Readonly<Record<ConfigReference, Resolver>> = {

@@ -1,5 +1,6 @@
 import type { Argv } from 'yargs';
 import type { QuotaDescription, QuotaEntity } from '../../client/node.ts';
+import { parseDouble } from '../../cluster/metadata/config-text.ts';
 import { withConnection } from '../connection.ts';
 import { type CommonOptions, example, keyValues, oneText } from '../options.ts';
 import { say, sayJson, table } from '../output.ts';
@@ -115,7 +116,7 @@ async function set({ bootstrap, json, quotas: pairs, ...options }: SetOptions): 
 
 function limitOf(key: string, value: string): number | null {
   if (value === '') return null;
-  const limit = /^\d+(\.\d+)?$/.test(value) ? Number(value) : 0;
+  const limit = parseDouble(value);
   if (limit > 0) return limit;
   throw new UsageError(`${key} must be a positive number, or empty to remove the quota, not "${value}"`);
 }

@@ -4,7 +4,7 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { AlterConfigsRequest } from '../../protocol/messages/alter-configs.ts';
 import type { IncrementalAlterConfigsRequest } from '../../protocol/messages/incremental-alter-configs.ts';
-import { ALL_BROKERS, brokerConfigProblem } from '../metadata/broker-configs.ts';
+import { ALL_BROKERS, brokerConfigProblem, canonicalBrokerConfig } from '../metadata/broker-configs.ts';
 import type { Draft } from './draft.ts';
 
 type ConfigChange = IncrementalAlterConfigsRequest['resources'][number]['configs'][number];
@@ -27,7 +27,7 @@ export function alterBroker(draft: Draft, brokerName: string, changes: readonly 
         'INVALID_REQUEST',
         `the broker config ${name} is not a list: set (0) or delete (1) it`,
       );
-    const after = configOperation === SET ? (value ?? '') : null;
+    const after = configOperation === SET ? canonicalBrokerConfig(name, value ?? '') : null;
     const problem = brokerConfigProblem(brokerId, name, after);
     if (problem) throw new KafkaError('INVALID_CONFIG', problem);
     // An older node would ignore the default, so its metadata would differ from that of the others.

@@ -4,7 +4,13 @@ import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
 import type { AlterConfigsRequest } from '../../protocol/messages/alter-configs.ts';
 import type { IncrementalAlterConfigsRequest } from '../../protocol/messages/incremental-alter-configs.ts';
-import { groupConfigProblem, groupConfigsConflict, QUEUE_CONTROL_CONFIGS } from '../metadata/group-config.ts';
+import {
+  canonicalGroupConfig,
+  DEAD_LETTER_TOPIC_CONFIG,
+  groupConfigProblem,
+  groupConfigsConflict,
+  QUEUE_CONTROL_CONFIGS,
+} from '../metadata/group-config.ts';
 import type { ControllerConfig } from './config.ts';
 import type { Draft } from './draft.ts';
 
@@ -34,6 +40,9 @@ export function alterGroup(
   if (records.length === 0) return;
   if (records.some(({ name }) => name.startsWith('streams.')))
     requireLevel(draft.image, FEATURE_LEVEL.streamsStandbys, 'the configs of streams groups require');
+  // An older node that forwards the request checks the permission for the untrimmed name.
+  if (changes.some(({ name, value }) => name === DEAD_LETTER_TOPIC_CONFIG && value && value !== value.trim()))
+    requireLevel(draft.image, FEATURE_LEVEL.clusterDefaults, 'spaces around a dead letter topic require');
   const control = records.find(({ name }) => QUEUE_CONTROL_CONFIGS.includes(name));
   if (control) requireLevel(draft.image, FEATURE_LEVEL.jobLeases, `${control.name} requires`);
   if (overrides.size === 0) checkNewGroup(draft, groupId, config);
@@ -69,7 +78,7 @@ function valueAfter({ name, configOperation, value }: ConfigChange): string | nu
     throw new KafkaError('INVALID_CONFIG', 'group configs are not lists: set (0) or delete (1) them');
   const problem = groupConfigProblem(name, value);
   if (problem) throw new KafkaError('INVALID_CONFIG', problem);
-  return value;
+  return value && canonicalGroupConfig(name, value);
 }
 
 function checkNewGroup(

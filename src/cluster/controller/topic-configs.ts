@@ -11,7 +11,12 @@ import { type MetadataImage, replicationFactorOf, type TopicImage } from '../met
 import type { RecordOf } from '../metadata/records.ts';
 import { CLUSTER_SPECIFIC_CONFIGS } from '../metadata/sections/mirrors.ts';
 import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
-import { minIsrForReplicas, TOPIC_CONFIGS, topicConfigProblem } from '../metadata/topic-config.ts';
+import {
+  canonicalTopicConfig,
+  minIsrForReplicas,
+  TOPIC_CONFIGS,
+  topicConfigProblem,
+} from '../metadata/topic-config.ts';
 import { itemsOf } from '../metadata/topic-config-definition.ts';
 import { alterBroker, replaceBroker } from './broker-configs.ts';
 import type { ControllerConfig } from './config.ts';
@@ -49,6 +54,9 @@ export function withDefaults(
   return [...configs, { name: MIN_INSYNC_REPLICAS, value: String(minIsr) }];
 }
 
+const canonical = (name: string, value: string | null | undefined): string | null =>
+  typeof value === 'string' ? canonicalTopicConfig(name, value) : null;
+
 /**
  * Builds the record that sets a topic config.
  * @throws KafkaError if the value is invalid or requires a higher feature level
@@ -56,10 +64,13 @@ export function withDefaults(
 export function configRecord(
   image: MetadataImage,
   topicId: string,
-  { name, value }: NewConfig,
+  { name, value: text }: NewConfig,
 ): RecordOf<'Config'> {
-  const problem = topicConfigProblem(name, value);
+  const problem = topicConfigProblem(name, text);
   if (problem) throw new KafkaError('INVALID_CONFIG', problem);
+  const value = canonical(name, text);
+  if (name === 'index.interval.bytes' && value === '0')
+    requireLevel(image, FEATURE_LEVEL.clusterDefaults, `${name}=0 requires`);
   const isKept = name === 'cleanup.policy' && value !== 'delete';
   if (isKept)
     requireLevel(image, FEATURE_LEVEL.cleanupPolicy, `cleanup.policy=${value} requires`, {
@@ -168,7 +179,7 @@ function checkMirrored(image: MetadataImage, topic: TopicImage, changes: readonl
   for (const { name, value } of changes.flatMap((change) => recordOf(image, topic, change) ?? [])) {
     const fallback = TOPIC_CONFIGS.get(name)?.default;
     const isOwn = CLUSTER_SPECIFIC_CONFIGS.test(name) || name === 'key.index.enable';
-    if (!isOwn && (value ?? fallback) !== (topic.configs.get(name) ?? fallback))
+    if (!isOwn && (value ?? fallback) !== (canonical(name, topic.configs.get(name)) ?? fallback))
       throw new KafkaError(
         'POLICY_VIOLATION',
         `${mirroredTopicMessage(topic)}. Until then, change ${name} on the source`,
@@ -198,7 +209,7 @@ export function setConfigs(
 ): void {
   const topic = topicOf(draft.image, { resourceType: TOPIC_RESOURCE, resourceName, configs });
   const changes = configs
-    .filter(({ name, value }) => value !== (topic.configs.get(name) ?? null))
+    .filter(({ name, value }) => canonical(name, value) !== canonical(name, topic.configs.get(name)))
     .map((each) => ({ ...each, configOperation: each.value === null ? OPERATION.delete : OPERATION.set }));
   if (changes.length > 0) alterOne(draft, topic, changes, config);
 }

@@ -1,5 +1,6 @@
 /** Dynamic broker configs, which use Kafka's names and can be changed at run time. */
 
+import { canonicalValue } from './config-text.ts';
 import type { MetadataImage } from './image.ts';
 import { ALL_BROKERS } from './sections/broker-configs.ts';
 import { TOPIC_DEFAULTS, topicConfigProblem } from './topic-config.ts';
@@ -28,6 +29,7 @@ interface BrokerConfigDefinition {
   readonly doc: string;
   /** A description of the valid values. */
   readonly expects: string;
+  /** Validates the canonical form of a value. */
   isValid(value: string): boolean;
 }
 
@@ -194,6 +196,10 @@ export const BROKER_CONFIGS: ReadonlyMap<string, BrokerConfigDefinition> = new M
   ...Array.from(TOPIC_DEFAULTS, ([name, definition]) => [name, topicDefault(definition)] as const),
 ]);
 
+/** Returns the form in which a value of a dynamic broker config is stored. */
+export const canonicalBrokerConfig = (name: string, value: string): string =>
+  canonicalValue(BROKER_CONFIGS.get(name)?.type ?? 'string', value);
+
 /**
  * Returns an error message if the config cannot be set to `value` for `brokerId`, which may be `ALL_BROKERS`.
  * A null value resets the config.
@@ -209,7 +215,7 @@ export function brokerConfigProblem(
   if (value === null) return undefined;
   if (definition.only === (brokerId === ALL_BROKERS ? 'one' : 'all'))
     return `the broker config ${name} can only be set ${definition.only === 'one' ? 'per broker' : 'cluster-wide'}`;
-  if (definition.isValid(value)) return undefined;
+  if (definition.isValid(canonicalBrokerConfig(name, value))) return undefined;
   return `the broker config ${name} must be ${definition.expects}, not ${value}`;
 }
 

@@ -5,6 +5,7 @@
 
 import { didYouMean } from '../../platform/text/nearest.ts';
 import { topicNameProblem } from '../../protocol/topic-name.ts';
+import { canonicalValue } from './config-text.ts';
 import { valueProblem } from './topic-config.ts';
 import { BOOLEANS, INT_MAX, type TopicConfigRow } from './topic-config-definition.ts';
 
@@ -215,6 +216,10 @@ export const GROUP_CONFIGS: ReadonlyMap<string, GroupConfigDefinition> = new Map
   Object.entries<TopicConfigRow | TextRow>(TABLE).map(([name, row]) => [name, { name, ...row }]),
 );
 
+/** Returns the form in which a value of a group config is stored. */
+export const canonicalGroupConfig = (name: string, value: string): string =>
+  canonicalValue(GROUP_CONFIGS.get(name)?.type ?? 'string', value);
+
 /** Returns an error message if the group config `name` cannot be set to `value`. */
 export function groupConfigProblem(name: string, value: string | null): string | undefined {
   const definition = GROUP_CONFIGS.get(name);
@@ -226,7 +231,9 @@ export function groupConfigProblem(name: string, value: string | null): string |
 }
 
 function textProblem({ accepts, form }: TextRow, value: string): string | undefined {
-  return accepts(value) ? undefined : `${form.replaceAll('`', '')}, not ${JSON.stringify(value)}`;
+  return accepts(canonicalValue('string', value))
+    ? undefined
+    : `${form.replaceAll('`', '')}, not ${JSON.stringify(value)}`;
 }
 
 /** Returns an error message if the individually valid overrides of a group contradict each other. */

@@ -5,6 +5,7 @@
 import { didYouMean } from '../../platform/text/nearest.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 
+import { canonicalValue, parseDouble } from './config-text.ts';
 import { NO_EFFECT_CONFIGS } from './no-effect-configs.ts';
 import {
   BOOLEANS,
@@ -110,7 +111,7 @@ const TABLE = {
   'index.interval.bytes': {
     type: 'int',
     default: '4096',
-    min: 1,
+    min: 0,
     max: INT_MAX,
     doc: 'The approximate number of log bytes between two offset index entries.',
     brokerConfig: 'log.index.interval.bytes',
@@ -419,11 +420,19 @@ interface Configs {
 export function effectiveTopicConfigs(configs: Configs, defaults: Configs): EffectiveTopicConfig[] {
   return Array.from(TOPIC_CONFIGS.values(), (definition) => {
     const own = configs.get(definition.name);
-    if (own !== undefined) return { definition, value: own, source: CONFIG_SOURCE.topic };
+    // Older releases stored lists and numbers as they were written.
+    if (own !== undefined)
+      return { definition, value: canonicalTopicConfig(definition.name, own), source: CONFIG_SOURCE.topic };
     const common = defaults.get(definition.name);
     if (common !== undefined) return { definition, value: common, source: CONFIG_SOURCE.dynamicDefault };
     return { definition, value: definition.default, source: CONFIG_SOURCE.default };
   });
+}
+
+/** Returns the form in which a value of a topic config is stored. Free text, such as a group id, stays as it is. */
+export function canonicalTopicConfig(name: string, value: string): string {
+  const definition = TOPIC_CONFIGS.get(name);
+  return !definition || 'lengthMax' in definition ? value : canonicalValue(definition.type, value);
 }
 
 /** Returns an error message if the topic config `name` cannot be set to `value`. */
@@ -442,8 +451,9 @@ export function topicConfigProblem(name: string, value: string | null): string |
  * Validates a config value. If it is invalid, returns the end of an error message, such as `true or false,
  * not "yes"`.
  */
-export function valueProblem(definition: TopicConfigDefinition, value: string): string | undefined {
-  const given = JSON.stringify(value);
+export function valueProblem(definition: TopicConfigDefinition, text: string): string | undefined {
+  const given = JSON.stringify(text);
+  const value = 'lengthMax' in definition ? text : canonicalValue(definition.type, text);
   if ('values' in definition) {
     if (definition.values.includes(value)) return undefined;
     const suggestion = definition.type === 'enum' ? didYouMean(value, definition.values) : '';
@@ -459,9 +469,8 @@ export function valueProblem(definition: TopicConfigDefinition, value: string): 
       : `at most ${definition.lengthMax} characters long, not ${value.length}`;
   const { type, min, max } = definition;
   const isInteger = type !== 'double';
-  const number = (isInteger ? /^-?\d{1,19}$/ : /^\d{1,19}(\.\d{1,19})?$/).test(value)
-    ? (isInteger ? BigInt : Number)(value)
-    : Number.NaN;
+  const integer = /^-?\d{1,19}$/.test(value) ? BigInt(value) : Number.NaN;
+  const number = isInteger ? integer : parseDouble(value);
   if (number >= min && number <= max) return undefined;
   const suggestion = Number.isNaN(number) ? '' : `; did you mean ${number < min ? min : max}?`;
   const range = max === LONG_MAX ? `from ${min}` : `from ${min} to ${max}`;
@@ -493,7 +502,8 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     maxMessageBytes: number('max.message.bytes'),
     minInsyncReplicas: number('min.insync.replicas'),
     flush: text('flush') === 'os' ? 'os' : 'sync',
-    indexIntervalBytes: number('index.interval.bytes'),
+    // Both 0 and 1 index every batch, but the first batch of a segment needs no entry.
+    indexIntervalBytes: Math.max(1, number('index.interval.bytes')),
     timestampType: text('message.timestamp.type') === 'LogAppendTime' ? 'LogAppendTime' : 'CreateTime',
     timestampBeforeMaxMs: number('message.timestamp.before.max.ms'),
     timestampAfterMaxMs: number('message.timestamp.after.max.ms'),

@@ -1,6 +1,7 @@
 /** Reads the offsets of the source's consumer groups and share groups, and writes them to the target. */
 
 import { addTo } from '../../client/grouping.ts';
+import { canonicalGroupConfig } from '../../cluster/metadata/group-config.ts';
 import { CONFIG_SOURCE } from '../../cluster/metadata/topic-config.ts';
 import { asError } from '../../platform/as-error.ts';
 import { ERROR_CODE, errorFor } from '../../protocol/errors.ts';
@@ -234,7 +235,7 @@ export async function copyGroupConfigs(
           new Map(
             configs.map(({ name, value, configSource }) => [
               name,
-              configSource === CONFIG_SOURCE.group ? value : null,
+              configSource === CONFIG_SOURCE.group ? value && canonicalGroupConfig(name, value) : null,
             ]),
           ),
         ]),

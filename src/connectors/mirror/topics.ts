@@ -2,7 +2,12 @@
 
 import { NO_EFFECT_CONFIGS } from '../../cluster/metadata/no-effect-configs.ts';
 import { CLUSTER_SPECIFIC_CONFIGS } from '../../cluster/metadata/sections/mirrors.ts';
-import { CONFIG_SOURCE, TOPIC_CONFIGS, topicConfigProblem } from '../../cluster/metadata/topic-config.ts';
+import {
+  CONFIG_SOURCE,
+  canonicalTopicConfig,
+  TOPIC_CONFIGS,
+  topicConfigProblem,
+} from '../../cluster/metadata/topic-config.ts';
 import { LONG_MAX } from '../../cluster/metadata/topic-config-definition.ts';
 import type { RequestOf } from '../../protocol/api.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
@@ -60,11 +65,7 @@ export function configsOf(described: readonly SourceConfig[]): {
   )) {
     if (CLUSTER_SPECIFIC_CONFIGS.test(name)) continue;
     const definition = TOPIC_CONFIGS.get(name);
-    // Java prints small ratios in scientific notation.
-    const value =
-      definition?.type === 'double' && text?.includes('E')
-        ? Number(text).toLocaleString('en-US', { maximumFractionDigits: 19 })
-        : text;
+    const value = text && canonicalTopicConfig(name, text);
     // The defaults of the source's brokers become configs of the topic.
     const differs = definition && !(name in NO_EFFECT_CONFIGS) && value !== definition.default;
     if (configSource !== CONFIG_SOURCE.topic && !differs && !ALWAYS_SET.test(name)) {

@@ -6,7 +6,11 @@
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { persistentMap } from '../../cluster/metadata/persistent-map.ts';
 import { queueOf } from '../../cluster/metadata/queue-topics.ts';
-import { topicConfigOf, topicConfigProblem } from '../../cluster/metadata/topic-config.ts';
+import {
+  canonicalTopicConfig,
+  topicConfigOf,
+  topicConfigProblem,
+} from '../../cluster/metadata/topic-config.ts';
 import type { NewTopic } from './auto-creation.ts';
 import type { BrokerContext } from './context.ts';
 
@@ -22,7 +26,9 @@ export function withAdoptedId(
   const existing = image.topicByName(wanted.name);
   if (!existing || !isUnused(context, existing)) return wanted;
   if (wanted.configs.some(({ name, value }) => topicConfigProblem(name, value))) return wanted;
-  const configs = persistentMap<string, string>(wanted.configs.map(({ name, value }) => [name, value ?? '']));
+  const configs = persistentMap<string, string>(
+    wanted.configs.map(({ name, value }) => [name, canonicalTopicConfig(name, value ?? '')]),
+  );
   const queue = queueOf(image, { ...existing, configs, config: topicConfigOf(configs) });
   return queue === undefined ? wanted : { ...wanted, adoptedId: existing.id };
 }

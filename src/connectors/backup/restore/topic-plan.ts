@@ -3,7 +3,11 @@
 import { type MetadataImage, replicationFactorOf, type TopicImage } from '../../../cluster/metadata/image.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { queueOf } from '../../../cluster/metadata/queue-topics.ts';
-import { type TopicConfig, topicConfigOf } from '../../../cluster/metadata/topic-config.ts';
+import {
+  canonicalTopicConfig,
+  type TopicConfig,
+  topicConfigOf,
+} from '../../../cluster/metadata/topic-config.ts';
 import { didYouMean } from '../../../platform/text/nearest.ts';
 import type { Manifest } from '../manifest.ts';
 import type { Backup } from './history.ts';
@@ -71,7 +75,7 @@ export function planSettings(
     adaptConfigs({ name, source, configs, replicationFactor }, target, warnOfTopic);
     if (options.pauseSchedules && configs.has('delay.targets')) configs.set('delay.schedules.paused', 'true');
     const requested = requestedConfigs(name, options);
-    for (const [key, value] of requested) configs.set(key, value);
+    for (const [key, value] of requested) configs.set(key, canonicalTopicConfig(key, value));
     adaptLocalRetention(configs, defaults, requested, warnOfTopic);
     return {
       name,
