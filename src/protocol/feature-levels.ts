@@ -106,6 +106,8 @@ export const FEATURE_LEVEL = {
   standbys: 19,
   /** Cluster-wide defaults for groups and for more topic configs, and switches such as `delete.topic.enable`. */
   clusterDefaults: 20, // An older node would ignore them.
+  /** The topic config `compression.type` takes effect, also on topics that already have it. */
+  topicCompression: 20, // An older leader would ignore it.
 };
 
 /** The start of a message, such as "backups require". */

@@ -7,7 +7,6 @@ import { BOOLEANS, INT_MAX, LONG_MAX, type TopicConfigRow } from './topic-config
 
 const NO_THROTTLE = 'All reassignments are throttled at the rate set on the destination broker.';
 const NO_COPY_LAG = 'Uploads to tiered storage are never delayed to save space in the object store.';
-const AS_SENT = 'Batches are stored with the compression that the producer used.';
 const FLUSH = 'The `flush` config controls when replicas sync to disk.';
 
 const long = (
@@ -33,35 +32,13 @@ const throttled: TopicConfigRow = {
 };
 
 export const NO_EFFECT_CONFIGS: Readonly<Record<string, TopicConfigRow>> = {
-  'compression.type': {
-    type: 'enum',
-    default: 'producer',
-    values: ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'],
-    doc: AS_SENT,
-    brokerConfig: 'compression.type',
-  },
-  'compression.gzip.level': {
-    type: 'int',
-    default: '-1',
-    values: ['-1', '1', '2', '3', '4', '5', '6', '7', '8', '9'],
-    doc: AS_SENT,
-    brokerConfig: 'compression.gzip.level',
-  },
   'compression.lz4.level': {
     type: 'int',
     default: '9',
     min: 1,
     max: 17,
-    doc: AS_SENT,
+    doc: 'The LZ4 codec has only one level.',
     brokerConfig: 'compression.lz4.level',
-  },
-  'compression.zstd.level': {
-    type: 'int',
-    default: '3',
-    min: -131_072,
-    max: 22,
-    doc: AS_SENT,
-    brokerConfig: 'compression.zstd.level',
   },
   'remote.copy.lag.ms': long(-1, 0, NO_COPY_LAG, 'log.remote.copy.lag.ms'),
   'remote.copy.lag.bytes': long(-1, -1, NO_COPY_LAG, 'log.remote.copy.lag.bytes'),

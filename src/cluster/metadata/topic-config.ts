@@ -3,6 +3,7 @@
  * The reference documentation is generated from this table.
  */
 import { didYouMean } from '../../platform/text/nearest.ts';
+import { COMPRESSION, type CompressionId } from '../../protocol/compression.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 
 import { canonicalValue, parseDouble } from './config-text.ts';
@@ -93,6 +94,28 @@ const TABLE = {
     max: INT_MAX,
     doc: 'The maximum size of a record batch, after compression.',
     brokerConfig: 'message.max.bytes',
+  },
+  'compression.type': {
+    type: 'enum',
+    default: 'producer',
+    values: ['producer', 'uncompressed', 'gzip', 'snappy', 'lz4', 'zstd'],
+    doc: `The codec with which new batches are stored. With producer, they are stored as they were sent. The other values take effect at feature level ${FEATURE_LEVEL.topicCompression}.`,
+    brokerConfig: 'compression.type',
+  },
+  'compression.gzip.level': {
+    type: 'int',
+    default: '-1',
+    values: ['-1', '1', '2', '3', '4', '5', '6', '7', '8', '9'],
+    doc: 'The level at which the broker compresses if compression.type is gzip; -1 means 6.',
+    brokerConfig: 'compression.gzip.level',
+  },
+  'compression.zstd.level': {
+    type: 'int',
+    default: '3',
+    min: -131_072,
+    max: 22,
+    doc: 'The level at which the broker compresses if compression.type is zstd.',
+    brokerConfig: 'compression.zstd.level',
   },
   'min.insync.replicas': {
     type: 'int',
@@ -325,7 +348,14 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, TopicConfigDefinition> = new Map
  * Topic configs for which no dynamic cluster-wide default can be set. A change of such a default applies to
  * all existing topics that do not override it, which for these configs could lose data.
  */
-const PER_TOPIC_ONLY = new Set(['min.insync.replicas', 'unclean.leader.election.enable', 'cleanup.policy']);
+const PER_TOPIC_ONLY = new Set([
+  'min.insync.replicas',
+  'unclean.leader.election.enable',
+  'cleanup.policy',
+  'compression.type',
+  'compression.gzip.level',
+  'compression.zstd.level',
+]);
 
 /**
  * Returns the `min.insync.replicas` of a new topic if nothing configures it. From three replicas on, a write
@@ -362,6 +392,8 @@ export interface TopicConfig {
   readonly minCleanableDirtyRatio: number;
   readonly minCompactionLagMs: number;
   readonly maxCompactionLagMs: number;
+  /** The codec with which batches are stored. The field is absent if `compression.type` is `producer`. */
+  readonly compression?: TopicCompression;
   /** The settings of tiered storage, with -2 resolved. The field is absent unless tiered storage is enabled. */
   readonly tiering?: {
     readonly localRetentionMs: number;
@@ -388,6 +420,12 @@ export interface TopicConfig {
   readonly delay?: { readonly targets: readonly string[]; readonly recordsMax: number };
   /** The settings of a queue's status topic. The field is absent for other topics. */
   readonly jobs?: { readonly targets: readonly string[]; readonly retentionMs: number };
+}
+
+export interface TopicCompression {
+  readonly codec: CompressionId;
+  /** If absent, the codec's default applies. */
+  readonly level?: number;
 }
 
 /** The source of a config's value, numbered as in Kafka's ConfigSource. */
@@ -491,6 +529,7 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
       ? (STRATEGIES.get(text(`confluent.${part}.subject.name.strategy`)) ?? 'topic')
       : undefined,
   );
+  const compression = topicCompressionOf(text);
   const total = (unit: 'ms' | 'bytes') => (expires ? number(`retention.${unit}`) : -1);
   const local = (unit: 'ms' | 'bytes') =>
     number(`local.retention.${unit}`) === -2 ? total(unit) : number(`local.retention.${unit}`);
@@ -513,6 +552,7 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     minCleanableDirtyRatio: number('min.cleanable.dirty.ratio'),
     minCompactionLagMs: number('min.compaction.lag.ms'),
     maxCompactionLagMs,
+    ...(compression && { compression }),
     ...(text('remote.storage.enable') === 'true' && {
       tiering: {
         localRetentionMs: local('ms'),
@@ -535,4 +575,23 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
       jobs: { targets: itemsOf(text('job.targets')), retentionMs: number('job.status.retention.ms') },
     }),
   };
+}
+
+function topicCompressionOf(text: (name: TopicConfigName) => string): TopicCompression | undefined {
+  const type = text('compression.type');
+  switch (type) {
+    case 'uncompressed':
+      return { codec: COMPRESSION.none };
+    case 'snappy':
+    case 'lz4':
+      return { codec: COMPRESSION[type] };
+    case 'gzip': {
+      const level = Number(text('compression.gzip.level'));
+      return { codec: COMPRESSION.gzip, ...(level > 0 && { level }) };
+    }
+    case 'zstd':
+      return { codec: COMPRESSION.zstd, level: Number(text('compression.zstd.level')) };
+    default:
+      return undefined;
+  }
 }
