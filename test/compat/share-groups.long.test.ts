@@ -119,7 +119,7 @@ for (const [language, isAvailable, start] of [
       );
     });
 
-    test('a held record does not stall its partition, and a graceful close costs it no attempt', async () => {
+    test('a held record does not stall its partition, and a close costs it an attempt', async () => {
       const topic = await prepare(['held'], { 'share.record.lock.duration.ms': '60000' });
       // Java 4.4 may fetch once more while it holds records. This limits that fetch to the spare record.
       const single = { 'share.acquire.mode': 'record_limit', 'max.poll.records': '1' };
@@ -131,7 +131,7 @@ for (const [language, isAvailable, start] of [
       while (values.at(-1) !== '4999') values.push(...(await acceptAll(other, 1)));
       expect(values.filter((value) => value !== 'spare')).toEqual(numbers(5_000));
       await holder.close();
-      expect(await other.receive()).toContainEqual({ value: 'held', count: 1 });
+      expect(await other.receive()).toContainEqual({ value: 'held', count: 2 });
     });
 
     test('an expired lock passes the record on, and the late acknowledgement fails', async () => {

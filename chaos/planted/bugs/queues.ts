@@ -85,6 +85,20 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     trips: 'key order',
   },
   {
+    name: 'job makes its last attempt together with a bad one',
+    row: "found by Kafka's integration tests: a consumer that released its whole poll lost the good records in it",
+    file: 'src/queues/share/selection.ts',
+    replace: 'deliveryCount >= deliveryCountLimit - 1) return 1;',
+    by: 'deliveryCount >= deliveryCountLimit - 1) return 2;',
+    scenario: 'queueFailovers',
+    seedsMax: 20,
+    test: {
+      file: 'test/queues/share/window.test.ts',
+      title: 'gives up only the bad records, in any history',
+      trips: 'Property failed',
+    },
+  },
+  {
     name: 'job moved together with those that are due earlier',
     row: 'a delay is a lower bound',
     file: 'src/queues/scheduler/delay-index.ts',

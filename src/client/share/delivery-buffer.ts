@@ -34,11 +34,13 @@ export class DeliveryBuffer {
     this.#groups.sort((a, b) => a.priority - b.priority);
   }
 
-  /** Removes and returns the next record whose lock is still valid. */
-  take(nowMs: number): Delivery | undefined {
+  /** Removes and returns the next record whose lock is still valid, unless it `mustWait`. */
+  take(nowMs: number, mustWait?: (next: Delivery) => boolean): Delivery | undefined {
     for (let group = this.#groups[0]; group !== undefined; group = this.#groups[0]) {
-      const delivery = group.deliveries.pop();
+      const delivery = group.deliveries.at(-1);
       assert(delivery && this.size > 0, 'the buffer counts its records, and keeps no empty group');
+      if (mustWait?.(delivery)) return undefined;
+      group.deliveries.pop();
       if (group.deliveries.length === 0) this.#groups.shift();
       this.#count(delivery, -1);
       delivery.expire(nowMs);

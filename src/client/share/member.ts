@@ -297,7 +297,8 @@ export class ShareMember {
   async #fetch(session: ShareSession, plan: FetchPlan): Promise<void> {
     const { deliveries, isFull, suspect, isIsolated, rateLimitedMs } = await session.fetch(plan);
     if (this.#closing !== undefined) return;
-    this.deliveryCountLimit = session.deliveryCountLimit;
+    // A session whose first fetch has failed does not know the limit.
+    this.deliveryCountLimit = session.deliveryCountLimit || this.deliveryCountLimit;
     // A long poll can return after the isolation has begun.
     if (this.#suspects.isIsolated)
       for (const delivery of deliveries.splice(0)) delivery.acknowledge(ACKNOWLEDGE_TYPE.unprocessed);

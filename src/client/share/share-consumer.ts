@@ -51,7 +51,8 @@ export class ShareConsumer<K = Uint8Array, V = Uint8Array> {
 
   /**
    * Acquires up to `pollRecordsMax` records, or returns an empty array after `timeoutMs` (default 1,000). The
-   * first call joins the group. Records of earlier calls stay locked until you acknowledge them.
+   * first call joins the group. Records of earlier calls stay locked until you acknowledge them. A record's last
+   * retry is returned alone, so releasing a whole poll because of one record does not give up the others.
    *
    * @throws DeserializationError for an unreadable record, which is released; the next call continues
    * @throws KafkaError if a fetch or heartbeat failed with a non-retriable error

@@ -137,8 +137,11 @@ export class SharePoller<K, V> {
   async #take(): Promise<ShareRecord<K, V>[]> {
     const { clock } = this.#cluster.runtime.realTime;
     const records: ShareRecord<K, V>[] = [];
+    // A leader sends a last attempt alone, but the buffer joins the responses of several leaders.
+    const mustWait = (next: Delivery) =>
+      records[0] !== undefined && (this.#isLastRetry(records[0]) || this.#isLastRetry(next));
     while (records.length < this.#recordsMax && this.#error === undefined) {
-      const delivery = this.#member.buffer.take(clock.monotonicMs());
+      const delivery = this.#member.buffer.take(clock.monotonicMs(), mustWait);
       if (delivery === undefined) break;
       try {
         for (let loading = this.#prepare(delivery); loading; loading = this.#prepare(delivery)) await loading;
@@ -150,6 +153,11 @@ export class SharePoller<K, V> {
       }
     }
     return records;
+  }
+
+  #isLastRetry({ deliveryCount }: { readonly deliveryCount: number }): boolean {
+    const limit = this.#member.deliveryCountLimit;
+    return limit > 1 && deliveryCount >= limit;
   }
 
   #prepare(delivery: Delivery): Promise<void> | undefined {

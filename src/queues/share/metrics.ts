@@ -5,7 +5,7 @@ export const SHARE_METRICS = {
     name: 'odradek_share_record_events_total',
     type: 'counter',
     labels: ['event'],
-    help: 'Records of share groups by event: delivered, accepted, released, rejected, unprocessed (released without an attempt), postponed, reclaimed (locked again for a worker that still runs them), expired, disconnected, exhausted (no attempts left), discarded (cancelled or drained), deleted (removed from the log while unfinished)',
+    help: 'Records of share groups by event: delivered, accepted, released, rejected, unprocessed (released without an attempt), postponed, reclaimed (locked again for a worker that still runs them), expired, disconnected, closed (held by a Kafka client when it closed), exhausted (no attempts left), discarded (cancelled or drained), deleted (removed from the log while unfinished)',
     worry: 'expired, disconnected, exhausted or deleted keeps growing',
   },
   records: {
@@ -31,7 +31,7 @@ export const SHARE_METRICS = {
     name: 'odradek_share_fetches_limited_total',
     type: 'counter',
     labels: ['limit'],
-    help: 'Times that a limit kept a share fetch from acquiring records: locks (share.partition.max.record.locks), window (limits.shareWindowRecordsMax), rate (share.rate.limit.records), concurrency (share.concurrency.limit)',
+    help: 'Times that a limit kept a share fetch from acquiring records: locks (share.partition.max.record.locks), window (limits.shareWindowRecordsMax), rate (share.rate.limit.records), concurrency (share.concurrency.limit), attempts (a redelivery was shrunk, because its records approach share.delivery.count.limit)',
     worry: 'window keeps growing',
   },
   writes: {

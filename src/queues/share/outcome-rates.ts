@@ -20,6 +20,7 @@ const OUTCOMES: Partial<Record<RecordEvent, Outcome>> = {
   rejected: 'failed',
   expired: 'failed',
   disconnected: 'failed',
+  closed: 'failed',
 };
 
 export class OutcomeRates {

@@ -43,6 +43,8 @@ export interface Range {
   /** A `finished` range remains in the list, and blocks its key, until that state is durable. */
   state: 'available' | 'acquired' | 'archiving' | 'finished';
   deliveryCount: number;
+  /** The number of records in the partition's last delivery that contained these, or 0 if it is unknown. */
+  deliverySize: number;
   /** The end of the backoff in job time, or 0. */
   retryAtMs: number;
   /** True if a member chose `retryAtMs`. */
@@ -140,6 +142,7 @@ export class RangeList {
       lastOffset,
       state: 'available',
       deliveryCount: 0,
+      deliverySize: 0,
       retryAtMs: 0,
       isPostponed: false,
       error: null,

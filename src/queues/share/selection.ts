@@ -33,6 +33,10 @@ export interface SelectionLimits {
   readonly windowRecordsMax: number;
   readonly isOrdered: boolean;
   readonly acceptsSuspect: boolean;
+  /** Deliveries shrink as their records approach this limit. It is infinite if they must not shrink. */
+  readonly deliveryCountLimit: number;
+  /** True if the response has no records of other partitions. */
+  readonly isEmpty: boolean;
   readonly jobTimeMs: number;
 }
 
@@ -43,6 +47,9 @@ export interface Selection {
   /** True if the selection is a single suspect. */
   isSuspect: boolean;
   hasSkippedSuspect: boolean;
+  /** True if the selection is a shrunk redelivery, to which the response must add nothing. */
+  isShrunk: boolean;
+  hasSkippedShrunk: boolean;
   isWindowFull: boolean;
 }
 
@@ -57,6 +64,18 @@ function weightOf(range: Range): number {
   return range.key >= 0 || range.state === 'finished' ? 1 : sizeOf(range);
 }
 
+/**
+ * Returns the most records that a delivery with this range may have. A consumer may fail its whole poll because of
+ * one record, so redeliveries are halved from half of the attempts on, and the last attempt is made alone. This is
+ * Kafka's rule, except that Kafka isolates nothing if the limit is 2.
+ */
+function deliverySizeMax({ deliveryCount, deliverySize }: Range, limits: SelectionLimits): number {
+  const { deliveryCountLimit, recordsWanted } = limits;
+  if (deliveryCount > 0 && deliveryCount >= deliveryCountLimit - 1) return 1;
+  if (deliveryCount < Math.max(2, deliveryCountLimit / 2)) return Number.POSITIVE_INFINITY;
+  return Math.ceil((deliverySize || recordsWanted) / 2);
+}
+
 /** Selects the oldest deliverable records without locking them. */
 export function select(list: RangeList, source: RecordSource, limits: SelectionLimits): Selection {
   const selection: Selection = {
@@ -64,14 +83,16 @@ export function select(list: RangeList, source: RecordSource, limits: SelectionL
     count: 0,
     isSuspect: false,
     hasSkippedSuspect: false,
+    isShrunk: false,
+    hasSkippedShrunk: false,
     isWindowFull: false,
   };
-  const recordsWanted = Math.min(limits.recordsWanted, limits.recordsMax);
+  let { recordsMax } = limits;
   const isDue = (range: Range) =>
     range.state === 'available' && range.retryAtMs <= limits.jobTimeMs && list.isSettled(range);
   const busyKeys = new Set<number>();
   let weight = 0;
-  for (let index = 0; selection.count < recordsWanted && !selection.isSuspect; index++) {
+  for (let index = 0; selection.count < Math.min(limits.recordsWanted, recordsMax); index++) {
     if (busyKeys.size > 0 && weight < limits.windowRecordsMax && isBacklog(list, index, source, busyKeys)) {
       const previous = list.items[index - 1] as Range;
       const previousWeight = weightOf(previous);
@@ -92,16 +113,25 @@ export function select(list: RangeList, source: RecordSource, limits: SelectionL
     const isBlocked = isKeyed && busyKeys.has(range.key);
     if (isKeyed && !isBlocked) busyKeys.add(range.key);
     if (!isBlocked && isDue(range)) {
+      if (selection.isShrunk && range.deliveryCount !== selection.ranges[0]?.deliveryCount) break;
       const isSuspect = range.suspicion > 0;
+      const sizeMax = isSuspect ? 1 : deliverySizeMax(range, limits);
+      const isShrunk = !isSuspect && sizeMax < Number.POSITIVE_INFINITY;
+      const mayShrink = selection.isShrunk
+        ? selection.count < sizeMax
+        : limits.isEmpty && selection.count === 0;
       if (isSuspect && (!limits.acceptsSuspect || selection.count > 0)) selection.hasSkippedSuspect = true;
+      else if (isShrunk && !mayShrink) selection.hasSkippedShrunk = true;
       else {
-        const count = isKeyed || isSuspect ? 1 : Math.min(sizeOf(range), limits.recordsMax - selection.count);
+        recordsMax = Math.min(recordsMax, sizeMax);
+        const count = isKeyed ? 1 : Math.min(sizeOf(range), recordsMax - selection.count);
         const lastOffset = source.take(range.firstOffset, range.firstOffset + count - 1);
         if (lastOffset === undefined) break;
         list.splitAfter(index, lastOffset);
         selection.ranges.push(range);
         selection.count += sizeOf(range);
         selection.isSuspect = isSuspect;
+        selection.isShrunk = isShrunk;
       }
     }
     weight += weightOf(range);

@@ -384,11 +384,12 @@ export class ShareService {
   }
 
   #release(session: ShareSession, cause: 'closed' | 'disconnected'): void {
-    const { heldRecords, groupId } = session;
+    const { heldRecords, groupId, caller } = session;
     if (heldRecords === 0) return;
     for (const partition of this.#partitions.ofGroup(groupId)) {
-      if (cause === 'closed') partition.window.giveBackAll(session);
-      else partition.window.disconnect(session, heldRecords);
+      // An application closes a Kafka client when a record throws, and would otherwise retry that record forever.
+      if (cause === 'closed' && !caller.isKafka) partition.window.giveBackAll(session);
+      else partition.window.disconnect(session, heldRecords, cause);
       partition.update();
     }
   }

@@ -75,6 +75,8 @@ export interface Room {
   readonly bytesMax: number;
   readonly isEmpty: boolean;
   readonly acceptsSuspect: boolean;
+  /** True if the member may fail all records of a response because of one. */
+  readonly mayFailTogether: boolean;
 }
 
 /** Records that a fetch may acquire, as long as it does so synchronously. */
@@ -259,9 +261,12 @@ export class SharePartition implements MoveSource {
       windowRecordsMax: isClusterFull ? locksMax : limits.shareWindowRecordsMax,
       isOrdered: this.#cache.rules.isOrdered,
       acceptsSuspect: room.acceptsSuspect,
+      deliveryCountLimit: room.mayFailTogether ? window.config.deliveryCountLimit : Number.POSITIVE_INFINITY,
+      isEmpty: room.isEmpty,
       jobTimeMs: jobClock.nowMs(),
     });
-    this.#isDrained = selection.count === 0 && !selection.hasSkippedSuspect && !batches.stoppedBy;
+    const hasSkipped = selection.hasSkippedSuspect || selection.hasSkippedShrunk;
+    this.#isDrained = selection.count === 0 && !hasSkipped && !batches.stoppedBy;
     if (batches.stoppedBy === 'work') timers.soon(() => this.wake());
     if (window.lockedRecords >= locksMax) meter.counter(SHARE_METRICS.limited, 'locks').add();
     if (this.#writes.hasChanges) this.#host.writer.enqueue(this);
@@ -282,6 +287,7 @@ export class SharePartition implements MoveSource {
     const now = this.#now();
     if (this.window.config.concurrencyLimit > 0) this.#slots.spare -= selection.count;
     if (holder.leaseId) this.#arm(STORE_LEASE_AFTER_MS, now.monotonicMs);
+    if (selection.isShrunk) this.#host.meter.counter(SHARE_METRICS.limited, 'attempts').add();
     return this.window.acquire(selection.ranges, holder, now);
   }
 
@@ -602,6 +608,11 @@ export class SharePartition implements MoveSource {
       logger.warn(
         { ...this.#names(), offset: records.firstOffset },
         'A share group member disconnected while it held records; they are delivered again',
+      );
+    if (event === 'closed' && this.#mayWarn(event))
+      logger.info(
+        { ...this.#names(), offset: records.firstOffset },
+        'A Kafka share consumer closed while it held records; this counts as an attempt',
       );
     if (event === 'expired' && this.#mayWarn(event))
       logger.warn(

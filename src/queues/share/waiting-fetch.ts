@@ -163,6 +163,8 @@ export class WaitingFetch {
         bytesMax: bytesMax - pass.bytes,
         isEmpty: pass.count === 0,
         acceptsSuspect: pass.count === 0 && !request.excludesSuspects && session.suspicion === 0,
+        // Only queue workers have leases, and they decide on each job separately.
+        mayFailTogether: session.leaseId === undefined,
       });
       if (!partition.isReady || offer?.batches.stoppedBy) {
         // Records of a lower priority must not overtake those that are still being read.
@@ -182,7 +184,7 @@ export class WaitingFetch {
       pass.offers.push([target, partition, offer]);
       pass.count += selection.count;
       pass.bytes += batches.bytes;
-      if (selection.isSuspect) break;
+      if (selection.isSuspect || selection.isShrunk) break;
     }
     return pass;
   }
@@ -223,7 +225,9 @@ export class WaitingFetch {
     const { minBytes, maxRecords } = this.#fetch.request;
     if (count === 0) return false;
     if (bytes >= minBytes || count >= Math.min(maxRecords, permitted)) return true;
-    return offers.some(([, , { selection, batches }]) => selection.isSuspect || batches.stoppedBy);
+    return offers.some(
+      ([, , { selection, batches }]) => selection.isSuspect || selection.isShrunk || batches.stoppedBy,
+    );
   }
 
   #requestSlots(partition: SharePartition, pass: Pass, count: number): void {

@@ -47,6 +47,7 @@ export type RecordEvent =
   | 'reclaimed'
   | 'expired'
   | 'disconnected'
+  | 'closed'
   | 'discarded'
   | 'deleted'
   | 'exhausted';
@@ -88,6 +89,7 @@ export const STORE_LEASE_AFTER_MS = 200;
 const LOSS_ERRORS = {
   expired: 'the lock expired before the record was acknowledged',
   disconnected: 'the consumer crashed or lost its connection while it held the record',
+  closed: 'the consumer was closed while it held the record',
 };
 
 /**
@@ -156,8 +158,10 @@ export class ShareWindow {
   /** Locks the ranges of a selection for a member, and counts the attempt. */
   acquire(selected: readonly Range[], holder: Holder, now: Now): AcquiredRecords[] {
     const acquired: AcquiredRecords[] = [];
+    const deliverySize = selected.reduce((count, range) => count + sizeOf(range), 0);
     for (const range of selected) {
       this.#lock(range, holder, range.deliveryCount + 1, now);
+      range.deliverySize = deliverySize;
       const { firstOffset, lastOffset, deliveryCount } = range;
       const isSuspect = range.suspicion > 0;
       const last = acquired.at(-1);
@@ -288,10 +292,10 @@ export class ShareWindow {
       if (range.holder === holder && !kept.has(range)) this.#giveBack(range);
   }
 
-  /** Releases the records of a member that is presumed dead, and that held `heldRecords` on this node. */
-  disconnect(holder: Holder, heldRecords: number): void {
+  /** Releases the records of a member that may have failed on one of the `heldRecords` that it held on this node. */
+  disconnect(holder: Holder, heldRecords: number, cause: 'disconnected' | 'closed' = 'disconnected'): void {
     for (const range of this.ranges.items)
-      if (range.holder === holder) this.#lose(range, 'disconnected', heldRecords === 1);
+      if (range.holder === holder) this.#lose(range, cause, heldRecords === 1);
   }
 
   /** Expires locks and stores lasting leases. Returns the time until there is more to do. */
@@ -548,7 +552,7 @@ export class ShareWindow {
   }
 
   /**
-   * Handles records whose holder crashed or hung. Any record that it held may be the cause, so a loss ends a
+   * Handles records whose holder crashed, hung or closed. Any record that it held may be the cause, so a loss ends a
    * record only with evidence: it was a suspect, and it was either held alone or lost as a suspect before. Other
    * records keep their last attempt. There is no backoff, since most lost records have not failed.
    */

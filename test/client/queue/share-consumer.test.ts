@@ -2,7 +2,7 @@
 
 import { expect, test } from 'vitest';
 import { json, type ShareRecord } from '../../../src/client/index.ts';
-import { NO_BACKOFF, simulatedQueue } from './simulated-queue.ts';
+import { NO_BACKOFF, range, simulatedQueue } from './simulated-queue.ts';
 
 type Polled = ShareRecord<Uint8Array, unknown>;
 
@@ -67,3 +67,32 @@ test('an application that polls rarely and without waiting still gets records', 
   await wait(700);
   expect(await run(consumer.poll(0))).toMatchObject([{ value: 1, deliveryCount: 1 }]);
 });
+
+test.each([
+  { nodes: 1, partitions: 1, attempts: 5 },
+  { nodes: 1, partitions: 6, attempts: 2 },
+  { nodes: 3, partitions: 6, attempts: 2 },
+] as const)(
+  'a consumer that releases whole polls stores all good records ($nodes nodes, $partitions partitions, $attempts attempts)',
+  async ({ nodes, partitions, attempts }) => {
+    const { client, run, wait, world } = await simulatedQueue(nodes);
+    const admin = client.admin();
+    await run(admin.createTopic({ name: 'rows', partitions }));
+    const configs = { 'share.auto.offset.reset': 'earliest', 'share.delivery.count.limit': `${attempts}` };
+    await run(admin.alterConfigs({ group: 'rows' }, configs));
+    const rows = range(100).map((n) => ({ topic: 'rows', partition: n % partitions, value: `${n}` }));
+    await run(client.producer().sendMany(rows));
+    const consumer = client.shareConsumer({ group: 'rows', topics: ['rows'], value: json<number>() });
+    const isBad = (value: number | null) => (value as number) % 10 === 7;
+    const stored: number[] = [];
+    for (const endMs = world.nowMs + 40_000; world.nowMs < endMs; ) {
+      const records = await run(consumer.poll());
+      const hasFailed = records.some(({ value }) => isBad(value));
+      // Meanwhile, the long polls on the other leaders return.
+      await wait(100);
+      if (!hasFailed) stored.push(...records.map(({ value }) => value as number));
+      await run(Promise.all(records.map((each) => consumer[hasFailed ? 'release' : 'accept'](each))));
+    }
+    expect(stored.sort((a, b) => a - b)).toEqual(range(100).filter((value) => !isBad(value)));
+  },
+);

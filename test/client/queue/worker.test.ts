@@ -542,3 +542,19 @@ describe('request and reply', () => {
     expect(await Promise.all(codes)).toEqual(['TIMED_OUT', 'ABORTED', 'CLOSED']);
   });
 });
+
+test('after an outage, the last attempts of many jobs start together', async () => {
+  const { queue, add, work, until, run, world } = await simulatedQueue();
+  await run(queue.configure({ attempts: 5, ...NO_BACKOFF }));
+  await add(...range(2_000));
+  const lastAttemptsAtMs = new Set<number>();
+  const { completed } = work(
+    ({ attempt }) => {
+      if (attempt < 5) throw new Error('outage');
+      lastAttemptsAtMs.add(world.nowMs);
+    },
+    { concurrency: 100 },
+  );
+  await until(() => completed.length === 2_000);
+  expect(lastAttemptsAtMs.size).toBeLessThan(100);
+});

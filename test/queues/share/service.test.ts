@@ -150,6 +150,27 @@ test('outcomes, counts and backoffs survive a power loss, and a fetch without a 
   expect(await b.fetch()).toBe('4-4#2 5-5#1');
 });
 
+test('redeliveries shrink in both acquire modes, also after a leader change', async () => {
+  const { add, member, failOver } = await setUp(3, { 'share.retry.backoff.ms': '0' });
+  await add(8);
+  const a = member();
+  for (const count of [1, 2, 3]) {
+    expect(await a.fetch()).toBe(`0-7#${count}`);
+    await a.report('release', 0, 7);
+  }
+  expect(await a.fetch({ shareAcquireMode: 0 })).toBe('0-3#4');
+  await a.report('release', 0, 3);
+  await add(2);
+  await failOver();
+  const b = member();
+  for (const offset of [0, 1, 2, 3])
+    expect(await b.fetch({ shareAcquireMode: offset % 2 })).toBe(`${offset}-${offset}#5`);
+  // The new leader does not know the size of the last delivery, so it halves the fetch's limit.
+  expect(await b.fetch({ maxRecords: 6, shareAcquireMode: 0 })).toBe('4-6#4');
+  expect(await b.fetch()).toBe('7-7#4');
+  expect(await b.fetch()).toBe('8-9#1');
+});
+
 test('an isolated leader confirms nothing, and stops delivering before its successor starts', async () => {
   const { add, member, leader, world, cluster, wait } = await setUp(3);
   await add(4);

@@ -51,6 +51,8 @@ function partition(keys: readonly number[], configs: Record<string, string> = {}
         ...limits,
         ...now,
         acceptsSuspect: holder.suspicion === 0,
+        deliveryCountLimit: holder.leaseId ? Number.POSITIVE_INFINITY : config.deliveryCountLimit,
+        isEmpty: true,
       });
       return this.window.acquire(ranges, holder, now).flatMap(offsetsOf);
     },
@@ -251,6 +253,96 @@ test.each([1, 2, 5])('with %i attempts, only the records that crash their consum
   }
   expect(p.dead()).toEqual(poison);
   expect(p.window.ranges.items).toHaveLength(poison.length);
+});
+
+describe('a consumer that fails its whole poll', () => {
+  const NO_BACKOFF = { 'share.retry.backoff.ms': '0' };
+
+  /** Returns the sizes of the deliveries that contain the first record, if every attempt fails. */
+  function sizesOf(holder: Holder, limit: number): number[] {
+    const p = partition(unkeyed(100), { ...NO_BACKOFF, 'share.delivery.count.limit': `${limit}` });
+    const sizes: number[] = [];
+    for (let held = p.fetch(holder); held.length > 0; held = p.fetch(holder)) {
+      if (held.includes(0)) sizes.push(held.length);
+      p.report(holder, 'release');
+      p.flush();
+    }
+    return sizes;
+  }
+
+  test.each([
+    [1, [100]],
+    [2, [100, 1]],
+    [3, [100, 100, 1]],
+    [5, [100, 100, 100, 50, 1]],
+    [10, [100, 100, 100, 100, 100, 50, 25, 13, 7, 1]],
+  ])('gets ever fewer records in its %i attempts', (limit, sizes) => {
+    expect(sizesOf(member(), limit)).toEqual(sizes);
+  });
+
+  test('is not a queue worker, whose deliveries keep their size', () => {
+    expect(sizesOf({ ...member(), leaseId: 'worker' }, 5)).toEqual([100, 100, 100, 100, 100]);
+  });
+
+  test('gives up only the bad records, in any history', () => {
+    const step = fc.record({
+      kind: fc.constantFrom('poll', 'poll', 'poll', 'poll', 'flush', 'flush', 'wait', 'failover', 'close'),
+      who: fc.nat(2),
+      count: fc.constantFrom(1, 3, 10, 500),
+    });
+    const setting = fc.record({
+      limit: fc.integer({ min: 2, max: 7 }),
+      backoffMs: fc.constantFrom(0, 1000),
+      isOrdered: fc.boolean(),
+      bad: fc.uniqueArray(fc.nat(39), { minLength: 1, maxLength: 4 }),
+      // The consumer either releases its poll, or stops at the bad record and closes.
+      failure: fc.constantFrom('release', 'close'),
+    });
+    fc.assert(
+      fc.property(setting, fc.array(step, { maxLength: 80, size: 'max' }), (given, history) => {
+        const keys = unkeyed(40).map((key, offset) => (given.isOrdered ? offset % 9 : key));
+        const p = partition(keys, {
+          ...DEAD_LETTERS,
+          'share.delivery.count.limit': `${given.limit}`,
+          'share.retry.backoff.ms': `${given.backoffMs}`,
+          'share.retry.backoff.jitter': '0.2',
+          // A dead letter blocks its key until it is moved, which this model does not do.
+          ...(given.isOrdered && { 'errors.deadletterqueue.topic.name': '' }),
+        });
+        const holders = [member(), member(), member()];
+        const polled = new Map<Holder, number[]>();
+        const stored = new Set<number>();
+        const apply = ({ kind, who, count }: (typeof history)[number]) => {
+          const holder = holders[who] as Holder;
+          const held = polled.get(holder) ?? [];
+          if (kind === 'flush') p.flush();
+          else if (kind === 'wait') p.pass(count * 50);
+          else if (kind === 'failover') {
+            p.failOver();
+            polled.clear();
+          } else {
+            if (held.every((offset) => !given.bad.includes(offset))) {
+              for (const offset of held) stored.add(offset);
+              p.report(holder, 'accept');
+            } else if (given.failure === 'close' || kind === 'close')
+              p.window.disconnect(holder, holder.heldRecords, 'closed');
+            else p.report(holder, 'release');
+            polled.set(holder, kind === 'poll' ? p.fetch(holder, count) : []);
+          }
+        };
+        history.forEach(apply);
+        const isOver = () =>
+          keys.every((_, offset) => isFinished(p.stored, offset) || p.dead().includes(offset));
+        for (let round = 0; round < 500 && !isOver(); round++)
+          for (const kind of ['poll', 'flush', 'wait'] as const) apply({ kind, who: round % 3, count: 500 });
+        const bad = given.bad.toSorted((a, b) => a - b);
+        expect([...keys.keys()].filter((offset) => !stored.has(offset))).toEqual(bad);
+        expect(isOver()).toBe(true);
+        expect(p.dead()).toEqual(given.isOrdered ? [] : bad);
+      }),
+      { numRuns: 200 },
+    );
+  });
 });
 
 test('any history keeps locks exclusive, keys in order and finished records finished, and loses nothing', () => {
