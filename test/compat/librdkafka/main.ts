@@ -81,11 +81,11 @@ async function runScenario(scenario: Scenario, numbers: readonly string[]): Prom
   return [...kept, ...(await runAll(scenario, [...again, ...alone], 1))];
 }
 
-/** Returns the cases of the concurrency test, without the one that expects a close to cost an attempt. */
+/** Returns the cases of the concurrency test. */
 function casesOfAlone(): string[] {
   const source = readFileSync(join(suite, 'tests', `${ALONE}-share_consumer_concurrency.c`), 'utf8');
   const parts = Array.from(source.matchAll(/^ +do_test_(\w+)\(/gm), ([, part]) => part);
-  return parts.filter((part) => part !== 'chaos_consumer_lifecycle').map((part) => `${ALONE}:${part}`);
+  return [...new Set(parts)].map((part) => `${ALONE}:${part}`);
 }
 
 async function runAll(

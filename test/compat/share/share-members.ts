@@ -13,6 +13,8 @@ interface Delivery {
 }
 
 export interface ShareMember {
+  /** Polls once, briefly. */
+  poll(): Promise<Delivery[]>;
   /** Polls until some records arrive. */
   receive(): Promise<Delivery[]>;
   /** Acknowledges the received records with these types in rotation, and commits. Returns the error codes. */
@@ -52,6 +54,7 @@ export class ShareMembers {
     };
     await this.#call('join', id, topic, ...Object.entries(config).map((pair) => pair.join('=')));
     return {
+      poll: () => this.#call('poll', id),
       receive: () => this.#receive(id),
       commit: (...types) => this.#call('commit', id, ...types),
       close: () => this.#call('close', id),
