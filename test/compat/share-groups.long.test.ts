@@ -158,7 +158,7 @@ for (const [language, isAvailable, start] of [
       expect(await acceptAll(await join(queue.name), 2)).toEqual(['now', 'later']);
     });
 
-    test('finishes tracked jobs, which are immediate, delayed, released or rejected', async () => {
+    test('finishes tracked jobs, which are immediate, delayed, released or rejected', async ({ expect }) => {
       const queue = cluster.client.queue(`tracked-${language}`, { value: string });
       await queue.configure({ attempts: 2, backoff: { type: 'fixed', delayMs: 0 } });
       const member = await join(queue.name);
@@ -181,7 +181,7 @@ for (const [language, isAvailable, start] of [
       await expect.poll(() => queue.countJobs()).toMatchObject({ completed: 4, failed: 1, waiting: 0 });
     });
 
-    test('gets tracked jobs by their numeric priority', async () => {
+    test('gets tracked jobs by their numeric priority', async ({ expect }) => {
       const queue = cluster.client.queue(`numbered-${language}`, { value: string });
       await queue.configure({ attempts: 2 });
       for (const priority of [1, 40, 20, 30]) await queue.add(`${priority}`, { priority });

@@ -306,6 +306,8 @@ describe('a consumer that fails its whole poll', () => {
           'share.delivery.count.limit': `${given.limit}`,
           'share.retry.backoff.ms': `${given.backoffMs}`,
           'share.retry.backoff.jitter': '0.2',
+          // No history is long enough for a lock to expire.
+          'share.record.lock.duration.ms': '3600000',
           // A dead letter blocks its key until it is moved, which this model does not do.
           ...(given.isOrdered && { 'errors.deadletterqueue.topic.name': '' }),
         });
