@@ -109,6 +109,7 @@ const KEYS_BY_KAFKA_NAME: Readonly<Record<string, string>> = {
   'replica.lag.time.max.ms': 'limits.replicaLagTimeMaxMs',
   'broker.session.timeout.ms': 'limits.brokerSessionTimeoutMs',
   'broker.heartbeat.interval.ms': 'limits.brokerHeartbeatMs',
+  'group.initial.rebalance.delay.ms': 'limits.groupInitialRebalanceDelayMs',
   'group.max.size': 'limits.groupMembersMax',
   'group.consumer.max.size': 'limits.groupMembersMax',
   'group.min.session.timeout.ms': 'limits.groupMinSessionTimeoutMs',

@@ -399,6 +399,11 @@ export const limits = z.strictObject({
     .describe(
       "The maximum session timeout that a group member may request. Equivalent to Kafka's `group.max.session.timeout.ms`.",
     ),
+  groupInitialRebalanceDelayMs: ms(0, 24 * 3600 * 1000)
+    .default(GROUP_LIMITS.groupInitialRebalanceDelayMs)
+    .describe(
+      "How long the first member of an empty classic group waits for others before the first rebalance. Each new member extends the wait, up to the rebalance timeout. Equivalent to Kafka's `group.initial.rebalance.delay.ms`, whose default is 3 seconds.",
+    ),
   groupRebalanceTimeoutMsMax: ms(1000, 24 * 3600 * 1000)
     .default(GROUP_LIMITS.groupRebalanceTimeoutMsMax)
     .describe(

@@ -62,10 +62,12 @@ export async function configureQueue(queue: QueueContext, settings: QueueSetting
   for (const { name, value, source } of stored) {
     const isSet = source === 'group';
     const next = name in initial && !isSet ? initial[name] : wanted[name];
-    if (next !== undefined && (next === null ? isSet : String(next) !== value)) changes[name] = next;
+    // A cluster-wide default is shown only until the topics make this group a queue.
+    const differs = source === 'dynamic-default' || String(next) !== value;
+    if (next !== undefined && (next === null ? isSet : differs)) changes[name] = next;
   }
   if (Object.keys(changes).length > 0) await queue.admin.alterConfigs(resource, changes);
-  return settings.attempts ?? attemptsIn(stored);
+  return settings.attempts ?? (isNew ? readAttempts(queue) : attemptsIn(stored));
 }
 
 /** Fails for an unrelated topic that has the name of the queue's. */

@@ -6,6 +6,7 @@ import type { AlterConfigsRequest } from '../../protocol/messages/alter-configs.
 import type { IncrementalAlterConfigsRequest } from '../../protocol/messages/incremental-alter-configs.ts';
 import { ALL_BROKERS, brokerConfigProblem, canonicalBrokerConfig } from '../metadata/broker-configs.ts';
 import type { Draft } from './draft.ts';
+import { checkGroupDefaults } from './group-configs.ts';
 
 type ConfigChange = IncrementalAlterConfigsRequest['resources'][number]['configs'][number];
 type NewConfig = AlterConfigsRequest['resources'][number]['configs'][number];
@@ -37,6 +38,7 @@ export function alterBroker(draft: Draft, brokerName: string, changes: readonly 
   });
   const changed = records.filter(({ name, value }) => (before?.get(name) ?? null) !== value);
   if (changed.length === 0) return;
+  if (brokerId === ALL_BROKERS) checkGroupDefaults(draft, changed);
   draft.pushAll(changed);
   const configs = changed.map(({ name }) => name);
   if (brokerId === ALL_BROKERS) draft.note({ configs }, 'Altered the configs of all brokers');

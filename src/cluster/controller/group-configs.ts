@@ -1,4 +1,4 @@
-/** Alters group configs. */
+/** Alters group configs, and validates their cluster-wide defaults. */
 
 import { KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL, requireLevel } from '../../protocol/feature-levels.ts';
@@ -9,8 +9,12 @@ import {
   DEAD_LETTER_TOPIC_CONFIG,
   groupConfigProblem,
   groupConfigsConflict,
+  GROUP_DEFAULTS,
   QUEUE_CONTROL_CONFIGS,
+  STREAMS_TIMING_CONFIGS,
 } from '../metadata/group-config.ts';
+import { settingsOf } from '../metadata/group-settings.ts';
+import { ALL_BROKERS } from '../metadata/sections/broker-configs.ts';
 import type { ControllerConfig } from './config.ts';
 import type { Draft } from './draft.ts';
 
@@ -21,12 +25,16 @@ type NewConfig = AlterConfigsRequest['resources'][number]['configs'][number];
 const SET = 0;
 const DELETE = 1;
 
-/** Sets or deletes individual configs of a group, which need not exist. Either all changes apply or none. */
+/**
+ * Sets or deletes individual configs of a group, which need not exist. Either all changes apply or none. `isCopy`
+ * is true for the configs of another cluster, which has checked them against its own defaults.
+ */
 export function alterGroup(
   draft: Draft,
   groupId: string,
   changes: readonly ConfigChange[],
   config: ControllerConfig,
+  { isCopy = false } = {},
 ): void {
   const overrides = new Map(draft.image.groupConfigs.get(groupId)?.overrides);
   const records = changes
@@ -43,6 +51,8 @@ export function alterGroup(
   // An older node that forwards the request checks the permission for the untrimmed name.
   if (changes.some(({ name, value }) => name === DEAD_LETTER_TOPIC_CONFIG && value && value !== value.trim()))
     requireLevel(draft.image, FEATURE_LEVEL.clusterDefaults, 'spaces around a dead letter topic require');
+  const timing = records.find(({ name }) => STREAMS_TIMING_CONFIGS.includes(name));
+  if (timing) requireLevel(draft.image, FEATURE_LEVEL.clusterDefaults, `${timing.name} requires`);
   const control = records.find(({ name }) => QUEUE_CONTROL_CONFIGS.includes(name));
   if (control) requireLevel(draft.image, FEATURE_LEVEL.jobLeases, `${control.name} requires`);
   if (overrides.size === 0) checkNewGroup(draft, groupId, config);
@@ -50,10 +60,11 @@ export function alterGroup(
     if (value === null) overrides.delete(name);
     else overrides.set(name, value);
   }
-  const conflict = groupConfigsConflict(overrides);
+  const configs = records.map(({ name }) => name);
+  const conflict = !isCopy && groupConfigsConflict(settingsOf(draft.image, groupId, overrides), configs);
   if (conflict) throw new KafkaError('INVALID_CONFIG', conflict);
   draft.pushAll(records);
-  draft.note({ groupId, configs: records.map(({ name }) => name) }, 'Altered the configs of a group');
+  draft.note({ groupId, configs }, 'Altered the configs of a group');
 }
 
 /** Sets the given configs of a group and deletes all of its other configs. */
@@ -62,6 +73,7 @@ export function replaceGroup(
   groupId: string,
   configs: readonly NewConfig[],
   config: ControllerConfig,
+  { isCopy = false } = {},
 ): void {
   const before = draft.image.groupConfigs.get(groupId)?.overrides;
   const removed = [...(before?.keys() ?? [])].filter((own) => !configs.some(({ name }) => name === own));
@@ -69,7 +81,21 @@ export function replaceGroup(
     ...removed.sort().map((name) => ({ name, configOperation: DELETE, value: null })),
     ...configs.map((each) => ({ ...each, configOperation: SET })),
   ];
-  alterGroup(draft, groupId, changes, config);
+  alterGroup(draft, groupId, changes, config, { isCopy });
+}
+
+/** Validates the defaults for groups among changed cluster-wide broker configs. @throws KafkaError */
+export function checkGroupDefaults({ image }: Draft, changes: readonly NewConfig[]): void {
+  const changed = changes.filter(({ name }) => GROUP_DEFAULTS.has(name));
+  const defaults = new Map(image.brokerConfigs.get(ALL_BROKERS));
+  for (const { name, value } of changed) {
+    requireLevel(image, FEATURE_LEVEL.clusterDefaults, `${name} requires`);
+    if (value === null) defaults.delete(name);
+    else defaults.set(name, value);
+  }
+  const names = changed.map(({ name }) => name);
+  const conflict = groupConfigsConflict(defaults, names, 'group.');
+  if (conflict) throw new KafkaError('INVALID_CONFIG', conflict);
 }
 
 function valueAfter({ name, configOperation, value }: ConfigChange): string | null {

@@ -1,6 +1,8 @@
 /** The limits and intervals of the group coordinator. */
 
 import { REGEX_SIZE_MAX } from '../../platform/text/patterns.ts';
+import { intervalWithin } from '../metadata/group-config.ts';
+import { settingsOf } from '../metadata/group-settings.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 
 export interface GroupLimits {
@@ -102,16 +104,18 @@ export const GROUP_LIMITS: GroupLimits = {
   shareRangesMax: 1_000_000,
 };
 
-/** Returns the limits with the timeouts that a group's `consumer.*` configs override. */
+/** Returns the limits with the timeouts that the configs of a consumer or streams group override. */
 export function withGroupConfigs(limits: GroupLimits, image: MetadataImage, groupId: string): GroupLimits {
-  const overrides = image.groupConfigs.get(groupId)?.overrides;
-  if (!overrides) return limits;
-  const timeoutMs = overrides.get('consumer.session.timeout.ms') ?? limits.groupConsumerSessionTimeoutMs;
-  const intervalMs =
-    overrides.get('consumer.heartbeat.interval.ms') ?? limits.groupConsumerHeartbeatIntervalMs;
+  const kind = image.groups.get(groupId)?.kind === 'streams' ? 'streams' : 'consumer';
+  const settings = settingsOf(image, groupId);
+  const timeout = settings.get(`${kind}.session.timeout.ms`);
+  const interval = settings.get(`${kind}.heartbeat.interval.ms`);
+  if (timeout === undefined && interval === undefined) return limits;
+  const timeoutMs = Number(timeout ?? limits.groupConsumerSessionTimeoutMs);
+  const intervalMs = Number(interval ?? limits.groupConsumerHeartbeatIntervalMs);
   return {
     ...limits,
-    groupConsumerSessionTimeoutMs: Number(timeoutMs),
-    groupConsumerHeartbeatIntervalMs: Number(intervalMs),
+    groupConsumerSessionTimeoutMs: timeoutMs,
+    groupConsumerHeartbeatIntervalMs: intervalWithin(timeoutMs, intervalMs),
   };
 }

@@ -1,6 +1,7 @@
 /** Dynamic broker configs, which use Kafka's names and can be changed at run time. */
 
 import { canonicalValue } from './config-text.ts';
+import { GROUP_DEFAULTS, type GroupConfigDefinition, groupConfigProblem } from './group-config.ts';
 import type { MetadataImage } from './image.ts';
 import { ALL_BROKERS } from './sections/broker-configs.ts';
 import { TOPIC_DEFAULTS, topicConfigProblem } from './topic-config.ts';
@@ -100,6 +101,20 @@ const topicDefault = ({ name, type, default: fallback }: TopicConfigDefinition):
   isValid: (value) => topicConfigProblem(name, value) === undefined,
 });
 
+/** Defines a dynamic broker config that sets the default of a group config. */
+function groupDefault(definition: GroupConfigDefinition): BrokerConfigDefinition {
+  const { name, type, default: fallback } = definition;
+  return {
+    type,
+    default: fallback,
+    only: 'all',
+    expects:
+      'min' in definition ? `a whole number from ${definition.min} to ${definition.max}` : `a valid ${name}`,
+    doc: `The default \`${name}\` for groups that do not override it.${name.startsWith('share.') ? ' Queues ignore it.' : ''}`,
+    isValid: (value) => groupConfigProblem(name, value) === undefined,
+  };
+}
+
 /** Maps Kafka's connection limit configs to the corresponding keys of the node's config file. */
 export const CONNECTION_LIMITS = {
   'max.connections': 'connectionsMax',
@@ -193,6 +208,7 @@ export const BROKER_CONFIGS: ReadonlyMap<string, BrokerConfigDefinition> = new M
   ['num.network.threads', wholeNumber('int', 1, '3', NO_POOL)],
   ['num.recovery.threads.per.data.dir', wholeNumber('int', 1, '2', NO_POOL)],
   ['num.replica.fetchers', wholeNumber('int', 1, '1', NO_POOL)],
+  ...Array.from(GROUP_DEFAULTS, ([name, definition]) => [name, groupDefault(definition)] as const),
   ...Array.from(TOPIC_DEFAULTS, ([name, definition]) => [name, topicDefault(definition)] as const),
 ]);
 

@@ -21,6 +21,19 @@ export const DEAD_LETTER_TOPIC_CONFIG = 'errors.deadletterqueue.topic.name';
 /** The configs that nodes below the feature level `jobLeases` would ignore. */
 export const QUEUE_CONTROL_CONFIGS: readonly string[] = ['share.paused', 'share.concurrency.limit'];
 
+/** The configs that nodes below the feature level `clusterDefaults` would ignore. */
+export const STREAMS_TIMING_CONFIGS: readonly string[] = [
+  'streams.session.timeout.ms',
+  'streams.heartbeat.interval.ms',
+  'streams.initial.rebalance.delay.ms',
+];
+
+/** The group configs that apply to a streams group while it does not set their `streams.*` counterparts. */
+export const STREAMS_FALLBACKS: ReadonlyMap<string, string> = new Map([
+  ['streams.session.timeout.ms', 'consumer.session.timeout.ms'],
+  ['streams.heartbeat.interval.ms', 'consumer.heartbeat.interval.ms'],
+]);
+
 /** A config whose value is text with its own syntax. */
 interface TextRow {
   readonly type: 'string';
@@ -32,7 +45,7 @@ interface TextRow {
 }
 
 /** The configs that were set on a group, by name. */
-interface Overrides {
+export interface Overrides {
   get(name: string): string | undefined;
 }
 
@@ -176,14 +189,35 @@ const TABLE = {
     default: '45000',
     min: 1_000,
     max: HOUR_MS,
-    doc: 'The session timeout of Kafka clients with `group.protocol=consumer` or `streams`.',
+    doc: 'The session timeout of Kafka clients with `group.protocol=consumer`.',
   },
   'consumer.heartbeat.interval.ms': {
     type: 'int',
     default: '3000',
     min: 100,
     max: HOUR_MS,
-    doc: "The heartbeat interval of Kafka clients with `group.protocol=consumer` or `streams`. Kafka's default is 5000.",
+    doc: "The heartbeat interval of Kafka clients with `group.protocol=consumer`. Kafka's default is 5000.",
+  },
+  'streams.session.timeout.ms': {
+    type: 'int',
+    default: '45000',
+    min: 1_000,
+    max: HOUR_MS,
+    doc: 'The session timeout of Kafka Streams with `group.protocol=streams`. If the group sets only `consumer.session.timeout.ms`, that applies.',
+  },
+  'streams.heartbeat.interval.ms': {
+    type: 'int',
+    default: '3000',
+    min: 100,
+    max: HOUR_MS,
+    doc: "The heartbeat interval of Kafka Streams with `group.protocol=streams`. If the group sets only `consumer.heartbeat.interval.ms`, that applies. Kafka's default is 5000.",
+  },
+  'streams.initial.rebalance.delay.ms': {
+    type: 'int',
+    default: '0',
+    min: 0,
+    max: INT_MAX,
+    doc: "How long the first member of an empty streams group waits for others before tasks are assigned. Kafka's default is 3000.",
   },
   'streams.num.standby.replicas': {
     type: 'int',
@@ -208,12 +242,39 @@ const TABLE = {
   },
 } as const satisfies Record<string, TopicConfigRow | TextRow>;
 
+/** The configs for which Kafka has a broker config, named `group.` and the config's name, that sets the default. */
+const WITH_BROKER_CONFIG: ReadonlySet<string> = new Set<keyof typeof TABLE>([
+  'share.record.lock.duration.ms',
+  'share.delivery.count.limit',
+  'share.partition.max.record.locks',
+  'share.session.timeout.ms',
+  'share.heartbeat.interval.ms',
+  'share.assignment.interval.ms',
+  'consumer.session.timeout.ms',
+  'consumer.heartbeat.interval.ms',
+  'streams.session.timeout.ms',
+  'streams.heartbeat.interval.ms',
+  'streams.initial.rebalance.delay.ms',
+  'streams.num.standby.replicas',
+  'streams.num.warmup.replicas',
+  'streams.acceptable.recovery.lag',
+]);
+
 /** The definition of a group config: its name, default, description, type and valid values. */
-export type GroupConfigDefinition = (TopicConfigRow | TextRow) & { readonly name: string };
+export type GroupConfigDefinition = (TopicConfigRow | TextRow) & {
+  readonly name: string;
+  /** The dynamic broker config that sets the cluster-wide default. */
+  readonly brokerConfig?: string;
+};
 
 /** All group config definitions by name. */
 export const GROUP_CONFIGS: ReadonlyMap<string, GroupConfigDefinition> = new Map(
-  Object.entries<TopicConfigRow | TextRow>(TABLE).map(([name, row]) => [name, { name, ...row }]),
+  Object.entries<TopicConfigRow | TextRow>(TABLE).map(([name, row]) => [name, { name, ...row, ...(WITH_BROKER_CONFIG.has(name) && { brokerConfig: `group.${name}` }) }]),
+);
+
+/** The group configs that have a cluster-wide default, keyed by the name of the broker config. */
+export const GROUP_DEFAULTS: ReadonlyMap<string, GroupConfigDefinition> = new Map(
+  [...GROUP_CONFIGS.values()].flatMap((each) => (each.brokerConfig ? [[each.brokerConfig, each]] : [])),
 );
 
 /** Returns the form in which a value of a group config is stored. */
@@ -236,26 +297,47 @@ function textProblem({ accepts, form }: TextRow, value: string): string | undefi
     : `${form.replaceAll('`', '')}, not ${JSON.stringify(value)}`;
 }
 
-/** Returns an error message if the individually valid overrides of a group contradict each other. */
-export function groupConfigsConflict(overrides: Overrides): string | undefined {
-  const number = (name: keyof typeof TABLE) => Number(overrides.get(name) ?? TABLE[name].default);
-  for (const kind of ['share', 'consumer'] as const) {
+/**
+ * Returns an error message if one of the `changed` configs contradicts another config. `prefix` precedes each name,
+ * for the broker configs that set the defaults.
+ */
+export function groupConfigsConflict(
+  configs: Overrides,
+  changed: readonly string[],
+  prefix: '' | 'group.' = '',
+): string | undefined {
+  const number = (name: keyof typeof TABLE) => Number(configs.get(prefix + name) ?? TABLE[name].default);
+  for (const kind of ['share', 'consumer', 'streams'] as const) {
     const [interval, timeout] = [`${kind}.heartbeat.interval.ms`, `${kind}.session.timeout.ms`] as const;
-    if (number(interval) >= number(timeout))
-      return `${interval} (${number(interval)}) must be below ${timeout} (${number(timeout)})`;
+    const isChanged = changed.includes(prefix + interval) || changed.includes(prefix + timeout);
+    if (isChanged && number(interval) >= number(timeout))
+      return `${prefix}${interval} (${number(interval)}) must be below ${prefix}${timeout} (${number(timeout)})`;
   }
   return undefined;
 }
 
-/** Parses the effective configs of a streams group whose members request `requestedStandbys` replicas. */
+/**
+ * Returns a heartbeat interval that keeps a session alive. A changed cluster-wide default can contradict a config
+ * that a group set earlier.
+ */
+export function intervalWithin(sessionTimeoutMs: number, intervalMs: number): number {
+  return intervalMs < sessionTimeoutMs ? intervalMs : Math.floor(sessionTimeoutMs / 3);
+}
+
+/**
+ * Parses the effective configs of a streams group. The standby replicas that its members request take precedence
+ * over the cluster-wide default, but not over the group's `own` config.
+ */
 export function parseStreamsConfig(
-  overrides: Overrides | undefined,
+  settings: Overrides,
+  own?: Overrides,
   requestedStandbys = 0,
 ): Readonly<Record<'standbyReplicas' | 'warmupReplicas' | 'acceptableRecoveryLag', number>> {
-  const number = (name: keyof typeof TABLE) => Number(overrides?.get(name) ?? TABLE[name].default);
+  const number = (name: keyof typeof TABLE) => Number(settings.get(name) ?? TABLE[name].default);
   const standbys = 'streams.num.standby.replicas';
+  const isRequested = requestedStandbys > 0 && own?.get(standbys) === undefined;
   return {
-    standbyReplicas: Number(overrides?.get(standbys) ?? Math.min(requestedStandbys, TABLE[standbys].max)),
+    standbyReplicas: isRequested ? Math.min(requestedStandbys, TABLE[standbys].max) : number(standbys),
     warmupReplicas: number('streams.num.warmup.replicas'),
     acceptableRecoveryLag: number('streams.acceptable.recovery.lag'),
   };
@@ -302,7 +384,7 @@ export function parseShareConfig(overrides: Overrides): ShareGroupConfig {
     deliveryCountLimit: number('share.delivery.count.limit'),
     recordLocksMax: number('share.partition.max.record.locks'),
     sessionTimeoutMs: number('share.session.timeout.ms'),
-    heartbeatIntervalMs: number('share.heartbeat.interval.ms'),
+    heartbeatIntervalMs: intervalWithin(number('share.session.timeout.ms'), number('share.heartbeat.interval.ms')),
     backoff: {
       type: text('share.retry.backoff.type') === 'fixed' ? 'fixed' : 'exponential',
       delayMs,

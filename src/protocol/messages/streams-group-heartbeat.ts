@@ -56,6 +56,7 @@ export const STREAMS_STATUS = {
   incorrectlyPartitionedTopics: 2,
   missingInternalTopics: 3,
   shutdownApplication: 4,
+  assignmentDelayed: 5,
 } as const;
 
 /**

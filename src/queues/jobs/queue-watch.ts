@@ -4,7 +4,7 @@
  */
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
-import { shareConfigOf } from '../../cluster/metadata/sections/group-configs.ts';
+import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import { hasLeases, sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { isFinished } from '../../cluster/metadata/share-ranges.ts';
 import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';

@@ -6,7 +6,7 @@
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import { frozenAppendError, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
-import { shareConfigOf } from '../../cluster/metadata/sections/group-configs.ts';
+import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Random } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';

@@ -2,7 +2,7 @@
 
 import { inOrder, inStableOrder } from '../../cluster/metadata/in-order.ts';
 import { isFrozen } from '../../cluster/metadata/sections/freezes.ts';
-import { shareConfigOf } from '../../cluster/metadata/sections/group-configs.ts';
+import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { ERROR_CODE, type ErrorName } from '../../protocol/errors.ts';
 import type { Partition } from '../../storage/replication/partition.ts';

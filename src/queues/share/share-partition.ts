@@ -5,7 +5,7 @@
 
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { freezeOf, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
-import { shareConfigOf } from '../../cluster/metadata/sections/group-configs.ts';
+import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import {
   recordLocksOf,
   type SharePartitionImage,

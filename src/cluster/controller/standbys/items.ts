@@ -116,7 +116,7 @@ export class ItemWriter {
         break;
       case 'GroupConfig':
         if (!isPromotedQueue(draft.image, first.groupId))
-          replaceGroup(draft, first.groupId, wanted('GroupConfig'), config);
+          replaceGroup(draft, first.groupId, wanted('GroupConfig'), config, { isCopy: true });
         break;
       case 'CreateGroup':
         if (isRemoved) removeGroup(draft, first.groupId);

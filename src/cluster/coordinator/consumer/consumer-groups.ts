@@ -277,7 +277,7 @@ export class ConsumerGroups {
   #leave(
     image: MetadataImage,
     request: HeartbeatRequest,
-    { connectionId }: ClientInfo,
+    { connectionId, usesServerTimeouts }: ClientInfo,
     now: Now,
   ): Decision<HeartbeatResponse> {
     const { groupId, memberId, memberEpoch } = request;
@@ -288,7 +288,8 @@ export class ConsumerGroups {
       // A static member that leaves temporarily releases its partitions but keeps its target assignment. It
       // gets the same partitions back if it returns within its session timeout.
       group.put({ ...member, ...NOTHING_HELD, memberEpoch });
-      this.#sessions.touch(groupId, member, connectionId, now.monotonicMs).revokeByMs = undefined;
+      const session = this.#sessions.touch(groupId, member, connectionId, now.monotonicMs, usesServerTimeouts);
+      session.revokeByMs = undefined;
     } else {
       group.remove(memberId);
       group.rebalance(image, now.wallMs);

@@ -115,7 +115,7 @@ export class Sessions {
   ): Session {
     const session = this.#session(groupId, member.memberId);
     session.silentAtMs = nowMs + this.#silenceMs(member);
-    session.expiresAtMs = nowMs + this.#timeoutMs(member);
+    session.expiresAtMs = usesServerTimeouts ? nowMs + this.#timeoutMs(member) : session.silentAtMs;
     session.connectionIds.heartbeat = connectionId;
     session.lastConnectionId = connectionId;
     session.endsWithConnection = usesServerTimeouts && member.instanceId === null;
@@ -123,9 +123,9 @@ export class Sessions {
   }
 
   /**
-   * Returns the time without a heartbeat after which a member is removed. A static consumer-protocol member
+   * Returns the time without a heartbeat after which a member is removed. A static member of Odradek's client
    * gets at least `groupConsumerSessionTimeoutMs`, so that its process can restart without losing its
-   * partitions.
+   * partitions. After a failover every static member does, because the kind of client is not stored.
    */
   #timeoutMs(member: SessionMember): number {
     if (member.instanceId === null || member.classic !== null) return this.#silenceMs(member);

@@ -14,7 +14,7 @@ import type {
 import type { GroupImage, GroupMemberImage, MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { isForeignPriority } from '../../metadata/queue-topics.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
-import { shareConfigOf } from '../../metadata/sections/group-configs.ts';
+import { shareConfigOf } from '../../metadata/group-settings.ts';
 import { hasLeases } from '../../metadata/sections/share-state.ts';
 import { REMOVALS_PER_TICK, type Removal } from '../consumer/consumer-groups.ts';
 import { Sessions } from '../consumer/sessions.ts';

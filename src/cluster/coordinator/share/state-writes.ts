@@ -9,7 +9,7 @@ import { ARRAY_LENGTH_MAX } from '../../../protocol/schema.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import { isFrozen } from '../../metadata/sections/freezes.ts';
-import { shareConfigOf } from '../../metadata/sections/group-configs.ts';
+import { shareConfigOf } from '../../metadata/group-settings.ts';
 import {
   type SharePartitionImage,
   sharePartitionOf,

@@ -4,6 +4,7 @@
  */
 
 import { parseStreamsConfig } from '../../metadata/group-config.ts';
+import { settingsOf } from '../../metadata/group-settings.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import type { GroupImage, StreamsTopology } from '../../metadata/sections/groups.ts';
@@ -45,6 +46,25 @@ export class TaskPlanner {
   readonly #reports = new Map<string, Map<string, Report>>();
   /** The topics and configs that each topology's assignment reflects from the given group epoch on. */
   readonly #checked = new WeakMap<StreamsTopology, { readonly inputs: string; readonly epoch: number }>();
+  /** The time at which each group in its initial rebalance delay got its first member. */
+  readonly #delayedSinceMs = new Map<string, number>();
+
+  /** Withholds the tasks of a group until `remainingDelayMs` or `endDelay` ends the delay. */
+  startDelay(groupId: string, nowMs: number): void {
+    this.#delayedSinceMs.set(groupId, nowMs);
+  }
+
+  /** Returns what is left of a group's initial rebalance delay of `delayMs`, and ends the delay at 0. */
+  remainingDelayMs(groupId: string, delayMs: number, nowMs: number): number {
+    const sinceMs = this.#delayedSinceMs.get(groupId) ?? Number.NEGATIVE_INFINITY;
+    const remainingMs = Math.max(0, Math.ceil(sinceMs + delayMs - nowMs));
+    if (remainingMs === 0) this.endDelay(groupId);
+    return remainingMs;
+  }
+
+  endDelay(groupId: string): void {
+    this.#delayedSinceMs.delete(groupId);
+  }
 
   reportOf(groupId: string, memberId: string): Report | undefined {
     return this.#reports.get(groupId)?.get(memberId);
@@ -59,9 +79,10 @@ export class TaskPlanner {
     else this.#reports.delete(groupId);
   }
 
-  /** Forgets the reports of an earlier term. */
+  /** Forgets the reports and delays of an earlier term. */
   reset(): void {
     this.#reports.clear();
+    this.#delayedSinceMs.clear();
   }
 
   /** Makes the next heartbeat check the assignment, because a member's process, tags or topology changed. */
@@ -74,7 +95,8 @@ export class TaskPlanner {
     if (!stored.topology) return false;
     const { sources, status } = resolveTopology(stored.topology, image);
     const config = configOf(image, stored, group);
-    const inputs = JSON.stringify([config, status.length, sources.map(({ counts }) => [...counts])]);
+    const isDelayed = this.#delayedSinceMs.has(stored.id);
+    const inputs = JSON.stringify([config, isDelayed, status.length, sources.map(({ counts }) => [...counts])]);
     const checked = this.#checked.get(stored.topology);
     const offsets = this.reportOf(stored.id, memberId)?.offsets;
     const hasCaughtUp = [...toTaskIds(streamsMemberOf(stored, memberId).targetCopies.warmupTasks)].some(
@@ -106,10 +128,11 @@ export class TaskPlanner {
     if (topology !== stored.topology || earlier.length !== stored.earlierTopologies.length)
       records.push({ type: 'GroupTopology', groupId, topology, earlier });
     const targets = new Map<string, ReadonlySet<PartitionKey>>();
+    if (members.length === 0) this.endDelay(groupId);
     if (!topology || members.length === 0) return { targets, records };
 
     const { sources, status } = resolveTopology(topology, image);
-    const isReady = status.length === 0;
+    const isReady = status.length === 0 && !this.#delayedSinceMs.has(groupId);
     const candidates = members.map(({ memberId, processId, topologyEpoch, targetCopies }): Candidate => {
       const isStale = topologyEpoch !== topology.epoch;
       const runnable = isStale ? unchanged(sources, sourcesOfMember(image, stored, memberId)) : sources;
@@ -165,7 +188,8 @@ function configOf(image: MetadataImage, stored: GroupImage, group: Group): Assig
     const tag = stored.streamsMembers.get(memberId)?.clientTags.find(({ key }) => key === STANDBY_TAG);
     requested = Math.max(requested, Number.parseInt(tag?.value ?? '', 10) || 0);
   }
-  const config = parseStreamsConfig(image.groupConfigs.get(stored.id)?.overrides, requested);
+  const own = image.groupConfigs.get(stored.id)?.overrides;
+  const config = parseStreamsConfig(settingsOf(image, stored.id), own, requested);
   return storesMembers(image) ? config : { ...config, standbyReplicas: 0, warmupReplicas: 0 };
 }
 

@@ -14,6 +14,7 @@ import {
   UNCHANGED_RESPONSE,
 } from '../../../protocol/messages/streams-group-heartbeat.ts';
 import { parseStreamsConfig } from '../../metadata/group-config.ts';
+import { settingsOf } from '../../metadata/group-settings.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import type { GroupImage } from '../../metadata/sections/groups.ts';
@@ -67,11 +68,15 @@ export class StreamsGroups {
     if (updates.length > 0) this.#planner.invalidate(group.topology);
     const topology = topologyOf(group, memberId);
     const resolved = resolveTopology(topology, image);
+    const settings = settingsOf(image, groupId);
+    if (group.members.size === 0) this.#planner.startDelay(groupId, now.monotonicMs);
+    const configuredMs = Number(settings.get('streams.initial.rebalance.delay.ms') ?? 0);
+    const delayMs = this.#planner.remainingDelayMs(groupId, configuredMs, now.monotonicMs);
     const { records, reply } = this.#reconcileActive(image, group, request, resolved, client, now);
     if (group.members.size === 0) this.#stopping.delete(groupId);
     if (request.shutdownApplication) this.#stopping.add(groupId);
     const assigned = this.#assign(after(image, records), request, reply.assignment !== null);
-    const { acceptableRecoveryLag } = parseStreamsConfig(image.groupConfigs.get(groupId)?.overrides);
+    const { acceptableRecoveryLag } = parseStreamsConfig(settings);
     return {
       records: [...updates, ...records, ...assigned.records],
       reply: {
@@ -83,13 +88,15 @@ export class StreamsGroups {
         heartbeatIntervalMs:
           resolved.missing.length > 0
             ? this.#limits.groupRebalanceHeartbeatIntervalMs
-            : reply.heartbeatIntervalMs,
+            : Math.min(reply.heartbeatIntervalMs, delayMs || Number.POSITIVE_INFINITY),
         acceptableRecoveryLag,
         acceptableRecoveryLagLegacy: acceptableRecoveryLag,
         taskOffsetIntervalMs: TASK_OFFSET_INTERVAL_MS,
         status: [
           ...(topology === group.topology ? [] : [STALE]),
           ...resolved.status,
+          // Odradek's client logs this status as a problem.
+          ...(delayMs > 0 && !client.usesServerTimeouts ? [DELAYED] : []),
           ...(this.#stopping.has(groupId) ? [STOPPING] : []),
         ],
       },
@@ -126,6 +133,7 @@ export class StreamsGroups {
       );
     } catch (error) {
       this.#planner.setReport(groupId, memberId, known);
+      if (group.members.size === 0) this.#planner.endDelay(groupId);
       throw error;
     }
   }
@@ -241,6 +249,11 @@ function withIdleWarmups(report: Report, known: Report | undefined, { monotonicM
 const STALE = {
   statusCode: STREAMS_STATUS.staleTopology,
   statusDetail: 'other members run a newer topology, so this member gets no new tasks',
+};
+
+const DELAYED = {
+  statusCode: STREAMS_STATUS.assignmentDelayed,
+  statusDetail: 'the group waits for more members (streams.initial.rebalance.delay.ms)',
 };
 
 const STOPPING = {

@@ -11,11 +11,11 @@ import { section } from '../section.ts';
 export interface GroupConfigImage {
   /** The values that were set, keyed by config name. */
   readonly overrides: PersistentMap<string, string>;
+  /** The parsed overrides, without the cluster-wide defaults that `shareConfigOf` adds. */
   readonly share: ShareGroupConfig;
 }
 
 const NONE = persistentMap<string, string>();
-const DEFAULTS = parseShareConfig(NONE);
 
 export const groupConfigs = section({
   /** The configs of the groups that override any default, keyed by group id. */
@@ -44,8 +44,3 @@ export const groupConfigs = section({
       for (const [name, value] of inOrder(overrides)) yield { type: 'GroupConfig', groupId, name, value };
   },
 });
-
-/** Returns the effective configs of a share group. The object stays the same until a config changes. */
-export function shareConfigOf(image: typeof groupConfigs.empty, groupId: string): ShareGroupConfig {
-  return image.groupConfigs.get(groupId)?.share ?? DEFAULTS;
-}

@@ -4,7 +4,7 @@
  */
 
 import { addTo } from '../../../client/grouping.ts';
-import { shareConfigOf } from '../../../cluster/metadata/sections/group-configs.ts';
+import { shareConfigOf } from '../../../cluster/metadata/group-settings.ts';
 import { advance, finishedRange, isFinished, lagOf } from '../../../cluster/metadata/share-ranges.ts';
 import { DEAD_LETTER_HEADER } from '../../../protocol/dead-letter-headers.ts';
 import { ATTEMPTS_HEADER } from '../../../protocol/delay-headers.ts';

@@ -1,5 +1,6 @@
 import { ALL_BROKERS, BROKER_CONFIGS } from '../../../cluster/metadata/broker-configs.ts';
 import { GROUP_CONFIGS } from '../../../cluster/metadata/group-config.ts';
+import { valuesOfGroupConfig } from '../../../cluster/metadata/group-settings.ts';
 import type { MetadataImage, TopicImage } from '../../../cluster/metadata/image.ts';
 import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { persistentMap } from '../../../cluster/metadata/persistent-map.ts';
@@ -116,17 +117,16 @@ function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults'
   });
 }
 
-function groupEntries({ groupConfigs }: MetadataImage, groupId: string): Entry[] {
-  return Array.from(GROUP_CONFIGS.values(), ({ name, default: fallback, type, doc }) => {
-    const value = groupConfigs.get(groupId)?.overrides.get(name);
-    const own = value === undefined ? [] : [{ name, value, source: CONFIG_SOURCE.group }];
+function groupEntries(image: MetadataImage, groupId: string): Entry[] {
+  return Array.from(GROUP_CONFIGS.values(), ({ name, brokerConfig = name, default: fallback, type, doc }) => {
+    const set = valuesOfGroupConfig(image, groupId, name);
     return {
       name,
-      value: value ?? fallback,
+      value: set[0]?.value ?? fallback,
       readOnly: false,
-      configSource: own[0]?.source ?? CONFIG_SOURCE.default,
+      configSource: set[0]?.source ?? CONFIG_SOURCE.default,
       isSensitive: false,
-      synonyms: [...own, { name, value: fallback, source: CONFIG_SOURCE.default }],
+      synonyms: [...set, { name: brokerConfig, value: fallback, source: CONFIG_SOURCE.default }],
       configType: CONFIG_TYPE[type],
       documentation: doc,
     };
