@@ -34,7 +34,6 @@ import { checkNotFrozen } from '../metadata/frozen-changes.ts';
 import type { MetadataImage } from '../metadata/image.ts';
 import { Leadership } from '../metadata/leadership.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
-import type { Phase } from './classic/classic-group.ts';
 import type { Outcome } from './classic/classic-groups.ts';
 import type { JoinContext } from './classic/joining.ts';
 import type { DelayedResponse } from './classic/responses.ts';
@@ -52,6 +51,7 @@ import { COORDINATOR_METRICS } from './metrics.ts';
 import { expiredOffsets, fetchOffsets, nextGroups } from './offsets.ts';
 import { type ListOffsetsAt, ShareCoordinator } from './share/coordinator.ts';
 import { SteppedJobs } from './stepped-jobs.ts';
+import type { LiveGroups } from './subscriptions.ts';
 import { sampleGroups } from './usage.ts';
 import { groupIsFull } from './validate.ts';
 import { WaitingRequests } from './waiting-requests.ts';
@@ -319,7 +319,7 @@ export class GroupCoordinator {
 
   readonly listGroups: Handles<typeof ListGroups> = (request) =>
     this.#handle(ListGroups, request, async (term) =>
-      this.#listings.run(listGroups(await term.log.read(), request, this.#phaseOf)),
+      this.#listings.run(listGroups(await term.log.read(), request, this.#live)),
     );
 
   /** Handles ConsumerGroupDescribe. With `alsoClassic`, classic groups are described too. */
@@ -330,7 +330,7 @@ export class GroupCoordinator {
     return this.#handle(ConsumerGroupDescribe, request, async (term) => {
       const image = await term.log.read();
       const groups = request.groupIds.map((groupId) =>
-        describeGroup(image, groupId, this.#phaseOf, alsoClassic),
+        describeGroup(image, groupId, this.#live, alsoClassic),
       );
       return { throttleTimeMs: 0, groups };
     });
@@ -340,7 +340,7 @@ export class GroupCoordinator {
   readonly describeClassicGroups: Handles<typeof DescribeGroups> = (request) =>
     this.#handle(DescribeGroups, request, async (term) => {
       const image = await term.log.read();
-      const groups = request.groups.map((groupId) => describeClassicGroup(image, groupId, this.#phaseOf));
+      const groups = request.groups.map((groupId) => describeClassicGroup(image, groupId, this.#live));
       return { throttleTimeMs: 0, groups };
     });
 
@@ -354,7 +354,7 @@ export class GroupCoordinator {
   readonly deleteGroups: Handles<typeof DeleteGroups> = (request) =>
     this.#handle(DeleteGroups, request, async (term) => {
       const { groupsNames: groupIds } = request;
-      const { records, response } = decideDeleteGroups(term.log.image(), groupIds, this.#phaseOf);
+      const { records, response } = decideDeleteGroups(term.log.image(), groupIds, this.#live.phaseOf);
       await term.log.append(groupIds, records);
       if (records.length > 0) this.#logger.info({ groupIds }, 'Groups deleted');
       return response;
@@ -363,12 +363,15 @@ export class GroupCoordinator {
   readonly deleteOffsets: Handles<typeof OffsetDelete> = (request) =>
     this.#handle(OffsetDelete, request, async (term) => {
       term.log.appendWaiting();
-      const { records, response } = decideDeleteOffsets(term.log.image(), request, this.#phaseOf);
+      const { records, response } = decideDeleteOffsets(term.log.image(), request, this.#live);
       await term.log.append([request.groupId], records);
       return response;
     });
 
-  readonly #phaseOf = (groupId: string): Phase | undefined => this.#core.phaseOf(groupId);
+  readonly #live: LiveGroups = {
+    phaseOf: (groupId) => this.#core.phaseOf(groupId),
+    groupOf: (image, groupId) => this.#core.presentGroup(image, groupId, this.#now()),
+  };
 
   #handle<Request extends object, Response>(
     api: Api<Request, Response>,
@@ -469,7 +472,7 @@ export class GroupCoordinator {
     }
     const { groups, isLast } = nextGroups(image, term.expiring);
     if (isLast) term.expiring = undefined;
-    const expired = expiredOffsets(image, groups, now.wallMs, this.#limits, this.#phaseOf);
+    const expired = expiredOffsets(image, groups, now.wallMs, this.#limits, this.#live.phaseOf);
     if (expired.length > 0) this.#removeExpired(term, expired);
   }
 

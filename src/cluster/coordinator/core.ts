@@ -32,13 +32,13 @@ import type {
 import type { SyncGroupRequest } from '../../protocol/messages/sync-group.ts';
 import type { TxnOffsetCommitRequest } from '../../protocol/messages/txn-offset-commit.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
-import type { MetadataImage } from '../metadata/image.ts';
+import type { GroupImage, MetadataImage } from '../metadata/image.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import type { Phase } from './classic/classic-group.ts';
 import { ClassicGroups, type Outcome } from './classic/classic-groups.ts';
 import { type JoinContext, JoinRejection } from './classic/joining.ts';
 import { type DelayedResponse, rejectedJoin } from './classic/responses.ts';
-import { ClassicMembers, memberOf } from './consumer/classic-members.ts';
+import { ClassicMembers, namedMember } from './consumer/classic-members.ts';
 import { ConsumerGroups, type Eviction } from './consumer/consumer-groups.ts';
 import type { Predecessor } from './consumer/sessions.ts';
 import type { CanDescribe } from './consumer/topic-patterns.ts';
@@ -220,7 +220,7 @@ export class GroupCoordinatorCore {
     return { records: [], reply: { throttleTimeMs: 0, errorCode: ERROR_CODE.NONE } };
   }
 
-  /** Handles LeaveGroup. Each member gets its own error code. */
+  /** Handles LeaveGroup, which also removes members of the other protocols. Each member gets its own error code. */
   leave(image: MetadataImage, request: LeaveGroupRequest, now: Now): Outcome & { reply: LeaveGroupResponse } {
     const { groupId, members } = request;
     checkGroupId(groupId, this.#limits);
@@ -231,7 +231,7 @@ export class GroupCoordinatorCore {
     const responses = members.map(({ memberId, groupInstanceId }) => {
       const named = { groupId, memberId, groupInstanceId };
       try {
-        if (isServerAssigned) left.push(memberOf(image, named).memberId);
+        if (isServerAssigned) left.push(namedMember(image, named).memberId);
         else
           outcomes.push(
             this.#classic.act(image, groupId, now, (group) => group.leave(named, now.monotonicMs)),
@@ -360,6 +360,11 @@ export class GroupCoordinatorCore {
   /** Returns the state of a classic group, or undefined if no such group is in memory. */
   phaseOf(groupId: string): Phase | undefined {
     return this.#classic.get(groupId)?.phase;
+  }
+
+  /** Returns a group with its present members, which differ from the stored ones during a classic rebalance. */
+  presentGroup(image: MetadataImage, groupId: string, now: Now): GroupImage | undefined {
+    return this.#classic.present(image, groupId, now);
   }
 
   #admit(image: MetadataImage, groupId: string, owner: string | null = null): MetadataRecord[] {

@@ -8,7 +8,7 @@ import type { MetadataImage, TopicImage } from '../metadata/image.ts';
 import { retireOffsets } from '../metadata/job-offsets.ts';
 import type { MetadataRecord } from '../metadata/records.ts';
 import { checkNoShareGroup, rulesOf } from './group-kinds.ts';
-import { isEmpty, type PhaseOf, subscribedTopics } from './subscriptions.ts';
+import { isEmpty, type LiveGroups, type PhaseOf, subscribedTopics } from './subscriptions.ts';
 
 /**
  * Handles DeleteGroups, which deletes only empty groups, along with their offsets. `phaseOf` is needed
@@ -43,12 +43,12 @@ export function decideDeleteGroups(
 export function decideDeleteOffsets(
   image: MetadataImage,
   { groupId, topics }: OffsetDeleteRequest,
-  phaseOf: PhaseOf,
+  live: LiveGroups,
 ): { records: MetadataRecord[]; response: OffsetDeleteResponse } {
-  const group = image.groups.get(groupId);
+  const group = live.groupOf(image, groupId);
   if (!group) throw new KafkaError('GROUP_ID_NOT_FOUND');
   checkNoShareGroup(image, groupId);
-  const subscribed = subscribedTopics(group, phaseOf, new Set(topics.map(({ name }) => name)));
+  const subscribed = subscribedTopics(group, new Set(topics.map(({ name }) => name)));
   if (subscribed === 'unknown' && rulesOf(group).protocolOf(group).protocolType !== CONSUMER_PROTOCOL_TYPE)
     throw new KafkaError(
       'NON_EMPTY_GROUP',

@@ -1,4 +1,4 @@
-/** Lists and describes groups for admin clients, as pure functions of the image. */
+/** Lists and describes groups for admin clients, as pure functions of the image and the rebalances in progress. */
 
 import { ERROR_CODE } from '../../protocol/errors.ts';
 import type { ConsumerGroupDescribeResponse } from '../../protocol/messages/consumer-group-describe.ts';
@@ -12,7 +12,7 @@ import { unescapePattern } from './consumer/topic-patterns.ts';
 import { type EncodedMember, rulesOf } from './group-kinds.ts';
 import { type Steps, visitInSteps } from './stepped-jobs.ts';
 import { resolveTopology } from './streams/topology.ts';
-import type { PhaseOf } from './subscriptions.ts';
+import type { LiveGroups, PhaseOf } from './subscriptions.ts';
 
 type DescribedGroup = ConsumerGroupDescribeResponse['groups'][number];
 type DescribedClassicGroup = DescribeGroupsResponse['groups'][number];
@@ -46,12 +46,13 @@ export function streamsStateOf(group: GroupImage, image: MetadataImage): GroupSt
 export function* listGroups(
   image: MetadataImage,
   request: ListGroupsRequest,
-  phaseOf: PhaseOf,
+  { phaseOf, groupOf }: LiveGroups,
 ): Steps<ListGroupsResponse> {
   const states = new Set(request.statesFilter.map((state) => state.toLowerCase()));
   const types = new Set(request.typesFilter.map((type) => type.toLowerCase()));
   const groups: ListGroupsResponse['groups'] = [];
-  yield* visitInSteps(image.groups.values(), (group) => {
+  yield* visitInSteps(image.groups.values(), (stored) => {
+    const group = groupOf(image, stored.id) ?? stored;
     const groupState = group.topology ? streamsStateOf(group, image) : stateOf(group, phaseOf);
     const { protocolType, groupType } = rulesOf(group).listing(group);
     if (states.size > 0 && !states.has(groupState.toLowerCase())) return;
@@ -77,10 +78,10 @@ export const namedPartitions = (
 export function describeGroup(
   image: MetadataImage,
   groupId: string,
-  phaseOf: PhaseOf,
+  { phaseOf, groupOf }: LiveGroups,
   alsoClassic: boolean,
 ): DescribedGroup {
-  const found = image.groups.get(groupId);
+  const found = groupOf(image, groupId);
   const isHidden = found?.kind === 'share' || (found?.kind === 'classic' && !alsoClassic);
   const group = isHidden ? undefined : found;
   const head = {
@@ -125,9 +126,9 @@ export function describeGroup(
 export function describeClassicGroup(
   image: MetadataImage,
   groupId: string,
-  phaseOf: PhaseOf,
+  { phaseOf, groupOf }: LiveGroups,
 ): DescribedClassicGroup {
-  const group = image.groups.get(groupId);
+  const group = groupOf(image, groupId);
   const head = { errorMessage: null, groupId, protocolType: '', protocolData: '', members: [] };
   if (!group || group.kind === 'share') {
     // Older clients expect a missing group to be reported with the state `Dead` and no members.

@@ -7,6 +7,7 @@ import { ZERO_UUID } from '../../protocol/uuid.ts';
 import type { GroupImage, GroupMemberImage, MetadataImage, TopicImage } from '../metadata/image.ts';
 import type { MetadataRecord, RecordOf } from '../metadata/records.ts';
 import { resolveTopic, unknownTopic } from '../metadata/resolve-topic.ts';
+import { isRebalancing } from './classic/classic-group.ts';
 import { rulesOf } from './group-kinds.ts';
 import type { GroupLimits } from './limits.ts';
 import { partitionKey, toKeys } from './partitions.ts';
@@ -219,7 +220,7 @@ export function expiredOffsets(
     const committed = new Set(
       [...group.offsets.keys()].flatMap((id) => resolveTopic(image, id, '')?.name ?? []),
     );
-    const subscribed = subscribedTopics(group, phaseOf, committed);
+    const subscribed = isRebalancing(phaseOf(group.id)) ? 'unknown' : subscribedTopics(group, committed);
     const expired: MetadataRecord[] = [];
     let kept = group.pendingOffsets.size;
     for (const { topicId, partitionIndexes } of allPartitions(group)) {

@@ -3,7 +3,7 @@
  */
 
 import { CONSUMER_PROTOCOL_TYPE } from '../../protocol/consumer-protocol.ts';
-import type { GroupImage } from '../metadata/sections/groups.ts';
+import type { GroupImage, MetadataImage } from '../metadata/image.ts';
 import type { Phase } from './classic/classic-group.ts';
 import { TopicPatterns } from './consumer/topic-patterns.ts';
 import { rulesOf } from './group-kinds.ts';
@@ -14,27 +14,28 @@ import { rulesOf } from './group-kinds.ts';
  */
 export type PhaseOf = (groupId: string) => Phase | undefined;
 
+/** The groups as admin clients see them, including the classic rebalances that are not stored yet. */
+export interface LiveGroups {
+  readonly phaseOf: PhaseOf;
+  /** Returns a group with its present members. */
+  groupOf(image: MetadataImage, groupId: string): GroupImage | undefined;
+}
+
 /** True if the group has neither stored members nor classic members that are still joining. */
 export const isEmpty = (group: GroupImage, phaseOf: PhaseOf): boolean =>
   group.members.size === 0 && (phaseOf(group.id) ?? 'Empty') === 'Empty';
 
 /**
- * Returns the topics in `among` that members subscribe to. The result is unknown while a classic group
- * rebalances, or if its members' metadata is not a consumer subscription.
+ * Returns the topics in `among` that members subscribe to. The result is unknown if the metadata of a classic
+ * group's members is not a consumer subscription.
  */
-export function subscribedTopics(
-  group: GroupImage,
-  phaseOf: PhaseOf,
-  among: ReadonlySet<string>,
-): ReadonlySet<string> | 'unknown' {
-  if (isEmpty(group, phaseOf)) return new Set();
-  const phase = phaseOf(group.id);
+export function subscribedTopics(group: GroupImage, among: ReadonlySet<string>): ReadonlySet<string> | 'unknown' {
+  if (group.members.size === 0) return new Set();
   const members = [...group.members.values()];
-  const isKnown = phase
-    ? phase === 'Stable' &&
-      group.classic?.protocolType === CONSUMER_PROTOCOL_TYPE &&
-      members.every(({ subscribedTopicNames }) => subscribedTopicNames.length > 0)
-    : rulesOf(group).isServerAssigned;
+  const isKnown =
+    rulesOf(group).isServerAssigned ||
+    (group.classic?.protocolType === CONSUMER_PROTOCOL_TYPE &&
+      members.every(({ subscribedTopicNames }) => subscribedTopicNames.length > 0));
   if (!isKnown) return 'unknown';
   const patterns = new TopicPatterns();
   const subscribed = members.flatMap(({ subscribedTopicNames: names, subscribedTopicRegex: pattern }) =>

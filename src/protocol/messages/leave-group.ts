@@ -3,7 +3,7 @@ import { api } from '../api.ts';
 import { array, int16, int32, string, struct } from '../schema.ts';
 
 /**
- * Removes members from a classic group. Versions up to 2 remove only the sender. Later versions accept a
+ * Removes members from a group. Versions up to 2 remove only the sender. Later versions accept a
  * list, which lets an administrator remove static members (KIP-345).
  */
 export const LeaveGroup = api({

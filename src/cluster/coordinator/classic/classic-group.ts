@@ -28,6 +28,9 @@ import { type DelayedResponse, PendingResponses } from './responses.ts';
 
 export type Phase = 'Empty' | 'PreparingRebalance' | 'CompletingRebalance' | 'Stable';
 
+export const isRebalancing = (phase: Phase | undefined): boolean =>
+  phase === 'PreparingRebalance' || phase === 'CompletingRebalance';
+
 export interface ClassicLimits {
   readonly groupMembersMax: number;
   /** The first rebalance of an empty group waits this long for more members, to avoid repeated rebalances. */

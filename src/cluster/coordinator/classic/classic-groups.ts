@@ -2,9 +2,9 @@ import type { OffsetCommitRequest } from '../../../protocol/messages/offset-comm
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import type { GroupImage } from '../../metadata/sections/groups.ts';
-import type { Now } from '../decision.ts';
+import { after, type Now } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
-import { ClassicGroup } from './classic-group.ts';
+import { ClassicGroup, isRebalancing } from './classic-group.ts';
 import type { ClassicState } from './member.ts';
 import { type ClassicMember, topicsOf } from './member.ts';
 import type { DelayedResponse } from './responses.ts';
@@ -47,6 +47,14 @@ export class ClassicGroups {
 
   get(groupId: string): ClassicGroup | undefined {
     return this.#groups.get(groupId);
+  }
+
+  /** Returns a group with its present members. During a rebalance, the image has those of the last generation. */
+  present(image: MetadataImage, groupId: string, now: Now): GroupImage | undefined {
+    const stored = image.groups.get(groupId);
+    const group = this.#groups.get(groupId);
+    if (!group || !isRebalancing(group.phase) || stored?.kind === 'share') return stored;
+    return after(image, recordsOf(groupId, group.state, stored, now)).groups.get(groupId);
   }
 
   /** Rejects a delayed commit that arrives after a newer commit from the same member. */

@@ -31,6 +31,8 @@ import type { Member } from './member.ts';
 /** A member that uses the classic protocol. */
 type ClassicMember = Member & { readonly classic: NonNullable<Member['classic']> };
 
+type NamedMember = MemberIdentity & { readonly groupId: string };
+
 export class ClassicMembers {
   readonly #groups: ConsumerGroups;
 
@@ -115,12 +117,8 @@ export class ClassicMembers {
   }
 }
 
-/** Looks up the classic member that sent a request, and validates its instance id and generation. */
-export function memberOf(
-  image: MetadataImage,
-  named: MemberIdentity & { readonly groupId: string },
-  generationId?: number,
-): ClassicMember {
+/** Looks up a member of any protocol. An administrator names a static member by its instance id alone. */
+export function namedMember(image: MetadataImage, named: NamedMember): Member {
   const members = membersOf(image.groups.get(named.groupId));
   const { memberId, groupInstanceId } = named;
   const holder =
@@ -129,13 +127,20 @@ export function memberOf(
       : [...members.values()].find(({ instanceId }) => instanceId === groupInstanceId);
   if (holder && memberId !== '' && holder.memberId !== memberId) throw new KafkaError('FENCED_INSTANCE_ID');
   const member = holder ?? (groupInstanceId === null ? members.get(memberId) : undefined);
+  if (!member) throw new KafkaError('UNKNOWN_MEMBER_ID');
+  return member;
+}
+
+/** Looks up the classic member that sent a request, and validates its instance id and generation. */
+function memberOf(image: MetadataImage, named: NamedMember, generationId?: number): ClassicMember {
+  const member = namedMember(image, named);
   if (!isClassic(member)) throw new KafkaError('UNKNOWN_MEMBER_ID');
   if (generationId !== undefined && generationId !== member.memberEpoch)
     throw new KafkaError('ILLEGAL_GENERATION');
   return member;
 }
 
-const isClassic = (member: Member | undefined): member is ClassicMember => !!member?.classic;
+const isClassic = (member: Member): member is ClassicMember => !!member.classic;
 
 /** Decodes a member's subscription. Throws unless it shares a protocol with the other classic members. */
 function subscriptionOf(request: JoinGroupRequest, members: Iterable<Member>): ConsumerSubscription {

@@ -6,7 +6,7 @@ import { serves } from '../serves.ts';
 const LISTS_MEMBERS_SINCE = 3;
 
 /**
- * Removes members from a classic group. Older versions name one member, whose error becomes the top-level
+ * Removes members from a group. Older versions name one member, whose error becomes the top-level
  * error.
  */
 export const leaveGroup = serves(LeaveGroup, async ({ coordinator }, request, from) => {
