@@ -55,9 +55,9 @@ export class FencedMembers implements Invariant {
   attach({ id }: ClusterNode, { coordinator, store }: OdradekNode): void {
     const who = `node ${id}`;
     const commit = coordinator.commitOffsets.bind(coordinator);
-    coordinator.commitOffsets = async (request, connectionId) => {
+    coordinator.commitOffsets = async (request, connection) => {
       const known = store.image;
-      const response = await commit(request, connectionId);
+      const response = await commit(request, connection);
       const isTaken = response.topics.some(({ partitions }) =>
         partitions.some(({ errorCode }) => errorCode === ERROR_CODE.NONE),
       );

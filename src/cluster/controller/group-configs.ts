@@ -7,9 +7,9 @@ import type { IncrementalAlterConfigsRequest } from '../../protocol/messages/inc
 import {
   canonicalGroupConfig,
   DEAD_LETTER_TOPIC_CONFIG,
+  GROUP_DEFAULTS,
   groupConfigProblem,
   groupConfigsConflict,
-  GROUP_DEFAULTS,
   QUEUE_CONTROL_CONFIGS,
   STREAMS_TIMING_CONFIGS,
 } from '../metadata/group-config.ts';

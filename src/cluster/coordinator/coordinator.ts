@@ -38,10 +38,10 @@ import type { Outcome } from './classic/classic-groups.ts';
 import type { JoinContext } from './classic/joining.ts';
 import type { DelayedResponse } from './classic/responses.ts';
 import { reasonOf, rebalancesIn } from './consumer/rebalances.ts';
-import type { Predecessor } from './consumer/sessions.ts';
+import type { OrderedRequestKind, Predecessor } from './consumer/sessions.ts';
 import type { CanDescribe } from './consumer/topic-patterns.ts';
 import { GroupCoordinatorCore } from './core.ts';
-import type { ClientInfo, Now } from './decision.ts';
+import type { ClientInfo, Connection, Now } from './decision.ts';
 import { decideDeleteGroups, decideDeleteOffsets } from './deletion.ts';
 import { describeClassicGroup, describeGroup, listGroups } from './describe.ts';
 import { GroupLog, type MetadataLog } from './group-log.ts';
@@ -212,6 +212,11 @@ export class GroupCoordinator {
     this.#core.disconnected(groupId, memberId, connectionId, this.#now());
   }
 
+  /** Returns the id of the newest connection on which a member has sent a kind of request, or -1. */
+  newestConnectionId(groupId: string, memberId: string, kind: OrderedRequestKind): number {
+    return this.#core.newestConnectionId(groupId, memberId, kind);
+  }
+
   /** Handles JoinGroup. The promise resolves once all members of the group have joined. */
   join(joining: Omit<JoinContext, 'newMemberId'>): Promise<ResponseOf<typeof JoinGroup>> {
     const { request, client } = joining;
@@ -267,12 +272,12 @@ export class GroupCoordinator {
 
   commitOffsets(
     request: RequestOf<typeof OffsetCommit>,
-    connectionId: number,
+    connection: Connection,
     owner: string | null = null,
   ): Promise<ResponseOf<typeof OffsetCommit>> {
     return this.#handle(OffsetCommit, request, async (term) => {
       const { groupId } = request;
-      const decision = this.#core.commit(term.log.image(), request, connectionId, this.#now(), owner);
+      const decision = this.#core.commit(term.log.image(), request, connection, this.#now(), owner);
       const { created, commits, response } = decision;
       this.#reportLongMetadata(groupId, response);
       if (commits.length === 0) return response;

@@ -40,9 +40,9 @@ import { type JoinContext, JoinRejection } from './classic/joining.ts';
 import { type DelayedResponse, rejectedJoin } from './classic/responses.ts';
 import { ClassicMembers, namedMember } from './consumer/classic-members.ts';
 import { ConsumerGroups, type Eviction } from './consumer/consumer-groups.ts';
-import type { Predecessor } from './consumer/sessions.ts';
+import type { OrderedRequestKind, Predecessor } from './consumer/sessions.ts';
 import type { CanDescribe } from './consumer/topic-patterns.ts';
-import { after, type ClientInfo, type Decision, type Now } from './decision.ts';
+import { after, type ClientInfo, type Connection, type Decision, type Now } from './decision.ts';
 import { checkMemberProtocol, checkNoShareGroup, hasServerAssignedMembers } from './group-kinds.ts';
 import type { GroupLimits } from './limits.ts';
 import { shouldDowngrade, toClassicGroup, toConsumerGroup } from './migration.ts';
@@ -260,6 +260,15 @@ export class GroupCoordinatorCore {
     this.#share.disconnected(groupId, memberId, connectionId, now);
   }
 
+  /** Returns the id of the newest connection on which a member has sent a kind of request, or -1. */
+  newestConnectionId(groupId: string, memberId: string, kind: OrderedRequestKind): number {
+    return Math.max(
+      this.#consumer.newestConnectionId(groupId, memberId, kind),
+      this.#share.newestConnectionId(groupId, memberId, kind),
+      kind === 'commit' ? (this.#classic.get(groupId)?.lastCommitConnectionId(memberId) ?? -1) : -1,
+    );
+  }
+
   /** Drops a pending JoinGroup or SyncGroup request whose client has disconnected. */
   abandoned(image: MetadataImage, request: JoinGroupRequest | SyncGroupRequest, now: Now): Outcome {
     const { groupId } = request;
@@ -271,13 +280,13 @@ export class GroupCoordinatorCore {
   commit(
     image: MetadataImage,
     request: OffsetCommitRequest,
-    connectionId: number,
+    connection: Connection,
     now: Now,
     owner: string | null = null,
   ): CommitDecision {
     checkNoShareGroup(image, request.groupId);
-    this.#consumer.checkOrder(request, connectionId);
-    this.#classic.checkOrder(request, connectionId);
+    this.#consumer.checkOrder(request, connection);
+    this.#classic.checkOrder(request, connection);
     const classic = this.#classic.get(request.groupId);
     if (classic) classic.checkCommit(request);
     else checkCommitter(image, request);

@@ -14,12 +14,17 @@ export interface ClientInfo {
   readonly owner?: string | null;
   /** The id of the request's connection. Newer connections have higher ids. */
   readonly connectionId: number;
+  /** True if the client uses this connection in turn with newer ones, so its age says nothing about order. */
+  readonly isPooled?: boolean;
   /**
    * True for Odradek's client, which reads its session timeout and disconnect grace period from extra fields
    * in the heartbeat response. Kafka's clients do not know those fields and assume Apache Kafka's defaults.
    */
   readonly usesServerTimeouts: boolean;
 }
+
+/** The connection that carried a request. */
+export type Connection = Pick<ClientInfo, 'connectionId' | 'isPooled'>;
 
 /** The current time: monotonic for sessions, wall-clock for times that are stored. */
 export interface Now {

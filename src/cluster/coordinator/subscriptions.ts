@@ -29,7 +29,10 @@ export const isEmpty = (group: GroupImage, phaseOf: PhaseOf): boolean =>
  * Returns the topics in `among` that members subscribe to. The result is unknown if the metadata of a classic
  * group's members is not a consumer subscription.
  */
-export function subscribedTopics(group: GroupImage, among: ReadonlySet<string>): ReadonlySet<string> | 'unknown' {
+export function subscribedTopics(
+  group: GroupImage,
+  among: ReadonlySet<string>,
+): ReadonlySet<string> | 'unknown' {
   if (group.members.size === 0) return new Set();
   const members = [...group.members.values()];
   const isKnown =

@@ -269,7 +269,10 @@ export type GroupConfigDefinition = (TopicConfigRow | TextRow) & {
 
 /** All group config definitions by name. */
 export const GROUP_CONFIGS: ReadonlyMap<string, GroupConfigDefinition> = new Map(
-  Object.entries<TopicConfigRow | TextRow>(TABLE).map(([name, row]) => [name, { name, ...row, ...(WITH_BROKER_CONFIG.has(name) && { brokerConfig: `group.${name}` }) }]),
+  Object.entries<TopicConfigRow | TextRow>(TABLE).map(([name, row]) => [
+    name,
+    { name, ...row, ...(WITH_BROKER_CONFIG.has(name) && { brokerConfig: `group.${name}` }) },
+  ]),
 );
 
 /** The group configs that have a cluster-wide default, keyed by the name of the broker config. */
@@ -384,7 +387,10 @@ export function parseShareConfig(overrides: Overrides): ShareGroupConfig {
     deliveryCountLimit: number('share.delivery.count.limit'),
     recordLocksMax: number('share.partition.max.record.locks'),
     sessionTimeoutMs: number('share.session.timeout.ms'),
-    heartbeatIntervalMs: intervalWithin(number('share.session.timeout.ms'), number('share.heartbeat.interval.ms')),
+    heartbeatIntervalMs: intervalWithin(
+      number('share.session.timeout.ms'),
+      number('share.heartbeat.interval.ms'),
+    ),
     backoff: {
       type: text('share.retry.backoff.type') === 'fixed' ? 'fixed' : 'exponential',
       delayMs,

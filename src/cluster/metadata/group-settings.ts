@@ -32,7 +32,8 @@ export function valuesOfGroupConfig(
     if (key && value !== undefined) values.push({ name: key, value, source });
   };
   add(own, name, CONFIG_SOURCE.group);
-  if (image.groups.get(groupId)?.kind === 'streams') add(own, STREAMS_FALLBACKS.get(name), CONFIG_SOURCE.group);
+  if (image.groups.get(groupId)?.kind === 'streams')
+    add(own, STREAMS_FALLBACKS.get(name), CONFIG_SOURCE.group);
   const common = name.startsWith('share.') ? shareDefaultsOf(image, groupId) : defaultsOf(image);
   add(common, GROUP_CONFIGS.get(name)?.brokerConfig, CONFIG_SOURCE.dynamicDefault);
   return values;

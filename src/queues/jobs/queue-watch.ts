@@ -3,8 +3,8 @@
  * a consumer that knows nothing of tracking, and a deleted topic. Pure: the shell supplies the image and the time.
  */
 
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
+import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { hasLeases, sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { isFinished } from '../../cluster/metadata/share-ranges.ts';
 import { LEASE_GRACE_MS } from '../../protocol/messages/share-acknowledge.ts';

@@ -3,10 +3,10 @@
  * its effects once they are durable. An instance lasts for one leader epoch, or until an append fails.
  */
 
+import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import { frozenAppendError, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
-import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Random } from '../../platform/ports.ts';
 import type { Slabs } from '../../platform/slabs.ts';

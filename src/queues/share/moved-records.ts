@@ -1,7 +1,7 @@
 /** Reads failed records from their log, and builds their copies for the dead-letter topic and the delay topic. */
 
-import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
+import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts';
 import { hasCodec, loadCodec } from '../../protocol/compression.ts';
 import {
   DEAD_LETTER_HEADER,

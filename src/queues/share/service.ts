@@ -10,8 +10,8 @@
  */
 
 import { deltaOf } from '../../cluster/metadata/delta.ts';
-import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
+import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { sharePartitionOf } from '../../cluster/metadata/sections/share-state.ts';
 import { areAscending, type OffsetRange } from '../../cluster/metadata/share-ranges.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';

@@ -3,9 +3,9 @@
  * instance lasts for one leader epoch and one state epoch.
  */
 
+import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { freezeOf, isFrozen } from '../../cluster/metadata/sections/freezes.ts';
-import { shareConfigOf } from '../../cluster/metadata/group-settings.ts';
 import {
   recordLocksOf,
   type SharePartitionImage,

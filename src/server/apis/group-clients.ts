@@ -7,6 +7,7 @@ import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../protocol/messages/consumer-group-heartbeat.ts';
 import { ANONYMOUS, principalText } from '../../security/principal.ts';
 import type { BrokerContext } from './context.ts';
+import { isPooled } from './pooled-connections.ts';
 import { closeCallbacks, type RequestContext } from './request-context.ts';
 
 export function watchMember(
@@ -49,6 +50,7 @@ export function clientOf(context: BrokerContext, from: RequestContext): ClientIn
     ...(storesPrincipal && { principal: principalText(caller.principal) }),
     owner: ownerOf(context, from),
     connectionId: caller.connectionId,
+    isPooled: isPooled(caller),
     usesServerTimeouts: caller.encoding === 'websocket',
   };
 }

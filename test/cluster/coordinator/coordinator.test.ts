@@ -63,7 +63,7 @@ const commit = (
   };
   const topics = [{ topicId: TOPIC, partitions: [committed] }];
   const request = { groupId, memberId, generationIdOrMemberEpoch: epoch, groupInstanceId: null, topics };
-  return coordinator.commitOffsets(request, CLIENT.connectionId);
+  return coordinator.commitOffsets(request, CLIENT);
 };
 
 const fetch = (groupId: string) =>

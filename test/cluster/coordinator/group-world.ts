@@ -267,7 +267,7 @@ export class GroupWorld {
     if (member.connectionId === connectionId) member.committing = false;
     if (coordinator !== this.#core) return;
     try {
-      const { commits } = this.#core.commit(this.speculative, request, connectionId, this.#now());
+      const { commits } = this.#core.commit(this.speculative, request, { connectionId }, this.#now());
       if (commits.length > 0) this.#propose([{ type: 'GroupOffsets', groupId: GROUP, commits }], () => {});
     } catch (error) {
       if (!(error instanceof KafkaError)) throw error;

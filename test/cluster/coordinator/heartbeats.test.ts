@@ -94,7 +94,7 @@ describe('a heartbeat', () => {
       const partitions = [{ partitionIndex, ...committed }];
       const ids = { groupId: 'g', memberId: 'a', generationIdOrMemberEpoch: 1, groupInstanceId: null };
       const request = { ...ids, topics: [{ topicId: TOPIC, partitions }] };
-      return world.core.commit(world.image, request, CLIENT.connectionId, now()).commits;
+      return world.core.commit(world.image, request, CLIENT, now()).commits;
     };
     const released = [0, 1, 2, 3].filter((partition) => !kept.includes(partition));
     for (const partition of released) expect(() => late(partition)).toThrow(code('STALE_MEMBER_EPOCH'));

@@ -52,7 +52,7 @@ async function commit(memberId: string, epoch: number, committedOffset: number, 
   const partition = { partitionIndex: 0, committedOffset, committedLeaderEpoch: -1, committedMetadata: null };
   const topics = [{ topicId: TOPIC, partitions: [partition] }];
   const ids = { groupId: 'g', memberId, generationIdOrMemberEpoch: epoch, groupInstanceId: null };
-  await coordinator.commitOffsets({ ...ids, topics }, connectionId);
+  await coordinator.commitOffsets({ ...ids, topics }, { connectionId });
   return log.committed.groups.get('g')?.offsets.get(TOPIC)?.get(0)?.offset;
 }
 

@@ -76,7 +76,8 @@ function coordinators(limits: Partial<GroupLimits & TransactionLimits>, level = 
     async OffsetCommit(groupId: string, owner: string | null) {
       const sender = { groupId, memberId: '', generationIdOrMemberEpoch: -1, groupInstanceId: null };
       const request = { ...sender, topics: [{ topicId: TOPIC, partitions: [offset] }] };
-      return (await groups.commitOffsets(request, 1, owner)).topics[0]?.partitions[0]?.errorCode;
+      return (await groups.commitOffsets(request, { connectionId: 1 }, owner)).topics[0]?.partitions[0]
+        ?.errorCode;
     },
     async TxnOffsetCommit(groupId: string, owner: string | null) {
       const sender = {

@@ -24,7 +24,7 @@ describe('offsets', () => {
     ];
     const ids = { groupId: 'g', memberId, generationIdOrMemberEpoch: epoch, groupInstanceId: null };
     const request = { ...ids, topics: [{ topicId: TOPIC, partitions }] };
-    const decided = world.core.commit(world.image, request, CLIENT.connectionId, now());
+    const decided = world.core.commit(world.image, request, CLIENT, now());
     if (decided.commits.length > 0) apply([{ type: 'GroupOffsets', groupId: 'g', commits: decided.commits }]);
     return decided.response.topics[0]?.partitions[0]?.errorCode;
   };

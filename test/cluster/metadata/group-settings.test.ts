@@ -67,7 +67,9 @@ test("a streams group's session timeout is its streams config, its consumer conf
     own('g', 'consumer.session.timeout.ms', 12_000),
     own('g', 'streams.session.timeout.ms', 13_000),
   ];
-  expect(rising.map((_, i) => timeoutWith(...rising.slice(0, i + 1)))).toEqual([45_000, 11_000, 12_000, 13_000]);
+  expect(rising.map((_, i) => timeoutWith(...rising.slice(0, i + 1)))).toEqual([
+    45_000, 11_000, 12_000, 13_000,
+  ]);
 });
 
 test("the standby replicas that an application requests override the default, but not the group's config", () => {

@@ -222,6 +222,11 @@ export class ClassicGroup {
     member.lastCommitConnectionId = connectionId;
   }
 
+  /** Returns the id of the newest connection on which a member has committed offsets, or -1. */
+  lastCommitConnectionId(memberId: string): number {
+    return this.#members.get(memberId)?.lastCommitConnectionId ?? -1;
+  }
+
   /**
    * Copies from the group's previous in-memory state the id of the connection on which each member last
    * committed offsets. A delayed commit from an older connection is then still rejected after the group is

@@ -2,7 +2,7 @@ import type { OffsetCommitRequest } from '../../../protocol/messages/offset-comm
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import type { GroupImage } from '../../metadata/sections/groups.ts';
-import { after, type Now } from '../decision.ts';
+import { after, type Connection, type Now } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
 import { ClassicGroup, isRebalancing } from './classic-group.ts';
 import type { ClassicState } from './member.ts';
@@ -58,8 +58,8 @@ export class ClassicGroups {
   }
 
   /** Rejects a delayed commit that arrives after a newer commit from the same member. */
-  checkOrder({ groupId, memberId }: OffsetCommitRequest, connectionId: number): void {
-    this.#groups.get(groupId)?.checkOrder(memberId, connectionId);
+  checkOrder({ groupId, memberId }: OffsetCommitRequest, { connectionId, isPooled }: Connection): void {
+    if (!isPooled) this.#groups.get(groupId)?.checkOrder(memberId, connectionId);
   }
 
   drop(groupId: string): void {

@@ -16,7 +16,7 @@ import type {
 import type { OffsetCommitRequest } from '../../../protocol/messages/offset-commit.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
-import type { ClientInfo, Decision, Now } from '../decision.ts';
+import type { ClientInfo, Connection, Decision, Now } from '../decision.ts';
 import { hasServerAssignedMembers } from '../group-kinds.ts';
 import { type GroupLimits, withGroupConfigs } from '../limits.ts';
 import { isSubset, NO_PARTITIONS, sameKeys, toKeys, toTopics } from '../partitions.ts';
@@ -32,7 +32,7 @@ import {
   withOnly,
 } from './member.ts';
 import { isSettled, reconcile } from './reconcile.ts';
-import { type Overdue, type Predecessor, Sessions } from './sessions.ts';
+import { type OrderedRequestKind, type Overdue, type Predecessor, Sessions } from './sessions.ts';
 import { fenced, holderOf, predecessorOf } from './static-members.ts';
 import { type CanDescribe, escapePattern, TopicPatterns } from './topic-patterns.ts';
 
@@ -102,7 +102,7 @@ export class ConsumerGroups {
       sent.subscribedTopicRegex && !client.usesServerTimeouts
         ? { ...sent, subscribedTopicRegex: escapePattern(sent.subscribedTopicRegex) }
         : sent;
-    this.#sessions.checkOrder(request.groupId, request.memberId, 'heartbeat', client.connectionId);
+    this.#sessions.checkOrder(request.groupId, request.memberId, 'heartbeat', client);
     if (request.memberEpoch < JOIN_EPOCH) return this.#leave(image, request, client, now);
     const group = this.#group(image, request.groupId);
     const known = group.members.get(request.memberId);
@@ -184,7 +184,7 @@ export class ConsumerGroups {
     now: Now,
   ): Decision<boolean> {
     const { memberId } = member;
-    this.#sessions.checkOrder(groupId, memberId, 'heartbeat', client.connectionId);
+    this.#sessions.checkOrder(groupId, memberId, 'heartbeat', client);
     this.#sessions.checkRevocation(groupId, memberId, now.monotonicMs);
     const session = this.#sessions.touch(groupId, member, client.connectionId, now.monotonicMs);
     const group = this.#group(image, groupId);
@@ -217,8 +217,12 @@ export class ConsumerGroups {
   }
 
   /** Rejects a delayed commit that arrives after a newer commit from the same member. */
-  checkOrder({ groupId, memberId }: OffsetCommitRequest, connectionId: number): void {
-    this.#sessions.checkOrder(groupId, memberId, 'commit', connectionId);
+  checkOrder({ groupId, memberId }: OffsetCommitRequest, connection: Connection): void {
+    this.#sessions.checkOrder(groupId, memberId, 'commit', connection);
+  }
+
+  newestConnectionId(groupId: string, memberId: string, kind: OrderedRequestKind): number {
+    return this.#sessions.newestConnectionId(groupId, memberId, kind);
   }
 
   /**
@@ -288,7 +292,13 @@ export class ConsumerGroups {
       // A static member that leaves temporarily releases its partitions but keeps its target assignment. It
       // gets the same partitions back if it returns within its session timeout.
       group.put({ ...member, ...NOTHING_HELD, memberEpoch });
-      const session = this.#sessions.touch(groupId, member, connectionId, now.monotonicMs, usesServerTimeouts);
+      const session = this.#sessions.touch(
+        groupId,
+        member,
+        connectionId,
+        now.monotonicMs,
+        usesServerTimeouts,
+      );
       session.revokeByMs = undefined;
     } else {
       group.remove(memberId);

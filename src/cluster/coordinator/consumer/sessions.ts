@@ -4,6 +4,7 @@
  */
 
 import { KafkaError } from '../../../protocol/errors.ts';
+import type { Connection } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
 import { isSubset, NO_PARTITIONS, type PartitionKey } from '../partitions.ts';
 import type { Holding } from './reconcile.ts';
@@ -17,7 +18,7 @@ export interface Overdue {
  * The kinds of request that are protected against reordering. After a member reconnects and sends one, a
  * delayed request of the same kind from its old connection is rejected.
  */
-type OrderedRequestKind = 'heartbeat' | 'commit';
+export type OrderedRequestKind = 'heartbeat' | 'commit';
 
 export interface Session {
   /** The member is removed unless it sends a heartbeat by this time. */
@@ -116,7 +117,7 @@ export class Sessions {
     const session = this.#session(groupId, member.memberId);
     session.silentAtMs = nowMs + this.#silenceMs(member);
     session.expiresAtMs = usesServerTimeouts ? nowMs + this.#timeoutMs(member) : session.silentAtMs;
-    session.connectionIds.heartbeat = connectionId;
+    session.connectionIds.heartbeat = Math.max(session.connectionIds.heartbeat, connectionId);
     session.lastConnectionId = connectionId;
     session.endsWithConnection = usesServerTimeouts && member.instanceId === null;
     return session;
@@ -159,9 +160,14 @@ export class Sessions {
    * and retried. TCP orders requests only within a connection, so the delayed request could undo newer
    * changes.
    */
-  checkOrder(groupId: string, memberId: string, kind: OrderedRequestKind, connectionId: number): void {
+  checkOrder(
+    groupId: string,
+    memberId: string,
+    kind: OrderedRequestKind,
+    { connectionId, isPooled }: Connection,
+  ): void {
     const session = this.#groups.get(groupId)?.get(memberId);
-    if (session === undefined) return;
+    if (session === undefined || isPooled) return;
     if (connectionId < session.connectionIds[kind])
       throw new KafkaError(
         'COORDINATOR_NOT_AVAILABLE',
@@ -169,6 +175,11 @@ export class Sessions {
       );
     session.connectionIds[kind] = connectionId;
     if (kind === 'heartbeat') session.lastConnectionId = connectionId;
+  }
+
+  /** Returns the id of the newest connection on which a member has sent a kind of request, or -1. */
+  newestConnectionId(groupId: string, memberId: string, kind: OrderedRequestKind): number {
+    return this.#groups.get(groupId)?.get(memberId)?.connectionIds[kind] ?? -1;
   }
 
   /** True while the member's process may still use its partitions. */

@@ -11,13 +11,13 @@ import type {
   ShareGroupHeartbeatRequest as Request,
   ShareGroupHeartbeatResponse as Response,
 } from '../../../protocol/messages/share-group-heartbeat.ts';
+import { shareConfigOf } from '../../metadata/group-settings.ts';
 import type { GroupImage, GroupMemberImage, MetadataImage, TopicImage } from '../../metadata/image.ts';
 import { isForeignPriority } from '../../metadata/queue-topics.ts';
 import type { MetadataRecord, RecordOf } from '../../metadata/records.ts';
-import { shareConfigOf } from '../../metadata/group-settings.ts';
 import { hasLeases } from '../../metadata/sections/share-state.ts';
 import { REMOVALS_PER_TICK, type Removal } from '../consumer/consumer-groups.ts';
-import { Sessions } from '../consumer/sessions.ts';
+import { type OrderedRequestKind, Sessions } from '../consumer/sessions.ts';
 import type { ClientInfo, Decision, Now } from '../decision.ts';
 import { checkMemberProtocol } from '../group-kinds.ts';
 import type { LimitError } from '../limit-errors.ts';
@@ -58,7 +58,7 @@ export class ShareGroups {
     checkShareHeartbeat(request, this.#limits);
     const group = image.groups.get(groupId);
     checkMemberProtocol(group, 'share');
-    this.#sessions.checkOrder(groupId, memberId, 'heartbeat', client.connectionId);
+    this.#sessions.checkOrder(groupId, memberId, 'heartbeat', client);
     const known = group?.members.get(memberId);
     if (memberEpoch === LEAVE_EPOCH) {
       const records = group && known ? removalOf(group, [memberId], now) : [];
@@ -83,6 +83,10 @@ export class ShareGroups {
       hasLeases: hasLeases(member) && request.wantsLeases === true,
     };
     return { ...decision, reply };
+  }
+
+  newestConnectionId(groupId: string, memberId: string, kind: OrderedRequestKind): number {
+    return this.#sessions.newestConnectionId(groupId, memberId, kind);
   }
 
   /** Shortens the session of a member whose heartbeat connection has closed. */

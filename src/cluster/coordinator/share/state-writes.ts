@@ -6,10 +6,10 @@ import type {
   WriteShareStateResponse,
 } from '../../../protocol/messages/write-share-state.ts';
 import { ARRAY_LENGTH_MAX } from '../../../protocol/schema.ts';
+import { shareConfigOf } from '../../metadata/group-settings.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import { isFrozen } from '../../metadata/sections/freezes.ts';
-import { shareConfigOf } from '../../metadata/group-settings.ts';
 import {
   type SharePartitionImage,
   sharePartitionOf,

@@ -96,7 +96,12 @@ export class TaskPlanner {
     const { sources, status } = resolveTopology(stored.topology, image);
     const config = configOf(image, stored, group);
     const isDelayed = this.#delayedSinceMs.has(stored.id);
-    const inputs = JSON.stringify([config, isDelayed, status.length, sources.map(({ counts }) => [...counts])]);
+    const inputs = JSON.stringify([
+      config,
+      isDelayed,
+      status.length,
+      sources.map(({ counts }) => [...counts]),
+    ]);
     const checked = this.#checked.get(stored.topology);
     const offsets = this.reportOf(stored.id, memberId)?.offsets;
     const hasCaughtUp = [...toTaskIds(streamsMemberOf(stored, memberId).targetCopies.warmupTasks)].some(

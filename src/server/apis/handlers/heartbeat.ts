@@ -1,7 +1,10 @@
 import { Heartbeat } from '../../../protocol/messages/heartbeat.ts';
 import { clientOf } from '../group-clients.ts';
+import { afterPoolCheck } from '../pooled-connections.ts';
 import { serves } from '../serves.ts';
 
 export const heartbeat = serves(Heartbeat, (context, request, from) =>
-  context.coordinator.classicHeartbeat(request, clientOf(context, from)),
+  afterPoolCheck(context, request, 'heartbeat', from, () =>
+    context.coordinator.classicHeartbeat(request, clientOf(context, from)),
+  ),
 );

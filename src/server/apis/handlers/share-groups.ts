@@ -11,11 +11,14 @@ import { rejectionFor } from '../../../protocol/rejection.ts';
 import { withOperations } from '../auth/authorized-operations.ts';
 import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic } from '../auth/hidden-topics.ts';
 import { clientOf, ownerOf, watchMember } from '../group-clients.ts';
+import { afterPoolCheck } from '../pooled-connections.ts';
 import { serves } from '../serves.ts';
 
 export const shareGroupHeartbeat = serves(ShareGroupHeartbeat, (context, request, from) => {
   watchMember(context, request, from);
-  return context.coordinator.shareHeartbeat(request, clientOf(context, from));
+  return afterPoolCheck(context, request, 'heartbeat', from, () =>
+    context.coordinator.shareHeartbeat(request, clientOf(context, from)),
+  );
 });
 
 export const shareGroupDescribe = serves(ShareGroupDescribe, async (context, request, from) => {

@@ -18,6 +18,7 @@ import { hasHiddenTopic } from '../auth/hidden-topics.ts';
 import { autoCreateTopics, deniedForCreation } from '../auto-creation.ts';
 import type { BrokerContext } from '../context.ts';
 import { clientOf, watchMember } from '../group-clients.ts';
+import { afterPoolCheck } from '../pooled-connections.ts';
 import type { RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
@@ -35,7 +36,9 @@ export const streamsGroupHeartbeat = serves(StreamsGroupHeartbeat, async (contex
     throw new KafkaError('TOPIC_AUTHORIZATION_FAILED', message);
   }
   watchMember(context, request, from);
-  const response = await context.coordinator.streamsHeartbeat(request, clientOf(context, from));
+  const response = await afterPoolCheck(context, request, 'heartbeat', from, () =>
+    context.coordinator.streamsHeartbeat(request, clientOf(context, from)),
+  );
   const isMissing = ({ statusCode }: { statusCode: number }) =>
     statusCode === STREAMS_STATUS.missingInternalTopics;
   const topology = request.topology ?? context.image().groups.get(request.groupId)?.topology;

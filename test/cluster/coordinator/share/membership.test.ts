@@ -101,7 +101,7 @@ test('an empty share group neither expires nor changes its kind', async () => {
   const commit = { groupId: 'g', memberId: '', generationIdOrMemberEpoch: -1, groupInstanceId: null };
   const { topics } = await coordinator.commitOffsets(
     { ...commit, topics: [{ topicId: TOPIC, partitions }] },
-    1,
+    { connectionId: 1 },
   );
   expect(topics[0]?.partitions[0]?.errorCode).toBe(ERROR_CODE.GROUP_ID_NOT_FOUND);
   expect(state()?.startOffset).toBe(5);
