@@ -305,6 +305,7 @@ export class GroupCoordinatorCore {
     owner: string | null,
   ): CommitDecision {
     const { groupId, generationIdOrMemberEpoch: generationId, memberId, groupInstanceId } = request;
+    checkGroupId(groupId, this.#limits);
     checkNoShareGroup(image, groupId);
     const commit = {
       ...request,

@@ -12,7 +12,7 @@ import { rulesOf } from './group-kinds.ts';
 import type { GroupLimits } from './limits.ts';
 import { partitionKey, toKeys } from './partitions.ts';
 import { isEmpty, type PhaseOf, subscribedTopics } from './subscriptions.ts';
-import { checkGroupId, JOIN_EPOCH } from './validate.ts';
+import { checkGroupIdLength, JOIN_EPOCH } from './validate.ts';
 
 type Commit = RecordOf<'GroupOffsets'>['commits'][number];
 type RequestedGroup = OffsetFetchRequest['groups'][number];
@@ -31,7 +31,7 @@ export function decideCommit(
   wallMs: number,
   limits: GroupLimits,
 ): { commits: Commit[]; response: OffsetCommitResponse } {
-  checkGroupId(request.groupId, limits);
+  checkGroupIdLength(request.groupId, limits);
   const commits: Commit[] = [];
   const topics = request.topics.map(({ name = '', topicId, partitions }) => {
     const topic = resolveTopic(image, topicId, name);

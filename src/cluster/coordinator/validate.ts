@@ -29,6 +29,11 @@ export function checkLevel(image: MetadataImage, since = FEATURE_LEVEL.classicGr
 
 export function checkGroupId(groupId: string, limits: GroupLimits): void {
   if (groupId === '') throw new KafkaError('INVALID_GROUP_ID', 'the group id is empty');
+  checkGroupIdLength(groupId, limits);
+}
+
+/** The check for requests that, as in Kafka, may name the group with the empty id. */
+export function checkGroupIdLength(groupId: string, limits: GroupLimits): void {
   // The limit is named in bytes but compared with `length`, which counts UTF-16 code units. A non-ASCII group
   // id can therefore take up to three times the limit in UTF-8, which still bounds its size.
   if (groupId.length > limits.groupIdBytesMax)
@@ -52,7 +57,7 @@ export function admitGroup(
   limits: GroupLimits,
 ): RecordOf<'CreateGroup'>[] {
   if (groups.has(groupId)) return [];
-  checkGroupId(groupId, limits);
+  checkGroupIdLength(groupId, limits);
   const { groupsMax, groupsPerPrincipalMax } = limits;
   const remedy = 'delete unused groups, or raise the limit';
   if (owner !== null && shareOf(groupShares, owner) >= groupsPerPrincipalMax) {

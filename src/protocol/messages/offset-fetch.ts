@@ -40,7 +40,13 @@ export const OffsetFetch = api({
   maxVersion: 0,
   kafka: { versions: [1, 10], flexible: 6 },
   access: [
-    { operation: 'describe', on: 'group', named: 'groupId', when: ({ groupId }) => groupId !== '' },
+    // The empty id names a group too, unless the request lists its groups.
+    {
+      operation: 'describe',
+      on: 'group',
+      named: 'groupId',
+      when: ({ groupId, groups }) => groupId !== '' || groups.length === 0,
+    },
     { operation: 'describe', on: 'topic', named: 'topics', shown: 'topics' },
     { operation: 'describe', on: 'group', named: 'groups' },
     { operation: 'describe', on: 'topic', named: 'groups.topics', shown: 'groups.topics' },

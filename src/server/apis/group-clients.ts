@@ -55,6 +55,14 @@ export function clientOf(context: BrokerContext, from: RequestContext): ClientIn
   };
 }
 
+/** Writes the hosts of a group's members as the caller expects them. Kafka puts a slash before each, as Java does. */
+export function withShownHosts<
+  Group extends { readonly members: readonly { readonly clientHost: string }[] },
+>(group: Group, { caller }: RequestContext): Group {
+  if (caller.encoding !== 'kafka') return group;
+  return { ...group, members: group.members.map((each) => ({ ...each, clientHost: `/${each.clientHost}` })) };
+}
+
 /** Awaits a pending response, and calls `abandon` if the connection closes first. */
 export async function unlessAbandoned<Response>(
   { caller }: RequestContext,

@@ -19,7 +19,7 @@ import type { Decision } from '../decision.ts';
 import { checkMemberProtocol } from '../group-kinds.ts';
 import { LimitError } from '../limit-errors.ts';
 import type { GroupLimits } from '../limits.ts';
-import { admitGroup } from '../validate.ts';
+import { admitGroup, checkGroupId } from '../validate.ts';
 
 /** The start offset that makes the leader apply `share.auto.offset.reset`. */
 const UNINITIALIZED = -1;
@@ -40,6 +40,7 @@ export function admitShareGroup(
   limits: GroupLimits,
 ): MetadataRecord[] {
   if (image.groups.has(groupId)) return [];
+  checkGroupId(groupId, limits);
   return [...admitGroup(image, groupId, owner, limits), { type: 'ShareGroup', groupId }];
 }
 

@@ -5,6 +5,7 @@ import {
 } from '../../../protocol/messages/consumer-group-describe.ts';
 import { withOperations } from '../auth/authorized-operations.ts';
 import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic, topicsOfGroup } from '../auth/hidden-topics.ts';
+import { withShownHosts } from '../group-clients.ts';
 import { serves } from '../serves.ts';
 
 /**
@@ -18,7 +19,7 @@ export const consumerGroupDescribe = serves(ConsumerGroupDescribe, async (contex
   const groups = response.groups.map((group) =>
     hasHiddenTopic(ConsumerGroupDescribe, context, from, () => topicsOfGroup(group))
       ? rejected(group)
-      : group,
+      : withShownHosts(group, from),
   );
   if (!request.includeAuthorizedOperations) return { ...response, groups };
   return { ...response, groups: withOperations(groups, context, from) };

@@ -7,7 +7,7 @@ import {
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { BrokerContext } from '../context.ts';
 import { sendToController } from '../forward.ts';
-import type { RequestContext } from '../request-context.ts';
+import { isAtLeast, type RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 
 /**
@@ -16,10 +16,14 @@ import { serves } from '../serves.ts';
  */
 const FORWARD_TIMEOUT_MS = 3_000;
 
+/** From this version on, a request lists its groups (KIP-709). */
+const LISTS_GROUPS_SINCE = 8;
+
 /** Fetches committed offsets. Older versions query a single group and return its offsets in top-level fields. */
 export const offsetFetch = serves(OffsetFetch, async (context, request, from) => {
   const { groupId, topics, requireStable } = request;
-  if (groupId === '') return await fetchOffsets(context, request, from);
+  if (groupId === '' && isAtLeast(from, LISTS_GROUPS_SINCE))
+    return await fetchOffsets(context, request, from);
   const group = { groupId, memberId: null, memberEpoch: -1, topics: topics?.map(byName) ?? null };
   const response = await fetchOffsets(context, { groups: [group], requireStable }, from);
   const [found] = response.groups;

@@ -10,9 +10,10 @@ import { WriteShareState } from '../../../protocol/messages/write-share-state.ts
 import { rejectionFor } from '../../../protocol/rejection.ts';
 import { withOperations } from '../auth/authorized-operations.ts';
 import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic } from '../auth/hidden-topics.ts';
-import { clientOf, ownerOf, watchMember } from '../group-clients.ts';
+import { clientOf, ownerOf, watchMember, withShownHosts } from '../group-clients.ts';
 import { afterPoolCheck } from '../pooled-connections.ts';
 import { serves } from '../serves.ts';
+import { checkExact } from '../validation/exact-integers.ts';
 
 export const shareGroupHeartbeat = serves(ShareGroupHeartbeat, (context, request, from) => {
   watchMember(context, request, from);
@@ -25,7 +26,7 @@ export const shareGroupDescribe = serves(ShareGroupDescribe, async (context, req
   const response = await context.coordinator.shares.describe(request);
   const groups = response.groups.flatMap((group) => {
     const topics = () => group.members.flatMap(({ subscribedTopicNames }) => subscribedTopicNames);
-    if (!hasHiddenTopic(ShareGroupDescribe, context, from, topics)) return [group];
+    if (!hasHiddenTopic(ShareGroupDescribe, context, from, topics)) return [withShownHosts(group, from)];
     const denied = new KafkaError('TOPIC_AUTHORIZATION_FAILED', HIDDEN_TOPICS_MESSAGE);
     return rejectionFor(ShareGroupDescribe, { groupIds: [group.groupId] }, denied).groups;
   });
@@ -37,9 +38,11 @@ export const describeShareGroupOffsets = serves(DescribeShareGroupOffsets, (cont
   context.coordinator.shares.describeOffsets(request),
 );
 
-export const alterShareGroupOffsets = serves(AlterShareGroupOffsets, (context, request, from) =>
-  context.coordinator.shares.alterOffsets(request, ownerOf(context, from)),
-);
+export const alterShareGroupOffsets = serves(AlterShareGroupOffsets, (context, request, from) => {
+  for (const { startOffset } of request.topics.flatMap(({ partitions }) => partitions))
+    checkExact(from, startOffset, 'the start offset', 'OFFSET_OUT_OF_RANGE');
+  return context.coordinator.shares.alterOffsets(request, ownerOf(context, from));
+});
 
 export const deleteShareGroupOffsets = serves(DeleteShareGroupOffsets, (context, request) =>
   context.coordinator.shares.deleteOffsets(request),

@@ -6,6 +6,7 @@ import {
 } from '../../../protocol/messages/streams-group-describe.ts';
 import { withOperations } from '../auth/authorized-operations.ts';
 import { HIDDEN_TOPICS_MESSAGE, hasHiddenTopic } from '../auth/hidden-topics.ts';
+import { withShownHosts } from '../group-clients.ts';
 import { serves } from '../serves.ts';
 
 const DESCRIPTION_STATUS = { notRequested: 0, notStored: 1 } as const;
@@ -18,7 +19,7 @@ export const streamsGroupDescribe = serves(StreamsGroupDescribe, async (context,
   const groups = response.groups.map((group) =>
     hasHiddenTopic(StreamsGroupDescribe, context, from, () => topicsOf(group))
       ? failedStreamsGroup(group.groupId, ERROR_CODE.TOPIC_AUTHORIZATION_FAILED, HIDDEN_TOPICS_MESSAGE)
-      : { ...group, topologyDescriptionStatus },
+      : { ...withShownHosts(group, from), topologyDescriptionStatus },
   );
   if (!request.includeAuthorizedOperations) return { ...response, groups };
   return { ...response, groups: withOperations(groups, context, from) };

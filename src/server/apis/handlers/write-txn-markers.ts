@@ -6,6 +6,7 @@ import { WriteTxnMarkers } from '../../../protocol/messages/write-txn-markers.ts
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import type { BrokerContext } from '../context.ts';
 import { serves } from '../serves.ts';
+import { checkExact } from '../validation/exact-integers.ts';
 
 /**
  * The maximum wait for a transaction marker to be replicated. It is shorter than the request timeout of the
@@ -44,4 +45,8 @@ async function writeMarkers(
   return { markers: await Promise.all(markers) };
 }
 
-export const writeTxnMarkers = serves(WriteTxnMarkers, writeMarkers);
+export const writeTxnMarkers = serves(WriteTxnMarkers, (context, request, from) => {
+  for (const { producerId } of request.markers)
+    checkExact(from, producerId, 'the producer id', 'INVALID_REQUEST');
+  return writeMarkers(context, request);
+});
