@@ -31,6 +31,22 @@ describe('running jobs', () => {
     },
   );
 
+  test("a queue ignores the cluster-wide defaults of share groups, even one that equals a worker's option", async () => {
+    const { client, run, add, work, until } = await simulatedQueue();
+    const defaults = { 'group.share.delivery.count.limit': 2, 'group.share.record.lock.duration.ms': 9_000 };
+    await run(client.admin().alterConfigs({ broker: 'all' }, defaults));
+    const w = work(() => {}, { lockDurationMs: 9_000 });
+    await until(() => w.client.metrics().requests > 10);
+    await add(0);
+    await until(() => w.completed.length === 1);
+    expect(await run(client.admin().describeConfigs({ group: 'jobs' }))).toEqual(
+      expect.arrayContaining([
+        expect.objectContaining({ name: 'share.delivery.count.limit', value: '5', source: 'default' }),
+        expect.objectContaining({ name: 'share.record.lock.duration.ms', value: '9000', source: 'group' }),
+      ]),
+    );
+  });
+
   test('short jobs run in order, in few requests', async () => {
     const { add, work, until } = await simulatedQueue();
     await add(...range(5_000));

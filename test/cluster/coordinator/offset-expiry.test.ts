@@ -6,6 +6,7 @@ import { expiredOffsets } from '../../../src/cluster/coordinator/offsets.ts';
 import { MetadataImage } from '../../../src/cluster/metadata/image.ts';
 import type { RecordOf } from '../../../src/cluster/metadata/records.ts';
 import { ERROR_CODE } from '../../../src/protocol/errors.ts';
+import { STORED_GROUPS } from './support/fakes.ts';
 
 const TOPICS = { read: 'AQEBAQEBAQEBAQEBAQEBAQ', dropped: 'AgICAgICAgICAgICAgICAg' };
 const RETENTION_MS = GROUP_LIMITS.offsetsRetentionMs;
@@ -116,7 +117,7 @@ it('keeps all offsets while the subscriptions are unknown', () => {
 it('deletes offsets on request only if they are not in use', () => {
   const topics = Object.keys(TOPICS).map((name) => ({ name, partitions: [{ partitionIndex: 0 }] }));
   const deleteIn = (setting: Setting) =>
-    decideDeleteOffsets(groupOf(setting), { groupId: 'g', topics }, () => setting.phase);
+    decideDeleteOffsets(groupOf(setting), { groupId: 'g', topics }, STORED_GROUPS);
   const { records, response } = deleteIn({ ...classic, subscribed: ['read'] });
   expect(records).toMatchObject([{ topicId: TOPICS.dropped }]);
   expect(response.topics.map(({ partitions }) => partitions[0]?.errorCode)).toEqual([

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { GroupCoordinatorCore } from '../../../src/cluster/coordinator/core.ts';
 import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
+import { PROTOCOL_VERSION } from '../../../src/protocol/protocol-version.ts';
 import { assigned, CLIENT, code, coreWorld, EMPTY, owning } from './support/core-world.ts';
 
 const world = coreWorld();
@@ -152,4 +153,17 @@ describe('timeout handling', () => {
     expect(tickFor(5_900)).toEqual([]);
     expect(tickFor(100)).toHaveLength(1);
   });
+});
+
+it("removes a Kafka client's static member after the group's session timeout, even a short one", () => {
+  world.apply([
+    { type: 'CatalogueLevel', level: PROTOCOL_VERSION },
+    { type: 'GroupConfig', groupId: 'g', name: 'consumer.session.timeout.ms', value: '8000' },
+  ]);
+  const request = { ...EMPTY, memberId: 'a', instanceId: 'static', subscribedTopicNames: ['t'] };
+  const client = { ...CLIENT, usesServerTimeouts: false };
+  for (const memberEpoch of [0, -2])
+    world.apply(world.core.heartbeat(world.image, { ...request, memberEpoch }, client, world.now()).records);
+  expect(world.tickFor(7_900)).toEqual([]);
+  expect(world.tickFor(100)).toMatchObject([{ memberId: 'a' }]);
 });

@@ -106,6 +106,33 @@ function beat(
   return reply;
 }
 
+test('members that join during the initial rebalance delay get their tasks together', () => {
+  for (const name of ['lines', 'words', 'counts']) create(name, 2);
+  apply([{ type: 'GroupConfig', groupId: 'g', name: 'streams.initial.rebalance.delay.ms', value: '2000' }]);
+  const at = (ms: number) => ({ monotonicMs: NOW.monotonicMs + ms, wallMs: 0 });
+  const a = beat('a', 0);
+  expect(a).toMatchObject({
+    activeTasks: [],
+    heartbeatIntervalMs: 2_000,
+    status: [{ statusCode: STREAMS_STATUS.assignmentDelayed }],
+  });
+  const b = beat('b', 0, {}, at(1_500));
+  expect(b).toMatchObject({ activeTasks: [], heartbeatIntervalMs: 500 });
+  expect(named(beat('a', a.memberEpoch, {}, at(2_000)).activeTasks)).toHaveLength(2);
+  expect(named(beat('b', b.memberEpoch, {}, at(2_000)).activeTasks)).toHaveLength(2);
+});
+
+test('LeaveGroup removes the members of a streams group', () => {
+  beat('a', 0, { instanceId: 'static' });
+  beat('b', 0);
+  const members = [
+    { memberId: '', groupInstanceId: 'static' },
+    { memberId: 'b', groupInstanceId: null },
+  ];
+  apply(core.leave(image, { groupId: 'g', members }, NOW).records);
+  expect(image.groups.get('g')).toMatchObject({ kind: 'streams', members: { size: 0 } });
+});
+
 const named = (tasks: Tasks | null) =>
   tasks?.flatMap(({ subtopologyId, partitions }) =>
     partitions.map((partition) => `${subtopologyId}_${partition}`),

@@ -12,7 +12,7 @@ import type { MetadataRecord } from '../../../src/cluster/metadata/records.ts';
 import { FEATURE_LEVEL } from '../../../src/protocol/feature-levels.ts';
 import type { ConsumerGroupHeartbeatRequest } from '../../../src/protocol/messages/consumer-group-heartbeat.ts';
 import { uuidFromBytes } from '../../../src/protocol/uuid.ts';
-import { topicRecords } from './support/fakes.ts';
+import { STORED_GROUPS, topicRecords } from './support/fakes.ts';
 
 const NOW = { monotonicMs: 1_000, wallMs: 1_000 };
 const CLIENT = { clientId: 'c', clientHost: 'h', connectionId: 1, usesServerTimeouts: true };
@@ -137,7 +137,7 @@ describe('a member that subscribes by a pattern', () => {
         const { epoch, topicIds } = join(subscribedTopicRegex);
         expect(topicIds).toEqual([OFFSETS_TOPIC_ID]);
         expect(beat(epoch, { subscribedTopicRegex }, KAFKA_CLIENT).epoch).toBe(epoch);
-        expect(describeGroup(image, 'g', () => undefined, false).members).toMatchObject([
+        expect(describeGroup(image, 'g', STORED_GROUPS, false).members).toMatchObject([
           { subscribedTopicRegex },
         ]);
       },
@@ -153,7 +153,7 @@ describe('a member that subscribes by a pattern', () => {
   it('prevents the deletion of committed offsets for matching topics', () => {
     beat(0, { subscribedTopicRegex: 'orders-.*' });
     const topics = ['orders-eu', 'returns'].map((name) => ({ name, partitions: [{ partitionIndex: 0 }] }));
-    const { response } = decideDeleteOffsets(image, { groupId: 'g', topics }, () => undefined);
+    const { response } = decideDeleteOffsets(image, { groupId: 'g', topics }, STORED_GROUPS);
     expect(response.topics.map(({ partitions }) => partitions[0]?.errorCode)).toEqual([86, 0]);
   });
 });

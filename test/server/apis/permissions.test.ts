@@ -134,6 +134,15 @@ describe('permissions', () => {
   });
 });
 
+test('fetching the offsets of the empty group id requires the permission to describe that group', async () => {
+  const route = brokerRoutes(world.context).find(({ api }) => api.name === 'OffsetFetch');
+  const from = { ...CLIENT, apiVersion: 7, caller: { ...CLIENT.caller, encoding: 'kafka' as const } };
+  const request = { groupId: '', topics: null, groups: [], requireStable: false };
+  await expect(async () => route?.handler(request, from)).rejects.toMatchObject({
+    code: 'GROUP_AUTHORIZATION_FAILED',
+  });
+});
+
 test('a proxy is trusted only after it has authenticated as a node', async () => {
   const original = { remote: '10.0.0.1:5', listener: 'open', isEncrypted: true, subject: 'CN=root' };
   const handedOver: OriginalCaller[] = [];

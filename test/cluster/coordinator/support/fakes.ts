@@ -1,10 +1,17 @@
 /** A clock and a metadata log that tests advance and commit manually. */
 
 import type { MetadataLog } from '../../../../src/cluster/coordinator/group-log.ts';
+import type { LiveGroups } from '../../../../src/cluster/coordinator/subscriptions.ts';
 import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
 import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
 import type { Clock, Logger, Random, Timer, Timers } from '../../../../src/platform/ports.ts';
 import { KafkaError } from '../../../../src/protocol/errors.ts';
+
+/** The view of a coordinator that has no classic rebalance in progress. */
+export const STORED_GROUPS: LiveGroups = {
+  phaseOf: () => undefined,
+  groupOf: (image, groupId) => image.groups.get(groupId),
+};
 
 export class FakeTime implements Clock, Timers {
   nowMs = 1_000;
