@@ -145,6 +145,11 @@ const security = z.strictObject({
     .describe(
       'Requires clients to authenticate with SASL or a client certificate. If false, unauthenticated clients have the principal `User:ANONYMOUS`.',
     ),
+  allowPlaintextCredentials: flag
+    .default(false)
+    .describe(
+      'Lets clients on other machines send PLAIN passwords, tokens and HTTP credentials without TLS, where anyone who can read the traffic sees them. Use it in a private container network or a service mesh that encrypts. It applies to `port`, `registry.port` and all listeners that do not override it.',
+    ),
   clusterSecret: clusterSecret
     .optional()
     .meta({ writeOnly: true })
@@ -284,7 +289,9 @@ export const configSchema = z
     logLevel: z
       .enum(['trace', 'debug', 'info', 'warn', 'error', 'silent'])
       .default('info')
-      .describe('The minimum severity of the messages that are logged.'),
+      .describe(
+        'The minimum severity of the messages that are logged. `odradek cluster log-levels` changes it at run time.',
+      ),
     logPretty: flag.default(false).describe('Writes human-readable log lines instead of JSON.'),
     autoCreateTopics: flag
       .default(true)

@@ -46,6 +46,12 @@ const protection = {
     .boolean()
     .optional()
     .describe('Requires clients of this listener to authenticate. Defaults to `security.loginRequired`.'),
+  allowPlaintextCredentials: z
+    .boolean()
+    .optional()
+    .describe(
+      'Lets clients of this listener send PLAIN passwords, tokens and HTTP credentials without TLS. Defaults to `security.allowPlaintextCredentials`.',
+    ),
   proxyProtocol: z
     .boolean()
     .optional()
@@ -119,6 +125,7 @@ interface ListenerKeys {
   readonly kafka: OwnKeys;
   readonly security: {
     readonly loginRequired: boolean;
+    readonly allowPlaintextCredentials: boolean;
     readonly trustedProxies: readonly string[];
     readonly tls: {
       readonly certFile?: string | undefined;
@@ -154,6 +161,7 @@ export interface ListenerConfig {
   /** The listener's TLS settings, or undefined if it accepts only plaintext. */
   readonly tls: ListenerTls | undefined;
   readonly loginRequired: boolean;
+  readonly allowPlaintextCredentials: boolean;
   /** Undefined unless trusted proxies must send the PROXY protocol. */
   readonly proxyProtocol: ProxyProtocol | undefined;
   /** The config key that sets this listener's port, such as `kafka.port`. */
@@ -177,6 +185,7 @@ export function listenerConfigs(config: ListenerKeys): readonly ListenerConfig[]
     advertisedPort: keys.advertisedPort,
     tls: tlsOf(keys, config),
     loginRequired: keys.loginRequired ?? config.security.loginRequired,
+    allowPlaintextCredentials: keys.allowPlaintextCredentials ?? config.security.allowPlaintextCredentials,
     proxyProtocol: keys.proxyProtocol ? { terminatesTls: keys.proxyTerminatesTls ?? false } : undefined,
   });
   return [

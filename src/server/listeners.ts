@@ -7,7 +7,7 @@ import type { RpcServer } from '../transport/rpc-server.ts';
 import type { NodeConfig } from './config.ts';
 import type { ListenerHttpHandler } from './http-api.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
-import { openListeners } from './security-settings.ts';
+import { openListeners, plaintextCredentialListeners } from './security-settings.ts';
 
 type HttpOptions = Pick<ListenOptions, 'onHttp' | 'clusterAddresses'>;
 
@@ -52,6 +52,12 @@ export class Listeners {
         this.#platform.logger.warn(
           { listeners, configKey: 'security' },
           'This node is reachable from other machines and does not require authentication',
+        );
+      const plaintext = plaintextCredentialListeners(this.#config);
+      if (plaintext.length > 0)
+        this.#platform.logger.warn(
+          { listeners: plaintext, configKey: 'allowPlaintextCredentials' },
+          'This node accepts passwords and tokens without TLS',
         );
     } catch (error) {
       await this.#server.close();

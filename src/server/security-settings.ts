@@ -10,6 +10,7 @@ import { issuerKeys } from '../transport/issuer-keys.ts';
 import { type ClientAuthenticator, saslAuthenticator } from '../transport/sasl-client.ts';
 import { configuredKeys } from '../transport/token-keys.ts';
 import type { AccessControlOptions } from './apis/auth/access-control.ts';
+import type { PlaintextRule } from './apis/auth/authenticator.ts';
 import type { NodeConfig } from './config.ts';
 import { type ListenerConfig, listenerConfigs, NODE_LISTENER } from './listener-config.ts';
 
@@ -99,8 +100,42 @@ export function authenticationOptions(
   // A developer who has enabled access control wants to see what production would do.
   const ignoresTokens =
     isDevelopment && !security.acls && !listenerConfigs(config).some(({ loginRequired }) => loginRequired);
-  return { clusterSecrets, connectionsMaxReauthMs, tokens, ignoresTokens, limits, pbkdf2 };
+  return {
+    clusterSecrets,
+    connectionsMaxReauthMs,
+    tokens,
+    ignoresTokens,
+    limits,
+    pbkdf2,
+    plaintextRuleOf: plaintextRules(config),
+  };
 }
+
+/** The main port, and the HTTP endpoints that belong to no listener, have only the key under `security`. */
+function plaintextRules(config: NodeConfig): (listener: string) => PlaintextRule {
+  const common = {
+    isAllowed: config.security.allowPlaintextCredentials,
+    configKey: 'security.allowPlaintextCredentials',
+  };
+  const rules = new Map(
+    listenerConfigs(config)
+      .filter(({ name }) => name !== NODE_LISTENER)
+      .map(({ name, portKey, allowPlaintextCredentials: isAllowed }) => [
+        name,
+        { isAllowed, configKey: portKey.replace(/port$/, 'allowPlaintextCredentials') },
+      ]),
+  );
+  return (listener) => rules.get(listener) ?? common;
+}
+
+/** Returns the names of the listeners on which other machines may send passwords and tokens without TLS. */
+export const plaintextCredentialListeners = (config: NodeConfig): string[] =>
+  listenerConfigs(config)
+    .filter(
+      ({ allowPlaintextCredentials, host, tls }) =>
+        allowPlaintextCredentials && !isLoopback(host) && !tls?.isRequired,
+    )
+    .map(({ name }) => name);
 
 /**
  * Returns the names of the listeners that are reachable from other machines and do not require

@@ -73,3 +73,20 @@ test('config show prints each value with its source; config check exits with 0 o
   expect(wrong).toMatchObject({ status: 2, stdout: '' });
   expect(wrong.stderr).toContain('did you mean port?');
 });
+
+test('config check names the listeners that accept credentials without TLS', async () => {
+  const settings = [
+    'nodeId=1',
+    'dataDir=data',
+    'voters=1@127.0.0.1:7001',
+    'kafka.port=9091',
+    'kafka.host=192.0.2.1',
+  ];
+  const args = [...settings, 'kafka.allowPlaintextCredentials=true'].flatMap((each) => ['--set', each]);
+  expect(await runBin('odradek', ['config', 'check', ...args])).toMatchObject({
+    status: 0,
+    stdout: expect.stringMatching(
+      /is valid\.\nWarning: the listener kafka accepts .*allowPlaintextCredentials\)\.\n$/,
+    ),
+  });
+});

@@ -104,6 +104,37 @@ test('a token over an unencrypted connection gets an error that names the settin
   expect(logged('Authentication requires TLS, up to this node or to a trusted proxy')).toHaveLength(2);
 });
 
+test.each([false, true])(
+  'with security.allowPlaintextCredentials=%s, all clients get the same decision',
+  async (isAllowed) => {
+    const { url, logged } = await startForEndUsers(
+      { security: { ...security, allowPlaintextCredentials: isAllowed } },
+      3,
+    );
+    const plaintext = forwarded('192.0.2.1', 'http');
+    const key = expect.stringContaining('set security.allowPlaintextCredentials');
+    for (const to of [url, `${url}?node=2`]) {
+      const outcome = await RawClient.as('ada', to, plaintext).then(
+        () => 'accepted',
+        ({ message }) => message,
+      );
+      expect(outcome).toEqual(isAllowed ? 'accepted' : key);
+    }
+    const headers = { ...plaintext.headers, authorization: `Bearer ${await tokenOf('admin')}` };
+    for (const path of ['/metrics', '/registry/subjects', '/v1/topics/notes/records?limit=1']) {
+      const response = await fetch(url.replace('ws:', 'http:') + path, { headers });
+      expect([response.status, await response.text()]).toEqual(
+        isAllowed ? [200, expect.any(String)] : [401, key],
+      );
+    }
+    expect(logged('Authentication requires TLS, up to this node or to a trusted proxy').at(0)).toEqual(
+      isAllowed
+        ? undefined
+        : expect.objectContaining({ plaintextConfigKey: 'security.allowPlaintextCredentials' }),
+    );
+  },
+);
+
 test('bad tokens lock out neither tokens nor passwords from the same address', async () => {
   const { cluster, admin, url, logged } = await startForEndUsers({
     limits: { loginFailureRatePerAddressMax: 1 },

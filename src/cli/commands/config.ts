@@ -52,7 +52,15 @@ async function show(args: ConfigArguments & CommonOptions): Promise<void> {
 }
 
 async function check(args: ConfigArguments & CommonOptions): Promise<void> {
-  const { config } = await loadConfig(args);
-  if (args.json) sayJson({ valid: true, nodeId: config.nodeId });
-  else say(`The configuration of node ${config.nodeId} is valid.`);
+  const [{ config }, { plaintextCredentialListeners }] = await Promise.all([
+    loadConfig(args),
+    import('../../server/security-settings.ts'),
+  ]);
+  const warnings = plaintextCredentialListeners(config).map(
+    (name) => `the listener ${name} accepts passwords and tokens without TLS (allowPlaintextCredentials)`,
+  );
+  if (args.json)
+    return sayJson({ valid: true, nodeId: config.nodeId, ...(warnings.length > 0 && { warnings }) });
+  say(`The configuration of node ${config.nodeId} is valid.`);
+  for (const warning of warnings) say(`Warning: ${warning}.`);
 }

@@ -4,7 +4,12 @@ import type { HttpRequest } from '../../platform/ports.ts';
 import { ANONYMOUS } from '../../security/principal.ts';
 import { excerpt } from '../../values/json.ts';
 import type { HttpSession } from '../apis/auth/http-access.ts';
-import { BASIC_CHALLENGE, BEARER_CHALLENGE, isFromPage } from '../apis/auth/http-access.ts';
+import {
+  BASIC_CHALLENGE,
+  BEARER_CHALLENGE,
+  isFromPage,
+  UNAUTHORIZED_BODY,
+} from '../apis/auth/http-access.ts';
 import { badRequest, HttpError, unavailable } from './errors.ts';
 import type { HttpApiHost } from './host.ts';
 import type { Query } from './query.ts';
@@ -49,9 +54,7 @@ export async function authenticate(
     const close = { connection: 'close' };
     if (session.status === 429)
       throw new HttpError(429, 'THROTTLING_QUOTA_EXCEEDED', String(session.body).trim(), close);
-    const advice = isEncrypted
-      ? ''
-      : '; from another machine, passwords and tokens require TLS, up to the node or to a proxy in security.trustedProxies that sends X-Forwarded-Proto';
+    const advice = session.body === UNAUTHORIZED_BODY ? '' : `: ${String(session.body).trim()}`;
     throw unauthenticated(request, `the credentials were not accepted${advice}`, close);
   }
   if (host.context.access.mustAuthenticate(session.from))

@@ -38,6 +38,13 @@ import { BROKER_METRICS } from '../metrics.ts';
 import type { RequestContext } from '../request-context.ts';
 import { FailureLimiter, TooManyFailuresError } from './failure-limiter.ts';
 
+/** Whether a listener accepts PLAIN and OAUTHBEARER from other machines without TLS. */
+export interface PlaintextRule {
+  readonly isAllowed: boolean;
+  /** The config key that allows it. */
+  readonly configKey: string;
+}
+
 export interface AuthenticatorOptions {
   /** The accepted cluster secrets. A caller that authenticates with one of them has full access. */
   readonly clusterSecrets: readonly string[];
@@ -55,6 +62,8 @@ export interface AuthenticatorOptions {
   readonly timers: Timers;
   readonly logger: Logger;
   readonly meter?: Meter | undefined;
+  /** If omitted, no listener allows it. */
+  plaintextRuleOf?(listener: string): PlaintextRule;
   image(): MetadataImage;
 }
 
@@ -87,6 +96,7 @@ export class MechanismUnavailableError extends KafkaError {
 }
 
 const DEFAULT_LIMITS = { loginFailureRatePerAddressMax: 10, bytesBeforeLoginMax: 2 ** 20 };
+const NO_PLAINTEXT: PlaintextRule = { isAllowed: false, configKey: 'security.allowPlaintextCredentials' };
 const SALT_BYTES = 16;
 /** The response to a failed authentication is delayed by this time to slow down password guessing. */
 const FAILURE_DELAY_MS = 500;
@@ -142,13 +152,18 @@ export class Authenticator {
       return new MechanismUnavailableError(
         `the server does not support ${BEARER}, because it has no key to verify tokens; set security.oauthBearer.publicKey, secret or jwksEndpointUrl`,
       );
+    const { configKey: plaintextConfigKey } = this.#plaintextRuleOf(caller);
     this.#logger.warn(
-      { mechanism, remote: caller.remote, configKey: 'security.trustedProxies' },
+      { mechanism, remote: caller.remote, configKey: 'security.trustedProxies', plaintextConfigKey },
       'Authentication requires TLS, up to this node or to a trusted proxy',
     );
     return new MechanismUnavailableError(
-      `${mechanism} requires TLS, but the node sees an unencrypted connection from ${caller.remote.replace(/:\d+$/, '')}. If TLS ends at a proxy, list the proxy in security.trustedProxies, and have it send X-Forwarded-Proto or the PROXY protocol`,
+      `${mechanism} requires TLS, but the node sees an unencrypted connection from ${caller.remote.replace(/:\d+$/, '')}. If TLS ends at a proxy, list the proxy in security.trustedProxies, and have it send X-Forwarded-Proto or the PROXY protocol. In a private network or a service mesh, set ${plaintextConfigKey}`,
     );
+  }
+
+  #plaintextRuleOf({ listener }: Caller): PlaintextRule {
+    return this.#options.plaintextRuleOf?.(listener) ?? NO_PLAINTEXT;
   }
 
   get #acceptsTokens(): boolean {
@@ -157,8 +172,8 @@ export class Authenticator {
 
   /** Returns the SASL mechanisms available to a caller. */
   offeredTo(caller: Caller): string[] {
-    // PLAIN and OAUTHBEARER send the secret itself, so they require TLS or a loopback connection.
-    const isPrivate = caller.isEncrypted || isLocal(caller);
+    // PLAIN and OAUTHBEARER send the secret itself, so by default they require TLS or a loopback connection.
+    const isPrivate = caller.isEncrypted || isLocal(caller) || this.#plaintextRuleOf(caller).isAllowed;
     return [
       ...SCRAM_NAMES,
       ...(isPrivate ? ['PLAIN'] : []),

@@ -7,6 +7,7 @@ import { TokenUncheckedError } from '../../../security/tokens.ts';
 import type { BrokerContext } from '../context.ts';
 import type { Action } from '../logging/audit.ts';
 import type { RequestContext } from '../request-context.ts';
+import { MechanismUnavailableError } from './authenticator.ts';
 import { TooManyFailuresError } from './failure-limiter.ts';
 
 interface HttpCaller extends Pick<HttpRequest, 'remote' | 'isEncrypted' | 'headers'> {
@@ -38,9 +39,12 @@ export const BEARER_CHALLENGE = 'Bearer realm="odradek"';
 export const isFromPage = (headers: HttpCaller['headers']): boolean =>
   headers.origin !== undefined || headers['sec-fetch-dest'] === 'empty';
 
-const unauthorized = (headers: HttpCaller['headers']): HttpResponse => ({
+/** The body of a 401 response, unless the node's configuration is the cause. */
+export const UNAUTHORIZED_BODY = 'authenticate with a username and password\n';
+
+const unauthorized = (headers: HttpCaller['headers'], body = UNAUTHORIZED_BODY): HttpResponse => ({
   status: 401,
-  body: 'authenticate with a username and password\n',
+  body,
   headers: { 'www-authenticate': isFromPage(headers) ? BEARER_CHALLENGE : BASIC_CHALLENGE },
 });
 
@@ -166,6 +170,7 @@ export class HttpAccess {
       const message = isToken ? bearerMessage(authorization) : plainMessage(authorization);
       lifetimeMs = (await authenticator.next(from, message)).sessionLifetimeMs || Number.POSITIVE_INFINITY;
     } catch (error) {
+      if (error instanceof MechanismUnavailableError) return unauthorized(headers, `${error.message}\n`);
       const isUnchecked = error instanceof TokenUncheckedError;
       if (!isUnchecked && !(error instanceof TooManyFailuresError)) return unauthorized(headers);
       return { status: isUnchecked ? 503 : 429, body: `${error.message}\n`, headers: { 'retry-after': '1' } };
@@ -197,8 +202,11 @@ function split(bytes: string): readonly [name: string, password: string] {
   return at < 0 ? [credentials, ''] : [credentials.slice(0, at), credentials.slice(at + 1)];
 }
 
-/** Adapts an HTTP request to the `RequestContext` that authentication and authorization expect. */
-function senderOf(request: HttpCaller, listener = 'http'): RequestContext {
+/**
+ * Adapts an HTTP request to the `RequestContext` that authentication and authorization expect. No listener has the
+ * default name, so the registry and the metrics follow the keys under `security`.
+ */
+function senderOf(request: HttpCaller, listener = ''): RequestContext {
   const { remote, isEncrypted } = request;
   let { principal = ANONYMOUS } = request;
   let isClosed = false;
