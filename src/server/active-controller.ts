@@ -26,6 +26,7 @@ import { VoterChanges } from './quorum.ts';
 export interface ActiveControllerOptions {
   readonly config: NodeConfig;
   readonly platform: Platform;
+  readonly coordinatorLogger: Platform['logger'];
   readonly raft: RaftNode;
   readonly access: AccessControl;
   image(): MetadataImage;
@@ -64,11 +65,12 @@ export class ActiveController {
     this.#options = options;
     const { raft, access, writeMarkers } = options;
     const { clock, timers, random, crash, meter, logger } = options.platform;
-    const ports = { clock, timers, random, crash, meter, logger };
+    const ports = { clock, timers, random, crash, meter, logger: options.coordinatorLogger };
     const { limits, topicDefaults } = options.config;
     this.#voterChanges = new VoterChanges(raft, options.image);
     this.controller = new Controller({
       ...ports,
+      logger,
       propose: (payload) => raft.propose(payload),
       confirmLeadership: (isUrgent) => raft.confirmLeadership(isUrgent),
       clusterId: () => raft.quorumId ?? '',

@@ -4,6 +4,7 @@ import type { Controller } from '../cluster/controller/controller.ts';
 import { OFFSETS_TOPIC_ID } from '../cluster/metadata/offsets-topic.ts';
 import { isOutOfTouch } from '../cluster/metadata/sections/brokers.ts';
 import type { RaftNode } from '../cluster/raft/raft-node.ts';
+import type { LogLevels } from '../platform/logging/log-levels.ts';
 import type { Platform } from '../platform/ports.ts';
 import { EndUserLimiter } from '../security/end-user-limiter.ts';
 import type { LogDirectory } from '../storage/log/log-directory.ts';
@@ -55,6 +56,7 @@ interface Parts {
   readonly ports: Pick<Platform, 'clock' | 'timers' | 'random' | 'crash' | 'logger'> & {
     readonly meter: Platform['meter'];
   };
+  readonly logLevels: LogLevels;
   readonly access: AccessControl;
   readonly quota: ClientThrottle;
   readonly sender: NodeSender;
@@ -68,7 +70,7 @@ interface Parts {
 
 /** Creates the context, and the services that only request handlers use. */
 export function brokerContext(node: Services, parts: Parts): BrokerContext & { subscribers: Subscribers } {
-  const { ports, access, quota } = parts;
+  const { ports, logLevels, access, quota } = parts;
   const { nodeId } = node.config;
   const { random, meter } = node.platform;
   const fetchSessions = new FetchSessionCache(random);
@@ -86,7 +88,7 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
     const user = access.endUserOf(from);
     return user === undefined ? undefined : endUsers.lines.admit(user, message, marks);
   };
-  const audit = new Audit({ ...ports, endUserLines });
+  const audit = new Audit({ ...ports, logger: logLevels.logger('audit'), endUserLines });
   const authenticator = new Authenticator({
     ...ports,
     ...authenticationOptions(node.config, node.platform),
@@ -94,6 +96,7 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
   });
   return {
     ...ports,
+    logLevels,
     fetchSessions,
     arrivals: new SwitchArrivals(ports.clock),
     keyedWrites: new KeyedWrites(ports.clock, ports.timers),

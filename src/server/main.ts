@@ -1,6 +1,7 @@
 import { installNativeCrc32c } from '../platform/crypto/crc32c.ts';
 import { lockDirectory } from '../platform/disk/directory-lock.ts';
 import { nodeDisk } from '../platform/disk/node-disk.ts';
+import { type LogLevel, LogLevels } from '../platform/logging/log-levels.ts';
 import { createLogger, prettyStream } from '../platform/logging/logger.ts';
 import { measureDisk, measureProcess } from '../platform/metrics/process-metrics.ts';
 import { PrometheusMeter } from '../platform/metrics/prometheus.ts';
@@ -17,25 +18,42 @@ import { createNetworks } from './networks.ts';
 import { OdradekNode } from './odradek-node.ts';
 import { openTieredStore } from './tiered-storage-config.ts';
 
+const LOG_LEVELS: Readonly<Record<NodeConfig['logLevel'], LogLevel>> = {
+  trace: 'TRACE',
+  debug: 'DEBUG',
+  info: 'INFO',
+  warn: 'WARN',
+  error: 'ERROR',
+  silent: 'OFF',
+};
+
 /** Creates a node on the real platform, without starting it. @throws IdentityError, DiskError */
 export async function createNode(config: NodeConfig): Promise<OdradekNode> {
   const stream = config.logPretty ? await prettyStream() : undefined;
-  const logger = createLogger({
-    level: config.logLevel,
+  const output = createLogger({
+    level: 'debug',
     fields: { nodeId: config.nodeId },
     ...(stream && { stream }),
   });
+  const logLevels = new LogLevels(output, LOG_LEVELS[config.logLevel]);
+  const logger = logLevels.logger('root');
   await installNativeCrc32c({ js: crc32cJs, install: setCrc32c }, logger);
   setCodecLoader(nodeCodecs(logger));
   const meter = new PrometheusMeter(nodeClock);
-  const platform = nodePlatform({ logger, ...createNetworks(config, { logger, meter }) });
+  const networks = createNetworks(config, { logger: logLevels.logger('network'), meter });
+  const platform = nodePlatform({ logger, ...networks });
   measureProcess(meter);
   measureDisk(meter, config.dataDir);
   const node = await OdradekNode.open(config, {
     ...platform,
+    logLevels,
     meter,
     lockDirectory,
-    objectStore: await openTieredStore(config.tieredStorage, { ...platform, meter }),
+    objectStore: await openTieredStore(config.tieredStorage, {
+      ...platform,
+      logger: logLevels.logger('tiering'),
+      meter,
+    }),
     // The thread opens files directly, which `dataDisk` does not allow on Windows.
     ...(platform.disk === nodeDisk && {
       startCompactionThread: () => startBackgroundThread(`${packageRoot}/dist/log/compaction/thread.js`),

@@ -13,6 +13,7 @@ import { frozenAppendError } from '../cluster/metadata/sections/freezes.ts';
 import { tooOld } from '../cluster/raft/errors.ts';
 import { RaftNode } from '../cluster/raft/raft-node.ts';
 import { timedDisk } from '../platform/disk/timed-disk.ts';
+import { type LoggerName, LogLevels } from '../platform/logging/log-levels.ts';
 import type { Listener, Logger, Platform, Sample } from '../platform/ports.ts';
 import { FEATURE_LEVEL } from '../protocol/feature-levels.ts';
 import { AlterPartition } from '../protocol/messages/alter-partition.ts';
@@ -67,6 +68,14 @@ import { checkConfiguredVoters, VoterAddresses } from './voter-addresses.ts';
 const PEER_TIMEOUT_MS = 3000;
 const UUID_BYTES = 16;
 
+/** A platform whose `logger` is the root logger of its `logLevels`. */
+type NodePlatform = Platform & { readonly logLevels: LogLevels };
+
+const platformFor = (platform: NodePlatform, component: LoggerName): Platform => ({
+  ...platform,
+  logger: platform.logLevels.logger(component),
+});
+
 /** One node of a cluster. `start` and `stop` are called once each. */
 export class OdradekNode {
   readonly config: NodeConfig;
@@ -90,7 +99,7 @@ export class OdradekNode {
   readonly httpAccess: HttpAccess;
   /** Validates the schema ids of produced records. The schema registry attaches to it at startup. */
   readonly schemaValidator: SchemaValidator;
-  readonly #platform: Platform;
+  readonly #platform: NodePlatform;
   readonly #logger: Logger;
   readonly #incarnationId: string;
   #identity: Identity;
@@ -116,10 +125,12 @@ export class OdradekNode {
 
   /**
    * Opens the data directory and recovers its logs. The node serves no requests until `start` is called. The
-   * platform's logger must already add the node id to each line.
+   * platform's logger must already add the node id to each line. Without `logLevels`, it receives the lines of all levels.
    * @throws IdentityError, DiskError
    */
-  static async open(config: NodeConfig, platform: Platform): Promise<OdradekNode> {
+  static async open(config: NodeConfig, given: Platform | NodePlatform): Promise<OdradekNode> {
+    const logLevels = 'logLevels' in given ? given.logLevels : new LogLevels(given.logger, 'DEBUG');
+    const platform = { ...given, logLevels, logger: logLevels.logger('root') };
     const { disk, random } = platform;
     await makeDataDirectory(disk, config.dataDir);
     // Lock first: another process may be about to write its identity to the directory, and recovery would
@@ -129,14 +140,14 @@ export class OdradekNode {
     const store = new MetadataStore(config.catalogueVersion);
     const diskHealth = new DiskHealth(platform, config.limits.slowSyncMsMin);
     const owner = { image: () => store.image, link: () => node.#link, tiering: () => node.#tiering };
-    const logs = await openLogs(config, platform, owner, diskHealth.partitions);
+    const logs = await openLogs(config, platformFor(platform, 'storage'), owner, diskHealth.partitions);
     const node: OdradekNode = new OdradekNode(config, platform, identity, store, logs, diskHealth);
     return node;
   }
 
   private constructor(
     config: NodeConfig,
-    platform: Platform,
+    platform: NodePlatform,
     identity: Identity,
     store: MetadataStore,
     logs: LogDirectory,
@@ -161,18 +172,27 @@ export class OdradekNode {
     this.raft = this.#createRaft();
     const image = () => this.store.image;
     this.#prober = new PeerProber({
-      ...this.#ports(),
+      ...this.#ports('network'),
       nodeId: config.nodeId,
       peers: this.#peers,
       sessionTimeoutMs: config.limits.brokerSessionTimeoutMs,
       image,
     });
-    this.#voterAddresses = new VoterAddresses({ raft: this.raft, image, logger: platform.logger });
-    const access = new AccessControl(authorizationOptions(config), image, platform.logger, {
-      keysPerPatternMax: config.limits.endUserKeysPerPatternMax,
-      clock: platform.clock,
-      meter: platform.meter,
+    this.#voterAddresses = new VoterAddresses({
+      raft: this.raft,
+      image,
+      logger: platform.logLevels.logger('quorum'),
     });
+    const access = new AccessControl(
+      authorizationOptions(config),
+      image,
+      platform.logLevels.logger('requests'),
+      {
+        keysPerPatternMax: config.limits.endUserKeysPerPatternMax,
+        clock: platform.clock,
+        meter: platform.meter,
+      },
+    );
     const sender: NodeSender = new NodeSender({
       config,
       platform,
@@ -193,9 +213,9 @@ export class OdradekNode {
     this.#catchUp = this.#createCatchUp();
     this.#lifecycle = this.#createLifecycle();
     this.replicas = this.#createReplicas();
-    this.#tiering = createTiering(this, this.#link, () => this.#identity);
+    this.#tiering = createTiering(this, platformFor(platform, 'tiering'), this.#link, () => this.#identity);
     const queues = createQueues(this, {
-      ports: this.#ports(),
+      ports: this.#ports('queues'),
       sender,
       link: this.#link,
       lifecycle: this.#lifecycle,
@@ -205,17 +225,18 @@ export class OdradekNode {
     this.jobs = queues.jobs;
     this.shares = queues.shares;
     const hangingTransactions = new HangingTransactions({
-      ...this.#ports(),
+      ...this.#ports('coordinator'),
       replicas: this.replicas,
       send: (api, request) => this.#link.send(api, request),
     });
     const throttle = new ClientThrottle({
-      ...this.#ports(),
+      ...this.#ports('requests'),
       image,
       defaultPartitions: config.topicDefaults.partitions,
     });
     const context = brokerContext(this, {
-      ports: this.#ports(),
+      ports: this.#ports('requests'),
+      logLevels: platform.logLevels,
       access,
       quota: throttle,
       sender,
@@ -227,7 +248,13 @@ export class OdradekNode {
       storedAddresses: this.#storedAddresses,
     });
     this.subscribers = context.subscribers;
-    this.#server = apiServer(context, { config, platform, raft: this.raft, peers: this.#peers, throttle });
+    this.#server = apiServer(context, {
+      config,
+      platform: platformFor(platform, 'network'),
+      raft: this.raft,
+      peers: this.#peers,
+      throttle,
+    });
     this.schemaValidator = context.schemaValidator;
     this.httpAccess = new HttpAccess(context, platform.clock);
     this.http = new HttpRouter();
@@ -403,9 +430,9 @@ export class OdradekNode {
     return saveIdentity(this.#platform.disk, this.config.dataDir, identity);
   }
 
-  #ports() {
-    const { clock, timers, random, crash, meter } = this.#platform;
-    return { clock, timers, random, crash, meter, logger: this.#logger };
+  #ports(component: LoggerName = 'root') {
+    const { clock, timers, random, crash, meter, logLevels } = this.#platform;
+    return { clock, timers, random, crash, meter, logger: logLevels.logger(component) };
   }
 
   #createPeers(): Peers {
@@ -420,7 +447,7 @@ export class OdradekNode {
       catalogueVersion: this.config.catalogueVersion,
       configured: this.config.voters,
       voters: () => this.raft.voters,
-      platform: this.#platform,
+      platform: platformFor(this.#platform, 'network'),
       limits: this.config.limits,
       image: () => this.#storedAddresses.image,
       mayDial: (id, endpoint) => this.#storedAddresses.mayDial(id, endpoint),
@@ -437,7 +464,10 @@ export class OdradekNode {
       voters,
       bootstrapAlone,
       catalogueVersion,
-      platform: { ...this.#platform, disk: timedDisk(this.#platform, 'metadata', this.#diskHealth.metadata) },
+      platform: {
+        ...platformFor(this.#platform, 'quorum'),
+        disk: timedDisk(this.#platform, 'metadata', this.#diskHealth.metadata),
+      },
       dir: `${dataDir}/raft`,
       limits: quorumLimits(this.config),
       send: (toId, api, body) => this.#peers.call('control', toId, api, body, PEER_TIMEOUT_MS),
@@ -462,7 +492,8 @@ export class OdradekNode {
     const send = sender.on('control');
     return new ActiveController({
       config: this.config,
-      platform: this.#platform,
+      platform: platformFor(this.#platform, 'controller'),
+      coordinatorLogger: this.#platform.logLevels.logger('coordinator'),
       raft: this.raft,
       image: () => this.store.image,
       access,
@@ -563,7 +594,7 @@ export class OdradekNode {
   #createReplicas(): ReplicaManager {
     const { nodeId, limits } = this.config;
     return new ReplicaManager({
-      ...this.#ports(),
+      ...this.#ports('replication'),
       nodeId,
       logs: this.logs,
       limits: {

@@ -15,7 +15,6 @@ import type { MetadataStore } from './metadata-store.ts';
 
 interface NodeParts {
   readonly config: NodeConfig;
-  readonly platform: Platform;
   readonly store: MetadataStore;
   readonly logs: LogDirectory;
   readonly replicas: ReplicaManager;
@@ -24,7 +23,8 @@ interface NodeParts {
 
 /** Creates the node's tiered storage. */
 export function createTiering(
-  { config, platform, store: metadata, logs, replicas, raft }: NodeParts,
+  { config, store: metadata, logs, replicas, raft }: NodeParts,
+  platform: Platform,
   link: ControllerLink,
   identity: () => Identity,
 ): Tiering {

@@ -1,10 +1,11 @@
 import { spawnSync } from 'node:child_process';
-import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { freeBasePort } from '../../src/cli/cluster/free-ports.ts';
+import { LocalCluster } from '../../src/cli/cluster/local-cluster.ts';
 import { type Ended, root, runBin, startBin } from './support/bin.ts';
 
 // Runs the commands in bin/ against a single node.
@@ -124,6 +125,28 @@ test('configs of nodes are set while they run', async () => {
   expect(own).toMatch(/log.segment.bytes +1048576 +dynamic-default/);
   await ok(odradek('cluster configs log.segment.bytes='));
   expect(JSON.parse((await ok(odradek('cluster configs --json'))).stdout)).toEqual([]);
+});
+
+const nodeLog = () => readFileSync(LocalCluster.open(dir, {}).node(1).logFile, 'utf8');
+
+test('log levels are set while a node runs', async () => {
+  const createdTopics = () =>
+    nodeLog()
+      .match(/"component":"controller".*"topic":"logged\w+/g)
+      ?.join() ?? '';
+  expect((await ok(odradek('cluster log-levels controller=error'))).stdout).toMatch(
+    /root +INFO\n.*controller +ERROR/s,
+  );
+  await ok(odradek('topics create loggedNot'));
+  const reset = await ok(odradek('cluster log-levels --node 1 controller= --json'));
+  expect(JSON.parse(reset.stdout)).toMatchObject([{ node: 1, levels: { controller: 'INFO' } }]);
+  await ok(odradek('topics create loggedAgain'));
+  await expect.poll(createdTopics).toContain('loggedAgain');
+  expect(createdTopics()).not.toContain('loggedNot');
+  expect(nodeLog()).toContain('"logger":"controller","logLevel":"ERROR","before":"INFO"');
+  expect(await odradek('cluster log-levels raft=debug')).toMatchObject({
+    stderr: expect.stringContaining('quorum'),
+  });
 });
 
 test('quotas are set, listed and removed', async () => {

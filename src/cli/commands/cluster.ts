@@ -10,6 +10,7 @@ import { quorumText } from '../quorum-text.ts';
 import { bold, red } from '../style.ts';
 import { show, type View, type WatchOptions, withWatch } from '../watch.ts';
 import { brokerConfigsCommand } from './broker-configs.ts';
+import { logLevelsCommand } from './log-levels.ts';
 import { reassignmentCommands } from './reassignments.ts';
 
 /** The maximum number of unhealthy partitions that `cluster describe` lists. */
@@ -21,7 +22,7 @@ export function clusterCommand(cli: Argv<CommonOptions>): Argv<CommonOptions> {
     'cluster',
     'Show cluster health, set broker configs and rebalance partitions',
     (cluster) =>
-      brokerConfigsCommand(reassignmentCommands(cluster))
+      logLevelsCommand(brokerConfigsCommand(reassignmentCommands(cluster)))
         .command(
           'describe',
           'Show brokers, the metadata quorum and unhealthy partitions',

@@ -46,6 +46,7 @@ import type {
   AclEntry,
   AdminOptions,
   BrokerConfigResource,
+  BrokerLoggerResource,
   ClientQuotas,
   ClusterDescription,
   CommittedOffset,
@@ -171,20 +172,20 @@ export class Admin {
 
   /**
    * Changes the given configs and leaves all others as they are.
-   * @param of A topic name, a group (`{ group: 'emails' }`), one broker (`{ broker: 1 }`), or the
-   * cluster-wide defaults (`{ broker: 'all' }`).
+   * @param of A topic name, a group (`{ group: 'emails' }`), one broker (`{ broker: 1 }`), its log levels
+   * (`{ brokerLogger: 1 }`), or the cluster-wide defaults (`{ broker: 'all' }`).
    * @param configs The new values by Kafka config name. `null` resets a config to its default.
    */
   async alterConfigs(
-    of: string | TopicConfigResource | GroupConfigResource | BrokerConfigResource,
+    of: string | TopicConfigResource | GroupConfigResource | BrokerConfigResource | BrokerLoggerResource,
     configs: Readonly<Record<string, string | number | boolean | null>>,
   ): Promise<void> {
     await this.#calls.change(undefined, (attempt) => alterConfigs(this.#cluster, of, configs, attempt));
   }
 
-  /** Returns all configs of a topic, group or broker. `{ broker: 'all' }` returns the configs set cluster-wide. */
+  /** Returns all configs of a topic, group or broker, or a broker's log levels. `{ broker: 'all' }` returns the configs set cluster-wide. */
   describeConfigs(
-    of: TopicConfigResource | GroupConfigResource | BrokerConfigResource,
+    of: TopicConfigResource | GroupConfigResource | BrokerConfigResource | BrokerLoggerResource,
   ): Promise<ConfigDescription[]> {
     return this.#calls.retry(() => describeConfigs(this.#cluster, of));
   }

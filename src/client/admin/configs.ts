@@ -7,6 +7,7 @@ import { configDescription } from './responses.ts';
 import { check, only } from './retry.ts';
 import type {
   BrokerConfigResource,
+  BrokerLoggerResource,
   ConfigDescription,
   GroupConfigResource,
   TopicConfigResource,
@@ -14,6 +15,7 @@ import type {
 
 export const TOPIC_RESOURCE = 2;
 const BROKER_RESOURCE = 4;
+const BROKER_LOGGER_RESOURCE = 8;
 const GROUP_RESOURCE = 32;
 const SET_CONFIG = 0;
 const DELETE_CONFIG = 1;
@@ -24,11 +26,13 @@ export function configText<T>(value: T): Exclude<T, number | boolean> | string {
   return isPlain ? String(value) : (value as Exclude<T, number | boolean>);
 }
 
-type ConfigResource = TopicConfigResource | BrokerConfigResource | GroupConfigResource;
+type ConfigResource = TopicConfigResource | BrokerConfigResource | BrokerLoggerResource | GroupConfigResource;
 
 function resourceOf(of: ConfigResource): { resourceType: number; resourceName: string } {
   if ('topic' in of) return { resourceType: TOPIC_RESOURCE, resourceName: of.topic };
   if ('group' in of) return { resourceType: GROUP_RESOURCE, resourceName: of.group };
+  if ('brokerLogger' in of)
+    return { resourceType: BROKER_LOGGER_RESOURCE, resourceName: String(of.brokerLogger) };
   // The empty name selects the cluster-wide defaults.
   return { resourceType: BROKER_RESOURCE, resourceName: of.broker === 'all' ? '' : String(of.broker) };
 }
@@ -47,19 +51,23 @@ export async function alterConfigs(
   }));
   const resource = { ...resourceOf(typeof of === 'string' ? { topic: of } : of), configs: operations };
   const request = { resources: [resource], validateOnly: false };
-  check(only((await cluster.sendAny(IncrementalAlterConfigs, request, attempt)).responses));
+  const response = await (resource.resourceType === BROKER_LOGGER_RESOURCE
+    ? cluster.send(Number(resource.resourceName), IncrementalAlterConfigs, request)
+    : cluster.sendAny(IncrementalAlterConfigs, request, attempt));
+  check(only(response.responses));
 }
 
 /**
- * Describes configs, without retrying. A request for one broker's configs must go to that broker. Any broker
+ * Describes configs, without retrying. A request for one broker's configs or loggers must go to that broker. Any broker
  * can describe topics, groups and cluster-wide defaults.
  */
 export async function describeConfigs(cluster: Cluster, of: ConfigResource): Promise<ConfigDescription[]> {
   const resource = { ...resourceOf(of), configurationKeys: null };
   const request = { resources: [resource], includeSynonyms: false, includeDocumentation: true };
-  const response = await (!('broker' in of) || of.broker === 'all'
+  const { broker, brokerLogger: node = broker } = of as Partial<BrokerConfigResource & BrokerLoggerResource>;
+  const response = await (node === undefined || node === 'all'
     ? cluster.sendHedged(DescribeConfigs, request)
-    : cluster.send(of.broker, DescribeConfigs, request));
+    : cluster.send(node, DescribeConfigs, request));
   const result = only(response.results);
   check(result);
   return result.configs.map(configDescription);

@@ -24,6 +24,7 @@ const CONFIG_SOURCES: Readonly<Record<number, ConfigDescription['source']>> = {
   3: 'dynamic-default',
   4: 'static-broker',
   5: 'default',
+  6: 'dynamic-broker',
   8: 'group',
 };
 

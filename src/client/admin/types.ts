@@ -59,6 +59,12 @@ export interface BrokerConfigResource {
   readonly broker: number | 'all';
 }
 
+/** Selects the log levels of a running broker. Each logger, such as `root`, is a config with a value such as `DEBUG`. */
+export interface BrokerLoggerResource {
+  /** The broker id. */
+  readonly brokerLogger: number;
+}
+
 /** Selects the configs of a group. */
 export interface GroupConfigResource {
   /** The group id. The group does not have to exist yet. */

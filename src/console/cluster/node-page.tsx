@@ -1,3 +1,4 @@
+import { useState } from 'preact/hooks';
 import { useFeeds } from '../feed.ts';
 import { logs, nodes, quorum, topics } from '../feeds.ts';
 import { route } from '../navigation.ts';
@@ -48,10 +49,23 @@ export function NodePage() {
           A node reports its own configs, so they are unavailable while it is down.
         </p>
       ) : may('describeConfigs') ? (
-        <ConfigList key={id} resource={{ broker: node.id }} mayAlter={may('alterConfigs')} />
+        <Settings key={id} broker={node.id} />
       ) : (
         <p class="verdict neutral">Broker configs require the describeConfigs permission on the cluster.</p>
       )}
+    </>
+  );
+}
+
+function Settings({ broker }: { readonly broker: number }) {
+  const [showsLevels, showLevels] = useState(false);
+  return (
+    <>
+      <details class="log-levels" onToggle={({ currentTarget }) => showLevels(currentTarget.open)}>
+        <summary>Log levels, until the next restart</summary>
+        {showsLevels && <ConfigList resource={{ brokerLogger: broker }} mayAlter={may('alterConfigs')} />}
+      </details>
+      <ConfigList resource={{ broker }} mayAlter={may('alterConfigs')} />
     </>
   );
 }

@@ -24,7 +24,10 @@ export const ConfigsTab = ({ topic, may }: TabProps) => (
 );
 
 interface ListProps {
-  readonly resource: { readonly topic: string } | { readonly broker: number };
+  readonly resource:
+    | { readonly topic: string }
+    | { readonly broker: number }
+    | { readonly brokerLogger: number };
   readonly mayAlter: boolean;
 }
 
@@ -34,7 +37,7 @@ const isSet = ({ source }: ConfigDescription) =>
 /** Orders the configs that were set first, and those that cannot be edited last. */
 const rankOf = (config: ConfigDescription) => (isSet(config) ? 0 : config.readOnly ? 2 : 1);
 
-/** Lists and edits the configs of a topic or a broker. */
+/** Lists and edits the configs of a topic or a broker, or a broker's log levels. */
 export function ConfigList({ resource, mayAlter }: ListProps) {
   const configs = useMemo(
     () => new Feed(() => admin().describeConfigs(resource), 5_000),
@@ -57,7 +60,11 @@ export function ConfigList({ resource, mayAlter }: ListProps) {
   return (
     <section class="panel">
       <div class="panel-head">
-        <SearchBox label="Search configs" value={words} change={setWords} />
+        <SearchBox
+          label={'brokerLogger' in resource ? 'Search loggers' : 'Search configs'}
+          value={words}
+          change={setWords}
+        />
       </div>
       {error.value && <Failure error={error.value} />}
       <ul class="configs">

@@ -160,7 +160,7 @@ describe('ListConfigResources', () => {
   };
 
   it('lists topics and brokers, optionally filtered by type', async () => {
-    expect(await listed([])).toEqual(['2 led-elsewhere', '2 t', '4 1', '4 2', '4 3']);
+    expect(await listed([])).toEqual(['2 led-elsewhere', '2 t', '4 1', '4 2', '4 3', '8 1', '8 2', '8 3']);
     expect(await listed([4, 4, 16])).toEqual(['4 1', '4 2', '4 3']);
     await expect(listed([3])).rejects.toEqual(failure('UNSUPPORTED_VERSION'));
   });

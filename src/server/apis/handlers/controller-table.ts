@@ -15,7 +15,6 @@ import { BrokerHeartbeat } from '../../../protocol/messages/broker-heartbeat.ts'
 import { BrokerRegistration } from '../../../protocol/messages/broker-registration.ts';
 import { CreatePartitions } from '../../../protocol/messages/create-partitions.ts';
 import { ElectLeaders } from '../../../protocol/messages/elect-leaders.ts';
-import { IncrementalAlterConfigs } from '../../../protocol/messages/incremental-alter-configs.ts';
 import { ListPartitionReassignments } from '../../../protocol/messages/list-partition-reassignments.ts';
 import { RemoveRaftVoter } from '../../../protocol/messages/remove-raft-voter.ts';
 import { UnregisterBroker } from '../../../protocol/messages/unregister-broker.ts';
@@ -24,7 +23,6 @@ export const createPartitions = forwardedToController(CreatePartitions);
 export const alterClientQuotas = forwardedToController(AlterClientQuotas);
 export const alterUserScramCredentials = forwardedToController(AlterUserScramCredentials);
 export const alterConfigs = forwardedToController(AlterConfigs);
-export const incrementalAlterConfigs = forwardedToController(IncrementalAlterConfigs);
 export const electLeaders = forwardedToController(ElectLeaders);
 export const alterPartitionReassignments = forwardedToController(AlterPartitionReassignments);
 export const listPartitionReassignments = forwardedToController(ListPartitionReassignments);

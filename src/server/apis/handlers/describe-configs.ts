@@ -13,9 +13,11 @@ import {
   type DescribeConfigsResponse,
 } from '../../../protocol/messages/describe-configs.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
+import { loggerEntries, wrongNodeMessage } from '../broker-loggers.ts';
 import type { BrokerContext, ShownConfig } from '../context.ts';
 import { serves } from '../serves.ts';
 import {
+  BROKER_LOGGER_RESOURCE,
   BROKER_RESOURCE,
   CLIENT_METRICS_RESOURCE,
   GROUP_RESOURCE,
@@ -78,6 +80,11 @@ function describe(context: BrokerContext, resource: Resource, request: DescribeC
           `this is broker ${context.nodeId}; send the request to broker ${resourceName}`,
         );
       return respond('NONE', null, brokerEntries(context));
+    case BROKER_LOGGER_RESOURCE: {
+      const wrongNode = wrongNodeMessage(context.nodeId, resourceName);
+      if (wrongNode) return respond('INVALID_REQUEST', wrongNode);
+      return respond('NONE', null, loggerEntries(context.logLevels));
+    }
     case GROUP_RESOURCE:
       if (resourceName === '') return respond('INVALID_REQUEST', 'the group id is empty');
       return respond('NONE', null, groupEntries(context.image(), resourceName));
@@ -87,7 +94,7 @@ function describe(context: BrokerContext, resource: Resource, request: DescribeC
     default:
       return respond(
         'INVALID_REQUEST',
-        `resource type ${resourceType} has no configs; use 2 (topic), 4 (broker) or 32 (group)`,
+        `resource type ${resourceType} has no configs; use 2 (topic), 4 (broker), 8 (broker logger) or 32 (group)`,
       );
   }
 }

@@ -41,6 +41,7 @@ export { fetch } from './fetch.ts';
 export { findCoordinator } from './find-coordinator.ts';
 export * from './freeze.ts';
 export { heartbeat } from './heartbeat.ts';
+export { incrementalAlterConfigs } from './incremental-alter-configs.ts';
 export { initProducerId } from './init-producer-id.ts';
 export { joinGroup } from './join-group.ts';
 export { leaveGroup } from './leave-group.ts';

@@ -7,15 +7,17 @@ import { serves } from '../serves.ts';
 /** The codes of config resource types, as in Kafka's ConfigResource.Type. */
 export const TOPIC_RESOURCE = 2;
 export const BROKER_RESOURCE = 4;
-const BROKER_LOGGER_RESOURCE = 8;
+export const BROKER_LOGGER_RESOURCE = 8;
 export const CLIENT_METRICS_RESOURCE = 16;
 export const GROUP_RESOURCE = 32;
 
-/** Lists the resource names of each type. Broker loggers and client metrics subscriptions have no configs. */
+const brokerIds = (image: MetadataImage): string[] => image.sortedBrokers().map(({ id }) => String(id));
+
+/** Lists the resource names of each type. Client metrics subscriptions have no configs. */
 const NAMES: ReadonlyMap<number, (image: MetadataImage) => string[]> = new Map([
   [TOPIC_RESOURCE, (image: MetadataImage) => [...image.topicIds.keys()].sort()],
-  [BROKER_RESOURCE, (image: MetadataImage) => image.sortedBrokers().map(({ id }) => String(id))],
-  [BROKER_LOGGER_RESOURCE, () => []],
+  [BROKER_RESOURCE, brokerIds],
+  [BROKER_LOGGER_RESOURCE, brokerIds],
   [CLIENT_METRICS_RESOURCE, () => []],
   [GROUP_RESOURCE, (image: MetadataImage) => [...image.groupConfigs.keys()].sort()],
 ]);
@@ -23,7 +25,7 @@ const NAMES: ReadonlyMap<number, (image: MetadataImage) => string[]> = new Map([
 /** The first version that lists all resource types. Version 0 lists only client metrics subscriptions. */
 const ALL_TYPES_SINCE = 1;
 
-/** Lists the resources that have configs: topics, brokers and groups. */
+/** Lists the resources that have configs: topics, brokers, their loggers, and groups. */
 export const listConfigResources = serves(ListConfigResources, (context, { resourceTypes }, from) => {
   const all = isAtLeast(from, ALL_TYPES_SINCE) ? [...NAMES.keys()] : [CLIENT_METRICS_RESOURCE];
   const wanted = resourceTypes.length > 0 ? [...new Set(resourceTypes)] : all;

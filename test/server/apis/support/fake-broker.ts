@@ -6,6 +6,7 @@ import { TransactionCoordinator } from '../../../../src/cluster/coordinator/tran
 import { MetadataImage } from '../../../../src/cluster/metadata/image.ts';
 import { OFFSETS_TOPIC_ID } from '../../../../src/cluster/metadata/offsets-topic.ts';
 import type { MetadataRecord } from '../../../../src/cluster/metadata/records.ts';
+import { LogLevels } from '../../../../src/platform/logging/log-levels.ts';
 import type { DiskSpace } from '../../../../src/platform/ports.ts';
 import { Slabs } from '../../../../src/platform/slabs.ts';
 import type { Api } from '../../../../src/protocol/api.ts';
@@ -168,6 +169,7 @@ export function resetWorld(): void {
     disk: { space: async () => world.space ?? Promise.reject(new Error('no answer')) },
     decompression,
     schemaValidator: new SchemaValidator({ timers: time, decompression }),
+    logLevels: new LogLevels(logger, 'INFO'),
     slabs: new Slabs(),
     shares: new ShareService({
       clock: time,

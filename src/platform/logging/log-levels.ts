@@ -1,0 +1,92 @@
+/** The loggers of a node, whose levels can be changed at run time (KIP-412). */
+
+import type { Logger } from '../ports.ts';
+
+export const ROOT_LOGGER = 'root';
+
+/** What each component logs. Its lines have the field `component`. */
+export const LOG_COMPONENTS = {
+  audit: 'Denied requests and administrative changes',
+  controller: 'Brokers, topics, leader elections and ISR changes',
+  coordinator: 'Groups, transactions, and the cuts of backups and standbys',
+  network: 'Connections, TLS and the reachability of other nodes',
+  queues: 'Share partitions, delayed records and tracked jobs',
+  quorum: 'Elections and replication of the metadata log',
+  replication: 'Leaders and followers of partitions',
+  requests: 'Authentication, rejected requests, subscriptions and the HTTP API',
+  storage: 'Recovery, retention, compaction and disk space',
+  tiering: 'Uploads to tiered storage, and reads from it',
+} as const;
+
+export type LogComponent = keyof typeof LOG_COMPONENTS;
+export type LoggerName = LogComponent | typeof ROOT_LOGGER;
+
+/**
+ * The lowest severity that each level writes. Nodes have no trace lines, and log the reason for a crash as an error,
+ * so `TRACE` and `FATAL` exist only for Kafka's tools.
+ */
+const SEVERITY = { TRACE: 0, DEBUG: 0, INFO: 1, WARN: 2, ERROR: 3, FATAL: 3, OFF: 4 } as const;
+
+export type LogLevel = keyof typeof SEVERITY;
+
+/** A logger and all its children share one threshold, so a change reaches those that already exist. */
+interface Threshold {
+  severity: number;
+}
+
+export class LogLevels {
+  readonly #output: Logger;
+  #rootLevel: LogLevel;
+  /** The levels of the components that do not follow the root. */
+  readonly #own = new Map<LoggerName, LogLevel>();
+  readonly #loggers = new Map<LoggerName, { readonly threshold: Threshold; readonly logger: Logger }>();
+
+  /** @param output Receives the lines that pass, and should not filter them again */
+  constructor(output: Logger, rootLevel: LogLevel) {
+    this.#output = output;
+    this.#rootLevel = rootLevel;
+  }
+
+  logger(name: LoggerName): Logger {
+    const known = this.#loggers.get(name);
+    if (known) return known.logger;
+    const threshold = { severity: SEVERITY[this.levelOf(name)] };
+    const output = name === ROOT_LOGGER ? this.#output : this.#output.child({ component: name });
+    const logger = filtered(output, threshold);
+    this.#loggers.set(name, { threshold, logger });
+    return logger;
+  }
+
+  /** Returns the effective level of a logger. */
+  levelOf(name: LoggerName): LogLevel {
+    return this.#own.get(name) ?? this.#rootLevel;
+  }
+
+  /** Sets a level, and logs that at any level. With undefined, a component follows the root again. */
+  set(name: LoggerName, level: LogLevel | undefined): void {
+    const before = this.levelOf(name);
+    if (level === undefined) this.#own.delete(name);
+    else if (name === ROOT_LOGGER) this.#rootLevel = level;
+    else this.#own.set(name, level);
+    for (const [each, { threshold }] of this.#loggers) threshold.severity = SEVERITY[this.levelOf(each)];
+    this.#output.warn({ logger: name, logLevel: this.levelOf(name), before }, 'Changed a log level');
+  }
+}
+
+function filtered(output: Logger, threshold: Threshold): Logger {
+  return {
+    debug(fields, message) {
+      if (threshold.severity <= SEVERITY.DEBUG) output.debug(fields, message);
+    },
+    info(fields, message) {
+      if (threshold.severity <= SEVERITY.INFO) output.info(fields, message);
+    },
+    warn(fields, message) {
+      if (threshold.severity <= SEVERITY.WARN) output.warn(fields, message);
+    },
+    error(fields, message) {
+      if (threshold.severity <= SEVERITY.ERROR) output.error(fields, message);
+    },
+    child: (fields) => filtered(output.child(fields), threshold),
+  };
+}
