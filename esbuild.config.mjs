@@ -153,7 +153,7 @@ async function writeModules(outputFiles, outdir) {
   for (const { path, text } of outputFiles) {
     const module = forBundlers(text);
     write(path, module);
-    // Only the programs start the worker thread, always as an ES module.
+    // Only the programs start the worker threads, always as ES modules.
     if (path.endsWith('thread.js')) continue;
     await writeCommonJs(path, module, outdir, /testing[\\/]index\.js$/.test(path) ? JSDOM_CHECK : '');
   }
@@ -216,6 +216,7 @@ async function bundleNode(outdir = 'dist') {
     ...options,
     entryPoints: {
       ...Object.fromEntries(modulePaths.map(([path, source]) => [path, `src/${source}.ts`])),
+      'compression/thread': 'src/server/apis/compression/thread.ts',
       'log/compaction/thread': 'src/storage/log/compaction/thread.ts',
     },
     outdir,

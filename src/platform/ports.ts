@@ -483,6 +483,8 @@ export interface Platform {
   readonly pbkdf2?: (...args: Parameters<Digests['pbkdf2']>) => Promise<Uint8Array>;
   /** Starts a worker thread for log compaction. If omitted, compaction runs on the main thread. */
   readonly startCompactionThread?: () => BackgroundThread;
+  /** Starts a worker thread for `compression.type`. If omitted, batches are compressed on the main thread. */
+  readonly startCompressionThread?: () => BackgroundThread;
   /** Cheap enough to call for every request. Omitted in simulations. */
   readonly threadLoad?: () => ThreadLoad;
   /** The file descriptor limit of the process, if known. */

@@ -13,6 +13,7 @@ import type { ActiveController } from './active-controller.ts';
 import type { AccessControl } from './apis/auth/access-control.ts';
 import { Authenticator } from './apis/auth/authenticator.ts';
 import type { ClientThrottle } from './apis/client-quotas/throttle.ts';
+import { BatchCompressor } from './apis/compression/batch-compressor.ts';
 import type { BrokerContext } from './apis/context.ts';
 import { FetchSessionCache } from './apis/fetch-sessions/cache.ts';
 import { KeyLookups } from './apis/key-lookups.ts';
@@ -107,6 +108,11 @@ export function brokerContext(node: Services, parts: Parts): BrokerContext & { s
     prober: parts.prober,
     decompression,
     schemaValidator: new SchemaValidator({ ...ports, decompression }),
+    compressor: new BatchCompressor({
+      ...ports,
+      startThread: node.platform.startCompressionThread,
+      featureLevel: () => node.store.featureLevel(),
+    }),
     slabs: node.logs.slabs,
     disk: node.platform.disk,
     virtualTopics: new Map([[OFFSETS_TOPIC_ID, new OffsetsLog(() => node.store.image, node.platform.clock)]]),

@@ -49,6 +49,7 @@ export async function createNode(config: NodeConfig): Promise<OdradekNode> {
     logLevels,
     meter,
     lockDirectory,
+    startCompressionThread: () => startBackgroundThread(`${packageRoot}/dist/compression/thread.js`),
     objectStore: await openTieredStore(config.tieredStorage, {
       ...platform,
       logger: logLevels.logger('tiering'),

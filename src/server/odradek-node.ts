@@ -278,6 +278,7 @@ export class OdradekNode {
       ...queues.services,
       this.subscribers,
       context.arrivals,
+      context.compressor,
       this.#tiering,
       hangingTransactions,
       { onApplied: (_, after) => this.#catchUp.onApplied(after) },

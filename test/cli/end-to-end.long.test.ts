@@ -149,6 +149,19 @@ test('log levels are set while a node runs', async () => {
   });
 });
 
+test("a node's worker thread applies compression.type", async () => {
+  const line = 'compressible '.repeat(100);
+  await ok(odradek('topics create packed --partitions 1'));
+  for (const codec of ['gzip', 'snappy', 'lz4', 'zstd']) {
+    await ok(odradek(`topics alter packed --config compression.type=${codec}`));
+    await ok(odradek('produce packed', `${line}.\n`));
+  }
+  expect(rows(await ok(odradek('consume packed --exit-at-end')))).toEqual(Array(4).fill(`${line}.`));
+  const metrics = await (await fetch(`http://127.0.0.1:${basePort + 1}/metrics`)).text();
+  expect(metrics).toMatch(/^odradek_topic_compression_batches_total\{outcome="converted"\} 4$/m);
+  expect(nodeLog()).not.toContain('compression thread');
+});
+
 test('quotas are set, listed and removed', async () => {
   await ok(odradek('quotas set --client-id reports consumer_byte_rate=1048576 request_percentage=12.5'));
   await ok(odradek('quotas set --default-user producer_byte_rate=5'));

@@ -20,6 +20,7 @@ import type { EndUserLimiter } from '../../security/end-user-limiter.ts';
 import type { ReplicaManager } from '../../storage/replication/replica-manager.ts';
 import type { AccessControl } from './auth/access-control.ts';
 import type { Authenticator } from './auth/authenticator.ts';
+import type { BatchCompressor } from './compression/batch-compressor.ts';
 import type { FetchSessionCache } from './fetch-sessions/cache.ts';
 import type { KeyLookups } from './key-lookups.ts';
 import type { KeyedWrites } from './keyed-writes.ts';
@@ -54,6 +55,7 @@ export interface BrokerContext {
   readonly keyedWrites: KeyedWrites;
   readonly decompression: DecompressionLimiter;
   readonly schemaValidator: SchemaValidator;
+  readonly compressor: BatchCompressor;
   readonly shares: ShareService;
   readonly jobs: Pick<JobTracker, 'update' | 'settled'>;
   readonly scheduler: Pick<Scheduler, 'produce' | 'stats' | 'list' | 'promote'>;

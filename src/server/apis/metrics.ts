@@ -35,6 +35,25 @@ export const BROKER_METRICS = {
     help: 'Produced batches rejected by limits.decompressedBytesMax, by the scope of the limit: batch, request or node',
     worry: 'it keeps growing: a producer sends decompression bombs, or the limit is too low',
   },
+  compressionBatches: {
+    name: 'odradek_topic_compression_batches_total',
+    type: 'counter',
+    labels: ['outcome'],
+    help: "Produced batches whose codec differs from the topic's compression.type, by outcome: converted, too_large or failed (both are stored as sent), or rejected (the queue is full; producers retry)",
+    worry: "rejected keeps growing: let the producers compress with the topic's codec, or lower its level",
+  },
+  compressionBytes: {
+    name: 'odradek_topic_compression_bytes_total',
+    type: 'counter',
+    labels: ['form'],
+    help: "The size of the batches that were converted to the topic's compression.type, by form: sent or stored",
+  },
+  compressionQueueBytes: {
+    name: 'odradek_topic_compression_queue_bytes',
+    type: 'gauge',
+    help: 'The uncompressed size of the batches that wait for the compression thread',
+    worry: 'it stays above a few MiB: the thread is saturated, and batches are rejected from 128 MiB on',
+  },
   schemaRejections: {
     name: 'odradek_schema_validation_rejections_total',
     type: 'counter',

@@ -7,7 +7,7 @@ import { mirroredTopicMessage } from '../../cluster/metadata/sections/topics.ts'
 import { assert } from '../../platform/assert.ts';
 import { readInt8, readInt16, readInt64 } from '../../protocol/bytes.ts';
 import { COMPRESSION } from '../../protocol/compression.ts';
-import type { Decompressor } from '../../protocol/decompression.ts';
+import { type Decompressor, decompress } from '../../protocol/decompression.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { FEATURE_LEVEL } from '../../protocol/feature-levels.ts';
 import { Produce, type ProduceRequest } from '../../protocol/messages/produce.ts';
@@ -24,12 +24,15 @@ import { produceRejection } from '../../storage/replication/rejections.ts';
 import type { Verification } from '../../storage/replication/types.ts';
 import { IDEMPOTENCY_TOPIC } from './auth/http-access.ts';
 import { admittedProducerId, transactionHolderError } from './auth/producer-access.ts';
+import { plainRecordsOf, withRecords } from './compression/batch-rewrite.ts';
 import { type BrokerContext, currentLeaderOf } from './context.ts';
 import { hasPartition } from './metadata-catch-up.ts';
 import { isApplication, isAtLeast, isPeer, type RequestContext } from './request-context.ts';
 import type { ScopedCopy, ScopedWrites } from './scoped-writes.ts';
 import { verifyTransaction } from './transactions/verification.ts';
+import { sharedOnce } from './validation/decompression-limiter.ts';
 import { FirstSequence } from './validation/first-sequences.ts';
+import { narrowedRecords, narrowHeader } from './wide-timestamps.ts';
 
 export type PartitionData = ProduceRequest['topicData'][number]['partitionData'][number];
 
@@ -63,6 +66,8 @@ class PartitionWrite {
   scoped: ScopedCopy | KafkaError | undefined = undefined;
   /** The topic for which `scoped` was determined. */
   checkedTopicId: string | undefined = undefined;
+  /** The batch in the codec of the topic. It replaces the one in `data` when all checks have passed. */
+  converted: Uint8Array | undefined = undefined;
   decompressor: Decompressor;
   /** The log applies this rejection after its own checks, so that a corrupt batch is reported as corrupt. */
   rejection: KafkaError | undefined = undefined;
@@ -109,10 +114,14 @@ type Step = (write: PartitionWrite, next: Next) => Outcome;
 const STEPS: readonly Step[] = [
   // It may wait, and resumes its batches in order.
   awaitMetadata,
-  // It precedes every step that decompresses.
+  // It precedes every step that reads a batch's header.
+  narrowTimestamps,
+  // It precedes every step that decompresses the batch of a key-scoped writer.
   copyScoped,
   // It too may wait, and resumes its batches in order.
   validateSchemas,
+  // So may this one. It follows the steps that replace the batch.
+  applyCompression,
   // It must see every rejection, in the order in which the batches resumed.
   trackFirstSequence,
   checkRequest,
@@ -153,6 +162,21 @@ function afterCatchUp(write: PartitionWrite, next: Next): Outcome {
   });
 }
 
+function narrowTimestamps(write: PartitionWrite, next: Next): Outcome {
+  const { context, from, found } = write.shared;
+  const { sent, data } = write;
+  if (found?.config.timestampType !== 'LogAppendTime' || !sent) return next(write);
+  if (!narrowHeader(sent, Math.floor(context.clock.wallMs()))) return next(write);
+  // `copyScoped` rewrites the records of such a writer, within that writer's own limits.
+  if (context.access.keyScope(from, 'write', found.name)) return next(write);
+  write.decompressor = sharedOnce(write.decompressor);
+  const records = plainRecordsOf(sent, write.decompressor);
+  const narrowed = records && narrowedRecords(records);
+  if (narrowed)
+    write.data = { ...data, records: data.records.with(0, withRecords(sent, COMPRESSION.none, narrowed)) };
+  return next(write);
+}
+
 /**
  * Enforces the `orByKey` of the API's access rule, and replaces the batch of such a writer with the node's copy.
  * `authorizeWriter` returns a rejection, because `trackFirstSequence` must see it.
@@ -188,6 +212,30 @@ function validated(write: PartitionWrite, topic: TopicImage, next: Next): Outcom
   return shared.context.schemaValidator.admit(batch, (validation) => {
     write.decompressor = validation.decompressor;
     write.rejection ??= validation.rejection;
+    return next(write);
+  });
+}
+
+function applyCompression(write: PartitionWrite, next: Next): Outcome {
+  const { context, found } = write.shared;
+  return found && context.compressor.concerns(found) ? compressed(write, found, next) : next(write);
+}
+
+function compressed(write: PartitionWrite, topic: TopicImage, next: Next): Outcome {
+  const { shared, data, decompressor } = write;
+  const { context, problem } = shared;
+  const isRejected =
+    (problem ?? write.rejection) !== undefined ||
+    write.scoped instanceof KafkaError ||
+    topic.isMirrored ||
+    topic.partitions[data.index]?.leader !== context.nodeId;
+  const batch = { topic, bytes: isRejected ? undefined : data.records[0], decompressor };
+  return context.compressor.admit(batch, (conversion) => {
+    // The topic may have been deleted, or have become the target of a mirror, during the wait.
+    shared.found = resolveTopic(context.image(), shared.topicId, shared.name);
+    write.converted = conversion.bytes;
+    write.decompressor = conversion.decompressor;
+    write.rejection ??= conversion.rejection;
     return next(write);
   });
 }
@@ -339,14 +387,12 @@ function append(write: PartitionWrite): Outcome {
   const { shared, topic, data } = write;
   if (topic.config.delay) return appendDelayed(write);
   const { acks, timeoutMs } = shared.request;
-  return shared.context.replicas.produce(
-    topic.id,
-    data.index,
-    data.records,
-    acks,
-    timeoutMs,
-    optionsOf(write),
-  );
+  const records = write.converted ? [write.converted] : data.records;
+  const options = optionsOf(write);
+  // The response may wait long for the followers, and must not keep the decompressed records in memory meanwhile.
+  write.converted = undefined;
+  write.decompressor = decompress;
+  return shared.context.replicas.produce(topic.id, data.index, records, acks, timeoutMs, options);
 }
 
 /** The scheduler checks the records of a delay topic against its index, and may replace the batch. */

@@ -21,7 +21,7 @@ import { encodeMarker } from '../../protocol/transaction-marker.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogState } from './log-state.ts';
 import type { CheckOptions, SentMarker } from './producer-states.ts';
-import { checkRecords, tooFarAhead } from './record-checks.ts';
+import { checkRecords, unitAdvice } from './record-checks.ts';
 
 const SEQUENCE_ERRORS: ReadonlySet<string> = new Set(['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID']);
 
@@ -122,7 +122,7 @@ function checkClientBatch(batch: Uint8Array, config: LogConfig, nowWallMs: numbe
   const [first] = asKafkaErrors(() => splitBatches(batch));
   if (first === undefined)
     throw new KafkaError('CORRUPT_MESSAGE', `${batch.length} bytes are not a complete record batch`);
-  checkReadable(first, config, nowWallMs);
+  checkReadable(first, nowWallMs);
   const header = asKafkaErrors(() => verifyBatch(first));
   if (first.length < batch.length) {
     const others = batch.length - first.length;
@@ -169,14 +169,20 @@ function checkHeader(header: RecordBatchHeader, config: LogConfig): void {
 }
 
 /**
- * Rejects timestamps above 2^53, for which the header cannot be decoded. Without this check the batch would
- * fail with the retriable `CORRUPT_MESSAGE`, and the client would keep resending it.
+ * Rejects timestamps beyond 53 bits, for which the header cannot be decoded. Without this check the batch would
+ * fail with the retriable `CORRUPT_MESSAGE`, and the client would keep resending it. With `LogAppendTime`, the
+ * broker has already replaced them.
  */
-function checkReadable(batch: Uint8Array, config: LogConfig, nowWallMs: number): void {
-  const latest = Math.max(readInt64(batch, FIELD.baseTimestamp), readInt64(batch, FIELD.maxTimestamp));
-  if (latest <= Number.MAX_SAFE_INTEGER) return;
-  if (crc32c(batch, FIELD.attributes) === readUint32(batch, FIELD.crc))
-    throw new KafkaError('INVALID_TIMESTAMP', tooFarAhead(latest, config, nowWallMs));
+function checkReadable(batch: Uint8Array, nowWallMs: number): void {
+  const base = readInt64(batch, FIELD.baseTimestamp);
+  const timestamp = Number.isSafeInteger(base) ? readInt64(batch, FIELD.maxTimestamp) : base;
+  if (Number.isSafeInteger(timestamp) || crc32c(batch, FIELD.attributes) !== readUint32(batch, FIELD.crc))
+    return;
+  throw new KafkaError(
+    'INVALID_TIMESTAMP',
+    `the timestamp ${timestamp} does not fit into 53 bits, which message.timestamp.type=CreateTime requires: ` +
+      (unitAdvice(timestamp, nowWallMs) ?? 'timestamps are milliseconds'),
+  );
 }
 
 function asKafkaErrors<T>(act: () => T): T {

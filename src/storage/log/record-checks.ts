@@ -84,22 +84,18 @@ function checkEach(cursor: RecordCursor, config: LogConfig, nowWallMs: number): 
   return largestMs;
 }
 
-/**
- * Builds the error message for a timestamp that is too far in the future. The message points out a value that
- * looks like microseconds or nanoseconds.
- */
-export function tooFarAhead(
-  timestampMs: number,
-  { timestampAfterMaxMs }: LogConfig,
-  nowWallMs: number,
-): string {
+/** Points out a timestamp that looks like microseconds or nanoseconds. */
+export function unitAdvice(timestamp: number, nowWallMs: number): string | undefined {
   const unit = [
     { name: 'microseconds', perMs: 1e3 },
     { name: 'nanoseconds', perMs: 1e6 },
-  ].find(({ perMs }) => Math.abs(timestampMs / perMs - nowWallMs) < YEAR_MS);
-  const cause = unit
-    ? `it looks like ${unit.name}; timestamps are milliseconds`
-    : "check the producer's and the broker's clocks";
+  ].find(({ perMs }) => Math.abs(timestamp / perMs - nowWallMs) < YEAR_MS);
+  return unit && `it looks like ${unit.name}; timestamps are milliseconds`;
+}
+
+/** Builds the error message for a timestamp that is too far in the future. */
+function tooFarAhead(timestampMs: number, { timestampAfterMaxMs }: LogConfig, nowWallMs: number): string {
+  const cause = unitAdvice(timestampMs, nowWallMs) ?? "check the producer's and the broker's clocks";
   return (
     `the timestamp ${timestampMs} is ${timestampMs - nowWallMs} ms ahead of the broker's clock, and message.timestamp.after.max.ms is ` +
     `${timestampAfterMaxMs}: ${cause}`

@@ -20,6 +20,7 @@ import { EndUserLimiter } from '../../../../src/security/end-user-limiter.ts';
 import { ANONYMOUS } from '../../../../src/security/principal.ts';
 import { AccessControl } from '../../../../src/server/apis/auth/access-control.ts';
 import { Authenticator } from '../../../../src/server/apis/auth/authenticator.ts';
+import { BatchCompressor } from '../../../../src/server/apis/compression/batch-compressor.ts';
 import { BROKER_DEFAULTS, type BrokerContext } from '../../../../src/server/apis/context.ts';
 import { FetchSessionCache } from '../../../../src/server/apis/fetch-sessions/cache.ts';
 import { KeyedWrites } from '../../../../src/server/apis/keyed-writes.ts';
@@ -169,6 +170,7 @@ export function resetWorld(): void {
     disk: { space: async () => world.space ?? Promise.reject(new Error('no answer')) },
     decompression,
     schemaValidator: new SchemaValidator({ timers: time, decompression }),
+    compressor: new BatchCompressor({ clock: time, logger, featureLevel: () => world.image.featureLevel }),
     logLevels: new LogLevels(logger, 'INFO'),
     slabs: new Slabs(),
     shares: new ShareService({
