@@ -7,8 +7,9 @@ import type { OffsetRange } from '../../cluster/metadata/share-ranges.ts';
 import { assert } from '../../platform/assert.ts';
 import type { Timers } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
+import { hasCodec, loadCodec } from '../../protocol/compression.ts';
 import { KafkaError } from '../../protocol/errors.ts';
-import { readBatchHeader } from '../../protocol/record-batch.ts';
+import { compressionOf, readBatchHeader } from '../../protocol/record-batch.ts';
 import type { AbortedTransaction } from '../../storage/log/transactions.ts';
 import type { FetchedRecords, ReplicaLog } from '../../storage/replication/types.ts';
 import { CachedBatch, type ReadRules } from './cached-batch.ts';
@@ -37,7 +38,7 @@ export interface CacheBudget {
 export const readableEndOf = (log: ReplicaLog, { isReadCommitted }: ReadRules): number =>
   isReadCommitted ? log.lastStableOffset : log.highWatermark;
 
-/** Reads batches from `offset` on. The result is a promise only if the disk is involved. */
+/** Reads batches from `offset` on. The result is a promise only if the disk is involved or a codec must be loaded. */
 export function readBatches(
   log: ReplicaLog,
   offset: number,
@@ -60,8 +61,14 @@ export function readBatches(
     const aborted = rules.isReadCommitted ? log.abortedBetween(offset, found.nextOffset) : [];
     return aborted instanceof Promise ? aborted.then((all) => parse(found, all)) : parse(found, aborted);
   };
+  // A new leader may not have seen a produced batch with the codec yet.
+  const withCodecs = (found: FetchedRecords) => {
+    const missing = found.records.map(compressionOf).filter((id) => !hasCodec(id));
+    if (missing.length === 0) return withAborted(found);
+    return Promise.all([...new Set(missing)].map(loadCodec)).then(() => withAborted(found));
+  };
   const read = log.read(offset, bytesMax, readableEndOf(log, rules));
-  return read instanceof Promise ? read.then(withAborted) : withAborted(read);
+  return read instanceof Promise ? read.then(withCodecs) : withCodecs(read);
 }
 
 const REMOTE_RETRY_MS = 500;
