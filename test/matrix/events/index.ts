@@ -6,7 +6,7 @@ import { dev } from './dev.ts';
 import { forcedPromotion, plannedPromotion } from './promotions.ts';
 import { retention } from './retention.ts';
 import { rollingRestart, rollingUpgrade } from './rolling.ts';
-import { movedReplicas, newPartitions, recreation } from './topics.ts';
+import { changedCompression, movedReplicas, newPartitions, recreation } from './topics.ts';
 import { tracing } from './tracing.ts';
 
 /** The columns of the matrix. */
@@ -19,6 +19,7 @@ export const EVENTS: Readonly<Record<string, Event>> = {
   degraded,
   partitions: newPartitions,
   replicas: movedReplicas,
+  compression: changedCompression,
   retention,
   recreate: recreation,
   restore,

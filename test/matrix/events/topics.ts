@@ -55,3 +55,17 @@ export const recreation: Event = async (cell) => {
   await cell.write();
   await cell.write();
 };
+
+const CODECS = ['gzip', 'snappy', 'lz4', 'zstd', 'uncompressed', 'producer'];
+
+/** Every topic, including the feature's internal ones, changes its `compression.type` to each value in turn. */
+export const changedCompression: Event = async (cell) => {
+  await cell.deploy(await cell.startCluster());
+  const { admin } = cell.operator;
+  for (const codec of CODECS)
+    await cell.underLoad(async () => {
+      for (const { name } of await admin.listTopics())
+        if (name !== '__consumer_offsets') await admin.alterConfigs(name, { 'compression.type': codec });
+    });
+  await cell.write();
+};
