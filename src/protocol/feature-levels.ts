@@ -104,7 +104,7 @@ export const FEATURE_LEVEL = {
   jobRecords: 18,
   /** Standby clusters: consistent cuts, planned switches and reversed links. */
   standbys: 19,
-  /** Cluster-wide defaults for groups and for more topic configs, and switches such as `delete.topic.enable`. */
+  /** Cluster-wide defaults for groups and for more topic configs. */
   clusterDefaults: 20, // An older node would ignore them.
   /** The topic config `compression.type` takes effect, also on topics that already have it. */
   topicCompression: 20, // An older leader would ignore it.

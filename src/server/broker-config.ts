@@ -8,6 +8,7 @@ import { BROKER_DEFAULTS, type BrokerConfig, type ShownConfig } from './apis/con
 import { METADATA_VERSION } from './apis/features.ts';
 import type { NodeConfig } from './config.ts';
 import { type ConfigKey, configKey } from './config-keys.ts';
+import { listenerConfigs } from './listener-config.ts';
 import { openListeners } from './security-settings.ts';
 import { writtenConfig } from './written-config.ts';
 
@@ -29,6 +30,8 @@ export function brokerConfig(config: NodeConfig): BrokerConfig {
     ...BROKER_DEFAULTS,
     autoCreateTopics: config.autoCreateTopics,
     createTopicsOnUse: config.createTopicsOnUse,
+    allowTopicDeletion: config.allowTopicDeletion,
+    kafkaListeners: listenerConfigs(config).filter(({ encoding }) => encoding === 'kafka'),
     logDir,
     // The config list for DescribeConfigs is built on first use, because building it would noticeably slow
     // down startup.
@@ -102,6 +105,10 @@ const KEYS_BY_KAFKA_NAME: Readonly<Record<string, string>> = {
   'default.replication.factor': 'topicDefaults.replicationFactor',
   'min.insync.replicas': MIN_ISR_KEY,
   'auto.create.topics.enable': 'autoCreateTopics',
+  'delete.topic.enable': 'allowTopicDeletion',
+  'auto.leader.rebalance.enable': 'autoLeaderRebalance',
+  'producer.id.expiration.ms': 'limits.producerIdExpirationMs',
+  'producer.id.expiration.check.interval.ms': 'limits.retentionCheckMs',
   'socket.request.max.bytes': 'limits.requestBytesMax',
   'max.connections': 'limits.connectionsMax',
   'max.connections.per.ip': 'limits.connectionsPerAddressMax',
@@ -123,6 +130,12 @@ const KEYS_BY_KAFKA_NAME: Readonly<Record<string, string>> = {
   'log.cleaner.backoff.ms': 'limits.compactionCheckMs',
 };
 
+/** Kafka's configs whose unit is coarser than that of the Odradek key, with the milliseconds in that unit. */
+const COARSE_KEYS = [
+  ['leader.imbalance.check.interval.seconds', 'limits.leaderRebalanceIntervalMs', 1000],
+  ['offsets.retention.minutes', 'limits.offsetsRetentionMs', 60_000],
+] as const;
+
 /** Kafka configs without an Odradek key, each with the value that describes Odradek's behavior. */
 const EMULATED_CONFIGS: readonly Pick<ShownConfig, 'name' | 'type' | 'value' | 'documentation'>[] = [
   {
@@ -133,7 +146,12 @@ const EMULATED_CONFIGS: readonly Pick<ShownConfig, 'name' | 'type' | 'value' | '
       'The Kafka release whose admin APIs are implemented. Tools use it to choose their requests.',
   },
   { name: 'process.roles', type: 'list', value: 'broker,controller', documentation: null },
-  { name: 'delete.topic.enable', type: 'boolean', value: 'true', documentation: null },
+  {
+    name: 'log.retention.hours',
+    type: 'int',
+    value: '168',
+    documentation: 'The retention that applies unless log.retention.ms is set.',
+  },
   { name: 'log.cleaner.enable', type: 'boolean', value: 'true', documentation: null },
 ];
 
@@ -146,6 +164,10 @@ function kafkaNamed(shown: readonly ShownConfig[], logDir: string): ShownConfig[
   const ofNodes = Object.entries(KEYS_BY_KAFKA_NAME).flatMap(([name, key]): ShownConfig[] => {
     const config = byName.get(key);
     return config ? [{ ...config, name }] : [];
+  });
+  const coarse = COARSE_KEYS.flatMap(([name, key, unitMs]): ShownConfig[] => {
+    const config = byName.get(key);
+    return config ? [{ ...config, name, value: String(Math.round(Number(config.value) / unitMs)) }] : [];
   });
   const ofTopics = Array.from(TOPIC_CONFIGS.values()).flatMap((definition): ShownConfig[] => {
     const { brokerConfig: name, type, default: value, doc: documentation } = definition;
@@ -162,6 +184,7 @@ function kafkaNamed(shown: readonly ShownConfig[], logDir: string): ShownConfig[
   } as const;
   return [
     ...ofNodes,
+    ...coarse,
     ...ofTopics,
     logDirs,
     ...EMULATED_CONFIGS.map((config) => ({ ...config, isDefault: true })),

@@ -20,6 +20,7 @@ import {
 } from './listener-config.ts';
 import { checkOauthBearer, oauthBearer } from './oauth-config.ts';
 import { tieredStorage } from './tiered-storage-config.ts';
+import { checkTopicPolicy, topicPolicy } from './topic-policy-config.ts';
 
 const flag = z.boolean();
 
@@ -87,7 +88,7 @@ const topicDefaults = z.strictObject({
   minInsyncReplicas: count(1, 100)
     .optional()
     .describe(
-      'The default `min.insync.replicas` of new topics: the number of in-sync replicas that a write with `acks=all` requires. If unset, a new topic with three or more replicas stores 2 as its own config, and any other topic has 1. Deleting the topic config gives 1.',
+      'The default `min.insync.replicas` of new topics: the number of in-sync replicas that a write with `acks=all` requires. If unset, a new topic with three or more replicas stores 2 as its own config, and any other topic has 1. The dynamic broker config `min.insync.replicas` overrides this key, also for existing topics.',
     ),
 });
 
@@ -303,8 +304,19 @@ export const configSchema = z
       .describe(
         'Creates a missing topic when the Odradek client or the CLI first produces to it, subscribes to it or looks up a key in it, and when an HTTP client reads it. `odradek dev` enables it. If false, a misspelt topic name is an error.',
       ),
+    allowTopicDeletion: flag
+      .default(true)
+      .describe(
+        "If false, deleting a topic or a queue, and restoring over a topic, fail with TOPIC_DELETION_DISABLED. Set the same value on every node. Equivalent to Kafka's `delete.topic.enable`.",
+      ),
+    autoLeaderRebalance: flag
+      .default(true)
+      .describe(
+        "Moves leadership back to the preferred replicas every `limits.leaderRebalanceIntervalMs`. If false, run `odradek topics elect-leaders` after a restart. Set the same value on every node. Equivalent to Kafka's `auto.leader.rebalance.enable`.",
+      ),
     security: security.prefault({}).describe('Encryption, authentication and authorization.'),
     topicDefaults: topicDefaults.prefault({}).describe('Defaults for new topics.'),
+    topicPolicy: topicPolicy.prefault({}).describe('Limits for the topics of a shared cluster.'),
     tieredStorage: tieredStorage.prefault({}).describe('The object store for tiered storage.'),
     limits: limits.prefault({}).describe('Timeouts and resource limits.'),
   })
@@ -313,6 +325,7 @@ export const configSchema = z
     const ids = config.voters.map((each) => each.id);
     if (new Set(ids).size < ids.length) reject(['voters'], `duplicate node id in ${ids.join(', ')}`);
     checkListeners(config, (key, message) => reject(key.split('.'), message));
+    checkTopicPolicy(config, (key, message) => reject(['topicDefaults', key], message));
     const { acls, superUsers, allowEveryoneIfNoAclFound, clusterSecret, acceptUnprovenNodes } =
       config.security;
     checkOauthBearer(config.security.oauthBearer, (key, message) =>

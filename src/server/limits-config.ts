@@ -1,5 +1,6 @@
 /** The config keys under `limits`, and the numeric types that other keys share with them. */
 import * as z from 'zod';
+import { CONTROLLER_DEFAULTS } from '../cluster/controller/config.ts';
 import { GROUP_LIMITS } from '../cluster/coordinator/limits.ts';
 import { TRANSACTION_LIMITS } from '../cluster/coordinator/transactions/limits.ts';
 import { REGEX_SIZE_MAX } from '../platform/text/patterns.ts';
@@ -341,6 +342,11 @@ export const limits = z.strictObject({
     .describe(
       "The time after which a follower that has not caught up with its leader is removed from the in-sync replicas (ISR). Equivalent to Kafka's `replica.lag.time.max.ms`.",
     ),
+  leaderRebalanceIntervalMs: ms(1000, 24 * 3600 * 1000)
+    .default(CONTROLLER_DEFAULTS.leaderRebalanceIntervalMs)
+    .describe(
+      "The interval at which `autoLeaderRebalance` moves leadership back to the preferred replicas. Corresponds to Kafka's `leader.imbalance.check.interval.seconds`, whose default is 5 minutes.",
+    ),
   slowSyncMsMin: ms(1, 3600 * 1000)
     .default(20)
     .describe(
@@ -462,6 +468,11 @@ export const limits = z.strictObject({
     .default(TRANSACTION_LIMITS.transactionsListedMax)
     .describe(
       'The maximum number of transactional ids in a ListTransactions response. If more ids match its filters, the request fails with POLICY_VIOLATION.',
+    ),
+  producerIdExpirationMs: ms(1, 400 * 24 * 3600 * 1000)
+    .default(24 * 3600 * 1000)
+    .describe(
+      "The time after which a partition forgets an idle producer that has no open transaction. It is checked every `limits.retentionCheckMs`. Keep it above the delivery timeout of all producers, or a retry can write duplicates. Equivalent to Kafka's `producer.id.expiration.ms`.",
     ),
   transactionalIdExpirationMs: ms(60_000, 400 * 24 * 3600 * 1000)
     .default(7 * 24 * 3600 * 1000)

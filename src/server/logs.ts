@@ -71,6 +71,7 @@ export function openLogs(
       directBytesPerSecondMin: limits.directBytesPerSecondMin,
       diskFreeBytesMin: limits.diskFreeBytesMin,
       retentionIntervalMs: limits.retentionCheckMs,
+      producerExpirationMs: limits.producerIdExpirationMs,
       endUsersProducersMax: limits.endUsersProducersMax,
       trashDelayMs: limits.trashDelayMs,
       compactionIntervalMs: limits.compactionCheckMs,

@@ -117,17 +117,20 @@ test('every duration and size accepts a unit in a file, in the environment and i
   const keys = [...configKeys().values()].filter(({ type }) => type === 'integer');
   const withUnits = keys.flatMap((key) => {
     const words = key.env.split('_');
-    if (words.includes('MS')) return { key, text: `${key.default}ms` };
-    return words.includes('BYTES') ? { key, text: `${key.default} B` } : [];
+    if (words.includes('MS')) return { key, text: `${key.default ?? key.min}ms` };
+    return words.includes('BYTES') ? { key, text: `${key.default ?? key.min} B` } : [];
   });
   expect(withUnits.map(({ key }) => key.name)).toEqual(
     expect.arrayContaining(['limits.groupRebalanceTimeoutMsMax', 'limits.bytesBeforeLoginMax']),
   );
-  const sections = ['limits', 'security', 'tieredStorage'].map((section) => {
+  const sections = ['limits', 'security', 'tieredStorage', 'topicPolicy'].map((section) => {
     const own = withUnits.filter(({ key }) => key.name.startsWith(`${section}.`));
     return `${section}: { ${own.map(({ key, text }) => `${key.name.split('.')[1]}: ${text}`).join(', ')} }\n`;
   });
-  const { config: defaults } = resolveConfig({ file: minimalFile });
+  const unitless = withUnits
+    .filter(({ key }) => key.default === undefined)
+    .map(({ key }) => `${key.name}=${key.min}`);
+  const { config: defaults } = resolveConfig({ file: minimalFile, set: unitless });
   for (const sources of [
     { file: file(minimalFile.text + sections.join('')) },
     { env: Object.fromEntries(withUnits.map(({ key, text }) => [key.env, text])) },

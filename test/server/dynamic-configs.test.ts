@@ -96,5 +96,6 @@ test('a per-broker limit overrides the cluster-wide one, and invalid values are 
   await rejected('all', 'cordoned.log.dirs', '*');
   await rejected('all', 'log.retention.ms', 'long');
   await rejected('all', 'max.connections', '0');
-  await rejected('all', 'min.insync.replicas', '2');
+  await rejected(1, 'min.insync.replicas', '2');
+  await rejected('all', 'log.retention.hours', '2');
 });

@@ -1,5 +1,7 @@
 /** The settings of the active controller. Every limit has its unit in its name. */
 
+import type { TopicPolicy } from './topic-policy.ts';
+
 export interface ControllerConfig {
   /** The id of the node on which this controller runs. */
   readonly nodeId: number;
@@ -12,6 +14,8 @@ export interface ControllerConfig {
   readonly slowSyncMsMin: number;
   /** The interval at which the controller checks for expired broker sessions. */
   readonly tickMs: number;
+  /** If false, only ElectLeaders moves leaders back to the preferred replicas. */
+  readonly autoLeaderRebalance: boolean;
   /** The interval at which leaders are moved back to the preferred replicas. */
   readonly leaderRebalanceIntervalMs: number;
   /**
@@ -29,6 +33,9 @@ export interface ControllerConfig {
    * replication factor (`minIsrForReplicas`).
    */
   readonly defaultMinInsyncReplicas: number | undefined;
+  /** If false, requests to delete or overwrite a topic are rejected. */
+  readonly allowTopicDeletion: boolean;
+  readonly topicPolicy: TopicPolicy;
   /** True if this node has an object store, without which topics cannot enable tiered storage. */
   readonly hasObjectStore: boolean;
   /** The maximum number of partitions that one request may create. */
@@ -55,11 +62,14 @@ export const CONTROLLER_DEFAULTS: ControllerConfig = {
   brokerSessionTimeoutMs: 1_800,
   slowSyncMsMin: 20,
   tickMs: 100,
+  autoLeaderRebalance: true,
   leaderRebalanceIntervalMs: 5_000,
   leaderRebalancePartitionsMax: 1_000,
   defaultPartitions: 1,
   defaultReplicationFactor: 1,
   defaultMinInsyncReplicas: undefined,
+  allowTopicDeletion: true,
+  topicPolicy: {},
   hasObjectStore: false,
   partitionsPerRequestMax: 10_000,
   partitionsMax: 40_000,

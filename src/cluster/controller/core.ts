@@ -154,7 +154,9 @@ export class ControllerCore {
       decider(ElectLeaders, electLeaders),
       decider(AlterPartition, alterPartition),
       decider(AlterRemoteLog, alterRemoteLog),
-      decider(AlterPartitionReassignments, alterReassignments),
+      decider(AlterPartitionReassignments, (image, request) =>
+        alterReassignments(image, request, config.topicPolicy),
+      ),
       decider(ListPartitionReassignments, listReassignments),
       decider(BrokerRegistration, (image, request, entropy) =>
         withOwnership(this.#brokers.register(image, request), entropy),
@@ -201,6 +203,7 @@ export class ControllerCore {
     if (reviewed.records.length > 0) return reviewed;
     const elected = this.#brokers.electMissing(image);
     if (elected.records.length > 0) return elected;
+    if (!this.#config.autoLeaderRebalance) return fenced;
     if (this.#sinceRebalanceMs < this.#config.leaderRebalanceIntervalMs) return fenced;
     const { leaderRebalanceIntervalMs, leaderRebalancePartitionsMax } = this.#config;
     const balanced = rebalanceLeaders(image, leaderRebalancePartitionsMax);

@@ -27,11 +27,13 @@ import { checkManualReplicas } from './new-partitions.ts';
 import { type Assignment, changePartition } from './partition-change.ts';
 import { goalOf } from './partitions.ts';
 import { attempt, countBy, unknownPartition } from './responses.ts';
+import { checkReplicationFactor, type TopicPolicy } from './topic-policy.ts';
 
 /** Begins, replaces and cancels reassignments. */
 export function alterReassignments(
   image: MetadataImage,
   request: AlterPartitionReassignmentsRequest,
+  policy: TopicPolicy,
 ): Decision<AlterPartitionReassignmentsResponse> {
   requireLevel(image, FEATURE_LEVEL.reassignment, 'partition reassignment requires', {
     reason: 'older ones would not delete removed replicas',
@@ -55,6 +57,7 @@ export function alterReassignments(
         const partition = topic?.partitions[partitionIndex];
         if (!topic || !partition) throw unknownPartition(name, partitionIndex);
         if (replicas) checkTarget(image, partition, replicas, allowReplicationFactorChange);
+        if (replicas) checkReplicationFactor(policy, name, replicas.length, replicationFactorOf(partition));
         const record = reassign(image, topic, partition, replicas);
         if (record) records.push(record);
       }),

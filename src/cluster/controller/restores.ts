@@ -55,6 +55,7 @@ export function beginRestore(
         `another restore of ${name} is unfinished (${staged.restoreId}); resume it with the --id of that backup and the same options, or run "odradek restore --cancel --topic ${name}"`,
       );
     try {
+      if (image.topicIds.has(name)) creator.checkDeletionAllowed();
       stage({ ...topic, assignments: [] }, index, staged);
     } catch (error) {
       throw error instanceof KafkaError

@@ -13,6 +13,7 @@ import { CLUSTER_SPECIFIC_CONFIGS } from '../metadata/sections/mirrors.ts';
 import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
 import {
   canonicalTopicConfig,
+  MIN_INSYNC_REPLICAS,
   minIsrForReplicas,
   TOPIC_CONFIGS,
   topicConfigProblem,
@@ -27,9 +28,17 @@ import { applyTopicConfig } from './partitions.ts';
 import { checkTieringConfigs, dropRemoteLogsIfDisabled } from './remote-logs.ts';
 import { attempt, countBy, unknownTopic } from './responses.ts';
 import { checkStatusConfigs } from './status-topics.ts';
+import { configsAfter, markInitialMinIsr, protectiveConfigs } from './topic-defaults.ts';
+import { checkTopicConfigs, minIsrFloorOf, type TopicPolicy } from './topic-policy.ts';
 
 type ConfigChange = IncrementalAlterConfigsRequest['resources'][number]['configs'][number];
 type NewConfig = AlterConfigsRequest['resources'][number]['configs'][number];
+
+interface TopicChanges {
+  readonly changes: readonly ConfigChange[];
+  /** Set if the cluster chose the `min.insync.replicas` among the changes. */
+  readonly initialMinIsr?: number | undefined;
+}
 
 const TOPIC_RESOURCE = 2;
 const BROKER_RESOURCE = 4;
@@ -37,21 +46,25 @@ const GROUP_RESOURCE = 32;
 /** Kafka's AlterConfigOp.OpType. */
 const OPERATION = { set: 0, delete: 1, append: 2, subtract: 3 } as const;
 
-const MIN_INSYNC_REPLICAS = 'min.insync.replicas';
-
 /**
- * Copies the cluster's defaults into a new topic's configs, so that changing the defaults later does not
- * affect it.
- * @param fallbackMinIsr the `min.insync.replicas` to use if the cluster configures no default
+ * Returns the `min.insync.replicas` to store for a topic whose configs lack it, or undefined if there is none. It is
+ * stored so that a later change of the node config does not affect the topic.
+ * @param fallback the value to use if the node config has no default
  */
-export function withDefaults(
+export function initialMinIsrOf(
   configs: readonly NewConfig[],
   { defaultMinInsyncReplicas }: Pick<ControllerConfig, 'defaultMinInsyncReplicas'>,
-  fallbackMinIsr: number,
-): readonly NewConfig[] {
-  const minIsr = defaultMinInsyncReplicas ?? fallbackMinIsr;
-  if (minIsr === 1 || configs.some(({ name }) => name === MIN_INSYNC_REPLICAS)) return configs;
-  return [...configs, { name: MIN_INSYNC_REPLICAS, value: String(minIsr) }];
+  fallback: number,
+): number | undefined {
+  const minIsr = defaultMinInsyncReplicas ?? fallback;
+  return minIsr === 1 || configs.some(({ name }) => name === MIN_INSYNC_REPLICAS) ? undefined : minIsr;
+}
+
+/** Adds the configs that a topic gets unless it sets them. */
+export function withDefaults(configs: readonly NewConfig[], initialMinIsr: number | undefined): NewConfig[] {
+  const initial =
+    initialMinIsr === undefined ? [] : [{ name: MIN_INSYNC_REPLICAS, value: `${initialMinIsr}` }];
+  return [...withDelayDefaults(configs), ...initial];
 }
 
 const canonical = (name: string, value: string | null | undefined): string | null =>
@@ -95,7 +108,7 @@ export function alterConfigs(
     image,
     config,
     request,
-    (_, changes: readonly ConfigChange[]) => changes,
+    (_, changes: readonly ConfigChange[]) => ({ changes }),
     alterBroker,
     (draft, groupId, changes) => alterGroup(draft, groupId, changes, config),
   );
@@ -113,16 +126,21 @@ export function replaceConfigs(
   const changesOf = (topic: TopicImage, configs: readonly NewConfig[]) => {
     // The fallback never raises the value, so a topic that was created without it keeps accepting the same writes.
     const [first] = topic.partitions;
-    const fallbackMinIsr = Math.min(
-      topic.config.minInsyncReplicas,
-      minIsrForReplicas(first ? replicationFactorOf(first) : 1),
+    const fallback = Math.min(
+      topic.initialMinIsr ?? Number(topic.configs.get(MIN_INSYNC_REPLICAS) ?? 1),
+      Math.max(
+        minIsrForReplicas(first ? replicationFactorOf(first) : 1),
+        minIsrFloorOf(config.topicPolicy, topic.name),
+      ),
     );
-    const wanted = withDefaults(withDelayDefaults(configs), config, fallbackMinIsr);
+    const initialMinIsr = initialMinIsrOf(configs, config, fallback);
+    const wanted = withDefaults(configs, initialMinIsr);
     const removed = [...topic.configs.keys()].filter((own) => !wanted.some(({ name }) => name === own));
-    return [
+    const changes = [
       ...removed.sort().map((name) => ({ name, configOperation: OPERATION.delete, value: null })),
       ...wanted.map((each) => ({ ...each, configOperation: OPERATION.set })),
     ];
+    return { changes, initialMinIsr };
   };
   return alterTopics(image, config, request, changesOf, replaceBroker, (draft, groupId, configs) =>
     replaceGroup(draft, groupId, configs, config),
@@ -142,8 +160,8 @@ function alterTopics<Config extends { readonly name: string }>(
     resources,
     validateOnly,
   }: { readonly resources: readonly Resource<Config>[]; readonly validateOnly: boolean },
-  changesOf: (topic: TopicImage, configs: readonly Config[]) => readonly ConfigChange[],
-  alterBrokers: (draft: Draft, brokerName: string, configs: readonly Config[]) => void,
+  changesOf: (topic: TopicImage, configs: readonly Config[]) => TopicChanges,
+  alterBrokers: (draft: Draft, brokerName: string, configs: readonly Config[], policy: TopicPolicy) => void,
   alterGroups: (draft: Draft, groupId: string, configs: readonly Config[]) => void,
 ): Decision<AlterConfigsResponse> {
   const draft = new Draft(image);
@@ -156,17 +174,17 @@ function alterTopics<Config extends { readonly name: string }>(
       if (countBy(configs.map(({ name }) => name)).size < configs.length)
         throw new KafkaError('INVALID_REQUEST', 'the request names a config twice');
       if (resourceType === BROKER_RESOURCE) {
-        alterBrokers(draft, resourceName, configs);
+        alterBrokers(draft, resourceName, configs, config.topicPolicy);
         return;
       }
       if (resourceType === GROUP_RESOURCE) {
         alterGroups(draft, resourceName, configs);
         return;
       }
-      const topic = topicOf(image, resource);
-      const changes = changesOf(topic, configs);
-      if (topic.isMirrored) checkMirrored(image, topic, changes);
-      alterOne(draft, topic, changes, config);
+      const topic = topicOf(draft.image, resource);
+      const wanted = changesOf(topic, configs);
+      if (topic.isMirrored) checkMirrored(image, topic, wanted.changes);
+      alterOne(draft, topic, wanted, config);
     });
     return { ...outcome, resourceType, resourceName };
   });
@@ -211,21 +229,26 @@ export function setConfigs(
   const changes = configs
     .filter(({ name, value }) => canonical(name, value) !== canonical(name, topic.configs.get(name)))
     .map((each) => ({ ...each, configOperation: each.value === null ? OPERATION.delete : OPERATION.set }));
-  if (changes.length > 0) alterOne(draft, topic, changes, config);
+  if (changes.length > 0) alterOne(draft, topic, { changes }, config);
 }
 
 function alterOne(
   draft: Draft,
   topic: TopicImage,
-  changes: readonly ConfigChange[],
+  { changes, initialMinIsr }: TopicChanges,
   config: ControllerConfig,
 ): void {
+  const { id, name } = topic;
   const records = changes.flatMap((change) => recordOf(draft.image, topic, change) ?? []);
+  const changed = { id, name, configs: configsAfter(records, topic.configs), initialMinIsr };
+  const protective = protectiveConfigs(draft.image, changed, topic);
+  const all = [...records, ...markInitialMinIsr(draft.image, id, initialMinIsr), ...protective];
   checkFlush(draft.image, topic, records);
   checkDelayConfigs(records, topic);
   checkStatusConfigs(records, topic);
-  checkTieringConfigs(draft.image, config, records, topic);
-  draft.pushAll(records);
+  checkTieringConfigs(draft.image, config, [...records, ...protective], topic);
+  checkTopicConfigs(config.topicPolicy, draft.image, id, all);
+  draft.pushAll(all);
   dropRemoteLogsIfDisabled(draft, topic);
   // Update the eligible leader replicas (ELR) in the same log entry as the config. If min.insync.replicas is
   // lowered, the leader may start committing records that these replicas lack, so they must stop being
@@ -271,11 +294,12 @@ function recordOf(
     return { type: 'Config', topicId: topic.id, name, value: null };
   }
   if (value === null) throw new KafkaError('INVALID_REQUEST', `the topic config ${name} needs a value`);
-  return configRecord(image, topic.id, { name, value: valueAfter(topic, name, configOperation, value) });
+  const before = topic.configs.get(name) ?? image.topicDefaults.get(name);
+  return configRecord(image, topic.id, { name, value: valueAfter(before, name, configOperation, value) });
 }
 
 /** Returns the value of a config after a set, append or subtract operation. */
-function valueAfter(topic: TopicImage, name: string, operation: number, value: string): string {
+function valueAfter(current: string | undefined, name: string, operation: number, value: string): string {
   if (operation === OPERATION.set) return value;
   if (operation !== OPERATION.append && operation !== OPERATION.subtract)
     throw new KafkaError(
@@ -285,7 +309,7 @@ function valueAfter(topic: TopicImage, name: string, operation: number, value: s
   const definition = TOPIC_CONFIGS.get(name);
   if (definition && definition.type !== 'list')
     throw new KafkaError('INVALID_CONFIG', `the topic config ${name} is not a list: set it as a whole`);
-  const before = itemsOf(topic.configs.get(name) ?? definition?.default ?? '');
+  const before = itemsOf(current ?? definition?.default ?? '');
   const named = itemsOf(value);
   const after =
     operation === OPERATION.append

@@ -12,20 +12,16 @@ import { ZERO_UUID } from '../../protocol/uuid.ts';
 import { type MetadataImage, type TopicImage, targetReplicasOf } from '../metadata/image.ts';
 import { retireOffsets, skipLostOffsets, skipUsedOffsets } from '../metadata/job-offsets.ts';
 import { OFFSETS_TOPIC_ID, OFFSETS_TOPIC_NAME } from '../metadata/offsets-topic.ts';
-import type { RecordOf } from '../metadata/records.ts';
+import type { MetadataRecord, RecordOf } from '../metadata/records.ts';
 import { mirroredTopicMessage } from '../metadata/sections/topics.ts';
 import {
   type EffectiveTopicConfig,
   effectiveTopicConfigs,
+  MIN_INSYNC_REPLICAS,
   minIsrForReplicas,
 } from '../metadata/topic-config.ts';
 import type { ControllerConfig } from './config.ts';
-import {
-  checkDelayConfigs,
-  checkDelayPartitions,
-  hasDelayTargets,
-  withDelayDefaults,
-} from './delay-topics.ts';
+import { checkDelayConfigs, checkDelayPartitions, hasDelayTargets } from './delay-topics.ts';
 import { type Decision, Draft } from './draft.ts';
 import { checkManualReplicas, newPartitionRecord, placeReplicas } from './new-partitions.ts';
 import { applyTopicConfig } from './partitions.ts';
@@ -34,7 +30,14 @@ import { checkTieringConfigs } from './remote-logs.ts';
 import { attempt, countBy, unknownTopic } from './responses.ts';
 import { checkNotReserved } from './standbys/reserved-names.ts';
 import { checkStatusConfigs, checkStatusPartitions, hasJobTargets } from './status-topics.ts';
-import { configRecord, withDefaults } from './topic-configs.ts';
+import { configRecord, initialMinIsrOf, withDefaults } from './topic-configs.ts';
+import { configsAfter, markInitialMinIsr, protectiveConfigs } from './topic-defaults.ts';
+import {
+  checkPartitionCount,
+  checkReplicationFactor,
+  checkTopicConfigs,
+  minIsrFloorOf,
+} from './topic-policy.ts';
 
 /** A topic to create. With a `restoreId`, it is staged for a restore. */
 type NewTopic = CreateTopicsRequest['topics'][number] & {
@@ -55,6 +58,12 @@ export interface Entropy {
   readonly wallMs: number;
   /** A random UUID, while the cluster still needs the secret for its producer ids. */
   readonly secret?: string | undefined;
+}
+
+/** The configs of a new topic, and the records that set them. */
+interface NewConfigs {
+  readonly configs: readonly RecordOf<'Config'>[];
+  readonly records: readonly MetadataRecord[];
 }
 
 interface Budget {
@@ -113,33 +122,53 @@ export class Topics {
     return (topic, index, staged) => {
       if (!staged)
         return this.#createOne(draft, topic, entropy.topicIds[index] ?? ZERO_UUID, budget, entropy.start);
-      const configs = this.#configsOf(draft, topic, staged.id);
+      const { configs } = this.#configsOf(draft, topic, staged.id);
       if (hasDelayTargets(configs)) checkDelayPartitions(staged.partitions.length);
       if (hasJobTargets(configs)) checkStatusPartitions(staged.partitions.length);
       // Replication and uploads have been relying on these configs, so a resumed restore keeps them.
-      const isFixed = (name: string) => name === 'min.insync.replicas' || name === 'remote.storage.enable';
+      const isFixed = (name: string) => name === MIN_INSYNC_REPLICAS || name === 'remote.storage.enable';
       const wanted = new Map(configs.map(({ name, value }) => [name, value]));
-      for (const name of new Set([...[...staged.configs.keys()].sort(), ...wanted.keys()])) {
+      const present = new Map(staged.configs);
+      if (staged.initialMinIsr) present.set(MIN_INSYNC_REPLICAS, String(staged.initialMinIsr));
+      const records: RecordOf<'Config'>[] = [];
+      for (const name of new Set([...[...present.keys()].sort(), ...wanted.keys()])) {
         const value = wanted.get(name) ?? null;
-        if (value === (staged.configs.get(name) ?? null)) continue;
+        if (value === (present.get(name) ?? null)) continue;
         if (isFixed(name))
           throw new KafkaError('INVALID_CONFIG', `${name} cannot change when a restore is resumed`);
-        draft.push({ type: 'Config', topicId: staged.id, name, value });
+        records.push({ type: 'Config', topicId: staged.id, name, value });
       }
+      checkTopicConfigs(this.#config.topicPolicy, draft.image, staged.id, records);
+      draft.pushAll(records);
     };
   }
 
-  #configsOf(draft: Draft, topic: NewTopic, topicId: string): RecordOf<'Config'>[] {
+  #configsOf(draft: Draft, topic: NewTopic, topicId: string): NewConfigs {
+    const { name, restoreId } = topic;
     // A restored topic is not new: if its backup has no min.insync.replicas, it ran with 1.
-    const fallbackMinIsr =
-      topic.restoreId === undefined ? minIsrForReplicas(this.#replicationFactorOf(topic)) : 1;
-    const configs = withDefaults(withDelayDefaults(topic.configs), this.#config, fallbackMinIsr).map(
-      (config) => configRecord(draft.image, topicId, config),
+    const fallback = Math.max(
+      restoreId === undefined ? minIsrForReplicas(this.#replicationFactorOf(topic)) : 1,
+      minIsrFloorOf(this.#config.topicPolicy, name),
     );
+    const initialMinIsr = initialMinIsrOf(topic.configs, this.#config, fallback);
+    const own = withDefaults(topic.configs, initialMinIsr).map((config) =>
+      configRecord(draft.image, topicId, config),
+    );
+    const protective = protectiveConfigs(draft.image, {
+      id: topicId,
+      name,
+      restoreId,
+      configs: configsAfter(own),
+      initialMinIsr,
+    });
+    const configs = [...own, ...protective];
     checkDelayConfigs(configs);
     checkStatusConfigs(configs);
     checkTieringConfigs(draft.image, this.#config, configs);
-    return configs;
+    return {
+      configs,
+      records: [...own, ...markInitialMinIsr(draft.image, topicId, initialMinIsr), ...protective],
+    };
   }
 
   #createOne(draft: Draft, topic: NewTopic, topicId: string, budget: Budget, start: number): void {
@@ -159,17 +188,17 @@ export class Topics {
     if (restoreId === undefined && existing)
       throw new KafkaError('TOPIC_ALREADY_EXISTS', `the topic ${name} exists already`);
     if (!topic.isMirrored) checkNotReserved(draft.image, name);
-    const configs = this.#configsOf(draft, topic, topicId);
+    const { configs, records } = this.#configsOf(draft, topic, topicId);
+    const first: MetadataRecord =
+      restoreId === undefined
+        ? { type: 'Topic', name, topicId }
+        : { type: 'StagedTopic', name, topicId, restoreId };
+    checkTopicConfigs(this.#config.topicPolicy, draft.image, topicId, [first, ...records]);
     const assignments = this.#assignmentsOf(draft.image, topic, budget, start);
     if (hasDelayTargets(configs)) checkDelayPartitions(assignments.length);
     if (hasJobTargets(configs)) checkStatusPartitions(assignments.length);
     addLoad(budget.clusterLoad, assignments);
-    draft.push(
-      restoreId === undefined
-        ? { type: 'Topic', name, topicId }
-        : { type: 'StagedTopic', name, topicId, restoreId },
-      ...configs,
-    );
+    draft.push(first, ...records);
     // A restore and a mirror bring their own offsets.
     if (restoreId === undefined && !topic.isMirrored) draft.pushAll(skipUsedOffsets(draft.image, topicId));
     draft.pushAll(assignments.map((replicas, p) => newPartitionRecord(draft.image, topicId, p, replicas)));
@@ -182,11 +211,12 @@ export class Topics {
   #adopt(draft: Draft, wanted: NewTopic, existing: TopicImage, budget: Budget, start: number): void {
     const { id, name, partitions } = existing;
     const topic = { ...wanted, replicationFactor: partitions[0]?.replicas.length ?? -1 };
-    const configs = this.#configsOf(draft, topic, id);
+    const { configs, records } = this.#configsOf(draft, topic, id);
+    checkTopicConfigs(this.#config.topicPolicy, draft.image, id, records);
     const added = this.#assignmentsOf(draft.image, topic, budget, start).slice(partitions.length);
     if (hasDelayTargets(configs)) checkDelayPartitions(partitions.length + added.length);
     if (hasJobTargets(configs)) checkStatusPartitions(partitions.length + added.length);
-    draft.pushAll(configs);
+    draft.pushAll(records);
     applyTopicConfig(draft, existing);
     if (added.length > 0) draft.pushAll(skipLostOffsets(draft.image, existing));
     draft.pushAll(
@@ -212,6 +242,7 @@ export class Topics {
         'INVALID_REPLICATION_FACTOR',
         `the replication factor must be at least 1, not ${replicationFactor}`,
       );
+    this.#checkLayout(topic.name, count, replicationFactor);
     this.#checkBudget(budget, count);
     const replicas = placeReplicas(image, {
       count,
@@ -239,8 +270,23 @@ export class Topics {
       );
     const replicationFactor = sorted[0]?.brokerIds.length ?? 0;
     for (const { brokerIds } of sorted) checkManualReplicas(image, brokerIds, replicationFactor);
+    this.#checkLayout(topic.name, sorted.length, replicationFactor);
     budget.left -= sorted.length;
     return sorted.map((assignment) => assignment.brokerIds);
+  }
+
+  #checkLayout(name: string, partitions: number, replicationFactor: number): void {
+    checkPartitionCount(this.#config.topicPolicy, name, partitions);
+    checkReplicationFactor(this.#config.topicPolicy, name, replicationFactor);
+  }
+
+  /** @throws KafkaError */
+  checkDeletionAllowed(): void {
+    if (!this.#config.allowTopicDeletion)
+      throw new KafkaError(
+        'TOPIC_DELETION_DISABLED',
+        'topic deletion is disabled by the node config allowTopicDeletion=false (delete.topic.enable)',
+      );
   }
 
   delete(image: MetadataImage, request: DeleteTopicsRequest): Decision<DeleteTopicsResponse> {
@@ -248,7 +294,10 @@ export class Topics {
     const responses = request.topics.map((requested) => {
       const topic =
         requested.name === null ? image.topics.get(requested.topicId) : image.topicByName(requested.name);
-      const outcome = attempt(() => deleteOne(draft, requested, topic));
+      const outcome = attempt(() => {
+        this.checkDeletionAllowed();
+        deleteOne(draft, requested, topic);
+      });
       return { name: topic?.name ?? requested.name, topicId: topic?.id ?? requested.topicId, ...outcome };
     });
     return { draft, reply: () => ({ throttleTimeMs: 0, responses }) };
@@ -302,6 +351,7 @@ export class Topics {
         'INVALID_PARTITIONS',
         `the topic ${topic.name} has ${before} partitions; the new count must be higher, not ${requested.count}`,
       );
+    checkPartitionCount(this.#config.topicPolicy, topic.name, requested.count);
     this.#checkBudget(budget, count);
     const existingReplicas = topic.partitions.map(targetReplicasOf);
     const replicationFactor = existingReplicas[0]?.length ?? 1;

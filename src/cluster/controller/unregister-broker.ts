@@ -34,7 +34,7 @@ export function unregisterBroker(
   // The broker may itself be what holds the feature level below the one that its removal requires.
   featureLevels.raise(draft, brokerId);
   requireLevel(draft.image, FEATURE_LEVEL.unregisterBroker, 'unregistering a broker requires');
-  if (image.brokerConfigs.has(brokerId)) replaceBroker(draft, String(brokerId), []);
+  if (image.brokerConfigs.has(brokerId)) replaceBroker(draft, String(brokerId), [], {});
   draft.push({ type: 'UnregisterBroker', brokerId, brokerEpoch: broker.epoch });
   draft.note({ brokerId }, 'Unregistered a broker');
   return { draft, reply: () => ({ throttleTimeMs: 0, errorCode: ERROR_CODE.NONE, errorMessage: null }) };

@@ -3,6 +3,7 @@
 import { canonicalValue } from './config-text.ts';
 import { GROUP_DEFAULTS, type GroupConfigDefinition, groupConfigProblem } from './group-config.ts';
 import type { MetadataImage } from './image.ts';
+import { NO_EFFECT_CONFIGS } from './no-effect-configs.ts';
 import { ALL_BROKERS } from './sections/broker-configs.ts';
 import { TOPIC_DEFAULTS, topicConfigProblem } from './topic-config.ts';
 import { LONG_MAX, type TopicConfigDefinition } from './topic-config-definition.ts';
@@ -97,7 +98,7 @@ const topicDefault = ({ name, type, default: fallback }: TopicConfigDefinition):
   default: fallback,
   only: 'all',
   expects: `a valid value of the topic config ${name}`,
-  doc: `The default \`${name}\` for topics that do not override it.`,
+  doc: `The default \`${name}\` for topics that do not override it.${name in NO_EFFECT_CONFIGS ? ' Has no effect.' : ''}`,
   isValid: (value) => topicConfigProblem(name, value) === undefined,
 });
 

@@ -3,7 +3,7 @@
 import type { MetadataImage } from './image.ts';
 
 /** The names that Odradek and Kafka Streams give to the internal topics of an application, after its id. */
-const INTERNAL_SUFFIX = /-(changelog|repartition|subscription-(registration|response)-topic)$/;
+export const INTERNAL_SUFFIX = /-(changelog|repartition|subscription-(registration|response)-topic)$/;
 
 /** A streams application that has internal topics. */
 export interface StreamsApp {

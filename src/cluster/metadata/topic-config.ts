@@ -122,7 +122,7 @@ const TABLE = {
     default: '1',
     min: 1,
     max: INT_MAX,
-    doc: 'The minimum number of in-sync replicas that must have a record before a write with acks=all is acknowledged. A topic that is created with three or more replicas stores 2 as its own config, unless `topicDefaults.minInsyncReplicas` is set. Deleting the topic config gives 1.',
+    doc: 'The minimum number of in-sync replicas that must have a record before a write with acks=all is acknowledged. A topic that is created with three or more replicas stores 2 as its own config, unless `topicDefaults.minInsyncReplicas` is set. A cluster-wide default overrides that value. Without one, deleting the topic config gives 1.',
     brokerConfig: 'min.insync.replicas',
   },
   flush: {
@@ -344,18 +344,7 @@ export const TOPIC_CONFIGS: ReadonlyMap<string, TopicConfigDefinition> = new Map
   ]),
 );
 
-/**
- * Topic configs for which no dynamic cluster-wide default can be set. A change of such a default applies to
- * all existing topics that do not override it, which for these configs could lose data.
- */
-const PER_TOPIC_ONLY = new Set([
-  'min.insync.replicas',
-  'unclean.leader.election.enable',
-  'cleanup.policy',
-  'compression.type',
-  'compression.gzip.level',
-  'compression.zstd.level',
-]);
+export const MIN_INSYNC_REPLICAS = 'min.insync.replicas';
 
 /**
  * Returns the `min.insync.replicas` of a new topic if nothing configures it. From three replicas on, a write
@@ -365,10 +354,12 @@ export const minIsrForReplicas = (replicationFactor: number): number => (replica
 
 /** Topic configs that have a dynamic cluster-wide default, keyed by the Kafka broker config that sets it. */
 export const TOPIC_DEFAULTS: ReadonlyMap<string, TopicConfigDefinition> = new Map(
-  Object.entries<TopicConfigRow>(TABLE).flatMap(([name, row]) =>
-    row.brokerConfig === undefined || PER_TOPIC_ONLY.has(name) ? [] : [[row.brokerConfig, { name, ...row }]],
-  ),
+  [...TOPIC_CONFIGS.values()].flatMap((each) => (each.brokerConfig ? [[each.brokerConfig, each]] : [])),
 );
+
+/** True if nodes below the feature level `clusterDefaults` would ignore a cluster-wide default of this topic config. */
+export const isRecentDefault = (name: string): boolean =>
+  name in NO_EFFECT_CONFIGS || /^(min\.insync\.|unclean\.|cleanup\.|compression\.)/.test(name);
 
 /**
  * A topic's effective configs as parsed values, with defaults for the configs that the topic does not
@@ -388,6 +379,8 @@ export interface TopicConfig {
   readonly timestampAfterMaxMs: number;
   readonly uncleanLeaderElection: boolean;
   readonly isCompacted: boolean;
+  /** True if `cleanup.policy` has `compact` without `delete`. The field is absent otherwise. */
+  readonly isOnlyCompacted?: boolean;
   readonly deleteRetentionMs: number;
   readonly minCleanableDirtyRatio: number;
   readonly minCompactionLagMs: number;
@@ -548,6 +541,7 @@ export function topicConfigOf(configs: Configs, defaults?: Configs): TopicConfig
     timestampAfterMaxMs: number('message.timestamp.after.max.ms'),
     uncleanLeaderElection: text('unclean.leader.election.enable') === 'true',
     isCompacted,
+    ...(isCompacted && !expires && { isOnlyCompacted: true }),
     deleteRetentionMs: number('delete.retention.ms'),
     minCleanableDirtyRatio: number('min.cleanable.dirty.ratio'),
     minCompactionLagMs: number('min.compaction.lag.ms'),

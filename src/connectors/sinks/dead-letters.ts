@@ -168,7 +168,7 @@ export class DeadLetters {
 
   async #open(): Promise<TransactionalProducer<TextOrBytes, TextOrBytes>> {
     const { client } = this.#ports;
-    const configs = { 'max.message.bytes': MESSAGE_BYTES_MAX };
+    const configs = { 'cleanup.policy': 'delete', 'max.message.bytes': MESSAGE_BYTES_MAX };
     await ensureTopic(client, this.#topic, 'toWrite', configs);
     return client.producer({ transactionalId: this.#transactionalId });
   }

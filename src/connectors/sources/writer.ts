@@ -153,7 +153,7 @@ export class Writer {
   async createTopics(): Promise<void> {
     const { outbox, partitions, deadLetterTopic } = this.#context.settings;
     for (const topic of outbox?.topics ?? []) await this.#create(topic, partitions, {});
-    await this.#create(deadLetterTopic, 1, { ...ROOMY, 'retention.ms': -1 });
+    await this.#create(deadLetterTopic, 1, { ...ROOMY, 'cleanup.policy': 'delete', 'retention.ms': -1 });
     const described = await this.#context.client.admin().describeTopics([...this.#limits.keys()]);
     for (const { name, topicId } of described) this.#topicIds.set(name, topicId);
   }

@@ -3,6 +3,7 @@
  * trail are those of CreateTopics.
  */
 
+import { isTopicPolicyMessage } from '../../cluster/controller/topic-policy.ts';
 import { asError } from '../../platform/as-error.ts';
 import type { Rule } from '../../protocol/access.ts';
 import type { AnyApi } from '../../protocol/api.ts';
@@ -16,6 +17,15 @@ import { loggable } from './logging/loggable.ts';
 import type { RequestContext } from './request-context.ts';
 
 export type NewTopic = CreateTopicsRequest['topics'][number];
+
+interface Creation {
+  /** The names of the topics that now exist. */
+  readonly existing: string[];
+  /** A message for each failure. */
+  readonly failures: string[];
+  /** The message for each topic that `topicPolicy` rejected, for which a retry is futile. */
+  readonly violations?: ReadonlyMap<string, string>;
+}
 
 /** The response must arrive before the client gives up, which kcat does after 5 s. Clients retry. */
 const TIMEOUT_MS = 3_000;
@@ -45,16 +55,13 @@ export function deniedForCreation(
   return denied;
 }
 
-/**
- * Creates as many of the topics as the caller's quota allows. They must have passed `deniedForCreation`.
- * Returns the names of the topics that now exist, and a message for each failure.
- */
+/** Creates as many of the topics as the caller's quota allows. They must have passed `deniedForCreation`. */
 export async function autoCreateTopics(
   api: AnyApi,
   context: BrokerContext,
   wanted: readonly NewTopic[],
   from: RequestContext,
-): Promise<{ readonly existing: string[]; readonly failures: string[] }> {
+): Promise<Creation> {
   if (wanted.length === 0) return { existing: [], failures: [] };
   const topics = wanted.slice(0, from.admitTopics?.(wanted.map(({ numPartitions }) => numPartitions)));
   if (topics.length === 0)
@@ -75,6 +82,11 @@ export async function autoCreateTopics(
     return {
       existing: results.filter(exists).map(({ name }) => name),
       failures: rejected.map(({ name, errorMessage }) => `${name}: ${errorMessage}`),
+      violations: new Map(
+        rejected.flatMap(({ name, errorMessage }) =>
+          isTopicPolicyMessage(errorMessage) ? [[name, errorMessage]] : [],
+        ),
+      ),
     };
   } catch (error) {
     const fields = {

@@ -127,6 +127,9 @@ export interface BrokerConfig {
   readonly autoCreateTopics: boolean;
   /** Whether the missing topics in `topicsToUse` of a Metadata request are created. */
   readonly createTopicsOnUse: boolean;
+  readonly allowTopicDeletion: boolean;
+  /** The listeners for Kafka clients, with the addresses that they bind. The port 0 stands for a free port. */
+  readonly kafkaListeners: readonly { readonly name: string; readonly host: string; readonly port: number }[];
   /** The maximum time that a request waits for the controller, regardless of the client's timeout. */
   readonly controllerTimeoutMsMax: number;
   readonly controllerRetryIntervalMs: number;
@@ -147,6 +150,8 @@ export interface ShownConfig {
 export const BROKER_DEFAULTS: BrokerConfig = {
   autoCreateTopics: false,
   createTopicsOnUse: false,
+  allowTopicDeletion: true,
+  kafkaListeners: [],
   controllerTimeoutMsMax: 60_000,
   controllerRetryIntervalMs: 50,
   logDir: '',

@@ -35,12 +35,16 @@ export function withAdoptedId(
 
 /** True if a topic has only the configs of every new topic, and this node can see that it has never had a record. */
 function isUnused(
-  { nodeId, replicas }: BrokerContext,
+  { nodeId, replicas, image }: BrokerContext,
   { id, configs, partitions, isMirrored }: TopicImage,
 ): boolean {
+  // The controller sets these values on some new topics if the cluster has another default.
+  const isProtective = (name: string) =>
+    image().topicDefaults.has(name) &&
+    /^(cleanup\.policy=delete|unclean\..*=false)$/.test(`${name}=${configs.get(name)}`);
   return (
     !isMirrored &&
-    [...configs.keys()].every((name) => name === 'min.insync.replicas') &&
+    [...configs.keys()].every((name) => name === 'min.insync.replicas' || isProtective(name)) &&
     partitions.every(
       ({ isr }, index) => isr.includes(nodeId) && replicas.partition(id, index)?.log?.logEndOffset === 0,
     )

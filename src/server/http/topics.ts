@@ -3,7 +3,9 @@
 import type { TopicImage } from '../../cluster/metadata/image.ts';
 import { awaitedTopic } from '../../cluster/metadata/queue-topics.ts';
 import { movedReason, redirectOf } from '../../cluster/metadata/sections/freezes.ts';
+import type { Denial } from '../../protocol/denials.ts';
 import { ERROR_CODE, errorFor, KafkaError } from '../../protocol/errors.ts';
+import { isInternalName } from '../../protocol/internal-topics.ts';
 import { CreateTopics } from '../../protocol/messages/create-topics.ts';
 import { Metadata } from '../../protocol/messages/metadata.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
@@ -74,7 +76,11 @@ export async function openForWriting(call: Call): Promise<void> {
   const { host, name, from } = call;
   checkNotMoved(host);
   if (await findTopic(host, name)) return;
-  await host.handle(Metadata, { topics: [{ name, topicId: ZERO_UUID }], allowAutoTopicCreation: true }, from);
+  const request = { topics: [{ name, topicId: ZERO_UUID }], allowAutoTopicCreation: true };
+  const response: object & { denials?: Denial[] } = await host.handle(Metadata, request, from);
+  const [denial] = response.denials ?? [];
+  if (denial?.errorCode === ERROR_CODE.POLICY_VIOLATION)
+    throw errorFor(denial.errorCode, denial.errorMessage);
   if (!host.context.image().topicByName(name)) throw noTopic(name);
 }
 
@@ -109,6 +115,8 @@ export async function ensureTopic(
   const { name, partitions, replicationFactor, beside } = wanted;
   const existing = await findTopic(host, name);
   if (existing) return existing;
+  if (isInternalName(name) && from !== host.self)
+    throw errorFor(ERROR_CODE.INVALID_TOPIC_EXCEPTION, `the topic name ${name} is reserved for the cluster`);
   const configs = Object.entries(wanted.configs).map(([key, value]) => ({ name: key, value: String(value) }));
   const create = async (layout: object) => {
     const topics = [{ name, configs, numPartitions: -1, replicationFactor: -1, assignments: [], ...layout }];

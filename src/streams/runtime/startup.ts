@@ -98,7 +98,7 @@ async function createDeadLetterTopic(context: Context, name: string): Promise<vo
   try {
     await context.admin.createTopic({
       name,
-      configs: { 'max.message.bytes': DEAD_LETTER_BYTES_MAX },
+      configs: { 'cleanup.policy': 'delete', 'max.message.bytes': DEAD_LETTER_BYTES_MAX },
       ifNotExists: true,
     });
   } catch (error) {

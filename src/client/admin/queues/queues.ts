@@ -251,6 +251,12 @@ async function topicsToDelete(calls: AdminCalls, queue: string): Promise<string[
         'TOPIC_AUTHORIZATION_FAILED',
         `not authorized to delete the topic ${topic}; that requires the role operator (odradek acls grant)`,
       );
+    // Without this check, the queue would lose its progress but keep its jobs, which would all run again.
+    if (configs.some(({ name }) => name === 'delete.topic.enable'))
+      throw new KafkaError(
+        'TOPIC_DELETION_DISABLED',
+        'topic deletion is disabled by the node config allowTopicDeletion=false',
+      );
     topics.push(topic);
   }
   return topics;

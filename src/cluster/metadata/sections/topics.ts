@@ -5,7 +5,7 @@ import { array, bool, int32, int64, string, struct, uuid } from '../../../protoc
 import { inOrder } from '../in-order.ts';
 import { type PersistentMap, persistentMap } from '../persistent-map.ts';
 import { type FieldsOf, recordConflict, section } from '../section.ts';
-import { TOPIC_DEFAULTS, type TopicConfig, topicConfigOf } from '../topic-config.ts';
+import { MIN_INSYNC_REPLICAS, TOPIC_DEFAULTS, type TopicConfig, topicConfigOf } from '../topic-config.ts';
 import { ALL_BROKERS, brokerConfigs } from './broker-configs.ts';
 
 /** The value of a partition's `leader` field while the partition has no leader. */
@@ -95,6 +95,12 @@ const records = {
   },
   /** Sets one topic config. A null value resets the config to its default. */
   Config: { id: 6, fields: struct({ topicId: uuid(), name: string(), value: string().nullable() }) },
+  /** Sets the `min.insync.replicas` that the cluster chose for a topic. A `Config` record of that name replaces it. */
+  InitialMinIsr: {
+    id: 190,
+    since: FEATURE_LEVEL.clusterDefaults,
+    fields: struct({ topicId: uuid(), value: int32() }),
+  },
 };
 
 export type PartitionImage = FieldsOf<typeof records, 'Partition'>;
@@ -107,6 +113,8 @@ export interface TopicImage extends Omit<FieldsOf<typeof records, 'Topic'>, 'top
   readonly configs: PersistentMap<string, string>;
   /** The topic's effective configs as parsed values: its overrides applied on top of the cluster's defaults. */
   readonly config: TopicConfig;
+  /** The `min.insync.replicas` that the cluster chose. It is among `configs` unless there is a cluster-wide default. */
+  readonly initialMinIsr?: number;
   /** Identifies the restore that is filling this topic. It is set only while the topic is staged. */
   readonly restoreId?: string;
   /** Set while only a mirror may write to this topic. */
@@ -215,9 +223,15 @@ export const topics = section({
     },
     Config({ topics, topicDefaults }, record) {
       const { name, value } = record;
-      const topic = topicIn(topics, record);
+      const before = topicIn(topics, record);
+      const { initialMinIsr, ...unmarked } = before;
+      const topic = name === MIN_INSYNC_REPLICAS ? unmarked : before;
       const configs = value === null ? topic.configs.delete(name) : topic.configs.set(name, value);
       return { topics: topics.set(topic.id, configured({ ...topic, configs }, topicDefaults)) };
+    },
+    InitialMinIsr({ topics, topicDefaults }, record) {
+      const topic = { ...topicIn(topics, record), initialMinIsr: record.value };
+      return { topics: topics.set(topic.id, configured(topic, topicDefaults)) };
     },
     BrokerConfig({ topics, topicDefaults }, { brokerId, name, value }) {
       const changed = brokerId === ALL_BROKERS ? TOPIC_DEFAULTS.get(name)?.name : undefined;
@@ -239,6 +253,8 @@ export const topics = section({
         yield { type: 'AddedFirstOffset', topicId, ...added };
       for (const partition of partitions) yield { type: 'Partition', ...partition };
       for (const [name, value] of inOrder(configs)) yield { type: 'Config', topicId, name, value };
+      if (topic.initialMinIsr !== undefined)
+        yield { type: 'InitialMinIsr', topicId, value: topic.initialMinIsr };
     }
   },
 });
@@ -246,8 +262,19 @@ export const topics = section({
 /** Returns the topic with the effective configs that follow from its overrides. */
 function configured(topic: Omit<TopicImage, 'config'>, defaults: TopicImage['configs']): TopicImage {
   const imposed = topic.restoreId === undefined ? topic.isMirrored && WHILE_MIRRORED : WHILE_STAGED;
-  const configs = imposed ? persistentMap([...topic.configs, ...imposed]) : topic.configs;
-  return { ...topic, config: topicConfigOf(configs, defaults) };
+  const configs = overridesOf(topic, defaults);
+  const effective = imposed ? persistentMap([...configs, ...imposed]) : configs;
+  return { ...topic, configs, config: topicConfigOf(effective, defaults) };
+}
+
+function overridesOf(
+  { configs, initialMinIsr }: Omit<TopicImage, 'config'>,
+  defaults: TopicImage['configs'],
+): TopicImage['configs'] {
+  if (initialMinIsr === undefined) return configs;
+  return defaults.has(MIN_INSYNC_REPLICAS)
+    ? configs.delete(MIN_INSYNC_REPLICAS)
+    : configs.set(MIN_INSYNC_REPLICAS, String(initialMinIsr));
 }
 
 /** Returns the offset at which the log of a partition starts, if that is not 0. */

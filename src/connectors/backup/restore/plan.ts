@@ -37,6 +37,8 @@ export interface RestorePlan extends Contents {
   readonly targetClusterId: string;
   /** What is restored apart from the topics and their groups. */
   readonly parts: ReadonlySet<RestorePart>;
+  /** The cluster-wide configs of the backup that are not restored. */
+  readonly skippedConfigs: readonly string[];
   /** The users that the cluster does not have yet. */
   readonly newUsers: readonly string[];
   readonly overwrite: boolean;
@@ -100,6 +102,7 @@ export async function planRestore(
     earlierId: history.earlier?.manifest.id,
     targetClusterId: facts.clusterId,
     parts,
+    skippedConfigs: parts.has('configs') ? skipRiskyDefaults(image, facts, contents) : [],
     newUsers,
     overwrite: options.overwrite === true,
     storesOrigins,
@@ -144,6 +147,24 @@ export async function stageTopics(
     for (const topic of response.topics) staged.set(topic.name, topic);
   }
   return staged;
+}
+
+/** Returns the defaults that could lose records of the topics that the cluster keeps, and adds a warning for them. */
+function skipRiskyDefaults(
+  image: MetadataImage,
+  facts: TargetFacts,
+  { topics, warnings }: Contents,
+): string[] {
+  const restored = new Set(topics.map(({ name }) => name));
+  if ([...facts.topics.keys()].every((name) => restored.has(name))) return [];
+  const skipped = ['log.cleanup.policy', 'unclean.leader.election.enable'].filter((name) =>
+    image.brokerConfigs.get(ALL_BROKERS)?.has(name),
+  );
+  if (skipped.length > 0)
+    warnings.push(
+      `These defaults are not restored, because they would apply to existing topics: ${listOf(skipped)}`,
+    );
+  return skipped;
 }
 
 async function contentsOf(

@@ -97,7 +97,7 @@ async function run(
 ): Promise<RestoreResult> {
   const { store, image, parts } = plan;
   // The configs of a topic may be valid only under the cluster's defaults.
-  if (parts.has('configs')) await restoreClusterConfigs(target, image);
+  if (parts.has('configs')) await restoreClusterConfigs(target, plan);
   const staged = await stageTopics(target, plan);
   const stagedAs = (name: string) => {
     const topic = staged.get(name);

@@ -16,8 +16,12 @@ import { inRequests, type Target } from './target.ts';
 const NOTHING: RestoreStateRequest = { credentials: [], offsets: [], sharePartitions: [] };
 
 /** Restores the cluster-wide dynamic configs. */
-export async function restoreClusterConfigs({ admin }: Target, image: MetadataImage): Promise<void> {
+export async function restoreClusterConfigs(
+  { admin }: Target,
+  { image, skippedConfigs }: RestorePlan,
+): Promise<void> {
   const configs = new Map(image.brokerConfigs.get(ALL_BROKERS));
+  for (const name of skippedConfigs) configs.delete(name);
   for (const { name, source } of await admin.describeConfigs({ broker: 'all' }))
     if (source === 'dynamic-default') configs.delete(name);
   if (configs.size > 0) await admin.alterConfigs({ broker: 'all' }, Object.fromEntries(configs));

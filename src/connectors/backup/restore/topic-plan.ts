@@ -18,6 +18,7 @@ import type { TargetFacts } from './target-facts.ts';
 
 export const SCHEMAS_TOPIC = '_schemas';
 const MIN_INSYNC = 'min.insync.replicas';
+const CLEANUP = 'cleanup.policy';
 const TIERING_CONFIG = /^(remote|local\.retention)\./;
 
 /** How one topic is created. */
@@ -72,6 +73,12 @@ export function planSettings(
       ...(options.topics ? inOrder(image.topicDefaults) : []),
       ...inOrder(source.configs),
     ]);
+    // Under any other policy, compaction or retention would delete records that the original kept.
+    if (
+      !source.configs.has(CLEANUP) &&
+      (image.topicDefaults.has(CLEANUP) || target.topicDefaults.has(CLEANUP))
+    )
+      configs.set(CLEANUP, image.topicDefaults.get(CLEANUP) ?? 'delete');
     adaptConfigs({ name, source, configs, replicationFactor }, target, warnOfTopic);
     if (options.pauseSchedules && configs.has('delay.targets')) configs.set('delay.schedules.paused', 'true');
     const requested = requestedConfigs(name, options);

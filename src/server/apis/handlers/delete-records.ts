@@ -33,8 +33,7 @@ async function deleteFrom(
   if (!topic || partitionIndex < 0 || partitionIndex >= topic.partitions.length)
     return rejected('UNKNOWN_TOPIC_OR_PARTITION');
   if (context.virtualTopics.has(topic.id)) return rejected('INVALID_TOPIC_EXCEPTION');
-  if (topic.isMirrored || topic.configs.get('cleanup.policy') === 'compact')
-    return rejected('POLICY_VIOLATION');
+  if (topic.isMirrored || topic.config.isOnlyCompacted) return rejected('POLICY_VIOLATION');
   // Clients retry this error. A disk that is almost full takes precedence over the backup.
   if (
     isHeldForBackup(context.image(), topic.id) &&

@@ -6,6 +6,7 @@ import { inOrder } from '../../../cluster/metadata/in-order.ts';
 import { persistentMap } from '../../../cluster/metadata/persistent-map.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { CONFIG_SOURCE, effectiveTopicConfigs } from '../../../cluster/metadata/topic-config.ts';
+import { addressText } from '../../../platform/text/address.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../../protocol/errors.ts';
 import {
   DescribeConfigs,
@@ -15,6 +16,7 @@ import {
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { loggerEntries, wrongNodeMessage } from '../broker-loggers.ts';
 import type { BrokerContext, ShownConfig } from '../context.ts';
+import type { RequestContext } from '../request-context.ts';
 import { serves } from '../serves.ts';
 import {
   BROKER_LOGGER_RESOURCE,
@@ -41,14 +43,19 @@ type Result = DescribeConfigsResponse['results'][number];
 type Entry = Result['configs'][number];
 
 /** Describes every config of topics, of groups and of this broker, each with the source of its value. */
-export const describeConfigs = serves(DescribeConfigs, (context, request) => {
+export const describeConfigs = serves(DescribeConfigs, (context, request, from) => {
   if (request.resources.filter(({ resourceType }) => resourceType === GROUP_RESOURCE).length > GROUPS_MAX)
     throw new KafkaError('INVALID_REQUEST', `one request may describe the configs of ${GROUPS_MAX} groups`);
-  const results = request.resources.map((resource) => describe(context, resource, request));
+  const results = request.resources.map((resource) => describe(context, resource, request, from));
   return { throttleTimeMs: 0, results };
 });
 
-function describe(context: BrokerContext, resource: Resource, request: DescribeConfigsRequest): Result {
+function describe(
+  context: BrokerContext,
+  resource: Resource,
+  request: DescribeConfigsRequest,
+  from: RequestContext,
+): Result {
   const { resourceType, resourceName, configurationKeys } = resource;
   const keys = new Set(configurationKeys);
   const respond = (code: ErrorName, errorMessage: string | null, configs: Entry[] = []): Result => ({
@@ -69,7 +76,10 @@ function describe(context: BrokerContext, resource: Resource, request: DescribeC
       const topic = resolveTopic(context.image(), ZERO_UUID, resourceName);
       if (!topic)
         return respond('UNKNOWN_TOPIC_OR_PARTITION', `topic ${JSON.stringify(resourceName)} does not exist`);
-      return respond('NONE', null, topicEntries(topic, context.image().topicDefaults));
+      return respond('NONE', null, [
+        ...topicEntries(topic, context.image().topicDefaults),
+        ...deletionEntries(context, from),
+      ]);
     }
     case BROKER_RESOURCE:
       // Each broker knows only its own configs. An empty name requests the cluster-wide defaults.
@@ -79,7 +89,7 @@ function describe(context: BrokerContext, resource: Resource, request: DescribeC
           'INVALID_REQUEST',
           `this is broker ${context.nodeId}; send the request to broker ${resourceName}`,
         );
-      return respond('NONE', null, brokerEntries(context));
+      return respond('NONE', null, [...brokerEntries(context), ...listenerEntries(context)]);
     case BROKER_LOGGER_RESOURCE: {
       const wrongNode = wrongNodeMessage(context.nodeId, resourceName);
       if (wrongNode) return respond('INVALID_REQUEST', wrongNode);
@@ -122,6 +132,34 @@ function topicEntries(topic: TopicImage, defaults: MetadataImage['topicDefaults'
       documentation: definition.doc,
     };
   });
+}
+
+/** Shows Odradek's client that a topic cannot be deleted, so that it does not delete a queue halfway. */
+function deletionEntries({ config }: BrokerContext, { caller }: RequestContext): Entry[] {
+  if (config.allowTopicDeletion || caller.encoding === 'kafka') return [];
+  return config.shown.filter(({ name }) => name === 'delete.topic.enable').map(staticEntry);
+}
+
+/** Returns `listeners` and `advertised.listeners`. They omit WebSocket listeners, to which tools would try to connect. */
+function listenerEntries({ config, image, nodeId }: BrokerContext): Entry[] {
+  const advertised = (image().broker(nodeId)?.listeners ?? []).filter(({ name }) =>
+    config.kafkaListeners.some((each) => each.name === name),
+  );
+  const bound = config.kafkaListeners.map((each) => ({
+    ...each,
+    port: each.port || (advertised.find(({ name }) => name === each.name)?.port ?? 0),
+  }));
+  return Object.entries({ listeners: bound, 'advertised.listeners': advertised }).map(([name, listeners]) =>
+    staticEntry({
+      name,
+      value: listeners
+        .map((each) => `${each.name.toUpperCase()}://${addressText(each.host, each.port)}`)
+        .join(','),
+      type: 'list',
+      isDefault: false,
+      documentation: null,
+    }),
+  );
 }
 
 function groupEntries(image: MetadataImage, groupId: string): Entry[] {

@@ -3,7 +3,9 @@ import { OFFSETS_TOPIC_ID } from '../../../cluster/metadata/offsets-topic.ts';
 import { queueOf } from '../../../cluster/metadata/queue-topics.ts';
 import { allTopics, resolveTopic, unknownTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { sleep } from '../../../platform/time/retry.ts';
+import type { Denial } from '../../../protocol/denials.ts';
 import { ERROR_CODE, type ErrorName } from '../../../protocol/errors.ts';
+import { isInternalName } from '../../../protocol/internal-topics.ts';
 import {
   Metadata,
   type MetadataRequest,
@@ -13,7 +15,6 @@ import { topicNameProblem } from '../../../protocol/topic-name.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { NAMED_DENIALS_MAX } from '../../../security/admission.ts';
 import { authorizedOperations } from '../auth/authorized-operations.ts';
-import { IDEMPOTENCY_TOPIC } from '../auth/http-access.ts';
 import { autoCreateTopics, deniedForCreation, type NewTopic } from '../auto-creation.ts';
 import { type ClusterView, describePartition, viewOf } from '../cluster-view.ts';
 import type { BrokerContext } from '../context.ts';
@@ -29,8 +30,6 @@ const LISTENER_NOT_FOUND_SINCE = 6;
 /** The maximum wait for this broker to apply a committed metadata change, which normally takes a round trip. */
 const APPLIED_WAIT_MS_MAX = 1_000;
 const APPLIED_RETRY_MS = 5;
-/** The registry and the nodes create these topics themselves, and rely on their configs. */
-const NOT_CREATED_ON_USE: readonly string[] = ['_schemas', IDEMPOTENCY_TOPIC];
 
 /**
  * Describes brokers, the controller and partitions. `topics: null` asks for all topics and an empty list for
@@ -39,9 +38,12 @@ const NOT_CREATED_ON_USE: readonly string[] = ['_schemas', IDEMPOTENCY_TOPIC];
 export const metadata = serves(Metadata, async (context, request, from) => {
   const isCreating = request.allowAutoTopicCreation && context.config.autoCreateTopics;
   const toUse = new Set(context.config.createTopicsOnUse ? request.topicsToUse : []);
-  for (const name of NOT_CREATED_ON_USE) toUse.delete(name);
   const creatable = request.topics?.filter(({ name }) => isCreating || toUse.has(name ?? ''));
-  const forbidden = creatable?.length ? await createMissing(context, creatable, from) : undefined;
+  const { forbidden, violations } = creatable?.length ? await createMissing(context, creatable, from) : {};
+  const rejectionOf = (name: string): ErrorName | undefined => {
+    if (violations?.has(name)) return 'POLICY_VIOLATION';
+    return isCreating && forbidden?.has(name) ? 'TOPIC_AUTHORIZATION_FAILED' : undefined;
+  };
   const view = viewOf(context, from);
   const { image, brokers } = view;
   const unreachable = isAtLeast(from, LISTENER_NOT_FOUND_SINCE)
@@ -51,10 +53,7 @@ export const metadata = serves(Metadata, async (context, request, from) => {
     ? request.topics.map(
         (requested) =>
           describeRequested(view, requested, unreachable) ??
-          missing(
-            requested,
-            isCreating && forbidden?.has(requested.name ?? '') ? 'TOPIC_AUTHORIZATION_FAILED' : undefined,
-          ),
+          missing(requested, rejectionOf(requested.name ?? '')),
       )
     : allTopics(image).map((topic) => describeTopic(view, topic, unreachable));
   const denied = topics.filter(({ errorCode }) => errorCode === ERROR_CODE.TOPIC_AUTHORIZATION_FAILED);
@@ -68,8 +67,11 @@ export const metadata = serves(Metadata, async (context, request, from) => {
     errorCode,
     errorMessage: context.access.explain(from, 'create', 'topic', name ?? ''),
   }));
+  for (const [subject, errorMessage] of violations ?? [])
+    if (denials.length < NAMED_DENIALS_MAX)
+      denials.push({ subject, errorCode: ERROR_CODE.POLICY_VIOLATION, errorMessage });
   return {
-    ...(denials.length > 0 && { denials }),
+    ...(denials.length > 0 && { denials: denials.map(forAnyPurpose) }),
     throttleTimeMs: 0,
     brokers,
     clusterId: context.clusterId() ?? null,
@@ -115,7 +117,7 @@ function describeRequested(
 
 /**
  * Describes a missing topic. `denial` is set if auto-creation was skipped because the caller is not
- * authorized.
+ * authorized, or rejected by the topic policy.
  */
 function missing({ topicId, name }: Requested, denial: ErrorName | undefined): TopicResponse {
   const isInvalidName = topicId === ZERO_UUID && topicNameProblem(name ?? '') !== undefined;
@@ -142,30 +144,40 @@ function describeTopic(view: ClusterView, topic: TopicImage, unreachable: ErrorN
 /**
  * Auto-creates missing topics, and waits until this broker has applied them so that the first response
  * includes them. A topic that could not be created is reported as unknown, and the client retries. Returns the
- * names of the topics that the caller may not create.
+ * names of the topics that the caller may not create, and of those that violate the topic policy.
  */
 async function createMissing(
   context: BrokerContext,
   requested: readonly Requested[],
   from: RequestContext,
-): Promise<ReadonlySet<string>> {
+): Promise<{
+  readonly forbidden?: ReadonlySet<string>;
+  readonly violations?: ReadonlyMap<string, string> | undefined;
+}> {
   const image = context.image();
   const topics = [...new Set(requested.map(({ name }) => name ?? ''))]
-    .filter((name) => !topicNameProblem(name) && !image.topicByName(name))
+    .filter((name) => !topicNameProblem(name) && !isInternalName(name) && !image.topicByName(name))
     .map(
       (name): NewTopic => ({ name, numPartitions: -1, replicationFactor: -1, assignments: [], configs: [] }),
     );
   const forbidden = new Set(deniedForCreation(context, topics, from).map(({ resource }) => resource));
   const permitted = topics.filter(({ name }) => !forbidden.has(name));
-  const { existing } = await autoCreateTopics(Metadata, context, permitted, from);
+  const { existing, violations } = await autoCreateTopics(Metadata, context, permitted, from);
   for (const topic of existing)
     if (await isApplied(context, topic))
       context.logger.info(
         { topic, clientId: from.clientId, remote: from.caller.remote },
         'Auto-created a topic',
       );
-  return forbidden;
+  return { forbidden, violations };
 }
+
+/** A client that is about to read or write takes its message from these fields, which are otherwise empty. */
+const forAnyPurpose = (denial: Denial): Denial => ({
+  ...denial,
+  toRead: denial.errorMessage,
+  toWrite: denial.errorMessage,
+});
 
 const creationOf = (resource: string): Action => ({ operation: 'create', resourceType: 'topic', resource });
 

@@ -8,6 +8,7 @@ import {
   topicNamesOf,
 } from '../../../cluster/coordinator/streams/topology.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
+import { isInternalName } from '../../../protocol/internal-topics.ts';
 import {
   STREAMS_STATUS,
   StreamsGroupHeartbeat,
@@ -63,6 +64,8 @@ async function createTopics(
   internal: readonly InternalTopic[],
   from: RequestContext,
 ): Promise<string[]> {
+  const reserved = internal.find(({ name }) => isInternalName(name));
+  if (reserved) return [`the topic name ${reserved.name} is reserved for the cluster`];
   const topics = internal.map(({ name, partitions, replicationFactor, topicConfigs }) => ({
     name,
     numPartitions: partitions,
