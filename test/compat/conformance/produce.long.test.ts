@@ -136,10 +136,11 @@ test.skipIf(!canRun)(
   },
 );
 
-test.skipIf(!canRun)('kafka-configs describes, sets and deletes log levels', async () => {
+// The test's Apache Kafka runs without Log4j, and then has no loggers.
+test.skipIf(!canRun || IS_KAFKA)('kafka-configs describes, sets and deletes log levels', async () => {
   const listed = await peer.call(ListConfigResources, 1, { resourceTypes: [8] });
   expect(listed.configResources).toEqual([{ resourceType: 8, resourceName: '1' }]);
-  const component = IS_KAFKA ? 'kafka.server.ReplicaManager' : 'replication';
+  const component = 'replication';
   const configs = (...args: string[]) =>
     brokers.tools.run(
       `${TOOLS}.ConfigCommand`,
