@@ -203,10 +203,10 @@ function split(bytes: string): readonly [name: string, password: string] {
 }
 
 /**
- * Adapts an HTTP request to the `RequestContext` that authentication and authorization expect. No listener has the
- * default name, so the registry and the metrics follow the keys under `security`.
+ * Adapts an HTTP request to the `RequestContext` that authentication and authorization expect. The registry and the
+ * metrics follow the keys under `security`, or those of a listener named `http`, on which deployments may rely.
  */
-function senderOf(request: HttpCaller, listener = ''): RequestContext {
+function senderOf(request: HttpCaller, listener = 'http'): RequestContext {
   const { remote, isEncrypted } = request;
   let { principal = ANONYMOUS } = request;
   let isClosed = false;
