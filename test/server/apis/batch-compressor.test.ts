@@ -147,3 +147,42 @@ test('the main thread takes over if the worker thread fails', async () => {
     expect(compressionOf((await convert(topicOf('gzip'), sent)).bytes ?? sent)).toBe(COMPRESSION.gzip);
   expect(lines.map(({ message }) => message)).toEqual([expect.stringContaining('thread failed')]);
 });
+
+test('topics take turns by the time that they have used, and each keeps its order', async () => {
+  let nowMs = 0;
+  const ask = async (jobs: unknown) => {
+    for (const { codec } of jobs as CompressionJob[]) nowMs += codec === COMPRESSION.gzip ? 100 : 1;
+    return compressAll(jobs as CompressionJob[]);
+  };
+  const { compressor } = setUp({
+    clock: { ...clock, monotonicMs: () => nowMs },
+    startThread: () => ({ ask, end: () => {} }),
+  });
+  const order: string[] = [];
+  const send = (type: string, n: number) =>
+    compressor.admit(
+      { topic: topicOf(type, {}, type), bytes: batch(['x'.repeat(200_000)]), decompressor: decompress },
+      () => void order.push(`${type} ${n}`),
+    );
+  await Promise.all(['gzip', 'lz4'].flatMap((type) => [1, 2, 3].map((n) => send(type, n))));
+  expect(order).toEqual(['gzip 1', 'lz4 1', 'lz4 2', 'lz4 3', 'gzip 2', 'gzip 3']);
+});
+
+test.each([
+  ['zstd', '19'],
+  ['gzip', '9'],
+])('a topic with %s at level %s delays no other, even if it fills the queue', async (type, level) => {
+  const { startThread, release } = heldThread();
+  const held = startThread();
+  const ask = (jobs: unknown) =>
+    (jobs as CompressionJob[])[0]?.codec === COMPRESSION.lz4
+      ? compressAll(jobs as CompressionJob[])
+      : held.ask(jobs);
+  const { convert } = setUp({ startThread: () => ({ ...held, ask }), queueBytesMax: 3.5 * plain().length });
+  const slow = topicOf(type, { [`compression.${type}.level`]: level }, 'slow');
+  const pending = [1, 2, 3, 4, 5].map(() => convert(slow, plain()));
+  expect((await convert(topicOf('lz4'), plain())).bytes).toBeDefined();
+  release();
+  const rejected = (await Promise.all(pending)).map(({ rejection }) => rejection !== undefined);
+  expect(rejected).toEqual([false, false, false, false, true]);
+});

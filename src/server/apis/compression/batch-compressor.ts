@@ -1,8 +1,8 @@
 /**
  * Converts produced batches to the codec of their topic's `compression.type`.
  *
- * One queue feeds one worker thread, and batches leave it in the order of their arrival. While a topic has a batch in
- * the queue, its other batches wait behind that one, even if they need no conversion. Other topics do not wait.
+ * Topics take turns on a worker thread. A batch cannot be interrupted, so slow levels have a second thread. While a
+ * topic has a batch in a queue, its other batches wait behind that one, even if they need no conversion.
  */
 
 import type { TopicImage } from '../../../cluster/metadata/image.ts';
@@ -19,12 +19,20 @@ import { compressionOf, RECORD_BATCH_HEADER_BYTES } from '../../../protocol/reco
 import { BROKER_METRICS } from '../metrics.ts';
 import { sharedOnce } from '../validation/decompression-limiter.ts';
 import { plainRecordsOf, withRecords } from './batch-rewrite.ts';
+import { TurnQueue } from './turn-queue.ts';
 import { type CompressionJob, compressAll, withOwnBuffer } from './work.ts';
 
 /** The uncompressed bytes that may wait. It is seconds of work for gzip, and twice the largest batch. */
 const QUEUE_BYTES_MAX = 2 * DECOMPRESSED_BYTES_MAX;
-/** The batches that wait share one message to the thread, which ends with the batch that reaches this size. */
-const MESSAGE_BYTES = 2 ** 20;
+/** A full queue still admits the topics that hold less than this share of it, up to `OVERFLOW_FACTOR` times its size. */
+const LIGHT_TOPIC_SHARE = 1 / 128;
+const OVERFLOW_FACTOR = 1.5;
+
+type Pace = 'fast' | 'slow';
+
+/** Above these levels, a batch of 1 MiB can take from 100 ms to over a second. */
+const paceOf = ({ codec, level }: TopicCompression): Pace =>
+  (level ?? 0) > (codec === COMPRESSION.zstd ? 9 : 6) && codec !== COMPRESSION.lz4 ? 'slow' : 'fast';
 
 export interface BatchCompressorOptions {
   readonly clock: Clock;
@@ -58,7 +66,6 @@ interface Pending {
 }
 
 interface Entry {
-  readonly topicId: string;
   readonly work: Pending | Conversion;
   /** The uncompressed bytes that the entry keeps in memory. */
   readonly heldBytes: number;
@@ -69,25 +76,28 @@ export class BatchCompressor {
   readonly #options: BatchCompressorOptions;
   readonly #logger: Logger;
   readonly #meter: Meter;
-  readonly #queue: Entry[] = [];
-  /** The number of unfinished entries of each topic id. It is empty exactly when `#drain` is not running. */
-  readonly #waiting = new Map<string, number>();
+  readonly #queues: Record<Pace, TurnQueue<Entry>>;
+  /** The ids of the topics that have had a batch rejected since the queue became full. */
+  readonly #rejected = new Set<string>();
   #heldBytes = 0;
   #isFull = false;
   #startThread: BatchCompressorOptions['startThread'];
-  #thread: BackgroundThread | undefined;
+  readonly #threads = new Map<Pace, BackgroundThread>();
 
   constructor(options: BatchCompressorOptions) {
     this.#options = options;
     this.#logger = boundedLogger(options.logger, options.clock);
     this.#meter = options.meter ?? silentMeter;
     this.#startThread = options.startThread;
+    const queueFor = (pace: Pace) =>
+      new TurnQueue<Entry>(options.clock, (entries) => this.#finish(pace, entries));
+    this.#queues = { fast: queueFor('fast'), slow: queueFor('slow') };
     this.#meter.onScrape((sample) => sample(BROKER_METRICS.compressionQueueBytes, this.#heldBytes));
   }
 
   /** True if a batch must go through `admit`. */
   concerns({ id, config }: TopicImage): boolean {
-    return config.compression !== undefined || (this.#waiting.size > 0 && this.#waiting.has(id));
+    return config.compression !== undefined || this.#queueOf(id) !== undefined;
   }
 
   /** Converts a batch and calls `append` exactly once, either immediately or after the earlier batches of its topic. */
@@ -97,8 +107,9 @@ export class BatchCompressor {
   ): Result | Promise<Result> {
     const topicId = batch.topic.id;
     const { work, heldBytes } = this.#prepare(batch);
-    const ahead = this.#waiting.get(topicId) ?? 0;
-    if (ahead === 0 && !('job' in work)) return append(work);
+    let queue = this.#queueOf(topicId);
+    if ('job' in work) queue ??= this.#queues[paceOf(work.job)];
+    else if (!queue) return append(work);
     return new Promise((resolve, reject) => {
       // The append is synchronous, so that no batch that arrives after this one has left the queue can overtake it.
       const resume = (conversion: Conversion) => {
@@ -108,18 +119,22 @@ export class BatchCompressor {
           reject(error);
         }
       };
-      const isIdle = this.#waiting.size === 0;
-      this.#waiting.set(topicId, ahead + 1);
       this.#heldBytes += heldBytes;
-      this.#queue.push({ topicId, work, heldBytes, resume });
-      if (isIdle) void this.#drain();
+      queue.push(topicId, { work, heldBytes, resume });
     });
   }
 
   close(): void {
     this.#startThread = undefined;
-    this.#thread?.end();
-    this.#thread = undefined;
+    for (const thread of this.#threads.values()) thread.end();
+    this.#threads.clear();
+  }
+
+  /** Returns the queue with the unfinished batches of a topic. The topic stays there even if its level changes. */
+  #queueOf(topicId: string): TurnQueue<Entry> | undefined {
+    const { fast, slow } = this.#queues;
+    if (fast.has(topicId)) return fast;
+    return slow.has(topicId) ? slow : undefined;
   }
 
   /** Nodes read their own topics record by record, which compression would only slow down. */
@@ -137,7 +152,7 @@ export class BatchCompressor {
       sent.length <= topic.config.maxMessageBytes;
     if (!target || !isValidSize || compressionOf(sent) === target.codec)
       return { work: { decompressor: budget }, heldBytes: 0 };
-    if (this.#hasNoRoom())
+    if (this.#hasNoRoom(topic.id))
       return { work: { decompressor: budget, rejection: this.#overload() }, heldBytes: 0 };
     const decompressor = sharedOnce(budget);
     const records = plainRecordsOf(sent, decompressor);
@@ -151,13 +166,19 @@ export class BatchCompressor {
   }
 
   /**
-   * A full queue rejects batches until it is half empty. Otherwise a producer's next batch could follow a rejected
-   * one into the log, or fail with a sequence error.
+   * A full queue rejects the topics that have filled it. Such a topic is rejected until the queue is half empty.
+   * Otherwise a producer's next batch could follow a rejected one into the log, or fail with a sequence error.
    */
-  #hasNoRoom(): boolean {
+  #hasNoRoom(topicId: string): boolean {
     const { queueBytesMax = QUEUE_BYTES_MAX } = this.#options;
     this.#isFull = this.#heldBytes >= (this.#isFull ? queueBytesMax / 2 : queueBytesMax);
-    return this.#isFull;
+    if (!this.#isFull) {
+      if (this.#rejected.size > 0) this.#rejected.clear();
+      return false;
+    }
+    const isHeavy = (this.#queueOf(topicId)?.heldBytesOf(topicId) ?? 0) >= LIGHT_TOPIC_SHARE * queueBytesMax;
+    if (isHeavy || this.#heldBytes >= OVERFLOW_FACTOR * queueBytesMax) this.#rejected.add(topicId);
+    return this.#rejected.has(topicId);
   }
 
   #overload(): KafkaError {
@@ -168,42 +189,31 @@ export class BatchCompressor {
     );
   }
 
-  async #drain(): Promise<void> {
-    while (this.#queue.length > 0) {
-      const entries = this.#takeMessage();
-      const jobs = entries.flatMap(({ work }) => ('job' in work ? [work.job] : []));
-      const bodies = await this.#compress(jobs).catch((err: unknown): Uint8Array[] => {
-        this.#logger.error({ err }, 'Cannot compress batches; storing them as they were sent');
-        return [];
-      });
-      let next = 0;
-      for (const { topicId, work, heldBytes, resume } of entries) {
-        resume('job' in work ? this.#converted(work, bodies[next++]) : work);
-        this.#heldBytes -= heldBytes;
-        const left = (this.#waiting.get(topicId) ?? 1) - 1;
-        if (left > 0) this.#waiting.set(topicId, left);
-        else this.#waiting.delete(topicId);
-      }
+  async #finish(pace: Pace, entries: readonly Entry[]): Promise<void> {
+    const jobs = entries.flatMap(({ work }) => ('job' in work ? [work.job] : []));
+    const bodies = await this.#compress(pace, jobs).catch((err: unknown): Uint8Array[] => {
+      this.#logger.error({ err }, 'Cannot compress batches; storing them as they were sent');
+      return [];
+    });
+    let next = 0;
+    for (const { work, heldBytes, resume } of entries) {
+      resume('job' in work ? this.#converted(work, bodies[next++]) : work);
+      this.#heldBytes -= heldBytes;
     }
   }
 
-  #takeMessage(): Entry[] {
-    let bytes = 0;
-    const last = this.#queue.findIndex(({ heldBytes }) => {
-      bytes += heldBytes;
-      return bytes >= MESSAGE_BYTES;
-    });
-    return this.#queue.splice(0, last < 0 ? this.#queue.length : last + 1);
-  }
-
-  async #compress(jobs: readonly CompressionJob[]): Promise<Uint8Array[]> {
+  async #compress(pace: Pace, jobs: readonly CompressionJob[]): Promise<Uint8Array[]> {
     if (jobs.length === 0) return [];
     // The log's readers on this thread expect the codec of a new batch to be loaded, as it is for a producer's.
     for (const codec of new Set(jobs.map((job) => job.codec))) await loadCodec(codec);
     try {
-      this.#thread ??= this.#startThread?.();
-      const copies = this.#thread && jobs.map((job) => ({ ...job, records: withOwnBuffer(job.records) }));
-      if (this.#thread) return (await this.#thread.ask(copies)) as Uint8Array[];
+      const thread = this.#threads.get(pace) ?? this.#startThread?.();
+      if (thread) {
+        this.#threads.set(pace, thread);
+        return (await thread.ask(
+          jobs.map((job) => ({ ...job, records: withOwnBuffer(job.records) })),
+        )) as Uint8Array[];
+      }
     } catch (err) {
       if (this.#startThread)
         this.#logger.warn({ err }, 'The compression thread failed; compressing on the main thread instead');
