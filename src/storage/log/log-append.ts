@@ -1,12 +1,9 @@
 /** Validates batches and appends them to a log's memory. Pure: no I/O, no clock. */
 
-import { readInt64, readUint32 } from '../../protocol/bytes.ts';
 import { COMPRESSION } from '../../protocol/compression.ts';
-import { crc32c } from '../../protocol/crc32c.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import {
   ATTRIBUTE,
-  FIELD,
   lastOffsetOf,
   RecordBatchError,
   type RecordBatchHeader,
@@ -17,11 +14,12 @@ import {
   stampMaxTimestamp,
   verifyBatch,
 } from '../../protocol/record-batch.ts';
+import { checkTimestampWidth } from '../../protocol/timestamp-units.ts';
 import { encodeMarker } from '../../protocol/transaction-marker.ts';
 import type { LogConfig } from './log-config.ts';
 import type { LogState } from './log-state.ts';
 import type { CheckOptions, SentMarker } from './producer-states.ts';
-import { checkRecords, unitAdvice } from './record-checks.ts';
+import { checkRecords } from './record-checks.ts';
 
 const SEQUENCE_ERRORS: ReadonlySet<string> = new Set(['OUT_OF_ORDER_SEQUENCE_NUMBER', 'UNKNOWN_PRODUCER_ID']);
 
@@ -122,7 +120,7 @@ function checkClientBatch(batch: Uint8Array, config: LogConfig, nowWallMs: numbe
   const [first] = asKafkaErrors(() => splitBatches(batch));
   if (first === undefined)
     throw new KafkaError('CORRUPT_MESSAGE', `${batch.length} bytes are not a complete record batch`);
-  checkReadable(first, nowWallMs);
+  checkTimestampWidth(first, nowWallMs);
   const header = asKafkaErrors(() => verifyBatch(first));
   if (first.length < batch.length) {
     const others = batch.length - first.length;
@@ -166,23 +164,6 @@ function checkHeader(header: RecordBatchHeader, config: LogConfig): void {
     );
   }
   if (!Number.isSafeInteger(lastOffsetOf(header))) throw new KafkaError('INVALID_RECORD', 'offset overflow');
-}
-
-/**
- * Rejects timestamps beyond 53 bits, for which the header cannot be decoded. Without this check the batch would
- * fail with the retriable `CORRUPT_MESSAGE`, and the client would keep resending it. With `LogAppendTime`, the
- * broker has already replaced them.
- */
-function checkReadable(batch: Uint8Array, nowWallMs: number): void {
-  const base = readInt64(batch, FIELD.baseTimestamp);
-  const timestamp = Number.isSafeInteger(base) ? readInt64(batch, FIELD.maxTimestamp) : base;
-  if (Number.isSafeInteger(timestamp) || crc32c(batch, FIELD.attributes) !== readUint32(batch, FIELD.crc))
-    return;
-  throw new KafkaError(
-    'INVALID_TIMESTAMP',
-    `the timestamp ${timestamp} does not fit into 53 bits, which message.timestamp.type=CreateTime requires: ` +
-      (unitAdvice(timestamp, nowWallMs) ?? 'timestamps are milliseconds'),
-  );
 }
 
 function asKafkaErrors<T>(act: () => T): T {

@@ -5,9 +5,9 @@ import { type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import { InvalidRecords } from '../../protocol/invalid-records.ts';
 import { RecordBatchError, type RecordBatchHeader } from '../../protocol/record-batch.ts';
 import { RecordCursor } from '../../protocol/record-cursor.ts';
+import { unitAdvice } from '../../protocol/timestamp-units.ts';
 import type { LogConfig } from './log-config.ts';
 
-const YEAR_MS = 365 * 24 * 3_600_000;
 const NO_TIMESTAMP = -1;
 /** The maximum number of invalid records listed per batch, which bounds the size of the response. */
 const NAMED_RECORDS_MAX = 100;
@@ -82,15 +82,6 @@ function checkEach(cursor: RecordCursor, config: LogConfig, nowWallMs: number): 
   if (keyless.count > 0)
     throw keyless.error('INVALID_RECORD', 'a compacted topic requires a key in every record');
   return largestMs;
-}
-
-/** Points out a timestamp that looks like microseconds or nanoseconds. */
-export function unitAdvice(timestamp: number, nowWallMs: number): string | undefined {
-  const unit = [
-    { name: 'microseconds', perMs: 1e3 },
-    { name: 'nanoseconds', perMs: 1e6 },
-  ].find(({ perMs }) => Math.abs(timestamp / perMs - nowWallMs) < YEAR_MS);
-  return unit && `it looks like ${unit.name}; timestamps are milliseconds`;
 }
 
 /** Builds the error message for a timestamp that is too far in the future. */

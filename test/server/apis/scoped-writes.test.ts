@@ -115,3 +115,14 @@ test('a record of the HTTP API has the same rules for its partition and headers'
     expect.stringContaining('odradek.'),
   ]);
 });
+
+test.each(['baseTimestamp', 'maxTimestamp'] as const)(
+  'a %s in nanoseconds fails with an error that clients do not retry',
+  (field) => {
+    const sent = Buffer.from(batch(['x'], { key: 'ada/key' }));
+    sent.writeBigInt64BE(1_800_000_000_000_000_000n, FIELD[field]);
+    expect(newRequest().copy(topic, 0, [sent])).toMatchObject({ code: 'CORRUPT_MESSAGE' });
+    stampProducer(sent, 0, { producerId: -1, producerEpoch: -1, baseSequence: -1 }); // Renews the checksum.
+    expect(newRequest().copy(topic, 0, [sent])).toMatchObject({ code: 'INVALID_TIMESTAMP' });
+  },
+);

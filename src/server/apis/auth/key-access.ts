@@ -21,6 +21,7 @@ import {
   verifyBatch,
 } from '../../../protocol/record-batch.ts';
 import { RecordCursor } from '../../../protocol/record-cursor.ts';
+import { checkTimestampWidth } from '../../../protocol/timestamp-units.ts';
 import { varintBytes, writeVarint } from '../../../protocol/varint.ts';
 import { type KeyScope, keyMatcher, scopeAdvice } from '../../../security/key-scope.ts';
 
@@ -65,6 +66,7 @@ export function scopedBatch(batch: Uint8Array, write: ScopedWrite): ScopedBatch 
     );
   let header: RecordBatchHeader | undefined;
   try {
+    if (batch.length >= RECORD_BATCH_HEADER_BYTES) checkTimestampWidth(batch, write.timestamp);
     header = verifyBatch(batch);
     return copyOf(batch, header, write);
   } catch (error) {
