@@ -12,6 +12,7 @@ import type { RecordOf } from '../metadata/records.ts';
 import { formerNameOf, publishedNameOf } from '../metadata/sections/topics.ts';
 import { INTERNAL_SUFFIX } from '../metadata/streams-apps.ts';
 import { MIN_INSYNC_REPLICAS, topicConfigOf } from '../metadata/topic-config.ts';
+import { itemsOf } from '../metadata/topic-config-definition.ts';
 
 const CLEANUP_POLICY = 'cleanup.policy';
 const UNCLEAN_ELECTION = 'unclean.leader.election.enable';
@@ -68,7 +69,11 @@ export function protectiveConfigs(
   const isOwn = needsEveryRecord || holdsState(topic.name);
   // Retention must not start to delete from a topic that the default has already made a compacted one.
   const wasCompacted = before?.config.isCompacted && !before.configs.has(CLEANUP_POLICY);
-  const mustNotCompact = needsEveryRecord || topic.restoreId !== undefined || before?.config.tiering;
+  const mustNotCompact =
+    needsEveryRecord ||
+    topic.restoreId !== undefined ||
+    before?.config.tiering ||
+    delayTargetsOf(image).has(topic.name);
   const config = (key: string, value: string) =>
     ({ type: 'Config', topicId: topic.id, name: key, value }) as const;
   return [
@@ -88,6 +93,18 @@ function holdsWork(image: MetadataImage, { id, name, configs }: ChangedTopic): b
     HTTP_STATE_TOPICS.includes(name) ||
     /\.dead-(letters|events)$/.test(name)
   );
+}
+
+/** A change of a default asks once for each topic. */
+const delayTargets = new WeakMap<MetadataImage['topics'], ReadonlySet<string>>();
+
+/** Returns the topics to which delay topics deliver. A waiting record without a key could not enter a compacted one. */
+function delayTargetsOf({ topics }: MetadataImage): ReadonlySet<string> {
+  const names =
+    delayTargets.get(topics) ??
+    new Set([...topics.values()].flatMap(({ configs }) => itemsOf(configs.get('delay.targets') ?? '')));
+  delayTargets.set(topics, names);
+  return names;
 }
 
 /** True for the topics of the registry and of streams applications, which set their own `cleanup.policy`. */

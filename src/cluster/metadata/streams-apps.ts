@@ -2,8 +2,12 @@
 
 import type { MetadataImage } from './image.ts';
 
-/** The names that Odradek and Kafka Streams give to the internal topics of an application, after its id. */
-export const INTERNAL_SUFFIX = /-(changelog|repartition|subscription-(registration|response)-topic)$/;
+/**
+ * The names that Odradek and Kafka Streams give to the internal topics of an application, after its id. The topics of
+ * a foreign-key join without a name are in upper case and numbered.
+ */
+export const INTERNAL_SUFFIX =
+  /-(changelog|repartition|(subscription-(registration|response)|SUBSCRIPTION-(REGISTRATION|RESPONSE)-\d+)-topic)$/;
 
 /** A streams application that has internal topics. */
 export interface StreamsApp {

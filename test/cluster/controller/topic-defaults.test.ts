@@ -83,7 +83,14 @@ describe.each(['before', 'after'])("Odradek's own topics that are created %s a d
     __idempotency_keys: {},
   };
   const compact = { 'cleanup.policy': 'compact' };
-  const STATE = { 'q.delayed': { 'delay.targets': 'q' }, _schemas: compact, 'app-store-changelog': compact };
+  const STATE = {
+    'q.delayed': { 'delay.targets': 'q' },
+    _schemas: compact,
+    'app-store-changelog': compact,
+    'app-join-subscription-response-topic': compact,
+    'app-KTABLE-FK-JOIN-SUBSCRIPTION-REGISTRATION-0000000020-topic': compact,
+    'app-KTABLE-FK-JOIN-SUBSCRIPTION-RESPONSE-0000000028-topic': compact,
+  };
 
   test.each([
     ['log.cleanup.policy', 'compact', { isCompacted: true }],
@@ -115,6 +122,20 @@ test('a default never compacts a tiered topic, and tiering never ends the compac
   expect(configOf('tiered')?.isCompacted).toBe(false);
   const { responses } = await h.alterConfig('plain', 'remote.storage.enable', 'true');
   expect(responses[0]?.errorMessage).toContain('a compacted topic cannot use tiered storage');
+});
+
+test('a default never compacts the target of a delay topic, whose records may have no key', async () => {
+  const { setDefault, create, configOf } = await cluster();
+  await create('before');
+  expect(await create('reminders', { 'delay.targets': 'before,after' })).toBeNull();
+  await setDefault('log.cleanup.policy', 'compact');
+  await create('after');
+  await create('plain');
+  expect(['before', 'after', 'plain'].map((name) => configOf(name)?.isCompacted)).toEqual([
+    false,
+    false,
+    true,
+  ]);
 });
 
 test('the defaults wait for the feature level', async () => {
