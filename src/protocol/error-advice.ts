@@ -83,7 +83,7 @@ const SPECIFIC: { readonly [name in ErrorName]?: string } = {
     'Use gzip, snappy, lz4 or zstd, and check that the codec can be loaded on this platform.',
   GROUP_MAX_SIZE_REACHED: 'Stop members, or raise limits.groupMembersMax.',
   POLICY_VIOLATION:
-    "See the message or the broker's log. If a new group or transactional id is rejected, delete unused groups or raise limits.groupsMax, limits.transactionalIdsMax or their limits per principal. If ListTransactions is rejected, add a filter or raise limits.transactionsListedMax.",
+    "See the message or the broker's log. For a topic, check topicPolicy. For a new group or transactional id, delete unused groups or raise limits.groupsMax, limits.transactionalIdsMax or their limits per principal. For ListTransactions, add a filter or raise limits.transactionsListedMax.",
   INVALID_RECORD_STATE:
     'The lock has expired or the leader has changed, so the record will be delivered again. Renew locks, or raise share.record.lock.duration.ms.',
   SHARE_SESSION_LIMIT_REACHED: 'Stop unused workers, or raise limits.shareSessionsMax.',
