@@ -18,7 +18,7 @@ export const LOG_COMPONENTS = {
   tiering: 'Uploads to tiered storage, and reads from it',
 } as const;
 
-export type LogComponent = keyof typeof LOG_COMPONENTS;
+type LogComponent = keyof typeof LOG_COMPONENTS;
 export type LoggerName = LogComponent | typeof ROOT_LOGGER;
 
 /**
