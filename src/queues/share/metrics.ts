@@ -31,7 +31,7 @@ export const SHARE_METRICS = {
     name: 'odradek_share_fetches_limited_total',
     type: 'counter',
     labels: ['limit'],
-    help: 'Times that a limit kept a share fetch from acquiring records: locks (share.partition.max.record.locks), window (limits.shareWindowRecordsMax), rate (share.rate.limit.records), concurrency (share.concurrency.limit), attempts (a redelivery was shrunk, because its records approach share.delivery.count.limit)',
+    help: 'Times that a limit kept a share fetch from acquiring records: locks (share.partition.max.record.locks), window (limits.shareWindowRecordsMax), rate (share.rate.limit.records), concurrency (share.concurrency.limit), attempts (a redelivery was shrunk, because its records approach share.delivery.count.limit), turn (a last attempt waited for the retries of other leaders)',
     worry: 'window keeps growing',
   },
   writes: {

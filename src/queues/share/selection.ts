@@ -38,6 +38,8 @@ export interface SelectionLimits {
   /** True if the response has no records of other partitions. */
   readonly isEmpty: boolean;
   readonly jobTimeMs: number;
+  /** True if last attempts must wait for other leaders. It is called at most once, when such an attempt is due. */
+  readonly awaitsTurn?: () => boolean;
 }
 
 /** Records that can be acquired. It is valid until the window changes. */
@@ -64,14 +66,18 @@ function weightOf(range: Range): number {
   return range.key >= 0 || range.state === 'finished' ? 1 : sizeOf(range);
 }
 
+const isLastRetry = ({ deliveryCount }: Range, { deliveryCountLimit }: SelectionLimits): boolean =>
+  deliveryCount > 0 && deliveryCount >= deliveryCountLimit - 1;
+
 /**
  * Returns the most records that a delivery with this range may have. A consumer may fail its whole poll because of
  * one record, so redeliveries are halved from half of the attempts on, and the last attempt is made alone. This is
  * Kafka's rule, except that Kafka isolates nothing if the limit is 2.
  */
-function deliverySizeMax({ deliveryCount, deliverySize }: Range, limits: SelectionLimits): number {
+function deliverySizeMax(range: Range, limits: SelectionLimits): number {
+  const { deliveryCount, deliverySize } = range;
   const { deliveryCountLimit, recordsWanted } = limits;
-  if (deliveryCount > 0 && deliveryCount >= deliveryCountLimit - 1) return 1;
+  if (isLastRetry(range, limits)) return 1;
   if (deliveryCount < Math.max(2, deliveryCountLimit / 2)) return Number.POSITIVE_INFINITY;
   return Math.ceil((deliverySize || recordsWanted) / 2);
 }
@@ -90,6 +96,13 @@ export function select(list: RangeList, source: RecordSource, limits: SelectionL
   let { recordsMax } = limits;
   const isDue = (range: Range) =>
     range.state === 'available' && range.retryAtMs <= limits.jobTimeMs && list.isSettled(range);
+  let awaitsTurn: boolean | undefined;
+  const isHeldBack = (range: Range) => {
+    if (!isLastRetry(range, limits)) return false;
+    awaitsTurn ??= limits.awaitsTurn?.() ?? false;
+    selection.hasSkippedShrunk ||= awaitsTurn;
+    return awaitsTurn;
+  };
   const busyKeys = new Set<number>();
   let weight = 0;
   for (let index = 0; selection.count < Math.min(limits.recordsWanted, recordsMax); index++) {
@@ -112,7 +125,7 @@ export function select(list: RangeList, source: RecordSource, limits: SelectionL
     const isKeyed = range.key >= 0;
     const isBlocked = isKeyed && busyKeys.has(range.key);
     if (isKeyed && !isBlocked) busyKeys.add(range.key);
-    if (!isBlocked && isDue(range)) {
+    if (!isBlocked && isDue(range) && !isHeldBack(range)) {
       if (selection.isShrunk && range.deliveryCount !== selection.ranges[0]?.deliveryCount) break;
       const isSuspect = range.suspicion > 0;
       const sizeMax = isSuspect ? 1 : deliverySizeMax(range, limits);

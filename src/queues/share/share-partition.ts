@@ -23,6 +23,7 @@ import type { ReplicaLog } from '../../storage/replication/types.ts';
 import type { Acknowledgement } from './acknowledgements.ts';
 import { BatchCache, type CacheBudget, ResponseBatches, readableEndOf } from './batch-cache.ts';
 import type { ReadRules } from './cached-batch.ts';
+import { TurnWait } from './last-attempts.ts';
 import { SHARE_METRICS } from './metrics.ts';
 import type { MovableRecord, MoveKind, MoveSource, RecordMover, TransactionProducer } from './move-source.ts';
 import { OutcomeRates } from './outcome-rates.ts';
@@ -77,6 +78,8 @@ export interface Room {
   readonly acceptsSuspect: boolean;
   /** True if the member may fail all records of a response because of one. */
   readonly mayFailTogether: boolean;
+  /** True if the member could poll a last attempt of `nodeId` together with a retry of another leader. */
+  isPreceded(nodeId: number): boolean;
 }
 
 /** Records that a fetch may acquire, as long as it does so synchronously. */
@@ -119,6 +122,7 @@ export class SharePartition implements MoveSource {
   readonly #takeover: Takeover;
   readonly #slots: Slots;
   readonly #linger = new WriteLinger();
+  readonly #turnWait = new TurnWait();
   readonly #warnedAtMs = new Map<string, number>();
   #stored: SharePartitionImage;
   /** The state of all the group's partitions and its members, at the last refresh. */
@@ -264,6 +268,7 @@ export class SharePartition implements MoveSource {
       deliveryCountLimit: room.mayFailTogether ? window.config.deliveryCountLimit : Number.POSITIVE_INFINITY,
       isEmpty: room.isEmpty,
       jobTimeMs: jobClock.nowMs(),
+      awaitsTurn: () => this.#awaitsTurn(room),
     });
     const hasSkipped = selection.hasSkippedSuspect || selection.hasSkippedShrunk;
     this.#isDrained = selection.count === 0 && !hasSkipped && !batches.stoppedBy;
@@ -508,6 +513,21 @@ export class SharePartition implements MoveSource {
     const { config, lockedRecords } = this.window;
     if (config.concurrencyLimit === 0) return 0;
     return this.#takeover.isWaiting ? Math.max(lockedRecords, this.#slots.stored) : lockedRecords;
+  }
+
+  #awaitsTurn(room: Room): boolean {
+    const { clock, meter, logger } = this.#host;
+    const isPreceded = room.isPreceded(
+      this.#host.image().partition(this.topicId, this.partition)?.leader ?? -1,
+    );
+    const mustWait = this.#turnWait.mustWait(isPreceded, clock.monotonicMs());
+    if (mustWait) meter.counter(SHARE_METRICS.limited, 'turn').add();
+    else if (isPreceded && this.#mayWarn('turn'))
+      logger.warn(
+        this.#names(),
+        'Last attempts no longer wait for the retries of other leaders; a Java share consumer that fails whole polls needs share.acquire.mode=record_limit',
+      );
+    return mustWait;
   }
 
   /** Restores the leases that a member names, and returns the offsets that it still does not hold. */

@@ -1,5 +1,6 @@
 /** Acquires records for one ShareFetch, and waits up to `maxWaitMs` for them. */
 
+import type { MetadataImage } from '../../cluster/metadata/image.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import {
@@ -10,6 +11,7 @@ import {
 import { RecordBatchError } from '../../protocol/record-batch.ts';
 import type { ReserveResponse } from '../../storage/replication/fetch-purgatory.ts';
 import { DEFAULT_REPLICATION_LIMITS } from '../../storage/replication/types.ts';
+import { hasPrecedingRetry } from './last-attempts.ts';
 import type { LedPartitions } from './led-partitions.ts';
 import { SHARE_METRICS } from './metrics.ts';
 import type { ShareSession } from './sessions.ts';
@@ -71,6 +73,8 @@ export class WaitingFetch {
   readonly #fetch: SessionFetch;
   readonly #targets: readonly FetchTarget[];
   readonly #pause: Pause;
+  /** The metadata when the fetch arrived, if its member may join the responses of several leaders in one poll. */
+  readonly #firstImage: MetadataImage | undefined;
   readonly #watched = new Set<SharePartition>();
   readonly #wake = () => this.#pause.end();
 
@@ -84,6 +88,9 @@ export class WaitingFetch {
     this.#partitions = partitions;
     this.#fetch = fetch;
     this.#pause = new Pause(host);
+    const mayJoin =
+      fetch.session.caller.isKafka && fetch.request.shareAcquireMode !== SHARE_ACQUIRE_MODE.recordLimit;
+    this.#firstImage = mayJoin ? host.image() : undefined;
     // Partitions of the same priority take turns at being first, so that none of them starves.
     const first = fetch.fetchNumber % targets.length;
     this.#targets = [...targets.slice(first), ...targets.slice(0, first)].sort(
@@ -165,6 +172,7 @@ export class WaitingFetch {
         acceptsSuspect: pass.count === 0 && !request.excludesSuspects && session.suspicion === 0,
         // Only queue workers have leases, and they decide on each job separately.
         mayFailTogether: session.leaseId === undefined,
+        isPreceded: (nodeId) => this.#isPreceded(nodeId),
       });
       if (!partition.isReady || offer?.batches.stoppedBy) {
         // Records of a lower priority must not overtake those that are still being read.
@@ -187,6 +195,18 @@ export class WaitingFetch {
       if (selection.isSuspect || selection.isShrunk) break;
     }
     return pass;
+  }
+
+  /**
+   * A fetch that arrived before the turn began gets no last attempt. Its consumer may be closing because of the
+   * preceding record, and would drop the response.
+   */
+  #isPreceded(nodeId: number): boolean {
+    if (!this.#firstImage) return false;
+    const images = [...new Set([this.#firstImage, this.#host.image()])];
+    return images.some((image) =>
+      hasPrecedingRetry(image, this.#fetch.session, nodeId, this.#host.jobClock.nowMs()),
+    );
   }
 
   #find({ topicId, response }: FetchTarget, pass: Pass): SharePartition | undefined {
