@@ -10,8 +10,8 @@ import {
   GROUP_DEFAULTS,
   groupConfigProblem,
   groupConfigsConflict,
+  needsClusterDefaults,
   QUEUE_CONTROL_CONFIGS,
-  STREAMS_TIMING_CONFIGS,
 } from '../metadata/group-config.ts';
 import { settingsOf } from '../metadata/group-settings.ts';
 import { ALL_BROKERS } from '../metadata/sections/broker-configs.ts';
@@ -51,8 +51,8 @@ export function alterGroup(
   // An older node that forwards the request checks the permission for the untrimmed name.
   if (changes.some(({ name, value }) => name === DEAD_LETTER_TOPIC_CONFIG && value && value !== value.trim()))
     requireLevel(draft.image, FEATURE_LEVEL.clusterDefaults, 'spaces around a dead letter topic require');
-  const timing = records.find(({ name }) => STREAMS_TIMING_CONFIGS.includes(name));
-  if (timing) requireLevel(draft.image, FEATURE_LEVEL.clusterDefaults, `${timing.name} requires`);
+  const recent = records.find(({ name, value }) => needsClusterDefaults(name, value));
+  if (recent) requireLevel(draft.image, FEATURE_LEVEL.clusterDefaults, `${recent.name} requires`);
   const control = records.find(({ name }) => QUEUE_CONTROL_CONFIGS.includes(name));
   if (control) requireLevel(draft.image, FEATURE_LEVEL.jobLeases, `${control.name} requires`);
   if (overrides.size === 0) checkNewGroup(draft, groupId, config);

@@ -375,6 +375,7 @@ export class GroupCoordinator {
 
   readonly #live: LiveGroups = {
     phaseOf: (groupId) => this.#core.phaseOf(groupId),
+    isDelayed: (groupId) => this.#core.isDelayed(groupId),
     groupOf: (image, groupId) => this.#core.presentGroup(image, groupId, this.#now()),
   };
 

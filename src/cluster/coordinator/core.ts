@@ -372,6 +372,11 @@ export class GroupCoordinatorCore {
     return this.#classic.get(groupId)?.phase;
   }
 
+  /** True while a streams group is in its initial rebalance delay. */
+  isDelayed(groupId: string): boolean {
+    return this.#consumer.planner.isDelayed(groupId);
+  }
+
   /** Returns a group with its present members, which differ from the stored ones during a classic rebalance. */
   presentGroup(image: MetadataImage, groupId: string, now: Now): GroupImage | undefined {
     return this.#classic.present(image, groupId, now);

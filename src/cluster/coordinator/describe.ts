@@ -36,24 +36,34 @@ export function stateOf(group: GroupImage, phaseOf: PhaseOf = () => undefined): 
   return 'Stable';
 }
 
-/** Returns the state of a streams group, which is `NotReady` while topics are missing or wrongly partitioned. */
-export function streamsStateOf(group: GroupImage, image: MetadataImage): GroupState | 'NotReady' {
+/**
+ * Returns the state of a streams group, which is `NotReady` during its initial rebalance delay, and while topics
+ * are missing or wrongly partitioned.
+ */
+export function streamsStateOf(
+  group: GroupImage,
+  image: MetadataImage,
+  isDelayed: boolean,
+): GroupState | 'NotReady' {
   const { members, topology } = group;
-  const isWaiting = members.size > 0 && topology && resolveTopology(topology, image).status.length > 0;
+  const isWaiting =
+    members.size > 0 && topology && (isDelayed || resolveTopology(topology, image).status.length > 0);
   return isWaiting ? 'NotReady' : stateOf(group);
 }
 
 export function* listGroups(
   image: MetadataImage,
   request: ListGroupsRequest,
-  { phaseOf, groupOf }: LiveGroups,
+  { phaseOf, groupOf, isDelayed }: LiveGroups,
 ): Steps<ListGroupsResponse> {
   const states = new Set(request.statesFilter.map((state) => state.toLowerCase()));
   const types = new Set(request.typesFilter.map((type) => type.toLowerCase()));
   const groups: ListGroupsResponse['groups'] = [];
   yield* visitInSteps(image.groups.values(), (stored) => {
     const group = groupOf(image, stored.id) ?? stored;
-    const groupState = group.topology ? streamsStateOf(group, image) : stateOf(group, phaseOf);
+    const groupState = group.topology
+      ? streamsStateOf(group, image, isDelayed?.(group.id) ?? false)
+      : stateOf(group, phaseOf);
     const { protocolType, groupType } = rulesOf(group).listing(group);
     if (states.size > 0 && !states.has(groupState.toLowerCase())) return;
     if (types.size === 0 || types.has(groupType))

@@ -17,6 +17,7 @@ import type { GroupImage, GroupKind, MetadataImage, TopicPartitions } from '../m
 import { resolveTopic } from '../metadata/resolve-topic.ts';
 import type { GroupMemberImage } from '../metadata/sections/groups.ts';
 import { metadataOf } from './classic/member.ts';
+import { STATIC_LEAVE_EPOCH } from './validate.ts';
 
 /** A member's subscription and assignment in the classic protocol's encoding. */
 export interface EncodedMember {
@@ -81,6 +82,12 @@ const CLASSIC: GroupKindRules = {
   },
 };
 
+/** A static member that has left temporarily holds nothing, but its target is reserved for its return. */
+function ownedOrReserved(member: GroupMemberImage, { targets }: GroupImage): TopicPartitions {
+  if (member.memberEpoch !== STATIC_LEAVE_EPOCH) return member.assignedPartitions;
+  return targets.get(member.memberId) ?? [];
+}
+
 const CONSUMER: GroupKindRules = {
   isServerAssigned: true,
   conflicts: { classic: null, consumer: null, streams: hasConsumers, share: isNoShareGroup },
@@ -90,11 +97,12 @@ const CONSUMER: GroupKindRules = {
       ? { protocolType: '', groupType: 'classic' }
       : { protocolType: CONSUMER_PROTOCOL_TYPE, groupType: 'consumer' },
   protocolOf: ({ assignorName }) => ({ protocolType: CONSUMER_PROTOCOL_TYPE, protocolName: assignorName }),
-  assignmentOf: ({ memberId, assignedPartitions }, { targets }) => ({
-    assigned: assignedPartitions,
-    target: targets.get(memberId) ?? [],
+  assignmentOf: (member, group) => ({
+    assigned: ownedOrReserved(member, group),
+    target: group.targets.get(member.memberId) ?? [],
   }),
-  encodeMember: (member, _, image) => encodeAsConsumer(member, image),
+  encodeMember: (member, group, image) =>
+    encodeAsConsumer({ ...member, assignedPartitions: ownedOrReserved(member, group) }, image),
 };
 
 /** Tools that predate streams groups can describe one as a consumer group. */

@@ -17,6 +17,8 @@ export type PhaseOf = (groupId: string) => Phase | undefined;
 /** The groups as admin clients see them, including the classic rebalances that are not stored yet. */
 export interface LiveGroups {
   readonly phaseOf: PhaseOf;
+  /** True while a streams group is in its initial rebalance delay. */
+  readonly isDelayed?: (groupId: string) => boolean;
   /** Returns a group with its present members. */
   groupOf(image: MetadataImage, groupId: string): GroupImage | undefined;
 }

@@ -7,7 +7,7 @@ import { didYouMean } from '../../platform/text/nearest.ts';
 import { topicNameProblem } from '../../protocol/topic-name.ts';
 import { canonicalValue } from './config-text.ts';
 import { valueProblem } from './topic-config.ts';
-import { BOOLEANS, INT_MAX, type TopicConfigRow } from './topic-config-definition.ts';
+import { BOOLEANS, INT_MAX, LONG_MAX, type TopicConfigRow } from './topic-config-definition.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -21,12 +21,18 @@ export const DEAD_LETTER_TOPIC_CONFIG = 'errors.deadletterqueue.topic.name';
 /** The configs that nodes below the feature level `jobLeases` would ignore. */
 export const QUEUE_CONTROL_CONFIGS: readonly string[] = ['share.paused', 'share.concurrency.limit'];
 
-/** The configs that nodes below the feature level `clusterDefaults` would ignore. */
-export const STREAMS_TIMING_CONFIGS: readonly string[] = [
+const TIMING_CONFIGS: readonly string[] = [
+  'consumer.assignment.interval.ms',
+  'streams.assignment.interval.ms',
+  'streams.task.offset.interval.ms',
   'streams.session.timeout.ms',
   'streams.heartbeat.interval.ms',
   'streams.initial.rebalance.delay.ms',
 ];
+
+/** True if nodes below the feature level `clusterDefaults` would ignore this config, or fail to send its value. */
+export const needsClusterDefaults = (name: string, value: string | null): boolean =>
+  TIMING_CONFIGS.includes(name) || (name === 'streams.acceptable.recovery.lag' && Number(value) > INT_MAX);
 
 /** The group configs that apply to a streams group while it does not set their `streams.*` counterparts. */
 export const STREAMS_FALLBACKS: ReadonlyMap<string, string> = new Map([
@@ -198,6 +204,13 @@ const TABLE = {
     max: HOUR_MS,
     doc: "The heartbeat interval of Kafka clients with `group.protocol=consumer`. Kafka's default is 5000.",
   },
+  'consumer.assignment.interval.ms': {
+    type: 'int',
+    default: '1000',
+    min: 0,
+    max: INT_MAX,
+    doc: 'Has no effect, because the partitions are assigned again as soon as the group changes.',
+  },
   'streams.session.timeout.ms': {
     type: 'int',
     default: '45000',
@@ -219,6 +232,20 @@ const TABLE = {
     max: INT_MAX,
     doc: "How long the first member of an empty streams group waits for others before tasks are assigned. Kafka's default is 3000.",
   },
+  'streams.assignment.interval.ms': {
+    type: 'int',
+    default: '1000',
+    min: 0,
+    max: INT_MAX,
+    doc: 'Has no effect, because the tasks are assigned again as soon as the group changes.',
+  },
+  'streams.task.offset.interval.ms': {
+    type: 'int',
+    default: '1000',
+    min: 100,
+    max: INT_MAX,
+    doc: "How often members report the changelog offsets of their tasks. Reports cost no write to the metadata log. Kafka's default is 60000.",
+  },
   'streams.num.standby.replicas': {
     type: 'int',
     default: '0',
@@ -237,7 +264,7 @@ const TABLE = {
     type: 'long',
     default: '10000',
     min: 0,
-    max: INT_MAX,
+    max: LONG_MAX,
     doc: 'The number of changelog offsets that a member may lack when a running task moves to it.',
   },
 } as const satisfies Record<string, TopicConfigRow | TextRow>;
@@ -255,6 +282,8 @@ const WITH_BROKER_CONFIG: ReadonlySet<string> = new Set<keyof typeof TABLE>([
   'streams.session.timeout.ms',
   'streams.heartbeat.interval.ms',
   'streams.initial.rebalance.delay.ms',
+  'consumer.assignment.interval.ms',
+  'streams.assignment.interval.ms',
   'streams.num.standby.replicas',
   'streams.num.warmup.replicas',
   'streams.acceptable.recovery.lag',
@@ -335,14 +364,17 @@ export function parseStreamsConfig(
   settings: Overrides,
   own?: Overrides,
   requestedStandbys = 0,
-): Readonly<Record<'standbyReplicas' | 'warmupReplicas' | 'acceptableRecoveryLag', number>> {
+): Readonly<
+  Record<'standbyReplicas' | 'warmupReplicas' | 'acceptableRecoveryLag' | 'taskOffsetIntervalMs', number>
+> {
   const number = (name: keyof typeof TABLE) => Number(settings.get(name) ?? TABLE[name].default);
   const standbys = 'streams.num.standby.replicas';
   const isRequested = requestedStandbys > 0 && own?.get(standbys) === undefined;
   return {
     standbyReplicas: isRequested ? Math.min(requestedStandbys, TABLE[standbys].max) : number(standbys),
     warmupReplicas: number('streams.num.warmup.replicas'),
-    acceptableRecoveryLag: number('streams.acceptable.recovery.lag'),
+    acceptableRecoveryLag: Math.min(number('streams.acceptable.recovery.lag'), Number.MAX_SAFE_INTEGER),
+    taskOffsetIntervalMs: number('streams.task.offset.interval.ms'),
   };
 }
 

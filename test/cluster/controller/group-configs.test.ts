@@ -15,6 +15,10 @@ async function set(h: Harness, resource: typeof GROUP, name: string, value: stri
 test.each([
   ['group.share.delivery.count.limit', ALL_BROKERS],
   ['streams.initial.rebalance.delay.ms', GROUP],
+  ['consumer.assignment.interval.ms', GROUP],
+  ['streams.assignment.interval.ms', GROUP],
+  ['group.consumer.assignment.interval.ms', ALL_BROKERS],
+  ['group.streams.assignment.interval.ms', ALL_BROKERS],
 ])('%s requires feature level 20, and is stored in its canonical form', async (name, resource) => {
   const h = new Harness();
   await h.start(1, { catalogueVersion: 19 });
@@ -22,6 +26,18 @@ test.each([
   await h.start(1);
   expect(await set(h, resource, name, ' +3 ')).toBeNull();
   expect((h.image.brokerConfigs.get(-1) ?? h.image.groupConfigs.get('g')?.overrides)?.get(name)).toBe('3');
+});
+
+test.each([
+  ['streams.acceptable.recovery.lag', '9223372036854775807'],
+  ['streams.task.offset.interval.ms', '20000'],
+])('%s=%s requires feature level 20', async (name, value) => {
+  const h = new Harness();
+  await h.start(1, { catalogueVersion: 19 });
+  expect(await set(h, GROUP, 'streams.acceptable.recovery.lag', '2147483647')).toBeNull();
+  expect(await set(h, GROUP, name, value)).toContain('feature level 20');
+  await h.start(1);
+  expect(await set(h, GROUP, name, value)).toBeNull();
 });
 
 test("a group's timeouts are validated against the defaults, which apply only cluster-wide", async () => {

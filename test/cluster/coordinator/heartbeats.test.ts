@@ -1,7 +1,9 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
+import { describeGroup, encodeMember } from '../../../src/cluster/coordinator/describe.ts';
 import { GROUP_LIMITS } from '../../../src/cluster/coordinator/limits.ts';
+import { readAssignment } from '../../../src/protocol/consumer-protocol.ts';
 import { assigned, CLIENT, code, coreWorld, EMPTY, owning, TOPIC } from './support/core-world.ts';
 import { settled } from './support/fakes.ts';
 
@@ -208,6 +210,23 @@ describe('static members', () => {
     const back = beat('a', 0, named('1'));
     expect(assigned(back)).toEqual([0, 1, 2, 3]);
     expect(back.memberEpoch).toBe(memberEpoch);
+  });
+
+  it('are described with their reserved partitions while they are away', () => {
+    beat('b', 0, named('1'));
+    beat('b', -2, { instanceId: '1' });
+    const { image } = world;
+    const group = image.groups.get('g');
+    const member = group?.members.get('b');
+    if (!group || !member) throw new Error('the member was removed');
+    const partitions = [0, 1, 2, 3];
+    const live = { phaseOf: () => undefined, groupOf: () => group };
+    expect(describeGroup(image, 'g', live, false).members).toMatchObject([
+      { memberEpoch: -2, assignment: { topicPartitions: [{ partitions }] } },
+    ]);
+    expect(readAssignment(encodeMember(member, group, image).memberAssignment)).toMatchObject({
+      assignedPartitions: [{ partitions }],
+    });
   });
 
   it('are assigned ranges in instance id order, before dynamic members', () => {

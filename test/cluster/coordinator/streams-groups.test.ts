@@ -116,10 +116,12 @@ test('members that join during the initial rebalance delay get their tasks toget
     heartbeatIntervalMs: 2_000,
     status: [{ statusCode: STREAMS_STATUS.assignmentDelayed }],
   });
+  expect(core.describeStreams(image, 'g').groupState).toBe('NotReady');
   const b = beat('b', 0, {}, at(1_500));
   expect(b).toMatchObject({ activeTasks: [], heartbeatIntervalMs: 500 });
   expect(named(beat('a', a.memberEpoch, {}, at(2_000)).activeTasks)).toHaveLength(2);
   expect(named(beat('b', b.memberEpoch, {}, at(2_000)).activeTasks)).toHaveLength(2);
+  expect(core.describeStreams(image, 'g').groupState).toBe('Stable');
 });
 
 test('LeaveGroup removes the members of a streams group', () => {
@@ -557,4 +559,22 @@ test('no task is ever active twice or twice in a process, and groups end balance
     expect(all.flatMap((each) => each.has('warmup'))).toEqual([]);
   });
   fc.assert(property, { numRuns: 20 });
+});
+
+test("a heartbeat response has the group's offset interval, and a recovery lag that fits its fields", () => {
+  create('lines', 1);
+  apply([
+    { type: 'GroupConfig', groupId: 'g', name: 'streams.task.offset.interval.ms', value: '20000' },
+    {
+      type: 'GroupConfig',
+      groupId: 'g',
+      name: 'streams.acceptable.recovery.lag',
+      value: '9223372036854775807',
+    },
+  ]);
+  expect(beat('a', 0)).toMatchObject({
+    taskOffsetIntervalMs: 20_000,
+    acceptableRecoveryLag: Number.MAX_SAFE_INTEGER,
+    acceptableRecoveryLagLegacy: 2 ** 31 - 1,
+  });
 });

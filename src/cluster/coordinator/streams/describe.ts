@@ -33,7 +33,7 @@ export function describeStreamsGroup(
     errorCode: ERROR_CODE.NONE,
     errorMessage: null,
     groupId,
-    groupState: streamsStateOf(group, image),
+    groupState: streamsStateOf(group, image, planner.isDelayed(groupId)),
     groupEpoch: group.groupEpoch,
     assignmentEpoch: group.assignmentEpoch,
     assignorName: 'highly_available',

@@ -62,6 +62,10 @@ export class TaskPlanner {
     return remainingMs;
   }
 
+  isDelayed(groupId: string): boolean {
+    return this.#delayedSinceMs.has(groupId);
+  }
+
   endDelay(groupId: string): void {
     this.#delayedSinceMs.delete(groupId);
   }

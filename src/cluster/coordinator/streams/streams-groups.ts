@@ -18,6 +18,7 @@ import { settingsOf } from '../../metadata/group-settings.ts';
 import type { MetadataImage } from '../../metadata/image.ts';
 import type { MetadataRecord } from '../../metadata/records.ts';
 import type { GroupImage } from '../../metadata/sections/groups.ts';
+import { INT_MAX } from '../../metadata/topic-config-definition.ts';
 import type { ConsumerGroups } from '../consumer/consumer-groups.ts';
 import { after, type ClientInfo, type Decision, type Now } from '../decision.ts';
 import type { GroupLimits } from '../limits.ts';
@@ -35,9 +36,6 @@ import {
 import type { Report, TaskPlanner } from './planner.ts';
 import { partitionsOf, type TaskId, taskCountOf, taskId, tasksOf, toTaskIds, toTasks } from './tasks.ts';
 import { type ResolvedTopology, resolveTopology, type TaskSource } from './topology.ts';
-
-/** Reports cost no write to the metadata log, so they can be far more frequent than Kafka's one per minute. */
-const TASK_OFFSET_INTERVAL_MS = 1_000;
 
 /** A warm-up task without a known end offset counts as caught up after this long without progress. */
 const WARMUP_IDLE_MS = 5_000;
@@ -76,7 +74,7 @@ export class StreamsGroups {
     if (group.members.size === 0) this.#stopping.delete(groupId);
     if (request.shutdownApplication) this.#stopping.add(groupId);
     const assigned = this.#assign(after(image, records), request, reply.assignment !== null);
-    const { acceptableRecoveryLag } = parseStreamsConfig(settings);
+    const { acceptableRecoveryLag, taskOffsetIntervalMs } = parseStreamsConfig(settings);
     return {
       records: [...updates, ...records, ...assigned.records],
       reply: {
@@ -90,8 +88,8 @@ export class StreamsGroups {
             ? this.#limits.groupRebalanceHeartbeatIntervalMs
             : Math.min(reply.heartbeatIntervalMs, delayMs || Number.POSITIVE_INFINITY),
         acceptableRecoveryLag,
-        acceptableRecoveryLagLegacy: acceptableRecoveryLag,
-        taskOffsetIntervalMs: TASK_OFFSET_INTERVAL_MS,
+        acceptableRecoveryLagLegacy: Math.min(acceptableRecoveryLag, INT_MAX),
+        taskOffsetIntervalMs,
         status: [
           ...(topology === group.topology ? [] : [STALE]),
           ...resolved.status,
