@@ -88,8 +88,8 @@ export const QUEUE_BUGS: readonly PlantedBug[] = [
     name: 'job makes its last attempt together with a bad one',
     row: "found by Kafka's integration tests: a consumer that released its whole poll lost the good records in it",
     file: 'src/queues/share/selection.ts',
-    replace: 'deliveryCount >= deliveryCountLimit - 1) return 1;',
-    by: 'deliveryCount >= deliveryCountLimit - 1) return 2;',
+    replace: 'isLastRetry(range, limits)) return 1;',
+    by: 'isLastRetry(range, limits)) return 2;',
     scenario: 'queueFailovers',
     seedsMax: 20,
     test: {
