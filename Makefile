@@ -139,7 +139,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 
 ##@ Measure
 
-BENCHMARKS = throughput aggregates background backups browser compaction console end-users failover fanout figures groups idempotency idle keys \
+BENCHMARKS = throughput aggregates background backups browser compaction console end-users failover fanout figures floor groups idempotency idle keys \
 	limits logins members mirror mirror-idle partitions profile queues reconnects recovery registry sends sinks small-writes sources standby streams tiers transactions validation views
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
@@ -155,6 +155,7 @@ background.args = $(or $(MEBIBYTES),1024) $(RATE)
 end-users.args = --minutes '$(MINUTES)' --baseline '$(BASELINE)' --users '$(USERS)'
 failover.args = $(or $(ROUNDS),20) '$(STRIKE)'
 fanout.args = --parts '$(PARTS)' --systems '$(SYSTEMS)'
+floor.args = --parts '$(PARTS)' --before '$(BEFORE)' --scale '$(SCALE)'
 groups.args = $(GROUPS)
 idempotency.args = $(or $(NODES),3) $(or $(SECONDS),30)
 keys.args = --parts '$(PARTS)' --scale '$(SCALE)'
