@@ -132,9 +132,9 @@ export class Timeline {
   }
 
   /** Runs until a promise settles and returns its value (or throws its error, or a timeout). */
-  async settle<T>(promise: Promise<T>, timeoutMs = 60_000): Promise<T> {
+  async settle<T>(result: Promise<T> | T, timeoutMs = 60_000): Promise<T> {
     let settled: (() => T) | undefined;
-    promise.then(
+    Promise.resolve(result).then(
       (value) => {
         settled = () => value;
       },

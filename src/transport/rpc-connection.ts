@@ -1,3 +1,4 @@
+import { isPromise } from '../platform/maybe-promise.ts';
 import type {
   Connection,
   ConnectionHandlers,
@@ -24,6 +25,7 @@ import type { RequestSizes } from './request-sizes.ts';
 import type { ApiMetrics, RpcMetrics } from './rpc-metrics.ts';
 import type { Caller, Route } from './rpc-route.ts';
 import type { Wire, WireRequest } from './wire.ts';
+import { totalBytes } from './ws-fragments.ts';
 
 /** Error messages in responses are truncated to this length. */
 const ERROR_MESSAGE_CHARS_MAX = 1000;
@@ -93,8 +95,15 @@ export interface RpcConnectionOptions {
   readonly onClose: () => void;
 }
 
-interface QueuedRequest {
+/** The encoded response, `nothing` if there is none (`acks=0`), or `close` if the connection must be closed. */
+type Outcome = Uint8Array[] | 'nothing' | 'close';
+
+/** The state of a request from its arrival until its response is sent. */
+interface Exchange {
   readonly request: WireRequest;
+  readonly route: Route | undefined;
+  /** Set when the request starts, since an earlier request may change what the caller counts as. */
+  isPeer: boolean;
   readonly bytes: number;
   /** The time at which the request arrived, in seconds from `Meter.now`. */
   readonly receivedAt: number;
@@ -104,20 +113,24 @@ interface QueuedRequest {
   readonly guard: EndUserGuard | undefined;
   /** The memory that the request counts as with its guard. */
   retainedBytes: number;
-}
-
-/** The encoded response, `nothing` if there is none (`acks=0`), or `close` if the connection must be closed. */
-type Outcome = Uint8Array[] | 'nothing' | 'close';
-
-/** The state of a request from the start of its handler until its response is sent. */
-interface InFlightRequest {
-  outcome: Outcome | undefined;
+  /** Set if the encoding requires ordered responses. */
+  turn: Turn | undefined;
   /** The metrics of the request's API, or undefined if the API is not supported. */
   metrics: ApiMetrics | undefined;
+  /** The time at which the handler started, in seconds from `Meter.now`. */
+  startedAt: number;
   /** The time at which the handler finished, in seconds from `Meter.now`. */
   handledAt: number;
   reservedBytes: number;
   onSent: (() => void) | undefined;
+}
+
+/** What sending a response requires. A response that waits for its turn must not keep its request in memory. */
+type Finished = Pick<Exchange, 'metrics' | 'handledAt' | 'onSent'>;
+
+/** A place in the order of responses. */
+interface Turn {
+  ready: (Finished & { readonly outcome: Outcome }) | undefined;
 }
 
 /** The server side of a connection. It decodes requests, calls their handlers and sends the responses. */
@@ -138,12 +151,12 @@ export class RpcConnection implements Caller, PushChannel {
    * Requests that were received but must wait to start, for example because the connection has too many
    * requests in flight or too many unsent response bytes.
    */
-  readonly #waiting: QueuedRequest[] = [];
+  readonly #waiting: Exchange[] = [];
   /**
    * Started requests whose responses are not yet sent, in request order. Used only if the encoding requires
    * ordered responses.
    */
-  readonly #unsent: InFlightRequest[] = [];
+  readonly #unsent: Turn[] = [];
   /**
    * The total size of responses that are ready but held back, because responses must be sent in request order
    * and an earlier request has not finished.
@@ -297,10 +310,9 @@ export class RpcConnection implements Caller, PushChannel {
    * Returns whether a request may be served. An over-limit connection may only perform the handshake that
    * identifies it as a node.
    */
-  #admit(request: WireRequest): boolean {
+  #admit(request: WireRequest, isPeer: boolean): boolean {
     const { slot, peers } = this.#options;
     const isHandshake = HANDSHAKE_APIS.has(request.apiKey);
-    const isPeer = this.#isPeer(request);
     const isBelieved = isPeer && (this.#principal.type === NODE || peers?.isMember(request.clientId));
     if (!isHandshake && isBelieved) slot.admitAsPeer();
     if (slot.exceeded === undefined || (isHandshake && peers?.isPeerId(request.clientId)))
@@ -312,16 +324,31 @@ export class RpcConnection implements Caller, PushChannel {
 
   #receive(parts: Uint8Array[], rejection?: KafkaError): void {
     try {
-      const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-      const { metrics, wire, sizes } = this.#options;
+      const bytes = totalBytes(parts);
+      const { metrics, wire, sizes, routes } = this.#options;
       metrics.bytesReceived.add(bytes);
       if (!sizes.admit(bytes)) return;
       const request = wire.open(parts);
-      if (!this.#admit(request)) return;
-      const guard = this.#guard?.isRestricted ? this.#guard : undefined;
-      const queued = { request, bytes, receivedAt: metrics.meter.now(), rejection, guard, retainedBytes: 0 };
-      this.#waiting.push(queued);
-      retain(queued, bytes + REQUEST_MEMORY_BYTES);
+      if (!this.#admit(request, this.#isPeer(request))) return;
+      const receivedAt = metrics.meter.now();
+      const exchange: Exchange = {
+        request,
+        route: routes.get(request.apiKey),
+        isPeer: false,
+        bytes,
+        receivedAt,
+        rejection,
+        guard: this.#guard?.isRestricted ? this.#guard : undefined,
+        retainedBytes: 0,
+        turn: undefined,
+        metrics: undefined,
+        startedAt: receivedAt,
+        handledAt: receivedAt,
+        reservedBytes: 0,
+        onSent: undefined,
+      };
+      this.#waiting.push(exchange);
+      retain(exchange, bytes + REQUEST_MEMORY_BYTES);
     } catch (error) {
       this.#reject(error as Error);
       return;
@@ -331,14 +358,15 @@ export class RpcConnection implements Caller, PushChannel {
 
   /** Starts waiting requests as far as the limits allow, then stops or resumes reading accordingly. */
   readonly #pump = (): void => {
-    while (!this.#closed && this.#belowLimits()) {
-      const next = this.#waiting[0];
-      if (next === undefined || !this.#mayStart(next.request)) break;
+    while (this.#waiting.length > 0 && !this.#closed && this.#belowLimits()) {
+      const next = this.#waiting[0] as Exchange;
+      if (!this.#mayStart(next.request)) break;
       const admission = next.guard?.admit() ?? 'free';
       if (admission === 'wait') break;
+      next.isPeer = this.#isPeer(next.request);
       if (
         admission === 'free' &&
-        !this.#isPeer(next.request) &&
+        !next.isPeer &&
         !this.#options.scheduler.admit(this.#pump, next.guard?.isCharged)
       )
         break;
@@ -357,52 +385,73 @@ export class RpcConnection implements Caller, PushChannel {
     return this.#inFlightRequests === 0 || (!this.#isExclusive && request.mayOverlap());
   }
 
-  #start(waiting: QueuedRequest): void {
-    const { request, bytes } = waiting;
+  /** Runs a request's handler. If that returns no promise, the response is sent before this method returns. */
+  #start(exchange: Exchange): void {
+    const { request, bytes, guard } = exchange;
     this.#inFlightRequests += 1;
     this.#inFlightBytes += bytes;
     this.#isExclusive = !request.mayOverlap();
-    const started: InFlightRequest = {
-      outcome: undefined,
-      metrics: undefined,
-      handledAt: 0,
-      reservedBytes: 0,
-      onSent: undefined,
-    };
-    if (this.#options.wire.isOrdered) this.#unsent.push(started);
-    void this.#serve(waiting, started).then((outcome) => {
-      this.#inFlightRequests -= 1;
-      this.#inFlightBytes -= bytes;
-      retain(waiting, -waiting.retainedBytes);
-      if (this.#options.wire.isOrdered) this.#finishInOrder(started, outcome);
-      else this.#finish(started, outcome);
-      // Release the send buffer space that the handler reserved. The response is now included in
-      // `bufferedBytes`, and would otherwise be counted twice.
-      this.#reserve(started, 0);
-      if (this.#successor) this.#ended();
-      else this.#pump();
-    });
+    if (this.#options.wire.isOrdered) {
+      exchange.turn = { ready: undefined };
+      this.#unsent.push(exchange.turn);
+    }
+    guard?.charge({ requests: 1, bytes });
+    let response: unknown;
+    try {
+      response = guard ? guard.metered(() => this.#handle(exchange)) : this.#handle(exchange);
+    } catch (error) {
+      this.#complete(exchange, this.#failed(exchange, error));
+      return;
+    }
+    if (isPromise(response)) this.#completeLater(exchange, response);
+    else this.#complete(exchange, this.#responded(exchange, response));
   }
 
-  #reserve(started: InFlightRequest, bytesMax: number): number {
-    const others = this.#reservedBytes - started.reservedBytes;
+  #completeLater(exchange: Exchange, pending: Promise<unknown>): void {
+    pending.then(
+      (response) => {
+        this.#complete(exchange, this.#responded(exchange, response));
+        this.#pump();
+      },
+      (error) => {
+        this.#complete(exchange, this.#failed(exchange, error));
+        this.#pump();
+      },
+    );
+  }
+
+  #complete(exchange: Exchange, outcome: Outcome): void {
+    this.#inFlightRequests -= 1;
+    this.#inFlightBytes -= exchange.bytes;
+    retain(exchange, -exchange.retainedBytes);
+    if (exchange.turn) this.#finishInOrder(exchange.turn, exchange, outcome);
+    else this.#finish(exchange, outcome);
+    // Release the send buffer space that the handler reserved. The response is now included in
+    // `bufferedBytes`, and would otherwise be counted twice.
+    this.#reservedBytes -= exchange.reservedBytes;
+    exchange.reservedBytes = 0;
+    if (this.#successor) this.#ended();
+  }
+
+  #reserve(exchange: Exchange, bytesMax: number): number {
+    const others = this.#reservedBytes - exchange.reservedBytes;
     const free = this.#options.limits.bufferedBytesMax - this.bufferedBytes - others;
-    started.reservedBytes = Math.max(0, Math.min(bytesMax, free));
-    this.#reservedBytes = others + started.reservedBytes;
-    return started.reservedBytes;
+    exchange.reservedBytes = Math.max(0, Math.min(bytesMax, free));
+    this.#reservedBytes = others + exchange.reservedBytes;
+    return exchange.reservedBytes;
   }
 
-  #finishInOrder(started: InFlightRequest, outcome: Outcome): void {
-    started.outcome = outcome;
+  #finishInOrder(turn: Turn, { metrics, handledAt, onSent }: Finished, outcome: Outcome): void {
+    turn.ready = { metrics, handledAt, onSent, outcome };
     this.#unsentBytes += bytesOf(outcome);
-    for (let first = this.#unsent[0]; first?.outcome !== undefined; first = this.#unsent[0]) {
+    for (let first = this.#unsent[0]?.ready; first !== undefined; first = this.#unsent[0]?.ready) {
       this.#unsent.shift();
       this.#unsentBytes -= bytesOf(first.outcome);
       this.#finish(first, first.outcome);
     }
   }
 
-  #finish({ metrics: apiMetrics, handledAt, onSent }: InFlightRequest, outcome: Outcome): void {
+  #finish({ metrics: apiMetrics, handledAt, onSent }: Finished, outcome: Outcome): void {
     if (this.#closed || outcome === 'nothing') return;
     if (outcome === 'close') {
       this.#connection.close('a request failed and has no error response');
@@ -423,55 +472,64 @@ export class RpcConnection implements Caller, PushChannel {
     );
   }
 
-  /**
-   * Decodes a request, runs its handler and encodes the response or error. Nothing is awaited before the
-   * handler is called, so handlers start in request order. The promise never rejects.
-   */
-  async #serve(queued: QueuedRequest, started: InFlightRequest): Promise<Outcome> {
-    const { request, bytes, receivedAt, rejection, guard } = queued;
-    guard?.charge({ requests: 1, bytes });
-    const { metrics, routes } = this.#options;
-    const { meter } = metrics;
-    const startedAt = meter.now();
-    const route = routes.get(request.apiKey);
+  /** Decodes a request and calls its handler. Nothing is awaited before that, so handlers start in request order. */
+  #handle(exchange: Exchange): unknown {
+    const { request, rejection, guard } = exchange;
+    const { metrics, limits } = this.#options;
+    exchange.startedAt = metrics.meter.now();
+    const { api, handler } = this.#checkServed(exchange.route, request);
+    const apiMetrics = metrics.of(api);
+    exchange.metrics = apiMetrics;
+    apiMetrics.requests.add();
+    apiMetrics.queueSeconds.observe(exchange.startedAt - exchange.receivedAt);
+    if (rejection) throw rejection;
+    // Requests from other nodes are exempt from the limits on request entries and response size, since one
+    // such request may list every partition in the cluster.
+    const budget = exchange.isPeer
+      ? undefined
+      : (guard?.entryBudget(limits.requestEntriesMax) ?? new EntryBudget(limits.requestEntriesMax));
+    const body = request.decode(api, budget);
+    retain(exchange, (budget?.entries ?? 0) * ENTRY_MEMORY_BYTES);
+    return handler(body, {
+      caller: this,
+      clientId: request.clientId,
+      apiVersion: request.apiVersion,
+      reserveResponse: (bytesMax) => this.#reserve(exchange, bytesMax),
+      afterSent: (fn) => {
+        exchange.onSent = fn;
+      },
+    });
+  }
+
+  #responded(exchange: Exchange, response: unknown): Outcome {
+    const { guard } = exchange;
+    const { metrics } = this.#options;
+    exchange.handledAt = metrics.meter.now();
+    exchange.metrics?.handleSeconds.observe(exchange.handledAt - exchange.startedAt);
+    if (response === undefined) return 'nothing';
     try {
-      const { api, handler } = this.#checkServed(route, request);
-      const apiMetrics = metrics.of(api);
-      started.metrics = apiMetrics;
-      apiMetrics.requests.add();
-      apiMetrics.queueSeconds.observe(startedAt - receivedAt);
-      if (rejection) throw rejection;
-      const { clientId, apiVersion } = request;
-      const reserveResponse = (bytesMax: number) => this.#reserve(started, bytesMax);
-      const afterSent = (fn: () => void) => {
-        started.onSent = fn;
-      };
-      const context = { caller: this, clientId, apiVersion, reserveResponse, afterSent };
-      // Requests from other nodes are exempt from the limits on request entries and response size, since one
-      // such request may list every partition in the cluster.
-      const limits = this.#isPeer(request) ? undefined : this.#options.limits;
-      const budget =
-        limits && (guard?.entryBudget(limits.requestEntriesMax) ?? new EntryBudget(limits.requestEntriesMax));
-      const response = await metered(guard, () => {
-        const body = request.decode(api, budget);
-        retain(queued, (budget?.entries ?? 0) * ENTRY_MEMORY_BYTES);
-        return handler(body, context);
-      });
-      started.handledAt = meter.now();
-      apiMetrics.handleSeconds.observe(started.handledAt - startedAt);
-      if (response === undefined) return 'nothing';
+      const { api } = exchange.route as Route;
       metrics.responded(api, response);
-      guard?.responded((response as { readonly errorCode?: number }).errorCode);
-      return metered(guard, () =>
-        request.encode(api, response, this.#protocolVersion, limits?.responseBytesMax),
-      );
+      if (!guard) return this.#encode(exchange, api, response);
+      guard.responded((response as { readonly errorCode?: number }).errorCode);
+      return guard.metered(() => this.#encode(exchange, api, response));
     } catch (error) {
-      started.handledAt = meter.now();
-      return metered(guard, () => this.#failure(queued, error as Error, route?.api));
+      return this.#failed(exchange, error);
     }
   }
 
-  #failure({ request, guard }: QueuedRequest, error: Error, api: AnyApi | undefined): Outcome {
+  #encode({ request, isPeer }: Exchange, api: AnyApi, response: unknown): Outcome {
+    const bytesMax = isPeer ? undefined : this.#options.limits.responseBytesMax;
+    return request.encode(api, response, this.#protocolVersion, bytesMax);
+  }
+
+  #failed(exchange: Exchange, error: unknown): Outcome {
+    exchange.handledAt = this.#options.metrics.meter.now();
+    const encode = () => this.#failure(exchange, error as Error, exchange.route?.api);
+    return exchange.guard ? exchange.guard.metered(encode) : encode();
+  }
+
+  #failure({ request, guard }: Exchange, error: Error, api: AnyApi | undefined): Outcome {
     const { apiKey, apiVersion, clientId } = request;
     const code = codeOf(error);
     this.#options.metrics.failed(api, code);
@@ -534,14 +592,9 @@ export class RpcConnection implements Caller, PushChannel {
   }
 }
 
-function retain(queued: QueuedRequest, bytes: number): void {
-  queued.retainedBytes += bytes;
-  queued.guard?.retain(bytes);
+function retain(exchange: Exchange, bytes: number): void {
+  exchange.retainedBytes += bytes;
+  exchange.guard?.retain(bytes);
 }
 
-const metered = <Result>(guard: EndUserGuard | undefined, work: () => Result): Result =>
-  guard ? guard.metered(work) : work();
-
-function bytesOf(outcome: Outcome): number {
-  return typeof outcome === 'string' ? 0 : outcome.reduce((sum, part) => sum + part.length, 0);
-}
+const bytesOf = (outcome: Outcome): number => (typeof outcome === 'string' ? 0 : totalBytes(outcome));

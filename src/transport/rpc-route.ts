@@ -73,7 +73,8 @@ interface RequestContext {
 
 /**
  * Handles a request. If it returns `undefined`, no response is sent (`acks=0`). A thrown error becomes an
- * error response with its `errorCode`. An error without a code is logged as a bug.
+ * error response with its `errorCode`. An error without a code is logged as a bug. A response that is not a
+ * promise is sent synchronously.
  */
 export type Handler<Request, Response> = (
   request: Request,

@@ -26,7 +26,12 @@ export class MisroutedConnections {
     this.#ports = ports;
   }
 
-  /** Call it with each response to a client. */
+  /** Call it for each response without errors. */
+  onServed(api: string, { caller }: RequestContext): void {
+    if (this.#streaks.has(caller) && !ANY_NODE.has(api)) this.#streaks.delete(caller);
+  }
+
+  /** Call it with each other response to a client. */
   onResponse(api: string, response: unknown, { caller, clientId }: RequestContext): void {
     if (ANY_NODE.has(api)) return;
     if (!isForAnotherNode(response)) {

@@ -3,6 +3,7 @@
  * but would add another full description of the topic or group to the response.
  */
 
+import { andThen } from '../../platform/maybe-promise.ts';
 import type { AnyApi } from '../../protocol/api.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import { ZERO_UUID } from '../../protocol/uuid.ts';
@@ -21,9 +22,7 @@ export function deduplicated({ distinct }: AnyApi, handler: ServedApi['handler']
     if (isPeer(from)) return handler(context, request, from);
     const response = handler(context, withoutDuplicates(request as Fields, inRequest, true), from);
     if (inResponse.length === 0) return response;
-    return Promise.resolve(response).then(
-      (all) => all && withoutDuplicates(all as Fields, inResponse, false),
-    );
+    return andThen(response, (all) => all && withoutDuplicates(all as Fields, inResponse, false));
   };
 }
 
@@ -41,6 +40,23 @@ const nothingSeen = (): Seen => ({ items: new Map(), within: new Map() });
  * @throws KafkaError if `mustAgree` is set and a duplicate differs from the first occurrence
  */
 function withoutDuplicates(message: Fields, paths: readonly string[][], mustAgree: boolean): Fields {
+  return paths.every((path) => isDistinct(message, path, 0)) ? message : pruned(message, paths, mustAgree);
+}
+
+/** Proves without copying that no list on the path repeats a name, which is true of almost every message. */
+function isDistinct(owner: Fields, path: readonly string[], depth: number): boolean {
+  const items = owner[path[depth] as string];
+  if (!Array.isArray(items)) return true;
+  if (items.length > 1) {
+    const names = new Set<unknown>();
+    for (const item of items) names.add(identityOf(item));
+    if (names.size < items.length) return false;
+  }
+  if (depth + 1 < path.length) for (const item of items) if (!isDistinct(item, path, depth + 1)) return false;
+  return true;
+}
+
+function pruned(message: Fields, paths: readonly string[][], mustAgree: boolean): Fields {
   const prune = (owner: Fields, [field = '', ...inner]: readonly string[], seen: Seen): Fields => {
     const items = owner[field];
     if (!Array.isArray(items)) return owner;
@@ -51,8 +67,8 @@ function withoutDuplicates(message: Fields, paths: readonly string[][], mustAgre
       if (list?.length > 0) {
         const within = seen.within.get(name) ?? nothingSeen();
         seen.within.set(name, within);
-        const pruned = prune(item, inner, within);
-        if ((pruned[inner[0] ?? ''] as unknown[]).length > 0) kept.push(pruned);
+        const rest = prune(item, inner, within);
+        if ((rest[inner[0] ?? ''] as unknown[]).length > 0) kept.push(rest);
         continue;
       }
       const first = seen.items.get(name);
@@ -70,7 +86,7 @@ function withoutDuplicates(message: Fields, paths: readonly string[][], mustAgre
     }
     return { ...owner, [field]: kept };
   };
-  return paths.reduce((pruned, path) => prune(pruned, path, nothingSeen()), message);
+  return paths.reduce((rest, path) => prune(rest, path, nothingSeen()), message);
 }
 
 /** Returns the key that identifies an item's partition, topic, group, user or other resource. */

@@ -1,5 +1,6 @@
 /** Builds the broker's routes by wrapping each API handler with the checks that all requests pass. */
 
+import { isPromise } from '../../platform/maybe-promise.ts';
 import type { AnyApi } from '../../protocol/api.ts';
 import { codeOf, KafkaError } from '../../protocol/errors.ts';
 import { SaslAuthenticate } from '../../protocol/messages/sasl-authenticate.ts';
@@ -10,10 +11,11 @@ import { authenticated, guarded } from './auth/access-control.ts';
 import type { BrokerContext } from './context.ts';
 import * as apis from './handlers/index.ts';
 import { administrativeRuleOf, changesIn } from './logging/administrative-changes.ts';
+import { errorDetector } from './logging/rejections.ts';
 import { MisroutedConnections } from './misrouted-connections.ts';
 import { redirected } from './redirects.ts';
 import { deduplicated } from './repeated-names.ts';
-import { type BrokerRoute, isPeer } from './request-context.ts';
+import { type BrokerRoute, isPeer, type RequestContext } from './request-context.ts';
 import type { ServedApi } from './serves.ts';
 
 const SASL_APIS: ReadonlySet<number> = new Set([SaslHandshake.key, SaslAuthenticate.key]);
@@ -25,27 +27,44 @@ export function brokerRoutes(context: BrokerContext): BrokerRoute[] {
   return served.map(({ api, handler, isForwarded, authorizesItself }) => {
     const checked = authorizesItself ? handler : guarded(api, handler);
     const permitted = authenticated(api, redirected(api, deduplicated(api, audited(api, checked))));
+    const isSasl = SASL_APIS.has(api.key);
+    const hasError = errorDetector(api.response);
+    // The forwarding node logs the rejections of a forwarded request, because only it knows the client.
+    const isLogged = (from: RequestContext) => !(isForwarded && isPeer(from));
+    const responded = (request: unknown, response: unknown, from: RequestContext) => {
+      if (!hasError(response)) {
+        misrouted.onServed(api.name, from);
+        return response;
+      }
+      if (isLogged(from)) context.rejections.inResponse(api.name, request, response, from);
+      // HTTP requests and the node's own have no connection id.
+      if (from.caller.connectionId > 0 && !isPeer(from)) misrouted.onResponse(api.name, response, from);
+      return response;
+    };
+    const failed = (request: unknown, thrown: unknown, from: RequestContext): never => {
+      const error = asClientError(thrown);
+      if (isLogged(from)) context.rejections.thrown(api.name, request, error, from);
+      throw error;
+    };
     return {
       api,
-      handler: async (request, from) => {
+      handler: (request, from) => {
         if ((from.caller.encoding === 'kafka' || isUserHandshake(api, request)) && !isUpToDate()) {
           from.caller.close('the node is starting');
           return undefined;
         }
-        if (!SASL_APIS.has(api.key) && context.authenticator.closeIfExpired(from)) return undefined;
-        // The forwarding node logs the rejections of a forwarded request, because only it knows the client.
-        const rejections = isForwarded && isPeer(from) ? undefined : context.rejections;
+        if (!isSasl && context.authenticator.closeIfExpired(from)) return undefined;
+        let result: unknown;
         try {
-          const response = await permitted(context, request, from);
-          rejections?.inResponse(api.name, request, response, from);
-          // HTTP requests and the node's own have no connection id.
-          if (from.caller.connectionId > 0 && !isPeer(from)) misrouted.onResponse(api.name, response, from);
-          return response;
+          result = permitted(context, request, from);
         } catch (thrown) {
-          const error = asClientError(thrown);
-          rejections?.thrown(api.name, request, error, from);
-          throw error;
+          return failed(request, thrown, from);
         }
+        if (!isPromise(result)) return responded(request, result, from);
+        return result.then(
+          (response) => responded(request, response, from),
+          (thrown) => failed(request, thrown, from),
+        );
       },
     };
   });

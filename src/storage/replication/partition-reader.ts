@@ -4,6 +4,7 @@
  */
 
 import { asError } from '../../platform/as-error.ts';
+import { isPromise, type MaybePromise } from '../../platform/maybe-promise.ts';
 import { readInt32, readInt64 } from '../../protocol/bytes.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import type { FetchRequest } from '../../protocol/messages/fetch.ts';
@@ -198,9 +199,9 @@ export class PartitionReader {
   }
 
   /** Serves ListOffsets. `timeoutMs` limits a search of tiered storage, and 0 selects the default (KIP-1075). */
-  listOffset(timestamp: number, reader: Reader, timeoutMs = 0): Promise<ListedOffset> {
+  listOffset(timestamp: number, reader: Reader, timeoutMs = 0): MaybePromise<ListedOffset> {
     const listed = this.#listOffset(timestamp, reader);
-    if (!this.#log.config.tiering) return listed;
+    if (!this.#log.config.tiering || !isPromise(listed)) return listed;
     const { timers } = this.#host;
     return new Promise((resolve, reject) => {
       const timer = timers.set(timeoutMs > 0 ? timeoutMs : REMOTE_SEARCH_TIMEOUT_MS, () =>
@@ -210,7 +211,7 @@ export class PartitionReader {
     });
   }
 
-  async #listOffset(timestamp: number, reader: Reader): Promise<ListedOffset> {
+  #listOffset(timestamp: number, reader: Reader): MaybePromise<ListedOffset> {
     const log = this.#log;
     const boundary = tierBoundary(log, timestamp);
     if (boundary !== undefined)
@@ -226,6 +227,11 @@ export class PartitionReader {
       return this.#listed('NONE', endOffset, -1, log.epochAt(endOffset - 1));
     }
     if (timestamp < 0 && timestamp !== MAX_TIMESTAMP) return this.#listed('INVALID_REQUEST', -1, -1, -1);
+    return this.#search(timestamp, reader);
+  }
+
+  async #search(timestamp: number, reader: Reader): Promise<ListedOffset> {
+    const log = this.#log;
     try {
       const found = await (timestamp === MAX_TIMESTAMP
         ? log.offsetOfLargestTimestamp(this.#endFor(reader))

@@ -14,6 +14,7 @@
  * groups or on how metadata is stored: assignments arrive as plain objects.
  */
 
+import { andThen, type MaybePromise } from '../../platform/maybe-promise.ts';
 import type { Clock, Logger, Meter, Sample, Timer, Timers } from '../../platform/ports.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
@@ -340,21 +341,22 @@ export class ReplicaManager {
     return pause.over;
   }
 
-  async listOffset(
+  listOffset(
     topicId: string,
     partition: number,
     timestamp: number,
     currentLeaderEpoch = -1,
     isolationLevel = 0,
     timeoutMs = 0,
-  ): Promise<ListedOffset> {
+  ): MaybePromise<ListedOffset> {
     const found = this.partition(topicId, partition);
-    if (found?.opening) await found.opening;
-    const led = found?.ledFor(currentLeaderEpoch, -1);
-    if (typeof led === 'object')
-      return led.reader.listOffset(timestamp, consumerWith(isolationLevel), timeoutMs);
-    const errorCode = ERROR_CODE[led ?? 'NOT_LEADER_OR_FOLLOWER'];
-    return { partitionIndex: partition, errorCode, timestamp: -1, offset: -1, leaderEpoch: -1 };
+    return andThen(found?.opening, () => {
+      const led = found?.ledFor(currentLeaderEpoch, -1);
+      if (typeof led === 'object')
+        return led.reader.listOffset(timestamp, consumerWith(isolationLevel), timeoutMs);
+      const errorCode = ERROR_CODE[led ?? 'NOT_LEADER_OR_FOLLOWER'];
+      return { partitionIndex: partition, errorCode, timestamp: -1, offset: -1, leaderEpoch: -1 };
+    });
   }
 
   async deleteRecords(

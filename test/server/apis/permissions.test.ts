@@ -169,7 +169,9 @@ test('before authentication, only the handlers of open APIs run', async () => {
   const routes = brokerRoutes(context).filter(({ api }) => ![...OPEN, ...SUBSCRIBED].includes(api.name));
   reached.length = 0;
   for (const { api, handler } of routes)
-    await expect(handler(sampleOf(api.request), CLIENT), api.name).rejects.toThrow('requires authentication');
+    await expect(async () => handler(sampleOf(api.request), CLIENT), api.name).rejects.toThrow(
+      'requires authentication',
+    );
   expect(reached).toEqual([]);
 });
 

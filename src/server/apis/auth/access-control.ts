@@ -4,6 +4,7 @@ import type { MetadataImage } from '../../../cluster/metadata/image.ts';
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
 import { isNamed } from '../../../cluster/metadata/sections/topics.ts';
 import { boundedLogger } from '../../../platform/logging/bounded-logger.ts';
+import { andThen, type MaybePromise } from '../../../platform/maybe-promise.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../../../platform/ports.ts';
 import { canonicalAddress } from '../../../platform/text/address.ts';
@@ -385,12 +386,12 @@ interface Guarded<Context extends GuardContext, Request, Response> {
   readonly authorizer: Authorizer;
 }
 
-async function handleAuthorized<Context extends GuardContext, Request, Response>(
+function handleAuthorized<Context extends GuardContext, Request, Response>(
   { api, access, handler, authorizer }: Guarded<Context, Request, Response>,
   context: Context,
   request: Complete<Request>,
   from: RequestContext,
-): Promise<Response | undefined> {
+): MaybePromise<Response | undefined> {
   const denied: Action[] = [];
   let admission: Admission;
   try {
@@ -401,14 +402,22 @@ async function handleAuthorized<Context extends GuardContext, Request, Response>
     context.audit.denied(api.name, from, denied);
   }
   const { request: admitted, rejected, denials, isEmpty } = admission;
-  const response = isEmpty ? undefined : await handler(context, admitted as Complete<Request>, from);
-  const rejections = rejected.map((part) => rejectionFor(api, part.request as Request, part.error) as Fields);
-  if (!isEmpty && response === undefined) return undefined;
-  const whole = isEmpty
-    ? rejections.reduce(withRejected)
-    : rejections.reduce(withRejected, withoutHidden(access, response as Fields, authorizer));
-  return withDenials(whole, denials) as Response;
+  const handled = isEmpty ? undefined : handler(context, admitted as Complete<Request>, from);
+  if (!isEmpty && rejected.length === 0 && denials.length === 0 && !access.some(hidesResources))
+    return handled;
+  return andThen(handled, (response) => {
+    const rejections = rejected.map(
+      (part) => rejectionFor(api, part.request as Request, part.error) as Fields,
+    );
+    if (!isEmpty && response === undefined) return undefined;
+    const whole = isEmpty
+      ? rejections.reduce(withRejected)
+      : rejections.reduce(withRejected, withoutHidden(access, response as Fields, authorizer));
+    return withDenials(whole, denials) as Response;
+  });
 }
+
+const hidesResources = ({ shown }: Rule): boolean => shown !== undefined;
 
 /** Adds messages to a response, for the header of the WebSocket encoding. */
 function withDenials<Response extends object>(response: Response, denials: readonly Denial[]): Response {

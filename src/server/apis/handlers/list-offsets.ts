@@ -1,4 +1,5 @@
 import { resolveTopic } from '../../../cluster/metadata/resolve-topic.ts';
+import { allOf, andThen, type MaybePromise } from '../../../platform/maybe-promise.ts';
 import { ERROR_CODE, type ErrorName } from '../../../protocol/errors.ts';
 import { ListOffsets, type ListOffsetsRequest } from '../../../protocol/messages/list-offsets.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
@@ -25,32 +26,29 @@ const POSITION_SINCE: ReadonlyMap<number, number> = new Map([
 const OFFSET_NOT_AVAILABLE_SINCE = 5;
 
 /** Finds offsets by timestamp in the partitions that this broker leads. */
-export const listOffsets = serves(ListOffsets, async (context, request, from) => {
-  await context.catchUp.until((image) =>
+export const listOffsets = serves(ListOffsets, (context, request, from) => {
+  const caughtUp = context.catchUp.until((image) =>
     request.topics.every(({ name, partitions }) =>
       partitions.every(({ partitionIndex }) => hasPartition(image, ZERO_UUID, name, partitionIndex)),
     ),
   );
-  const topics = await Promise.all(
-    request.topics.map(async ({ name, partitions }) => ({
+  const inTopic = ({ name, partitions }: ListOffsetsRequest['topics'][number]) =>
+    andThen(allOf(partitions.map((requested) => find(context, from, name, requested, request))), (found) => ({
       name,
-      partitions: await Promise.all(
-        partitions.map(async (requested) =>
-          forVersion(from, await find(context, from, name, requested, request)),
-        ),
-      ),
-    })),
+      partitions: found.map((listed) => forVersion(from, listed)),
+    }));
+  return andThen(caughtUp, () =>
+    andThen(allOf(request.topics.map(inTopic)), (topics) => ({ throttleTimeMs: 0, topics })),
   );
-  return { throttleTimeMs: 0, topics };
 });
 
-async function find(
+function find(
   context: BrokerContext,
   from: RequestContext,
   name: string,
   requested: Requested,
   { isolationLevel, timeoutMs }: ListOffsetsRequest,
-): Promise<ListedOffset> {
+): MaybePromise<ListedOffset> {
   const { partitionIndex, currentLeaderEpoch, timestamp } = requested;
   const rejected = (code: ErrorName): ListedOffset => ({
     partitionIndex,

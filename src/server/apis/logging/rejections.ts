@@ -2,6 +2,7 @@ import { LogRateLimiter } from '../../../platform/logging/log-rate-limiter.ts';
 import { silentMeter } from '../../../platform/metrics/silent-meter.ts';
 import type { Clock, Logger, Meter } from '../../../platform/ports.ts';
 import { codeOf, ERROR_CODE, errorDefinition } from '../../../protocol/errors.ts';
+import type { Schema } from '../../../protocol/schema.ts';
 import { ZERO_UUID } from '../../../protocol/uuid.ts';
 import { principalText } from '../../../security/principal.ts';
 import { BROKER_METRICS } from '../metrics.ts';
@@ -95,6 +96,40 @@ export class Rejections {
       REJECTED,
     );
   }
+}
+
+/**
+ * Returns a test of whether `inResponse` would find an error in a response. It visits only the lists whose items can
+ * have an error code, and allocates nothing.
+ */
+export function errorDetector(schema: Schema<unknown>): (response: unknown) => boolean {
+  const lists = errorListsOf(schema) ?? [];
+  return (response) => hasError(response, lists);
+}
+
+interface ErrorList {
+  readonly field: string;
+  readonly inner: readonly ErrorList[];
+}
+
+/** Returns undefined if no value of the schema can hold an error code. */
+function errorListsOf({ shape }: Schema<unknown>): ErrorList[] | undefined {
+  if (shape.kind !== 'struct') return undefined;
+  const lists = shape.fields.flatMap(([field, { shape }]) => {
+    const inner = shape.kind === 'array' ? errorListsOf(shape.element) : undefined;
+    return inner ? [{ field, inner }] : [];
+  });
+  return lists.length > 0 || shape.fields.some(([name]) => name === 'errorCode') ? lists : undefined;
+}
+
+function hasError(node: unknown, lists: readonly ErrorList[]): boolean {
+  if (!isObject(node)) return false;
+  if (node.errorCode) return true;
+  for (const { field, inner } of lists) {
+    const items = node[field];
+    if (Array.isArray(items)) for (const item of items) if (hasError(item, inner)) return true;
+  }
+  return false;
 }
 
 /**
