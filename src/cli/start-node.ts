@@ -1,5 +1,5 @@
 import { parseArgs } from 'node:util';
-import { collectLessOften, stayOptimized } from '../platform/process/v8-flags.ts';
+import { collectLessOften, optimizeSooner, stayOptimized } from '../platform/process/v8-flags.ts';
 import { loadProgram } from './compiled.ts';
 import type { NodeArguments, NodePorts } from './node.ts';
 
@@ -15,6 +15,7 @@ export function startNode(
   // Set the V8 flags first: V8 accepts a code cache only under the flags that it was created with.
   collectLessOften();
   stayOptimized();
+  optimizeSooner();
   const { exports, keepCompiled } = loadProgram<typeof import('./node.ts')>('node');
   return exports.main({ ...sources, set: pretty ? [...set, 'logPretty=true'] : set }, (ports) => {
     onReady?.(ports);

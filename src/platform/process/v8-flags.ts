@@ -27,6 +27,14 @@ export function stayOptimized(): void {
 }
 
 /**
+ * Optimizes a function after a sixth of the usual work. Node.js 20 has no mid-tier compiler and waits for about 10,000
+ * calls, which takes minutes for code that runs once per batched request. Until then a request costs twice the CPU time.
+ */
+export function optimizeSooner(): void {
+  if (Number.parseInt(process.versions.v8, 10) < 12) setFlagsFromString('--interrupt-budget=12000');
+}
+
+/**
  * Limits heap growth between full collections to 20%, and keeps the young generation small. A sink discards whole
  * batches continuously, and uses 28 to 45% more memory if either flag is left out.
  */
