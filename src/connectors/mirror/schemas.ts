@@ -1,5 +1,6 @@
 /** Compares the schema ids of two registries. A record has only the id, so another schema under it decodes wrongly. */
 
+import { parseExact } from '../../client/exact-json.ts';
 import { ATTRIBUTE } from '../../protocol/record-batch.ts';
 import { readRecord } from '../../schemas/registry/records.ts';
 import { contextOf, unqualified } from '../../schemas/registry/schema.ts';
@@ -58,14 +59,16 @@ export function compareSchemas(
 
 /** Registries differ in their white space, and in the order of JSON attributes. */
 function contentOf({ schema, schemaType, references }: SchemaVersion): string {
-  const sorted = (_: string, value: unknown) =>
-    value !== null && typeof value === 'object' && !Array.isArray(value)
+  const sorted = (_: string, value: unknown) => {
+    if (typeof value === 'bigint') return { bigint: `${value}` };
+    return value !== null && typeof value === 'object' && !Array.isArray(value)
       ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
       : value;
+  };
   const referenced = (references ?? []).map(({ name, subject, version }) => [name, subject, version]);
   const textOf = (body: unknown) => JSON.stringify([schemaType ?? 'AVRO', body, referenced], sorted);
   try {
-    return textOf(JSON.parse(schema));
+    return textOf(parseExact(schema));
   } catch {
     return textOf(schema.replace(/\s+/g, ''));
   }
