@@ -3,6 +3,7 @@
  * When that memory is new, as after a reset, it reads the topic once and deletes the marked rows that the table lacks.
  */
 
+import { parseExact } from '../../client/exact-json.ts';
 import { partitionOfKey } from '../../protocol/murmur2.ts';
 import type { RecordHeader } from '../../protocol/record-batch-builder.ts';
 import { base64Of, bytesOfBase64 } from '../../values/base64.ts';
@@ -178,7 +179,7 @@ class Output {
     const text = lenient.decode(key);
     if (!this.#spec.types || !/^[[{]/.test(text)) return text;
     try {
-      return idOf(JSON.parse(text)) as string;
+      return idOf(parseExact(text)) as string;
     } catch {
       return text;
     }
