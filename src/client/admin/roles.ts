@@ -68,7 +68,7 @@ const CONFIGS = ['describeConfigs', 'alterConfigs'] as const;
 const removalsOf = (queue: string) => `${queueTopicNames(queue).dead}.removed`;
 const topicsOf = (queue: string) => [...Object.values(queueTopicNames(queue)), removalsOf(queue)];
 
-/** Nodes write delayed and tracked jobs to their targets, so whoever creates those topics must be able to as well. */
+/** Nodes write delayed and tracked jobs to their targets, so a principal that creates those topics needs the same permission. */
 function caller(name: string, { queue: others = [], ...options }: Partial<Options>): Permission[] {
   const { delayed, status, replies } = queueTopicNames(name);
   return [

@@ -1,6 +1,6 @@
 /**
  * Re-evaluates stored rows when a task starts. Nothing shows whether the functions of a table have changed, so each
- * operator that remembers its results looks all rows up again, and passes on only the differences.
+ * operator that remembers its results looks all rows up again, and forwards only the differences.
  */
 
 import { MemoryBackend, type StoreBackend } from '../state/backend.ts';
