@@ -55,6 +55,7 @@ interface InFlightWrite {
 
 /** The capacity that an unlimited disk reports. */
 const UNBOUNDED_SHOWN_BYTES = 2 ** 40;
+const READ_MS = 0.1;
 
 /**
  * The simulated disk of one node. Every file and directory entry has a durable and an unsynced image (see
@@ -64,8 +65,10 @@ const UNBOUNDED_SHOWN_BYTES = 2 ** 40;
 export class SimDisk {
   /** A write that exceeds the capacity is stored partially and fails with ENOSPC. */
   capacityBytes = Number.POSITIVE_INFINITY;
+  /** The share of the reads by `tryRead` that hit the page cache. */
+  cachedShare = 0.75;
   survival: Survival = { kept: 0.4, torn: 0.3 };
-  readonly latency: DiskLatency = { readMs: 0.1, writeMs: 0.05, syncMs: 1, perMebibyteMs: 1 };
+  readonly latency: DiskLatency = { readMs: READ_MS, writeMs: 0.05, syncMs: 1, perMebibyteMs: 1 };
   readonly #disturbances = new Disturbances(this.latency);
   readonly #timeline: Timeline;
   readonly #name: string;
@@ -292,6 +295,14 @@ export class SimDisk {
           into?.set(bytes);
           return into?.subarray(0, bytes.length) ?? bytes;
         }),
+      tryRead: (position, into) => {
+        // Faults and a slow disk apply to `read`, so they must not be bypassed.
+        const isHealthy = open && owner.alive && this.#faults.length === 0 && this.latency.readMs <= READ_MS;
+        if (!isHealthy || position + into.length > file.length || !this.#random.chance(this.cachedShare))
+          return false;
+        into.set(file.read(position, into.length));
+        return true;
+      },
       write,
       writeDurably: (position, parts, way) => write(position, parts, way === 'direct').then(sync),
       sync,

@@ -316,6 +316,8 @@ export interface DiskFile {
    * A `cached` read is expected to hit the page cache, so the implementation may block while it runs.
    */
   read(position: number, length: number, into?: Uint8Array, mode?: 'cached'): Promise<Uint8Array>;
+  /** A `cached` read without a promise. Returns false, for any reason, unless it has filled `into`. It never throws. */
+  tryRead?(position: number, into: Uint8Array): boolean;
   /**
    * Writes all parts consecutively at `position`, retrying short writes. The data is not durable until
    * `sync`.

@@ -1,6 +1,7 @@
 /**
  * Small reads on the event loop's own thread. A read from the page cache there costs a fraction of one through
- * the thread pool, and a lookup by key makes two in a row. Reads that reach the disk go back to the pool.
+ * the thread pool, and a lookup by key makes two in a row. Node.js cannot ask whether a read would block, so the time
+ * that cache misses have blocked is limited instead. Beyond that limit, reads use the pool and overlap.
  */
 
 import { readSync } from 'node:fs';
@@ -8,41 +9,62 @@ import { readSync } from 'node:fs';
 const READ_BYTES_MAX = 32 * 2 ** 10;
 /** A read that takes longer than this has missed the page cache, or the process was preempted. */
 const CACHE_HIT_MS_MAX = 0.04;
-/** After slow reads of this duration together, the kernel's counters are asked which it was. */
-const SLOW_MS_MAX = 1;
-const POOLED_READS_AFTER_MISSES = 1000;
+/** Misses may block for this share of the time, and for `BURST_MS` and one more read in a row. */
+const BLOCKED_SHARE = 0.2;
+const BURST_MS = 1;
+/** A disk that has hung once is tried again after this long. */
+const PAUSE_MS_MAX = 10_000;
 
-let slowMs = 0;
-/** The blocks that the process had read from disks when the first of the slow reads ended. */
-let diskBlocks: number | undefined;
-let pooledReadsLeft = 0;
+export interface BlockingReadsHost {
+  nowMs(): number;
+  read(descriptor: number, buffer: Uint8Array, position: number): number;
+  /** The blocks that the process has read from disks. */
+  diskBlocks(): number;
+}
 
-/** Reads into `buffer` if that is likely to be quick, and returns the bytes read. The caller reads the rest. */
-export function tryBlockingRead(descriptor: number, buffer: Uint8Array, position: number): number {
-  if (buffer.length > READ_BYTES_MAX) return 0;
-  if (pooledReadsLeft > 0) {
-    pooledReadsLeft--;
-    return 0;
+export class BlockingReads {
+  readonly #host: BlockingReadsHost;
+  /** A token bucket, as the time from which it has tokens again. */
+  #allowedAtMs = Number.NEGATIVE_INFINITY;
+  #diskBlocks = 0;
+  #wasSlow = false;
+
+  constructor(host: BlockingReadsHost) {
+    this.#host = host;
   }
-  const startedMs = performance.now();
-  try {
-    return readSync(descriptor, buffer, 0, buffer.length, position);
-  } catch {
-    // The caller's own read reports the error.
-    return 0;
-  } finally {
-    const elapsedMs = performance.now() - startedMs;
-    if (elapsedMs > CACHE_HIT_MS_MAX) onSlowRead(elapsedMs);
+
+  /** Reads into `buffer` if that is likely to be quick, and returns the bytes read. The caller reads the rest. */
+  tryRead(descriptor: number, buffer: Uint8Array, position: number): number {
+    const host = this.#host;
+    const startMs = host.nowMs();
+    if (buffer.length > READ_BYTES_MAX || startMs < this.#allowedAtMs) return 0;
+    let bytes = 0;
+    try {
+      bytes = host.read(descriptor, buffer, position);
+    } catch {
+      // The caller's own read reports the error.
+    }
+    const elapsedMs = host.nowMs() - startMs;
+    const isSlow = elapsedMs > CACHE_HIT_MS_MAX;
+    if (isSlow && this.#hasMissed()) {
+      const fullAtMs = startMs - BURST_MS / BLOCKED_SHARE;
+      this.#allowedAtMs =
+        Math.max(this.#allowedAtMs, fullAtMs) + Math.min(elapsedMs / BLOCKED_SHARE, elapsedMs + PAUSE_MS_MAX);
+    }
+    this.#wasSlow = isSlow;
+    return bytes;
+  }
+
+  /** Some file systems do not count blocks, but preemption rarely hits two reads in a row. */
+  #hasMissed(): boolean {
+    const before = this.#diskBlocks;
+    this.#diskBlocks = this.#host.diskBlocks();
+    return this.#wasSlow || this.#diskBlocks > before;
   }
 }
 
-function onSlowRead(elapsedMs: number): void {
-  if (diskBlocks === undefined) {
-    diskBlocks = process.resourceUsage().fsRead;
-    return;
-  }
-  slowMs += elapsedMs;
-  if (slowMs < SLOW_MS_MAX) return;
-  if (process.resourceUsage().fsRead > diskBlocks) pooledReadsLeft = POOLED_READS_AFTER_MISSES;
-  [slowMs, diskBlocks] = [0, undefined];
-}
+export const blockingReads: BlockingReads = new BlockingReads({
+  nowMs: () => performance.now(),
+  read: (descriptor, buffer, position) => readSync(descriptor, buffer, 0, buffer.length, position),
+  diskBlocks: () => process.resourceUsage().fsRead,
+});

@@ -67,6 +67,10 @@ class BoundedFile implements DiskFile {
     return this.#calls.run(() => this.#file.read(position, length, into, mode));
   }
 
+  tryRead(position: number, into: Uint8Array): boolean {
+    return this.#file.tryRead?.(position, into) === true;
+  }
+
   write(position: number, parts: readonly Uint8Array[]): Promise<void> {
     return this.#calls.run(() => this.#file.write(position, parts));
   }

@@ -5,7 +5,7 @@ import { platform, release, uptime } from 'node:os';
 import { dirname } from 'node:path';
 import { type Disk, DiskError, type DiskFile } from '../ports.ts';
 import { openFilesMax } from '../process/environment.ts';
-import { tryBlockingRead } from './blocking-reads.ts';
+import { blockingReads } from './blocking-reads.ts';
 import { DirectAppends, hasSafeDirectWrites } from './direct-appends.ts';
 import { beginCall, endCall, trackCall } from './disk-calls.ts';
 import { diskSpace } from './disk-space.ts';
@@ -96,7 +96,7 @@ class NodeFile implements DiskFile {
     // Allocate a dedicated buffer, not a slice of Node's shared Buffer pool. A caller that kept such a slice
     // would keep the whole pool block in memory, and could reach unrelated data through it.
     const buffer = into ?? Buffer.allocUnsafeSlow(length);
-    let done = mode === 'cached' ? tryBlockingRead(this.#handle.fd, buffer, position) : 0;
+    let done = mode === 'cached' ? blockingReads.tryRead(this.#handle.fd, buffer, position) : 0;
     while (done < length) {
       const { bytesRead } = await this.#diskCall(
         this.#handle.read(buffer, done, length - done, position + done),
@@ -105,6 +105,10 @@ class NodeFile implements DiskFile {
       done += bytesRead;
     }
     return new Uint8Array(buffer.buffer, buffer.byteOffset, done);
+  }
+
+  tryRead(position: number, into: Uint8Array): boolean {
+    return blockingReads.tryRead(this.#handle.fd, into, position) === into.length;
   }
 
   async write(position: number, parts: readonly Uint8Array[]): Promise<void> {

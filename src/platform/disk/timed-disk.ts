@@ -50,6 +50,10 @@ class TimedFile implements DiskFile {
     return this.#file.read(position, length, into, mode);
   }
 
+  tryRead(position: number, into: Uint8Array): boolean {
+    return this.#file.tryRead?.(position, into) === true;
+  }
+
   write(position: number, parts: readonly Uint8Array[]): Promise<void> {
     this.#latency.wrote(parts);
     return this.#file.write(position, parts);

@@ -7,6 +7,7 @@ import type { Disk, DiskFile, OpenOptions } from '../../platform/ports.ts';
 
 interface PooledFile {
   readonly file: Promise<DiskFile>;
+  opened: DiskFile | undefined;
   users: number;
   forgotten: boolean;
   /**
@@ -47,6 +48,18 @@ export class FilePool {
     }
   }
 
+  /** Like `DiskFile.tryRead`. It fails unless the file is open. */
+  tryRead(path: string, position: number, into: Uint8Array): boolean {
+    const pooled = this.#files.get(path);
+    if (!pooled?.opened?.tryRead?.(position, into)) return false;
+    // The order matters only to a pool that is about to close files.
+    if (2 * this.#files.size > this.#openFilesMax) {
+      this.#files.delete(path);
+      this.#files.set(path, pooled);
+    }
+    return true;
+  }
+
   /** Removes a file from the pool. It is closed when its last user finishes. */
   forget(path: string): void {
     const known = this.#files.get(path);
@@ -70,8 +83,15 @@ export class FilePool {
 
   #open(path: string, options: OpenOptions): PooledFile {
     const file = this.#disk.open(path, options);
-    const pooled: PooledFile = { file, users: 0, forgotten: false, mayBeMissing: !options.create };
-    const opened = () => {
+    const pooled: PooledFile = {
+      file,
+      opened: undefined,
+      users: 0,
+      forgotten: false,
+      mayBeMissing: !options.create,
+    };
+    const opened = (handle: DiskFile) => {
+      pooled.opened = handle;
       pooled.mayBeMissing = false;
     };
     file.then(opened, () => {

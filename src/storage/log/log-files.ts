@@ -105,6 +105,12 @@ export class LogFiles {
     return this.#overlayOf(baseOffset)?.read(position, length, readFile, into) ?? readFile();
   }
 
+  /** Like `DiskFile.tryRead`. */
+  tryRead(baseOffset: number, position: number, into: Uint8Array): boolean {
+    const isInFile = position + into.length <= (this.#overlayOf(baseOffset)?.position ?? Infinity);
+    return isInFile && this.#pool.tryRead(this.#segmentPath(baseOffset), position, into);
+  }
+
   write(baseOffset: number, position: number, parts: readonly Uint8Array[], mode: WriteMode): Promise<void> {
     const durable = mode !== 'unsynced';
     return this.#pool.use(this.#segmentPath(baseOffset), { create: true, durable }, (file) =>
