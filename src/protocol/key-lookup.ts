@@ -8,7 +8,7 @@ import {
   type LookupPage,
   type LookupPosition,
 } from './messages/lookup-keys.ts';
-import { newestFirst, newestOf } from './newest-record.ts';
+import { isNewer, newestFirst } from './newest-record.ts';
 import { readBatchHeader, splitBatches } from './record-batch.ts';
 import { decodeRecords, type RecordData } from './record-decoder.ts';
 
@@ -39,14 +39,14 @@ export async function findNewest(
   keys: readonly Uint8Array[],
 ): Promise<(FoundRecord | undefined)[]> {
   if (keys.length === 0) return [];
-  const found = await new Search(lookup, keys, undefined).run();
-  if (keys.length === 1) return [newestOf(found)];
-  const byKey = new Map<string, FoundRecord[]>();
-  for (const record of found) {
+  const newest = new Map<string, FoundRecord>();
+  // Each partition returns at most one record of a key, so the order of the comparisons does not matter.
+  for (const record of await new Search(lookup, keys, undefined).run()) {
     const text = textOf(record.key);
-    byKey.set(text, [...(byKey.get(text) ?? []), record]);
+    const known = newest.get(text);
+    if (!known || isNewer(record, known)) newest.set(text, record);
   }
-  return keys.map((key) => newestOf(byKey.get(textOf(key)) ?? []));
+  return keys.map((key) => newest.get(textOf(key)));
 }
 
 /** Returns the last `count` records of a key, oldest first, including tombstones. */
@@ -70,22 +70,23 @@ class Search {
   async run(): Promise<FoundRecord[]> {
     const { topicId, partitions } = await this.#send([], []);
     this.#topicId = topicId;
-    const found: FoundRecord[][] = [];
+    const found: FoundRecord[] = [];
     const unfinished: LookupPage[] = [];
     for (const page of partitions) {
       const records = recordsOf(page);
       const isFinal = page.errorCode === ERROR_CODE.NONE && page.compactedOffset <= page.endOffset;
-      if (isFinal && this.#isDone(page, records)) found.push(records);
+      if (isFinal && this.#isDone(page, records)) found.push(...records);
       else unfinished.push(page);
     }
     const work = async () => {
-      for (let page = unfinished.pop(); page; page = unfinished.pop()) found.push(await this.#finish(page));
+      for (let page = unfinished.pop(); page; page = unfinished.pop())
+        found.push(...(await this.#finish(page)));
     };
     if (unfinished.length > 0)
       await Promise.all(Array.from({ length: CONTINUED_PARTITIONS_MAX }, work)).finally(() =>
         unfinished.splice(0),
       );
-    return found.flat();
+    return found;
   }
 
   /** Reads the further pages of one partition. */

@@ -11,6 +11,7 @@ import { check, integer, object, ofType, type Rules, rule, withMethods } from '.
 import { forClient, type Serializer, string, type TextOrBytes, tagOf } from '../serde.ts';
 import { type Abortable, abortable } from '../waiting.ts';
 import type { LiveConnection } from './connection.ts';
+import { LookupBatches } from './lookup-batches.ts';
 import { READ_RULES, type ReadOptions } from './options.ts';
 
 /** The options of `client.get` and `client.getLast`. */
@@ -30,10 +31,6 @@ export interface CurrentRecord<K = TextOrBytes, V = string> extends ConsumerReco
 }
 
 const TIMEOUT_MS = 30_000;
-const BATCH_KEYS_MAX = 256;
-const BATCH_BYTES_MAX = 65_536;
-/** After these errors, the keys of a batch would fail one by one too. */
-const CONCERNS_ALL_KEYS = /^(UNKNOWN_TOPIC|UNSUPPORTED|SASL)/;
 
 const RULES: Rules<LookupOptions> = {
   ...READ_RULES,
@@ -54,21 +51,9 @@ interface Query {
   readonly timeoutMs: number;
 }
 
-interface Wanted {
-  readonly key: Uint8Array;
-  resolve(record: FoundRecord | undefined): void;
-  reject(error: unknown): void;
-}
-
-interface Batch extends Query {
-  readonly wanted: Wanted[];
-  bytes: number;
-}
-
 export class Lookups {
   readonly #connection: LiveConnection;
-  /** The batches that are not sent yet. A call never joins a request, which might miss an earlier write. */
-  readonly #unsent = new Map<string, Batch>();
+  readonly #batches = new LookupBatches();
 
   constructor(connection: LiveConnection) {
     this.#connection = connection;
@@ -83,7 +68,12 @@ export class Lookups {
     const { runtime } = this.#connection;
     const preparing = options.key?.prepare?.(topic);
     if (preparing) await abortable(preparing, options.signal);
-    const finding = this.#enqueue(query, keyBytes('get', topic, key, forClient(options.key, runtime)));
+    const bytes = keyBytes('get', topic, key, forClient(options.key, runtime));
+    const finding = this.#batches.add(`${query.isolationLevel} ${query.timeoutMs} ${topic}`, bytes, () => {
+      const endMs = runtime.clock.monotonicMs() + query.timeoutMs;
+      return (keys) =>
+        this.#run(query, (lookup) => findNewest(lookup, keys), endMs - runtime.clock.monotonicMs());
+    });
     const found = await (options.signal ? abortable(finding, options.signal) : finding);
     if (found === undefined || found.value === null) return undefined;
     return (await recordOf(topic, key, found, options, runtime)) as CurrentRecord<K, V> | undefined;
@@ -110,48 +100,12 @@ export class Lookups {
     return records;
   }
 
-  /** Adds a key to the request that is sent once the calling code has yielded. */
-  #enqueue(query: Query, key: Uint8Array): Promise<FoundRecord | undefined> {
-    const id = `${query.isolationLevel} ${query.timeoutMs} ${query.topic}`;
-    const batch = this.#unsent.get(id) ?? this.#openBatch(id, query);
-    return new Promise((resolve, reject) => {
-      batch.bytes += key.length;
-      if (batch.wanted.push({ key, resolve, reject }) === BATCH_KEYS_MAX || batch.bytes >= BATCH_BYTES_MAX)
-        this.#unsent.delete(id);
-    });
-  }
-
-  #openBatch(id: string, { topic, isolationLevel, timeoutMs }: Query): Batch {
-    const batch: Batch = { topic, isolationLevel, timeoutMs, wanted: [], bytes: 0 };
-    this.#unsent.set(id, batch);
-    void Promise.resolve().then(() => {
-      if (this.#unsent.get(id) === batch) this.#unsent.delete(id);
-      return this.#send(batch, batch.wanted);
-    });
-    return batch;
-  }
-
-  async #send(query: Query, wanted: readonly Wanted[]): Promise<void> {
-    const keys = wanted.map(({ key }) => key);
-    const startMs = this.#connection.runtime.clock.monotonicMs();
-    try {
-      const found = await this.#run(query, (lookup) => findNewest(lookup, keys));
-      for (const [i, { resolve }] of wanted.entries()) resolve(found[i]);
-    } catch (error) {
-      if (wanted.length === 1 || !(error instanceof KafkaError) || CONCERNS_ALL_KEYS.test(error.code)) {
-        for (const { reject } of wanted) reject(error);
-        return;
-      }
-      // One key, such as a key that the user may not read, must not fail the calls that shared its request.
-      const timeoutMs = Math.ceil(startMs + query.timeoutMs - this.#connection.runtime.clock.monotonicMs());
-      const middle = wanted.length >> 1;
-      for (const half of [wanted.slice(0, middle), wanted.slice(middle)])
-        void this.#send({ ...query, timeoutMs }, half);
-    }
-  }
-
-  /** Runs a search, and retries its requests until the time limit. */
-  #run<T>({ topic, isolationLevel, timeoutMs }: Query, find: (lookup: KeyLookup) => Promise<T>): Promise<T> {
+  /** Runs a search, and retries its requests for the time that is left of the limit. */
+  #run<T>(
+    { topic, isolationLevel, timeoutMs }: Query,
+    find: (lookup: KeyLookup) => Promise<T>,
+    leftMs = timeoutMs,
+  ): Promise<T> {
     const connection = this.#connection;
     let cause: KafkaError | undefined;
     let isOver = false;
@@ -187,15 +141,14 @@ export class Lookups {
       );
     return new Promise((resolve, reject) => {
       if (connection.closed) throw closedError('client');
-      const deadline = connection.deadlines.set(timeoutMs, () => {
+      const deadline = connection.deadlines.set(leftMs, () => {
         isOver = true;
         const message = `the lookup in ${topic} took longer than ${timeoutMs} ms${cause ? `: ${cause.message}` : ` (step: ${connection.step})`}`;
         reject(new ClientError('TIMED_OUT', message, { cause, retriable: true }));
       });
-      const cancel = () => connection.deadlines.cancel(deadline);
-      const finding = search();
-      finding.then(cancel, cancel);
-      finding.then(resolve, reject);
+      void search()
+        .then(resolve, reject)
+        .then(() => connection.deadlines.cancel(deadline));
     });
   }
 }

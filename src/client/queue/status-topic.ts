@@ -32,6 +32,7 @@ import type { AdminCalls } from '../admin/calls.ts';
 import { isUnknownTopic } from '../admin/retry.ts';
 import { parseExact } from '../exact-json.ts';
 import type { JsonContext } from '../json-options.ts';
+import { BATCH_KEYS_MAX, LookupBatches } from '../live/lookup-batches.ts';
 import type { WriteDeadline } from '../write-deadline.ts';
 import type { JobStateCounts } from './job-record-types.ts';
 import type { JobStatus } from './job-status.ts';
@@ -39,7 +40,6 @@ import { unsupported } from './unsupported.ts';
 
 const REQUEST_BYTES = 2 ** 20;
 const REQUEST_JOBS_MAX = 2_000;
-const LOOKUP_KEYS_MAX = 256;
 
 /** The outcome of a command. The job's later changes have at least `statusOffset` in the status topic. */
 export interface CommandResult extends JobResult {
@@ -122,6 +122,7 @@ export class StatusTopic {
   /** True once the cluster is known to have the feature level of job records. */
   hasRecords = false;
   readonly #calls: AdminCalls;
+  readonly #batches = new LookupBatches();
   readonly #ordered: Lane;
   /** The reports of workers overlap with the requests of callers, which may wait for a ticket to be written. */
   readonly #reports: Lane;
@@ -260,14 +261,17 @@ export class StatusTopic {
       send: (request) => this.#calls.cluster.sendHedged(LookupKeys, request),
       onFailure: (error) => Promise.reject(error),
     };
-    for (let at = 0; at < ids.length; at += LOOKUP_KEYS_MAX) {
-      const keys = ids.slice(at, at + LOOKUP_KEYS_MAX).map(textBytes);
-      const records = await this.#calls.retry(() =>
+    const find = (keys: Uint8Array[]) =>
+      this.#calls.retry(() =>
         this.#calls.cluster
           .acrossSwitch(() => findNewest(lookup, keys))
-          .catch((error) => (isUnknownTopic(error) ? keys.map(() => undefined) : Promise.reject(error))),
+          .catch((error) => (isUnknownTopic(error) ? [] : Promise.reject(error))),
       );
-      found.push(...records);
+    for (let at = 0; at < ids.length; at += BATCH_KEYS_MAX) {
+      const finding = ids
+        .slice(at, at + BATCH_KEYS_MAX)
+        .map((id) => this.#batches.add('', textBytes(id), () => find));
+      found.push(...(await Promise.all(finding)));
     }
     return found;
   }

@@ -1,7 +1,8 @@
 /** Tracked jobs, flows and the controls of a whole queue, on the simulated cluster. */
 
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type JobStatus, json, string, UnrecoverableError } from '../../../src/client/index.ts';
+import { KeyLookups } from '../../../src/server/apis/key-lookups.ts';
 import { NO_BACKOFF, never, range, simulatedQueue } from './simulated-queue.ts';
 
 const fail = (message: string) => Promise.reject(new Error(message));
@@ -49,6 +50,18 @@ describe('the status of a job', () => {
     await wait(7_000);
     expect([await run(queue.getJob('one')), page.get('one')]).toEqual([undefined, undefined]);
     expect(await run(codeOf(queue.waitForJob('one')))).toMatch(/^JOB_NOT_FOUND/);
+  });
+
+  test('shares the requests of `getJob` with the calls that are made together', async () => {
+    const { queue, run } = await simulatedQueue();
+    const ids = Array.from({ length: 50 }, (_, index) => `job${index}`);
+    await run(Promise.all(ids.map((jobId) => queue.add(jobId, { jobId }))));
+    const serve = vi.spyOn(KeyLookups.prototype, 'serve');
+    onTestFinished(() => serve.mockRestore());
+    const jobs = await run(Promise.all([...ids, 'unknown'].map((id) => queue.getJob(id))));
+    expect(jobs.map((job) => job?.value)).toEqual([...ids, undefined]);
+    // One request reads the statuses, and one the contents.
+    expect(serve).toHaveBeenCalledTimes(2);
   });
 
   test('costs a queue without tracked jobs no topic', async () => {

@@ -1,0 +1,65 @@
+/** Lets the lookups that an application starts together share requests. */
+
+import { KafkaError } from '../../protocol/errors.ts';
+import type { FoundRecord } from '../../protocol/key-lookup.ts';
+
+export const BATCH_KEYS_MAX = 256;
+const BATCH_BYTES_MAX = 65_536;
+/** After these errors, as after retriable ones, the keys of a batch would fail one by one too. */
+const CONCERNS_ALL_KEYS = /^(UNSUPPORTED|SASL)/;
+
+/** Returns the newest record of each key. It handles retries. */
+type Find = (keys: Uint8Array[]) => Promise<(FoundRecord | undefined)[]>;
+
+interface Wanted {
+  readonly key: Uint8Array;
+  resolve(record: FoundRecord | undefined): void;
+  reject(error: unknown): void;
+}
+
+interface Batch {
+  readonly wanted: Wanted[];
+  bytes: number;
+}
+
+export class LookupBatches {
+  /** The batches that are not sent yet. A call never joins a request, which might miss an earlier write. */
+  readonly #unsent = new Map<string, Batch>();
+
+  /**
+   * Adds a key to the batch that is sent once the calling code has yielded.
+   * @param id Equal for the calls that may share a request
+   * @param begin Called once per batch
+   */
+  add(id: string, key: Uint8Array, begin: () => Find): Promise<FoundRecord | undefined> {
+    const batch = this.#unsent.get(id) ?? this.#open(id, begin);
+    return new Promise((resolve, reject) => {
+      batch.bytes += key.length;
+      if (batch.wanted.push({ key, resolve, reject }) === BATCH_KEYS_MAX || batch.bytes >= BATCH_BYTES_MAX)
+        this.#unsent.delete(id);
+    });
+  }
+
+  #open(id: string, begin: () => Find): Batch {
+    const batch: Batch = { wanted: [], bytes: 0 };
+    this.#unsent.set(id, batch);
+    void Promise.resolve().then(() => {
+      if (this.#unsent.get(id) === batch) this.#unsent.delete(id);
+      void send(begin(), batch.wanted);
+    });
+    return batch;
+  }
+}
+
+async function send(find: Find, wanted: Wanted[]): Promise<void> {
+  try {
+    const found = await find(wanted.map(({ key }) => key));
+    for (const [i, { resolve }] of wanted.entries()) resolve(found[i]);
+  } catch (error) {
+    const middle = wanted.length >> 1;
+    // One key, such as a key that the user may not read, must not fail the calls that shared its request.
+    if (middle && error instanceof KafkaError && !error.retriable && !CONCERNS_ALL_KEYS.test(error.code))
+      for (const half of [wanted.splice(0, middle), wanted]) void send(find, half);
+    else for (const { reject } of wanted) reject(error);
+  }
+}
