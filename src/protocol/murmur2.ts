@@ -12,11 +12,11 @@ export function partitionOfKey(key: Uint8Array, partitionCount: number): number 
  * MurmurHash2 (32 bit, seed 0x9747b28c) as a signed number, as the Java client hashes keys: equal keys share a
  * partition, whichever client writes them.
  */
-export function murmur2(data: Uint8Array): number {
-  const { length } = data;
+export function murmur2(data: Uint8Array, start = 0, length = data.length): number {
   let h = MURMUR2_SEED ^ length;
-  const tail = length & ~3;
-  for (let i = 0; i < tail; i += 4) {
+  const rest = length & 3;
+  const tail = start + length - rest;
+  for (let i = start; i < tail; i += 4) {
     let k =
       (data[i] as number) |
       ((data[i + 1] as number) << 8) |
@@ -26,7 +26,6 @@ export function murmur2(data: Uint8Array): number {
     k = Math.imul(k ^ (k >>> 24), MURMUR2_FACTOR);
     h = Math.imul(h, MURMUR2_FACTOR) ^ k;
   }
-  const rest = length - tail;
   if (rest === 3) h ^= (data[tail + 2] as number) << 16;
   if (rest >= 2) h ^= (data[tail + 1] as number) << 8;
   if (rest >= 1) h = Math.imul(h ^ (data[tail] as number), MURMUR2_FACTOR);

@@ -514,6 +514,10 @@ export class OdradekNode {
         this.raft.role === 'leader'
           ? this.raft.commitIndex
           : (await this.#link.send(DescribeQuorum, {}, timeoutMs)).highWatermark,
+      localReadIndex: () => {
+        const { raft } = this;
+        return raft.voters.length === 1 && raft.isVoter && raft.canPropose ? raft.commitIndex : undefined;
+      },
       // The barrier shares one read among all its callers, so the read need not wait for others.
       readIndex: async (timeoutMs) =>
         this.raft.role === 'leader'

@@ -4,11 +4,13 @@ import type { MetadataImage, TopicImage } from '../../cluster/metadata/image.ts'
 import type { LeaderClient } from '../../cluster/metadata/leader-client.ts';
 import { isStatusTopic } from '../../cluster/metadata/queue-topics.ts';
 import { asError } from '../../platform/as-error.ts';
+import { allOf, andThen, isPromise, type MaybePromise } from '../../platform/maybe-promise.ts';
 import { sleep } from '../../platform/time/retry.ts';
-import { KafkaError } from '../../protocol/errors.ts';
+import { ERROR_CODE, KafkaError } from '../../protocol/errors.ts';
 import type {
   LookupKeysRequest,
   LookupKeysResponse,
+  LookupPage,
   LookupPosition,
 } from '../../protocol/messages/lookup-keys.ts';
 import type { JobTracker } from '../../queues/jobs/tracker.ts';
@@ -41,13 +43,26 @@ const EMPTY_PAGE = {
 export interface KeyLookupsOptions extends Omit<LeaderLookupsOptions, 'isCommitting'> {
   readonly nodeId: number;
   readonly leaders: Pick<LeaderClient, 'lookupKeys'>;
-  readonly catchUp: Pick<MetadataCatchUp, 'confirm'>;
+  readonly catchUp: Pick<MetadataCatchUp, 'confirm' | 'isCurrent'>;
   readonly access: Pick<AccessControl, 'endUserOf'>;
   readonly endUsers: EndUserLimiter;
   readonly jobs: Pick<JobTracker, 'settled'>;
   readonly quota: Pick<ClientThrottle, 'pushAllowance' | 'chargePush'>;
   image(): MetadataImage;
 }
+
+interface ClientCall {
+  readonly request: LookupKeysRequest;
+  readonly from: RequestContext;
+  readonly isScoped: boolean;
+  /** The end user, if the caller is one. */
+  readonly user: string | undefined;
+  /** The time until which the call may be throttled. */
+  readonly deadlineMs: number;
+}
+
+const hasNews = ({ errorCode, records, isComplete, compactedOffset, endOffset }: LookupPage): boolean =>
+  errorCode !== ERROR_CODE.NONE || records.length > 0 || !isComplete || compactedOffset > endOffset;
 
 export class KeyLookups {
   readonly #options: KeyLookupsOptions;
@@ -64,7 +79,11 @@ export class KeyLookups {
    * @param isScoped true if a key pattern limits the caller, who then gets only the public view of a status topic
    * @throws KafkaError
    */
-  serve(request: LookupKeysRequest, from: RequestContext, isScoped: boolean): Promise<LookupKeysResponse> {
+  serve(
+    request: LookupKeysRequest,
+    from: RequestContext,
+    isScoped: boolean,
+  ): MaybePromise<LookupKeysResponse> {
     // A node that names the leader epochs has already routed the request with current metadata.
     if (isPeer(from) && !isScoped && (request.partitions[0]?.currentLeaderEpoch ?? -1) >= 0) {
       const maxBytes = Math.min(request.maxBytes, RESPONSE_BYTES_MAX);
@@ -72,31 +91,31 @@ export class KeyLookups {
     }
     const user = this.#options.access.endUserOf(from);
     const deadlineMs = this.#options.clock.monotonicMs() + THROTTLE_MS_MAX;
-    const run = () => this.#serveClient(request, from, isScoped, user, deadlineMs);
-    if (user === undefined) return run();
+    const call = { request, from, isScoped, user, deadlineMs };
+    if (user === undefined) return this.#admit(call);
     // The cost is known only afterwards, so concurrent lookups of one user would all pass its limit.
-    const response = this.#turns.get(user)?.then(run) ?? run();
+    const previous = this.#turns.get(user);
+    const response = previous ? previous.then(() => this.#admit(call)) : this.#admit(call);
+    if (!isPromise(response)) return response;
     const leave = () => this.#turns.get(user) === turn && this.#turns.delete(user);
     const turn: Promise<unknown> = response.then(leave, leave);
     this.#turns.set(user, turn);
     return response;
   }
 
-  async #serveClient(
-    request: LookupKeysRequest,
-    from: RequestContext,
-    isScoped: boolean,
-    user: string | undefined,
-    deadlineMs: number,
-  ): Promise<LookupKeysResponse> {
-    const { catchUp, image, quota, endUsers, timers } = this.#options;
-    for (let waitMs = this.#throttleMs(from, user, deadlineMs); waitMs > 0; ) {
-      await sleep(timers, waitMs);
-      waitMs = this.#throttleMs(from, user, deadlineMs);
-    }
-    if (from.caller.closed) throw new KafkaError('BROKER_NOT_AVAILABLE', 'the session has ended');
+  #admit(call: ClientCall): MaybePromise<LookupKeysResponse> {
+    const { catchUp, timers } = this.#options;
+    const waitMs = this.#throttleMs(call);
+    if (waitMs > 0) return sleep(timers, waitMs).then(() => this.#admit(call));
+    if (call.from.caller.closed) throw new KafkaError('BROKER_NOT_AVAILABLE', 'the session has ended');
     // Without this, a deposed leader or a missing partition could hide an acknowledged write.
-    await catchUp.confirm();
+    return catchUp.isCurrent()
+      ? this.#serveClient(call)
+      : catchUp.confirm().then(() => this.#serveClient(call));
+  }
+
+  #serveClient({ request, from, isScoped, user }: ClientCall): MaybePromise<LookupKeysResponse> {
+    const { image, quota, endUsers } = this.#options;
     const topic = lookupTopic(image(), request);
     if ('isAwaited' in topic) return { topicId: topic.id, costBytes: 0, partitions: [EMPTY_PAGE] };
     const wanted = Math.min(
@@ -105,20 +124,23 @@ export class KeyLookups {
       quota.pushAllowance(from)?.bytes ?? Infinity,
     );
     const maxBytes = Math.max(from.reserveResponse(wanted), Math.min(wanted, RESPONSE_BYTES_MIN));
-    const found = await this.#fromLeaders(topic, request, maxBytes);
-    const response =
-      isScoped && isStatusTopic(topic) ? { ...found, partitions: found.partitions.map(publicPage) } : found;
-    let bytes = 0;
-    for (const { records } of response.partitions) for (const { length } of records) bytes += length;
-    if (bytes > 0 && !isPeer(from)) quota.chargePush(from, bytes);
-    if (user === undefined) return response;
-    endUsers.charge(user, { workMs: response.costBytes / COST_BYTES_PER_MS, roundTrips: 2 });
-    // The cost depends on the records of other users.
-    return { ...response, costBytes: 0 };
+    return andThen(this.#fromLeaders(topic, request, maxBytes), ({ topicId, costBytes, partitions: all }) => {
+      // No read continues from the complete page of such a request, so an empty one says nothing.
+      const isFinal = request.isBackward && request.skipsOpenTransactions && request.partitions.length === 0;
+      const pages = isFinal ? all.filter(hasNews) : all;
+      const partitions = isScoped && isStatusTopic(topic) ? pages.map(publicPage) : pages;
+      let bytes = 0;
+      for (const { records } of partitions) for (const { length } of records) bytes += length;
+      if (bytes > 0 && !isPeer(from)) quota.chargePush(from, bytes);
+      if (user === undefined) return { topicId, costBytes, partitions };
+      endUsers.charge(user, { workMs: costBytes / COST_BYTES_PER_MS, roundTrips: 2 });
+      // The cost depends on the records of other users.
+      return { topicId, costBytes: 0, partitions };
+    });
   }
 
   /** Returns the time for which the caller must wait. @throws KafkaError if that would pass the deadline */
-  #throttleMs(from: RequestContext, user: string | undefined, deadlineMs: number): number {
+  #throttleMs({ from, user, deadlineMs }: ClientCall): number {
     const { clock, quota, endUsers } = this.#options;
     const delay = user === undefined ? undefined : endUsers.delayOf(user);
     const waitMs = delay?.waitMs ?? (isPeer(from) ? 0 : (quota.pushAllowance(from)?.waitMs ?? 0));
@@ -128,43 +150,40 @@ export class KeyLookups {
     throw new KafkaError('THROTTLING_QUOTA_EXCEEDED', `${limit} is exhausted for the next ${waitMs} ms`);
   }
 
-  async #fromLeaders(
+  #fromLeaders(
     topic: TopicImage,
     request: LookupKeysRequest,
     bytesMax: number,
-  ): Promise<LookupKeysResponse> {
+  ): MaybePromise<LookupKeysResponse> {
     const byLeader = new Map<number, LookupPosition[]>();
     const count = request.partitions.length || topic.partitions.length;
     for (let index = 0; index < count; index++) {
       const { partition = index, offset = -1, leaderEpoch = -1 } = request.partitions[index] ?? {};
       const { leader = -1, leaderEpoch: currentLeaderEpoch = -1 } = topic.partitions[partition] ?? {};
-      const positions = byLeader.get(leader) ?? [];
-      byLeader.set(leader, positions);
-      positions.push({ partition, currentLeaderEpoch, offset, leaderEpoch });
+      const position = { partition, currentLeaderEpoch, offset, leaderEpoch };
+      if (!byLeader.get(leader)?.push(position)) byLeader.set(leader, [position]);
     }
+    const { nodeId } = this.#options;
     const topicId = topic.id;
     const maxBytes = Math.max(1, Math.floor(bytesMax / byLeader.size));
-    const parts = await Promise.all(
-      Array.from(byLeader, ([leader, partitions]) =>
-        this.#fromLeader(leader, topicId, { ...request, topicId, partitions, maxBytes }),
-      ),
-    );
-    return {
+    const parts: MaybePromise<LookupKeysResponse>[] = [];
+    for (const [leader, partitions] of byLeader)
+      if (leader !== nodeId)
+        parts.push(this.#fromPeer(leader, topicId, { ...request, topicId, partitions, maxBytes }));
+    // This node reads last, so that it does not delay the other leaders.
+    const partitions = byLeader.get(nodeId);
+    if (partitions) parts.push(this.#serveLocally(topicId, { ...request, partitions, maxBytes }));
+    if (parts.length === 1) return parts[0] as MaybePromise<LookupKeysResponse>;
+    return andThen(allOf(parts), (responses) => ({
       topicId,
-      costBytes: parts.reduce((sum, { costBytes }) => sum + costBytes, 0),
-      partitions: parts.flatMap(({ partitions }) => partitions),
-    };
+      costBytes: responses.reduce((sum, { costBytes }) => sum + costBytes, 0),
+      partitions: responses.flatMap((response) => response.partitions),
+    }));
   }
 
-  async #fromLeader(
-    leader: number,
-    topicId: string,
-    request: LookupKeysRequest,
-  ): Promise<LookupKeysResponse> {
-    const { nodeId, leaders } = this.#options;
-    if (leader === nodeId) return this.#serveLocally(topicId, request);
+  async #fromPeer(leader: number, topicId: string, request: LookupKeysRequest): Promise<LookupKeysResponse> {
     try {
-      return await leaders.lookupKeys(leader, request);
+      return await this.#options.leaders.lookupKeys(leader, request);
     } catch (error) {
       // The leader may also lack the topic still. Whatever the reason, another attempt can succeed.
       const message = leader < 0 ? null : `the leader, node ${leader}, failed: ${asError(error).message}`;
@@ -175,7 +194,7 @@ export class KeyLookups {
     }
   }
 
-  #serveLocally(topicId: string, request: LookupKeysRequest): Promise<LookupKeysResponse> {
+  #serveLocally(topicId: string, request: LookupKeysRequest): MaybePromise<LookupKeysResponse> {
     const { image, jobs } = this.#options;
     if (!image().topics.get(topicId)?.config.jobs) return this.#local.serve(topicId, request);
     // The job commands of a transaction change the statuses only after its commit.

@@ -22,6 +22,8 @@ export interface MetadataBarrierOptions {
   image(): MetadataImage;
   /** Asks the controller for a commit index that it has confirmed with the voters. */
   readIndex(timeoutMs: number): Promise<number>;
+  /** The commit index if this node is the only voter and has committed an entry as leader, so that it needs no check. */
+  localReadIndex(): number | undefined;
 }
 
 /** The callers that arrived during the same attempt. */
@@ -50,10 +52,17 @@ export class MetadataBarrier {
    * @throws KafkaError BROKER_NOT_AVAILABLE
    */
   pass(): Promise<void> {
+    if (this.isPassed()) return Promise.resolve();
     this.#next ??= groupUntil(this.#options.clock.monotonicMs() + WAIT_MS_MAX);
     const { passed } = this.#next;
     if (!this.#isRunning) void this.#run();
     return passed;
+  }
+
+  /** True if this node is known to have applied all committed metadata, without asking another node. */
+  isPassed(): boolean {
+    const index = this.#options.localReadIndex();
+    return index !== undefined && this.#options.image().index >= index;
   }
 
   onApplied(image: MetadataImage): void {

@@ -67,6 +67,11 @@ export class MetadataCatchUp {
     return this.#barrier.pass();
   }
 
+  /** True if `confirm` is unnecessary right now. */
+  isCurrent(): boolean {
+    return this.#barrier.isPassed();
+  }
+
   /**
    * Waits until the metadata image satisfies `isKnown`, this node has caught up with the controller, or the
    * wait times out. Returns undefined if `isKnown` is already true. At most one request to the controller is

@@ -1,10 +1,11 @@
 /** Serves LookupKeys for one partition that this broker leads. Each instance lasts for one leader epoch. */
 
+import { isPromise, type MaybePromise } from '../../platform/maybe-promise.ts';
 import { Pause } from '../../platform/time/pause.ts';
 import { ERROR_CODE, type ErrorName, KafkaError } from '../../protocol/errors.ts';
 import type { LookupPage, LookupPosition } from '../../protocol/messages/lookup-keys.ts';
 import type { KeyQuery, LookupBudget } from '../log/keys/key-query.ts';
-import { lookUp } from '../log/keys/lookup.ts';
+import { type LookupResult, lookUp } from '../log/keys/lookup.ts';
 import { findDivergence } from './divergence.ts';
 import type { PartitionHost } from './host.ts';
 import type { PartitionLeaderCore } from './partition-leader-core.ts';
@@ -49,60 +50,84 @@ export class KeyReader {
   }
 
   /** Reads one page, which includes every record that was acknowledged before the call. @throws KafkaError */
-  async read(position: LookupPosition, read: KeyRead): Promise<LookupPage> {
+  read(position: LookupPosition, read: KeyRead): MaybePromise<LookupPage> {
     const log = this.#log;
-    const { query, budget, deadlineMs } = read;
     // A new leader's high watermark may be below records that its predecessor acknowledged (KIP-207).
     const ackedOffset = Math.max(this.#core.epochStartOffset, this.leaderAckedOffset);
-    if (log.highWatermark < ackedOffset)
-      await this.#until(
-        () => log.highWatermark >= ackedOffset,
-        deadlineMs,
-        'its latest records to be replicated',
-      );
-    for (;;) {
-      const { offset, partition } = position;
-      const { logStartOffset } = log;
-      const stopsAtOpen = query.isReadCommitted && !query.skipsOpenTransactions;
-      const endOffset = stopsAtOpen ? log.lastStableOffset : log.highWatermark;
-      const divergingEpoch = (offset >= 0 && findDivergence(log, offset, position.leaderEpoch)) || null;
-      if (divergingEpoch || offset > log.logEndOffset) {
-        const isLost = await this.#host.isLeader(this.#owner, this.#core.leaderEpoch);
-        const page = failedPage(partition, isLost ? 'OFFSET_OUT_OF_RANGE' : 'NOT_LEADER_OR_FOLLOWER');
-        return isLost ? { ...page, divergingEpoch, endOffset, logStartOffset } : page;
-      }
-      if (offset >= 0 && offset < logStartOffset && !query.isBackward)
-        return { ...failedPage(partition, 'OFFSET_OUT_OF_RANGE'), endOffset, logStartOffset };
-      const from = query.isBackward || offset < 0 ? logStartOffset : offset;
-      const to = query.isBackward && offset >= 0 ? Math.min(offset, endOffset) : endOffset;
-      const { responseBytes } = budget;
-      const found = await lookUp(log, query, from, to, budget).catch((error: unknown) => {
-        // Retention may have deleted the records during the read.
-        if (this.#isOver || log.logStartOffset > logStartOffset) return undefined;
-        throw error;
-      });
-      const isSettled = !found?.skipped.size || (await this.#areStillOpen(found.skipped, read));
-      // A follower may have truncated the log meanwhile.
-      if (this.#isOver) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
-      if (found && isSettled) {
-        const { records, isComplete, nextOffset } = found;
-        return {
-          partition,
-          errorCode: ERROR_CODE.NONE,
-          errorMessage: null,
-          divergingEpoch: null,
-          records,
-          isComplete,
-          nextOffset,
-          leaderEpoch: log.epochAt(nextOffset - 1),
-          endOffset,
-          endLeaderEpoch: log.epochAt(endOffset - 1),
-          logStartOffset,
-          compactedOffset: log.compactedOffset,
-        };
-      }
-      budget.responseBytes = responseBytes;
+    if (this.#isOver) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    if (log.highWatermark >= ackedOffset) return this.#attempt(position, read);
+    const isReplicated = () => log.highWatermark >= ackedOffset;
+    return this.#until(isReplicated, read.deadlineMs, 'its latest records to be replicated').then(() =>
+      this.#attempt(position, read),
+    );
+  }
+
+  #attempt(position: LookupPosition, read: KeyRead): MaybePromise<LookupPage> {
+    const log = this.#log;
+    const { query, budget } = read;
+    const { offset, partition } = position;
+    const { logStartOffset } = log;
+    const stopsAtOpen = query.isReadCommitted && !query.skipsOpenTransactions;
+    const endOffset = stopsAtOpen ? log.lastStableOffset : log.highWatermark;
+    const divergingEpoch = (offset >= 0 && findDivergence(log, offset, position.leaderEpoch)) || null;
+    if (divergingEpoch || offset > log.logEndOffset)
+      return this.#outOfRange(partition, { divergingEpoch, endOffset, logStartOffset });
+    if (offset >= 0 && offset < logStartOffset && !query.isBackward)
+      return { ...failedPage(partition, 'OFFSET_OUT_OF_RANGE'), endOffset, logStartOffset };
+    const from = query.isBackward || offset < 0 ? logStartOffset : offset;
+    const to = query.isBackward && offset >= 0 ? Math.min(offset, endOffset) : endOffset;
+    const found = lookUp(log, query, from, to, budget);
+    return isPromise(found) || found.skipped.size > 0
+      ? this.#settle(found, position, read, endOffset, logStartOffset)
+      : this.#page(partition, found, endOffset, logStartOffset);
+  }
+
+  async #outOfRange(partition: number, details: Partial<LookupPage>): Promise<LookupPage> {
+    return (await this.#host.isLeader(this.#owner, this.#core.leaderEpoch))
+      ? { ...failedPage(partition, 'OFFSET_OUT_OF_RANGE'), ...details }
+      : failedPage(partition, 'NOT_LEADER_OR_FOLLOWER');
+  }
+
+  /** Waits for a lookup, and repeats it if its result is outdated by then. */
+  async #settle(
+    finding: MaybePromise<LookupResult>,
+    position: LookupPosition,
+    read: KeyRead,
+    endOffset: number,
+    logStartOffset: number,
+  ): Promise<LookupPage> {
+    let found: LookupResult | undefined;
+    try {
+      found = await finding;
+    } catch (error) {
+      // Retention may have deleted the records during the read.
+      if (!this.#isOver && this.#log.logStartOffset <= logStartOffset) throw error;
     }
+    const isSettled = !found?.skipped.size || (await this.#areStillOpen(found.skipped, read));
+    // A follower may have truncated the log meanwhile.
+    if (this.#isOver) throw new KafkaError('NOT_LEADER_OR_FOLLOWER');
+    if (found && isSettled) return this.#page(position.partition, found, endOffset, logStartOffset);
+    for (const { length } of found?.records ?? []) read.budget.responseBytes += length;
+    return this.#attempt(position, read);
+  }
+
+  #page(partition: number, found: LookupResult, endOffset: number, logStartOffset: number): LookupPage {
+    const log = this.#log;
+    const { records, isComplete, nextOffset } = found;
+    return {
+      partition,
+      errorCode: ERROR_CODE.NONE,
+      errorMessage: null,
+      divergingEpoch: null,
+      records,
+      isComplete,
+      nextOffset,
+      leaderEpoch: log.epochAt(nextOffset - 1),
+      endOffset,
+      endLeaderEpoch: log.epochAt(endOffset - 1),
+      logStartOffset,
+      compactedOffset: log.compactedOffset,
+    };
   }
 
   /**

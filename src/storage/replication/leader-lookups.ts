@@ -1,6 +1,7 @@
 /** Serves the part of a LookupKeys request that concerns this broker's partitions, within one budget. */
 
 import { boundedLogger } from '../../platform/logging/bounded-logger.ts';
+import { andThen, isPromise, type MaybePromise } from '../../platform/maybe-promise.ts';
 import { silentMeter } from '../../platform/metrics/silent-meter.ts';
 import type { Clock, Counter, Logger, Meter, Timers } from '../../platform/ports.ts';
 import { sleep } from '../../platform/time/retry.ts';
@@ -10,6 +11,7 @@ import type {
   LookupKeysRequest,
   LookupKeysResponse,
   LookupPage,
+  LookupPosition,
 } from '../../protocol/messages/lookup-keys.ts';
 import { type KeyQuery, KeySelection, type LookupBudget, textOf } from '../log/keys/key-query.ts';
 import { failedPage, type KeyRead } from './key-reader.ts';
@@ -23,6 +25,8 @@ const WORK_BYTES_MAX = 4 * 2 ** 20;
 const CATCH_UP_BYTES_MAX = 16 * 2 ** 20;
 /** The work that each partition counts as, however little it holds. */
 const PARTITION_COST_BYTES = 256;
+/** The partitions of a request that wait for the disk at the same time. */
+const OVERLAPPING_PARTITIONS_MAX = 8;
 /** The longest wait of a request for replication, transaction markers and the scan rate together. */
 const WAIT_MS_MAX = 2000;
 
@@ -51,8 +55,8 @@ export class LeaderLookups {
   }
 
   /** Reads the listed partitions, and returns their errors as codes. */
-  async serve(topicId: string, request: LookupKeysRequest): Promise<LookupKeysResponse> {
-    const { clock, replicas, isCommitting } = this.#options;
+  serve(topicId: string, request: LookupKeysRequest): MaybePromise<LookupKeysResponse> {
+    const { clock, isCommitting } = this.#options;
     const deadlineMs = clock.monotonicMs() + WAIT_MS_MAX;
     let scannedBytes = 0;
     const budget: LookupBudget = {
@@ -71,25 +75,48 @@ export class LeaderLookups {
       },
     };
     const read = { query: queryOf(request), budget, deadlineMs, isCommitting };
-    const partitions: LookupPage[] = [];
-    for (const position of request.partitions) {
-      const replica = replicas.partition(topicId, position.partition);
-      if (replica?.opening) await replica.opening;
-      try {
-        const led = replica?.ledFor(position.currentLeaderEpoch, -1) ?? 'NOT_LEADER_OR_FOLLOWER';
-        partitions.push(
-          typeof led === 'object' ? await led.keys.read(position, read) : failedPage(position.partition, led),
-        );
-      } catch (error) {
-        if (!(error instanceof KafkaError)) throw error;
-        partitions.push(failedPage(position.partition, error.code, error.message));
+    return andThen(this.#readFrom(0, topicId, request, read), (partitions) => {
+      this.#lookups.add();
+      if (scannedBytes !== 0) this.#scannedBytes.add(scannedBytes);
+      if (scannedBytes >= WORK_BYTES_MAX / 2) this.#adviseIndex(topicId, request);
+      const costBytes = WORK_BYTES_MAX - budget.workBytes + partitions.length * PARTITION_COST_BYTES;
+      return { topicId, costBytes, partitions };
+    });
+  }
+
+  /** Reads the partitions from the one at `first` on, and appends their pages to `pages`. */
+  #readFrom(
+    first: number,
+    topicId: string,
+    request: LookupKeysRequest,
+    read: KeyRead,
+    pages: LookupPage[] = [],
+  ): MaybePromise<LookupPage[]> {
+    const { isBackward, filter } = read.query;
+    const waiting: Promise<void>[] = [];
+    let next = first;
+    while (next < request.partitions.length) {
+      const index = next++;
+      const position = request.partitions[index] as LookupPosition;
+      const replica = this.#options.replicas.partition(topicId, position.partition);
+      const page = replica?.opening
+        ? replica.opening.then(() => pageOf(replica, position, read))
+        : pageOf(replica, position, read);
+      if (!isPromise(page)) {
+        pages[index] = page;
+        continue;
       }
+      waiting.push(
+        page.then((found) => {
+          pages[index] = found;
+        }),
+      );
+      // Only lookups of exact keys in an index overlap. Others use up the budget one partition after the other.
+      const mayOverlap = isBackward && filter?.prefixes.size === 0 && replica?.log?.config.hasKeyIndex;
+      if (!mayOverlap || waiting.length === OVERLAPPING_PARTITIONS_MAX) break;
     }
-    this.#lookups.add();
-    this.#scannedBytes.add(scannedBytes);
-    if (scannedBytes >= WORK_BYTES_MAX / 2) this.#adviseIndex(topicId, request);
-    const costBytes = WORK_BYTES_MAX - budget.workBytes + partitions.length * PARTITION_COST_BYTES;
-    return { topicId, costBytes, partitions };
+    if (waiting.length === 0) return pages;
+    return Promise.all(waiting).then(() => this.#readFrom(next, topicId, request, read, pages));
   }
 
   #paceScan(bytes: number, topic: string, deadlineMs: number): Promise<void> | undefined {
@@ -121,6 +148,26 @@ export class LeaderLookups {
         'Lookups by key scan this topic; set key.index.enable=true on it',
       );
   }
+}
+
+function pageOf(
+  replica: ReturnType<ReplicaManager['partition']>,
+  position: LookupPosition,
+  read: KeyRead,
+): MaybePromise<LookupPage> {
+  const led = replica?.ledFor(position.currentLeaderEpoch, -1) ?? 'NOT_LEADER_OR_FOLLOWER';
+  if (typeof led !== 'object') return failedPage(position.partition, led);
+  try {
+    const page = led.keys.read(position, read);
+    return isPromise(page) ? page.catch((error) => pageAfter(error, position)) : page;
+  } catch (error) {
+    return pageAfter(error, position);
+  }
+}
+
+function pageAfter(error: unknown, { partition }: LookupPosition): LookupPage {
+  if (!(error instanceof KafkaError)) throw error;
+  return failedPage(partition, error.code, error.message);
 }
 
 function queryOf(request: LookupKeysRequest): KeyQuery {

@@ -26,6 +26,19 @@ export function valuesIn({ records }: LookupPage): (string | null | undefined)[]
   return batches.flatMap((batch) => decodeRecords(batch)).map(textOf);
 }
 
+const DEFAULTS = {
+  topic: TOPIC,
+  partitions: [],
+  keys: [],
+  keyPrefixes: [],
+  isBackward: false,
+  newestOnly: false,
+  isolationLevel: 1,
+  skipsOpenTransactions: false,
+  maxRecords: 1000,
+  maxBytes: 2 ** 20,
+};
+
 interface Options {
   readonly nodes?: number;
   readonly partitions?: number;
@@ -80,21 +93,9 @@ async function start({ nodes = 1, partitions = 1, topicConfig = {}, config = {} 
     last: async (key: string, count: number, nodeId = 1) =>
       (await findLast(lookupAt(nodeId), Buffer.from(key), count)).map(textOf),
     /** Sends one forward request, and returns its first page. */
-    page: async (request: Partial<LookupKeysRequest>, nodeId = 1) => {
-      const defaults = {
-        topic: TOPIC,
-        partitions: [],
-        keys: [],
-        keyPrefixes: [],
-        isBackward: false,
-        newestOnly: false,
-        isolationLevel: 1,
-        skipsOpenTransactions: false,
-        maxRecords: 1000,
-        maxBytes: 2 ** 20,
-      };
-      return (await call({ ...defaults, ...request }, nodeId)).partitions[0] as LookupPage;
-    },
+    page: async (request: Partial<LookupKeysRequest>, nodeId = 1) =>
+      (await call({ ...DEFAULTS, ...request }, nodeId)).partitions[0] as LookupPage,
+    call: (request: Partial<LookupKeysRequest>, nodeId = 1) => call({ ...DEFAULTS, ...request }, nodeId),
   };
 }
 

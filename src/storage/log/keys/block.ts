@@ -22,6 +22,8 @@ export const ENTRY = {
   /** -1 unless the record is transactional. */
   producerId: 28,
 } as const;
+/** The first entry of a root holds the run's `Residue`. Older releases ignore these fields, and write the divisor -1. */
+export const ROOT_ENTRY = { remainder: ENTRY.timestamp, divisor: ENTRY.producerId } as const;
 export const ENTRY_BYTES = 36;
 const KEY_START_BITS = 23;
 const KEY_START_MAX = 2 ** KEY_START_BITS - 1;

@@ -5,9 +5,9 @@
  */
 
 import { asError } from '../../../platform/as-error.ts';
+import type { MaybePromise } from '../../../platform/maybe-promise.ts';
 import { pooledBytes } from '../../../platform/node-bytes.ts';
 import { DiskError } from '../../../platform/ports.ts';
-import type { Slabs } from '../../../platform/slabs.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { RECORD_BATCH_HEADER_BYTES, readBatchHeader } from '../../../protocol/record-batch.ts';
 import type { LogContext } from '../log-context.ts';
@@ -163,17 +163,18 @@ export class KeyIndex implements IndexedLog {
   }
 
   /** Reads bytes of the segment that a run indexes. The caller must verify them. */
-  async read(run: KeyRun, position: number, length: number): Promise<Uint8Array> {
+  read(run: KeyRun, position: number, length: number): MaybePromise<Uint8Array> {
     // No read of a segment may start while compaction is replacing its file.
-    while (this.#state.replacing) await this.#state.replacing;
+    const { replacing } = this.#state;
+    if (replacing) return replacing.then(() => this.read(run, position, length));
     const { baseOffset } = run.footer;
     if (!this.#isCurrent(run) || this.isRemote(baseOffset)) throw new Interrupted();
-    try {
-      return await this.#files.read(baseOffset, position, length, pooledBytes(length), 'cached');
-    } catch (error) {
+    const into = pooledBytes(length);
+    if (this.#files.tryRead(baseOffset, position, into)) return into;
+    return this.#files.read(baseOffset, position, length, into, 'cached').catch((error: unknown) => {
       // If local retention has deleted the segment, its run is still valid.
       throw this.isRemote(baseOffset) ? new Interrupted() : error;
-    }
+    });
   }
 
   /** False once the run has been merged, or its records have been removed. */
@@ -193,8 +194,8 @@ export class KeyIndex implements IndexedLog {
     this.onChange();
   }
 
-  get slabs(): Slabs {
-    return this.#context.slabs;
+  get leafBuffers(): Uint8Array[] {
+    return this.#context.keyIndexer.memory.leafBuffers;
   }
 
   yieldTurn(): Promise<void> {

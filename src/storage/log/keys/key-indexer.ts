@@ -86,7 +86,11 @@ export class KeyIndexer {
   constructor(options: KeyIndexerOptions) {
     const { memoryBytesMax, meter } = options;
     const runBytesMax = memoryBytesMax * RUN_MEMORY_SHARE;
-    const memory = { cache: new BlockCache(memoryBytesMax - runBytesMax), freeRunBytes: runBytesMax };
+    const memory = {
+      cache: new BlockCache(memoryBytesMax - runBytesMax),
+      freeRunBytes: runBytesMax,
+      leafBuffers: [],
+    };
     this.#options = options;
     this.memory = memory;
     this.logger = boundedLogger(options.logger, options.clock);

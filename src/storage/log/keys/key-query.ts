@@ -3,6 +3,7 @@
 import { latin1Reader, pooledBytes } from '../../../platform/node-bytes.ts';
 import { PrefixTree } from '../../../platform/text/prefix-tree.ts';
 import { EXACT_KEY_BYTES_MAX, hashOf, indexKeyOf } from './block.ts';
+import { partitionHashOf } from './residue.ts';
 
 export interface KeyQuery {
   /** Undefined if every record matches. */
@@ -15,7 +16,10 @@ export interface KeyQuery {
   readonly maxRecords: number;
 }
 
-/** Shared by the partitions of one request. A lookup ends its page when either amount is used up. */
+/**
+ * Shared by the partitions of one request, which may spend it while a lookup waits. A lookup ends its page when
+ * either amount is used up.
+ */
 export interface LookupBudget {
   responseBytes: number;
   /** The bytes that may still be read and decompressed. */
@@ -49,10 +53,11 @@ function bytesOf(text: string): Uint8Array {
   return bytes;
 }
 
-interface IndexKey {
+export interface IndexKey {
   readonly text: string;
   readonly bytes: Uint8Array;
   readonly hash: number;
+  readonly partitionHash: number;
 }
 
 /** Exact keys and key prefixes as `textOf` returns them, without those that a prefix already covers. */
@@ -81,7 +86,12 @@ export class KeySelection {
   get indexKeys(): readonly IndexKey[] {
     this.#indexKeys ??= [...this.keys].sort().map((text) => {
       const bytes = indexKeyOf(bytesOf(text));
-      return { text, bytes, hash: hashOf(bytes, 0, bytes.length) };
+      return {
+        text,
+        bytes,
+        hash: hashOf(bytes, 0, bytes.length),
+        partitionHash: partitionHashOf(bytes, 0, bytes.length),
+      };
     });
     return this.#indexKeys;
   }

@@ -58,6 +58,8 @@ export class KeyScan {
   readonly #log: ScannedLog;
   readonly #search: Search;
   #windowOffsets: number | undefined;
+  /** The work of the current step, as a negative number. Other partitions may spend the request's budget meanwhile. */
+  readonly #cost = { workBytes: 0 };
 
   constructor(log: ScannedLog, search: Search) {
     this.#log = log;
@@ -69,7 +71,8 @@ export class KeyScan {
     const { query, budget, page } = this.#search;
     // The read is paid for in advance, so that a waiting lookup holds no buffers.
     await budget.paceScan(READ_BYTES);
-    const workBytes = budget.workBytes;
+    const cost = this.#cost;
+    cost.workBytes = 0;
     try {
       const window = query.isBackward
         ? await this.#readLast(fromOffset, toOffset)
@@ -88,16 +91,18 @@ export class KeyScan {
             window.toOffset,
             this.#search.skipped,
           );
-        const cursor = await openBatch(batch, header, budget);
+        const cursor = await openBatch(batch, header, cost);
+        if (page.room <= 0) return query.isBackward ? to : from;
         const stopped = readable(header, () =>
           this.#collect(cursor, from, to, isChecked ? visibility : undefined),
         );
         if (stopped !== undefined) return stopped;
-        if (budget.workBytes <= 0 || page.hasAllKeys) return query.isBackward ? from : to;
+        if (budget.workBytes + cost.workBytes <= 0 || page.hasAllKeys) return query.isBackward ? from : to;
       }
       return query.isBackward ? window.fromOffset : window.toOffset;
     } finally {
-      budget.chargeScan(workBytes - budget.workBytes - READ_BYTES);
+      budget.workBytes += cost.workBytes;
+      budget.chargeScan(-cost.workBytes - READ_BYTES);
     }
   }
 
@@ -167,7 +172,7 @@ export class KeyScan {
       if (nextOffset <= offset)
         throw new KafkaError('OFFSET_OUT_OF_RANGE', 'the log was truncated during the lookup');
       for (const batch of records.flatMap(splitBatches)) {
-        this.#search.budget.workBytes -= batch.length;
+        this.#cost.workBytes -= batch.length;
         if (readBatchHeader(batch).baseOffset >= toOffset) continue;
         batches.push(batch);
         sizeBytes += batch.length;

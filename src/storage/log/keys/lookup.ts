@@ -1,5 +1,6 @@
 /** Reads one page of the records of a log that match keys or prefixes. See docs/internals/key-index.md. */
 
+import { andThen, isPromise, type MaybePromise } from '../../../platform/maybe-promise.ts';
 import { KafkaError } from '../../../protocol/errors.ts';
 import { IndexSearch } from './index-search.ts';
 import type { KeyIndex } from './key-index.ts';
@@ -38,7 +39,7 @@ export function lookUp(
   fromOffset: number,
   toOffset: number,
   budget: LookupBudget,
-): Promise<LookupResult> {
+): MaybePromise<LookupResult> {
   return new Lookup(log, query, fromOffset, toOffset, budget).run();
 }
 
@@ -53,6 +54,7 @@ class Lookup implements Search {
   /** The range that is left. */
   #from: number;
   #to: number;
+  readonly #start: number;
   #scan: KeyScan | undefined;
   /** A run that has too many matches to be of use. */
   #dense: KeyRun | undefined;
@@ -66,30 +68,49 @@ class Lookup implements Search {
     this.#index = query.filter && log.keys.isEnabled ? log.keys : undefined;
     this.#from = from;
     this.#to = to;
+    this.#start = this.#edge;
   }
 
-  async run(): Promise<LookupResult> {
-    const { query, budget, page, skipped } = this;
-    const log = this.#log;
-    const start = this.#edge;
-    try {
-      while (this.#from < this.#to && page.room > 0 && budget.workBytes > 0 && !page.hasAllKeys) {
-        const run = this.#index?.runAt(query.isBackward ? this.#to - 1 : this.#from);
-        const reached = run && IndexSearch.canSkip(run, this) ? this.#endOf(run) : await this.#step(run);
-        if (reached === undefined) break;
-        if (query.isBackward) [this.#from, this.#to] = [Math.max(this.#from, log.logStartOffset), reached];
-        else this.#from = reached;
-      }
-    } catch (error) {
-      // Failing a page that has made progress would repeat its work, and a slow scan would never finish.
-      const isThrottled = error instanceof KafkaError && error.code === 'THROTTLING_QUOTA_EXCEEDED';
-      if (!isThrottled || this.#edge === start) throw error;
+  run(): MaybePromise<LookupResult> {
+    const { query, budget, page } = this;
+    while (this.#from < this.#to && page.room > 0 && budget.workBytes > 0 && !page.hasAllKeys) {
+      const run = this.#index?.runAt(query.isBackward ? this.#to - 1 : this.#from);
+      const reached = run && IndexSearch.canSkip(run, this) ? this.#endOf(run) : this.#step(run);
+      if (isPromise(reached)) return this.#continueAfter(reached);
+      this.#advance(reached);
     }
+    return this.#result();
+  }
+
+  #continueAfter(step: Promise<number | undefined>): Promise<LookupResult> {
+    return step.then(
+      (reached) => {
+        if (reached === undefined) return this.#result();
+        this.#advance(reached);
+        return this.run();
+      },
+      (error: unknown) => {
+        // Failing a page that has made progress would repeat its work, and a slow scan would never finish.
+        const isThrottled = error instanceof KafkaError && error.code === 'THROTTLING_QUOTA_EXCEEDED';
+        if (!isThrottled || this.#edge === this.#start) throw error;
+        return this.#result();
+      },
+    );
+  }
+
+  #advance(reached: number): void {
+    if (this.query.isBackward) {
+      this.#from = Math.max(this.#from, this.#log.logStartOffset);
+      this.#to = reached;
+    } else this.#from = reached;
+  }
+
+  #result(): LookupResult {
     return {
-      records: page.encode(log),
+      records: this.page.encode(this.#log),
       nextOffset: this.#edge,
-      isComplete: this.#from >= this.#to || page.hasAllKeys,
-      skipped,
+      isComplete: this.#from >= this.#to || this.page.hasAllKeys,
+      skipped: this.skipped,
     };
   }
 
@@ -105,22 +126,25 @@ class Lookup implements Search {
   }
 
   /** Returns the offset reached, or undefined to end the page. */
-  #step(run: KeyRun | undefined): Promise<number | undefined> {
+  #step(run: KeyRun | undefined): number | Promise<number | undefined> {
     if (!this.#index) return this.#scanWithin(this.#from, this.#to);
     return run ? this.#searchRun(this.#index, run) : this.#crossGap(this.#index);
   }
 
-  async #searchRun(index: KeyIndex, run: KeyRun): Promise<number> {
-    if (run !== this.#dense) {
-      const reached = await new IndexSearch(this.#log, index, this, run, this.#from, this.#to).step();
+  #searchRun(index: KeyIndex, run: KeyRun): MaybePromise<number> {
+    const outcome =
+      run === this.#dense
+        ? 'scan'
+        : new IndexSearch(this.#log, index, this, run, this.#from, this.#to).step();
+    return andThen(outcome, (reached) => {
       if (typeof reached === 'number') return reached;
       if (reached === 'retry') {
         this.budget.workBytes -= RETRY_COST_BYTES;
         return this.#edge;
       }
-    }
-    this.#dense = run;
-    return this.#scanWithin(run.footer.fromOffset, run.footer.toOffset);
+      this.#dense = run;
+      return this.#scanWithin(run.footer.fromOffset, run.footer.toOffset);
+    });
   }
 
   /** Indexing costs little more than scanning, and is done only once, so it is preferred. */

@@ -134,8 +134,10 @@ export class RunStore {
     const { pool } = this.#options;
     return new KeyRun(footer, {
       cache: this.#memory.cache,
-      read: (position, length, into) =>
-        pool.use(path, {}, (file) => file.read(position, length, into, 'cached')),
+      read: (position, length, into = new Uint8Array(length)) =>
+        pool.tryRead(path, position, into)
+          ? into
+          : pool.use(path, {}, (file) => file.read(position, length, into, 'cached')),
       release: () => this.#remove(path),
     });
   }

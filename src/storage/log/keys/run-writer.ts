@@ -2,7 +2,8 @@
 
 import type { Slabs } from '../../../platform/slabs.ts';
 import { crc32c } from '../../../protocol/crc32c.ts';
-import { Block, BlockBuilder, ENTRY, ENTRY_BYTES, hashOf } from './block.ts';
+import { Block, BlockBuilder, ENTRY, ENTRY_BYTES, hashOf, ROOT_ENTRY } from './block.ts';
+import { ResidueFinder } from './residue.ts';
 import {
   encodeFooter,
   type Footer,
@@ -31,6 +32,7 @@ export class RunWriter {
   readonly #leaf = new BlockBuilder();
   readonly #group = new BlockBuilder();
   readonly #root = new BlockBuilder();
+  readonly #residues = new ResidueFinder();
   /** The hashes of the keys in the current group. */
   #hashes: number[] = [];
   #bufferedBytes = 0;
@@ -56,7 +58,10 @@ export class RunWriter {
       }
     }
     const repeats = leaf.repeats(keys, keyStart, keyLength);
-    if (!repeats) this.#keyCount++;
+    if (!repeats) {
+      this.#keyCount++;
+      this.#residues.add(keys, keyStart, keyLength);
+    }
     if (!repeats || this.#hashes.length === 0) this.#hashes.push(hashOf(keys, keyStart, keyLength));
     const to = leaf.add(keys, keyStart, keyLength, repeats);
     const { view } = leaf;
@@ -75,6 +80,9 @@ export class RunWriter {
     if (this.#leaf.count > 0) {
       this.#finishLeaf();
       this.#finishGroup();
+      const { divisor, remainder } = this.#residues.residue;
+      this.#root.view.setFloat64(ROOT_ENTRY.divisor, divisor, true);
+      this.#root.view.setFloat64(ROOT_ENTRY.remainder, remainder, true);
     }
     const root = this.#root.finish(new Uint8Array(this.#root.sizeBytes), 0);
     const footer = {

@@ -4,9 +4,12 @@
  * list the records. Each block's checksum is in its parent, and the root's is in the footer.
  */
 
+import { andThen, isPromise, type MaybePromise } from '../../../platform/maybe-promise.ts';
 import { crc32c } from '../../../protocol/crc32c.ts';
 import { Ring } from '../ring.ts';
-import { Block, CorruptIndex, ENTRY, viewOf } from './block.ts';
+import { Block, CorruptIndex, ENTRY, ROOT_ENTRY, viewOf } from './block.ts';
+import type { IndexKey } from './key-query.ts';
+import { ANY_RESIDUE } from './residue.ts';
 
 export const LEAVES_PER_GROUP = 64;
 export const LEAF_BYTES_MAX = 4096;
@@ -147,6 +150,8 @@ export interface KeyMemory {
   readonly cache: BlockCache;
   /** The bytes that further runs in memory may use. */
   freeRunBytes: number;
+  /** Unused buffers of `LEAF_BYTES_MAX`. Overlapping reads need so many that they would displace all slabs. */
+  readonly leafBuffers: Uint8Array[];
 }
 
 const ROOT = -1;
@@ -156,6 +161,10 @@ export class KeyRun {
   /** True once the run is no longer part of its log's index. Its file may be gone. */
   isReleased = false;
   readonly #storage: RunStorage;
+  /** Known once the root has been read. It outlasts the root's stay in the cache. */
+  #residue = ANY_RESIDUE;
+  /** The reads of inner blocks in flight, which the keys of a lookup share. */
+  #loading: Map<number, Promise<Block>> | undefined;
   /** The cached groups by their index, and the root. */
   readonly #cached = new Map<number, CachedBlock>();
 
@@ -179,43 +188,53 @@ export class KeyRun {
     this.#storage.release();
   }
 
-  /** False if the run certainly lacks a key, and undefined if the blocks that would show it are not cached. */
-  mayContain(key: Uint8Array, hash: number): boolean | undefined {
-    if (this.footer.leafCount === 0) return false;
-    const root = this.#hit(ROOT);
-    return root && this.#hit(root.childFor(key, Number.POSITIVE_INFINITY))?.mayContain(hash);
+  /** False if the run certainly lacks a key. It reads no block, and touches no filter. */
+  admits({ partitionHash }: IndexKey): boolean {
+    return partitionHash % this.#residue.divisor === this.#residue.remainder && this.footer.leafCount > 0;
+  }
+
+  /** False if the filter shows that the run lacks a key that it `admits`. */
+  mayContain(key: IndexKey): MaybePromise<boolean> {
+    const root = this.root();
+    return isPromise(root) ? root.then((read) => this.#probe(read, key)) : this.#probe(root, key);
+  }
+
+  #probe(root: Block, key: IndexKey): MaybePromise<boolean> {
+    if (!this.admits(key)) return false;
+    const group = this.#group(root.childFor(key.bytes, Number.POSITIVE_INFINITY));
+    return isPromise(group) ? group.then((read) => read.mayContain(key.hash)) : group.mayContain(key.hash);
   }
 
   /** Returns the number of the leaf that holds the last entry before a key and relative offset, or 0. */
-  async locate(key: Uint8Array, offset: number): Promise<number> {
-    const index = (this.#hit(ROOT) ?? (await this.root())).childFor(key, offset);
-    const group = this.#hit(index) ?? (await this.#loadGroup(index));
-    return index * LEAVES_PER_GROUP + group.childFor(key, offset);
+  locate(key: Uint8Array, offset: number): MaybePromise<number> {
+    return andThen(this.root(), (root) => {
+      const index = root.childFor(key, offset);
+      return andThen(this.#group(index), (group) => index * LEAVES_PER_GROUP + group.childFor(key, offset));
+    });
   }
 
   /** Returns the number of distinct keys before a leaf. */
   async keysBefore(leaf: number): Promise<number> {
-    const index = Math.floor(leaf / LEAVES_PER_GROUP);
-    const group = this.#hit(index) ?? (await this.#loadGroup(index));
+    const group = await this.#group(Math.floor(leaf / LEAVES_PER_GROUP));
     return group.float64(leaf % LEAVES_PER_GROUP, ENTRY.timestamp);
   }
 
   /** `buffer` has room for a leaf, and may back the result. */
-  async leaf(leaf: number, buffer: Uint8Array): Promise<Block> {
-    const index = Math.floor(leaf / LEAVES_PER_GROUP);
-    return this.child(this.#hit(index) ?? (await this.#loadGroup(index)), leaf % LEAVES_PER_GROUP, buffer);
+  leaf(leaf: number, buffer: Uint8Array): MaybePromise<Block> {
+    return andThen(this.#group(Math.floor(leaf / LEAVES_PER_GROUP)), (group) =>
+      this.child(group, leaf % LEAVES_PER_GROUP, buffer),
+    );
   }
 
-  async root(): Promise<Block> {
-    const { rootPosition, rootBytes, rootCrc } = this.footer;
-    return this.#hit(ROOT) ?? this.#keep(ROOT, checked(await this.read(rootPosition, rootBytes), rootCrc));
+  root(): MaybePromise<Block> {
+    return this.#hit(ROOT) ?? this.#load(ROOT);
   }
 
   /** Reads a block without caching it. */
-  async child(parent: Block, index: number, buffer?: Uint8Array): Promise<Block> {
+  child(parent: Block, index: number, buffer?: Uint8Array): MaybePromise<Block> {
     const size = parent.uint32(index, ENTRY.size);
-    const bytes = await this.read(parent.uint32(index, ENTRY.position), size, buffer?.subarray(0, size));
-    return checked(bytes, parent.uint32(index, ENTRY.crc));
+    const reading = this.read(parent.uint32(index, ENTRY.position), size, buffer?.subarray(0, size));
+    return andThen(reading, (bytes) => checked(bytes, parent.uint32(index, ENTRY.crc)));
   }
 
   read(position: number, length: number, into?: Uint8Array): Uint8Array | Promise<Uint8Array> {
@@ -223,8 +242,32 @@ export class KeyRun {
     return this.#storage.read(position, length, into);
   }
 
-  async #loadGroup(index: number): Promise<Block> {
-    return this.#keep(index, await this.child(await this.root(), index));
+  #group(index: number): MaybePromise<Block> {
+    return this.#hit(index) ?? this.#load(index);
+  }
+
+  #load(index: number): MaybePromise<Block> {
+    const known = this.#loading?.get(index);
+    if (known) return known;
+    const reading =
+      index === ROOT ? this.#readRoot() : andThen(this.root(), (root) => this.child(root, index));
+    if (!isPromise(reading)) return this.#keep(index, reading);
+    const loading = reading
+      .then((block) => this.#keep(index, block))
+      .finally(() => this.#loading?.delete(index));
+    this.#loading ??= new Map();
+    this.#loading.set(index, loading);
+    return loading;
+  }
+
+  #readRoot(): MaybePromise<Block> {
+    const { rootPosition, rootBytes, rootCrc } = this.footer;
+    return andThen(this.read(rootPosition, rootBytes), (bytes) => {
+      const root = checked(bytes, rootCrc);
+      const divisor = root.count > 0 ? root.float64(0, ROOT_ENTRY.divisor) | 0 : -1;
+      if (divisor > 0) this.#residue = { divisor, remainder: root.float64(0, ROOT_ENTRY.remainder) | 0 };
+      return root;
+    });
   }
 
   #hit(index: number): Block | undefined {
@@ -254,58 +297,61 @@ export class RunCursor {
   index = 0;
   readonly #run: KeyRun;
   /** Returns the buffer for the next leaf, which may be that of the previous one. */
-  readonly #beforeRead: () => Uint8Array;
+  readonly #beforeRead: (previous: Uint8Array | undefined) => Uint8Array;
+  #buffer: Uint8Array | undefined;
   #leafNumber = -1;
   /** The number of the leaf's entries before the position. */
   #gap = 0;
 
-  constructor(run: KeyRun, beforeRead: () => Uint8Array) {
+  constructor(run: KeyRun, beforeRead: (previous: Uint8Array | undefined) => Uint8Array) {
     this.#run = run;
     this.#beforeRead = beforeRead;
   }
 
   /** Moves before the first entry that is not below a key and offset. */
-  seek(key: Uint8Array, offset: number): Promise<void> | undefined {
+  seek(key: Uint8Array, offset: number): MaybePromise<void> {
     const relative = offset - this.#run.footer.baseOffset;
     if (this.#leafNumber >= 0) {
       this.#gap = this.leaf.countBefore(key, relative);
-      if (this.#gap > 0 && this.#gap < this.leaf.count) return undefined;
+      if (this.#gap > 0 && this.#gap < this.leaf.count) return;
     }
-    return this.#seekLeaf(key, relative);
+    const loading = andThen(this.#run.locate(key, relative), (leafNumber) => this.#load(leafNumber));
+    return andThen(loading, () => {
+      this.#gap = this.leaf.countBefore(key, relative);
+    });
   }
 
-  next(): boolean | Promise<boolean> {
+  /** Returns false at the end of the run. A promise always resolves with true. */
+  next(): MaybePromise<boolean> {
     if (this.#gap < this.leaf.count) {
       this.index = this.#gap++;
       return true;
     }
     if (this.#leafNumber + 1 === this.#run.footer.leafCount) return false;
-    return this.#load(this.#leafNumber + 1).then(() => {
+    return andThen(this.#load(this.#leafNumber + 1), () => {
       this.#gap = 0;
       return this.next();
     });
   }
 
-  previous(): boolean | Promise<boolean> {
+  previous(): MaybePromise<boolean> {
     if (this.#gap > 0) {
       this.index = --this.#gap;
       return true;
     }
     if (this.#leafNumber === 0) return false;
-    return this.#load(this.#leafNumber - 1).then(() => {
+    return andThen(this.#load(this.#leafNumber - 1), () => {
       this.#gap = this.leaf.count;
       return this.previous();
     });
   }
 
-  async #seekLeaf(key: Uint8Array, relative: number): Promise<void> {
-    const leafNumber = await this.#run.locate(key, relative);
-    if (leafNumber !== this.#leafNumber) await this.#load(leafNumber);
-    this.#gap = this.leaf.countBefore(key, relative);
-  }
-
-  async #load(leafNumber: number): Promise<void> {
-    this.leaf = await this.#run.leaf(leafNumber, this.#beforeRead());
-    this.#leafNumber = leafNumber;
+  #load(leafNumber: number): MaybePromise<void> {
+    if (leafNumber === this.#leafNumber) return;
+    this.#buffer = this.#beforeRead(this.#buffer);
+    return andThen(this.#run.leaf(leafNumber, this.#buffer), (leaf) => {
+      this.leaf = leaf;
+      this.#leafNumber = leafNumber;
+    });
   }
 }
