@@ -140,7 +140,7 @@ compat: build ## Run librdkafka's test suite (ONLY=0103; requires g++, Java and 
 ##@ Measure
 
 BENCHMARKS = throughput aggregates background backups browser compaction console end-users failover fanout figures floor groups idempotency idle keys \
-	limits logins members mirror mirror-idle partitions profile queues reconnects recovery registry sends sinks small-writes soak sources standby streams tiers transactions validation views
+	limits logins members mirror mirror-idle partitions profile queues reads reconnects recovery registry sends sinks small-writes soak sources standby streams tiers transactions validation views
 
 # A benchmark is test/bench/NAME.ts unless it has a `file` entry. The comment at the top of each file describes it.
 limits.file = coordinator-limits
@@ -154,7 +154,7 @@ aggregates.args = $(or $(RECORDS),1000)
 background.args = $(or $(MEBIBYTES),1024) $(RATE)
 end-users.args = --minutes '$(MINUTES)' --baseline '$(BASELINE)' --users '$(USERS)'
 failover.args = $(or $(ROUNDS),20) '$(STRIKE)'
-fanout.args = --parts '$(PARTS)' --systems '$(SYSTEMS)'
+fanout.args = --parts '$(PARTS)' --systems '$(SYSTEMS)' --nodes '$(NODES)' --readers '$(READERS)' --before '$(BEFORE)'
 floor.args = --parts '$(PARTS)' --before '$(BEFORE)' --scale '$(SCALE)'
 groups.args = $(GROUPS)
 idempotency.args = $(or $(NODES),3) $(or $(SECONDS),30)
@@ -163,6 +163,7 @@ partitions.args = $(or $(PARTITIONS),10000) $(PROFILES)
 queues.args = --parts '$(PARTS)' --nodes '$(NODES)' --scale '$(SCALE)'
 idle.args = $(or $(NODES),30) $(or $(PARTITIONS),600) $(BEFORE)
 mirror-idle.args = $(BEFORE)
+reads.args = --before '$(BEFORE)' --scale '$(SCALE)'
 reconnects.args = $(READERS)
 sends.args = $(or $(RECORDS),1000) $(BEFORE)
 sinks.args = '$(or $(STORE),$(filter-out sinks,$(ONLY)))'

@@ -1,19 +1,28 @@
 /**
- * `make bench ONLY=fanout [PARTS=broadcast,idle,keyed] [SYSTEMS=subscribe,consumer,odradek,ws,nats]`: compares push
- * subscriptions on one node with a bare `ws` server and with NATS over WebSocket, using records of 200 bytes. Only
- * Odradek stores them. Requires Linux, Go and 17,000 file descriptors.
+ * `make bench ONLY=fanout [PARTS=broadcast,idle,keyed] [SYSTEMS=subscribe,consumer,odradek,ws,nats] [NODES=1]
+ * [READERS=2000] [BEFORE=path]`: compares push subscriptions with a bare `ws` server and with NATS over WebSocket, using
+ * records of 200 bytes. Only Odradek stores them. Requires Linux, Go and 17,000 file descriptors.
  *
  * - broadcast: 2,000 and 10,000 readers get the same five records per second.
  * - idle: 10,000 readers wait. Their memory is the growth of the server's resident set.
- * - keyed: 100 and 10,000 readers with one key each share 5,000 records per second, in six partitions.
+ * - keyed: 100 and 10,000 readers with one key each share 5,000 records per second, in six partitions. Odradek also
+ *   gets as many records that no reader wants, which shows the cost of storing and filtering them.
  *
  * The systems `subscribe` and `consumer` are Odradek with 2,000 Node.js clients, in the first two parts.
+ * With `NODES`, Odradek has a replica of every partition on each node, and at least one partition per node. `READERS`
+ * replaces the numbers of readers. `BEFORE` is another built checkout of Odradek to compare with.
  */
-import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { cpuSeconds } from './compare/contender.ts';
 import { EVERYBODY, type Reader, SYSTEMS, type System } from './fanout/systems.ts';
+import { costsOf, memoryBytes } from './node-costs.ts';
+
+const text = { type: 'string' } as const;
+const { values: options } = parseArgs({
+  options: { parts: text, systems: text, nodes: text, readers: text, before: text },
+});
+const NODES = Number(options.nodes || 1);
+const BEFORE = ' (before)';
 
 const VALUE_BYTES = 200;
 /** Each value starts with this mark and its send time, so that readers need not parse any protocol. */
@@ -27,7 +36,10 @@ const DRAIN_MS_MAX = 30_000;
 const IDLE_SECONDS = 50;
 const CLIENT_KINDS = ['subscribe', 'consumer'];
 const CLIENTS = 2000;
-const isClient = (name: string) => CLIENT_KINDS.includes(name);
+const kindOf = (name: string) => name.replace(BEFORE, '');
+const isClient = (name: string) => CLIENT_KINDS.includes(kindOf(name));
+const isOurs = (name: string) => kindOf(name) === 'odradek' || isClient(name);
+const counts = (...usual: number[]) => (options.readers ? [Number(options.readers)] : usual);
 
 /** The readers of one running server. */
 class Audience {
@@ -50,7 +62,9 @@ class Audience {
     keyOf: (index: number) => string,
   ): Promise<Audience> {
     console.error(`  ${name}, ${count} readers`);
-    const audience = new Audience(name, (await SYSTEMS[name]?.(partitions)) as System);
+    const checkout = name.endsWith(BEFORE) ? (options.before as string) : '.';
+    const setup = { checkout, nodes: NODES, partitions: Math.max(partitions, NODES) };
+    const audience = new Audience(name, (await SYSTEMS[kindOf(name)]?.(setup)) as System);
     const { system, readers } = audience;
     while (readers.length < count) {
       const opening = Array.from({ length: CONNECTS_AT_ONCE }, (_, index) =>
@@ -71,7 +85,19 @@ class Audience {
   /** Publishes at a steady rate, and waits for `copies` deliveries of each record. */
   async run(seconds: number, perSecond: number, copies: number, keyOf: (index: number) => string) {
     this.#delaysMs = [];
-    const [startMs, before, total] = [performance.now(), cpuSeconds(this.system), seconds * perSecond];
+    const [total, ownCpu] = [seconds * perSecond, process.cpuUsage()];
+    const [cpuMs = 0] = await costsOf(this.system.pids, () => this.#deliver(total, perSecond, copies, keyOf));
+    const { user, system } = process.cpuUsage(ownCpu);
+    const count = total * Math.max(1, copies);
+    return {
+      cpuUs: (cpuMs * 1000) / count,
+      readersCpuUs: (user + system) / count,
+      medianMs: this.#delaysMs.sort((left, right) => left - right)[count >> 1] ?? 0,
+    };
+  }
+
+  async #deliver(total: number, perSecond: number, copies: number, keyOf: (index: number) => string) {
+    const startMs = performance.now();
     for (let sent = 0; sent < total; await sleep(10)) {
       const due = Math.min(total, ((performance.now() - startMs) * perSecond) / 1000);
       const value = `${MARK}${performance.now().toFixed(1)}`.padEnd(VALUE_BYTES);
@@ -81,10 +107,6 @@ class Audience {
     for (let ms = 0; this.#delaysMs.length < expected && ms < DRAIN_MS_MAX; ms += 10) await sleep(10);
     if (this.#delaysMs.length !== expected)
       throw new Error(`${this.#delaysMs.length} of ${expected} deliveries arrived`);
-    return {
-      cpuUs: ((cpuSeconds(this.system) - before) * 1e6) / expected,
-      medianMs: this.#delaysMs.sort((left, right) => left - right)[expected >> 1] ?? 0,
-    };
   }
 
   readonly #receive = (data: Buffer): void => {
@@ -97,6 +119,7 @@ class Audience {
 
 const figures: Record<string, Record<string, number>> = {};
 const cpuRow = (part: string, readers: number) => `${part}, ${readers} readers: CPU per delivery (µs)`;
+const delayRow = (part: string, readers: number) => `${part}, ${readers} readers: median delay (ms)`;
 const idleCpuRow = (readers: number) => `idle, ${readers} readers: CPU (% of a core)`;
 const idleMemoryRow = (readers: number) => `idle, ${readers} readers: memory each (kB)`;
 
@@ -111,14 +134,19 @@ async function deliveries(name: string, part: 'broadcast' | 'keyed', readers: nu
   const run = (seconds: number) =>
     isKeyed ? audience.run(seconds, 5000, 1, keyOf) : audience.run(seconds, 5, readers, keyOf);
   await run(WARM_UP_SECONDS);
-  const { cpuUs, medianMs } = await run(MEASURED_SECONDS);
+  const { cpuUs, readersCpuUs, medianMs } = await run(MEASURED_SECONDS);
   record(cpuRow(part, readers), name, cpuUs);
-  record(`${part}, ${readers} readers: median delay (ms)`, name, medianMs);
+  record(delayRow(part, readers), name, medianMs);
+  record(`${part}, ${readers} readers: the readers' CPU per delivery (µs)`, name, readersCpuUs);
+  if (isKeyed && isOurs(name)) {
+    const unread = await audience.run(MEASURED_SECONDS, 5000, 0, (index) => `nobody-${index % readers}`);
+    record(`keyed, ${readers} readers: CPU per unwanted record (µs)`, name, unread.cpuUs);
+  }
   await audience.stop();
 }
 
 function residentKilobytes({ pids }: System): number {
-  return Number(/^VmRSS:\s+(\d+)/m.exec(readFileSync(`/proc/${pids[0]}/status`, 'utf8'))?.[1]) * 1.024;
+  return pids.reduce((sum, pid) => sum + memoryBytes(pid, 'VmRSS') / 1000, 0);
 }
 
 /** Measures several servers during the same period. */
@@ -126,13 +154,13 @@ async function idle(names: readonly string[], seconds: number): Promise<void> {
   if (names.length === 0) return;
   const audiences: Audience[] = [];
   for (const name of names)
-    audiences.push(await Audience.start(name, 1, isClient(name) ? CLIENTS : 10_000, () => EVERYBODY));
+    for (const count of counts(isClient(name) ? CLIENTS : 10_000))
+      audiences.push(await Audience.start(name, 1, count, () => EVERYBODY));
   await sleep(WARM_UP_SECONDS * 1000);
   await Promise.all(
     audiences.map(async ({ name, system, readers: { length }, emptyKilobytes }) => {
-      const before = cpuSeconds(system);
-      await sleep(seconds * 1000);
-      record(idleCpuRow(length), name, (100 * (cpuSeconds(system) - before)) / seconds);
+      const [cpuMs = 0] = await costsOf(system.pids, () => sleep(seconds * 1000));
+      record(idleCpuRow(length), name, cpuMs / 10 / seconds);
       record(idleMemoryRow(length), name, (residentKilobytes(system) - emptyKilobytes) / length);
     }),
   );
@@ -145,17 +173,18 @@ async function idle(names: readonly string[], seconds: number): Promise<void> {
 
 const PARTS: Readonly<Record<string, (names: readonly string[]) => Promise<void>>> = {
   async broadcast(names) {
-    for (const name of names) await deliveries(name, 'broadcast', CLIENTS);
-    for (const name of names) if (!isClient(name)) await deliveries(name, 'broadcast', 10_000);
+    for (const readers of counts(CLIENTS, 10_000))
+      for (const name of names)
+        if (readers <= CLIENTS || !isClient(name)) await deliveries(name, 'broadcast', readers);
   },
   async idle(names) {
-    const ours = names.filter((name) => name === 'odradek' || isClient(name));
+    const ours = names.filter(isOurs);
     await idle(ours, IDLE_SECONDS);
     for (const name of names) if (!ours.includes(name)) await idle([name], MEASURED_SECONDS);
   },
   async keyed(names) {
     for (const name of names.filter((each) => !isClient(each)))
-      for (const readers of [100, 10_000]) await deliveries(name, 'keyed', readers);
+      for (const readers of counts(100, 10_000)) await deliveries(name, 'keyed', readers);
   },
 };
 
@@ -166,13 +195,15 @@ function selected(list: string | undefined, known: object): string[] {
   return process.exit(2);
 }
 
-const { values } = parseArgs({ options: { parts: { type: 'string' }, systems: { type: 'string' } } });
+const names = selected(options.systems, SYSTEMS).flatMap((name) =>
+  options.before && isOurs(name) ? [name, name + BEFORE] : name,
+);
 process.setMaxListeners(0);
 // The servers are stopped by exit handlers, which a signal would skip.
 for (const signal of ['SIGINT', 'SIGTERM'] as const) process.once(signal, () => process.exit(130));
-for (const part of selected(values.parts, PARTS)) {
+for (const part of selected(options.parts, PARTS)) {
   console.error(part);
-  await PARTS[part]?.(selected(values.systems, SYSTEMS));
+  await PARTS[part]?.(names);
 }
 console.table(figures);
 
@@ -188,10 +219,27 @@ for (const [what, value, most] of [
       againstWs(CLIENTS, name),
       1.5,
     ] as const,
-    [`idle, ${CLIENTS} clients with ${name}: CPU (% of a core)`, of(idleCpuRow(CLIENTS), name), 2] as const,
+    [
+      `idle, ${CLIENTS} clients with ${name}: CPU (% of a core)`,
+      of(idleCpuRow(CLIENTS), name),
+      NODES > 1 ? 3 : 2,
+    ] as const,
+    [
+      `broadcast, ${CLIENTS} clients with ${name}: median delay relative to ws`,
+      of(delayRow('broadcast', CLIENTS), name) / of(delayRow('broadcast', CLIENTS), 'ws'),
+      2,
+    ] as const,
   ]),
   [idleCpuRow(10_000), of(idleCpuRow(10_000)), 3],
   [idleMemoryRow(10_000), of(idleMemoryRow(10_000)), 25],
+  ...[100, 10_000].map(
+    (readers) =>
+      [
+        `keyed, ${readers} readers: CPU relative to NATS`,
+        of(cpuRow('keyed', readers)) / of(cpuRow('keyed', readers), 'nats'),
+        1.5,
+      ] as const,
+  ),
   ['keyed, 10000 readers: CPU relative to 100', of(cpuRow('keyed', 10_000)) / of(cpuRow('keyed', 100)), 2],
 ] as const)
   if (!Number.isNaN(value))

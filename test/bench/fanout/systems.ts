@@ -6,18 +6,27 @@ import { once } from 'node:events';
 import { resolve } from 'node:path';
 import { WebSocket } from 'ws';
 import { freeBasePort } from '../../../src/cli/cluster/free-ports.ts';
-import { Odradek } from '../../../src/client/node.ts';
+import type { Odradek } from '../../../src/client/node.ts';
 import { bytes } from '../../../src/client/serde.ts';
 import { encodeRequest } from '../../../src/protocol/codec.ts';
 import { FROM, GrantCredit, Subscribe } from '../../../src/protocol/messages/subscribe.ts';
 import { Nats } from '../../counterparts/nats.ts';
 import { Servers } from '../../counterparts/servers.ts';
-import { temporaryCluster } from '../temporary-cluster.ts';
+import { clusterOf } from '../node-costs.ts';
 
 /** The key of the records that every reader gets. */
 export const EVERYBODY = 'all';
 const CREDIT_BYTES = 256 * 1024;
 const topic = 'fanout';
+
+/** The settings of Odradek. The other servers ignore them. */
+export interface Setup {
+  /** The built checkout that provides the nodes and the clients. */
+  readonly checkout: string;
+  /** The number of nodes, which is also the replication factor. */
+  readonly nodes: number;
+  readonly partitions: number;
+}
 
 export interface Reader {
   close(): unknown;
@@ -49,9 +58,9 @@ function socketReaders(subscribe: (key: string) => Promise<WebSocket>): OpenRead
 type Records = AsyncIterable<{ readonly value: Uint8Array | null }>;
 
 /** These readers get every record, whatever their key. */
-function clientReaders(bootstrap: string, read: (client: Odradek) => Promise<Records>): OpenReader {
+function clientReaders(connect: () => Odradek, read: (client: Odradek) => Promise<Records>): OpenReader {
   return async (_key, receive) => {
-    const client = new Odradek({ bootstrap });
+    const client = connect();
     const records = await read(client);
     void (async () => {
       for await (const { value } of records) receive(Buffer.from(value ?? []));
@@ -98,16 +107,22 @@ async function subscribedSocket(url: string, key: string): Promise<WebSocket> {
   });
 }
 
-async function odradek(partitions: number, readersAt: (bootstrap: string) => OpenReader): Promise<System> {
+async function odradek(
+  { checkout, nodes, partitions }: Setup,
+  readersOf: (connect: () => Odradek, nextUrl: () => string) => OpenReader,
+): Promise<System> {
   process.env.ODRADEK_LIMITS_CONNECTIONS_MAX = '20000';
-  const { cluster } = await temporaryCluster([], 1);
-  await cluster.up();
-  const client = new Odradek({ bootstrap: cluster.bootstrap });
-  await client.admin().createTopic({ name: topic, partitions, replicationFactor: 1 });
+  const { cluster, pids } = await clusterOf(checkout, nodes);
+  const built: { Odradek: typeof Odradek } = await import(resolve(checkout, 'dist/client/node.js'));
+  const connect = () => new built.Odradek({ bootstrap: cluster.bootstrap });
+  let opened = 0;
+  const nextUrl = () => cluster.nodes[opened++ % nodes]?.url ?? '';
+  const client = connect();
+  await client.admin().createTopic({ name: topic, partitions, replicationFactor: nodes });
   const producer = client.producer({ compression: 'none' });
   return {
-    pids: cluster.nodes.flatMap(({ pid }) => pid ?? []),
-    subscribe: readersAt(cluster.bootstrap),
+    pids,
+    subscribe: readersOf(connect, nextUrl),
     publish: (key, value) => void producer.send({ topic, key, value }),
     async stop() {
       await client.close();
@@ -155,10 +170,11 @@ async function nats(): Promise<System> {
   };
 }
 
-export const SYSTEMS: Readonly<Record<string, (partitions: number) => Promise<System>>> = {
-  subscribe: (partitions) => odradek(partitions, (bootstrap) => clientReaders(bootstrap, subscription)),
-  consumer: (partitions) => odradek(partitions, (bootstrap) => clientReaders(bootstrap, consumer)),
-  odradek: (partitions) => odradek(partitions, (url) => socketReaders((key) => subscribedSocket(url, key))),
+export const SYSTEMS: Readonly<Record<string, (setup: Setup) => Promise<System>>> = {
+  subscribe: (setup) => odradek(setup, (connect) => clientReaders(connect, subscription)),
+  consumer: (setup) => odradek(setup, (connect) => clientReaders(connect, consumer)),
+  odradek: (setup) =>
+    odradek(setup, (_, nextUrl) => socketReaders((key) => subscribedSocket(nextUrl(), key))),
   ws: BareWs.start,
   nats,
 };
