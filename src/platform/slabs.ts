@@ -3,7 +3,7 @@
  * 64 MB of accumulated buffers, and a broker that serves old records allocates too few other objects for
  * minor collections to free them first.
  *
- * A slab belongs to one response or write and is released once the kernel has copied the data. An unreleased
+ * A slab belongs to one response or write, unless it is shared, and is released once the kernel has copied the data. An unreleased
  * slab is garbage-collected normally, so error paths need not release it.
  */
 
@@ -27,6 +27,9 @@ export class Slabs {
    * CPU cache.
    */
   readonly #free: ArrayBufferLike[] = [];
+  /** The number of holders of each shared slab, and the views through which they hold it. */
+  readonly #holderCounts = new WeakMap<ArrayBufferLike, number>();
+  readonly #holders = new WeakSet<Uint8Array>();
   #freeBytes = 0;
 
   constructor({ poisonsReleased = false, allocate = (bytes) => new ArrayBuffer(bytes) }: SlabOptions = {}) {
@@ -43,8 +46,27 @@ export class Slabs {
     return new Uint8Array(lent, 0, bytes);
   }
 
-  /** Releases the slab that backs the given view, if any. No view of that slab may be used afterwards. */
-  release({ buffer }: Uint8Array): void {
+  /**
+   * Adds a holder to the slab of `held`, and returns the new holder's own view of `part`. The slab is reused once `held`
+   * and every returned view have been released. Releasing any other view, or one of these twice, does nothing.
+   */
+  share(held: Uint8Array, part = held): Uint8Array {
+    const view = part.subarray();
+    this.#holders.add(held).add(view);
+    this.#holderCounts.set(held.buffer, (this.#holderCounts.get(held.buffer) ?? 1) + 1);
+    return view;
+  }
+
+  /** Releases the slab that backs the given view, if any. The caller may use no view of that slab afterwards. */
+  release(view: Uint8Array): void {
+    const { buffer } = view;
+    const holders = this.#holderCounts.get(buffer);
+    if (holders !== undefined) {
+      if (!this.#holders.delete(view)) return;
+      this.#holderCounts.set(buffer, holders - 1);
+      if (holders > 1) return;
+      this.#holderCounts.delete(buffer);
+    }
     if (!this.#lent.delete(buffer)) return;
     if (this.#poisonsReleased) new Uint8Array(buffer).fill(POISON_BYTE);
     this.#free.push(buffer);

@@ -194,10 +194,31 @@ function records(path: string, length: LengthCode): Content {
         writer,
         lengths.reduce((sum, each) => sum + each, 0),
       );
-      for (const run of runs) writer.part(run);
+      for (const run of joinAdjacent(runs)) writer.part(run);
     },
     read: (reader, count) => (count === 0 ? [] : [reader.take(count)]),
   };
+}
+
+/**
+ * Joins the views that follow each other in one buffer, as the batches of a read from the disk do. The socket then gets
+ * one part per partition, and small batches need not be copied together.
+ */
+function joinAdjacent(runs: readonly Uint8Array[]): Uint8Array[] {
+  const joined: Uint8Array[] = [];
+  for (let index = 0; index < runs.length; ) {
+    const first = runs[index++] as Uint8Array;
+    const { buffer, byteOffset } = first;
+    let { length } = first;
+    for (
+      let run = runs[index];
+      run?.byteOffset === byteOffset + length && run.buffer === buffer;
+      run = runs[++index]
+    )
+      length += run.length;
+    joined.push(length === first.length ? first : new Uint8Array(buffer, byteOffset, length));
+  }
+  return joined;
 }
 
 function array(element: KafkaCode, lengthMax: number, path: string, length: LengthCode): Content {

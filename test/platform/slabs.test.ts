@@ -48,3 +48,17 @@ test.each([
   const known = new Set(first.map(({ buffer }) => buffer));
   expect(lendAll().filter(({ buffer }) => known.has(buffer))).toHaveLength(kept);
 });
+
+test('a shared slab is reused only after each holder has released its own view', () => {
+  const slabs = new Slabs({ poisonsReleased: true });
+  const first = slabs.acquire(64).fill(1);
+  const second = slabs.share(first);
+  const third = slabs.share(second, first.subarray(8, 16));
+  for (const view of [first, first, first.subarray(1), second, second]) slabs.release(view);
+  expect([...third]).toEqual(Array(8).fill(1));
+  slabs.release(third);
+  expect(first).not.toContain(1);
+  const again = slabs.acquire(64);
+  slabs.release(again.subarray(1));
+  expect(slabs.acquire(64).buffer).toBe(first.buffer);
+});

@@ -279,3 +279,25 @@ test('an API without Kafka versions has no Kafka encoding', () => {
   expect(() => encodeKafkaRequest(Plain, 0, 0, null, {})).toThrow('Plain version 0 is not known');
   expect(Fetch.kafka).toEqual({ versions: [4, 18], flexible: 12, served: [4, 18], advertised: [4, 18] });
 });
+
+test('batches that follow each other in one buffer become one part, without a copy', () => {
+  const buffer = Uint8Array.from({ length: 500 }, (_, index) => index);
+  const records = [
+    buffer.subarray(0, 100),
+    buffer.subarray(100, 200),
+    buffer.subarray(300, 400),
+    new Uint8Array(500).subarray(400),
+  ];
+  const encode = (records: Uint8Array[]) =>
+    encodeKafkaRequest(Produce, 9, 1, 'client', {
+      transactionalId: null,
+      acks: 1,
+      timeoutMs: 0,
+      topicData: [{ name: 'topic', topicId: ZERO_UUID, partitionData: [{ index: 0, records }] }],
+    });
+  const parts = encode(records);
+  expect(parts.filter((part) => part.buffer === buffer.buffer).map(({ length }) => length)).toEqual([
+    200, 100,
+  ]);
+  expect(Buffer.concat(parts)).toEqual(Buffer.concat(encode(records.map((batch) => batch.slice()))));
+});

@@ -10,6 +10,7 @@ import type { KeyIndexer } from './keys/key-indexer.ts';
 import type { LogLimits } from './log-config.ts';
 import type { LogEvents } from './log-events.ts';
 import type { RemoteTier } from './remote-tier.ts';
+import type { SharedReads } from './shared-reads.ts';
 import type { TailBudget } from './tail-cache.ts';
 
 export interface LogContext {
@@ -22,6 +23,7 @@ export interface LogContext {
   readonly journal: Journal;
   readonly slabs: Slabs;
   readonly budget: TailBudget;
+  readonly sharedReads: SharedReads;
   readonly indexCache: IndexCache;
   readonly keyIndexer: KeyIndexer;
   readonly freeSpace: FreeSpace;

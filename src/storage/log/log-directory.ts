@@ -47,6 +47,7 @@ import { OFFSETS_FILE, OffsetsFile } from './offsets-file.ts';
 import { PartitionLog } from './partition-log.ts';
 import { Scrubber } from './scrubber.ts';
 import { CHECKPOINT_CYCLE_MS, checkpointSegments } from './segment-checkpointer.ts';
+import { SharedReads } from './shared-reads.ts';
 import { ShutdownMarkers } from './stop-marks.ts';
 import { TailBudget } from './tail-cache.ts';
 import { Trash } from './trash.ts';
@@ -198,6 +199,7 @@ export class LogDirectory {
       journal,
       slabs: this.slabs,
       budget: new TailBudget(limits.tailCacheBytesMax),
+      sharedReads: new SharedReads(this.slabs),
       indexCache: new IndexCache(limits.indexCacheBytesMax),
       keyIndexer: new KeyIndexer({
         clock,
@@ -567,6 +569,7 @@ export class LogDirectory {
     jobs.every(CHECKPOINT_CYCLE_MS, 'segment checkpoints', () => this.#checkpointSegments());
     jobs.every(FREE_SPACE_INTERVAL_MS, 'free space', () => this.#context.freeSpace.check());
     jobs.every(checkpointIntervalMs, 'producer states', async () => this.#trimProducers());
+    jobs.every(checkpointIntervalMs, 'shared reads', async () => this.#context.sharedReads.clearIfIdle());
     jobs.every(retentionIntervalMs, 'retention', () => this.applyRetention(clock.wallMs()));
     jobs.every(compactionIntervalMs, 'compaction', () => this.compact(clock.wallMs()));
     if (this.#limits.scrubBytesPerSecondMax === 0) return;

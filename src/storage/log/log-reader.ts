@@ -56,12 +56,18 @@ export class LogReader {
       const segment = this.#segmentOf(offset);
       // Stop at the written offset. Later batches are in memory and may be only partly on disk.
       const stopOffset = Math.min(end, this.#state.writtenOffset);
+      // Searches read single batches at random, which would displace the reads of consumers.
+      const sharedReads = bytesMax > 1 ? this.#context.sharedReads : undefined;
+      const source = { segment, generation: generation + segment.generation };
+      const shared = sharedReads?.find(source, offset, bytesMax, stopOffset);
+      if (shared !== undefined) return shared;
       const found = await this.within(segment, async () =>
         this.#readFrom(segment, await this.index(segment), offset, bytesMax, stopOffset),
       );
       // Read again if the log was truncated during the read, because the result may be stale. Deletion by
       // retention does not make the result stale.
       if (found === undefined || generation !== this.#state.generation) continue;
+      sharedReads?.add(source, offset, found);
       return found;
     }
   }
