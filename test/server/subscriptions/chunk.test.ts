@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
-import { verifyBatch } from '../../../src/protocol/record-batch.ts';
+import { stampBatch, verifyBatch } from '../../../src/protocol/record-batch.ts';
 import { RecordBatchBuilder } from '../../../src/protocol/record-batch-builder.ts';
+import { decodeRecords } from '../../../src/protocol/record-decoder.ts';
 import { FeedChunk } from '../../../src/server/subscriptions/chunk.ts';
 import { FilterIndex } from '../../../src/server/subscriptions/filter-index.ts';
 import type { FetchedPartition } from '../../../src/storage/replication/partition-follower-core.ts';
@@ -35,4 +36,31 @@ test('filters that select the same records share one copy, which hides the produ
 
 test('the copies of one chunk are bounded', () => {
   expect(deliveriesOf(USERS).length).toBe(16);
+});
+
+test('a filter gets each of its records once and in order, whichever keys and prefixes select them', () => {
+  const keys = [['a', 'b', 'ab'], ['c'], ['ab', 'a', 'b', 'a']];
+  const records = keys.map((ofBatch, index) => {
+    const builder = new RecordBatchBuilder({ sizeBytesMax: 1000 });
+    for (const key of ofBatch) builder.tryAppend({ timestamp: 0, key: Buffer.from(key), value: null });
+    const batch = builder.build();
+    stampBatch(batch, 0, keys.slice(0, index).flat().length, 0);
+    return batch;
+  });
+  const index = new FilterIndex();
+  const one = index.groupOf({ keys: ['a'], prefixes: [] });
+  const several = index.groupOf({ keys: ['b', 'ab'], prefixes: ['a'] });
+  const fetched: Partial<FetchedPartition> = { records };
+  const chunk = new FeedChunk(fetched as FetchedPartition, { offset: 0, leaderEpoch: -1 }, 8, index);
+  const offsetsOf = (...args: Parameters<typeof chunk.deliveryFor>) =>
+    chunk
+      .deliveryFor(...args)
+      ?.partitions[0]?.records.map((batch) => decodeRecords(batch).map(({ offset }) => offset));
+  expect(offsetsOf(one, 0)).toEqual([[0], [5, 7]]);
+  expect(offsetsOf(one, 3)).toEqual([[5, 7]]);
+  expect(offsetsOf(several, 0)).toEqual([
+    [0, 1, 2],
+    [4, 5, 6, 7],
+  ]);
+  expect(chunk.deliveryFor(one, 0, 9)?.partitions[0]?.endOffset).toBe(9);
 });
