@@ -40,7 +40,7 @@ import { Producer } from './producer/producer.ts';
 import { TransactionalProducer } from './producer/transactional-producer.ts';
 import { Queue } from './queue/queue.ts';
 import type { QueueOptions } from './queue/types.ts';
-import { RunningTime } from './running-time.ts';
+import type { RunningTime } from './running-time.ts';
 import type { TextOrBytes } from './serde.ts';
 import { ShareConsumer } from './share/share-consumer.ts';
 import type { ShareConsumerOptions } from './share/types.ts';
@@ -142,6 +142,8 @@ export interface ClientPorts {
    * time. False in browsers, which throttle the timers of hidden pages.
    */
   readonly hasPunctualTimers?: boolean;
+  /** @internal Replaces `clock` and `timers` for timeouts, if `hasPunctualTimers` is set. */
+  readonly runningTime?: RunningTime | undefined;
   /** @internal Replaces the name by which the client introduces its software to the nodes. */
   readonly softwareName?: string | undefined;
   /** The source of random numbers and bytes. */
@@ -185,7 +187,7 @@ export class OdradekClient {
     const bootstrap = addressesOf(options?.bootstrap, problems);
     const { random, logger = silentLogger, codecs } = ports;
     const realTime = { clock: ports.clock, timers: ports.timers };
-    this.#runningTime = ports.hasPunctualTimers ? new RunningTime(realTime) : undefined;
+    this.#runningTime = ports.runningTime;
     const { clock, timers } = this.#runningTime ?? realTime;
     const dialer = this.#runningTime ? withoutTimeout(ports.dialer) : ports.dialer;
     const warnings = ports.logger ?? consoleLogger;

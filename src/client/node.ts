@@ -11,6 +11,7 @@ import { crc32cJs, setCrc32c } from '../protocol/crc32c.ts';
 import { silentLogger } from './cluster/rpc.ts';
 import { type ClientPorts, OdradekClient } from './index.ts';
 import type { OdradekOptions as PortableOptions } from './options.ts';
+import { LoopClock, RunningTime } from './running-time.ts';
 import { splitTls, type TlsOptions } from './tls.ts';
 
 export * from './index.ts';
@@ -23,6 +24,7 @@ export interface OdradekOptions extends PortableOptions {
 }
 
 let triedNativeCrc32c = false;
+const processLoop = new LoopClock({ clock: nodeClock, timers: nodeTimers });
 
 /**
  * The entry point of the client. It creates producers, consumers and admin clients, which share its
@@ -46,11 +48,14 @@ export class Odradek extends OdradekClient {
       void installNativeCrc32c(install, options?.logger ?? silentLogger);
     }
     const [dialer, portable] = splitTls(options, ports.logger ?? options?.logger);
+    const { clock = nodeClock, timers = nodeTimers, hasPunctualTimers = true } = ports;
+    const loop =
+      clock === nodeClock && timers === nodeTimers ? processLoop : new LoopClock({ clock, timers });
     super(portable, {
       dialer,
-      clock: nodeClock,
-      timers: nodeTimers,
-      hasPunctualTimers: true,
+      clock,
+      timers,
+      runningTime: hasPunctualTimers ? new RunningTime(loop) : undefined,
       random: nodeRandom,
       digests: nodeDigests,
       captureContext,

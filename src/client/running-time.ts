@@ -13,18 +13,59 @@ const TICK_MS = 200;
  */
 const GAP_MS_MAX = 2 * TICK_MS;
 
-export class RunningTime implements Time {
-  readonly clock: Clock;
-  readonly timers: Timers;
-  readonly #real: Time;
-  /** Maps each timer returned by `set` to the real timer that currently backs it. */
-  readonly #pending = new Map<Timer, Timer>();
+/**
+ * Measures the time for which an event loop has run. The clients of a process share one, because a ticker for each
+ * would be most of the CPU time of idle clients.
+ */
+export class LoopClock {
+  readonly real: Time;
+  /** The ticker continues for as long as an open client has a timer. */
+  pendingTimers = 0;
   #ticker: Timer | undefined;
   #tickedAtMs = 0;
   #blockedMs = 0;
-  #isClosed = false;
 
   constructor(real: Time) {
+    this.real = real;
+  }
+
+  nowMs(): number {
+    const realMs = this.real.clock.monotonicMs();
+    if (this.#ticker === undefined) this.#awaitTick(realMs);
+    return Math.min(realMs, this.#tickedAtMs + GAP_MS_MAX) - this.#blockedMs;
+  }
+
+  /** Ticks at once, so that a ticker without timers stops keeping the process alive. Returns the blocked time. */
+  tick(): number {
+    if (this.#ticker === undefined) return this.#blockedMs;
+    this.real.timers.clear(this.#ticker);
+    this.#ticker = undefined;
+    const realMs = this.real.clock.monotonicMs();
+    this.#blockedMs += Math.max(0, realMs - this.#tickedAtMs - GAP_MS_MAX);
+    if (this.pendingTimers > 0) this.#awaitTick(realMs);
+    return this.#blockedMs;
+  }
+
+  #awaitTick(realMs: number): void {
+    this.#tickedAtMs = realMs;
+    this.#ticker = this.real.timers.set(TICK_MS, () => this.tick());
+  }
+}
+
+/** The clock and timers of one client. */
+export class RunningTime implements Time {
+  readonly clock: Clock;
+  readonly timers: Timers;
+  readonly #loop: LoopClock;
+  readonly #real: Time;
+  /** Maps each timer returned by `set` to the real timer that currently backs it. */
+  readonly #pending = new Map<Timer, Timer>();
+  /** Set by `close`. */
+  #finalBlockedMs: number | undefined;
+
+  constructor(loop: LoopClock) {
+    const { real } = loop;
+    this.#loop = loop;
     this.#real = real;
     this.clock = { wallMs: () => real.clock.wallMs(), monotonicMs: () => this.#nowMs() };
     this.timers = {
@@ -34,31 +75,19 @@ export class RunningTime implements Time {
     };
   }
 
-  /** Stops the ticker, which would keep the process alive. The clock no longer pauses afterwards. */
+  /** Stops using the ticker, which would keep the process alive. The clock no longer pauses afterwards. */
   close(): void {
-    this.#isClosed = true;
-    if (this.#ticker !== undefined) this.#real.timers.clear(this.#ticker);
-    this.#tick();
+    this.#count(-this.#pending.size);
+    this.#finalBlockedMs ??= this.#loop.tick();
   }
 
   #nowMs(): number {
-    const realMs = this.#real.clock.monotonicMs();
-    if (this.#isClosed) return realMs - this.#blockedMs;
-    if (this.#ticker === undefined) this.#awaitTick(realMs);
-    return Math.min(realMs, this.#tickedAtMs + GAP_MS_MAX) - this.#blockedMs;
+    const blockedMs = this.#finalBlockedMs;
+    return blockedMs === undefined ? this.#loop.nowMs() : this.#real.clock.monotonicMs() - blockedMs;
   }
 
-  #awaitTick(realMs: number): void {
-    this.#tickedAtMs = realMs;
-    this.#ticker = this.#real.timers.set(TICK_MS, () => this.#tick());
-  }
-
-  #tick(): void {
-    if (this.#ticker === undefined) return;
-    this.#ticker = undefined;
-    const realMs = this.#real.clock.monotonicMs();
-    this.#blockedMs += Math.max(0, realMs - this.#tickedAtMs - GAP_MS_MAX);
-    if (this.#pending.size > 0 && !this.#isClosed) this.#awaitTick(realMs);
+  #count(timers: number): void {
+    if (this.#finalBlockedMs === undefined) this.#loop.pendingTimers += timers;
   }
 
   #set(delayMs: number, fn: () => void): Timer {
@@ -74,10 +103,12 @@ export class RunningTime implements Time {
         return;
       }
       this.#pending.delete(timer);
+      this.#count(-1);
       fn();
     };
     const timer = timers.set(delayMs, fire);
     this.#pending.set(timer, timer);
+    this.#count(1);
     return timer;
   }
 
@@ -85,6 +116,7 @@ export class RunningTime implements Time {
     const real = this.#pending.get(timer);
     if (real === undefined) return;
     this.#pending.delete(timer);
+    this.#count(-1);
     this.#real.timers.clear(real);
   }
 }

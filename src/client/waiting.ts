@@ -82,6 +82,8 @@ export class Alarm {
 export class ChangeSignal {
   readonly #runtime: Time;
   readonly #waiters = new Set<() => void>();
+  /** Set by a waiter that has nothing left to do, and cleared by `notify`. */
+  isCalm = false;
 
   constructor(runtime: Time) {
     this.#runtime = runtime;
@@ -89,13 +91,19 @@ export class ChangeSignal {
 
   /** Wakes all waiting calls. */
   notify(): void {
-    for (const wakeUp of [...this.#waiters]) wakeUp();
+    this.isCalm = false;
+    this.wake();
+  }
+
+  /** Wakes all waiting calls for a routine change, which leaves `isCalm` as it is. */
+  wake(): void {
+    for (const wakeUp of this.#waiters) wakeUp();
   }
 
   /** Resolves on the next `notify`, at the deadline (monotonic, may be infinite), or when the signal fires. */
-  async next(deadlineMs: number, signal?: AbortSignal): Promise<void> {
+  next(deadlineMs: number, signal?: AbortSignal): Promise<void> {
     const { timers, clock } = this.#runtime;
-    await new Promise<void>((resolve) => {
+    return new Promise<void>((resolve) => {
       const finish = () => {
         if (timer !== undefined) timers.clear(timer);
         signal?.removeEventListener('abort', finish);

@@ -87,7 +87,15 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     };
     this.#positions = new FetchPositions(reset.strategy, (error) => this.#onTruncation(error), limits);
     this.#lookups = new OffsetLookups(cluster, this.#settings, this.#positions);
-    this.#fetcher = new Fetcher(cluster, this.#positions, this.#telemetry, this.#settings, onChange);
+    this.#changes = new ChangeSignal(cluster.runtime.realTime);
+    this.#fetcher = new Fetcher(
+      cluster,
+      this.#positions,
+      this.#telemetry,
+      this.#settings,
+      onChange,
+      this.#changes,
+    );
     this.#resolver = new OffsetResolver(
       cluster,
       this.#positions,
@@ -98,7 +106,6 @@ export class Consumer<K = Uint8Array, V = Uint8Array> implements AsyncIterable<C
     );
     const identity = () => this.#subscription.identity;
     this.#commits = new ConsumerCommits(cluster, this.#positions, this.#settings, identity);
-    this.#changes = new ChangeSignal(cluster.runtime.realTime);
     this.#loop = new RecordLoop(cluster, this.#positions, options, this.#telemetry.stats, this.#changes, {
       recordsMax: limits.pollRecordsMax,
       onDeserializationError: this.#settings.onDeserializationError,

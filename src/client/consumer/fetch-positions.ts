@@ -8,7 +8,7 @@
  */
 
 import { assert } from '../../platform/assert.ts';
-import { AbortedBatches } from '../../protocol/aborted-batches.ts';
+import type { AbortedBatches } from '../../protocol/aborted-batches.ts';
 import { COMPRESSION, codecOf } from '../../protocol/compression.ts';
 import { KafkaError } from '../../protocol/errors.ts';
 import {
@@ -116,6 +116,8 @@ export class FetchPositions {
 
   /** Marks all records returned so far as processed, which makes them eligible for automatic commits. */
   markProcessed(): void {
+    // Clearing allocates, even if the set is empty.
+    if (this.#touched.size === 0) return;
     for (const state of this.#touched) state.done = state.next;
     this.#touched.clear();
   }
@@ -259,7 +261,7 @@ export class FetchPositions {
   }
 
   /** Buffers fetched batches and advances the fetch position. */
-  onFetched(state: PartitionState, runs: readonly Uint8Array[], aborted = new AbortedBatches([])): void {
+  onFetched(state: PartitionState, runs: readonly Uint8Array[], aborted?: AbortedBatches): void {
     state.failures = 0;
     // Fetch requests list the least recently served partitions first. Count this partition as served only if
     // it received records, so that it stays at the front if the response had no room for it.
@@ -268,7 +270,7 @@ export class FetchPositions {
       for (const batch of splitBatches(run)) {
         const header = readBatchHeader(batch);
         const last = lastOffsetOf(header);
-        const isAborted = aborted.has(header);
+        const isAborted = aborted?.has(header);
         if (last < state.fetch.offset) continue;
         if (isAborted) state.aborted.add(batch);
         state.batches.push(batch);

@@ -15,6 +15,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import type { PartitionMetadata } from '../cluster/metadata-cache.ts';
 import { ResponseLimitError } from '../cluster/node-links.ts';
 import { addTo } from '../grouping.ts';
+import type { ChangeSignal } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import { type ConsumerLimits, type ConsumerSettings, ISOLATION } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
@@ -58,9 +59,10 @@ export class Fetcher {
     telemetry: ConsumerTelemetry,
     settings: ConsumerSettings,
     onChange: () => void,
+    changes: ChangeSignal,
   ) {
     const { limits, rackId, isolationLevel } = settings;
-    this.push = new PushReceiver(cluster, positions, telemetry, settings, onChange);
+    this.push = new PushReceiver(cluster, positions, telemetry, settings, onChange, changes);
     this.#cluster = cluster;
     this.#positions = positions;
     this.#telemetry = telemetry;

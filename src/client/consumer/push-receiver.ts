@@ -15,6 +15,7 @@ import type { Cluster } from '../cluster/cluster.ts';
 import type { PushStream } from '../cluster/push-streams.ts';
 import { isRetriable, mustRejoin } from '../errors.ts';
 import { NO_FILTER } from '../key-filter.ts';
+import type { ChangeSignal } from '../waiting.ts';
 import type { FetchPositions } from './fetch-positions.ts';
 import type { ConsumerSettings } from './options.ts';
 import type { PartitionState } from './partition-state.ts';
@@ -45,6 +46,7 @@ export class PushReceiver {
   readonly #telemetry: ConsumerTelemetry;
   readonly #settings: ConsumerSettings;
   readonly #onChange: () => void;
+  readonly #changes: ChangeSignal;
   readonly #subscribed = new Map<PartitionState, Subscribed>();
   #interval = { endMs: 0, bytes: 0 };
   #bulkUntilMs = 0;
@@ -55,12 +57,14 @@ export class PushReceiver {
     telemetry: ConsumerTelemetry,
     settings: ConsumerSettings,
     onChange: () => void,
+    changes: ChangeSignal,
   ) {
     this.#cluster = cluster;
     this.#positions = positions;
     this.#telemetry = telemetry;
     this.#settings = settings;
     this.#onChange = onChange;
+    this.#changes = changes;
   }
 
   get #isFiltered(): boolean {
@@ -110,7 +114,9 @@ export class PushReceiver {
       onEnd,
       onPartition: (entry: PushedPartition) => {
         if (isCurrent() && !state.suspended) this.#onPartition(state, subscribed, entry);
-        this.#onChange();
+        // While the subscription stays open and no credit is due, there is nothing to send.
+        if (isCurrent() && !state.suspended && subscribed.owedBytes < windowBytes / 2) this.#changes.wake();
+        else this.#onChange();
       },
       onOpen: (stream: PushStream) => {
         subscribed.stream = stream;

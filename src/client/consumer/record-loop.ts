@@ -84,9 +84,10 @@ export class RecordLoop<K, V> {
     return this.#polling ? this.#nowMs() : this.#polledAtMs;
   }
 
-  poll(timeoutMs: number, signal: AbortSignal | undefined): Promise<ConsumerRecord<K, V>[]> {
-    return this.#exclusively(async () => {
-      this.#markProcessed();
+  async poll(timeoutMs: number, signal: AbortSignal | undefined): Promise<ConsumerRecord<K, V>[]> {
+    this.#begin();
+    this.#changes.isCalm = false;
+    try {
       const deadlineMs = this.#nowMs() + timeoutMs;
       for (;;) {
         if (signal?.aborted) throw abortedError(signal);
@@ -109,52 +110,76 @@ export class RecordLoop<K, V> {
         // The signal may have fired during the steps above, and does not fire again.
         if (!signal?.aborted) await this.#changes.next(deadlineMs, signal);
       }
-    });
+    } finally {
+      this.#end();
+    }
   }
 
   /**
    * Returns the next record. With `isUntilEnd`, iteration stops when all partitions reach their
    * `untilOffset`.
+   *
+   * The loop is calm from the time it runs out of records until anything happens other than a routine push. Meanwhile
+   * it neither reconciles nor looks for requests to send, which would be most of the cost of a single record.
    */
   async next(isUntilEnd = false): Promise<IteratorResult<ConsumerRecord<K, V>, undefined>> {
-    // Fast path: a record is buffered, and no rebalance or error is pending.
-    const mode = this.#host.mode();
-    if (mode === 'closed') return END;
+    if (this.#host.mode() === 'closed') return END;
+    const changes = this.#changes;
+    let value = this.#polling ? undefined : this.#takeBuffered();
+    if (value !== undefined) return { done: false, value };
+    this.#begin();
+    try {
+      while (value === undefined) {
+        if (isUntilEnd || !changes.isCalm) {
+          await this.#reconcile();
+          if (this.#host.mode() === 'closed' || this.#host.mode() === 'none') return END;
+          this.#throwFailure();
+          const records = await this.#takeReady(1);
+          this.#host.work();
+          if (records === 'skipped') continue;
+          [value] = records;
+          if (value !== undefined) break;
+          if (isUntilEnd && this.#positions.isAtEnd) return END;
+          changes.isCalm = !isUntilEnd;
+        }
+        await changes.next(Number.POSITIVE_INFINITY);
+        if (!changes.isCalm) continue;
+        // Only a message can have woken a calm loop, so the event loop has just run.
+        this.#yieldAtMs = this.#nowMs() + YIELD_INTERVAL_MS;
+        value = this.#takeBuffered();
+      }
+      this.isProcessing = true;
+      return { done: false, value };
+    } finally {
+      this.#end();
+    }
+  }
+
+  /** Returns a buffered record, unless a rebalance, an error or another wait is pending. That ends the calm. */
+  #takeBuffered(): ConsumerRecord<K, V> | undefined {
+    const changes = this.#changes;
+    const { isCalm } = changes;
+    changes.isCalm = false;
     const isQuiet = !this.#host.membership()?.member.hasStep && !this.#positions.hasError;
     const nowMs = this.#nowMs();
-    if (!this.#polling && isQuiet && this.isOwner && nowMs < this.#yieldAtMs) {
-      this.#polledAtMs = nowMs;
-      try {
-        const state = this.#positions.nextWithRecords();
-        if (state !== undefined && this.#preparation(state) === undefined) {
-          this.#markProcessed();
-          const value = this.#consume(state);
-          this.isProcessing = true;
-          if (!state.hasRecords) this.#host.work();
-          return { done: false, value };
-        }
-      } catch (error) {
-        // Ignore a deserialization error here. The code below reads the same record again and handles the
-        // error according to `onDeserializationError`.
-        if (!(error instanceof DeserializationError)) throw error;
-      }
+    if (!isQuiet || !this.isOwner || nowMs >= this.#yieldAtMs) return undefined;
+    this.#polledAtMs = nowMs;
+    try {
+      const state = this.#positions.nextWithRecords();
+      if (state !== undefined && this.#preparation(state) !== undefined) return undefined;
+      if (state !== undefined) this.#markProcessed();
+      const value = state && this.#consume(state);
+      changes.isCalm = isCalm;
+      if (state === undefined) return undefined;
+      this.isProcessing = true;
+      if (!isCalm && !state.hasRecords) this.#host.work();
+      return value;
+    } catch (error) {
+      // Ignore a deserialization error here. The caller reads the same record again and handles the
+      // error according to `onDeserializationError`.
+      if (!(error instanceof DeserializationError)) throw error;
+      return undefined;
     }
-    return this.#exclusively(async () => {
-      this.#markProcessed();
-      for (;;) {
-        await this.#reconcile();
-        if (this.#host.mode() === 'closed' || this.#host.mode() === 'none') return END;
-        this.#throwFailure();
-        const records = await this.#takeReady(1);
-        this.#host.work();
-        if (records === 'skipped') continue;
-        const [value] = records;
-        this.isProcessing = value !== undefined;
-        if (value !== undefined) return { done: false, value };
-        if (isUntilEnd && this.#positions.isAtEnd) return END;
-        await this.#changes.next(Number.POSITIVE_INFINITY);
-      }
-    });
   }
 
   /**
@@ -182,18 +207,18 @@ export class RecordLoop<K, V> {
   }
 
   /** Rejects concurrent polls, which would mark each other's records as processed. */
-  async #exclusively<T>(run: () => Promise<T>): Promise<T> {
+  #begin(): void {
     const mode = this.#host.mode();
     if (mode === 'closed') throw closedError('consumer');
     if (mode === 'none') throw new ClientError('INVALID_STATE', 'subscribe or assign first');
     if (this.#polling) throw new ClientError('INVALID_STATE', 'another poll of this consumer is in progress');
     this.#polling = true;
-    try {
-      return await run();
-    } finally {
-      this.#polling = false;
-      this.#polledAtMs = this.#nowMs();
-    }
+    this.#markProcessed();
+  }
+
+  #end(): void {
+    this.#polling = false;
+    this.#polledAtMs = this.#nowMs();
   }
 
   #markProcessed(): void {

@@ -378,7 +378,7 @@ export class Subscription<K = string, V = string> implements AsyncIterable<Consu
     const batches: [Uint8Array, number][] = [];
     try {
       if (entry.errorCode !== 0) throw this.#errorOf(entry);
-      for (const batch of entry.records.flatMap((run) => [...splitBatches(run)])) {
+      for (const batch of entry.records.flatMap(splitBatches)) {
         const { attributes, partitionLeaderEpoch } = verifyBatch(batch);
         await loadCodec(attributes & ATTRIBUTE.compressionMask);
         batches.push([batch, partitionLeaderEpoch]);

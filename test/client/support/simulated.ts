@@ -5,6 +5,7 @@ import { SimCluster } from '../../../chaos/cluster/sim-cluster.ts';
 import { SimWorld } from '../../../chaos/sim/world.ts';
 import { silentLogger } from '../../../src/client/cluster/rpc.ts';
 import { OdradekClient } from '../../../src/client/index.ts';
+import { LoopClock, RunningTime } from '../../../src/client/running-time.ts';
 import type { NodeConfigInput } from '../../../src/server/config.ts';
 
 export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConfigInput> = {}) {
@@ -27,7 +28,14 @@ export async function simulated(nodes: 1 | 3, seed = 1, config: Partial<NodeConf
     };
     const client = new OdradekClient(
       { bootstrap: cluster.bootstrap },
-      { dialer: network, clock, timers, random, logger, hasPunctualTimers: true },
+      {
+        dialer: network,
+        clock,
+        timers,
+        random,
+        logger,
+        runningTime: new RunningTime(new LoopClock({ clock, timers })),
+      },
     );
     /** Blocks the event loop. The caller continues before the timers and messages that were held meanwhile. */
     const block = async (durationMs: number): Promise<void> => {
