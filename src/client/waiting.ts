@@ -31,8 +31,10 @@ export interface Abortable {
 }
 
 /** Settles as `promise` does, or rejects with `ABORTED` as soon as the signal fires. */
-export async function abortable<T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> {
-  if (signal === undefined) return promise;
+export const abortable = <T>(promise: Promise<T>, signal: AbortSignal | undefined): Promise<T> =>
+  signal ? raceAbort(promise, signal) : promise;
+
+async function raceAbort<T>(promise: Promise<T>, signal: AbortSignal): Promise<T> {
   let onAbort = () => {};
   const aborted = new Promise<never>((_, reject) => {
     onAbort = () => reject(abortedError(signal));

@@ -118,14 +118,20 @@ export class RpcClient {
           `the request queue for ${this.url} is full (${this.#queue.length} calls)`,
         );
       }
-      this.#queue.push(this.#callOf({ api, request, expectsResponse, resolve, reject }, timeoutMs));
+      this.#queue.push(this.#callOf(api, request, expectsResponse, resolve, reject, timeoutMs));
       if (this.#session === undefined) this.#connect();
       this.#pump();
     });
   }
 
-  #callOf(fields: Omit<Call, 'deadline' | 'correlationId'>, timeoutMs: number): Call {
-    const { api, request, expectsResponse, resolve, reject } = fields;
+  #callOf(
+    api: AnyApi,
+    request: unknown,
+    expectsResponse: boolean,
+    resolve: Call['resolve'],
+    reject: Call['reject'],
+    timeoutMs: number,
+  ): Call {
     const deadline = this.#deadlines.set(timeoutMs, () => this.#expire(call, timeoutMs));
     const call: Call = { api, request, expectsResponse, resolve, reject, deadline, correlationId: undefined };
     return call;
@@ -167,8 +173,8 @@ export class RpcClient {
   /** Sends a request ahead of the queue. */
   #callAheadOfQueue<Q, R>(session: RpcSession, api: Api<Q, R>, request: Q): Promise<R> {
     return new Promise<unknown>((resolve, reject) => {
-      const fields = { api: api as AnyApi, request, expectsResponse: true, resolve, reject };
-      this.#transmit(session, this.#callOf(fields, this.#options.requestTimeoutMs));
+      const { requestTimeoutMs } = this.#options;
+      this.#transmit(session, this.#callOf(api as AnyApi, request, true, resolve, reject, requestTimeoutMs));
     }) as Promise<R>;
   }
 

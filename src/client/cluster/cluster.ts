@@ -277,7 +277,7 @@ export class Cluster {
    * Sends a request to one node. A lost connection or a slow response also triggers a metadata refresh,
    * because leaders may have moved.
    */
-  async send<Request, Response>(
+  send<Request, Response>(
     nodeId: number,
     api: Api<Request, Response>,
     request: Request,
@@ -286,17 +286,18 @@ export class Cluster {
     const address = this.metadata.broker(nodeId);
     if (address === undefined) {
       this.requestUpdate();
-      throw new KafkaError('BROKER_NOT_AVAILABLE', `node ${nodeId} is not known`);
+      return Promise.reject(new KafkaError('BROKER_NOT_AVAILABLE', `node ${nodeId} is not known`));
     }
     const url = this.#links.urlOf(address);
-    const { timeoutMs = this.limits.requestTimeoutMs } = options;
     const check = this.#checks.before(url, async () => {
-      const response = await this.#sendTo(url, Metadata, NO_TOPICS, { timeoutMs });
+      const response = await this.#sendTo(url, Metadata, NO_TOPICS, {
+        timeoutMs: options.timeoutMs ?? this.limits.requestTimeoutMs,
+      });
       this.#noteMove(response);
       return response;
     });
-    if (check !== undefined) await check;
-    return this.#sendTo(url, api, request, { ...options, nodeId });
+    const send = () => this.#sendTo(url, api, request, options, nodeId);
+    return check?.then(send) ?? send();
   }
 
   /**
@@ -403,11 +404,17 @@ export class Cluster {
 
   /** Repeats an idempotent call if another cluster has taken over meanwhile, because that has other topic ids. */
   async acrossSwitch<T>(call: () => Promise<T>): Promise<T> {
-    const before = this.metadata.history;
-    const outcome = call();
-    await outcome.catch(() => {});
-    const { resets, clusterId } = this.metadata.history;
-    return resets === before.resets || clusterId === before.clusterId ? outcome : this.acrossSwitch(call);
+    for (;;) {
+      const before = this.metadata.history;
+      const isFinal = ({ resets, clusterId } = this.metadata.history) =>
+        resets === before.resets || clusterId === before.clusterId;
+      try {
+        const result = await call();
+        if (isFinal()) return result;
+      } catch (error) {
+        if (isFinal()) throw error;
+      }
+    }
   }
 
   close(): void {
@@ -422,15 +429,17 @@ export class Cluster {
     api: Api<Request, Response>,
     request: Request,
     options: Partial<SendOptions> & { readonly slowMs?: number },
+    nodeId?: number,
   ): Promise<Response> {
-    const { slowMs = this.limits.slowRequestMs, ...sendOptions } = options;
-    const watch = { slowMs, onSlowOrFailed: () => this.requestUpdate() };
-    return this.#links.send(
-      url,
-      api,
-      request,
-      { timeoutMs: this.limits.requestTimeoutMs, ...sendOptions },
-      watch,
-    );
+    const {
+      slowMs = this.limits.slowRequestMs,
+      timeoutMs = this.limits.requestTimeoutMs,
+      oneWay,
+      channel,
+      push,
+    } = options;
+    // Without a spread, all requests have options of one shape.
+    const all = { timeoutMs, nodeId, oneWay, channel, push } satisfies Record<keyof SendOptions, unknown>;
+    return this.#links.send(url, api, request, all, { slowMs, onSlowOrFailed: () => this.requestUpdate() });
   }
 }

@@ -42,6 +42,8 @@ export class NodeLinks {
   /** Called on the first failure of a previously healthy address. */
   readonly #onNewFailure: () => void;
   readonly #links = new Map<string, NodeLink>();
+  /** The URL of each broker. A new string for each request would be hashed by every lookup. */
+  readonly #urls = new WeakMap<BrokerAddress, string>();
   /** The keys of the entries in `#links` that have received a response on their current connection. */
   readonly #connected = new Set<string>();
   /**
@@ -87,11 +89,15 @@ export class NodeLinks {
    * Returns the URL of a broker. Metadata contains only host and port, so the scheme (`ws:` or `wss:`) and
    * path come from the first bootstrap address.
    */
-  urlOf({ id, host, port }: BrokerAddress): string {
+  urlOf(broker: BrokerAddress): string {
     const [address = ''] = this.#bootstrap;
-    const own = address.replace(/(?<=:\/\/)[^/]+/, addressText(host, port));
+    let own = this.#urls.get(broker);
+    if (!own) {
+      own = address.replace(/(?<=:\/\/)[^/]+/, addressText(broker.host, broker.port));
+      this.#urls.set(broker, own);
+    }
     if (!this.#runtime.oneAddress) return own;
-    const proxied = addressOfNode(address, id);
+    const proxied = addressOfNode(address, broker.id);
     return this.#isBootstrapANode && this.#failedAt(proxied) > this.#failedAt(own) ? own : proxied;
   }
 
@@ -153,8 +159,8 @@ export class NodeLinks {
     options: SendOptions,
     watch?: SlowRequestWatch,
   ): Promise<Response> {
-    const throttled = this.#throttled.get(`${api.key} ${url}`)?.over;
-    if (throttled !== undefined) await throttled;
+    const throttled = this.#throttled.size > 0 && this.#throttled.get(`${api.key} ${url}`)?.over;
+    if (throttled) await throttled;
     if (this.#closed) throw closedError('client');
     const { clock } = this.#runtime;
     const watchOn = (watch: SlowRequestWatch, afterMs: number): Deadline =>

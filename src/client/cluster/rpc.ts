@@ -9,13 +9,13 @@ import type { PushListener, PushStream } from './push-streams.ts';
 export interface SendOptions {
   readonly timeoutMs: number;
   /** The node that the request is meant for. It is not sent if another node has responded at the address. */
-  readonly nodeId?: number;
+  readonly nodeId?: number | undefined;
   /** True if the request has no response (Produce with `acks=0`). The promise then resolves once it is sent. */
-  readonly oneWay?: boolean;
+  readonly oneWay?: boolean | undefined;
   /** Sends the request on a separate connection, which all requests with this name share. */
-  readonly channel?: string;
+  readonly channel?: string | undefined;
   /** Receives the messages of a Subscribe request. The link assigns the id, and calls `onOpen` after the response. */
-  readonly push?: PushListener & { onOpen(stream: PushStream): void };
+  readonly push?: (PushListener & { onOpen(stream: PushStream): void }) | undefined;
 }
 
 /**
