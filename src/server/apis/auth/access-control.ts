@@ -112,6 +112,11 @@ export class AccessControl {
   readonly #keyPatterns: Omit<KeyPatternOptions, 'hasStructuredClaims'>;
   /** The permissions, and the metadata from which they were built. */
   #built: (Pick<MetadataImage, 'acls' | 'featureLevel'> & { readonly permissions: Permissions }) | undefined;
+  /** The authorizer of each caller under the current permissions, and the principal that it was made for. */
+  #authorizers = new WeakMap<
+    Client,
+    { readonly principal: Principal; readonly authorizer: Authorizer | undefined }
+  >();
 
   constructor(
     options: AccessControlOptions,
@@ -152,7 +157,7 @@ export class AccessControl {
 
   /** Returns the message for a caller that lacks a permission. `name` must be one that the caller knows. */
   explain(
-    from: RequestContext,
+    from: Pick<RequestContext, 'caller' | 'clientId'>,
     operation: Operation,
     resource: Resource,
     name: string | undefined,
@@ -230,7 +235,7 @@ export class AccessControl {
   }
 
   /** Returns whether the caller is anonymous on a listener that requires authentication. */
-  mustAuthenticate(from: RequestContext): boolean {
+  mustAuthenticate(from: Pick<RequestContext, 'caller' | 'clientId'>): boolean {
     const { loginRequired, loginRequiredAt } = this.#options;
     const { principal, listener } = from.caller;
     return (
@@ -245,11 +250,25 @@ export class AccessControl {
     if (this.mustAuthenticate(from)) return DENY_ALL;
     if (!acls) return hasNodeCredentials ? ALLOW_CLIENT_OPERATIONS : undefined;
     const permissions = this.#current();
+    const { caller, clientId } = from;
+    const known = this.#authorizers.get(caller);
+    if (known?.principal === caller.principal) return known.authorizer;
+    // `from` itself would keep its request in memory.
+    const authorizer = this.#authorizerOf({ caller, clientId }, permissions);
+    this.#authorizers.set(caller, { principal: caller.principal, authorizer });
+    return authorizer;
+  }
+
+  #authorizerOf(
+    from: Pick<RequestContext, 'caller' | 'clientId'>,
+    permissions: Permissions,
+  ): Authorizer | undefined {
     const sender = senderOf(from);
     if (permissions.isSuperUser(sender)) return undefined;
     return {
-      may: (operation, resource, name, orByKey) =>
+      may: rememberingGrants((operation, resource, name, orByKey) =>
         permissions.may(sender, operation, resource, name, orByKey),
+      ),
       mayOnAnyTopic: (operation) => permissions.mayOnAny(sender, operation, 'topic'),
       explain: (...args) => this.explain(from, ...args),
       topicName: (topicId) => {
@@ -287,9 +306,36 @@ export class AccessControl {
         hasStructuredClaims,
       });
       this.#built = { acls, featureLevel, permissions };
+      this.#authorizers = new WeakMap();
     }
     return this.#built.permissions;
   }
+}
+
+const GRANTS_REMEMBERED_MAX = 8;
+/** The length of the longest topic name. */
+const REMEMBERED_NAME_CHARS_MAX = 249;
+
+/** Remembers the last few permissions that `may` granted, since a connection keeps using the same resources. */
+function rememberingGrants(may: Authorizer['may']): Authorizer['may'] {
+  const grants: { operation: Operation; resource: Resource; name: string; orByKey: boolean }[] = [];
+  let next = 0;
+  return (operation, resource, name, orByKey = false) => {
+    for (const grant of grants)
+      if (
+        grant.name === name &&
+        grant.operation === operation &&
+        grant.resource === resource &&
+        grant.orByKey === orByKey
+      )
+        return true;
+    if (!may(operation, resource, name, orByKey)) return false;
+    if (name.length <= REMEMBERED_NAME_CHARS_MAX) {
+      grants[next] = { operation, resource, name, orByKey };
+      next = (next + 1) % GRANTS_REMEMBERED_MAX;
+    }
+    return true;
+  };
 }
 
 /** Returns the caller's principal and its IP address without the port. */
